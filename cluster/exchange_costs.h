@@ -40,6 +40,7 @@ struct ExchangeCost {
   // Returns how long the members are busy. They can begin the next exchange while bytes are on
   // their way.
   double BusyMs(double mb) const { return latency_ms + ms_per_mb * mb; }
+  double Ms(double mb) const { return BusyMs(mb) + distance_ms; }  // until the bytes have arrived
 };
 
 // Says who waits for whom in one round, and how long the exchange then takes. With `groups`, entry

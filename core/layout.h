@@ -44,6 +44,8 @@ struct TensorInfo {
 
   // Tells the tensor from all others of the whole model, in every stage that has it.
   int number = 0;
+
+  std::vector<int> unit_axes = {};  // Deprecated and unused; see `units`.
 };
 
 struct Layout {

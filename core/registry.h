@@ -33,6 +33,13 @@
 
 namespace starling {
 
+// Checks a product that a plug-in has made. The header of a kind may overload it.
+template <typename Product>
+absl::Status CheckProduct(const Product* /*product*/, const std::string& /*name*/,
+                          const typename Product::Context& /*context*/) {
+  return absl::OkStatus();
+}
+
 template <typename Product>
 class Registry {
  public:
@@ -64,7 +71,9 @@ class Registry {
       std::lock_guard<std::mutex> lock(mutex_);
       factory = factories_.at(info->facts.name);
     }
-    return factory(*config, context);
+    absl::StatusOr<std::unique_ptr<Product>> made = factory(*config, context);
+    if (made.ok()) RETURN_IF_ERROR(CheckProduct(made->get(), info->facts.name, context));
+    return made;
   }
 
   // Returns the registered names in alphabetical order, without aliases.

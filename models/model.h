@@ -44,6 +44,21 @@ struct Forwarded {
   int64_t targets = 0;  // how many the loss is the mean of; 0 if this is no loss
 };
 
+// What ForwardBackward returns: a Forwarded whose members also have their deprecated names.
+struct StepResult {
+  StepResult(Buffer mean_loss = {}, int64_t count = 0) : values(mean_loss), targets(count) {}
+  operator Forwarded() const { return {values, targets}; }
+
+  union {
+    Buffer values;
+    Buffer loss;
+  };
+  union {
+    int64_t targets;
+    int64_t examples;
+  };
+};
+
 // Sums over targets, so that the sums of batches and workers can be added up. Each target has one
 // loss. A target is an example, or a token of a sequence. Padding (kNoTarget) is not a target.
 struct MetricSums {
@@ -66,6 +81,9 @@ struct MetricSums {
   }
 };
 
+// A model overrides Forward, Backward and the Evaluate that takes an input. Overriding
+// ForwardBackward and the other Evaluate instead is deprecated: both passes then run in Forward,
+// so communication does not overlap with the backward pass.
 class Model {
  public:
   static constexpr char kKind[] = "model";
@@ -118,7 +136,7 @@ class Model {
   // for one pass at a time, whose number is 0. A stage may have several under way. Until a pass has
   // gone backward, `batch`, `input` and the parameters that were bound must stay as they are.
   virtual absl::StatusOr<Forwarded> Forward(const Batch& batch, Buffer input, uint64_t stream,
-                                            int pass) = 0;
+                                            int pass);
 
   // Makes the backward pass that belongs to Forward with this number. Writes the gradient of the
   // loss, which is the mean over the batch's targets, to g. It is written, not added, and is zero
@@ -133,20 +151,18 @@ class Model {
   // longer reads its parameters. So `ready` may already overwrite both. If `ready` returns an
   // error, no further bucket is reported and the error is returned. The rest of g is then
   // undefined.
-  virtual absl::StatusOr<Buffer> Backward(int pass, Buffer gradient, const BucketReady& ready) = 0;
+  virtual absl::StatusOr<Buffer> Backward(int pass, Buffer gradient, const BucketReady& ready);
 
   // Makes both passes of a whole model, and returns the loss.
-  absl::StatusOr<Forwarded> ForwardBackward(const Batch& batch, uint64_t stream,
-                                            const BucketReady& ready);
+  virtual absl::StatusOr<StepResult> ForwardBackward(const Batch& batch, uint64_t stream,
+                                                     const BucketReady& ready);
 
   // Adds the metrics of `batch` at x to `sums`. Changes no state. `input` is as in Forward. A stage
   // that is not the last one adds nothing and returns what the next stage takes.
-  virtual absl::StatusOr<Buffer> Evaluate(const Batch& batch, Buffer input, MetricSums* sums) = 0;
+  virtual absl::StatusOr<Buffer> Evaluate(const Batch& batch, Buffer input, MetricSums* sums);
 
   // Does so for a whole model.
-  absl::Status Evaluate(const Batch& batch, MetricSums* sums) {
-    return Evaluate(batch, /*input=*/{}, sums).status();
-  }
+  virtual absl::Status Evaluate(const Batch& batch, MetricSums* sums);
 
   // Returns for every source sentence of `batch` (data/translations.h) the target tokens that the
   // model at x finds best, without kBegin and kEnd. Changes no state. Models that do not translate
@@ -177,7 +193,30 @@ class Model {
   // in layout() or VisitState: {{"decoder.weight", "encoder.weight"}}. An exported model has them
   // under all names.
   virtual std::map<std::string, std::string> other_names() const { return {}; }
+
+  // Deprecated, and for ForwardBackward only: whom it calls between the passes, and by what it
+  // multiplies the loss whose gradient it computes.
+  void set_forward_done(std::function<void()> call) { forward_done_ = std::move(call); }
+  void set_loss_scale(double scale) { loss_scale_ = scale; }
+
+ protected:
+  void ForwardDone() const {
+    if (forward_done_) forward_done_();
+  }
+  double loss_scale() const { return loss_scale_; }
+
+ private:
+  std::function<void()> forward_done_;
+  double loss_scale_ = 1;
+  const Batch* adapted_batch_ = nullptr;  // of the default Forward, until the default Backward
+  uint64_t adapted_stream_ = 0;
+  bool adapting_ = false;  // stops the defaults from calling each other without end
 };
+
+// For the registry. Refuses a model that has ignored Context::stages, since every stage would train
+// all layers.
+absl::Status CheckProduct(const Model* model, const std::string& name,
+                          const Model::Context& context);
 
 // For implementations of Bind and Initialize. Returns OK if `arena` can hold the elements of
 // `layout` as `type` and lies in `place`. Otherwise the error says what `model` needs for `what`

@@ -16,6 +16,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <optional>
 
 #include "absl/status/status.h"
 #include "absl/strings/string_view.h"
@@ -105,6 +106,17 @@ struct AlgorithmFacts {
   // If its config has an enum field whose values are variants of the method, such as gossip's
   // order, set that field. Predictions then compare all variants.
   const google::protobuf::FieldDescriptor* variants = nullptr;
+
+  // Deprecated spellings of `exchange`, which CurrentFacts translates.
+  using Launch = Moment;
+  using Needed = Moment;
+  Launch launch = Launch::kNever;
+  Needed needed = Needed::kNever;
+  int needed_steps_later = 0;
+  int vectors_per_message = 1;
+  bool groups_as_edges = false;
+  int64_t exchange_every = 1;  // a period of the algorithm's own; follow StepInfo::mixes instead
+  std::optional<double> eigenvalues_above = {};  // unused: the contraction factor is measured
 };
 
 class Algorithm {
@@ -154,6 +166,10 @@ class Algorithm {
   // Shows the visitor all state that is neither in x nor in the optimizer.
   virtual absl::Status VisitState(StateVisitor* visitor) = 0;
 };
+
+// Returns algorithm.facts() with the deprecated spellings translated. An algorithm that uses them
+// predates mixing.compressor and mixing.rounds, and takes neither.
+AlgorithmFacts CurrentFacts(const Algorithm& algorithm);
 
 }  // namespace starling
 

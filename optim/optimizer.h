@@ -44,7 +44,8 @@ class Optimizer {
 
   // Returns whether the rule is plain descent, x <- x - lr (g + lambda x) with weight decay lambda.
   // Algorithms with a local rule of their own take no other.
-  virtual bool is_plain() const { return false; }
+  virtual bool is_plain() const { return !has_momentum(); }
+  virtual bool has_momentum() const { return true; }  // Deprecated: override is_plain.
 
   // Returns a sentence about how the tensors of `layout` are treated, or nothing if the rule is the
   // same for all of them. Users read it before their run begins.

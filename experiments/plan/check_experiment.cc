@@ -188,7 +188,7 @@ void CheckMixing(const Experiment& config, const AlgorithmFacts& facts,
 
 absl::StatusOr<AlgorithmFacts> FactsOf(const PluginRef& algorithm) {
   ASSIGN_OR_RETURN(auto made, Registry<Algorithm>::Global().Create(algorithm, {}));
-  return made->facts();
+  return CurrentFacts(*made);
 }
 
 void CheckExperiment(const Experiment& config, const AlgorithmFacts& facts,

@@ -34,6 +34,7 @@
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
 #include "models/model.h"
+#include "models/torch/exceptions.h"
 #include "models/torch/torch_net.h"
 
 namespace starling {
