@@ -27,7 +27,7 @@ struct Stage {
 };
 
 double PipelineSeconds(const std::vector<int>& replica, const PlacementCosts& costs,
-                       const StepWork& work) {
+                       const StageWork& work) {
   const int count = static_cast<int>(replica.size());
   const PipelineWork pipeline = {count, work.forward_first, /*steps=*/1, work.parts};
   const double gb = costs.activation_gb() / work.parts;
@@ -81,7 +81,7 @@ double SumSeconds(const Replicas& replicas, double stage_gb, const ClusterSpec& 
 }  // namespace
 
 StepTime StepTimeOf(const Replicas& replicas, const PlacementCosts& costs,
-                    const ClusterSpec& cluster, const StepWork& work) {
+                    const ClusterSpec& cluster, const StageWork& work) {
   StepTime time;
   time.data_parallel = SumSeconds(replicas, costs.stage_gb(), cluster);
   for (const std::vector<int>& replica : replicas) {

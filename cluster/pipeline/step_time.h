@@ -18,7 +18,7 @@
 namespace starling {
 
 // What every worker computes in a step.
-struct StepWork {
+struct StageWork {
   bool forward_first = false;  // GPipe's order
   int parts = 1;               // of the batch
   double forward_seconds = 0;  // of one stage, for all parts together
@@ -34,7 +34,7 @@ struct StepTime {
 
 // All replicas have equally many workers. `costs` are those of `cluster`.
 StepTime StepTimeOf(const Replicas& replicas, const PlacementCosts& costs,
-                    const ClusterSpec& cluster, const StepWork& work);
+                    const ClusterSpec& cluster, const StageWork& work);
 
 }  // namespace starling
 

@@ -10,7 +10,7 @@
 namespace starling {
 namespace {
 
-StepWork FourSeconds(bool forward_first) { return {forward_first, /*parts=*/61, 4. / 3, 8. / 3}; }
+StageWork FourSeconds(bool forward_first) { return {forward_first, /*parts=*/61, 4. / 3, 8. / 3}; }
 
 // Returns the placement in which stage k has the eight neighbours that begin with worker 8
 // order[k].

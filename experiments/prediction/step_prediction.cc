@@ -43,10 +43,10 @@ void SetBuckets(const std::vector<double>& mb, ModelProfile* model,
   for (const double size : mb) model->add_bucket()->set_mb(size);
 }
 
-absl::StatusOr<std::optional<Setting>> SimulatedSetting(const Plan& plan) {
+absl::StatusOr<std::optional<PredictionSetting>> SimulatedSetting(const Plan& plan) {
   ASSIGN_OR_RETURN(auto facts, SimulationFactsOf(plan.config.backend()));
   if (!facts) return std::nullopt;
-  Setting setting{std::move(facts->cluster), std::move(facts->model), std::nullopt};
+  PredictionSetting setting{std::move(facts->cluster), std::move(facts->model), std::nullopt};
   if (!facts->time_only || setting.model.bucket().empty()) {
     // The notes are left out, because the simulation divides the backward pass in the same way.
     std::vector<std::string> notes;
@@ -68,7 +68,7 @@ absl::StatusOr<std::optional<Setting>> SimulatedSetting(const Plan& plan) {
   return setting;
 }
 
-absl::StatusOr<StepPrediction> PredictStep(const Plan& plan, Setting setting) {
+absl::StatusOr<StepPrediction> PredictStep(const Plan& plan, PredictionSetting setting) {
   if (plan.facts.solves_layers) {
     return absl::InvalidArgumentError(
         absl::StrCat("algorithm \"", plan.config.algorithm().name(),

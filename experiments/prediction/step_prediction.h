@@ -31,19 +31,19 @@ void SetBuckets(const std::vector<double>& mb, ModelProfile* model,
 
 // What a step time depends on beside the plan: the cluster, and the profile of a model that has the
 // plan's buckets.
-struct Setting {
+struct PredictionSetting {
   ClusterSpec cluster;
   ModelProfile model;
   std::optional<Layout> layout;  // what is exchanged in place of the plan's (comm/simulation.h)
 };
 
 // Returns what the plan's backend simulates, or nothing if its time is real.
-absl::StatusOr<std::optional<Setting>> SimulatedSetting(const Plan& plan);
+absl::StatusOr<std::optional<PredictionSetting>> SimulatedSetting(const Plan& plan);
 
 // Predicts the step time of the plan's algorithm over its topology, or that of its pipeline
 // (placements/pipeline_prediction.h). What `setting` leaves open gets its default. Returns
 // INVALID_ARGUMENT if the algorithm solves for layers, because no profile says how long that takes.
-absl::StatusOr<StepPrediction> PredictStep(const Plan& plan, Setting setting);
+absl::StatusOr<StepPrediction> PredictStep(const Plan& plan, PredictionSetting setting);
 
 // Returns the contents of a run's prediction.json:
 // {"cluster": .., "step_ms": {"mean": .., "low": .., "high": .., "p99": ..}, "regime": ..}.

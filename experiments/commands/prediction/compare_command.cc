@@ -71,7 +71,7 @@ struct Compared {
 
 absl::StatusOr<StepPrediction> Predict(const Plan& plan, const ClusterSpec& cluster,
                                        std::vector<std::string>* notes) {
-  Setting setting;
+  PredictionSetting setting;
   setting.cluster = cluster;
   ASSIGN_OR_RETURN(setting.model, ModelOf(cluster, plan.config.model().name()));
   SetBuckets(BucketsOf(plan), &setting.model, notes);

@@ -14,10 +14,10 @@ absl::StatusOr<PlacementCosts> PipelineCosts(const PredictionInput& input) {
   return PlacementCosts(std::move(links), stage_gb, input.model.activation_mb() / 1e3);
 }
 
-StepWork PipelineWorkOf(const PredictionInput& input) {
+StageWork PipelineWorkOf(const PredictionInput& input) {
   const int stages = input.config.pipeline().stages();
   const double seconds = ComputeMs(input.model, input.workers / stages) / 1e3 / stages;
-  StepWork work;
+  StageWork work;
   work.forward_first = input.config.pipeline().schedule() == Pipeline::GPIPE;
   work.parts = input.config.train().micro_batches();
   work.forward_seconds = seconds * input.model.forward_share();
@@ -28,7 +28,7 @@ StepWork PipelineWorkOf(const PredictionInput& input) {
 absl::StatusOr<StepPrediction> PredictPipeline(const PredictionInput& input,
                                                const Replicas& replicas) {
   ASSIGN_OR_RETURN(const PlacementCosts costs, PipelineCosts(input));
-  const StepWork work = PipelineWorkOf(input);
+  const StageWork work = PipelineWorkOf(input);
   StepTime time = StepTimeOf(replicas, costs, input.cluster, work);
   time.data_parallel /= input.mixing_interval.value_or(1);  // in most steps nobody mixes
   StepPrediction step;

@@ -16,7 +16,7 @@ namespace starling {
 absl::StatusOr<PlacementCosts> PipelineCosts(const PredictionInput& input);
 
 // Returns what every worker computes in a step, with the schedule of the config.
-StepWork PipelineWorkOf(const PredictionInput& input);
+StageWork PipelineWorkOf(const PredictionInput& input);
 
 // Predicts the time of a step (cluster/pipeline/step_time.h). Whatever the algorithm, the workers
 // of each stage are taken to sum whole gradients at the end of the step.

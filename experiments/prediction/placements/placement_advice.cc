@@ -115,7 +115,7 @@ absl::StatusOr<PlacementAdvice> AdvisePlacements(const PredictionInput& input) {
   context.activation_gb = input.model.activation_mb() / 1e3;
   context.seed = input.config.seed();
   ASSIGN_OR_RETURN(const PlacementCosts costs, PipelineCosts(input));
-  StepWork work = PipelineWorkOf(input);
+  StageWork work = PipelineWorkOf(input);
 
   PlacementAdvice advice;
   for (const std::string& name : Registry<Placement>::Global().Names()) {
