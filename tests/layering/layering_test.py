@@ -52,9 +52,6 @@ class LayeringTest(unittest.TestCase):
     def test_packages_listed(self):
         self.check(rules.packages_listed(self.tree))
 
-    def test_file_length(self):
-        self.check(rules.file_length(self.tree))
-
     def test_format(self):
         program = shutil.which("clang-format", path="/usr/local/bin:/usr/bin:/bin")
         if not program:

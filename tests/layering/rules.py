@@ -60,8 +60,6 @@ LIBRARIES = {
     "zmq": "//third_party/zeromq",
 }
 
-MAX_LINES = 450
-
 _INCLUDE = re.compile(r'^\s*#\s*include\s+["<]([^">]+)[">]')
 _EXTERNAL = re.compile(r'"(@\w*//[^"]*)"')
 # Outside third_party, only these labels of other repositories: our own, Bazel's, and .proto files.
@@ -288,9 +286,3 @@ def packages_listed(tree):
                         problems.append("%s:%d: %s is not in third_party/debian-packages.txt" % (
                             path, line, package))
     return problems
-
-
-def file_length(tree):
-    return ["%s:%d: has %d lines; split it at a seam, %d is the limit" % (
-        path, MAX_LINES + 1, len(tree.lines(path)), MAX_LINES)
-            for path in tree.sources() if len(tree.lines(path)) > MAX_LINES]

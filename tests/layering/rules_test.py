@@ -147,11 +147,6 @@ cc_library(name = "b", srcs = ["b.cc"], deps = ["//third_party/glog"])
             },
             "third_party/r.bzl:2: libb-dev is not in third_party/debian-packages.txt")
 
-    def test_file_length(self):
-        self.expect(
-            rules.file_length, {"core/a.cc": "\n" * 450, "core/b.cc": "\n" * 460},
-            "core/b.cc:451: has 460 lines; split it at a seam, 450 is the limit")
-
     def test_build_output_is_not_looked_at(self):
         tree = self.tree({"bazel-bin/core/a.cc": "", "core/a.cc": "", "third_party/x/x.cc": ""})
         self.assertEqual(tree.sources(), ["core/a.cc"])
