@@ -85,20 +85,6 @@ starling_library(
 )
 
 starling_library(
-    name = "run_place",
-    deps = [
-        "//core/config:text",
-        "//core/files:file_io",
-        "//experiments/launch",
-        "//experiments/launch:flags",
-        "//experiments/plan:experiment_cc_proto",
-        "//experiments/record:run_directory",
-        "//experiments/record/checkpoints:checkpoint_directory",
-        "//experiments/training/run:resume",
-    ],
-)
-
-starling_library(
     name = "stopper",
     deps = ["//experiments/launch", "//experiments/monitor", "//experiments/record:run_directory"],
 )
@@ -109,7 +95,6 @@ starling_library(
     alwayslink = True,
     deps = [
         ":commands",
-        ":run_place",
         ":stopper",
         "//comm/processes:left_out",
         "//core:status",
@@ -120,6 +105,7 @@ starling_library(
         "//experiments/launch:jobs",
         "//experiments/launch:keep_worker",
         "//experiments/launch:options",
+        "//experiments/launch:run_place",
         "//experiments/launch:tcp_workers",
         "//experiments/output:result_table",
         "//experiments/plan:plan_text",

@@ -54,6 +54,20 @@ starling_library(
 starling_test(name = "launch_test", deps = [":launch"])
 
 starling_library(
+    name = "run_place",
+    deps = [
+        ":flags",
+        ":launch",
+        "//core/config:text",
+        "//core/files:file_io",
+        "//experiments/plan:experiment_cc_proto",
+        "//experiments/record:run_directory",
+        "//experiments/record/checkpoints:checkpoint_directory",
+        "//experiments/training/run:resume",
+    ],
+)
+
+starling_library(
     name = "keep_worker",
     deps = [
         ":interrupt",

@@ -31,14 +31,14 @@
 #include "experiments/plan/plan.h"
 #include "experiments/record/digest_trail.h"
 #include "experiments/training/batch_loader.h"
+#include "experiments/training/checkpoint/checkpoint.h"
+#include "experiments/training/checkpoint/run_start.pb.h"
 #include "experiments/training/collectives.h"
 #include "experiments/training/evaluator.h"
 #include "experiments/training/features/remote_features.h"
 #include "experiments/training/gradient/step_gradient.h"
 #include "experiments/training/layer_problems.h"
 #include "experiments/training/pace/own_pace.h"
-#include "experiments/training/run/checkpoint.h"
-#include "experiments/training/run/run_start.pb.h"
 #include "optim/take_step.h"
 
 namespace starling {

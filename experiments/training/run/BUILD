@@ -1,31 +1,6 @@
-load("//core:library.bzl", "starling_library", "starling_proto", "starling_test")
+load("//core:library.bzl", "starling_library", "starling_test")
 
 package(default_visibility = ["//experiments:__subpackages__", "//tests:__subpackages__"])
-
-starling_library(
-    name = "checkpoint",
-    deps = [
-        ":run_start_cc_proto",
-        "//comm:communicator",
-        "//core:buffer",
-        "//core:layout",
-        "//core:state",
-        "//core:state_tensors",
-        "//core:status",
-        "//core/config:text",
-        "//core/device:host_state",
-        "//core/files:safetensors",
-        "//core/ops",
-        "//experiments/monitor",
-        "//experiments/plan",
-        "//experiments/record:era_log",
-        "//experiments/record/checkpoints:checkpoint_directory",
-        "//experiments/training:collectives",
-        "//experiments/training:evaluator",
-        "//models:model",
-        "//third_party/glog",
-    ],
-)
 
 starling_library(
     name = "state_fit",
@@ -137,10 +112,13 @@ starling_test(
 
 starling_library(
     name = "run_start",
-    deps = [":run_start_cc_proto", "//comm:communicator", "//core:buffer", "//core:status"],
+    deps = [
+        "//comm:communicator",
+        "//core:buffer",
+        "//core:status",
+        "//experiments/training/checkpoint:run_start_cc_proto",
+    ],
 )
-
-starling_proto(name = "run_start")
 
 starling_test(
     name = "run_start_test",

@@ -6,7 +6,7 @@
 #include "absl/status/statusor.h"
 #include "absl/types/span.h"
 #include "comm/communicator.h"
-#include "experiments/training/run/run_start.pb.h"
+#include "experiments/training/checkpoint/run_start.pb.h"
 
 namespace starling {
 

@@ -1,4 +1,4 @@
-#include "experiments/training/run/checkpoint.h"
+#include "experiments/training/checkpoint/checkpoint.h"
 
 #include <algorithm>
 #include <cmath>

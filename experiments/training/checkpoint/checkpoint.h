@@ -18,8 +18,8 @@
 //
 // (Young, "A first order approximation to the optimum checkpoint interval", 1974). One loss in
 // ten minutes is assumed.
-#ifndef EXPERIMENTS_TRAINING_RUN_CHECKPOINT_H_
-#define EXPERIMENTS_TRAINING_RUN_CHECKPOINT_H_
+#ifndef EXPERIMENTS_TRAINING_CHECKPOINT_CHECKPOINT_H_
+#define EXPERIMENTS_TRAINING_CHECKPOINT_CHECKPOINT_H_
 
 #include <cstdint>
 #include <functional>
@@ -33,9 +33,9 @@
 #include "experiments/monitor/monitor.h"
 #include "experiments/plan/plan.h"
 #include "experiments/record/checkpoints/checkpoint_directory.h"
+#include "experiments/training/checkpoint/run_start.pb.h"
 #include "experiments/training/collectives.h"
 #include "experiments/training/evaluator.h"
-#include "experiments/training/run/run_start.pb.h"
 #include "models/model.h"
 
 namespace starling {
@@ -120,4 +120,4 @@ CheckpointManifest ManifestOf(const Plan& plan, int64_t step);
 
 }  // namespace starling
 
-#endif  // EXPERIMENTS_TRAINING_RUN_CHECKPOINT_H_
+#endif  // EXPERIMENTS_TRAINING_CHECKPOINT_CHECKPOINT_H_

@@ -1,4 +1,4 @@
-#include "experiments/commands/run_place.h"
+#include "experiments/launch/run_place.h"
 
 #include <filesystem>
 #include <system_error>

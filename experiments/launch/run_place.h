@@ -1,6 +1,6 @@
 // Where a training writes its results, and the checkpoint that it goes on from.
-#ifndef EXPERIMENTS_COMMANDS_RUN_PLACE_H_
-#define EXPERIMENTS_COMMANDS_RUN_PLACE_H_
+#ifndef EXPERIMENTS_LAUNCH_RUN_PLACE_H_
+#define EXPERIMENTS_LAUNCH_RUN_PLACE_H_
 
 #include <memory>
 #include <optional>
@@ -52,4 +52,4 @@ absl::Status CheckCanMeet(const RunPlaceOptions& options, const RunPlace& place,
 
 }  // namespace starling
 
-#endif  // EXPERIMENTS_COMMANDS_RUN_PLACE_H_
+#endif  // EXPERIMENTS_LAUNCH_RUN_PLACE_H_
