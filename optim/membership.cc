@@ -7,6 +7,7 @@
 #include "absl/strings/string_view.h"
 #include "absl/types/span.h"
 #include "comm/communicator.h"
+#include "comm/streams.h"
 #include "core/status.h"
 #include "glog/logging.h"
 #include "topology/analysis/analysis.h"
@@ -14,8 +15,6 @@
 
 namespace starling {
 namespace {
-
-constexpr uint16_t kHandOverStream = 0xfffe;
 
 // Sends all state that it is shown, or replaces it by what it receives.
 class HandOver final : public StateVisitor {

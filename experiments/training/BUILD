@@ -31,7 +31,13 @@ starling_test(
 
 starling_library(
     name = "collectives",
-    deps = ["//comm:communicator", "//core:buffer", "//core:layout", "//core:status"],
+    deps = [
+        "//comm:communicator",
+        "//comm:streams",
+        "//core:buffer",
+        "//core:layout",
+        "//core:status",
+    ],
 )
 
 starling_test(
@@ -85,6 +91,7 @@ starling_library(
         ":layer_problems",
         "//cluster/pipeline:half_passes",
         "//comm:communicator",
+        "//comm:streams",
         "//comm:sub_communicator",
         "//core:state",
         "//core:status",

@@ -10,6 +10,7 @@
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
 #include "comm/communicator.h"
+#include "comm/streams.h"
 #include "core/buffer.h"
 #include "core/layout.h"
 
@@ -19,11 +20,9 @@ namespace starling {
 // that of an exchange: a member has failed, or has not answered within the deadline.
 class Collectives {
  public:
-  static constexpr uint16_t kStream = 0xffff;
-
   // At first all workers are members. `comm` is not owned. `deadline` is that of each exchange, and
   // `stream` names the messages.
-  Collectives(Communicator* comm, absl::Duration deadline, uint16_t stream = kStream);
+  Collectives(Communicator* comm, absl::Duration deadline, uint16_t stream = kCollectivesStream);
 
   // From now on only these workers are members. This one is among them, and ranks are sorted.
   void SetMembers(std::vector<int> ranks);

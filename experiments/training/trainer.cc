@@ -8,6 +8,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/types/span.h"
+#include "comm/streams.h"
 #include "core/device/host_state.h"
 #include "core/ops/ops.h"
 #include "core/random/random.h"
@@ -21,9 +22,6 @@
 
 namespace starling {
 namespace {
-
-// Names the sums between workers with the same stage. Those of all workers have another stream.
-constexpr uint16_t kStageStream = 0xfff8;
 
 absl::Duration DeadlineOf(const Plan& plan) {
   return absl::Seconds(plan.config.mixing().timeout_seconds());
@@ -47,7 +45,8 @@ Trainer::Trainer(const Plan* plan, Communicator* comm, Monitor* monitor, RunStar
     }
     same_stage[place.replica] = comm->rank();
     stage_comm_ = std::make_unique<SubCommunicator>(comm, place.replica, std::move(same_stage));
-    same_stage_ = std::make_unique<Collectives>(stage_comm_.get(), DeadlineOf(*plan), kStageStream);
+    same_stage_ =
+        std::make_unique<Collectives>(stage_comm_.get(), DeadlineOf(*plan), kSameStageStream);
   }
   worker_ = WorkerOf(*plan, stage_comm_ == nullptr ? comm : stage_comm_.get());
   if (plan->config.train().has_sync_seconds()) {

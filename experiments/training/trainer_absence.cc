@@ -4,17 +4,13 @@
 #include <vector>
 
 #include "absl/types/span.h"
+#include "comm/streams.h"
 #include "core/status.h"
 #include "experiments/training/check_layouts.h"
 #include "experiments/training/trainer.h"
 #include "optim/membership.h"
 
 namespace starling {
-namespace {
-
-constexpr uint16_t kReturnStream = 0xfffd;
-
-}  // namespace
 
 absl::Status Trainer::StartMembers() {
   const int64_t step = start_.step();

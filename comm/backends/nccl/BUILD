@@ -7,6 +7,7 @@ starling_library(
     target_compatible_with = CUDA_ONLY,
     deps = [
         "//comm:communicator",
+        "//comm:streams",
         "//comm/processes:process_group",
         "//core:status",
         "//core/device",
@@ -56,6 +57,7 @@ starling_library(
         "//comm:backend",
         "//comm:communicator",
         "//comm:stage_streams",
+        "//comm:streams",
         "//comm/backends/tcp",
         "//comm/processes:gathering",
         "//comm/processes:launch_environment",

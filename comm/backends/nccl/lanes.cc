@@ -10,6 +10,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "comm/streams.h"
 #include "core/status.h"
 #include "glog/logging.h"
 
@@ -17,9 +18,6 @@ namespace starling {
 namespace {
 
 using SteadyClock = std::chrono::steady_clock;
-
-// Names the messages by which workers tell each other how to connect their cards.
-constexpr uint16_t kIdStream = 0xfff7;
 
 // The blocks of a lane's kernels. Each of them fills a multiprocessor of the card, even while it
 // waits for another card. So there must be room for all lanes beside what the worker computes.
@@ -128,7 +126,7 @@ absl::Status Lanes::Connect(Lane* lane, absl::Duration patience) {
   }
   uint64_t number = 0;  // stands for these workers
   for (int worker : lane->workers) number = number * 1'000'003 + static_cast<uint64_t>(worker) + 1;
-  const MessageKey key{kIdStream, static_cast<int64_t>(number), lane->one_way, 0};
+  const MessageKey key{kNcclIdStream, static_cast<int64_t>(number), lane->one_way, 0};
   const Buffer message{&id, sizeof(id), DType::kByte, Place::kHost};
   std::vector<Send> sends;
   std::vector<Receive> receives;

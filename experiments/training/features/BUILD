@@ -6,6 +6,7 @@ starling_library(
     name = "remote_features",
     deps = [
         "//comm:communicator",
+        "//comm:streams",
         "//core:buffer",
         "//core:status",
         "//core/ops",

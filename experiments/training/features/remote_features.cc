@@ -5,6 +5,7 @@
 
 #include "absl/types/span.h"
 #include "comm/communicator.h"
+#include "comm/streams.h"
 #include "core/buffer.h"
 #include "core/ops/ops.h"
 #include "core/status.h"
@@ -14,7 +15,6 @@
 namespace starling {
 namespace {
 
-constexpr uint16_t kStream = 0xfffa;
 enum Bucket { kNodes, kFeatures };
 
 int FieldOf(const DataSpec& spec, const std::string& name) {
@@ -57,7 +57,7 @@ template <typename Value>
 absl::Status RemoteFeatures::Exchange(int64_t round, int bucket, std::vector<Value> Peer::*out,
                                       std::vector<Value> Peer::*in, std::vector<int64_t>* counts) {
   Communicator* comm = collectives_->comm();
-  const MessageKey key{kStream, round, bucket, 0};
+  const MessageKey key{kRemoteFeaturesStream, round, bucket, 0};
   std::vector<Send> sends;
   std::vector<Receive> receives;
   for (int rank : members_) {

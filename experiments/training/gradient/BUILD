@@ -50,6 +50,7 @@ starling_library(
     name = "loss_scale",
     deps = [
         "//comm:communicator",
+        "//comm:streams",
         "//core:buffer",
         "//core:state",
         "//core:status",
@@ -77,6 +78,7 @@ starling_library(
         ":target_weights",
         "//cluster/pipeline:half_passes",
         "//comm:communicator",
+        "//comm:streams",
         "//core:buffer",
         "//core:state",
         "//core:status",

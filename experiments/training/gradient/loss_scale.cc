@@ -2,16 +2,12 @@
 
 #include <algorithm>
 
+#include "comm/streams.h"
 #include "core/device/arena.h"
 #include "core/ops/ops.h"
 #include "core/status.h"
 
 namespace starling {
-namespace {
-
-constexpr uint16_t kStream = 0xfffc;
-
-}  // namespace
 
 absl::StatusOr<std::unique_ptr<LossScale>> LossScale::Create(Communicator* comm, DType type,
                                                              absl::Duration deadline) {
@@ -45,7 +41,8 @@ absl::Status LossScale::StartSum(int64_t step, absl::Span<const int> group) {
   options.traffic = Traffic::kMeasurement;
   options.deadline = deadline_;
   const Buffer sum = AsBuffer(absl::MakeSpan(&state_[kSum], 1));
-  ASSIGN_OR_RETURN(sum_, comm_->AllReduceSum(group, {kStream, step / kWindow, 0, 0}, sum, options));
+  ASSIGN_OR_RETURN(
+      sum_, comm_->AllReduceSum(group, {kLossScaleStream, step / kWindow, 0, 0}, sum, options));
   return absl::OkStatus();
 }
 

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "absl/memory/memory.h"
+#include "comm/streams.h"
 #include "core/device/arena.h"
 #include "core/ops/ops.h"
 #include "core/random/random.h"
@@ -13,8 +14,6 @@
 
 namespace starling {
 namespace {
-
-constexpr uint16_t kSharedStream = 15, kNormStream = 0xfff9;
 
 // Returns the number under which a micro-batch draws its dropout masks, which are its own. The
 // micro-batch's number is in the high bits.
@@ -183,7 +182,7 @@ absl::Status StepGradient::SumOverStages(int64_t step) {
     std::sort(group.begin(), group.end());
     ASSIGN_OR_RETURN(
         sums.emplace_back(),
-        parts_.comm->AllReduceSum(group, {kSharedStream, step, tensor.number, 0},
+        parts_.comm->AllReduceSum(group, {kSharedTensorStream, step, tensor.number, 0},
                                   parts_.g.Slice(tensor.offset, tensor.count), options));
   }
   for (const auto& sum : sums) RETURN_IF_ERROR(sum->Wait());
@@ -208,7 +207,7 @@ absl::Status StepGradient::ClipAll(int64_t step) {
   ExchangeOptions options;
   options.deadline = parts_.worker->mixing.deadline;
   ASSIGN_OR_RETURN(auto sum,
-                   parts_.comm->AllReduceSum(group, {kNormStream, step, 0, 0},
+                   parts_.comm->AllReduceSum(group, {kGradientNormStream, step, 0, 0},
                                              AsBuffer(absl::MakeSpan(&squares, 1)), options));
   RETURN_IF_ERROR(sum->Wait());
   if (std::sqrt(squares) > limit) ops::Scale(limit / std::sqrt(squares), parts_.g);

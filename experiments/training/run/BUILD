@@ -114,6 +114,7 @@ starling_library(
     name = "run_start",
     deps = [
         "//comm:communicator",
+        "//comm:streams",
         "//core:buffer",
         "//core:status",
         "//experiments/training/checkpoint:run_start_cc_proto",

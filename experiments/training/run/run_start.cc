@@ -3,13 +3,13 @@
 #include <string>
 #include <vector>
 
+#include "comm/streams.h"
 #include "core/buffer.h"
 #include "core/status.h"
 
 namespace starling {
 namespace {
 
-constexpr uint16_t kStartStream = 0xfffb;
 // The most bytes that a message can have. A path has at most 4096 bytes on Linux.
 constexpr int64_t kMostBytes = 3 * 4096;
 
@@ -21,7 +21,7 @@ absl::StatusOr<RunStart> ShareStart(const RunStart& start, absl::Span<const int>
   const bool leads = comm->rank() == lead;
   std::string bytes = start.SerializeAsString();
   if (!leads) bytes.resize(kMostBytes);
-  const MessageKey key{kStartStream, 0, 0, 0};
+  const MessageKey key{kRunStartStream, 0, 0, 0};
   const Buffer message{bytes.data(), static_cast<int64_t>(bytes.size()), DType::kByte,
                        Place::kHost};
   std::vector<Send> sends;
