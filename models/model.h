@@ -194,6 +194,9 @@ class Model {
   // under all names.
   virtual std::map<std::string, std::string> other_names() const { return {}; }
 
+  // Returns whether the model cannot compute on a GPU.
+  virtual bool host_only() const { return false; }
+
   // Deprecated, and for ForwardBackward only: whom it calls between the passes, and by what it
   // multiplies the loss whose gradient it computes.
   void set_forward_done(std::function<void()> call) { forward_done_ = std::move(call); }

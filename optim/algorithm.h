@@ -2,7 +2,7 @@
 // them with others, and what state that takes. An algorithm is plain code for one worker. It knows
 // neither the backend nor the model, and it works over every topology that its facts allow.
 //
-// The trainer drives each step by these calls:
+// The engine (engine.h) drives each step by these calls:
 //
 //   OnStepBegin(info)          starts the exchanges that the step needs and that are not under way
 //   The model computes its forward and backward pass. For each bucket, in order:
@@ -106,6 +106,18 @@ struct AlgorithmFacts {
   // If its config has an enum field whose values are variants of the method, such as gossip's
   // order, set that field. Predictions then compare all variants.
   const google::protobuf::FieldDescriptor* variants = nullptr;
+
+  // If it cannot work on parameters in GPU memory, set this.
+  bool host_only = false;
+
+  // Whether it honours mixing.rounds. Set it if that differs from takes_compressor.
+  std::optional<bool> takes_rounds;
+  bool TakesRounds() const { return takes_rounds.value_or(takes_compressor); }
+
+  // If it exchanges anything but whole buckets, or looks at all tensors of a worker at once, say so
+  // in a clause. It is then refused for pipeline replicas that are cut differently
+  // (Worker::same_layout).
+  absl::string_view needs_same_layout;
 
   // Deprecated spellings of `exchange`, which CurrentFacts translates.
   using Launch = Moment;

@@ -47,6 +47,9 @@ class Optimizer {
   virtual bool is_plain() const { return !has_momentum(); }
   virtual bool has_momentum() const { return true; }  // Deprecated: override is_plain.
 
+  // Returns whether it cannot update parameters in GPU memory.
+  virtual bool host_only() const { return false; }
+
   // Returns a sentence about how the tensors of `layout` are treated, or nothing if the rule is the
   // same for all of them. Users read it before their run begins.
   virtual std::string Note(const Layout&) const { return ""; }

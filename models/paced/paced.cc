@@ -125,6 +125,7 @@ class Paced final : public Model {
   }
 
   const Layout& layout() const override { return layout_; }
+  bool host_only() const override { return true; }
 
   absl::Status Initialize(uint64_t stream, Buffer x) override {
     RETURN_IF_ERROR(Check("x", x));

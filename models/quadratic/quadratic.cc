@@ -87,6 +87,7 @@ class Quadratic final : public Model {
         layout_(MakeLayout(std::move(tensors), context.bucket_bytes, SizeOf(dtype_))) {}
 
   const Layout& layout() const override { return layout_; }
+  bool host_only() const override { return true; }
 
   // Draws N(0, 1) in the order of the coordinates, however they are cut into tensors.
   absl::Status Initialize(uint64_t stream, Buffer x) override {

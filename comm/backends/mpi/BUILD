@@ -29,6 +29,7 @@ plugin_library(
     test_deps = ["//comm/testing:backend_conformance"],
     deps = [
         ":transport",
+        "//comm:backend_facts",
         "//comm/processes:launch_environment",
         "//comm/processes:mpi_world",
         "//comm/processes:process_group",

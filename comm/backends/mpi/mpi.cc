@@ -8,6 +8,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "comm/backend.h"
+#include "comm/backend_facts.h"
 #include "comm/backends/mpi/group_sum.h"
 #include "comm/backends/mpi/mpi.pb.h"
 #include "comm/backends/mpi/transport.h"
@@ -141,6 +142,13 @@ STARLING_REGISTER_PLUGIN(Backend, Mpi, MpiConfig,
                          PluginFacts{
                              "mpi",
                              "workers are MPI processes, on one machine or on many (Open MPI)"});
+
+[[maybe_unused]] const bool declared = [] {
+  BackendFacts facts;
+  facts.needs_launcher = true;
+  facts.writes_at_rank_0 = true;
+  return DeclareBackend("mpi", facts);
+}();
 
 }  // namespace
 }  // namespace starling

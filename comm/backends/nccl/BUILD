@@ -16,6 +16,14 @@ starling_library(
     ],
 )
 
+starling_library(
+    name = "facts",
+    hdrs = [],
+    visibility = ["//experiments:__subpackages__"],
+    deps = ["//comm:backend_facts"],
+    alwayslink = True,
+)
+
 # In programs without CUDA it only says what it needs. It makes backend "tcp" by its name, so a program
 # that links this one links that one too.
 plugin_library(
@@ -27,7 +35,7 @@ plugin_library(
     interface = "//comm:backend",
     tags = ["mpi"],  # which starts it
     test_deps = ["//comm/backends/tcp", "//core/device"],
-    deps = with_cuda([
+    deps = [":facts"] + with_cuda([
         ":lanes",
         "//comm:communicator",
         "//comm:stage_streams",
@@ -53,6 +61,7 @@ starling_library(
     target_compatible_with = WITHOUT_CUDA,
     visibility = ["//tests/gpu:__pkg__"],
     deps = [
+        ":facts",
         ":nccl_cc_proto",
         "//comm:backend",
         "//comm:communicator",

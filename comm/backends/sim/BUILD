@@ -72,6 +72,7 @@ plugin_library(
         ":world",
         "//cluster",
         "//cluster:simulation_facts",
+        "//comm:backend_facts",
         "//comm:first_cause",
         "//core:status",
         "//third_party/glog",

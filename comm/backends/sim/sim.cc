@@ -9,6 +9,7 @@
 #include "cluster/cluster.h"
 #include "cluster/simulation_facts.h"
 #include "comm/backend.h"
+#include "comm/backend_facts.h"
 #include "comm/backends/sim/computing.h"
 #include "comm/backends/sim/engine.h"
 #include "comm/backends/sim/network.h"
@@ -191,6 +192,12 @@ STARLING_REGISTER_PLUGIN(Backend, Sim, SimConfig,
                                      "workers live in virtual time on a cluster that need not "
                                      "exist; with numbers or without"});
 [[maybe_unused]] const bool declared = DeclareSimulation(&FactsOf);
+
+[[maybe_unused]] const bool declared_backend = [] {
+  BackendFacts facts;
+  facts.simulated = true;
+  return DeclareBackend("sim", facts);
+}();
 
 }  // namespace
 }  // namespace starling

@@ -59,6 +59,7 @@ plugin_library(
     deps = [
         ":introduction",
         ":transport",
+        "//comm:backend_facts",
         "//comm:mailbox",
         "//comm/processes:gathering",
         "//comm/processes:launch_environment",

@@ -10,6 +10,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "comm/backend.h"
+#include "comm/backend_facts.h"
 #include "comm/backends/tcp/introduction.h"
 #include "comm/backends/tcp/transport.h"
 #include "comm/processes/gathering.h"
@@ -154,6 +155,13 @@ STARLING_REGISTER_PLUGIN(Backend, Tcp, Empty,
                          PluginFacts{"tcp",
                                      "workers are processes that find each other over TCP; the run "
                                      "can survive lost ones"});
+
+[[maybe_unused]] const bool declared = [] {
+  BackendFacts facts;
+  facts.needs_launcher = true;
+  facts.fault_tolerant = true;
+  return DeclareBackend("tcp", facts);
+}();
 
 }  // namespace
 }  // namespace starling

@@ -6,6 +6,7 @@ plugin_library(
     interface = "//comm:backend",
     test_deps = ["//comm/testing:backend_conformance", "//core:status"],
     deps = [
+        "//comm:backend_facts",
         "//comm:first_cause",
         "//comm:mailbox",
         "//core:clock",

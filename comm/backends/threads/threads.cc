@@ -11,6 +11,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "comm/backend.h"
+#include "comm/backend_facts.h"
 #include "comm/backends/threads/threads.pb.h"
 #include "comm/first_cause.h"
 #include "comm/mailbox.h"
@@ -135,6 +136,14 @@ STARLING_REGISTER_PLUGIN(Backend, Threads, ThreadsConfig,
                          PluginFacts{"threads",
                                      "workers are threads of one process; any number on any "
                                      "number of cores, or on one GPU"});
+
+BackendFacts FactsOf(const ThreadsConfig& config) {
+  BackendFacts facts;
+  facts.on_gpu = config.device() != "cpu";
+  facts.gpu_field = "device";
+  return facts;
+}
+[[maybe_unused]] const bool declared = DeclareBackend("threads", &FactsOf);
 
 }  // namespace
 }  // namespace starling

@@ -85,6 +85,7 @@ class ConsensusControl final : public AlgorithmBase {
     facts.exchange.at_least = true;
     facts.takes_new_parameters = true;
     facts.takes_membership = true;
+    if (max_rounds_ > 1) facts.needs_same_layout = "it measures the consensus distance";
     return facts;
   }
 

@@ -62,6 +62,13 @@ class Diloco final : public AlgorithmBase {
     facts.own_pace = config_.delay() == 0;  // The delay counts steps of all workers.
     facts.state_is_shared = true;
     facts.usual_every_steps = config_.outer_momentum() > 0 ? "30 to 500" : "4 or more";
+    if (config_.fragments() > 1 || config_.outer_clip_norm() > 0) {
+      facts.needs_same_layout = "fragments and outer_clip_norm look at all layers of a worker";
+    } else if (weighs()) {
+      facts.needs_same_layout =
+          "norm_penalty exchanges norms, and replicas that are cut in different ways can exchange "
+          "nothing but parameters";
+    }
     return facts;
   }
 

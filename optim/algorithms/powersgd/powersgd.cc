@@ -110,6 +110,8 @@ class PowerSgd final : public AlgorithmBase {
     facts.takes_membership = true;
     facts.state_is_shared = true;  // When workers return, e_i is 0.
     facts.equals_mean_gradient = true;
+    facts.host_only = true;
+    facts.needs_same_layout = "it exchanges low-rank factors";
     return facts;
   }
 

@@ -105,6 +105,7 @@ class Muon final : public Optimizer {
       : config_(config), rest_(std::move(rest)), newton_schulz_(IterationOf(config.form())) {}
 
   double lr() const override { return config_.lr(); }
+  bool host_only() const override { return true; }
 
   std::string Note(const Layout& layout) const override {
     int matrices = 0;
