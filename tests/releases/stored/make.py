@@ -1,0 +1,317 @@
+"""Makes <release>.tar.xz: runs and sweeps as a released binary stores them.
+
+    git worktree add /tmp/release 09275f9 && (cd /tmp/release && ./bazelw build //experiments:starling)
+    unshare --map-root-user --uts python3 make.py 09275f9 /tmp/release/bazel-bin/experiments/starling
+
+The UTS namespace lets the script hide the host name, which is part of sealed checkpoint manifests.
+cases.json in the archive has the flags of each case, and the results that the release itself
+reached when it resumed a copy. Archives of past releases are never made again.
+"""
+
+import json
+import os
+import re
+import shutil
+import signal
+import socket
+import struct
+import subprocess
+import sys
+import tarfile
+import tempfile
+import time
+import zlib
+from collections.abc import Callable, Sequence
+from pathlib import Path
+from typing import Any
+
+HERE = Path(__file__).resolve().parent
+CPU = "--cpu=avx2"
+LONGER = "--set=train.max_steps=24"
+
+BOWL = 'model { name: "quadratic" config { tensors: 2 } } dataset { name: "no_data" }\n'
+PACED = """model { name: "paced" config { parameters: 8 tensors: 2 forward_ms: 5 backward_ms: 5 } }
+dataset { name: "no_data" }
+"""
+MLP = 'model { name: "mlp" config { hidden: [4, 4] } }\n'
+RING = 'topology { name: "ring" }\n'
+TABLE = """dataset { name: "tensor_file" config {
+  field { name: "x" train: "table.csv:a,b,c" } field { name: "label" train: "table.csv:label" } } }
+"""
+ARRAYS = """dataset { name: "tensor_file" config {
+  field { name: "x" train: "x.npy" } field { name: "label" train: "y.npy" } } }
+"""
+IMAGES = """model { name: "logistic_regression" }
+dataset { name: "imagefolder" config {
+  dir: "pictures" train_crop: 2 eval_resize: 2 eval_crop: 2 validation_fraction: 0.25 } }
+"""
+PYTHON = """model { name: "python" config { file: "net.py" net: "Net()" } }
+dataset { name: "python" config {
+  file: "net.py" train: "points(80, 0)" test: "points(16, 80)" validation_share: 0.2 } }
+"""
+
+
+def train(more: str = "", steps: int = 10) -> str:
+    """Ten steps end between two averages of the local methods."""
+    return f"workers: 4 train {{ local_batch_size: 2 max_steps: {steps} {more} }}\n"
+
+
+def algorithm(name: str, config: str = "") -> str:
+    return f'algorithm {{ name: "{name}" config {{ {config} }} }}\n'
+
+
+TRAIL = train("digest_every_steps: 5")
+RUNS = {
+    "gossip": BOWL + RING + TRAIL + 'optimizer { name: "accum_adam" }',
+    "stale": BOWL + RING + TRAIL + "mixing { staleness: 2 gamma: 0.25 }",
+    "allreduce": BOWL + TRAIL + algorithm("allreduce") + 'optimizer { name: "adam" }',
+    "osgp": BOWL + TRAIL + algorithm("osgp") + 'topology { name: "exponential" }',
+    "tracking": BOWL + RING + TRAIL + algorithm("gradient_tracking"),
+    "leave": BOWL + RING + TRAIL + "faults { leave { worker: 2 at_step: 4 return_at_step: 14 } }",
+    "images": IMAGES + RING + train(),
+}
+RUNS_OF = {
+    "4f9cbba": {
+        "local_sgd": BOWL + TRAIL + algorithm("local_sgd", "local_steps: 3"),
+        "local_sgd_default": BOWL + TRAIL + algorithm("local_sgd") + "mixing { precision: F16 }",
+        "slowmo": BOWL + TRAIL + algorithm("slowmo", "local_steps: 4"),
+        "diverging": BOWL + RING + TRAIL + 'optimizer { name: "adamw" } mixing { staleness: 2 }',
+        "epochs": BOWL.replace('"no_data"', '"no_data" config { examples: 24 }')
+        + RING
+        + train("continue_from_average: true"),
+        "labels_from_1": MLP + ARRAYS + RING + train(),
+        "micro_batches": IMAGES + RING + train("micro_batches: 2"),
+    },
+    "09275f9": {
+        "local_sgd": BOWL + TRAIL + algorithm("local_sgd") + "mixing { every_steps: 3 }",
+        "diloco": BOWL + TRAIL + algorithm("diloco", "delay: 2") + "mixing { every_steps: 3 }",
+        "choco": BOWL + RING + TRAIL + 'mixing { compressor { name: "sign" } gamma: 0.2 }',
+        "python": PYTHON + RING + train("eval_every_steps: 4"),
+        "table": MLP + TABLE + RING + train("eval_every_steps: 4"),
+        "stages": MLP
+        + TABLE
+        + algorithm("allreduce")
+        + train("micro_batches: 2")
+        + "pipeline { stages: 2 }",
+    },
+}
+ARMS = (
+    BOWL
+    + RING
+    + train()
+    + """mixing { every_steps: 2 }
+arm { name: "gossip" }
+arm { name: "local" set: "algorithm.name=local_sgd" }"""
+)
+SMALL = [
+    '--set=model={name: "quadratic"}',
+    '--set=dataset={name: "no_data"}',
+    '--set=partition={name: "iid"}',
+    '--set=schedule={name: "constant"}',
+    "--set=workers=4",
+    "--set=mixing.every_steps=4",
+    "--set=train.max_steps=10",
+]
+RATES = 'axis { path: "optimizer.config.lr" values: ["0.01", "0.03"] }'
+SWEEPS = {"grid": f"base {{ {BOWL}{RING}{train()} }} {RATES} seeds: 2"}
+SWEEPS_OF = {
+    "4f9cbba": {
+        "intervals": f"base {{ {BOWL}{algorithm('local_sgd')}{train()} }}"
+        + 'axis { path: "algorithm.config.local_steps" values: ["2", "5"] }',
+        "methods": f"base {{ {BOWL}{RING}{train()} mixing {{ every_steps: 2 }} }}"
+        + """arm { label: "gossip" }
+        arm { label: "local" set: "algorithm.name=local_sgd" }
+        arm { label: "slowmo" set: "algorithm.name=slowmo" }""",
+    },
+    "09275f9": {
+        "recipes": f"base {{ {BOWL}{train(steps=20)} partition {{ name: 'iid' }} }}"
+        + """arm { name: "diloco" base_file: "methods/diloco" }
+        arm { name: "sparta" base_file: "methods/sparta" }
+        arm { name: "slowmo" base_file: "methods/slowmo" set: "mixing.every_steps=5" }""",
+    },
+}
+HALF = f"base {{ {PACED}{RING}{train(steps=40)} }} seeds: 3"
+LOST = (
+    PACED
+    + RING
+    + train(steps=60)
+    + """min_workers: 2 backend { name: "tcp" }
+mixing { timeout_seconds: 8 } checkpoint { every_steps: 10 keep: 1 }"""
+)
+
+
+def png(pixels: bytes) -> bytes:
+    """Returns an RGB image of 4 x 4 pixels."""
+
+    def chunk(kind: bytes, body: bytes) -> bytes:
+        crc = zlib.crc32(kind + body)
+        return struct.pack(">I", len(body)) + kind + body + struct.pack(">I", crc)
+
+    rows = b"".join(b"\0" + pixels[i : i + 12] for i in range(0, 48, 12))
+    return (
+        b"\x89PNG\r\n\x1a\n"
+        + chunk(b"IHDR", struct.pack(">IIBBBBB", 4, 4, 8, 2, 0, 0, 0))
+        + chunk(b"IDAT", zlib.compress(rows))
+        + chunk(b"IEND", b"")
+    )
+
+
+def npy(code: str, shape: tuple[int, ...], values: Sequence[float]) -> bytes:
+    """Returns an array of float32 (struct's code f) or int64 (q)."""
+    kind = "<f4" if code == "f" else "<i8"
+    header = f"{{'descr': '{kind}', 'fortran_order': False, 'shape': {shape}, }}".ljust(117) + "\n"
+    return b"\x93NUMPY\1\0v\0" + header.encode() + struct.pack(f"<{len(values)}{code}", *values)
+
+
+def write_inputs() -> None:
+    shutil.copy(HERE / "inputs/net.py", ".")
+    rows = [(i % 7 - 3, i % 5 - 2, i % 3 - 1) for i in range(80)]
+    lines = [f"{a / 4},{b / 4},{c / 4},{int(a + b + c > 0)}\n" for a, b, c in rows]
+    Path("table.csv").write_text("a,b,c,label\n" + "".join(lines))
+    Path("x.npy").write_bytes(npy("f", (80, 3), [value / 4 for row in rows for value in row]))
+    Path("y.npy").write_bytes(npy("q", (80,), [1 + (sum(row) > 0) for row in rows]))
+    for split, count in (("train", 8), ("val", 2), ("test", 3)):
+        for label in range(2):
+            folder = Path(f"pictures/{split}/class{label}")
+            folder.mkdir(parents=True)
+            for i in range(count):
+                pixels = bytes((37 * k * (i + count) + 90 * label) % 256 for k in range(48))
+                (folder / f"{i}.png").write_bytes(png(pixels))
+
+
+def result_of(run: Path) -> dict[str, Any]:
+    summary = json.loads((run / "summary.json").read_text())
+    return {key: summary[key] for key in ("steps", "eval_loss", "state_digest")}
+
+
+def wait_for(condition: Callable[[], object]) -> None:
+    deadline = time.monotonic() + 120
+    while not condition():
+        if time.monotonic() > deadline:
+            raise TimeoutError
+        time.sleep(0.002)
+
+
+class Maker:
+    def __init__(self, binary: str) -> None:
+        self.binary = binary
+        self.cases: dict[str, dict[str, Any]] = {"runs": {}, "sweeps": {}}
+
+    def start(self, *words: str) -> "subprocess.Popen[bytes]":
+        return subprocess.Popen([self.binary, *words, CPU], stdout=subprocess.DEVNULL)
+
+    def call(self, *words: str) -> None:
+        if self.start(*words).wait() != 0:
+            raise RuntimeError(f"failed: {words}")
+
+    def resume_copy(self, name: str, flags: list[str], more: list[str]) -> None:
+        shutil.copytree(name, "copy")
+        self.call("train", *flags, "--run_dir=copy", "--resume", *more)
+        results = {
+            os.path.relpath(path.parent, "copy"): result_of(path.parent)
+            for path in sorted(Path("copy").glob("**/summary.json"))
+        }
+        self.cases["runs"][name] = {"flags": flags, "resume_flags": more, "resumed": results}
+        shutil.rmtree("copy")
+
+    def run(self, name: str, flags: list[str]) -> None:
+        self.call("train", *flags, f"--run_dir={name}")
+        self.resume_copy(name, flags, [LONGER])
+
+    def stopped_run(self, name: str, flags: list[str]) -> None:
+        process = self.start("train", *flags, f"--run_dir={name}")
+        wait_for(lambda: list(Path(name).glob("checkpoints/last_checkpoint")))
+        process.terminate()
+        process.wait()
+        self.resume_copy(name, flags, [])
+
+    def run_with_lost_worker(self, name: str, flags: list[str]) -> None:
+        """Starts four workers as a launcher does, and kills the last one with its parent."""
+        workers = [
+            subprocess.Popen(
+                [self.binary, "train", *flags, f"--run_dir={name}", CPU],
+                env=dict(os.environ, PMI_RANK=str(rank), PMI_SIZE="4"),
+            )
+            for rank in range(4)
+        ]
+        wait_for(lambda: list(Path(name).glob("checkpoints/last_checkpoint")))
+        children = Path(f"/proc/{workers[3].pid}/task/{workers[3].pid}/children").read_text()
+        for pid in [workers[3].pid, *map(int, children.split())]:
+            os.kill(pid, signal.SIGKILL)
+        if [worker.wait() for worker in workers[:3]] != [0, 0, 0]:
+            raise RuntimeError("the run did not survive")
+        shutil.rmtree(f"{name}/workers")  # addresses and the shared secret
+        recorded = [f"--config={name}/config.textproto", '--set=backend={name: "threads"}']
+        self.resume_copy(name, recorded, ["--set=train.max_steps=70"])
+
+    def sweep(self, name: str, text: str, stop: bool = False) -> None:
+        Path(f"{name}.sweep").write_text(f'name: "{name}"\n{text}\n')
+        words = ["sweep", f"--config={name}.sweep", "--jobs=1"]
+        if stop:
+            process = self.start(*words)
+            wait_for(lambda: len(list(Path().glob(f"sweeps/{name}-*/runs/*/metrics.jsonl"))) > 1)
+            process.terminate()
+            process.wait()
+        else:
+            self.call(*words)
+        (directory,) = Path("sweeps").glob(f"{name}-*")
+        shutil.copytree(directory, "copy")
+        self.call(*words, "--sweep_dir=copy", "--resume")
+        results = {run.name: result_of(run) for run in sorted(Path("copy/runs").iterdir())}
+        self.cases["sweeps"][name] = {"directory": str(directory), "resumed": results}
+        shutil.rmtree("copy")
+
+
+def config(name: str, text: str) -> list[str]:
+    Path(f"{name}.textproto").write_text(f'name: "{name}"\n{text}\n')
+    return [f"--config={name}.textproto"]
+
+
+def anonymize(binary: str) -> None:
+    """Removes reports and this machine's paths, none of which lie in files with a checksum."""
+    for folder in [*Path().glob("**/figures"), *Path().glob("**/__pycache__")]:
+        shutil.rmtree(folder)
+    for path in list(Path().glob("**/report.html")):
+        path.unlink()
+    for path in sorted(Path().glob("**/*")):
+        if path.is_dir():
+            continue
+        before = path.read_bytes()
+        after = before.replace(binary.encode(), b"starling").replace(os.getcwdb(), b".")
+        after = re.sub(rb'"kernel": "[^"]*"', b'"kernel": "Linux"', after)
+        if after != before and "checkpoints" in path.parts:
+            raise RuntimeError(f"{path} names this machine")
+        path.write_bytes(after)
+
+
+def without_owner(entry: tarfile.TarInfo) -> tarfile.TarInfo:
+    entry.uid = entry.gid = entry.mtime = 0
+    entry.uname = entry.gname = ""
+    return entry
+
+
+def main(release: str, binary: str) -> None:
+    socket.sethostname("localhost")
+    maker = Maker(binary)
+    write_inputs()
+    for name, text in {**RUNS, **RUNS_OF[release], "arms": ARMS}.items():
+        maker.run(name, config(name, text))
+    stopped = PACED + RING + train(steps=60) + "checkpoint { every_steps: 10 keep: 1 }"
+    maker.stopped_run("stopped", config("stopped", stopped))
+    if release != "4f9cbba":
+        maker.run("recipe", ["--config=methods/diloco", *SMALL])
+        maker.run_with_lost_worker("lost_worker", config("lost_worker", LOST))
+    for name, text in {**SWEEPS, **SWEEPS_OF[release]}.items():
+        maker.sweep(name, text)
+    maker.sweep("half", HALF, stop=True)
+    Path("cases.json").write_text(json.dumps(maker.cases, indent=2) + "\n")
+    anonymize(binary)
+    with tarfile.open(HERE / f"{release}.tar.xz", "w:xz") as archive:
+        archive.add(".", arcname=release, filter=without_owner)
+
+
+if __name__ == "__main__":
+    program = os.path.realpath(sys.argv[2])
+    with tempfile.TemporaryDirectory() as scratch:
+        os.chdir(scratch)
+        main(sys.argv[1], program)
