@@ -1,5 +1,5 @@
-// One step of training, as an algorithm sees it. Whoever trains, rehearses or tests with an
-// algorithm takes its steps with this function, so that all call it in the same order.
+// One step of training, as an algorithm sees it, for tests that start an algorithm by hand. All
+// others step an engine (engine.h).
 #ifndef OPTIM_TAKE_STEP_H_
 #define OPTIM_TAKE_STEP_H_
 

@@ -96,6 +96,7 @@ starling_library(
         "//core/ops",
         "//core/random",
         "//optim:algorithm",
+        "//optim:engine",
         "//optim:membership",
         "//optim:optimizer",
         "//optim:take_step",

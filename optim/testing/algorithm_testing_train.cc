@@ -18,8 +18,7 @@
 #include "core/registry.h"
 #include "core/status.h"
 #include "gtest/gtest.h"
-#include "optim/membership.h"
-#include "optim/take_step.h"
+#include "optim/engine.h"
 #include "optim/testing/algorithm_testing.h"
 
 namespace starling {
@@ -157,7 +156,7 @@ class TestTrainer {
       }
       RETURN_IF_ERROR(Step(step));
       if (run_.after_step) {
-        RETURN_IF_ERROR(run_.after_step(step, comm_->rank(), algorithm_.get()));
+        RETURN_IF_ERROR(run_.after_step(step, comm_->rank(), engine_->algorithm()));
       }
       if (run_.estimate_every > 0 && (step + 1) % run_.estimate_every == 0) {
         RETURN_IF_ERROR(Average(step));
@@ -207,24 +206,22 @@ class TestTrainer {
   }
 
   absl::Status Start() {
+    Engine::Parts parts;
     if (run_.optimizer.empty()) {
-      optimizer_ = std::make_unique<PlainDescent<T>>();
+      parts.optimizer = std::make_unique<PlainDescent<T>>();
     } else {
-      ASSIGN_OR_RETURN(optimizer_,
+      ASSIGN_OR_RETURN(parts.optimizer,
                        CreateFromText<Optimizer>(run_.optimizer, run_.optimizer_config));
     }
-    ASSIGN_OR_RETURN(algorithm_, CreateFromText<Algorithm>(run_.algorithm, run_.config));
-    worker_.id = comm_->rank();
-    worker_.count = comm_->size();
+    ASSIGN_OR_RETURN(parts.algorithm, CreateFromText<Algorithm>(run_.algorithm, run_.config));
     worker_.seed = run_.seed;
     worker_.comm = comm_;
-    if (algorithm_->facts().needs_topology) worker_.topology = run_.topology.get();
-    worker_.optimizer = optimizer_.get();
+    worker_.topology = run_.topology.get();
     worker_.layout = &layout_;
     worker_.mixing = run_.mixing;
     worker_.mixing.every_steps = run_.every_steps;
     worker_.mixing.deadline = absl::Seconds(30);  // names who hangs, before the test is killed
-    if (algorithm_->facts().solves_layers) {
+    if (parts.algorithm->facts().solves_layers) {
       worker_.layer = [this](int64_t layer) { return Layer(layer); };
     }
     const Arena whole_x(whole_.size, kType);
@@ -233,7 +230,11 @@ class TestTrainer {
     ForEachParameter(whole_, [&](int64_t k, int64_t at) {
       whole_x.buffer().as<T>()[at] = start.empty() ? T(1) : static_cast<T>(start[k]);
     });
-    return algorithm_->Start(worker_, x_.buffer(), g_.buffer());
+    parts.worker = worker_;
+    parts.x = x_.buffer();
+    parts.g = g_.buffer();
+    ASSIGN_OR_RETURN(engine_, Engine::Start(std::move(parts)));
+    return absl::OkStatus();
   }
 
   // The layers are the tensors, in turn, and their least squares are this worker's objective.
@@ -253,8 +254,7 @@ class TestTrainer {
   absl::Status Change() {
     const Membership& before = members();
     const Membership& after = memberships_[++epoch_];
-    return ChangeMembership(before, after, worker_, algorithm_.get(), x_.buffer(), g_.buffer(),
-                            [](StateVisitor*) { return absl::OkStatus(); });
+    return engine_->ChangeMembers(before, after);
   }
 
   absl::Status Step(int64_t step) {
@@ -270,7 +270,7 @@ class TestTrainer {
     info.lr_max = run_.lr(warmup_steps_);
     info.warms_up = step < warmup_steps_;
     CountStarted();
-    RETURN_IF_ERROR(TakeStep(algorithm_.get(), info, [&](HandOverBucket hand_over) {
+    RETURN_IF_ERROR(engine_->Step(info, [&](HandOverBucket hand_over) {
       result_->started_in_begin.push_back(CountStarted());
       const absl::Status status = ForwardBackward(hand_over);
       result_->started_in_ready.push_back(CountStarted());
@@ -324,10 +324,11 @@ class TestTrainer {
 
   // The average model, with sums over all workers that run while nothing else may move.
   absl::Status Average(int64_t step) {
-    RETURN_IF_ERROR(algorithm_->Quiesce());
+    RETURN_IF_ERROR(engine_->Quiesce());
     const std::vector<T> before(x().begin(), x().end());
     Arena numerator(whole_.size, kType), weight(1, DType::kF64);
-    RETURN_IF_ERROR(algorithm_->Estimate(numerator.buffer(), &weight.buffer().as<double>()[0]));
+    RETURN_IF_ERROR(
+        engine_->algorithm()->Estimate(numerator.buffer(), &weight.buffer().as<double>()[0]));
     const std::vector<int> living = members().living();
     ExchangeOptions measurement;
     measurement.traffic = Traffic::kMeasurement;
@@ -355,17 +356,14 @@ class TestTrainer {
 
   // As after a crash: only x and what VisitState shows survives.
   absl::Status Restart() {
-    RETURN_IF_ERROR(algorithm_->Quiesce());
-    SavedState of_algorithm(layout_), of_optimizer(layout_);
-    RETURN_IF_ERROR(algorithm_->VisitState(&of_algorithm));
-    RETURN_IF_ERROR(optimizer_->VisitState(&of_optimizer));
-    algorithm_.reset();
+    RETURN_IF_ERROR(engine_->Quiesce());
+    SavedState state(layout_);
+    RETURN_IF_ERROR(engine_->VisitState(&state));
+    engine_.reset();
     RETURN_IF_ERROR(Start());
-    if (epoch_ > 0) RETURN_IF_ERROR(algorithm_->OnMembership(members()));
-    of_algorithm.StartLoading();
-    of_optimizer.StartLoading();
-    RETURN_IF_ERROR(algorithm_->VisitState(&of_algorithm));
-    return optimizer_->VisitState(&of_optimizer);
+    RETURN_IF_ERROR(engine_->RestoreMembers(members()));
+    state.StartLoading();
+    return engine_->VisitState(&state);
   }
 
   const TestRun& run_;
@@ -378,8 +376,7 @@ class TestTrainer {
   std::vector<int64_t> parameters_;  // which of the model's parameters x has, in its order
   bool scaled_ = false;              // whether the algorithm scales them
   Arena x_, g_;
-  std::unique_ptr<Optimizer> optimizer_;
-  std::unique_ptr<Algorithm> algorithm_;
+  std::unique_ptr<Engine> engine_;
   std::unique_ptr<LeastSquares> layer_;  // the last one that the algorithm has asked for
   Worker worker_;
   int64_t next_record_ = 0;  // number of the first exchange not yet counted

@@ -78,12 +78,6 @@ class Diloco final : public AlgorithmBase {
           "delay is ", config_.delay(), ", but mixing.every_steps is ", worker.mixing.every_steps,
           "; delay must be less, because the next exchange begins then"));
     }
-    if (!worker.same_layout && (config_.fragments() > 1 || config_.outer_clip_norm() > 0)) {
-      return absl::InvalidArgumentError(
-          "fragments and outer_clip_norm look at all layers of a worker, and pipeline.replicas "
-          "gives "
-          "workers different ones; leave out one of the two");
-    }
     fragments_ = CutIntoFragments(*worker.layout, config_.fragments());
     Worker by_fragment = worker;
     by_fragment.layout = &fragments_.layout;

@@ -1,0 +1,142 @@
+#include "optim/engine.h"
+
+#include <utility>
+
+#include "absl/memory/memory.h"
+#include "absl/strings/str_cat.h"
+#include "core/status.h"
+#include "optim/membership.h"
+
+namespace starling {
+namespace {
+
+absl::Status CheckParts(const Engine::Parts& parts) {
+  const Worker& worker = parts.worker;
+  if (worker.comm == nullptr || worker.layout == nullptr || parts.algorithm == nullptr ||
+      parts.optimizer == nullptr) {
+    return absl::InvalidArgumentError(
+        "an engine needs a communicator, a layout, an algorithm and an optimizer");
+  }
+  const AlgorithmFacts facts = parts.algorithm->facts();
+  if (facts.needs_topology && worker.topology == nullptr) {
+    return absl::InvalidArgumentError("the algorithm needs a topology");
+  }
+  if (worker.topology != nullptr && worker.topology->size() != worker.comm->size()) {
+    return absl::InvalidArgumentError(absl::StrCat("the topology has ", worker.topology->size(),
+                                                   " workers, and the communicator has ",
+                                                   worker.comm->size()));
+  }
+  if (!worker.same_layout && !facts.needs_same_layout.empty()) {
+    return absl::InvalidArgumentError(absl::StrCat(
+        "the algorithm needs the same tensors on all workers: ", facts.needs_same_layout));
+  }
+  return absl::OkStatus();
+}
+
+// Allocates `vector` unless the caller has brought it.
+absl::Status Provide(const char* name, const Worker& worker, DType type, Buffer* vector) {
+  if (vector->count == 0) {
+    ASSIGN_OR_RETURN(*vector, worker.comm->Allocate(worker.layout->size, type));
+  }
+  if (vector->count == worker.layout->size && vector->type == type) return absl::OkStatus();
+  return absl::InvalidArgumentError(absl::StrCat(name, " has ", vector->count, " elements of ",
+                                                 DTypeName(vector->type), "; it must have ",
+                                                 worker.layout->size, " of ", DTypeName(type)));
+}
+
+}  // namespace
+
+Engine::Engine(Parts parts)
+    : worker_(std::move(parts.worker)),
+      x_(parts.x),
+      g_(parts.g),
+      optimizer_(std::move(parts.optimizer)),
+      algorithm_(std::move(parts.algorithm)) {
+  const AlgorithmFacts facts = algorithm_->facts();
+  needs_gradients_ = !facts.solves_layers;
+  worker_.id = worker_.comm->rank();
+  worker_.count = worker_.comm->size();
+  worker_.optimizer = optimizer_.get();
+  if (!facts.needs_topology) worker_.topology = nullptr;
+}
+
+absl::StatusOr<std::unique_ptr<Engine>> Engine::Start(Parts parts) {
+  RETURN_IF_ERROR(CheckParts(parts));
+  const DType type = parts.x.count == 0 ? parts.dtype : parts.x.type;
+  RETURN_IF_ERROR(Provide("x", parts.worker, type, &parts.x));
+  RETURN_IF_ERROR(Provide("g", parts.worker, type, &parts.g));
+  auto engine = absl::WrapUnique(new Engine(std::move(parts)));
+  RETURN_IF_ERROR(engine->algorithm_->Start(engine->worker_, engine->x_, engine->g_));
+  return engine;
+}
+
+absl::Status Engine::CheckBetweenSteps(const char* call) const {
+  if (!in_step_) return absl::OkStatus();
+  return absl::FailedPreconditionError(
+      absl::StrCat(call, " was called in step ", step_.step, ", before EndStep"));
+}
+
+absl::Status Engine::BeginStep(const StepInfo& info) {
+  RETURN_IF_ERROR(CheckBetweenSteps("BeginStep"));
+  in_step_ = true;
+  step_ = info;
+  next_bucket_ = 0;
+  return algorithm_->OnStepBegin(step_);
+}
+
+absl::Status Engine::BucketReady(int bucket) {
+  if (!in_step_) return absl::FailedPreconditionError("BucketReady was called before BeginStep");
+  if (bucket != next_bucket_ || bucket == buckets()) {
+    return absl::FailedPreconditionError(absl::StrCat("bucket ", bucket, " was handed over after ",
+                                                      next_bucket_, " of ", buckets(),
+                                                      " buckets; each comes once, in order"));
+  }
+  ++next_bucket_;
+  return algorithm_->OnBucketReady(step_, bucket);
+}
+
+absl::Status Engine::EndStep() {
+  if (!in_step_) return absl::FailedPreconditionError("EndStep was called before BeginStep");
+  if (needs_gradients_ && next_bucket_ < buckets()) {
+    return absl::FailedPreconditionError(absl::StrCat("the step ends after ", next_bucket_, " of ",
+                                                      buckets(), " buckets were handed over"));
+  }
+  in_step_ = false;
+  return algorithm_->OnStepEnd(step_);
+}
+
+absl::Status Engine::Step(const StepInfo& info,
+                          absl::FunctionRef<absl::Status(HandOverBucket)> compute_gradient) {
+  RETURN_IF_ERROR(BeginStep(info));
+  RETURN_IF_ERROR(compute_gradient([this](int bucket) { return BucketReady(bucket); }));
+  return EndStep();
+}
+
+absl::Status Engine::Quiesce() {
+  RETURN_IF_ERROR(CheckBetweenSteps("Quiesce"));
+  return algorithm_->Quiesce();
+}
+
+absl::Status Engine::ChangeMembers(const Membership& before, const Membership& after,
+                                   const VisitOtherState& other_state) {
+  RETURN_IF_ERROR(CheckBetweenSteps("ChangeMembers"));
+  return ChangeMembership(before, after, worker_, algorithm_.get(), x_, g_,
+                          [&other_state](StateVisitor* visitor) {
+                            return other_state ? other_state(visitor) : absl::OkStatus();
+                          });
+}
+
+absl::Status Engine::RestoreMembers(const Membership& members) {
+  RETURN_IF_ERROR(CheckBetweenSteps("RestoreMembers"));
+  return members.epoch == 0 ? absl::OkStatus() : algorithm_->OnMembership(members);
+}
+
+absl::Status Engine::VisitState(StateVisitor* visitor) {
+  RETURN_IF_ERROR(CheckBetweenSteps("VisitState"));
+  RETURN_IF_ERROR(visitor->Visit("parameters", x_));
+  PrefixVisitor of_optimizer("optimizer/", visitor), of_algorithm("algorithm/", visitor);
+  RETURN_IF_ERROR(optimizer_->VisitState(&of_optimizer));
+  return algorithm_->VisitState(&of_algorithm);
+}
+
+}  // namespace starling
