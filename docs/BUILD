@@ -1,6 +1,7 @@
 exports_files(
     [
         "clusters.md",
+        "compatibility.md",
         "gpus.md",
         "own.md",
         "results.md",

@@ -143,6 +143,7 @@ driver_proof(name = "sim_scale_proof")
 
 starling_library(
     name = "pretend_passes",
+    visibility = ["//tests:__subpackages__"],
     testonly = True,
     hdrs = [],
     alwayslink = True,

@@ -49,12 +49,12 @@ starling_library(
     name = "check_experiment",
     deps = [
         ":experiment_cc_proto",
-        "//cluster:simulation_facts",
         "//core:registry",
         "//core:status",
         "//core/config:plugin_ref_cc_proto",
         "//core/config:problem",
         "//experiments/plan/batches",
+        "//experiments/plan/compatibility",
         "//experiments/plan/faults",
         "//experiments/plan/pipeline:stages",
         "//optim:algorithm",
@@ -64,7 +64,13 @@ starling_library(
 
 starling_test(
     name = "check_experiment_test",
-    deps = [":check_experiment", ":experiment_cc_proto", "//core/config:problem", "//optim:algorithm"],
+    deps = [
+        ":check_experiment",
+        ":experiment_cc_proto",
+        "//comm/backends/nccl:facts",
+        "//core/config:problem",
+        "//optim:algorithm",
+    ],
 )
 
 starling_library(
@@ -84,19 +90,52 @@ starling_library(
 )
 
 starling_library(
-    name = "plan",
+    name = "make_plugin",
+    srcs = [],
     deps = [
-        ":bucket_size",
+        "//core:registry",
+        "//core:status",
+        "//core/config:plugin_ref_cc_proto",
+        "//core/config:problem",
+    ],
+)
+
+starling_library(
+    name = "mixing_plan",
+    deps = [
         ":check_experiment",
         ":experiment_cc_proto",
+        ":make_plugin",
         ":mixing_steps",
-        ":simulated_parts",
         "//comm:communicator",
         "//comm:compressor",
         "//core:buffer",
+        "//core:layout",
+        "//core:status",
+        "//core/config:problem",
+        "//experiments/plan/faults",
+        "//experiments/plan/pipeline:stages",
+        "//optim:algorithm",
+        "//optim:engine",
+        "//optim:schedule",
+        "//optim:worker",
+        "//topology",
+    ],
+)
+
+starling_library(
+    name = "plan",
+    deps = [
+        ":bucket_size",
+        ":experiment_cc_proto",
+        ":make_plugin",
+        ":mixing_plan",
+        ":simulated_parts",
+        "//comm:communicator",
+        "//core:buffer",
         "//core:clock",
         "//core:layout",
-        "//core:registry",
+        "//core:state",
         "//core:status",
         "//core/config:problem",
         "//data:dataset",
@@ -106,17 +145,15 @@ starling_library(
         "//data:sampler",
         "//data:token_sampler",
         "//experiments/plan/batches",
-        "//experiments/plan/faults",
-        "//experiments/plan/pipeline:stages",
+        "//experiments/plan/compatibility",
         "//experiments/plan/identity:fingerprints",
         "//experiments/plan/pace:position",
+        "//experiments/plan/pipeline:stages",
+        "//models:fixed_state",
         "//models:model",
         "//models:starting_weights",
         "//optim:algorithm",
         "//optim:optimizer",
-        "//optim:schedule",
-        "//optim:worker",
-        "//topology",
     ],
 )
 

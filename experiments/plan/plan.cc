@@ -4,19 +4,21 @@
 #include <cmath>
 #include <utility>
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
-#include "absl/time/time.h"
 #include "comm/simulation.h"
 #include "core/clock.h"
-#include "core/registry.h"
+#include "core/state.h"
 #include "core/status.h"
 #include "data/graph.h"
 #include "data/partition.h"
 #include "data/token_sampler.h"
 #include "experiments/plan/bucket_size.h"
-#include "experiments/plan/check_experiment.h"
+#include "experiments/plan/compatibility/compatibility.h"
+#include "experiments/plan/make_plugin.h"
 #include "experiments/plan/simulated_parts.h"
+#include "models/fixed_state.h"
 #include "models/starting_weights.h"
 
 namespace starling {
@@ -33,23 +35,11 @@ int64_t StepsOf(const Train& train, int64_t steps_per_epoch) {
   return by_epochs < static_cast<double>(steps) ? static_cast<int64_t>(by_epochs) : steps;
 }
 
-// Puts in front of an error the name of the config's field that it belongs to, and the place where
-// that field was written.
-template <typename T>
-absl::StatusOr<T> WithField(const TextLocations& locations, absl::string_view field,
-                            absl::StatusOr<T> value) {
-  if (value.ok()) return value;
-  const std::string place = locations.Find(field);
-  return WithContext(value.status(), absl::StrCat(place, place.empty() ? "" : ": ", field));
-}
-
-// Makes the plug-in that `ref` names. The config's fields are called as the kinds of their
-// plug-ins.
-template <typename Product>
-absl::StatusOr<std::unique_ptr<Product>> Make(const PluginRef& ref,
-                                              const typename Product::Context& context,
-                                              const TextLocations& locations) {
-  return WithField(locations, Product::kKind, Registry<Product>::Global().Create(ref, context));
+// Returns an error for the conflicts among what is known of the run so far.
+absl::Status RefuseConflicts(const RunSetup& setup, const TextLocations& locations) {
+  std::vector<Problem> problems;
+  CheckCompatibility(setup, &problems);
+  return ProblemsStatus(problems, locations);
 }
 
 // Lets the workers see what the partition gives them of a graph, if it divides one.
@@ -69,14 +59,6 @@ absl::Status DivideGraph(Plan* plan, const TextLocations& locations) {
   }
   const std::string partition =
       absl::StrCat("partition \"", plan->config.partition().name(), "\" with whole_graph: true");
-  if (plan->config.train().has_sync_seconds()) {
-    return ProblemsStatus(
-        {{"train.sync_seconds",
-          absl::StrCat("train.sync_seconds lets workers be at different steps, but ", partition,
-                       " needs them at the same one to send each other features; leave out one of "
-                       "the two")}},
-        locations);
-  }
   if (whole->spec().hops == 0) {
     return ProblemsStatus(
         {{"partition", absl::StrCat(partition,
@@ -93,7 +75,7 @@ Model::Context ModelContextOf(const Plan& plan, Communicator* comm) {
   context.data = &plan.dataset->spec();
   context.dtype = plan.dtype;
   context.bucket_bytes = BucketBytes(train, plan.layout, plan.dtype);
-  if (plan.replicas_differ()) context.bucket_bytes = 1;
+  if (!plan.same_layout) context.bucket_bytes = 1;
   context.place = comm == nullptr ? Place::kHost : comm->place();
   StagePlace place;
   place.stages = StagesOf(plan.config);  // as long as nobody has a stage yet
@@ -149,20 +131,35 @@ absl::StatusOr<std::unique_ptr<Model>> MakeWholeModel(const Plan& plan,
   context.stages = 1;
   context.stage = 0;
   context.rooms.clear();
-  return Make<Model>(plan.config.model(), context, locations);
+  return MakePlugin<Model>(plan.config.model(), context, locations);
+}
+
+// Returns an error for state that workers average before they evaluate.
+class StatisticsFinder final : public StateVisitor {
+ public:
+  absl::Status Visit(absl::string_view name, Buffer state) override {
+    const bool real = state.type == DType::kF32 || state.type == DType::kF64;
+    return real && !absl::StartsWith(name, kFixedState) ? absl::AlreadyExistsError(name)
+                                                        : absl::OkStatus();
+  }
+  absl::Status VisitBytes(absl::string_view, std::string*) override { return absl::OkStatus(); }
+};
+
+// Returns whether all examples have the same size.
+bool AreAlike(const DataSpec& data) {
+  return !data.uneven_targets &&
+         std::none_of(data.fields.begin(), data.fields.end(), [](const FieldSpec& field) {
+           return std::count(field.shape.begin(), field.shape.end(), -1) > 0;
+         });
 }
 
 // Says which worker has which stage.
-absl::Status ShareStages(Plan* plan, const TextLocations& locations) {
+absl::Status ShareStages(RunSetup setup, const TextLocations& locations, Plan* plan) {
   const Experiment& config = plan->config;
   if (StagesOf(config) == 1) {
     plan->replicas = InOrder(config.workers(), /*stages=*/1);
     plan->places = PlacesOf(plan->replicas);
     return absl::OkStatus();
-  }
-  if (plan->reads_together() || plan->batches.local_tokens > 0 ||
-      !AreAlike(plan->dataset->spec())) {
-    return ProblemsStatus({ExamplesDiffer(config)}, locations);
   }
   ASSIGN_OR_RETURN(PlacedStages placed, WithField(locations, "pipeline.placement",
                                                   PlaceStages(config, plan->layout, plan->dtype,
@@ -170,13 +167,18 @@ absl::Status ShareStages(Plan* plan, const TextLocations& locations) {
   plan->replicas = std::move(placed.replicas);
   plan->rooms = std::move(placed.rooms);
   plan->places = PlacesOf(plan->replicas);
-  std::vector<Problem> problems;
-  CheckSharedTensors(config, plan->facts, plan->layout, &problems);
-  if (plan->replicas_differ()) {
-    ASSIGN_OR_RETURN(const auto whole, MakeWholeModel(*plan, locations));
-    CheckReplicasThatDiffer(config, plan->layout, whole.get(), &problems);
+  plan->same_layout = plan->rooms.empty() || plan->replicas.size() == 1;
+  for (const TensorInfo& tensor : plan->layout.tensors) {
+    if (setup.tied == nullptr && !tensor.stages.empty()) setup.tied = &tensor;
   }
-  RETURN_IF_ERROR(ProblemsStatus(problems, locations));
+  // A simulation of time alone cannot cut even a single replica unequally.
+  setup.unequal_replicas = setup.time_only ? !plan->rooms.empty() : !plan->same_layout;
+  if (!plan->same_layout) {
+    ASSIGN_OR_RETURN(const auto whole, MakeWholeModel(*plan, locations));
+    StatisticsFinder finder;
+    setup.batch_norm = !whole->VisitState(&finder).ok();
+  }
+  RETURN_IF_ERROR(RefuseConflicts(setup, locations));
   if (plan->rooms.empty()) return absl::OkStatus();
   ASSIGN_OR_RETURN(const WorkerParts parts, MakeWorkerParts(*plan, nullptr, locations));
   plan->layout = parts.model->layout();
@@ -220,62 +222,18 @@ int64_t ScheduleSteps(const Train& train, int64_t steps_per_epoch) {
   return train.has_schedule_steps() ? train.schedule_steps() : StepsOf(train, steps_per_epoch);
 }
 
-std::optional<DType> PrecisionOf(const Mixing& mixing) {
-  switch (mixing.precision()) {
-    case Mixing::F32:
-      return DType::kF32;
-    case Mixing::F64:
-      return DType::kF64;
-    case Mixing::F16:
-      return DType::kF16;
-    case Mixing::BF16:
-      return DType::kBF16;
-    default:
-      return std::nullopt;
-  }
-}
-
-MixingOptions MixingOptionsOf(const Mixing& mixing, const Compressor* compressor) {
-  MixingOptions options;
-  options.overlap = mixing.overlap();
-  options.gamma = mixing.gamma();
-  options.every_steps = mixing.every_steps();
-  options.rounds = mixing.rounds();
-  options.staleness = mixing.staleness();
-  options.precision = PrecisionOf(mixing);
-  options.compressor = compressor;
-  options.memory = mixing.memory();
-  options.deadline = absl::Seconds(mixing.timeout_seconds());
-  return options;
-}
-
 absl::StatusOr<std::unique_ptr<Plan>> MakePlan(const Experiment& config,
                                                const TextLocations& locations) {
   auto plan = std::make_unique<Plan>();
-  plan->config = config;
+  RETURN_IF_ERROR(PlanExchanges(config, locations, plan.get()));
   const Train& train = config.train();
   const int replicas = ReplicasOf(config);
-  plan->dtype = train.dtype() == Train::F64 ? DType::kF64 : DType::kF32;
-  plan->precision = PrecisionOf(config.mixing());
-  ASSIGN_OR_RETURN(plan->facts, WithField(locations, "algorithm", FactsOf(config.algorithm())));
-  if (plan->facts.needs_topology) {
-    auto topology = Make<Topology>(config.topology(), TopologyContextOf(config), locations);
-    if (!topology.ok()) return OfReplicas(config, topology.status());
-    plan->topology = *std::move(topology);
-    std::vector<Problem> problems;
-    for (Misfit& misfit : MisfitsOf(plan->facts, *plan->topology, config)) {
-      problems.push_back(std::move(misfit.problem));
-    }
-    RETURN_IF_ERROR(ProblemsStatus(problems, locations));
-  }
-  if (config.mixing().has_compressor()) {
-    ASSIGN_OR_RETURN(plan->compressor, WithField(locations, "mixing.compressor",
-                                                 Registry<Compressor>::Global().Create(
-                                                     config.mixing().compressor(), {})));
-  }
   ASSIGN_OR_RETURN(plan->dataset, WithField(locations, "dataset", SharedDataset(config)));
   ASSIGN_OR_RETURN(plan->assignment,
                    WithField(locations, Partition::kKind, AssignExamples(config, *plan->dataset)));
+  RunSetup setup(config, plan->facts);
+  setup.whole_graph = plan->reads_together();
+  RETURN_IF_ERROR(RefuseConflicts(setup, locations));
   RETURN_IF_ERROR(DivideGraph(plan.get(), locations));
   if (plan->facts.solves_layers) {
     plan->batches = WholeEpochs(*plan->dataset, replicas);
@@ -289,35 +247,27 @@ absl::StatusOr<std::unique_ptr<Plan>> MakePlan(const Experiment& config,
   // before anything runs.
   ASSIGN_OR_RETURN(const WorkerParts parts, MakeWorkerParts(*plan, nullptr, locations));
   plan->layout = InBuckets(train, parts.model->layout(), plan->dtype);
-  RETURN_IF_ERROR(ShareStages(plan.get(), locations));
+  setup.uneven_examples = plan->batches.local_tokens > 0 || !AreAlike(plan->dataset->spec());
+  setup.host_only_model = parts.model->host_only();
+  setup.host_only_optimizer = parts.optimizer->host_only();
+  setup.plain_optimizer = parts.optimizer->is_plain();
+  RETURN_IF_ERROR(RefuseConflicts(setup, locations));
+  RETURN_IF_ERROR(ShareStages(setup, locations, plan.get()));
   plan->steps = StepsOf(train, steps_per_epoch);
   if (plan->facts.solves_layers) {
     RETURN_IF_ERROR(CheckHasLayers(config, parts.model.get(), locations));
     EndAfterTheLastLayer(plan.get());
   }
-  plan->eras = MakeEras(config, plan->topology.get(), plan->steps);
+  RETURN_IF_ERROR(PlanSteps(plan->steps, {ScheduleSteps(train, steps_per_epoch), steps_per_epoch},
+                            parts.optimizer->lr(), locations, plan.get()));
   plan->eval_every_steps = train.has_eval_every_steps()                  ? train.eval_every_steps()
                            : plan->dataset->size(Split::kValidation) > 0 ? steps_per_epoch
                                                                          : 0;
-  ASSIGN_OR_RETURN(
-      plan->schedule,
-      Make<Schedule>(config.schedule(), {ScheduleSteps(train, steps_per_epoch), steps_per_epoch},
-                     locations));
-  plan->warmup_steps = WarmupSteps(*plan->schedule, plan->steps);
-  plan->mixing_steps =
-      MixingSteps(config.mixing(), *plan->schedule, parts.optimizer->lr(), plan->steps);
   if (train.has_init_from()) {
     RETURN_IF_ERROR(TryStartingWeights(parts.evaluated(), locations, plan.get()));
   }
   if (std::string note = parts.optimizer->Note(plan->layout); !note.empty()) {
     plan->notes.push_back(std::move(note));
-  }
-  if (plan->facts.own_local_rule && !parts.optimizer->is_plain()) {
-    return ProblemsStatus(
-        {{"optimizer", absl::StrCat("optimizer: algorithm \"", config.algorithm().name(),
-                                    "\" has a local rule of its own and takes no optimizer but "
-                                    "\"sgd\" without momentum")}},
-        locations);
   }
   AddNoteOnCopies(plan.get());
   if (replicas > 1 && !plan->facts.equals_mean_gradient &&
@@ -340,11 +290,6 @@ absl::StatusOr<std::unique_ptr<Plan>> MakePlan(const Experiment& config,
   }
   plan->fingerprints = FingerprintsOf(config, *plan->dataset, plan->assignment);
   return plan;
-}
-
-void SetFaults(const Faults& faults, Plan* plan) {
-  *plan->config.mutable_faults() = faults;
-  plan->eras = MakeEras(plan->config, plan->topology.get(), plan->steps);
 }
 
 std::string WhyNoValidation(const Plan& plan) {
@@ -373,13 +318,13 @@ absl::StatusOr<WorkerParts> MakeWorkerParts(const Plan& plan, Communicator* comm
   } else {
     Model::Context context = ModelContextOf(plan, comm);
     if (plan.facts.deals_units && context.workers > 1) {
-      ASSIGN_OR_RETURN(parts.whole, Make<Model>(config.model(), context, locations));
+      ASSIGN_OR_RETURN(parts.whole, MakePlugin<Model>(config.model(), context, locations));
       context.shares = context.workers;
     }
-    ASSIGN_OR_RETURN(parts.model, Make<Model>(config.model(), context, locations));
+    ASSIGN_OR_RETURN(parts.model, MakePlugin<Model>(config.model(), context, locations));
   }
-  ASSIGN_OR_RETURN(parts.optimizer, Make<Optimizer>(config.optimizer(), {}, locations));
-  ASSIGN_OR_RETURN(parts.algorithm, Make<Algorithm>(config.algorithm(), {}, locations));
+  ASSIGN_OR_RETURN(parts.optimizer, MakePlugin<Optimizer>(config.optimizer(), {}, locations));
+  ASSIGN_OR_RETURN(parts.algorithm, MakePlugin<Algorithm>(config.algorithm(), {}, locations));
   if (simulation == nullptr) return parts;
   // The simulation is told of the whole model, even if this worker has one stage of it.
   const int stages = StagesOf(config);
@@ -414,36 +359,6 @@ std::unique_ptr<Sampler> MakeSampler(const Plan& plan, int replica) {
   }
   return std::make_unique<ExampleSampler>(&plan.assignment, plan.dataset->size(Split::kTrain),
                                           replica, workers, batches.local_examples, seed);
-}
-
-Worker WorkerOf(const Plan& plan, Communicator* comm) {
-  Worker worker;
-  worker.id = comm->rank();
-  worker.count = comm->size();
-  worker.seed = plan.config.seed();
-  worker.comm = comm;
-  worker.topology = plan.topology.get();
-  worker.mixing = MixingOptionsOf(plan.config.mixing(), plan.compressor.get());
-  return worker;
-}
-
-StepInfo StepInfoOf(const Plan& plan, int64_t step, int64_t steps, double lr) {
-  const int64_t rounds = plan.config.mixing().rounds();
-  StepInfo info;
-  info.step = step;
-  const std::optional<int64_t> mixing = plan.mixing_steps.MixingIn(step);
-  info.mixes = mixing.has_value();
-  info.round = mixing.value_or(0) * rounds;
-  if (step + 1 < steps && !ChangesAt(plan.eras, step + 1)) {
-    const std::optional<int64_t> next = plan.mixing_steps.MixingIn(step + 1);
-    if (next) info.next_round = *next * rounds;
-  }
-  info.warms_up = step < plan.warmup_steps;
-  info.lr = lr * plan.schedule->Factor(step);
-  info.lr_max = lr;
-  const Membership& membership = EraOf(plan.eras, step).membership;
-  if (membership.epoch > 0) info.alive = &membership;
-  return info;
 }
 
 }  // namespace starling

@@ -47,7 +47,7 @@ std::string PlanText(const Plan& plan) {
                     plan.batches.steps_per_epoch, " steps per epoch\n");
   }
   const std::string placement = absl::StrCat(", placement ", config.pipeline().placement().name());
-  if (plan.replicas_differ()) {
+  if (!plan.same_layout) {
     const auto [fewest, most] = std::minmax_element(
         plan.places.begin(), plan.places.end(),
         [](const StagePlace& a, const StagePlace& b) { return a.stages < b.stages; });

@@ -101,9 +101,8 @@ void AddCandidates(const PredictionInput& input, const std::string& name, const 
           "algorithm ", label, ": nobody waits, so a worker's steps take what it computes"));
       continue;
     }
-    if (!facts->takes_compressor &&
-        (input.compressor != nullptr ||
-         (facts->needs_topology && input.config.mixing().rounds() > 1))) {
+    if ((!facts->takes_compressor && input.compressor != nullptr) ||
+        (!facts->TakesRounds() && facts->needs_topology && input.config.mixing().rounds() > 1)) {
       result->left_out.push_back(absl::StrCat(
           "algorithm ", label, ": it takes neither mixing.compressor nor mixing.rounds"));
       continue;

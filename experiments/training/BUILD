@@ -81,24 +81,70 @@ starling_test(
 )
 
 starling_library(
-    name = "trainer",
-    srcs = ["trainer.cc", "trainer_absence.cc"],
+    name = "step_source",
+    srcs = [],
+    deps = ["//core:state", "//optim:take_step", "//optim:worker"],
+)
+
+starling_library(
+    name = "worker_model",
+    deps = [
+        ":collectives",
+        "//comm:streams",
+        "//comm:sub_communicator",
+        "//core:buffer",
+        "//core:status",
+        "//core/random",
+        "//experiments/plan",
+        "//experiments/training/pipeline:layer_owners",
+        "//experiments/training/pipeline:pipelined_model",
+        "//models:starting_weights",
+        "//optim:engine",
+    ],
+)
+
+starling_library(
+    name = "training_batches",
     deps = [
         ":batch_loader",
+        ":collectives",
+        "//cluster/pipeline:half_passes",
+        "//core:status",
+        "//core/random",
+        "//data:sampler",
+        "//experiments/plan",
+        "//experiments/training/features:remote_features",
+    ],
+)
+
+starling_library(
+    name = "attendance",
+    deps = [
+        ":collectives",
+        ":step_source",
+        "//comm:streams",
+        "//core:status",
+        "//experiments/plan:mixing_plan",
+        "//models:model",
+        "//optim:engine",
+    ],
+)
+
+starling_library(
+    name = "trainer",
+    deps = [
+        ":attendance",
         ":check_layouts",
         ":collectives",
         ":evaluator",
         ":layer_problems",
-        "//cluster/pipeline:half_passes",
+        ":step_source",
+        ":training_batches",
+        ":worker_model",
         "//comm:communicator",
-        "//comm:streams",
-        "//comm:sub_communicator",
         "//core:state",
         "//core:status",
         "//core/device:host_state",
-        "//core/ops",
-        "//core/random",
-        "//data:sampler",
         "//experiments/monitor",
         "//experiments/monitor:step_report",
         "//experiments/plan",
@@ -107,14 +153,11 @@ starling_library(
         "//experiments/record:target",
         "//experiments/training/checkpoint",
         "//experiments/training/checkpoint:run_start_cc_proto",
-        "//experiments/training/features:remote_features",
         "//experiments/training/gradient:step_gradient",
+        "//experiments/training/pace",
+        "//experiments/training/pace:lockstep",
         "//experiments/training/pace:own_pace",
-        "//experiments/training/pipeline:layer_owners",
-        "//experiments/training/pipeline:pipelined_model",
-        "//models:starting_weights",
-        "//optim:membership",
-        "//optim:take_step",
+        "//optim:engine",
     ],
 )
 
@@ -203,6 +246,7 @@ starling_library(name = "check_layouts", deps = [":collectives", "//core:layout"
 starling_library(
     name = "layer_problems",
     deps = [
+        ":step_source",
         "//comm:communicator",
         "//core:buffer",
         "//core:layout",

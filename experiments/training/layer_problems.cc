@@ -23,8 +23,12 @@ std::vector<int64_t> OwnExamples(const Plan& plan, int worker) {
 
 }  // namespace
 
-LayerProblems::LayerProblems(const Plan* plan, Communicator* comm, Model* model)
-    : plan_(plan), comm_(comm), model_(model), own_(OwnExamples(*plan, comm->rank())) {}
+LayerProblems::LayerProblems(const Plan* plan, Communicator* comm, Model* model, Buffer x)
+    : plan_(plan), comm_(comm), model_(model), x_(x), own_(OwnExamples(*plan, comm->rank())) {}
+
+void LayerProblems::Serve(Worker* worker) {
+  worker->layer = [this](int64_t layer) { return Make(layer); };
+}
 
 absl::StatusOr<LeastSquares*> LayerProblems::Make(int64_t layer) {
   problem_.reset();  // It may be large, and so may the next one.
@@ -49,10 +53,10 @@ absl::StatusOr<LeastSquares*> LayerProblems::Make(int64_t layer) {
   return problem_.get();
 }
 
-double LayerProblems::Cost(Buffer x) const {
+absl::StatusOr<double> LayerProblems::Loss(int64_t) const {
   const TensorInfo& tensor = model_->layout().tensors[problem_->tensor()];
   const Arena o(tensor.count, DType::kF64);
-  ops::Convert(x.Slice(tensor.offset, tensor.count), o.buffer());
+  ops::Convert(x_.Slice(tensor.offset, tensor.count), o.buffer());
   return problem_->Cost(o.buffer());
 }
 

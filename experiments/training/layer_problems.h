@@ -17,31 +17,39 @@
 #include "core/least_squares.h"
 #include "data/dataset.h"
 #include "experiments/plan/plan.h"
+#include "experiments/training/step_source.h"
 #include "models/model.h"
 
 namespace starling {
 
-class LayerProblems {
+class LayerProblems final : public StepSource {
  public:
-  // Nothing is owned, and all of it outlives this object. `model` is that of comm's worker.
-  LayerProblems(const Plan* plan, Communicator* comm, Model* model);
+  // Nothing is owned, and all of it outlives this object. `model` is that of comm's worker, and is
+  // bound to `x` on the host.
+  LayerProblems(const Plan* plan, Communicator* comm, Model* model, Buffer x);
 
+  void Serve(Worker* worker) override;
+
+  // The algorithm asks for its problem by itself.
+  absl::Status Compute(int64_t, HandOverBucket) override { return absl::OkStatus(); }
+
+  // All of this worker's examples, and their mean cost for the layer that was made last.
+  int64_t Targets(int64_t) const override { return examples(); }
+  absl::StatusOr<double> Loss(int64_t step) const override;
+
+ private:
   // Makes the problem of layer number `layer`, where the layers below have the parameters that are
   // bound to the model. It is valid until the next call. Errors are those of the data and the
   // model.
   absl::StatusOr<LeastSquares*> Make(int64_t layer);
 
-  // Returns the mean cost over this worker's examples of the layer that was made last, if its
-  // parameters are those in `x`, a vector of the model's layout on the host.
-  double Cost(Buffer x) const;
-
   // Returns how many training examples this worker has.
   int64_t examples() const { return static_cast<int64_t>(own_.size()); }
 
- private:
   const Plan* const plan_;
   Communicator* const comm_;
   Model* const model_;
+  const Buffer x_;
   std::vector<int64_t> own_;  // the ids of this worker's examples
   Batch batch_;
   std::unique_ptr<LeastSquares> problem_;

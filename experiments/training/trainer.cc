@@ -2,29 +2,33 @@
 
 #include <algorithm>
 #include <cmath>
-#include <functional>
 #include <utility>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "absl/types/span.h"
-#include "comm/streams.h"
+#include "absl/time/time.h"
 #include "core/device/host_state.h"
-#include "core/ops/ops.h"
-#include "core/random/random.h"
-#include "core/state.h"
 #include "core/status.h"
 #include "experiments/plan/pace/position.h"
 #include "experiments/record/target.h"
-#include "experiments/training/pipeline/layer_owners.h"
-#include "experiments/training/pipeline/pipelined_model.h"
-#include "models/starting_weights.h"
+#include "experiments/training/check_layouts.h"
+#include "experiments/training/gradient/step_gradient.h"
+#include "experiments/training/layer_problems.h"
+#include "experiments/training/pace/lockstep.h"
+#include "experiments/training/pace/own_pace.h"
+#include "experiments/training/training_batches.h"
 
 namespace starling {
 namespace {
 
-absl::Duration DeadlineOf(const Plan& plan) {
-  return absl::Seconds(plan.config.mixing().timeout_seconds());
+std::unique_ptr<Pace> MakePace(const Plan* plan, Collectives* all, Monitor* monitor) {
+  const int rank = all->comm()->rank();
+  if (!plan->config.train().has_sync_seconds()) {
+    return std::make_unique<Lockstep>(plan, rank, monitor, WorkOf(plan->config).steps);
+  }
+  const Laps& laps = plan->recorded_laps;
+  return std::make_unique<OwnPace>(plan, all, monitor,
+                                   laps.empty() ? LapScript() : RecordedLaps(&laps, rank));
 }
 
 }  // namespace
@@ -34,150 +38,54 @@ Trainer::Trainer(const Plan* plan, Communicator* comm, Monitor* monitor, RunStar
       comm_(comm),
       monitor_(monitor),
       start_(std::move(start)),
-      collectives_(comm, DeadlineOf(*plan)),
-      ends_at_target_(start_.ends_at_target()) {
-  if (StagesOf(plan->config) > 1) {
-    const StagePlace place = plan->PlaceOf(comm->rank());
-    std::vector<int> same_stage;
-    for (const std::vector<int>& replica : plan->replicas) {
-      // Where others cut their replicas in another way, FindLayers says later who has which layers.
-      same_stage.push_back(replica[plan->replicas_differ() ? 0 : place.stage]);
-    }
-    same_stage[place.replica] = comm->rank();
-    stage_comm_ = std::make_unique<SubCommunicator>(comm, place.replica, std::move(same_stage));
-    same_stage_ =
-        std::make_unique<Collectives>(stage_comm_.get(), DeadlineOf(*plan), kSameStageStream);
-  }
-  worker_ = WorkerOf(*plan, stage_comm_ == nullptr ? comm : stage_comm_.get());
-  if (plan->config.train().has_sync_seconds()) {
-    own_pace_ = std::make_unique<OwnPace>(plan, comm, monitor, &collectives_);
-  }
+      numeric_(comm->place() != Place::kVirtual),
+      collectives_(comm, absl::Seconds(plan->config.mixing().timeout_seconds())),
+      ends_at_target_(start_.ends_at_target()) {}
+
+absl::Status Trainer::Start() {
+  ASSIGN_OR_RETURN(model_, MakeWorkerModel(*plan_, &collectives_, start_.step(),
+                                           /*resumes=*/!start_.source().empty()));
+  Model* const model = model_.parts.model.get();
+  pace_ = MakePace(plan_, &collectives_, monitor_);
+  ASSIGN_OR_RETURN(source_, MakeStepSource());
+  Engine::Parts parts = model_.TakeEngineParts(*plan_);
+  source_->Serve(&parts.worker);
+  ASSIGN_OR_RETURN(engine_, Engine::Start(std::move(parts)));
+  ASSIGN_OR_RETURN(evaluator_,
+                   Evaluator::Create(&collectives_, model_.replicas, plan_->dataset.get(),
+                                     model_.parts.evaluated(), engine_->algorithm(), model_.whole_x,
+                                     plan_->config.train().average_statistics()));
+  checkpointer_ = std::make_unique<Checkpointer>(
+      plan_, &collectives_, model_.replicas, evaluator_.get(), monitor_, &model->layout(), start_,
+      [this](StateVisitor* visitor) { return VisitState(visitor); });
+  attendance_ =
+      std::make_unique<Attendance>(plan_, &collectives_, engine_.get(), model, source_.get());
+  return attendance_->Join(start_.step(), [&](bool was_there) -> absl::Status {
+    if (plan_->same_layout) RETURN_IF_ERROR(CheckLayouts(model->layout(), model_.replicas));
+    return checkpointer_->Restore(was_there);
+  });
 }
 
-absl::StatusOr<int64_t> Trainer::Start() {
-  RETURN_IF_ERROR(StartModel());
-  RETURN_IF_ERROR(StartAlgorithm());
-  RETURN_IF_ERROR(PrepareBatches());
-  RETURN_IF_ERROR(PrepareMeasurements());
-  RETURN_IF_ERROR(PrepareGradients());
-  RETURN_IF_ERROR(StartMembers());
-  return start_.step();
-}
-
-absl::Status Trainer::StartModel() {
-  ASSIGN_OR_RETURN(parts_, MakeWorkerParts(*plan_, comm_));
-  if (stage_comm_ != nullptr) {
-    parts_.model =
-        MakePipelinedModel(std::move(parts_.model), plan_->replicas[worker_.id], comm_,
-                           WorkOf(plan_->config, plan_->PlaceOf(comm_->rank())),
-                           {start_.step(), plan_->steps - start_.step()}, worker_.mixing.deadline);
-  }
-  worker_.layout = &parts_.model->layout();
-  if (plan_->replicas_differ()) {
-    worker_.same_layout = false;
-    ASSIGN_OR_RETURN(auto layers,
-                     FindLayers(*worker_.layout, worker_.id, worker_.count, &collectives_));
-    stage_comm_->SetBuckets(std::move(layers));
-  }
-  ASSIGN_OR_RETURN(x_, comm_->Allocate(worker_.layout->size, plan_->dtype));
-  ASSIGN_OR_RETURN(g_, comm_->Allocate(worker_.layout->size, plan_->dtype));
-  numeric_ = x_.place != Place::kVirtual;
-  // All workers start from the same values, because all draw them from the stream of worker 0.
-  const uint64_t start =
-      StreamKey(plan_->config.seed(), Purpose::kInitialization, /*worker=*/0, /*step=*/0);
-  RETURN_IF_ERROR(parts_.model->Initialize(start, x_));
-  const Train& train = plan_->config.train();
-  whole_x_ = x_;
-  if (parts_.whole != nullptr) {
-    worker_.whole = &parts_.whole->layout();
-    ASSIGN_OR_RETURN(whole_x_, comm_->Allocate(worker_.whole->size, plan_->dtype));
-    worker_.whole_x = whole_x_;
-    worker_.set_units = [this](const DealtUnits& units, bool scaled) {
-      return parts_.model->SetUnits(units, scaled);
-    };
-    RETURN_IF_ERROR(parts_.whole->Initialize(start, whole_x_));
-  }
-  if (numeric_ && train.has_init_from() && start_.source().empty()) {
-    RETURN_IF_ERROR(LoadStartingWeights(train.init_from(), parts_.evaluated(), whole_x_).status());
-  }
-  return parts_.model->Bind(x_, g_);
-}
-
-absl::Status Trainer::StartAlgorithm() {
-  worker_.optimizer = parts_.optimizer.get();
+absl::StatusOr<std::unique_ptr<StepSource>> Trainer::MakeStepSource() {
+  Model* const model = model_.parts.model.get();
   if (plan_->facts.solves_layers) {
-    layers_ = std::make_unique<LayerProblems>(plan_, comm_, parts_.model.get());
-    worker_.layer = [this](int64_t layer) { return layers_->Make(layer); };
+    return std::make_unique<LayerProblems>(plan_, comm_, model, model_.x);
   }
-  RETURN_IF_ERROR(parts_.algorithm->Start(worker_, x_, g_));
-  lr_ = parts_.optimizer->lr();
-  return absl::OkStatus();
-}
-
-absl::Status Trainer::PrepareBatches() {
-  if (layers_ != nullptr || (!numeric_ && !plan_->reads_together())) return absl::OkStatus();
-  if (plan_->reads_together()) {
-    if (x_.place == Place::kDevice) {
-      return absl::UnimplementedError(
-          "partition.config.whole_graph works on the host only; on cards use partition \"iid\"");
-    }
-    remote_features_ = std::make_unique<RemoteFeatures>(
-        plan_->dataset.get(), &plan_->assignment.part, &collectives_, worker_.mixing.deadline);
-  }
-  sampler_ = MakeSampler(*plan_, worker_.id);
-  const auto read = [this](int64_t step, int part, Batch* batch) {
-    return ReadBatch(step, part, batch);
-  };
-  // A fast worker makes more steps than the run has.
-  const int64_t steps = own_pace_ == nullptr ? plan_->steps : INT64_MAX;
-  const StagePlace place = plan_->PlaceOf(comm_->rank());
-  const int under_way = PassesUnderWay(WorkOf(plan_->config, place), place.stage);
-  ASSIGN_OR_RETURN(loader_, BatchLoader::Create(read, plan_->config.train().micro_batches(), steps,
-                                                under_way, numeric_ ? x_.place : Place::kHost));
-  return absl::OkStatus();
-}
-
-absl::Status Trainer::PrepareGradients() {
-  if (layers_ != nullptr) return absl::OkStatus();
   StepGradient::Parts parts;
   parts.plan = plan_;
   parts.comm = comm_;
-  parts.worker = &worker_;
-  if (plan_->dataset->spec().uneven_targets && parts_.algorithm->facts().equals_mean_gradient) {
+  if (plan_->dataset->spec().uneven_targets && plan_->facts.equals_mean_gradient) {
     parts.averaging = &collectives_;
   }
-  parts.model = parts_.model.get();
-  parts.x = x_;
-  parts.g = g_;
-  parts.loader = loader_.get();
+  parts.model = model;
+  parts.x = model_.x;
+  parts.g = model_.g;
+  ASSIGN_OR_RETURN(parts.loader, LoadTrainingBatches(plan_, &collectives_, pace_->most_steps()));
   // A stage that went on after an error would leave the others of its replica waiting.
-  if (checkpointer_->IsUsed() && stage_comm_ == nullptr) {
+  if (Checkpointer::IsUsed(*plan_, start_) && StagesOf(plan_->config) == 1) {
     parts.stop = [this] { monitor_->RequestStop(); };
   }
-  ASSIGN_OR_RETURN(gradient_, StepGradient::Create(parts));
-  return absl::OkStatus();
-}
-
-absl::Status Trainer::PrepareMeasurements() {
-  ASSIGN_OR_RETURN(evaluator_,
-                   Evaluator::Create(&collectives_, replicas(), plan_->dataset.get(),
-                                     parts_.evaluated(), parts_.algorithm.get(), whole_x_,
-                                     plan_->config.train().average_statistics()));
-  checkpointer_ = std::make_unique<Checkpointer>(
-      plan_, &collectives_, replicas(), evaluator_.get(), monitor_, worker_.layout, start_,
-      [this](StateVisitor* visitor) { return VisitState(visitor); });
-  return absl::OkStatus();
-}
-
-absl::Status Trainer::ReadBatch(int64_t step, int part, Batch* batch) {
-  const absl::Span<const int64_t> ids = sampler_->Next(step);
-  const int parts = plan_->config.train().micro_batches();
-  const size_t size = ids.size() / parts;
-  // Data sets draw for each example alone, so how a batch is divided does not change its examples.
-  RETURN_IF_ERROR(plan_->dataset->Read(Split::kTrain, ids.subspan(part * size, size),
-                                       worker_.stream(Purpose::kAugmentation, step), batch));
-  return remote_features_ == nullptr ? absl::OkStatus()
-                                     : remote_features_->Fetch(step * parts + part, batch);
+  return StepGradient::Create(std::move(parts));
 }
 
 void Trainer::Pause(int64_t step) {
@@ -188,32 +96,6 @@ void Trainer::Pause(int64_t step) {
   }
 }
 
-absl::StatusOr<int64_t> Trainer::Lap(int64_t step) {
-  const auto take = [this](const StepInfo& info) {
-    return WithContext(Step(info), absl::StrCat("step ", info.step));
-  };
-  if (own_pace_ == nullptr) {
-    // Between two flushes of a pipeline, batches are under way.
-    const int64_t end = std::min(plan_->steps, NextFlush(plan_->config, step));
-    for (; step < end; ++step) {
-      Pause(step);
-      StepInfo info = StepInfoOf(*plan_, step, plan_->steps, lr_);
-      info.ends_lap = step + 1 == end;
-      RETURN_IF_ERROR(take(info));
-    }
-    return end;
-  }
-  RETURN_IF_ERROR(own_pace_->BeginLap(step));
-  Pause(step);
-  for (bool ends = false; !ends;) {
-    const StepInfo info = own_pace_->Next(lr_);
-    RETURN_IF_ERROR(take(info));
-    ends = info.ends_lap;
-  }
-  RETURN_IF_ERROR(ReportLastStep());
-  return own_pace_->EndLap();
-}
-
 absl::Status Trainer::Step(const StepInfo& info) {
   const int64_t step = info.step;
   const double begin = comm_->clock().NowSeconds();
@@ -221,41 +103,33 @@ absl::Status Trainer::Step(const StepInfo& info) {
   Recorder& recorder = comm_->recorder();
   recorder.BeginStep(step);
   recorder.Enter(Phase::kUpdate);
-  RETURN_IF_ERROR(TakeStep(parts_.algorithm.get(), info, [&](HandOverBucket hand_over) {
-    return layers_ != nullptr ? absl::OkStatus() : gradient_->Compute(step, hand_over);
-  }));
+  RETURN_IF_ERROR(engine_->Step(
+      info, [&](HandOverBucket hand_over) { return source_->Compute(step, hand_over); }));
   if (unreported_) {
     recorder.Enter(Phase::kBackward);  // the host waits here while the card computes
     RETURN_IF_ERROR(ReportLastStep());
   }
   recorder.Enter(Phase::kOutside);
-  if (layers_ != nullptr) {
-    report.targets = layers_->examples();
-    report.loss = layers_->Cost(x_);
-  } else {
-    report.targets = gradient_->Targets(step);
-  }
+  report.targets = source_->Targets(step);
   report.lr = info.lr;
   report.seconds = comm_->clock().NowSeconds() - begin;
   report.bytes_sent = comm_->bytes_sent(Traffic::kTraining);
   report.phase_seconds = recorder.step_seconds();
   ASSIGN_OR_RETURN(report.digests, DigestsAfter(info));
   unreported_ = Unreported{info, std::move(report)};
-  return x_.place == Place::kDevice ? absl::OkStatus() : ReportLastStep();
+  const bool can_wait =
+      comm_->place() == Place::kDevice && !(info.ends_lap && pace_->reports_laps());
+  return can_wait ? absl::OkStatus() : ReportLastStep();
 }
 
 absl::Status Trainer::ReportLastStep() {
   if (!unreported_) return absl::OkStatus();
   auto& [info, report] = *unreported_;
-  if (layers_ == nullptr) {
-    ASSIGN_OR_RETURN(report.loss, gradient_->Loss(info.step));
-  }
+  ASSIGN_OR_RETURN(report.loss, source_->Loss(info.step));
   // Nobody comes back from such a loss, but in F64 it could grow for long before it is infinite.
   if (report.loss > 1e12) report.loss = INFINITY;
   diverged_ = diverged_ || !std::isfinite(report.loss);
-  const absl::Status status = own_pace_ == nullptr
-                                  ? monitor_->Report(comm_->rank(), info.step, report)
-                                  : own_pace_->Report(info, report);
+  absl::Status status = pace_->Report(info, report);
   unreported_.reset();
   return status;
 }
@@ -263,10 +137,10 @@ absl::Status Trainer::ReportLastStep() {
 absl::Status Trainer::Measure(int64_t steps_done) {
   RETURN_IF_ERROR(ReportLastStep());
   monitor_->SendReports();
-  RETURN_IF_ERROR(parts_.algorithm->Quiesce());  // no estimate counts what is still on its way
+  RETURN_IF_ERROR(engine_->Quiesce());  // no estimate counts what is still on its way
   RETURN_IF_ERROR(evaluator_->UpdateAverage());
   // Between workers that have different parts of the model there is no distance.
-  if (parts_.whole != nullptr) return absl::OkStatus();
+  if (model_.parts.whole != nullptr) return absl::OkStatus();
   ASSIGN_OR_RETURN(const double distance, evaluator_->ConsensusDistance());
   if (!collectives_.leads()) return absl::OkStatus();
   return monitor_->ReportConsensus(steps_done, distance);
@@ -279,7 +153,7 @@ absl::StatusOr<std::optional<Evaluation>> Trainer::Evaluate(int64_t steps_done, 
   if (evaluation && (split == Split::kTest || train.validation_bleu())) {
     ASSIGN_OR_RETURN(evaluation->bleu, evaluator_->Bleu(split));
   }
-  RETURN_IF_ERROR(parts_.model->Bind(x_, g_));
+  RETURN_IF_ERROR(model_.parts.model->Bind(model_.x, model_.g));
   if (split == Split::kValidation && train.continue_from_average()) {
     RETURN_IF_ERROR(evaluator_->ContinueFromAverage());
   }
@@ -290,38 +164,27 @@ absl::StatusOr<std::optional<Evaluation>> Trainer::Evaluate(int64_t steps_done, 
 }
 
 absl::Status Trainer::VisitState(StateVisitor* visitor) {
-  RETURN_IF_ERROR(visitor->Visit("parameters", x_));
-  PrefixVisitor optimizer("optimizer/", visitor), algorithm("algorithm/", visitor),
-      model("model/", visitor);
-  RETURN_IF_ERROR(parts_.optimizer->VisitState(&optimizer));
-  RETURN_IF_ERROR(parts_.algorithm->VisitState(&algorithm));
-  if (gradient_ != nullptr) {
-    PrefixVisitor loss_scale("loss_scale/", visitor);
-    RETURN_IF_ERROR(gradient_->VisitState(&loss_scale));
-  }
-  if (own_pace_ != nullptr) {
-    PrefixVisitor own_pace("own_pace/", visitor);
-    RETURN_IF_ERROR(own_pace_->VisitState(&own_pace));
-  }
-  return parts_.model->VisitState(&model);
+  RETURN_IF_ERROR(engine_->VisitState(visitor));
+  RETURN_IF_ERROR(source_->VisitState(visitor));
+  RETURN_IF_ERROR(pace_->VisitState(visitor));
+  PrefixVisitor of_model("model/", visitor);
+  return model_.parts.model->VisitState(&of_model);
 }
 
 absl::StatusOr<TensorDigests> Trainer::DigestsAfter(const StepInfo& info) {
   const int64_t every = plan_->config.train().digest_every_steps();
-  const int64_t lap_began = info.step - info.step % WorkOf(plan_->config).steps;
-  const bool due = own_pace_ == nullptr ? IsDue(every, lap_began, info.step + 1) : every > 0;
-  if (!due || !info.ends_lap || !numeric_) return TensorDigests();
-  RETURN_IF_ERROR(parts_.algorithm->Quiesce());
-  DigestVisitor visitor(worker_.layout);
+  if (!info.ends_lap || !numeric_ || !pace_->IsDueAfter(info, every)) return TensorDigests();
+  RETURN_IF_ERROR(engine_->Quiesce());
+  DigestVisitor visitor(&model_.parts.model->layout());
   HostState host(&visitor);
   RETURN_IF_ERROR(VisitState(&host));
   return visitor.entries();
 }
 
 absl::StatusOr<uint64_t> Trainer::Digest() {
-  RETURN_IF_ERROR(parts_.algorithm->Quiesce());
+  RETURN_IF_ERROR(engine_->Quiesce());
   if (!numeric_) return 0;
-  DigestVisitor visitor(worker_.layout);
+  DigestVisitor visitor(&model_.parts.model->layout());
   HostState host(&visitor);
   RETURN_IF_ERROR(VisitState(&host));
   ASSIGN_OR_RETURN(const auto digests, collectives_.GatherBits(visitor.digest()));
@@ -336,8 +199,8 @@ absl::StatusOr<bool> Trainer::AnyDiverged() {
 }
 
 absl::Status Trainer::Save(int64_t steps_done) {
-  RETURN_IF_ERROR(parts_.algorithm->Quiesce());
-  return WithContext(checkpointer_->Save(steps_done, parts_.evaluated()),
+  RETURN_IF_ERROR(engine_->Quiesce());
+  return WithContext(checkpointer_->Save(steps_done, model_.parts.evaluated()),
                      absl::StrCat("checkpoint after step ", steps_done));
 }
 
@@ -347,13 +210,13 @@ absl::StatusOr<TrainedState> Trainer::Run() {
   // This must come before the other workers are told to end, because these then wait for nobody.
   if (absl::IsDeadlineExceeded(trained.status())) {
     monitor_->WriteHangReport(std::string(trained.status().message()));
-  } else if (gradient_ != nullptr && !gradient_->failure().ok()) {
-    trained = gradient_->failure();  // all workers have finished the step in which this one failed
+  } else if (source_ != nullptr && !source_->failure().ok()) {
+    trained = source_->failure();  // all workers have finished the step in which this one failed
   }
   monitor_->Detach(comm_);
   // A card may wait for others in an exchange that never ends now, and its memory is only freed
   // when it has done everything. So the others must hear of the error before.
-  if (!trained.ok() && x_.place == Place::kDevice) {
+  if (!trained.ok() && comm_->place() == Place::kDevice) {
     comm_->Abort(WithContext(trained.status(), absl::StrCat("worker ", comm_->rank())));
   }
   return trained;
@@ -381,22 +244,26 @@ absl::Status Trainer::BetweenSteps(int64_t before, int64_t steps_done) {
 
 absl::StatusOr<TrainedState> Trainer::RunSteps() {
   TrainedState state;
-  ASSIGN_OR_RETURN(int64_t step, Start());
+  RETURN_IF_ERROR(Start());
+  int64_t step = start_.step();
+  const auto pause = [this](int64_t position) { Pause(position); };
+  const auto take_step = [this](const StepInfo& info) { return Step(info); };
   for (;;) {
-    if (!takes_part_) {
+    if (!attendance_->present()) {
       RETURN_IF_ERROR(ReportLastStep());
       monitor_->SendReports();
-      ASSIGN_OR_RETURN(step, AwaitReturn(step));
+      ASSIGN_OR_RETURN(step, attendance_->AwaitReturn(step));
       if (step < 0) return state;
     }
     if (step >= plan_->steps || ends_at_target_ || !monitor_->Enter(comm_->rank(), step)) break;
-    RETURN_IF_ERROR(WithContext(ChangeMembers(step), absl::StrCat("change before step ", step)));
-    if (!takes_part_) {
+    RETURN_IF_ERROR(
+        WithContext(attendance_->Update(step), absl::StrCat("change before step ", step)));
+    if (!attendance_->present()) {
       ++step;
       continue;
     }
     const int64_t before = step;
-    ASSIGN_OR_RETURN(step, Lap(before));
+    ASSIGN_OR_RETURN(step, pace_->Lap(before, plan_->steps, engine_->lr(), pause, take_step));
     if (step == plan_->steps) continue;  // the end comes below
     const absl::Status between = BetweenSteps(before, step);
     if (evaluator_->failed()) {
@@ -405,14 +272,14 @@ absl::StatusOr<TrainedState> Trainer::RunSteps() {
     }
     RETURN_IF_ERROR(between);
   }
-  RETURN_IF_ERROR(TellAllAway(step));
+  RETURN_IF_ERROR(attendance_->Dismiss(step));
   // All workers must do the same from here on. They know that they have stopped at the same step,
   // and they ask each other whether anybody's loss was not finite.
   ASSIGN_OR_RETURN(const bool diverged, AnyDiverged());
   // If the run is killed in the last evaluation, it can go on from this checkpoint.
   if (!diverged && numeric_) RETURN_IF_ERROR(Save(step));
-  if (step == plan_->steps) RETURN_IF_ERROR(ChangeMembers(step));
-  if (!takes_part_) return state;
+  if (step == plan_->steps) RETURN_IF_ERROR(attendance_->Update(step));
+  if (!attendance_->present()) return state;
   ASSIGN_OR_RETURN(state.state_digest, Digest());
   if (diverged || !numeric_) return state;
   if (step < plan_->steps && !ends_at_target_ && !monitor_->out_of_time()) {

@@ -29,10 +29,10 @@ absl::StatusOr<Trained> TryTraining(const Plan& plan) {
   const std::unique_ptr<FILE, int (*)(FILE*)> file(std::tmpfile(), std::fclose);
   Progress progress(file.get(), /*live=*/false);
   Monitor monitor(&plan, &progress, {});
-  ASSIGN_OR_RETURN(
-      const auto backend,
-      Registry<Backend>::Global().Create(
-          config.backend(), {config.workers(), config.workers_per_node(), /*cores=*/2}));
+  ASSIGN_OR_RETURN(const auto backend,
+                   Registry<Backend>::Global().Create(
+                       config.backend(), {config.workers(), config.workers_per_node(), /*cores=*/2,
+                                          /*seed=*/0, config.faults()}));
   Trained trained;
   trained.states.resize(config.workers());
   RETURN_IF_ERROR(backend->Run([&](Communicator* comm) -> absl::Status {

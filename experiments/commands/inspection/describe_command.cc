@@ -26,9 +26,12 @@
 #include "experiments/commands/commands.h"
 #include "experiments/output/columns.h"
 #include "experiments/plan/batches/batches.h"
+#include "experiments/plan/check_experiment.h"
+#include "experiments/plan/compatibility/compatibility_text.h"
 #include "experiments/plan/experiment.pb.h"
 #include "experiments/recipes/recipes.h"
 #include "experiments/sweep/sweep.pb.h"
+#include "optim/algorithm.h"
 #include "optim/disagreement.h"
 #include "topology/analysis/describe.h"
 
@@ -53,7 +56,8 @@ struct DescribeOptions {
     flags->Add("json", &json, "print JSON, of a topology");
     flags->Add("dataset", &dataset, "what a partition shall divide, e.g. block_model");
     flags->Add("set", &set,
-               "path=value: changes one field of the topology or partition; may be repeated");
+               "path=value: changes one field of the topology, partition or algorithm; "
+               "may be repeated");
   }
 };
 
@@ -133,13 +137,17 @@ void PrintFields(const google::protobuf::Descriptor& config) {
   }
 }
 
-void PrintPlugin(const PluginInfo& info) {
+void PrintPlugin(const PluginInfo& info, const OptionSupport* support = nullptr) {
   const PluginFacts& facts = info.facts;
   std::printf("%s %s\n", info.kind.c_str(), facts.name.c_str());
   Row("what", facts.summary);
   if (!facts.source.empty()) Row("source", facts.source);
   if (!facts.aliases.empty()) Row("also called", absl::StrJoin(facts.aliases, ", "));
   if (!facts.limits.empty()) Row("needs", facts.limits);
+  if (support != nullptr) {
+    Row("accepts", absl::StrJoin(support->accepted, ", "));
+    if (!support->refused.empty()) Row("refuses", absl::StrJoin(support->refused, ", "));
+  }
   std::printf("\n");
   PrintFields(*info.default_config->GetDescriptor());
 }
@@ -249,6 +257,20 @@ absl::Status DescribeTopology(const PluginInfo& info, const DescribeOptions& opt
   return absl::OkStatus();
 }
 
+// Shows which options go with the algorithm as --set configures it.
+absl::Status DescribeAlgorithm(const PluginInfo& info, const DescribeOptions& options) {
+  ASSIGN_OR_RETURN(const PluginRef ref, Configured(info, options));
+  const absl::StatusOr<AlgorithmFacts> facts = FactsOf(ref);
+  if (!facts.ok()) {
+    PrintPlugin(info);
+    // An algorithm may need a field that has no default.
+    return options.set.empty() ? absl::OkStatus() : facts.status();
+  }
+  const OptionSupport support = SupportOf(*facts);
+  PrintPlugin(info, &support);
+  return absl::OkStatus();
+}
+
 absl::StatusOr<int> List(const ListOptions&, const Call& call) {
   std::vector<std::string> kinds = Kinds();
   if (!call.words.empty()) kinds = {KindOf(call.words[0])};
@@ -273,9 +295,14 @@ absl::StatusOr<int> Describe(const DescribeOptions& options, const Call& call) {
     for (const auto* message : definition->second) PrintFields(*message);
     return 0;
   }
+  if (call.words == std::vector<std::string>{"compatibility"}) {
+    std::printf("%s", CompatibilityPage().c_str());
+    return 0;
+  }
   if (call.words.size() != 2) {
     return absl::InvalidArgumentError(absl::StrCat(
-        "usage: starling describe KIND NAME, or describe experiment, or describe sweep; kinds: ",
+        "usage: starling describe KIND NAME, or describe experiment, or describe sweep, or "
+        "describe compatibility; kinds: ",
         KindsText()));
   }
   const std::string kind = KindOf(call.words[0]);
@@ -294,6 +321,8 @@ absl::StatusOr<int> Describe(const DescribeOptions& options, const Call& call) {
   ASSIGN_OR_RETURN(const PluginInfo* info, PluginTable::Global().Get(kind, call.words[1]));
   if (kind == Topology::kKind) {
     RETURN_IF_ERROR(DescribeTopology(*info, options));
+  } else if (kind == Algorithm::kKind) {
+    RETURN_IF_ERROR(DescribeAlgorithm(*info, options));
   } else if (kind == Partition::kKind && !options.dataset.empty()) {
     RETURN_IF_ERROR(DescribePartition(*info, options));
   } else {
@@ -307,7 +336,7 @@ const bool list_registered =
                   "it lists one kind, or all", 1},
                  List);
 const bool describe_registered = RegisterVerb(
-    {"describe", "describe KIND NAME | experiment | sweep [flags]",
+    {"describe", "describe KIND NAME | experiment | sweep | compatibility [flags]",
      "print what a plug-in is and takes; draw a topology", "it describes one thing at a time", 2},
     Describe);
 

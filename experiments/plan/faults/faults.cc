@@ -47,14 +47,6 @@ void CheckLeave(const Experiment& config, int index, const std::string& path,
                 std::vector<Problem>* problems) {
   const Faults& faults = config.faults();
   const Faults::Leave& leave = faults.leave(index);
-  const std::string& backend = config.backend().name();
-  if (leave.worker() == 0 && (backend == "mpi" || backend == "nccl")) {
-    problems->push_back(
-        {path + ".worker",
-         absl::StrCat(path, ".worker is 0, but backend \"", backend,
-                      "\" writes the run's records beside worker 0: another one must leave, or the "
-                      "backend must be \"threads\"")});
-  }
   if (leave.has_return_at_step() && leave.return_at_step() <= leave.at_step()) {
     problems->push_back(
         {path + ".return_at_step", absl::StrCat(path, ".return_at_step is ", leave.return_at_step(),
@@ -96,17 +88,10 @@ std::string WorkersText(const std::vector<int>& ranks) {
 
 }  // namespace
 
-void CheckFaults(const Experiment& config, const AlgorithmFacts& facts,
-                 std::vector<Problem>* problems) {
+void CheckFaults(const Experiment& config, std::vector<Problem>* problems) {
   const Faults& faults = config.faults();
   const int workers = config.workers();
   const size_t before = problems->size();
-  if (faults.leave_size() > 0 && !facts.takes_membership) {
-    problems->push_back(
-        {"faults.leave", absl::StrCat("faults.leave: algorithm \"", config.algorithm().name(),
-                                      "\" cannot go on when workers leave or return: there must be "
-                                      "no such events")});
-  }
   for (int i = 0; i < faults.leave_size(); ++i) {
     const std::string path = absl::StrCat("faults.leave[", i, "]");
     if (CheckFields(faults.leave(i), path, workers, problems)) {
@@ -125,9 +110,6 @@ void CheckFaults(const Experiment& config, const AlgorithmFacts& facts,
           {path, absl::StrCat(path, " is from worker ", faults.slow_link(i).worker(),
                               " to itself; there must be two")});
     }
-    if (config.backend().name() == "sim") continue;
-    problems->push_back({path, absl::StrCat(path, ": backend \"", config.backend().name(),
-                                            "\" has no links to slow down; backend \"sim\" has")});
   }
 }
 

@@ -13,7 +13,6 @@
 #include "absl/status/status.h"
 #include "core/config/problem.h"
 #include "experiments/plan/experiment.pb.h"
-#include "optim/algorithm.h"
 #include "optim/worker.h"
 #include "topology/topology.h"
 
@@ -27,10 +26,8 @@ struct Era {
 };
 
 // Appends a problem for each fault of `config` that cannot be played. Every default must be filled
-// in. At every change somebody must be there before and after it, who has the model. On backends
-// that write the run's records beside worker 0, this one cannot leave.
-void CheckFaults(const Experiment& config, const AlgorithmFacts& facts,
-                 std::vector<Problem>* problems);
+// in. At every change somebody must be there before and after it, who has the model.
+void CheckFaults(const Experiment& config, std::vector<Problem>* problems);
 
 // Returns the eras of a run of `steps`, in order. The first begins at step 0 with all workers.
 // `topology` must outlive the eras, and is null if the algorithm takes none. Who leaves after the

@@ -7,9 +7,11 @@
 #include "absl/status/status.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
+#include "comm/backend_facts.h"
 #include "core/config/text.h"
 #include "core/registry.h"
 #include "core/status.h"
+#include "experiments/plan/compatibility/compatibility.h"
 #include "experiments/plan/plan.h"
 #include "experiments/plan/plan_text.h"
 #include "experiments/plan/resolve_experiment.h"
@@ -147,10 +149,13 @@ TEST(Faults, Worker0StaysWhereItsProcessWritesTheRecords) {
   leave->set_at_step(3);
   AlgorithmFacts facts;
   facts.takes_membership = true;
-  for (const char* backend : {"threads", "sim", "mpi", "nccl"}) {
+  BackendFacts own;
+  own.writes_at_rank_0 = true;
+  DeclareBackend("own", own);
+  for (const char* backend : {"threads", "sim", "own", "nccl"}) {
     config.mutable_backend()->set_name(backend);
     std::vector<Problem> problems;
-    CheckFaults(config, facts, &problems);
+    CheckCompatibility(RunSetup(config, facts), &problems);
     if (backend == std::string("threads") || backend == std::string("sim")) {
       EXPECT_TRUE(problems.empty()) << backend;
       continue;

@@ -5,30 +5,13 @@
 #include <optional>
 #include <string>
 
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "cluster/cluster.h"
 #include "cluster/simulation_facts.h"
 #include "core/registry.h"
-#include "core/state.h"
 #include "core/status.h"
-#include "models/fixed_state.h"
 
 namespace starling {
-namespace {
-
-// Returns an error for state that workers average before they evaluate.
-class StatisticsFinder final : public StateVisitor {
- public:
-  absl::Status Visit(absl::string_view name, Buffer state) override {
-    const bool real = state.type == DType::kF32 || state.type == DType::kF64;
-    return real && !absl::StartsWith(name, kFixedState) ? absl::AlreadyExistsError(name)
-                                                        : absl::OkStatus();
-  }
-  absl::Status VisitBytes(absl::string_view, std::string*) override { return absl::OkStatus(); }
-};
-
-}  // namespace
 
 int StagesOf(const Experiment& config) { return std::max(1, config.pipeline().stages()); }
 
@@ -88,10 +71,8 @@ absl::Status OfReplicas(const Experiment& config, const absl::Status& topology_e
                    " replicas of the model, and each counts as one worker"));
 }
 
-void CheckPipeline(const Experiment& config, const AlgorithmFacts& facts,
-                   std::vector<Problem>* problems) {
+void CheckPipeline(const Experiment& config, std::vector<Problem>* problems) {
   const Pipeline& pipeline = config.pipeline();
-  const Train& train = config.train();
   const int stages = StagesOf(config);
   const auto refuse = [&](const std::string& field, const std::string& why_and_instead) {
     problems->push_back({field, absl::StrCat(field, why_and_instead)});
@@ -113,107 +94,6 @@ void CheckPipeline(const Experiment& config, const AlgorithmFacts& facts,
                         (config.workers() + stages - 1) / stages, " and ", config.workers(),
                         " replicas of at most ", stages, " workers, which is pipeline.stages"));
   }
-  const std::string with = absl::StrCat("; with pipeline.stages ", stages, " ");
-  if (facts.solves_layers || facts.deals_units) {
-    refuse("pipeline.stages",
-           absl::StrCat(" is ", stages, "; algorithm \"", config.algorithm().name(),
-                        "\" cuts the model in a way of its own: it must be 1"));
-  }
-  if (facts.never_waits) {
-    refuse("pipeline.stages",
-           absl::StrCat(" is ", stages, "; the workers of algorithm \"", config.algorithm().name(),
-                        "\" do not wait for each other, and stages must: it must be 1"));
-  } else if (train.has_sync_seconds()) {
-    refuse("train.sync_seconds",
-           absl::StrCat(" is ", train.sync_seconds(), with,
-                        "workers make the same number of steps: leave it out"));
-  }
-  if (config.has_min_workers()) {
-    refuse("min_workers", absl::StrCat(" is ", config.min_workers(), with,
-                                       "no replica can go on without one of its workers: leave it "
-                                       "out, and start a run that has failed again with --resume"));
-  }
-  if (config.faults().leave_size() > 0) {
-    refuse("faults.leave", absl::StrCat(with.substr(1), "no worker can leave: leave it out"));
-  }
-  if (train.continue_from_average()) {
-    refuse("train.continue_from_average", absl::StrCat(" is true", with, "it must be false"));
-  }
-  if (train.autocast() == Train::F16) {
-    refuse("train.autocast", absl::StrCat(" is F16", with, "it must be NONE or BF16"));
-  }
-  if (pipeline.schedule() == Pipeline::GPIPE && pipeline.flush_every_steps() > 1) {
-    refuse("pipeline.schedule",
-           " is GPIPE, which ends each batch before the next one begins; with "
-           "pipeline.flush_every_steps it must be ONE_F_ONE_B");
-  }
-}
-
-void CheckReplicasThatDiffer(const Experiment& config, const Layout& layout, Model* whole,
-                             std::vector<Problem>* problems) {
-  std::string what;
-  const auto shared = std::find_if(layout.tensors.begin(), layout.tensors.end(),
-                                   [](const TensorInfo& tensor) { return !tensor.stages.empty(); });
-  StatisticsFinder finder;
-  if (config.mixing().has_compressor()) {
-    what = "mixing.compressor";
-  } else if (config.train().grad_clip_norm() > 0 &&
-             config.train().grad_clip_per() == Train::BUCKET) {
-    what = "train.grad_clip_per BUCKET";
-  } else if (shared != layout.tensors.end()) {
-    what = absl::StrCat("the tensor \"", shared->name,
-                        "\", which several stages share (\"gpt2\" has none with model.config.tied: "
-                        "false)");
-  } else if (!whole->VisitState(&finder).ok()) {
-    what = absl::StrCat("the statistics that model \"", config.model().name(),
-                        "\" keeps for batch norm");
-  } else {
-    return;
-  }
-  problems->push_back(
-      {"pipeline.replicas",
-       absl::StrCat("pipeline.replicas is ", config.pipeline().replicas(), ", and placement \"",
-                    config.pipeline().placement().name(),
-                    "\" cuts each replica in a way of its own, which does not go together with ",
-                    what, "; leave out one of the two")});
-}
-
-bool AreAlike(const DataSpec& data) {
-  return !data.uneven_targets &&
-         std::none_of(data.fields.begin(), data.fields.end(), [](const FieldSpec& field) {
-           return std::count(field.shape.begin(), field.shape.end(), -1) > 0;
-         });
-}
-
-Problem ExamplesDiffer(const Experiment& config) {
-  return {"pipeline.stages",
-          absl::StrCat("pipeline.stages is ", StagesOf(config), "; the examples of \"",
-                       config.dataset().name(),
-                       "\" differ in size, and stages need examples that are alike")};
-}
-
-void CheckSharedTensors(const Experiment& config, const AlgorithmFacts& facts, const Layout& layout,
-                        std::vector<Problem>* problems) {
-  const auto shared = std::find_if(layout.tensors.begin(), layout.tensors.end(),
-                                   [](const TensorInfo& tensor) { return !tensor.stages.empty(); });
-  if (shared == layout.tensors.end()) return;
-  const Train& train = config.train();
-  std::string what;
-  if (train.grad_clip_norm() > 0 && train.grad_clip_per() == Train::BUCKET) {
-    what = "train.grad_clip_per BUCKET";
-  } else if (config.mixing().has_compressor()) {
-    what = "mixing.compressor";
-  } else if (facts.exchange.bytes != nullptr) {
-    what = absl::StrCat("algorithm \"", config.algorithm().name(), "\"");
-  }
-  if (what.empty()) return;
-  problems->push_back(
-      {"pipeline.stages",
-       absl::StrCat("pipeline.stages is ", StagesOf(config), ", and stages ",
-                    shared->stages.front(), " and ", shared->stages.back(), " share the tensor \"",
-                    shared->name, "\", which ", what,
-                    " would change differently in each; leave it out, or give each stage a tensor "
-                    "of its own (for \"gpt2\": model.config.tied: false)")});
 }
 
 absl::StatusOr<PlacedStages> PlaceStages(const Experiment& config, const Layout& layout, DType type,
@@ -256,12 +136,6 @@ absl::StatusOr<PlacedStages> PlaceStages(const Experiment& config, const Layout&
   // Runs that do not say how many replicas they want have equal stages.
   if (alike && (!config.pipeline().has_replicas() || other == placed.rooms.end())) {
     placed.rooms.clear();
-  }
-  if (!placed.rooms.empty() && simulated && simulated->time_only) {
-    return absl::InvalidArgumentError(
-        absl::StrCat("placement \"", config.pipeline().placement().name(),
-                     "\" gives workers unequal shares of the layers, which backend \"sim\" cannot "
-                     "simulate with mode TIME_ONLY; leave out the mode"));
   }
   ASSIGN_OR_RETURN(placed.replicas, placement->Place());
   return placed;

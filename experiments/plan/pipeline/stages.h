@@ -10,12 +10,10 @@
 #include "absl/status/statusor.h"
 #include "cluster/pipeline/half_passes.h"
 #include "cluster/pipeline/placement.h"
+#include "core/buffer.h"
 #include "core/config/problem.h"
 #include "core/layout.h"
-#include "data/dataset.h"
 #include "experiments/plan/experiment.pb.h"
-#include "models/model.h"
-#include "optim/algorithm.h"
 #include "topology/topology.h"
 
 namespace starling {
@@ -52,25 +50,8 @@ Topology::Context TopologyContextOf(const Experiment& config);
 // them is a whole replica.
 absl::Status OfReplicas(const Experiment& config, const absl::Status& topology_error);
 
-// Appends a problem for everything in the config that does not go together with stages.
-void CheckPipeline(const Experiment& config, const AlgorithmFacts& facts,
-                   std::vector<Problem>* problems);
-
-// Two stages may have the same tensor, such as an embedding that is the output matrix too. It stays
-// equal in both only if all that happens to it depends on nothing else in its stage. Appends a
-// problem if that is not so. `layout` is that of the first stage.
-void CheckSharedTensors(const Experiment& config, const AlgorithmFacts& facts, const Layout& layout,
-                        std::vector<Problem>* problems);
-
-// Appends a problem for everything that does not go together with replicas that are cut in
-// different ways. `layout` is that of the first of equal stages, and `whole` is the whole model.
-void CheckReplicasThatDiffer(const Experiment& config, const Layout& layout, Model* whole,
-                             std::vector<Problem>* problems);
-
-// Returns whether all examples have the same size, as stages need them, and the problem if they do
-// not.
-bool AreAlike(const DataSpec& data);
-Problem ExamplesDiffer(const Experiment& config);
+// Appends a problem if the workers cannot form the stages and replicas.
+void CheckPipeline(const Experiment& config, std::vector<Problem>* problems);
 
 // Who has which stage.
 struct PlacedStages {

@@ -6,6 +6,7 @@ starling_library(
     name = "checkpoint",
     deps = [
         ":run_start_cc_proto",
+        "//comm:backend_facts",
         "//comm:communicator",
         "//core:buffer",
         "//core:layout",

@@ -26,6 +26,7 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "comm/backend_facts.h"
 #include "comm/communicator.h"
 #include "core/files/safetensors.h"
 #include "core/layout.h"
@@ -63,7 +64,7 @@ class Checkpointer {
         visit_(std::move(visit)),
         every_steps_(plan->config.checkpoint().every_steps()),
         chooses_interval_(every_steps_ == 0 && plan->config.has_min_workers() &&
-                          plan->config.backend().name() == "tcp") {
+                          BackendFactsOf(plan->config.backend()).fault_tolerant) {
     if (chooses_interval_) every_steps_ = kFirstInterval;
   }
 
@@ -75,9 +76,10 @@ class Checkpointer {
   absl::Status Restore(bool was_there);
 
   // Returns whether the run keeps checkpoints.
-  bool IsUsed() const {
-    return plan_->config.checkpoint().keep() > 0 && !start_.run_directory().empty();
+  static bool IsUsed(const Plan& plan, const RunStart& start) {
+    return plan.config.checkpoint().keep() > 0 && !start.run_directory().empty();
   }
+  bool IsUsed() const { return IsUsed(*plan_, start_); }
 
   // Returns how many steps lie between checkpoints, or 0 if none are due before the run ends.
   int64_t every_steps() const { return every_steps_; }

@@ -90,8 +90,7 @@ starling_library(
         "//experiments/plan",
         "//experiments/training:batch_loader",
         "//experiments/training:collectives",
+        "//experiments/training:step_source",
         "//models:model",
-        "//optim:take_step",
-        "//optim:worker",
     ],
 )

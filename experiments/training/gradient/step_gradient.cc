@@ -21,34 +21,36 @@ int64_t DrawOf(int64_t step, int part) { return step | static_cast<int64_t>(part
 
 }  // namespace
 
-StepGradient::StepGradient(const Parts& parts)
-    : parts_(parts),
-      train_(parts.plan->config.train()),
+StepGradient::StepGradient(Parts parts)
+    : parts_(std::move(parts)),
+      train_(parts_.plan->config.train()),
+      layout_(parts_.model->layout()),
+      deadline_(absl::Seconds(parts_.plan->config.mixing().timeout_seconds())),
       micro_batches_(train_.micro_batches()),
-      numeric_(parts.x.place != Place::kVirtual),
-      place_(parts.plan->PlaceOf(parts.comm->rank())),
-      work_(WorkOf(parts.plan->config, place_)),
+      numeric_(parts_.x.place != Place::kVirtual),
+      place_(parts_.plan->PlaceOf(parts_.comm->rank())),
+      work_(WorkOf(parts_.plan->config, place_)),
       half_passes_(HalfPasses(work_, place_.stage)),
       next_(half_passes_.size()),
-      rescue_(parts.model, parts.g, parts.stop) {
-  nothing_.size = parts.plan->batches.local_examples / micro_batches_;
+      rescue_(parts_.model, parts_.g, parts_.stop) {
+  nothing_.size = parts_.plan->batches.local_examples / micro_batches_;
   const int under_way = PassesUnderWay(work_, place_.stage);
   targets_.resize(under_way);
   losses_.resize(under_way / micro_batches_ + 2);
   for (std::vector<MicroBatchLoss>& losses : losses_) losses.resize(micro_batches_);
-  const Layout& layout = *parts.worker->layout;
-  const auto shared = std::find_if(layout.tensors.begin(), layout.tensors.end(),
+  const auto shared = std::find_if(layout_.tensors.begin(), layout_.tensors.end(),
                                    [](const TensorInfo& tensor) { return !tensor.stages.empty(); });
-  for (const Range& bucket : layout.buckets) {
-    if (shared != layout.tensors.end() && bucket.offset + bucket.count > shared->offset) break;
+  for (const Range& bucket : layout_.buckets) {
+    if (shared != layout_.tensors.end() && bucket.offset + bucket.count > shared->offset) break;
     ++own_buckets_;
   }
 }
 
-absl::StatusOr<std::unique_ptr<StepGradient>> StepGradient::Create(const Parts& parts) {
-  auto gradient = absl::WrapUnique(new StepGradient(parts));
+absl::StatusOr<std::unique_ptr<StepGradient>> StepGradient::Create(Parts given) {
+  auto gradient = absl::WrapUnique(new StepGradient(std::move(given)));
+  const Parts& parts = gradient->parts_;
   const Buffer g = parts.g;
-  const Layout& layout = *parts.worker->layout;
+  const Layout& layout = gradient->layout_;
   if (gradient->micro_batches_ > 1) {
     ASSIGN_OR_RETURN(gradient->micro_sum_, parts.comm->Allocate(g.count, g.type));
   }
@@ -62,7 +64,7 @@ absl::StatusOr<std::unique_ptr<StepGradient>> StepGradient::Create(const Parts& 
   const Train& train = gradient->train_;
   if (train.autocast() == Train::F16) {
     ASSIGN_OR_RETURN(gradient->loss_scale_,
-                     LossScale::Create(parts.comm, g.type, parts.worker->mixing.deadline));
+                     LossScale::Create(parts.comm, g.type, gradient->deadline_));
   }
   if (train.grad_clip_norm() <= 0) return gradient;
   std::vector<Range> ranges = {{0, g.count}};
@@ -75,7 +77,7 @@ absl::StatusOr<std::unique_ptr<StepGradient>> StepGradient::Create(const Parts& 
 }
 
 Buffer StepGradient::GradientOf(int bucket) const {
-  const Range& range = parts_.worker->layout->buckets[bucket];
+  const Range& range = layout_.buckets[bucket];
   return parts_.g.Slice(range.offset, range.count);
 }
 
@@ -102,11 +104,11 @@ absl::Status StepGradient::Forward(const HalfPass& half) {
     ops::Copy(parts_.x, x);
     RETURN_IF_ERROR(parts_.model->Bind(x, parts_.g));
   }
-  ASSIGN_OR_RETURN(
-      const Forwarded forwarded,
-      rescue_.Forward(step, batch,
-                      parts_.worker->stream(Purpose::kDropout, DrawOf(step, half.part)),
-                      half.place));
+  ASSIGN_OR_RETURN(const Forwarded forwarded,
+                   rescue_.Forward(step, batch,
+                                   StreamKey(parts_.plan->config.seed(), Purpose::kDropout,
+                                             place_.replica, DrawOf(step, half.part)),
+                                   half.place));
   MicroBatchLoss& loss = LossesOf(step)[half.part];
   loss.targets = forwarded.targets;
   if (forwarded.targets > 0) RETURN_IF_ERROR(loss.mean.Take(forwarded.values));
@@ -118,7 +120,7 @@ absl::Status StepGradient::Forward(const HalfPass& half) {
 void StepGradient::Complete(int bucket) {
   const Buffer g = GradientOf(bucket);
   if (micro_batches_ > 1) {
-    const Range& range = parts_.worker->layout->buckets[bucket];
+    const Range& range = layout_.buckets[bucket];
     ops::WeightedSum(
         {{1, micro_sum_.Slice(range.offset, range.count)}, {target_weights_.WeightInSum(), g}}, g);
   }
@@ -160,7 +162,7 @@ absl::Status StepGradient::Backward(const HalfPass& half, HandOverBucket hand_ov
     return absl::OkStatus();
   }
   recorder.Enter(Phase::kUpdate);
-  const int buckets = static_cast<int>(parts_.worker->layout->buckets.size());
+  const int buckets = static_cast<int>(layout_.buckets.size());
   if (own_buckets_ < buckets) RETURN_IF_ERROR(SumOverStages(step));
   if (clips_all) RETURN_IF_ERROR(ClipAll(step));
   for (int bucket = clips_all ? 0 : own_buckets_; bucket < buckets; ++bucket) {
@@ -173,9 +175,9 @@ absl::Status StepGradient::Backward(const HalfPass& half, HandOverBucket hand_ov
 absl::Status StepGradient::SumOverStages(int64_t step) {
   const std::vector<int>& replica = parts_.plan->replicas[place_.replica];
   ExchangeOptions options;
-  options.deadline = parts_.worker->mixing.deadline;
+  options.deadline = deadline_;
   std::vector<std::unique_ptr<Work>> sums;
-  for (const TensorInfo& tensor : parts_.worker->layout->tensors) {
+  for (const TensorInfo& tensor : layout_.tensors) {
     if (tensor.stages.empty()) continue;
     std::vector<int> group;
     for (const int stage : tensor.stages) group.push_back(replica[stage]);
@@ -197,15 +199,15 @@ absl::Status StepGradient::ClipAll(int64_t step) {
   }
   // The norm is that of the whole replica's gradient. Each shared tensor counts once.
   double squares = 0;
-  for (const TensorInfo& tensor : parts_.worker->layout->tensors) {
-    if (!parts_.worker->layout->Counts(tensor)) continue;
+  for (const TensorInfo& tensor : layout_.tensors) {
+    if (!layout_.Counts(tensor)) continue;
     const Buffer g = parts_.g.Slice(tensor.offset, tensor.count);
     squares += ops::Dot(g, g);
   }
   std::vector<int> group = parts_.plan->replicas[place_.replica];
   std::sort(group.begin(), group.end());
   ExchangeOptions options;
-  options.deadline = parts_.worker->mixing.deadline;
+  options.deadline = deadline_;
   ASSIGN_OR_RETURN(auto sum,
                    parts_.comm->AllReduceSum(group, {kGradientNormStream, step, 0, 0},
                                              AsBuffer(absl::MakeSpan(&squares, 1)), options));
@@ -252,7 +254,9 @@ absl::Status StepGradient::Quiesce() {
 }
 
 absl::Status StepGradient::VisitState(StateVisitor* visitor) {
-  return loss_scale_ == nullptr ? absl::OkStatus() : loss_scale_->VisitState(visitor);
+  if (loss_scale_ == nullptr) return absl::OkStatus();
+  PrefixVisitor of_scale("loss_scale/", visitor);
+  return loss_scale_->VisitState(&of_scale);
 }
 
 }  // namespace starling

@@ -24,6 +24,7 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "absl/time/time.h"
 #include "cluster/pipeline/half_passes.h"
 #include "comm/communicator.h"
 #include "core/buffer.h"
@@ -36,47 +37,45 @@
 #include "experiments/training/gradient/loss_scale.h"
 #include "experiments/training/gradient/rescue.h"
 #include "experiments/training/gradient/target_weights.h"
+#include "experiments/training/step_source.h"
 #include "models/model.h"
-#include "optim/take_step.h"
-#include "optim/worker.h"
 
 namespace starling {
 
-class StepGradient {
+class StepGradient final : public StepSource {
  public:
-  // What it works with. Nothing is owned.
+  // What it works with. It owns nothing but the loader.
   struct Parts {
     const Plan* plan = nullptr;
     Communicator* comm = nullptr;      // to all workers
-    const Worker* worker = nullptr;    // among those with which it averages
-    Collectives* averaging = nullptr;  // the same workers
+    Collectives* averaging = nullptr;  // those among whom it is weighed by targets, or null
     Model* model = nullptr;            // bound to x and g
     Buffer x, g;
-    BatchLoader* loader = nullptr;  // null if nothing is read
-    std::function<void()> stop;     // see Rescue
+    std::unique_ptr<BatchLoader> loader;  // null if nothing is read
+    std::function<void()> stop;           // see Rescue
   };
-  static absl::StatusOr<std::unique_ptr<StepGradient>> Create(const Parts& parts);
+  static absl::StatusOr<std::unique_ptr<StepGradient>> Create(Parts parts);
 
-  // Computes the gradient of `step` into g and hands over its buckets, as TakeStep says. Steps come
-  // one after the other.
-  absl::Status Compute(int64_t step, HandOverBucket hand_over);
+  // Computes the gradient of `step` into g and hands over its buckets, as the engine takes them.
+  // Steps come one after the other.
+  absl::Status Compute(int64_t step, HandOverBucket hand_over) override;
 
   // The mean loss of a step over its targets, and how many these are. There are none if this worker
   // has a stage that is not the last one. Loss waits for the device. Both may be asked until two
   // further steps have been computed.
-  int64_t Targets(int64_t step) const;
-  absl::StatusOr<double> Loss(int64_t step) const;
+  int64_t Targets(int64_t step) const override;
+  absl::StatusOr<double> Loss(int64_t step) const override;
 
   // The error after which the worker went on to the end of the step, or OK (Rescue).
-  const absl::Status& failure() const { return rescue_.failure(); }
+  absl::Status failure() const override { return rescue_.failure(); }
 
   // Waits until no exchange of its own is under way any more, and shows the state that it keeps
   // between steps.
-  absl::Status Quiesce();
-  absl::Status VisitState(StateVisitor* visitor);
+  absl::Status Quiesce() override;
+  absl::Status VisitState(StateVisitor* visitor) override;
 
  private:
-  explicit StepGradient(const Parts& parts);
+  explicit StepGradient(Parts parts);
 
   // The mean loss of a micro-batch and how many targets it is the mean of.
   struct MicroBatchLoss {
@@ -101,6 +100,8 @@ class StepGradient {
 
   const Parts parts_;
   const Train& train_;
+  const Layout& layout_;
+  const absl::Duration deadline_;
   const int micro_batches_;
   const bool numeric_;  // false in simulations without numbers (comm/simulation.h)
   const StagePlace place_;

@@ -3,8 +3,24 @@ load("//core:library.bzl", "starling_library", "starling_test")
 package(default_visibility = ["//experiments:__subpackages__"])
 
 starling_library(
+    name = "pace",
+    deps = ["//core:state", "//core:status", "//experiments/monitor:step_report", "//optim:worker"],
+)
+
+starling_library(
+    name = "lockstep",
+    deps = [
+        ":pace",
+        "//experiments/monitor",
+        "//experiments/plan:mixing_plan",
+        "//experiments/plan/pace:position",
+    ],
+)
+
+starling_library(
     name = "own_pace",
     deps = [
+        ":pace",
         "//comm:communicator",
         "//comm:compute_slots",
         "//core:buffer",
@@ -12,7 +28,7 @@ starling_library(
         "//core:status",
         "//experiments/monitor",
         "//experiments/monitor:step_report",
-        "//experiments/plan",
+        "//experiments/plan:mixing_plan",
         "//experiments/plan/pace:position",
         "//experiments/record:lap_log",
         "//experiments/training:collectives",

@@ -10,7 +10,6 @@
 #include "comm/compute_slots.h"
 #include "core/buffer.h"
 #include "core/status.h"
-#include "experiments/plan/pace/position.h"
 #include "experiments/record/lap_log.h"
 
 namespace starling {
@@ -20,8 +19,8 @@ namespace {
 constexpr double kRounding = 1e-6;
 
 // Returns the first position after `step` at which the run ends or plays a fault.
-int64_t NextEvent(const Plan& plan, int64_t step) {
-  int64_t next = plan.steps;
+int64_t NextEvent(const MixingPlan& plan, int64_t step, int64_t end) {
+  int64_t next = end;
   const auto consider = [&](int64_t event) {
     if (event > step) next = std::min(next, event);
   };
@@ -32,21 +31,26 @@ int64_t NextEvent(const Plan& plan, int64_t step) {
 
 }  // namespace
 
-absl::Status OwnPace::BeginLap(int64_t step) {
+LapScript RecordedLaps(const Laps* laps, int rank) {
+  return [laps, rank](int64_t position, int64_t /*most*/) -> absl::StatusOr<int64_t> {
+    const auto lap = laps->find(position);
+    if (lap != laps->end()) return lap->second[rank];
+    return absl::FailedPreconditionError(
+        absl::StrCat(kLapFile, " of the run that is repeated has no lap from step ", position,
+                     " on; --from_step=N replays what comes after its checkpoint of step N"));
+  };
+}
+
+absl::Status OwnPace::BeginLap(int64_t step, int64_t end) {
   begin_ = step;
   if (ChangesAt(plan_->eras, step)) RETURN_IF_ERROR(AgreeAfterChange());
   made_ = 0;
   step_seconds_ = 0;
-  most_ = NextEvent(*plan_, step) - step;
+  most_ = NextEvent(*plan_, step, end) - step;
   began_seconds_ = comm_->clock().NowSeconds();
-  if (plan_->recorded_laps.empty()) return absl::OkStatus();
-  const auto lap = plan_->recorded_laps.find(step);
-  if (lap == plan_->recorded_laps.end()) {
-    return absl::FailedPreconditionError(
-        absl::StrCat(kLapFile, " of the run that is repeated has no lap from step ", step,
-                     " on; --from_step=N replays what comes after its checkpoint of step N"));
+  if (script_) {
+    ASSIGN_OR_RETURN(recorded_, script_(step, most_));
   }
-  recorded_ = lap->second[comm_->rank()];
   return absl::OkStatus();
 }
 
@@ -121,9 +125,9 @@ absl::StatusOr<int64_t> OwnPace::EndLap() {
 }
 
 absl::Status OwnPace::VisitState(StateVisitor* visitor) {
-  RETURN_IF_ERROR(visitor->Visit("steps", AsBuffer(absl::MakeSpan(&own_steps_, 1))));
-  RETURN_IF_ERROR(visitor->Visit("laps", AsBuffer(absl::MakeSpan(&laps_, 1))));
-  return visitor->Visit("rest", AsBuffer(absl::MakeSpan(&rest_, 1)));
+  RETURN_IF_ERROR(visitor->Visit("own_pace/steps", AsBuffer(absl::MakeSpan(&own_steps_, 1))));
+  RETURN_IF_ERROR(visitor->Visit("own_pace/laps", AsBuffer(absl::MakeSpan(&laps_, 1))));
+  return visitor->Visit("own_pace/rest", AsBuffer(absl::MakeSpan(&rest_, 1)));
 }
 
 }  // namespace starling

@@ -10,13 +10,14 @@
 // missing until the end of the run, or until the next fault that the config plays. So neither is
 // ever passed by. It also ends if the run is stopped or if a loss is not finite.
 //
-// Where a recorded run is repeated (Plan::recorded_laps), the record says how many steps the worker
-// makes.
+// In a replay or a dry run a script says how many steps the worker makes.
 #ifndef EXPERIMENTS_TRAINING_PACE_OWN_PACE_H_
 #define EXPERIMENTS_TRAINING_PACE_OWN_PACE_H_
 
 #include <cstdint>
+#include <functional>
 #include <optional>
+#include <utility>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
@@ -24,45 +25,60 @@
 #include "core/state.h"
 #include "experiments/monitor/monitor.h"
 #include "experiments/monitor/step_report.h"
-#include "experiments/plan/plan.h"
+#include "experiments/plan/mixing_plan.h"
+#include "experiments/plan/pace/position.h"
 #include "experiments/training/collectives.h"
+#include "experiments/training/pace/pace.h"
 #include "optim/worker.h"
 
 namespace starling {
 
-class OwnPace {
+// Returns how many steps a worker makes in the lap at `position`. `most` are missing until the run
+// ends or plays a fault.
+using LapScript = std::function<absl::StatusOr<int64_t>(int64_t position, int64_t most)>;
+
+// Returns the script of a recorded run for one worker. It fails for a lap that the run did not
+// have. `laps` must outlive it.
+LapScript RecordedLaps(const Laps* laps, int rank);
+
+class OwnPace final : public Pace {
  public:
-  // Nothing is owned.
-  OwnPace(const Plan* plan, Communicator* comm, Monitor* monitor, Collectives* collectives)
-      : plan_(plan), comm_(comm), monitor_(monitor), collectives_(collectives) {}
-
-  // Begins a lap at position `step` of the run (experiments/plan/pace/position.h). All workers that
-  // take part must call this. It fails if a recorded run is repeated that has no such lap.
-  absl::Status BeginLap(int64_t step);
-
-  // Returns what the worker's next step is. `lr` is the optimizer's learning rate.
-  StepInfo Next(double lr);
+  // Nothing is owned. Without a script the clock decides. With one, `monitor` may be null if no
+  // step is reported.
+  OwnPace(const MixingPlan* plan, Collectives* collectives, Monitor* monitor, LapScript script)
+      : plan_(plan),
+        comm_(collectives->comm()),
+        monitor_(monitor),
+        collectives_(collectives),
+        script_(std::move(script)) {}
 
   // Notes the report of a step. After the last one of the lap the monitor gets a report of all. Its
   // time is that of the whole lap, and what none of the steps took counts as waiting. That is when
   // the worker waited for a core, or for the others after its lap before.
-  absl::Status Report(const StepInfo& info, const StepReport& report);
+  absl::Status Report(const StepInfo& info, const StepReport& report) override;
+  bool reports_laps() const override { return true; }
 
-  // Ends the lap after the worker's last step in it, and returns the position of the run now. All
-  // workers that take part must call this, and they wait for each other.
-  absl::StatusOr<int64_t> EndLap();
+  // Workers are at different steps, so whatever is periodic comes after every lap.
+  bool IsDueAfter(const StepInfo&, int64_t every) const override { return every > 0; }
 
-  // Shows the visitor what the worker must keep between laps.
-  absl::Status VisitState(StateVisitor* visitor);
+  // A fast worker makes more steps than the run has.
+  int64_t most_steps() const override { return INT64_MAX; }
+
+  absl::Status VisitState(StateVisitor* visitor) override;
 
  private:
+  absl::Status BeginLap(int64_t step, int64_t end) override;
+  StepInfo Next(double lr) override;
+  absl::StatusOr<int64_t> EndLap() override;  // waits for all members
+
   absl::Status AgreeAfterChange();
   bool IsLast();
 
-  const Plan* const plan_;
+  const MixingPlan* const plan_;
   Communicator* const comm_;
   Monitor* const monitor_;
   Collectives* const collectives_;
+  const LapScript script_;
 
   int64_t own_steps_ = 0;  // that this worker has made in the run
   int64_t laps_ = 0;       // that have ended
@@ -74,7 +90,7 @@ class OwnPace {
   double began_seconds_ = 0;         // on the worker's clock
   int64_t made_ = 0;                 // the worker's steps in it so far
   int64_t most_ = 0;                 // how many steps are missing until something happens
-  std::optional<int64_t> recorded_;  // how many the worker shall make, if a run is repeated
+  std::optional<int64_t> recorded_;  // how many the worker shall make, by the script
 
   double step_seconds_ = 0;           // how long the last step took, without waiting; 0 before it
   std::optional<StepReport> report_;  // of the lap's steps so far

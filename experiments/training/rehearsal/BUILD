@@ -10,7 +10,7 @@ starling_library(
         "//core:status",
         "//core/config:problem",
         "//core/config:text",
-        "//experiments/plan",
+        "//experiments/plan:mixing_plan",
         "//optim:disagreement",
     ],
 )
@@ -22,6 +22,7 @@ starling_test(
         "//core:status",
         "//core/config:text",
         "//experiments:smallest_run",
+        "//experiments/plan",
         "//experiments/plan:resolve_experiment",
         "//optim/algorithms/allreduce",
         "//optim/algorithms/d2",
@@ -34,23 +35,35 @@ starling_test(
 )
 
 starling_library(
+    name = "dry_engine",
+    deps = [
+        "//comm:communicator",
+        "//comm:sub_communicator",
+        "//core:diagonal_least_squares",
+        "//core:layout",
+        "//core:status",
+        "//experiments/plan:mixing_plan",
+        "//experiments/plan/pipeline:stages",
+        "//optim:engine",
+    ],
+)
+
+starling_library(
     name = "rehearsal",
     deps = [
         ":agreement",
+        ":dry_engine",
+        "//comm:backend_facts",
         "//comm:communicator",
         "//comm/rehearsal",
-        "//core:diagonal_least_squares",
-        "//core:layout",
-        "//core:registry",
-        "//core:state",
         "//core:status",
         "//core/config:problem",
         "//experiments/plan",
         "//experiments/plan/faults",
         "//experiments/training:collectives",
         "//experiments/training:evaluator",
-        "//optim:membership",
-        "//optim:take_step",
+        "//experiments/training/pace:lockstep",
+        "//experiments/training/pace:own_pace",
         "//topology",
         "//topology:repair",
         "//topology/analysis",
@@ -62,8 +75,10 @@ starling_test(
     name = "rehearsal_test",
     deps = [
         ":rehearsal",
+        "//comm/backends/nccl:facts",
         "//core:registry",
         "//core:status",
+        "//core/config:resolve",
         "//core/config:text",
         "//experiments:smallest_run",
         "//experiments/plan:resolve_experiment",
@@ -81,6 +96,7 @@ starling_test(
     deps = ALGORITHM_PLUGINS + TOPOLOGY_PLUGINS + [
         "//experiments:smallest_run",
         ":rehearsal",
+        "//comm/backends/nccl:facts",
         "//core:registry",
         "//core/config:text",
         "//experiments/plan",

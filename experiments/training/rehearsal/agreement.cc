@@ -24,14 +24,14 @@ constexpr double kSlow = 0.99;
 // Marks the errors of CheckAgreement, which carry the factor.
 constexpr char kGrowthPayload[] = "starling/disagreement_growth";
 
-absl::StatusOr<std::optional<double>> GrowthWith(const Plan& plan, double gamma) {
+absl::StatusOr<std::optional<double>> GrowthWith(const MixingPlan& plan, double gamma) {
   MixingOptions mixing = MixingOptionsOf(plan.config.mixing(), plan.compressor.get());
   mixing.gamma = gamma;
   return DisagreementGrowth(plan.config.algorithm(), plan.topology.get(), mixing);
 }
 
 // Returns what a user can do about workers that never come together.
-std::string WayOut(const Plan& plan) {
+std::string WayOut(const MixingPlan& plan) {
   std::string way = "use another topology";
   for (double gamma = plan.config.mixing().gamma() / 2; gamma > 0.01; gamma /= 2) {
     const auto growth = GrowthWith(plan, gamma);
@@ -50,7 +50,7 @@ bool NeverAgree(double growth, const Mixing& mixing) {
   return mixing.has_compressor() ? growth > 1 + kCompressedTolerance : growth > 1 - kTolerance;
 }
 
-absl::StatusOr<std::string> CheckAgreement(Plan* plan, const TextLocations& locations) {
+absl::StatusOr<std::string> CheckAgreement(MixingPlan* plan, const TextLocations& locations) {
   const Mixing& mixing = plan->config.mixing();
   const std::string algorithm =
       absl::StrCat("algorithm \"", plan->config.algorithm().name(), "\": ");

@@ -9,7 +9,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "core/config/problem.h"
-#include "experiments/plan/plan.h"
+#include "experiments/plan/mixing_plan.h"
 
 namespace starling {
 
@@ -26,7 +26,7 @@ bool NeverAgree(double growth, const Mixing& mixing);
 // if the workers never come together, unless mixing.allow_divergence is set. The message gives the
 // factor and, if one was found by trying, a smaller mixing.gamma that helps. `locations` say where
 // the algorithm was named.
-absl::StatusOr<std::string> CheckAgreement(Plan* plan, const TextLocations& locations);
+absl::StatusOr<std::string> CheckAgreement(MixingPlan* plan, const TextLocations& locations);
 
 // Returns the factor for which CheckAgreement has returned this error, or nothing for other errors.
 std::optional<double> RefusedGrowth(const absl::Status& error);

@@ -9,6 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "core/config/text.h"
 #include "core/status.h"
+#include "experiments/plan/plan.h"
 #include "experiments/plan/resolve_experiment.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"

@@ -10,19 +10,17 @@
 #include "absl/status/status.h"
 #include "absl/strings/str_cat.h"
 #include "absl/time/time.h"
+#include "comm/backend_facts.h"
 #include "comm/communicator.h"
 #include "comm/rehearsal/rehearsal.h"
-#include "core/diagonal_least_squares.h"
-#include "core/layout.h"
-#include "core/registry.h"
-#include "core/state.h"
 #include "core/status.h"
 #include "experiments/plan/faults/faults.h"
 #include "experiments/training/collectives.h"
 #include "experiments/training/evaluator.h"
+#include "experiments/training/pace/lockstep.h"
+#include "experiments/training/pace/own_pace.h"
 #include "experiments/training/rehearsal/agreement.h"
-#include "optim/membership.h"
-#include "optim/take_step.h"
+#include "experiments/training/rehearsal/dry_engine.h"
 #include "topology/analysis/analysis.h"
 #include "topology/analysis/verify.h"
 #include "topology/repair.h"
@@ -40,15 +38,8 @@ constexpr int64_t kMaxSteps = 16'384;
 // and two after it.
 constexpr int64_t kMoreSteps = 4;
 
-// Returns a layout of three small buckets, which are enough for messages to overtake each other.
-Layout SmallLayout(DType type) {
-  std::vector<TensorInfo> tensors(3);
-  for (size_t i = 0; i < tensors.size(); ++i) {
-    tensors[i].name = absl::StrCat("rehearsed", i);
-    tensors[i].shape = {4, kTensorPadding / 4};
-  }
-  return MakeLayout(std::move(tensors), /*bucket_bytes=*/1, SizeOf(type));
-}
+// With train.sync_seconds workers take turns at making one step in a lap, and so many.
+constexpr int kLongestLap = 2;
 
 // Decides how long the rehearsal of one era lasts. That becomes clear only as it goes on, so all
 // workers share one Course. They run one at a time and may be some steps apart, but all end one era
@@ -78,7 +69,10 @@ class Course {
     return step < end_;
   }
 
-  bool MeasuresAfter(int64_t step) const { return begin_ >= 0 && step == begin_ + 1; }
+  // Whether workers measure after the lap that has led from one position to the other.
+  bool MeasuresBetween(int64_t before, int64_t after) const {
+    return begin_ >= 0 && before <= begin_ + 1 && begin_ + 1 < after;
+  }
   int64_t first() const { return first_; }
   int64_t end() const { return end_; }
   int64_t steps() const { return end_ - first_; }
@@ -96,62 +90,51 @@ class Course {
   int64_t furthest_;    // that a worker has begun
 };
 
+// Returns the pace of the training, with short laps that need no clock.
+std::unique_ptr<Pace> DryPace(const MixingPlan& plan, Collectives* all) {
+  const int rank = all->comm()->rank();
+  if (!plan.config.train().has_sync_seconds()) {
+    return std::make_unique<Lockstep>(&plan, rank, /*monitor=*/nullptr, /*lap_steps=*/1);
+  }
+  return std::make_unique<OwnPace>(&plan, all, /*monitor=*/nullptr,
+                                   [rank](int64_t position, int64_t most) {
+                                     return std::min(most, 1 + (position + rank) % kLongestLap);
+                                   });
+}
+
 // Does what the trainer does for one worker, but without a model.
-absl::Status RehearseWorker(const Plan& plan, Communicator* comm, std::vector<Course>* courses) {
-  ASSIGN_OR_RETURN(auto optimizer,
-                   Registry<Optimizer>::Global().Create(plan.config.optimizer(), {}));
-  ASSIGN_OR_RETURN(auto algorithm,
-                   Registry<Algorithm>::Global().Create(plan.config.algorithm(), {}));
-  const Layout layout = SmallLayout(plan.dtype);
-  ASSIGN_OR_RETURN(const Buffer x, comm->Allocate(layout.size, plan.dtype));
-  ASSIGN_OR_RETURN(const Buffer g, comm->Allocate(layout.size, plan.dtype));
-  Worker worker = WorkerOf(plan, comm);
-  worker.optimizer = optimizer.get();
-  worker.layout = &layout;
-  worker.mixing.deadline = absl::InfiniteDuration();
-  // Every layer is the first tensor, and has no examples.
-  const std::vector<double> nothing(layout.parameters());
-  DiagonalLeastSquares problem(layout, /*tensor=*/0, nothing, nothing);
-  worker.layer = [&problem](int64_t) { return &problem; };
-  RETURN_IF_ERROR(algorithm->Start(worker, x, g));
+absl::Status RehearseWorker(const MixingPlan& plan, Communicator* comm,
+                            std::vector<Course>* courses) {
+  ASSIGN_OR_RETURN(const auto dry, DryEngine::Start(plan, comm));
+  Engine* const engine = dry->engine();
   Collectives collectives(comm, absl::InfiniteDuration());
+  const std::unique_ptr<Pace> pace = DryPace(plan, &collectives);
   ASSIGN_OR_RETURN(const auto evaluator,
-                   Evaluator::Create(&collectives, &collectives, plan.dataset.get(),
-                                     /*model=*/nullptr, algorithm.get(), x));
+                   Evaluator::Create(&collectives, &collectives, /*dataset=*/nullptr,
+                                     /*model=*/nullptr, engine->algorithm(), engine->x()));
   const auto measure = [&]() -> absl::Status {
-    RETURN_IF_ERROR(algorithm->Quiesce());
+    RETURN_IF_ERROR(engine->Quiesce());
     RETURN_IF_ERROR(evaluator->UpdateAverage());
     RETURN_IF_ERROR(evaluator->ConsensusDistance().status());
     return plan.config.train().continue_from_average() ? evaluator->ContinueFromAverage()
                                                        : absl::OkStatus();
   };
-  const auto hand_over_all = [&](HandOverBucket hand_over) -> absl::Status {
-    for (size_t b = 0; b < layout.buckets.size(); ++b) {
-      RETURN_IF_ERROR(hand_over(static_cast<int>(b)));
-    }
-    return absl::OkStatus();
-  };
-  const auto change = [&](const Membership& before, const Membership& after) -> absl::Status {
-    RETURN_IF_ERROR(ChangeMembership(before, after, worker, algorithm.get(), x, g,
-                                     [](StateVisitor*) { return absl::OkStatus(); }));
-    if (after.alive[worker.id]) collectives.SetMembers(after.living());
-    return absl::OkStatus();
-  };
+  const auto no_pause = [](int64_t) {};
+  const auto take_step = [&](const StepInfo& info) { return dry->Step(info); };
   for (size_t era = 0; era < courses->size(); ++era) {
     Course& course = (*courses)[era];
     const Membership& members = plan.eras[era].membership;
-    const bool was_there = era > 0 && plan.eras[era - 1].membership.alive[worker.id];
-    if (was_there || (era > 0 && members.alive[worker.id])) {
-      RETURN_IF_ERROR(WithContext(change(plan.eras[era - 1].membership, members),
+    if (era > 0) {
+      RETURN_IF_ERROR(WithContext(engine->ChangeMembers(plan.eras[era - 1].membership, members),
                                   absl::StrCat("change before step ", course.first())));
     }
-    if (!members.alive[worker.id]) continue;
-    for (int64_t step = course.first(); course.Enter(step); ++step) {
-      const StepInfo info = StepInfoOf(plan, step, course.end(), optimizer->lr());
-      RETURN_IF_ERROR(
-          WithContext(TakeStep(algorithm.get(), info, hand_over_all), absl::StrCat("step ", step)));
-      if (!course.MeasuresAfter(step)) continue;
-      RETURN_IF_ERROR(WithContext(measure(), absl::StrCat("measurement after step ", step)));
+    if (!members.alive[comm->rank()]) continue;
+    if (era > 0) collectives.SetMembers(members.living());
+    for (int64_t step = course.first(); course.Enter(step);) {
+      const int64_t before = step;
+      ASSIGN_OR_RETURN(step, pace->Lap(before, course.end(), engine->lr(), no_pause, take_step));
+      if (!course.MeasuresBetween(before, step)) continue;
+      RETURN_IF_ERROR(WithContext(measure(), absl::StrCat("measurement after step ", step - 1)));
     }
     RETURN_IF_ERROR(WithContext(measure(), "measurement at the end"));
   }
@@ -163,7 +146,7 @@ std::string Plural(int64_t count, absl::string_view what) {
 }
 
 // Returns what was checked of the topology, in lines. Empty if there is no topology.
-absl::StatusOr<std::string> CheckTopology(const Plan& plan) {
+absl::StatusOr<std::string> CheckTopology(const MixingPlan& plan) {
   if (plan.topology == nullptr) return "";
   const std::string& name = plan.config.topology().name();
   RETURN_IF_ERROR(VerifyTopology(*plan.topology, name, ReplicasOf(plan.config)));
@@ -183,7 +166,7 @@ absl::StatusOr<std::string> CheckTopology(const Plan& plan) {
                       "\n    weights are what it claims; everything reaches every worker\n");
 }
 
-absl::StatusOr<std::string> Rehearse(const Plan& plan, bool waits_at_once = false) {
+absl::StatusOr<std::string> Rehearse(const MixingPlan& plan, bool waits_at_once = false) {
   const int workers = ReplicasOf(plan.config);
   const std::string& name = plan.config.algorithm().name();
   if (workers > kLargestRehearsedWorld) {
@@ -197,6 +180,7 @@ absl::StatusOr<std::string> Rehearse(const Plan& plan, bool waits_at_once = fals
     const Topology* topology = plan.eras[era].membership.topology;
     int64_t rounds = topology == nullptr ? 1 : topology->facts().period;
     if (rounds == 0) rounds = kRoundsIfEndless;
+    if (plan.config.train().has_sync_seconds()) rounds *= kLongestLap;
     const int64_t last = era + 1 < plan.eras.size() ? plan.eras[era + 1].begin : plan.steps;
     courses.emplace_back(plan.eras[era].begin, std::min(last, plan.steps),
                          rounds * std::llround(std::ceil(plan.mixing_steps.mean_interval())),
@@ -236,7 +220,7 @@ std::string DataNote(const Plan& plan) {
 
 }  // namespace
 
-absl::StatusOr<std::string> VerifyPlan(Plan* plan, const TextLocations& locations) {
+absl::StatusOr<std::string> VerifyMixing(MixingPlan* plan, const TextLocations& locations) {
   const auto topology = CheckTopology(*plan);
   if (!topology.ok()) {
     return ProblemsStatus({{"topology", std::string(topology.status().message())}}, locations);
@@ -249,16 +233,22 @@ absl::StatusOr<std::string> VerifyPlan(Plan* plan, const TextLocations& location
   };
   const auto rehearsed = Rehearse(*plan);
   if (!rehearsed.ok()) return problem("", rehearsed.status());
-  if (plan->config.backend().name() == "nccl") {
+  if (const PluginRef& backend = plan->config.backend(); BackendFactsOf(backend).ordered) {
     const auto in_order = Rehearse(*plan, /*waits_at_once=*/true).status();
     if (!in_order.ok()) {
-      return problem(" on backend \"nccl\", where cards exchange in the order of their workers",
+      return problem(absl::StrCat(" on backend \"", backend.name(),
+                                  "\", where cards exchange in the order of their workers"),
                      in_order);
     }
   }
   ASSIGN_OR_RETURN(const std::string agreement, CheckAgreement(plan, locations));
-  return absl::StrCat(DataNote(*plan), *topology, *rehearsed, agreement,
+  return absl::StrCat(*topology, *rehearsed, agreement,
                       FaultsText(plan->config.faults(), plan->eras, plan->steps));
+}
+
+absl::StatusOr<std::string> VerifyPlan(Plan* plan, const TextLocations& locations) {
+  ASSIGN_OR_RETURN(const std::string mixing, VerifyMixing(plan, locations));
+  return absl::StrCat(DataNote(*plan), mixing);
 }
 
 }  // namespace starling

@@ -17,7 +17,7 @@ namespace starling {
 //     claims, and it connects all workers. (MakePlan has checked that these properties are those
 //     that the algorithm needs.)
 //   * The algorithm, by a rehearsal (comm/rehearsal/rehearsal.h): every worker runs its own code,
-//     with the plan's optimizer, topology and switches, but on three buckets of 32 parameters.
+//     with the plan's optimizer, topology and switches, but on a small model (dry_engine.h).
 //     Every message finds its receive, nobody waits for ever, no two messages can be confused, and
 //     nothing is under way when a worker measures or ends.
 //     On backend "nccl" they must also get to the end if each worker waits for every exchange as
@@ -31,11 +31,16 @@ namespace starling {
 // With many workers or a long period it ends earlier, after a fixed number of messages and steps,
 // and the answer says so.
 //
+// With train.sync_seconds workers make different numbers of steps in each lap.
+//
 // Where workers leave or return (faults.h), the change itself is rehearsed, and then the same again
 // with the workers that are there. The repaired topology is checked among these workers, too.
 //
 // Returns what was checked, in a few lines of at most 80 columns. INVALID_ARGUMENT: the first
 // violation in one sentence, with the place in `locations` where the plug-in was named.
+absl::StatusOr<std::string> VerifyMixing(MixingPlan* plan, const TextLocations& locations);
+
+// The same, with a line that says so if the data set is not on this machine.
 absl::StatusOr<std::string> VerifyPlan(Plan* plan, const TextLocations& locations);
 
 }  // namespace starling

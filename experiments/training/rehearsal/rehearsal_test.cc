@@ -8,6 +8,7 @@
 
 #include "absl/status/status.h"
 #include "absl/strings/str_cat.h"
+#include "core/config/resolve.h"
 #include "core/config/text.h"
 #include "core/registry.h"
 #include "core/status.h"
@@ -201,6 +202,21 @@ struct Disorderly : NoFaults {
   }
 };
 
+// Names its messages by its own step count, although it lets workers keep their own pace.
+struct Hasty : NoFaults {
+  static AlgorithmFacts Facts() {
+    AlgorithmFacts facts = NoFaults::Facts();
+    facts.own_pace = true;
+    return facts;
+  }
+  template <typename A>
+  absl::Status Step(A* a, const StepInfo& info) {
+    if (!info.mixes) return absl::OkStatus();
+    return a->Now({{a->next(), Key(info), a->part(0, 8)}},
+                  {{a->previous(), Key(info), a->part(8, 8)}});
+  }
+};
+
 #define REGISTER_FAULTY(Name, name)  \
   using Faulty##Name = Faulty<Name>; \
   STARLING_REGISTER_PLUGIN(Algorithm, Faulty##Name, Empty, PluginFacts{name, "for tests"})
@@ -214,6 +230,7 @@ REGISTER_FAULTY(Restless, "restless");
 REGISTER_FAULTY(Failing, "failing");
 REGISTER_FAULTY(Late, "late");
 REGISTER_FAULTY(Open, "open");
+REGISTER_FAULTY(Hasty, "hasty");
 REGISTER_FAULTY(Deaf, "deaf");
 REGISTER_FAULTY(Disorderly, "disorderly");
 
@@ -369,6 +386,37 @@ TEST(VerifyPlan, CardsNeedWorkersThatBeginTheirExchangesInTheSameOrder) {
               HasSubstr("e.txt:3:1: algorithm \"disorderly\" on backend \"nccl\", where cards "
                         "exchange in the order of their workers: step 0: nobody can go on: worker "
                         "0 waits for worker "));
+}
+
+TEST(VerifyPlan, WorkersAtTheirOwnPaceMakeDifferentNumbersOfSteps) {
+  const std::string hasty = "algorithm { name: \"hasty\" }", own_pace = "sync_seconds: 1";
+  EXPECT_EQ(Verified(hasty).status(), absl::OkStatus());
+  EXPECT_THAT(Verified(hasty, own_pace).status().ToString(), HasSubstr("nobody can go on"));
+  EXPECT_EQ(Verified("topology { name: \"ring\" }", own_pace).status(), absl::OkStatus());
+}
+
+// Returns what is wrong with two pipeline replicas, planned without a model and without data.
+absl::Status VerifiedStages(const std::string& algorithm, bool same_layout) {
+  Experiment config;
+  RETURN_IF_ERROR(
+      ParseText(absl::StrCat("workers: 4 workers_per_node: 4 pipeline { stages: 2 } ",
+                             "topology { name: \"ring\" } algorithm { name: \"", algorithm, "\" }"),
+                "e.txt", &config));
+  ResolveDefaults(&config);
+  MixingPlan plan;
+  RETURN_IF_ERROR(PlanExchanges(config, {}, &plan));
+  RETURN_IF_ERROR(PlanSteps(100, {100, 100}, /*lr=*/0.1, {}, &plan));
+  plan.same_layout = same_layout;
+  return VerifyMixing(&plan, {}).status();
+}
+
+TEST(VerifyMixing, AStageExchangesOnlyWhatItCanInTraining) {
+  EXPECT_EQ(VerifiedStages("gossip", /*same_layout=*/false), absl::OkStatus());
+  EXPECT_EQ(VerifiedStages("late", /*same_layout=*/true), absl::OkStatus());
+  EXPECT_THAT(VerifiedStages("late", /*same_layout=*/false).ToString(),
+              HasSubstr("step 50: replicas that are cut in different ways can exchange nothing"));
+  EXPECT_THAT(VerifiedStages("open", /*same_layout=*/true).ToString(),
+              HasSubstr("receives from known workers only"));
 }
 
 TEST(VerifyPlan, AnAlgorithmsOwnErrorIsPassedOn) {

@@ -9,16 +9,11 @@ starling_library(
         "//comm/rehearsal",
         "//core:buffer",
         "//core:layout",
-        "//core:registry",
-        "//core:state",
         "//core:state_tensors",
         "//core:status",
         "//core/files:safetensors",
         "//experiments/plan",
-        "//experiments/training/rehearsal",
-        "//optim:algorithm",
-        "//optim:optimizer",
-        "//optim:worker",
+        "//experiments/training/rehearsal:dry_engine",
     ],
 )
 

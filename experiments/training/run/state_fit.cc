@@ -11,14 +11,9 @@
 #include "comm/rehearsal/rehearsal.h"
 #include "core/buffer.h"
 #include "core/layout.h"
-#include "core/registry.h"
-#include "core/state.h"
 #include "core/state_tensors.h"
 #include "core/status.h"
-#include "experiments/training/rehearsal/rehearsal.h"
-#include "optim/algorithm.h"
-#include "optim/optimizer.h"
-#include "optim/worker.h"
+#include "experiments/training/rehearsal/dry_engine.h"
 
 namespace starling {
 namespace {
@@ -38,30 +33,15 @@ std::set<std::string> KeptIn(const TensorMap& tensors) {
 }
 
 // Returns what worker 0 of the plan would keep. All workers start as they do in a training, but
-// with a model of a single number, and make no step.
+// with a small model, and make no step.
 absl::StatusOr<std::set<std::string>> KeptBy(const Plan& plan) {
   std::set<std::string> kept;
   Rehearsal world(ReplicasOf(plan.config), plan.config.workers_per_node());
   RETURN_IF_ERROR(world.Run([&](Communicator* comm) -> absl::Status {
-    ASSIGN_OR_RETURN(const auto optimizer,
-                     Registry<Optimizer>::Global().Create(plan.config.optimizer(), {}));
-    ASSIGN_OR_RETURN(const auto algorithm,
-                     Registry<Algorithm>::Global().Create(plan.config.algorithm(), {}));
-    TensorInfo number;
-    number.name = "number";
-    number.shape = {1};
-    const Layout layout = MakeLayout({number}, /*bucket_bytes=*/1, SizeOf(plan.dtype));
-    ASSIGN_OR_RETURN(const Buffer x, comm->Allocate(layout.size, plan.dtype));
-    ASSIGN_OR_RETURN(const Buffer g, comm->Allocate(layout.size, plan.dtype));
-    Worker worker = WorkerOf(plan, comm);
-    worker.optimizer = optimizer.get();
-    worker.layout = &layout;
-    RETURN_IF_ERROR(algorithm->Start(worker, x, g));
+    ASSIGN_OR_RETURN(const auto dry, DryEngine::Start(plan, comm));
     if (comm->rank() != 0) return absl::OkStatus();
-    TensorSaver saver(&layout);
-    PrefixVisitor of_optimizer(kOptimizer, &saver), of_algorithm(kAlgorithm, &saver);
-    RETURN_IF_ERROR(optimizer->VisitState(&of_optimizer));
-    RETURN_IF_ERROR(algorithm->VisitState(&of_algorithm));
+    TensorSaver saver(&dry->layout());
+    RETURN_IF_ERROR(dry->engine()->VisitState(&saver));
     kept = KeptIn(saver.tensors());
     return absl::OkStatus();
   }));

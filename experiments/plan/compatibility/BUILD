@@ -1,0 +1,26 @@
+load("//core:library.bzl", "starling_library")
+
+package(default_visibility = ["//experiments:__subpackages__", "//tests:__subpackages__"])
+
+starling_library(
+    name = "features",
+    deps = [
+        "//cluster:simulation_facts",
+        "//comm:backend_facts",
+        "//core:layout",
+        "//experiments/plan:experiment_cc_proto",
+        "//optim:algorithm",
+    ],
+)
+
+starling_library(name = "compatibility", deps = [":features", "//core/config:problem"])
+
+starling_library(
+    name = "compatibility_text",
+    deps = [
+        ":compatibility",
+        "//core:registry",
+        "//core/config:plugin_ref_cc_proto",
+        "//optim:algorithm",
+    ],
+)

@@ -1,0 +1,313 @@
+#include "experiments/plan/compatibility/compatibility.h"
+
+#include <algorithm>
+#include <iterator>
+#include <string>
+
+#include "absl/strings/str_cat.h"
+#include "absl/strings/string_view.h"
+
+namespace starling {
+namespace {
+
+using F = Feature;
+using S = const RunSetup&;
+
+// Returns a problem of `field` whose message begins with that field.
+template <typename... Words>
+Problem Of(const std::string& field, const Words&... words) {
+  return {field, absl::StrCat(field, words...)};
+}
+
+std::string Named(absl::string_view kind, const PluginRef& plugin) {
+  return absl::StrCat(kind, " \"", plugin.name(), "\"");
+}
+std::string TheAlgorithm(S s) { return Named("algorithm", s.config.algorithm()); }
+std::string TheBackend(S s) { return Named("backend", s.config.backend()); }
+int Stages(S s) { return s.config.pipeline().stages(); }
+std::string WithStages(S s) { return absl::StrCat(" with pipeline.stages ", Stages(s), " "); }
+
+// Says how to train on the CPU instead.
+std::string WayToCpu(S s) {
+  return s.backend.gpu_field.empty()
+             ? "use \"threads\", \"mpi\" or \"tcp\""
+             : absl::StrCat("leave out the backend's field \"", s.backend.gpu_field, "\"");
+}
+
+Problem CpuOnly(S s, const char* kind, const PluginRef& plugin) {
+  return Of(kind, " \"", plugin.name(), "\" runs on the CPU only, and ", TheBackend(s),
+            " trains on a GPU; take another ", kind, ", or ", WayToCpu(s));
+}
+
+Problem NeedsNumbers(S s) {
+  return Of(
+      "backend", ": \"", s.config.backend().name(),
+      "\" as configured computes nothing but time, and ", TheAlgorithm(s), " needs numbers to ",
+      s.algorithm.solves_layers ? "solve for layers" : "deal hidden units", ": use mode NUMERIC");
+}
+
+Problem CutsTheModelItself(S s) {
+  return Of("pipeline.stages", " is ", Stages(s), "; ", TheAlgorithm(s),
+            " cuts the model in a way of its own: it must be 1");
+}
+
+Problem ExamplesDiffer(S s) {
+  return Of("pipeline.stages", " is ", Stages(s), "; the examples of \"", s.config.dataset().name(),
+            "\" differ in size, and stages need examples that are alike");
+}
+
+// A tied tensor stays equal in its stages only if nothing else in a stage affects its update.
+Problem UntiesWeights(S s, absl::string_view what) {
+  return Of("pipeline.stages", " is ", Stages(s), ", and stages ", s.tied->stages.front(), " and ",
+            s.tied->stages.back(), " share the tensor \"", s.tied->name, "\", which ", what,
+            " would change differently in each; leave it out, or give each stage a tensor of its "
+            "own (for \"gpt2\": model.config.tied: false)");
+}
+
+Problem NeedsEqualReplicas(S s, absl::string_view what) {
+  const Pipeline& pipeline = s.config.pipeline();
+  return Of("pipeline.replicas", " is ", pipeline.replicas(), ", and ",
+            Named("placement", pipeline.placement()),
+            " cuts each replica in a way of its own, which does not go together with ", what,
+            "; leave out one of the two");
+}
+
+Problem StaleWith(S s, absl::string_view field) {
+  return Of("mixing.staleness", " is ", s.config.mixing().staleness(), "; with ", field,
+            " it must be 0");
+}
+
+Problem Rank0Leaves(S s) {
+  int index = 0;
+  while (s.config.faults().leave(index).worker() != 0) ++index;
+  return Of(absl::StrCat("faults.leave[", index, "].worker"), " is 0, but ", TheBackend(s),
+            " writes the run's records beside worker 0: another one must leave, or the backend "
+            "must be \"threads\"");
+}
+
+// Those with a trait of the algorithm come first (CheckCompatibility).
+constexpr Conflict kConflicts[] = {
+    {F::kFewerWorkers, F::kFixedMembers,
+     [](S s) {
+       return Of("min_workers", " is ", s.config.min_workers(), "; ", TheAlgorithm(s),
+                 " cannot go on without a worker: it must be ", s.config.workers(),
+                 ", so that the run waits until a lost worker is back");
+     }},
+    {F::kLeave, F::kFixedMembers,
+     [](S s) {
+       return Of("faults.leave", ": ", TheAlgorithm(s),
+                 " cannot go on when workers leave or return: there must be no such events");
+     }},
+    {F::kGpu, F::kHostOnlyAlgorithm,
+     [](S s) {
+       if (!s.algorithm.solves_layers) return CpuOnly(s, "algorithm", s.config.algorithm());
+       return Of("backend", " is \"", s.config.backend().name(), "\", which trains on cards; ",
+                 TheAlgorithm(s), " solves for layers on the host: ", WayToCpu(s));
+     }},
+    // There a message counts as received once the GPUs are told to move it, and whoever reads it
+    // waits for the other GPU, however much that one still has to compute.
+    {F::kOrderedBackend, F::kNeverWaits,
+     [](S s) {
+       return Of("backend", " is \"", s.config.backend().name(),
+                 "\", whose cards wait for each other; ", TheAlgorithm(s),
+                 " never waits: use \"threads\", \"mpi\", \"tcp\" or \"sim\"");
+     }},
+    {F::kStages, F::kSolvesLayers, CutsTheModelItself},
+    {F::kStages, F::kDealsUnits, CutsTheModelItself},
+    {F::kStages, F::kNeverWaits,
+     [](S s) {
+       return Of("pipeline.stages", " is ", Stages(s), "; the workers of ", TheAlgorithm(s),
+                 " do not wait for each other, and stages must: it must be 1");
+     }},
+    {F::kUnequalReplicas, F::kNeedsSameLayout,
+     [](S s) {
+       return NeedsEqualReplicas(
+           s, absl::StrCat(TheAlgorithm(s), ", because ", s.algorithm.needs_same_layout));
+     }},
+    {F::kTiedStages, F::kOwnMessages, [](S s) { return UntiesWeights(s, TheAlgorithm(s)); }},
+    {F::kTimeOnly, F::kSolvesLayers, NeedsNumbers},
+    {F::kTimeOnly, F::kDealsUnits, NeedsNumbers},
+    {F::kStaleness, F::kNoStaleness,
+     [](S s) {
+       return Of("mixing.staleness", " is ", s.config.mixing().staleness(), "; ", TheAlgorithm(s),
+                 " as configured mixes no stale values: it must be 0");
+     }},
+    {F::kCompressor, F::kNoCompressor,
+     [](S s) {
+       return Of("mixing.compressor", ": ", TheAlgorithm(s),
+                 " exchanges what cannot be compressed; leave it out");
+     }},
+    {F::kRounds, F::kNoRounds,
+     [](S s) {
+       return Of("mixing.rounds", " is ", s.config.mixing().rounds(), "; ", TheAlgorithm(s),
+                 " mixes what arrives some steps later: it must be 1");
+     }},
+    {F::kContinueFromAverage, F::kNoNewParameters,
+     [](S s) {
+       return Of("train.continue_from_average", " is true; ", TheAlgorithm(s), " ",
+                 s.algorithm.equals_mean_gradient
+                     ? "keeps the workers equal anyway"
+                     : "keeps state that belongs to each worker's own parameters",
+                 ": it must be false");
+     }},
+    {F::kSyncSeconds, F::kLockstepOnly,
+     [](S s) {
+       return Of("train.sync_seconds", " is ", s.config.train().sync_seconds(), "; ",
+                 TheAlgorithm(s),
+                 " as configured needs the same number of steps of all workers: leave it out (the "
+                 "config of a run with ad_psgd has it by default)");
+     }},
+    {F::kQsr, F::kStaticWeights,
+     [](S s) {
+       return Of("mixing.qsr_alpha", " is ", s.config.mixing().qsr_alpha(), "; ", TheAlgorithm(s),
+                 " needs weights that are equal in all steps: it must be 0");
+     }},
+    {F::kEverySteps, F::kStaticWeights,
+     [](S s) {
+       return Of("mixing.every_steps", " is ", s.config.mixing().every_steps(), "; ",
+                 TheAlgorithm(s), " needs weights that are equal in all steps: it must be 1");
+     }},
+    // An algorithm that solves for layers drops the optimizer, with a note.
+    {F::kStatefulOptimizer, F::kOwnLocalRule,
+     [](S s) {
+       return Of(
+           "optimizer", ": ", TheAlgorithm(s),
+           " has a local rule of its own and takes no optimizer but \"sgd\" without momentum");
+     },
+     F::kSolvesLayers},
+
+    {F::kGpu, F::kCompressor,
+     [](S s) {
+       return Of("mixing.compressor", " runs on the CPU only, and ", TheBackend(s),
+                 " trains on a GPU; leave out the compressor, or ", WayToCpu(s));
+     }},
+    {F::kGpu, F::kWholeGraph,
+     [](S s) {
+       return Problem{
+           "partition",
+           absl::StrCat("partition.config.whole_graph runs on the CPU only, and ", TheBackend(s),
+                        " trains on a GPU; use partition \"iid\", or ", WayToCpu(s))};
+     }},
+    {F::kGpu, F::kHostOnlyModel, [](S s) { return CpuOnly(s, "model", s.config.model()); }},
+    {F::kGpu, F::kHostOnlyOptimizer,
+     [](S s) { return CpuOnly(s, "optimizer", s.config.optimizer()); }},
+
+    {F::kStages, F::kSyncSeconds,
+     [](S s) {
+       return Of("train.sync_seconds", " is ", s.config.train().sync_seconds(), ";", WithStages(s),
+                 "workers make the same number of steps: leave it out");
+     }},
+    {F::kStages, F::kMinWorkers,
+     [](S s) {
+       return Of("min_workers", " is ", s.config.min_workers(), ";", WithStages(s),
+                 "no replica can go on without one of its workers: leave it out, and start a run "
+                 "that has failed again with --resume");
+     }},
+    {F::kStages, F::kLeave,
+     [](S s) { return Of("faults.leave", WithStages(s), "no worker can leave: leave it out"); }},
+    {F::kStages, F::kContinueFromAverage,
+     [](S s) {
+       return Of("train.continue_from_average", " is true;", WithStages(s), "it must be false");
+     }},
+    {F::kStages, F::kAutocastF16,
+     [](S s) {
+       return Of("train.autocast", " is F16;", WithStages(s), "it must be NONE or BF16");
+     }},
+    {F::kStages, F::kWholeGraph, ExamplesDiffer},
+    {F::kStages, F::kUnevenExamples, ExamplesDiffer, F::kWholeGraph},
+    {F::kGpipe, F::kDelayedUpdates,
+     [](S) {
+       return Of("pipeline.schedule",
+                 " is GPIPE, which ends each batch before the next one begins; with "
+                 "pipeline.flush_every_steps it must be ONE_F_ONE_B");
+     }},
+    {F::kTiedStages, F::kClipPerBucket,
+     [](S s) { return UntiesWeights(s, "train.grad_clip_per BUCKET"); }},
+    {F::kTiedStages, F::kCompressor, [](S s) { return UntiesWeights(s, "mixing.compressor"); }},
+    {F::kUnequalReplicas, F::kCompressor,
+     [](S s) { return NeedsEqualReplicas(s, "mixing.compressor"); }},
+    {F::kUnequalReplicas, F::kClipPerBucket,
+     [](S s) { return NeedsEqualReplicas(s, "train.grad_clip_per BUCKET"); }},
+    {F::kUnequalReplicas, F::kTiedStages,
+     [](S s) {
+       return NeedsEqualReplicas(s, absl::StrCat("the tensor \"", s.tied->name,
+                                                 "\", which several stages share (\"gpt2\" has "
+                                                 "none with model.config.tied: false)"));
+     }},
+    {F::kUnequalReplicas, F::kBatchNorm,
+     [](S s) {
+       return NeedsEqualReplicas(
+           s, absl::StrCat("the statistics that ", Named("model", s.config.model()),
+                           " keeps for batch norm"));
+     }},
+    {F::kUnequalReplicas, F::kTimeOnly,
+     [](S s) {
+       return Of("pipeline.placement", ": ", Named("placement", s.config.pipeline().placement()),
+                 " gives workers unequal shares of the layers, which ", TheBackend(s),
+                 " cannot simulate with mode TIME_ONLY; leave out the mode");
+     }},
+
+    {F::kCompressor, F::kPrecision,
+     [](S) {
+       return Of("mixing.precision",
+                 ": the compressor decides how values travel; it must be SAME, or use compressor "
+                 "\"quantize\" with more bits");
+     }},
+    {F::kStaleness, F::kCompressor, [](S s) { return StaleWith(s, "mixing.compressor"); }},
+    {F::kStaleness, F::kRounds, [](S s) { return StaleWith(s, "mixing.rounds"); }},
+
+    {F::kSyncSeconds, F::kEverySteps,
+     [](S s) {
+       return Of("mixing.every_steps", " is ", s.config.mixing().every_steps(),
+                 "; with train.sync_seconds the clock says when ", TheAlgorithm(s),
+                 " mixes: it must be 1");
+     },
+     F::kNeverWaits},
+    {F::kSyncSeconds, F::kQsr,
+     [](S s) {
+       return Of("mixing.qsr_alpha", " is ", s.config.mixing().qsr_alpha(),
+                 "; with train.sync_seconds it must be 0");
+     }},
+    {F::kSyncSeconds, F::kAutocastF16,
+     [](S) {
+       return Of("train.autocast",
+                 " is F16, for which all workers agree on the scale of the loss in every step; "
+                 "with train.sync_seconds it must be NONE or BF16");
+     }},
+    {F::kSyncSeconds, F::kWholeGraph,
+     [](S s) {
+       return Of("train.sync_seconds", " lets workers be at different steps, but ",
+                 Named("partition", s.config.partition()),
+                 " with whole_graph: true needs them at the same one to send each other features; "
+                 "leave out one of the two");
+     }},
+
+    {F::kRank0Leaves, F::kRank0Writes, Rank0Leaves},
+    {F::kSlowLink, F::kRealNetwork,
+     [](S s) {
+       return Of("faults.slow_link[0]", ": ", TheBackend(s),
+                 " has no links to slow down; backend \"sim\" has");
+     }},
+};
+
+}  // namespace
+
+absl::Span<const Conflict> AllConflicts() { return kConflicts; }
+
+bool AreCompatible(const FeatureSet& features) {
+  return std::none_of(std::begin(kConflicts), std::end(kConflicts),
+                      [&](const Conflict& conflict) { return conflict.HoldsIn(features); });
+}
+
+void CheckCompatibility(const RunSetup& setup, std::vector<Problem>* problems) {
+  FeatureSet features(setup);
+  for (const Conflict& conflict : kConflicts) {
+    if (!conflict.HoldsIn(features)) continue;
+    problems->push_back(conflict.problem(setup));
+    if (InfoOf(conflict.other).kind == FeatureInfo::Kind::kAlgorithmTrait) {
+      features.Remove(conflict.option);
+    }
+  }
+}
+
+}  // namespace starling

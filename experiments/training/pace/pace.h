@@ -1,0 +1,52 @@
+// A pace says which steps a worker takes in a lap, which is the interval between two points at
+// which all workers can evaluate, save a checkpoint or stop (optim/worker.h). Workers go in
+// lockstep (lockstep.h), or with train.sync_seconds each at its own pace (own_pace.h).
+#ifndef EXPERIMENTS_TRAINING_PACE_PACE_H_
+#define EXPERIMENTS_TRAINING_PACE_PACE_H_
+
+#include <cstdint>
+
+#include "absl/functional/function_ref.h"
+#include "absl/status/status.h"
+#include "absl/status/statusor.h"
+#include "core/state.h"
+#include "experiments/monitor/step_report.h"
+#include "optim/worker.h"
+
+namespace starling {
+
+class Pace {
+ public:
+  virtual ~Pace() = default;
+
+  // Takes the lap that begins at `position` (experiments/plan/pace/position.h) of a run that ends
+  // at `end`, and returns the position after it. All members call this together. `lr` is the
+  // optimizer's. Before a step is chosen, `pause` may delay it. It is told where the run would be
+  // if all kept up with this worker.
+  absl::StatusOr<int64_t> Lap(int64_t position, int64_t end, double lr,
+                              absl::FunctionRef<void(int64_t position)> pause,
+                              absl::FunctionRef<absl::Status(const StepInfo&)> step);
+
+  // Passes the report of a step on to the monitor.
+  virtual absl::Status Report(const StepInfo& info, const StepReport& report) = 0;
+
+  // Whether the last step of a lap must be reported before the lap can end.
+  virtual bool reports_laps() const = 0;
+
+  // Whether something that comes every `every` steps is due after the step, which ends a lap.
+  virtual bool IsDueAfter(const StepInfo& info, int64_t every) const = 0;
+
+  // The most steps that this worker may take in the run.
+  virtual int64_t most_steps() const = 0;
+
+  virtual absl::Status VisitState(StateVisitor* visitor) = 0;
+
+ private:
+  virtual absl::Status BeginLap(int64_t position, int64_t end) = 0;
+  virtual StepInfo Next(double lr) = 0;
+  virtual absl::StatusOr<int64_t> EndLap() = 0;
+};
+
+}  // namespace starling
+
+#endif  // EXPERIMENTS_TRAINING_PACE_PACE_H_

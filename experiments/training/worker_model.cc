@@ -1,0 +1,93 @@
+#include "experiments/training/worker_model.h"
+
+#include <utility>
+#include <vector>
+
+#include "absl/time/time.h"
+#include "comm/streams.h"
+#include "core/random/random.h"
+#include "core/status.h"
+#include "experiments/training/pipeline/layer_owners.h"
+#include "experiments/training/pipeline/pipelined_model.h"
+#include "models/starting_weights.h"
+
+namespace starling {
+namespace {
+
+// Connects the worker's stage to its neighbours in the pipeline and to its peers in other replicas.
+absl::Status JoinPipeline(const Plan& plan, Collectives* all, int64_t first_step,
+                          WorkerModel* model) {
+  Communicator* const comm = all->comm();
+  const StagePlace place = plan.PlaceOf(comm->rank());
+  std::vector<int> peers;
+  peers.reserve(plan.replicas.size());
+  for (const std::vector<int>& replica : plan.replicas) {
+    // If replicas are cut in different ways, FindLayers says below who has which layers.
+    peers.push_back(replica[plan.same_layout ? place.stage : 0]);
+  }
+  peers[place.replica] = comm->rank();
+  const absl::Duration deadline = absl::Seconds(plan.config.mixing().timeout_seconds());
+  model->stage_comm = std::make_unique<SubCommunicator>(comm, place.replica, std::move(peers));
+  model->same_stage =
+      std::make_unique<Collectives>(model->stage_comm.get(), deadline, kSameStageStream);
+  model->replicas = model->same_stage.get();
+  model->parts.model = MakePipelinedModel(
+      std::move(model->parts.model), plan.replicas[place.replica], comm, WorkOf(plan.config, place),
+      {first_step, plan.steps - first_step}, deadline);
+  if (plan.same_layout) return absl::OkStatus();
+  ASSIGN_OR_RETURN(auto layers, FindLayers(model->parts.model->layout(), place.replica,
+                                           model->stage_comm->size(), all));
+  model->stage_comm->SetBuckets(std::move(layers));
+  return absl::OkStatus();
+}
+
+}  // namespace
+
+Engine::Parts WorkerModel::TakeEngineParts(const MixingPlan& plan) {
+  Engine::Parts engine;
+  engine.worker = WorkerOf(plan, replicas->comm());
+  engine.worker.layout = &parts.model->layout();
+  if (parts.whole != nullptr) {
+    engine.worker.whole = &parts.whole->layout();
+    engine.worker.whole_x = whole_x;
+    engine.worker.set_units = [thin = parts.model.get()](const DealtUnits& units, bool scaled) {
+      return thin->SetUnits(units, scaled);
+    };
+  }
+  engine.algorithm = std::move(parts.algorithm);
+  engine.optimizer = std::move(parts.optimizer);
+  engine.x = x;
+  engine.g = g;
+  engine.dtype = plan.dtype;
+  return engine;
+}
+
+absl::StatusOr<WorkerModel> MakeWorkerModel(const Plan& plan, Collectives* all, int64_t first_step,
+                                            bool resumes) {
+  Communicator* const comm = all->comm();
+  WorkerModel model;
+  WorkerParts& parts = model.parts;
+  model.replicas = all;
+  ASSIGN_OR_RETURN(parts, MakeWorkerParts(plan, comm));
+  if (StagesOf(plan.config) > 1) RETURN_IF_ERROR(JoinPipeline(plan, all, first_step, &model));
+  ASSIGN_OR_RETURN(model.x, comm->Allocate(parts.model->layout().size, plan.dtype));
+  ASSIGN_OR_RETURN(model.g, comm->Allocate(parts.model->layout().size, plan.dtype));
+  // All workers start from the same values, because all draw them from the stream of worker 0.
+  const uint64_t stream =
+      StreamKey(plan.config.seed(), Purpose::kInitialization, /*worker=*/0, /*step=*/0);
+  RETURN_IF_ERROR(parts.model->Initialize(stream, model.x));
+  model.whole_x = model.x;
+  if (parts.whole != nullptr) {
+    ASSIGN_OR_RETURN(model.whole_x, comm->Allocate(parts.whole->layout().size, plan.dtype));
+    RETURN_IF_ERROR(parts.whole->Initialize(stream, model.whole_x));
+  }
+  const Train& train = plan.config.train();
+  if (model.x.place != Place::kVirtual && train.has_init_from() && !resumes) {
+    RETURN_IF_ERROR(
+        LoadStartingWeights(train.init_from(), parts.evaluated(), model.whole_x).status());
+  }
+  RETURN_IF_ERROR(parts.model->Bind(model.x, model.g));
+  return model;
+}
+
+}  // namespace starling
