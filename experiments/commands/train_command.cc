@@ -20,9 +20,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_replace.h"
-#include "absl/time/clock.h"
-#include "absl/time/time.h"
-#include "comm/processes/left_out.h"
+#include "comm/backend_facts.h"
 #include "core/config/text.h"
 #include "core/files/file_io.h"
 #include "core/status.h"
@@ -30,18 +28,15 @@
 #include "experiments/commands/stopper.h"
 #include "experiments/launch/interrupt.h"
 #include "experiments/launch/jobs.h"
-#include "experiments/launch/keep_worker.h"
 #include "experiments/launch/launch.h"
 #include "experiments/launch/options.h"
+#include "experiments/launch/recovery.h"
 #include "experiments/launch/run_place.h"
-#include "experiments/launch/tcp_workers.h"
 #include "experiments/output/result_table.h"
 #include "experiments/plan/plan_text.h"
-#include "experiments/plan/resolve_experiment.h"
 #include "experiments/prediction/step_prediction.h"
 #include "experiments/record/checkpoints/checkpoint_directory.h"
 #include "experiments/record/checkpoints/find_weights.h"
-#include "experiments/record/era_log.h"
 #include "experiments/record/run_record.h"
 #include "experiments/record/target.h"
 #include "experiments/training/run/resume.h"
@@ -189,20 +184,15 @@ std::string ComparisonText(const Jobs& arms, const RunPlace& place) {
 // Makes the runs of one `starling train`.
 class Training {
  public:
-  // `workers` is null unless these must meet.
   Training(const TrainOptions& options, const Call& call, const RunPlace& place, Stopper* stopper,
-           TcpWorkers* workers)
-      : options_(options), call_(call), place_(place), stopper_(stopper), workers_(workers) {}
+           Recovery* recovery)
+      : options_(options), call_(call), place_(place), stopper_(stopper), recovery_(recovery) {}
 
   // Trains the only run. Returns the exit code.
   absl::StatusOr<int> RunOne(const Job& job) {
-    survives_losses_ = workers_ != nullptr && job.config.has_min_workers();
-    if (survives_losses_ && IsLead()) RunDirectory::TakeLock(place_.directory);
-    const std::string news = workers_ == nullptr ? "" : workers_->news();
-    const auto run = Run(job, [&] { return OpenOutput(job, place_, news); });
-    if (survives_losses_ && GoesOn(run)) {
-      if (stopper_->requested()) return stopper_->ExitCode();
-      return LeftOut(run.status()) == Launch()->rank ? kLeftOutExitCode : kNextEraExitCode;
+    const auto run = Run(job, [&] { return OpenOutput(job, place_, recovery_->news()); });
+    if (const std::optional<int> restart = recovery_->RestartCode(run)) {
+      return stopper_->requested() ? stopper_->ExitCode() : *restart;
     }
     ASSIGN_OR_RETURN(const RunResult result, run);
     if (!IsLead()) return CodeOf(result.status);
@@ -257,21 +247,6 @@ class Training {
   }
 
  private:
-  // Returns whether the workers must meet again, because some were lost or have come back.
-  bool GoesOn(const absl::StatusOr<RunResult>& run) const {
-    if (!run.ok()) return IsLoss(run.status());
-    if (run->goes_on) return true;
-    if (IsLead() || run->status == RunStatus::kInterrupted) return false;
-    // If the lead is lost before it has written down the result, the others must make it again.
-    for (int tenths = 0; tenths < 100; ++tenths) {
-      if (RunDirectory::StatusAt(place_.directory) != RunStatusName(RunStatus::kRunning)) {
-        return false;
-      }
-      absl::SleepFor(absl::Milliseconds(100));
-    }
-    return true;
-  }
-
   absl::StatusOr<RunResult> Run(const Job& job,
                                 const std::function<absl::StatusOr<Output>()>& open) {
     Progress progress(stderr, isatty(STDERR_FILENO) != 0);
@@ -280,28 +255,11 @@ class Training {
     options.timeline = options_.timeline;
     options.command_line = call_.command_line;
     options.progress = &progress;
-    if (workers_ != nullptr) options.gathering = workers_->gathering();
-    options.survives_losses = survives_losses_;
-    Monitor* watched = nullptr;
-    options.failed = [&](const absl::Status& reason) {
-      stopper_->Failed();
-      if (!survives_losses_ || !IsLoss(reason)) {
-        Complain(reason);
-        return;
-      }
-      const int64_t steps = watched == nullptr ? 0 : watched->steps_made();
-      (void)NoteEnd(place_.directory, Launch()->rank,
-                    {false, std::string(reason.message()), steps});
-    };
+    options.failed = [&](const absl::Status&) { stopper_->Failed(); };
     options.watch = [&](Monitor* monitor, const RunDirectory* directory) {
-      watched = monitor;
       stopper_->Watch(monitor, directory);
-      if (workers_ == nullptr) return;
-      if (!survives_losses_) return workers_->EndMeeting();
-      workers_->WatchForReturns(monitor == nullptr ? std::function<void()>() : [monitor] {
-        monitor->RequestStop(StopReason::kNextEra);
-      });
     };
+    recovery_->Attach(&options);
     return RunTraining(*job.plan, open, options);
   }
 
@@ -319,8 +277,7 @@ class Training {
   const Call& call_;
   const RunPlace& place_;
   Stopper* const stopper_;
-  TcpWorkers* const workers_;
-  bool survives_losses_ = false;
+  Recovery* const recovery_;
 };
 
 // Returns whether --resume finds a checkpoint of an earlier part of this run.
@@ -343,26 +300,6 @@ absl::StatusOr<ConfigOptions> ConfigOf(const TrainOptions& options) {
   return config;
 }
 
-// If the run survives the loss of workers, makes this process the parent of one, and returns its
-// exit code. Returns nothing if this process trains itself.
-absl::StatusOr<std::optional<int>> KeepIfAsked(const TrainOptions& options,
-                                               const ConfigOptions& config, const Call& call) {
-  RETURN_IF_ERROR(Launch().status());
-  if (Launch()->size == 1 || std::getenv(kWorkerVariable) != nullptr || options.dry_run) {
-    return std::nullopt;
-  }
-  ASSIGN_OR_RETURN(Job job, LoadBase(config, call.built_in));
-  if (!MustMeet(job.config) || !job.config.has_min_workers()) return std::nullopt;
-  const int arms = job.config.arm_size();
-  RETURN_IF_ERROR(ResolveExperiment(job.locations, &job.config, &job.notes));
-  ASSIGN_OR_RETURN(const RunPlace place, FindPlace(options.place, job.config));
-  RETURN_IF_ERROR(CheckCanMeet(options.place, place, job.config, arms));
-  std::vector<std::string> command = call.command_line;
-  command[0] = ProgramFile();
-  command.insert(command.end(), {"--run_dir=" + place.directory, "--resume=auto"});
-  return KeepWorker(Launch()->rank, place.directory, std::move(command));
-}
-
 // Returns 0 if all is done, 1 if a run has failed or diverged, kResumableExitCode if a scheduler
 // has stopped it, and kCtrlCExitCode if the user has.
 absl::StatusOr<int> TrainOrPrint(const TrainOptions& options, const Call& call) {
@@ -376,15 +313,19 @@ absl::StatusOr<int> TrainOrPrint(const TrainOptions& options, const Call& call) 
     RETURN_IF_ERROR(CheckTargets(jobs.list));
     if (options.dry_run) return DryRun(jobs);
     RETURN_IF_ERROR(CheckData(jobs));
-    if (jobs.config.backend().name() == "tcp" && options.place.run_dir.empty()) {
+    if (BackendFactsOf(jobs.config.backend()).fault_tolerant && options.place.run_dir.empty()) {
       ASSIGN_OR_RETURN(const RunPlace place, FindPlace(options.place, jobs.list[0].config));
       start.command.push_back("--run_dir=" + place.directory);
     }
     return RunProcesses(start.command);
   }
 
-  ASSIGN_OR_RETURN(const std::optional<int> kept, KeepIfAsked(options, config, call));
-  if (kept) return *kept;
+  RETURN_IF_ERROR(Launch().status());
+  if (!options.dry_run) {
+    ASSIGN_OR_RETURN(const std::optional<int> supervised,
+                     SuperviseIfNeeded(config, call.built_in, options.place, call.command_line));
+    if (supervised) return *supervised;
+  }
 
   // The watcher must exist before any library starts threads of its own.
   Stopper stopper;
@@ -411,31 +352,12 @@ absl::StatusOr<int> TrainOrPrint(const TrainOptions& options, const Call& call) 
     if (IsLead()) std::printf("%s: finished, nothing to do\n", place.directory.c_str());
     return 0;
   }
-  std::unique_ptr<TcpWorkers> workers;
-  if (MustMeet(first.config)) {
-    RETURN_IF_ERROR(CheckCanMeet(options.place, place, first.config, jobs.config.arm_size()));
-    stopper.set_can_end_now(true);
-    // A run that had ended goes on for longer now.
-    const std::string earlier_end = RunDirectory::EndAt(place.directory);
-    auto met = TcpWorkers::Meet(*first.plan, Launch()->rank, place.directory, [&] {
-      const std::string end = RunDirectory::EndAt(place.directory);
-      return !end.empty() && end != earlier_end;
-    });
-    stopper.set_can_end_now(false);
-    if (absl::IsCancelled(met.status())) return 0;
-    if (absl::IsUnavailable(met.status())) {
-      SetLead(true);  // nobody else may be there to tell the user
-      Complain(met.status());
-      return kResumableExitCode;
-    }
-    ASSIGN_OR_RETURN(workers, std::move(met));
-    SetLead(workers->leads());
-    SetFaults(workers->faults(), first.plan.get());
-    if (workers->gathering()->step > 0 && place.resume) {
-      place.resume->step = workers->gathering()->step;
-    }
-  }
-  Training training(options, call, place, &stopper, workers.get());
+  Recovery recovery;
+  ASSIGN_OR_RETURN(const std::optional<int> code,
+                   recovery.Rendezvous(options.place, jobs.config.arm_size(), first, &place,
+                                       [&](bool waits) { stopper.set_can_end_now(waits); }));
+  if (code) return *code;
+  Training training(options, call, place, &stopper, &recovery);
   return has_arms ? training.RunArms(jobs) : training.RunOne(first);
 }
 

@@ -58,6 +58,7 @@ starling_library(
     deps = [
         ":flags",
         ":launch",
+        "//comm:backend_facts",
         "//core/config:text",
         "//core/files:file_io",
         "//experiments/plan:experiment_cc_proto",
@@ -107,6 +108,25 @@ starling_library(
         "//experiments/record:era_log",
         "//experiments/record:run_directory",
         "//experiments/record/checkpoints:checkpoint_directory",
+    ],
+)
+
+starling_library(
+    name = "recovery",
+    deps = [
+        ":built_in_config",
+        ":jobs",
+        ":keep_worker",
+        ":launch",
+        ":options",
+        ":run_place",
+        ":tcp_workers",
+        "//comm/processes:left_out",
+        "//core:status",
+        "//experiments/plan:resolve_experiment",
+        "//experiments/record:era_log",
+        "//experiments/record:run_directory",
+        "//experiments/training/run",
     ],
 )
 

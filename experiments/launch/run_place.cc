@@ -4,6 +4,7 @@
 #include <system_error>
 
 #include "absl/strings/str_cat.h"
+#include "comm/backend_facts.h"
 #include "core/config/text.h"
 #include "core/files/file_io.h"
 #include "experiments/launch/launch.h"
@@ -76,7 +77,7 @@ absl::StatusOr<std::unique_ptr<RunDirectory>> MakeDirectory(const RunPlace& plac
 }
 
 bool MustMeet(const Experiment& config) {
-  return config.backend().name() == "tcp" && Launch()->size != 1 &&
+  return BackendFactsOf(config.backend()).fault_tolerant && Launch()->size != 1 &&
          (Launch()->launcher != "torchrun" || config.has_min_workers());
 }
 
