@@ -403,6 +403,9 @@ absl::Status VerifiedStages(const std::string& algorithm, bool same_layout) {
                              "topology { name: \"ring\" } algorithm { name: \"", algorithm, "\" }"),
                 "e.txt", &config));
   ResolveDefaults(&config);
+  std::vector<starling::Problem> problems;
+  ResolvePlugins(&config, "", &problems);
+  RETURN_IF_ERROR(ProblemsStatus(problems, {}));
   MixingPlan plan;
   RETURN_IF_ERROR(PlanExchanges(config, {}, &plan));
   RETURN_IF_ERROR(PlanSteps(100, {100, 100}, /*lr=*/0.1, {}, &plan));
