@@ -32,7 +32,7 @@ class KeptSignals {
 
 }  // namespace
 
-Engine::Engine(Stacks stacks) {
+SimEngine::SimEngine(Stacks stacks) {
   CHECK(!s4u::Engine::has_instance()) << "two simulations at a time";
   // This is CM02 without its penalty for traffic in both directions and without TCP's window.
   std::vector<std::string> options = {
@@ -51,18 +51,19 @@ Engine::Engine(Stacks stacks) {
   new s4u::Engine(&count, arguments.data());  // SimGrid keeps it as its only instance.
 }
 
-Engine::~Engine() {
+SimEngine::~SimEngine() {
 #pragma GCC diagnostic push
 #pragma GCC diagnostic ignored "-Wdeprecated-declarations"
   s4u::Engine::get_instance()->shutdown();
 #pragma GCC diagnostic pop
 }
 
-void Engine::Spawn(const std::string& name, simgrid::s4u::Host* host, std::function<void()> body) {
+void SimEngine::Spawn(const std::string& name, simgrid::s4u::Host* host,
+                      std::function<void()> body) {
   s4u::Actor::create(name, host, std::move(body));
 }
 
-void Engine::Run() {
+void SimEngine::Run() {
   const KeptSignals kept;
   s4u::Engine::get_instance()->run();
 }

@@ -1,4 +1,4 @@
-// SimGrid's engine. It lives as long as the object Engine, of which a process may have one at a
+// SimGrid's engine. It lives as long as the object SimEngine, of which a process may have one at a
 // time.
 #ifndef COMM_BACKENDS_SIM_ENGINE_H_
 #define COMM_BACKENDS_SIM_ENGINE_H_
@@ -14,14 +14,14 @@ class Host;
 
 namespace starling {
 
-class Engine {
+class SimEngine {
  public:
   // How actors keep their stacks. Libraries that keep state per thread, such as LibTorch, need
   // kThreads. kRaw is much faster.
   enum class Stacks { kThreads, kRaw };
 
-  explicit Engine(Stacks stacks);
-  ~Engine();
+  explicit SimEngine(Stacks stacks);
+  ~SimEngine();
 
   void Spawn(const std::string& name, simgrid::s4u::Host* host, std::function<void()> body);
 

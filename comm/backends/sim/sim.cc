@@ -151,7 +151,8 @@ class Sim final : public Backend {
       : cluster_(facts.cluster), context_(context), computing_(facts, context) {}
 
   absl::Status Run(const std::function<absl::Status(Communicator*)>& worker) override {
-    Engine engine(computing_.time_only() ? Engine::Stacks::kRaw : Engine::Stacks::kThreads);
+    SimEngine engine(computing_.time_only() ? SimEngine::Stacks::kRaw
+                                            : SimEngine::Stacks::kThreads);
     VirtualClock clock;
     Network network(cluster_, context_.workers, context_.workers_per_node);
     const Transfers transfers(&cluster_, &context_.faults, context_.workers_per_node);
