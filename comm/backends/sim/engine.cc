@@ -34,15 +34,19 @@ class KeptSignals {
 
 SimEngine::SimEngine(Stacks stacks) {
   CHECK(!s4u::Engine::has_instance()) << "two simulations at a time";
+  const std::string factory =
+      std::string("contexts/factory:") + (stacks == Stacks::kThreads ? "thread" : "raw");
+  // SimGrid reads the options below only for the first engine of a process.
+  static bool is_first = true;
+  if (!std::exchange(is_first, false)) s4u::Engine::set_config(factory);
   // This is CM02 without its penalty for traffic in both directions and without TCP's window.
-  std::vector<std::string> options = {
-      "starling",
-      "--log=root.thresh:critical",
-      "--cfg=network/model:CM02",
-      "--cfg=network/crosstraffic:0",
-      "--cfg=network/TCP-gamma:0",
-      "--cfg=contexts/stack-size:256",
-      std::string("--cfg=contexts/factory:") + (stacks == Stacks::kThreads ? "thread" : "raw")};
+  std::vector<std::string> options = {"starling",
+                                      "--log=root.thresh:critical",
+                                      "--cfg=network/model:CM02",
+                                      "--cfg=network/crosstraffic:0",
+                                      "--cfg=network/TCP-gamma:0",
+                                      "--cfg=contexts/stack-size:256",
+                                      "--cfg=" + factory};
   std::vector<char*> arguments;
   for (std::string& option : options) arguments.push_back(option.data());
   int count = static_cast<int>(arguments.size());

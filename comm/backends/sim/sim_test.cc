@@ -2,6 +2,7 @@
 #include <functional>
 #include <memory>
 #include <string>
+#include <thread>
 #include <vector>
 
 #include "absl/status/status.h"
@@ -348,6 +349,21 @@ TEST(SimComputing, PassesAreCutIntoBucketsAndStretchedByTheirWorker) {
     return absl::OkStatus();
   });
   EXPECT_EQ(status, absl::OkStatus());
+}
+
+// LibTorch keeps its gradient mode per thread, so workers that compute must not share one.
+TEST(SimThreads, WorkersThatComputeHaveTheirOwnWhateverRanBefore) {
+  for (const auto mode : {SimConfig::TIME_ONLY, SimConfig::NUMERIC, SimConfig::TIME_ONLY}) {
+    const auto backend =
+        Make(kPlain, World(2, 2), [mode](SimConfig* config) { config->set_mode(mode); }).value();
+    std::vector<std::thread::id> threads(2);
+    EXPECT_EQ(backend->Run([&](Communicator* comm) {
+      threads[comm->rank()] = std::this_thread::get_id();
+      return absl::OkStatus();
+    }),
+              absl::OkStatus());
+    EXPECT_EQ(threads[0] != threads[1], mode == SimConfig::NUMERIC);
+  }
 }
 
 TEST(SimMistakes, AreAnsweredInOneSentence) {
