@@ -35,7 +35,7 @@ class Written final : public Dataset {
   absl::Span<const int64_t> groups() const override { return writers_; }
 
  private:
-  const DataSpec spec_;
+  const DataSpec spec_{};
   const std::vector<int64_t> writers_ = {9, 9, 5, 7, 7, 7, 6, 5};
 };
 STARLING_REGISTER_PLUGIN(Dataset, Written, Empty, PluginFacts{"written", "for tests"});
