@@ -15,12 +15,30 @@
 All other attributes are those of cc_library, cc_test and proto_library. The tag "torch" marks a target
 that includes LibTorch's headers. It is compiled with the options that these need, and left out under
 sanitizers.
+
+In Starling's own workspace, Clang compiles tests and conformance suites if it is installed
+(third_party/clang). In other workspaces, everything is compiled by the usual toolchain.
 """
 
+load("//third_party/clang:objects.bzl", "CLANG_COMPILES_TESTS", "clang_objects")
 load("//third_party/torch:torch.bzl", "TORCH_COPTS")
 
 _ABSL = str(Label("//third_party/absl"))
 _GTEST_MAIN = str(Label("//third_party/gtest:gtest_main"))
+
+# Attributes of cc_test and cc_library that have no effect on how the target's own files compile.
+_NOT_FOR_COMPILING = [
+    "alwayslink",
+    "args",
+    "data",
+    "env",
+    "flaky",
+    "shard_count",
+    "target_compatible_with",
+    "testonly",
+    "timeout",
+    "visibility",
+]
 
 def starling_library(name, srcs = None, hdrs = None, deps = [], tags = [], **kwargs):
     """Declares a cc_library from <name>.cc and <name>.h.
@@ -33,11 +51,24 @@ def starling_library(name, srcs = None, hdrs = None, deps = [], tags = [], **kwa
       tags: Bazel's tags. "torch" is explained above.
       **kwargs: passed on to cc_library.
     """
+    srcs = [name + ".cc"] if srcs == None else srcs
+    hdrs = [name + ".h"] if hdrs == None else hdrs
+    if _holds_test_cases(deps, kwargs) and srcs and _clang_compiles(srcs + hdrs, kwargs):
+        objects = _clang_objects(name, srcs + hdrs, deps + [_ABSL], tags, kwargs)
+        native.cc_library(
+            name = name,
+            srcs = objects + [file for file in srcs if file.endswith(".h")],
+            hdrs = hdrs,
+            tags = tags,
+            deps = deps + [_ABSL],
+            **kwargs
+        )
+        return
     header = "torch" if "torch" in tags else "library"
     native.cc_library(
         name = name,
-        srcs = [name + ".cc"] if srcs == None else srcs,
-        hdrs = [name + ".h"] if hdrs == None else hdrs,
+        srcs = srcs,
+        hdrs = hdrs,
         copts = kwargs.pop("copts", []) + _copts(header, tags),
         tags = tags,
         deps = deps + _common_deps(header),
@@ -56,11 +87,17 @@ def starling_test(name, srcs = None, size = "small", main = _GTEST_MAIN, deps = 
       tags: Bazel's tags. "torch" is explained above.
       **kwargs: passed on to cc_test.
     """
+    srcs = srcs or [name + ".cc"]
+    if _clang_compiles(srcs, kwargs):
+        deps = deps + [_ABSL] + ([main] if main else [])
+        objects = _clang_objects(name, srcs, deps, tags, kwargs)
+        native.cc_test(name = name, size = size, srcs = objects, tags = tags, deps = deps, **kwargs)
+        return
     header = None if "torch" in tags else "test"
     native.cc_test(
         name = name,
         size = size,
-        srcs = srcs or [name + ".cc"],
+        srcs = srcs,
         # The test's own file is not optimized, which takes a third less time.
         copts = ["-O0"] + _copts(header, tags),
         tags = tags,
@@ -134,3 +171,30 @@ def _copts(header, tags):
 
 def _common_deps(header):
     return [_ABSL] + ([str(Label("//third_party/precompiled:" + header))] if header else [])
+
+# A conformance suite is compiled like a test. Other test support stays optimized, because it computes
+# the references.
+def _holds_test_cases(deps, kwargs):
+    return (kwargs.get("testonly") and kwargs.get("alwayslink") and
+            type(deps) == "list" and "//third_party/gtest" in deps)
+
+def _clang_compiles(files, kwargs):
+    return (CLANG_COMPILES_TESTS and type(files) == "list" and
+            all([file.endswith((".cc", ".h")) for file in files]) and
+            all([attribute in _NOT_FOR_COMPILING for attribute in kwargs]))
+
+# Returns the `srcs` of a target whose files Clang compiles.
+def _clang_objects(name, files, deps, tags, kwargs):
+    # Only models/ includes LibTorch; elsewhere the tag means that it is linked.
+    torch = "torch" in tags and native.package_name().startswith("models/")
+    clang_objects(
+        name = name + "_objects",
+        testonly = True,
+        srcs = files,
+        precompiled = "//third_party/clang:" + ("torch" if torch else "test"),
+        tags = tags,
+        target_compatible_with = kwargs.get("target_compatible_with"),
+        visibility = ["//visibility:private"],
+        deps = deps,
+    )
+    return [":%s_objects" % name]

@@ -11,8 +11,8 @@ import sys
 
 # Clang, which reads the file, does not know these options of GCC.
 GCC_ONLY = {"-fno-canonical-system-headers", "-fpch-deps", "-Wno-free-nonheap-object"}
-# By-products of a compilation, and headers that GCC alone has precompiled: this many words each.
-LEFT_OUT = {"-MD": 1, "-MF": 2, "-include": 2, "-o": 2}
+# By-products of a compilation, and precompiled headers: this many words each.
+LEFT_OUT = {"-MD": 1, "-MF": 2, "-include": 2, "-include-pch": 2, "-o": 2}
 
 
 def entries(aquery, workspace, execution_root, output_base):

@@ -35,7 +35,7 @@ targets() {
 forbid() {
   local from=$1 && shift
   none "$from/ must not depend on $*" \
-    "somepath($(targets "$from") - tests($(targets "$from")), $(targets "$@"))"
+    "somepath($(targets "$from") - kind('_test|test_suite|clang_objects', $(targets "$from")), $(targets "$@"))"
 }
 
 forbid core topology data models cluster comm optim experiments tests
