@@ -104,21 +104,21 @@ class Block {
   Fiber* current_ = nullptr;
 };
 
-// What has been allocated, and which streams have copied from or to it since the host last waited
-// for them.
-struct Allocation {
-  size_t bytes = 0;
-  std::set<cudaStream_t> users;
-};
-
 std::mutex& AllocationsMutex() {
   static auto* const mutex = new std::mutex;
   return *mutex;
 }
 
-std::map<const char*, Allocation>& Allocations() {
-  static auto* const allocations = new std::map<const char*, Allocation>;
+// The size of each allocation.
+std::map<const char*, size_t>& Allocations() {
+  static auto* const allocations = new std::map<const char*, size_t>;
   return *allocations;
+}
+
+// The allocations that each stream has copied from or to since the host last waited for it.
+std::map<cudaStream_t, std::set<const char*>>& InUse() {
+  static auto* const in_use = new std::map<cudaStream_t, std::set<const char*>>;
+  return *in_use;
 }
 
 std::atomic<bool> is_broken = false;
@@ -202,7 +202,7 @@ cudaError_t Allocate(void** memory, size_t bytes) {
   if (error != cudaSuccess) return error;
   *memory = std::aligned_alloc(256, (bytes + 255) / 256 * 256);
   const std::lock_guard<std::mutex> lock(AllocationsMutex());
-  Allocations()[static_cast<const char*>(*memory)].bytes = bytes;
+  Allocations()[static_cast<const char*>(*memory)] = bytes;
   return cudaSuccess;
 }
 
@@ -212,8 +212,10 @@ cudaError_t Free(void* memory) {
     const std::lock_guard<std::mutex> lock(AllocationsMutex());
     const auto found = Allocations().find(static_cast<const char*>(memory));
     CHECK(found != Allocations().end()) << "this memory has not been allocated";
-    CHECK(found->second.users.empty())
-        << "memory is freed while a copy may still use it; cudaFree need not wait for that";
+    for (const auto& [stream, used] : InUse()) {
+      CHECK(used.count(found->first) == 0)
+          << "memory is freed while a copy may still use it; cudaFree need not wait for that";
+    }
     Allocations().erase(found);
   }
   std::free(memory);
@@ -225,20 +227,20 @@ void NoteUse(const void* memory, cudaStream_t stream) {
   auto found = Allocations().upper_bound(static_cast<const char*>(memory));
   if (found == Allocations().begin()) return;
   --found;
-  if (memory < found->first + found->second.bytes) found->second.users.insert(stream);
+  if (memory < found->first + found->second) InUse()[stream].insert(found->first);
 }
 
 cudaError_t WaitForStream(cudaStream_t stream) {
   if (stream != nullptr) stream->work->AwaitDone(stream->work->added());
   const std::lock_guard<std::mutex> lock(AllocationsMutex());
-  for (auto& [memory, allocation] : Allocations()) allocation.users.erase(stream);
+  InUse().erase(stream);
   return Outcome();
 }
 
 cudaError_t WaitForCard() {
   const std::unique_lock<std::shared_mutex> all_done(WorkUnderWay());
   const std::lock_guard<std::mutex> lock(AllocationsMutex());
-  for (auto& [memory, allocation] : Allocations()) allocation.users.clear();
+  InUse().clear();
   return Outcome();
 }
 
