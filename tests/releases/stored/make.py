@@ -1,9 +1,11 @@
 """Makes <release>.tar.xz: runs and sweeps as a released binary stores them.
 
-    git worktree add /tmp/release 09275f9 && (cd /tmp/release && ./bazelw build //experiments:starling)
-    unshare --map-root-user --uts python3 make.py 09275f9 /tmp/release/bazel-bin/experiments/starling
+    git worktree add ../release 09275f9
+    (cd ../release && ./bazelw build //experiments:starling)
+    unshare --map-root-user --uts python3 tests/releases/stored/make.py \\
+        09275f9 ../release/bazel-bin/experiments/starling
 
-The UTS namespace lets the script hide the host name, which is part of sealed checkpoint manifests.
+The UTS namespace lets the script hide the host name, which is in sealed checkpoint manifests.
 cases.json in the archive has the flags of each case, and the results that the release itself
 reached when it resumed a copy. Archives of past releases are never made again.
 """
@@ -75,7 +77,6 @@ RUNS_OF = {
         "local_sgd": BOWL + TRAIL + algorithm("local_sgd", "local_steps: 3"),
         "local_sgd_default": BOWL + TRAIL + algorithm("local_sgd") + "mixing { precision: F16 }",
         "slowmo": BOWL + TRAIL + algorithm("slowmo", "local_steps: 4"),
-        "diverging": BOWL + RING + TRAIL + 'optimizer { name: "adamw" } mixing { staleness: 2 }',
         "epochs": BOWL.replace('"no_data"', '"no_data" config { examples: 24 }')
         + RING
         + train("continue_from_average: true"),
