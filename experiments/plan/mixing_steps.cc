@@ -12,7 +12,9 @@ int64_t WarmupSteps(const Schedule& schedule, int64_t steps) {
 }
 
 MixingSteps::MixingSteps(const Mixing& mixing, const Schedule& schedule, double lr, int64_t steps)
-    : every_(mixing.every_steps()), steps_(steps) {
+    : every_(mixing.every_steps()),
+      phase_(mixing.at_interval_start() ? 0 : every_ - 1),
+      steps_(steps) {
   if (mixing.qsr_alpha() == 0) return;
   const int64_t warmup = WarmupSteps(schedule, steps);
   for (int64_t next = every_; next <= steps;) {
@@ -29,7 +31,7 @@ MixingSteps::MixingSteps(const Mixing& mixing, const Schedule& schedule, double 
 
 std::optional<int64_t> MixingSteps::MixingIn(int64_t step) const {
   if (chosen_.empty()) {
-    if ((step + 1) % every_ != 0) return std::nullopt;
+    if (step % every_ != phase_) return std::nullopt;
     return step / every_;
   }
   const auto found = std::lower_bound(chosen_.begin(), chosen_.end(), step);

@@ -41,6 +41,7 @@ class MixingSteps {
 
  private:
   int64_t every_ = 1;
+  int64_t phase_ = 0;  // the step of each interval that mixes
   int64_t steps_ = 0;
   std::vector<int64_t> chosen_;  // the steps that mix, if the learning rate chooses them
 };

@@ -39,6 +39,16 @@ TEST(MixingSteps, ComeAfterAsManyStepsOfEveryWorkerAlone) {
   EXPECT_EQ(StepsThatMix(3, 0, 8), (std::vector<int64_t>{2, 5}));
 }
 
+TEST(MixingSteps, MayComeAtTheStartOfEachInterval) {
+  Mixing mixing;
+  mixing.set_every_steps(3);
+  mixing.set_at_interval_start(true);
+  const MixingSteps when(mixing, RisesAndFalls(), /*lr=*/0.1, /*steps=*/8);
+  EXPECT_EQ(when.MixingIn(0), 0);
+  EXPECT_EQ(when.MixingIn(2), std::nullopt);
+  EXPECT_EQ(when.MixingIn(3), 1);
+}
+
 // (0.16 / 0.1)^2 = 2.56 from step 2 on, (0.16 / 0.05)^2 = 10.24 from step 6 on.
 TEST(MixingSteps, AreRarerWhereTheLearningRateIsSmall) {
   EXPECT_EQ(StepsThatMix(1, 0.16, 20), (std::vector<int64_t>{0, 1, 3, 5, 15}));

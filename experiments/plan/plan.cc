@@ -270,7 +270,7 @@ absl::StatusOr<std::unique_ptr<Plan>> MakePlan(const Experiment& config,
     plan->notes.push_back(std::move(note));
   }
   AddNoteOnCopies(plan.get());
-  if (replicas > 1 && !plan->facts.equals_mean_gradient &&
+  if (replicas > 1 && !plan->facts.equals_mean_gradient && !config.mixing().at_interval_start() &&
       config.mixing().every_steps() > plan->steps) {
     plan->notes.push_back(absl::StrCat("the workers never mix: mixing.every_steps is ",
                                        config.mixing().every_steps(), ", and the run has ",

@@ -264,7 +264,8 @@ absl::Status AddDigests(const std::string& directory, ImageTree::Folder* folder)
 
 }  // namespace
 
-absl::StatusOr<ImageTree> FindImages(const std::string& directory) {
+absl::StatusOr<ImageTree> FindImages(const std::string& directory, bool use_test,
+                                     bool with_digests) {
   const std::string layout = "images lie in train/CLASS/* and in val/CLASS/* or test/CLASS/*";
   if (!HasFolder(directory, "train")) {
     return absl::NotFoundError(absl::StrCat(directory, " has no folder train; ", layout));
@@ -289,7 +290,7 @@ absl::StatusOr<ImageTree> FindImages(const std::string& directory) {
     ASSIGN_OR_RETURN(tree.test, ReadSplit(directory, val, tree.classes));
   }
   // ImageNet and Tiny ImageNet have a test whose classes are secret.
-  const bool has_test = HasFolder(directory, "test");
+  const bool has_test = use_test && HasFolder(directory, "test");
   const bool tells_classes = has_test && (HasClassFolder(directory, "test", tree.classes) ||
                                           !ListOf(directory, "test").empty());
   if (tells_classes || (has_test && val.empty())) {
@@ -300,7 +301,7 @@ absl::StatusOr<ImageTree> FindImages(const std::string& directory) {
   }
   for (ImageTree::Folder* folder : {&tree.train, &tree.validation, &tree.test}) {
     RETURN_IF_ERROR(CheckFormats(directory, *folder));
-    RETURN_IF_ERROR(AddDigests(directory, folder));
+    if (with_digests) RETURN_IF_ERROR(AddDigests(directory, folder));
   }
   return tree;
 }

@@ -49,8 +49,10 @@ struct ImageTree {
 // Reads the directories, and into evenly spaced images: the first bytes of up to 16,384 in each
 // split, and about 64 MiB as a whole. Errors are one sentence that names the file or folder.
 // DATA_LOSS says what is wrong with it: a class without images, a class that train does not have,
-// an empty file, or a format that is not read. Other errors are those of FileError.
-absl::StatusOr<ImageTree> FindImages(const std::string& directory);
+// an empty file, or a format that is not read. Other errors are those of FileError. Without
+// `use_test` the folder test is ignored, and without `with_digests` listings have no digests.
+absl::StatusOr<ImageTree> FindImages(const std::string& directory, bool use_test = true,
+                                     bool with_digests = true);
 
 }  // namespace starling
 

@@ -62,7 +62,8 @@ class Imagefolder final : public Dataset {
     } else {
       RETURN_IF_ERROR(directory.status());
       data->directory_ = *directory;
-      ASSIGN_OR_RETURN(tree, FindImages(*directory));
+      ASSIGN_OR_RETURN(
+          tree, FindImages(*directory, config.use_test_folder(), config.fingerprint_contents()));
       RETURN_IF_ERROR(data->CheckExpected(tree));
     }
     const size_t images = tree.train.images.size();

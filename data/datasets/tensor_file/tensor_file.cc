@@ -216,7 +216,7 @@ absl::Status TensorFile::Load(const TensorFileConfig& config) {
 bool TensorFile::IsLabel(const TensorFileConfig& config, const TensorFileConfig::Field& field,
                          const ShapedBuffer& array) const {
   if (field.name() == kLabel) return true;
-  return MeansLabels(field.name(), array) &&
+  return !config.labels_as_given() && MeansLabels(field.name(), array) &&
          std::none_of(config.field().begin(), config.field().end(),
                       [](const auto& other) { return other.name() == kLabel; }) &&
          std::none_of(columns_.begin(), columns_.end(),
@@ -350,7 +350,7 @@ absl::Status TensorFile::ReadLabels(const TensorFileConfig& config) {
       labels_[static_cast<int>(split)].push_back(static_cast<int32_t>(label));
     }
   }
-  if (lowest > 0 && config.classes() == 0 && one_hot_classes_ == 0) {
+  if (lowest > 0 && config.classes() == 0 && one_hot_classes_ == 0 && !config.labels_as_given()) {
     return Wrong(absl::StrCat(
         "the lowest label is ", lowest, ", but classes count from 0; save label - ", lowest,
         ", or set dataset.config.classes to ", classes, " to keep the numbers", if_numbers));

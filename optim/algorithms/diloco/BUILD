@@ -14,6 +14,8 @@ plugin_library(
         "norm_weight.cc",
         "norm_weight.h",
         "outer_step.h",
+        "parameter_average.cc",
+        "parameter_average.h",
     ],
     interface = "//optim:algorithm",
     test_deps = [

@@ -37,6 +37,7 @@
 #include "optim/algorithms/diloco/fragments.h"
 #include "optim/algorithms/diloco/norm_weight.h"
 #include "optim/algorithms/diloco/outer_step.h"
+#include "optim/algorithms/diloco/parameter_average.h"
 #include "optim/exact_average.h"
 
 namespace starling {
@@ -213,9 +214,8 @@ class LocalSgd {
  public:
   static absl::StatusOr<std::unique_ptr<Algorithm>> Create(const LocalSgdConfig& config,
                                                            const Algorithm::Context&) {
-    if (config.has_local_steps()) {
-      return absl::InvalidArgumentError(
-          "algorithm \"local_sgd\": local_steps has moved: use mixing.every_steps");
+    if (config.average_parameters() || config.has_local_steps()) {
+      return CreateParameterAverage(config.local_steps());
     }
     DilocoConfig plain;
     plain.set_outer_lr(1);

@@ -184,6 +184,7 @@ std::vector<AlgorithmCase> Cases() {
       {"Noloco", "noloco", "", Noloco({0.7, 0.5, false})}};
   for (AlgorithmCase& algorithm : cases) algorithm.begins_anew = false;
   cases.push_back({"LocalSgd", "local_sgd", "", AverageParameters});
+  cases.push_back({"OfParameters", "local_sgd", "average_parameters: true", AverageParameters});
   return cases;
 }
 
@@ -191,6 +192,18 @@ INSTANTIATE_TEST_SUITE_P(Diloco, AlgorithmConformanceTest, testing::ValuesIn(Cas
                          AlgorithmCaseName);
 INSTANTIATE_TEST_SUITE_P(Diloco, AlgorithmReferenceTest, testing::ValuesIn(Cases()),
                          AlgorithmCaseName);
+
+TEST(LocalSgd, LocalStepsHoldWithoutAnExperimentAroundIt) {
+  TestRun run;
+  run.algorithm = "local_sgd";
+  run.config = "local_steps: 3";
+  run.objective = Quadratics::Heterogeneous(4);
+  run.steps = 8;
+  const Matrix deprecated = Train(run)->x;
+  run.config = "average_parameters: true";
+  run.every_steps = 3;
+  EXPECT_TRUE(SameBits(Train(run)->x, deprecated));
+}
 
 // An exchange that lasts for some steps is state of the run.
 TEST(Diloco, DelayedExchangesKeepBitsAndSurviveARestart) {
@@ -265,8 +278,8 @@ TEST(Diloco, SaysWhatDoesNotFit) {
   EXPECT_EQ(message("diloco", "eager: true delay: 1"),
             "algorithm \"diloco\": eager is true; it goes with none of fragments, delay, blend, "
             "norm_penalty and outer_clip_norm: leave these out");
-  EXPECT_EQ(message("local_sgd", "local_steps: 4"),
-            "algorithm \"local_sgd\": local_steps has moved: use mixing.every_steps");
+  EXPECT_EQ(message("local_sgd", "local_steps: 0"),
+            "algorithm \"local_sgd\": local_steps is 0; it must be at least 1");
   TestRun run;
   run.algorithm = "diloco";
   run.config = "delay: 2";

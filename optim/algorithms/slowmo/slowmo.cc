@@ -17,6 +17,7 @@
 //
 // Traffic: one group sum of all workers in every tau-th step. State: x_0 and u, equal on all
 // workers. Takes no topology.
+#include <cstdint>
 #include <memory>
 
 #include "core/device/arena.h"
@@ -34,14 +35,11 @@ class SlowMo final : public AlgorithmBase {
  public:
   static absl::StatusOr<std::unique_ptr<Algorithm>> Create(const SlowMoConfig& config,
                                                            const Context&) {
-    if (config.has_local_steps()) {
-      return absl::InvalidArgumentError(
-          "algorithm \"slowmo\": local_steps has moved: use mixing.every_steps");
-    }
     return std::make_unique<SlowMo>(config);
   }
 
-  explicit SlowMo(const SlowMoConfig& config) : beta_(config.beta()), alpha_(config.alpha()) {}
+  explicit SlowMo(const SlowMoConfig& config)
+      : local_steps_(config.local_steps()), beta_(config.beta()), alpha_(config.alpha()) {}
 
   AlgorithmFacts facts() const override {
     AlgorithmFacts facts;
@@ -65,11 +63,11 @@ class SlowMo final : public AlgorithmBase {
 
   absl::Status OnBucketReady(const StepInfo& info, int b) override {
     RETURN_IF_ERROR(worker().optimizer->Update(UpdateOf(info, b)));
-    return info.mixes ? average_->Begin(info.round, b, x(b)) : absl::OkStatus();
+    return Averages(info) ? average_->Begin(info.step, b, x(b)) : absl::OkStatus();
   }
 
   absl::Status OnStepEnd(const StepInfo& info) override {
-    if (!info.mixes) return absl::OkStatus();
+    if (!Averages(info)) return absl::OkStatus();
     for (int b = 0; b < buckets(); ++b) {
       RETURN_IF_ERROR(average_->End(b));
       const Buffer d = Part(anchor_.buffer(), b), u = Part(momentum_.buffer(), b);
@@ -92,6 +90,12 @@ class SlowMo final : public AlgorithmBase {
   }
 
  private:
+  bool Averages(const StepInfo& info) const {
+    return local_steps_ > 0 ? (info.step + 1) % local_steps_ == 0 : info.mixes;
+  }
+
+  // It is 0 in an experiment, which moves the deprecated field to mixing.every_steps.
+  const int64_t local_steps_;
   const double beta_, alpha_;
   std::unique_ptr<ExactAverage> average_;
   Arena anchor_, momentum_;  // x_0 and u

@@ -1,0 +1,60 @@
+#include "optim/algorithms/diloco/parameter_average.h"
+
+#include "core/status.h"
+#include "optim/algorithm_base.h"
+#include "optim/exact_average.h"
+
+namespace starling {
+namespace {
+
+class ParameterAverage final : public AlgorithmBase {
+ public:
+  explicit ParameterAverage(int64_t local_steps) : local_steps_(local_steps) {}
+
+  AlgorithmFacts facts() const override {
+    AlgorithmFacts facts;
+    facts.exchange = {Moment::kBucketReady, Moment::kStepEnd};
+    facts.takes_compressor = false;  // Error feedback needs values that add up over time.
+    facts.needs_topology = false;
+    facts.takes_membership = true;
+    facts.usual_every_steps = "4 or more";
+    return facts;
+  }
+
+  absl::Status Start(const Worker& worker, Buffer x, Buffer g) override {
+    ASSIGN_OR_RETURN(average_, ExactAverage::Create(worker, x.type));
+    return AlgorithmBase::Start(worker, x, g);
+  }
+
+  absl::Status OnBucketReady(const StepInfo& info, int b) override {
+    RETURN_IF_ERROR(worker().optimizer->Update(UpdateOf(info, b)));
+    return Averages(info) ? average_->Begin(info.step, b, x(b)) : absl::OkStatus();
+  }
+
+  absl::Status OnStepEnd(const StepInfo& info) override {
+    if (!Averages(info)) return absl::OkStatus();
+    for (int b = 0; b < buckets(); ++b) RETURN_IF_ERROR(average_->End(b));
+    return absl::OkStatus();
+  }
+
+  absl::Status OnMembership(const Membership& membership) override {
+    average_->SetMembers(membership);
+    return absl::OkStatus();
+  }
+
+ private:
+  bool Averages(const StepInfo& info) const {
+    return local_steps_ > 0 ? (info.step + 1) % local_steps_ == 0 : info.mixes;
+  }
+
+  const int64_t local_steps_;
+  std::unique_ptr<ExactAverage> average_;
+};
+
+}  // namespace
+
+std::unique_ptr<Algorithm> CreateParameterAverage(int64_t local_steps) {
+  return std::make_unique<ParameterAverage>(local_steps);
+}
+
+}  // namespace starling
