@@ -15,6 +15,7 @@
 #include "core/files/safetensors.h"
 #include "core/status.h"
 #include "experiments/commands/commands.h"
+#include "experiments/plan/migration/format.h"
 #include "experiments/record/checkpoints/checkpoint_directory.h"
 #include "experiments/record/checkpoints/find_weights.h"
 #include "models/model.h"
@@ -100,6 +101,7 @@ absl::StatusOr<int> Export(const ExportOptions& options, const Call&) {
     }
   }
   const CheckpointDirectory directory(UserPath(options.run_dir));
+  RETURN_IF_ERROR(FirstFormatOfRun(directory.run_directory()).status());
   absl::Status newest;
   for (int64_t step : directory.Steps()) {
     const auto manifest = directory.ReadManifest(step);

@@ -2,16 +2,18 @@
 #include <signal.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cstdio>
+#include <iterator>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
-#include "absl/strings/str_replace.h"
-#include "core/config/text.h"
 #include "core/files/checksum.h"
 #include "core/files/file_io.h"
 #include "core/registry.h"
@@ -20,10 +22,12 @@
 #include "experiments/launch/interrupt.h"
 #include "experiments/launch/launch.h"
 #include "experiments/launch/options.h"
+#include "experiments/plan/migration/upgrade.h"
 #include "experiments/record/origin/build_stamp.h"
 #include "experiments/record/run_directory.h"
 #include "experiments/report/report.h"
 #include "experiments/report/sweep_input.h"
+#include "experiments/sweep/continuation.h"
 #include "experiments/sweep/expansion/expansion.h"
 #include "experiments/sweep/launcher.h"
 #include "experiments/sweep/results.h"
@@ -71,19 +75,30 @@ absl::StatusOr<std::string> BuildName(const std::string& program) {
   return absl::StrCat(BuildCommit().empty() ? "unknown" : BuildCommit(), "+", Hash(bytes));
 }
 
-absl::StatusOr<SweepDefinition> LoadDefinition(const ConfigOptions& options,
-                                               const BuiltInConfig& built_in) {
+absl::StatusOr<SweepSource> LoadSource(const ConfigOptions& options,
+                                       const BuiltInConfig& built_in) {
   if (options.config.empty()) {
     if (!built_in.is_sweep) {
       return absl::InvalidArgumentError(
           "--config=FILE is missing; experiments/configs/ablation.textproto is a sweep");
     }
-    return ParseSweep(built_in.text, built_in.file, options.set);
+    return SweepSource{built_in.text, built_in.file, options.set};
   }
   const std::string path = UserPath(options.config);
   const auto text = ReadFile(path);
   if (!text.ok()) return absl::InvalidArgumentError(text.status().message());
-  return ParseSweep(*text, path, options.set);
+  return SweepSource{*text, path, options.set};
+}
+
+// Prints each note on recipes and deprecated fields once. --dry_run shows all other notes.
+void PrintUpgradeNotes(const PlacedSweep& placed, const Expansion& expansion) {
+  std::set<std::string> notes(placed.notes.begin(), placed.notes.end());
+  const auto add = [&](const std::vector<std::string>& some) {
+    std::copy_if(some.begin(), some.end(), std::inserter(notes, notes.end()), IsUpgradeNote);
+  };
+  add(placed.definition.notes);
+  for (const SweepCombination& combination : expansion.combinations) add(combination.notes);
+  for (const std::string& note : notes) std::fprintf(stderr, "note: %s\n", note.c_str());
 }
 
 absl::StatusOr<std::unique_ptr<Launcher>> MakeLauncher(const Sweep& sweep,
@@ -114,10 +129,16 @@ absl::StatusOr<std::optional<int>> RunSweep(const SweepOptions& options,
                                             const BuiltInConfig& built_in,
                                             SessionOptions* session_options) {
   RETURN_IF_ERROR(Check(options));
-  ASSIGN_OR_RETURN(const SweepDefinition definition, LoadDefinition(options.config, built_in));
+  ASSIGN_OR_RETURN(const SweepSource source, LoadSource(options.config, built_in));
+  ASSIGN_OR_RETURN(const PlacedSweep placed,
+                   PlaceSweep(source, options.sweep_dir.empty() ? "" : UserPath(options.sweep_dir),
+                              UserPath("sweeps")));
+  const SweepDefinition& definition = placed.definition;
+  const SweepDirectory& directory = placed.directory;
   const Sweep& sweep = definition.sweep;
   ASSIGN_OR_RETURN(const auto launcher, MakeLauncher(sweep, options.launcher));
   ASSIGN_OR_RETURN(Expansion first, ExpandSweep(definition));
+  PrintUpgradeNotes(placed, first);
   if (options.dry_run) {
     std::printf("%s", ExpansionText(first).c_str());
     if (sweep.tune_size() > 0 && sweep.tune_seeds() > 1) {
@@ -139,15 +160,7 @@ absl::StatusOr<std::optional<int>> RunSweep(const SweepOptions& options,
   session_options->retry_failed = options.retry_failed;
   session_options->fail_fast = options.fail_fast;
   ASSIGN_OR_RETURN(const std::string build, BuildName(session_options->program));
-  // The names of arms were once called labels. The hash is still that of then, so that a sweep goes
-  // on in the directory that it has.
-  const std::string text =
-      absl::StrReplaceAll(PrintText(sweep), {{"\narm {\n  name:", "\narm {\n  label:"}});
-  const std::string default_path =
-      absl::StrCat("sweeps/", sweep.name(), "-", Hash(text).substr(0, 6));
-  const SweepDirectory directory(
-      UserPath(options.sweep_dir.empty() ? default_path : options.sweep_dir));
-  RETURN_IF_ERROR(directory.Begin(sweep, build, options.accept_build));
+  RETURN_IF_ERROR(directory.Begin(sweep, build, options.accept_build, definition.origin));
 
   LiveView view(stderr, isatty(STDERR_FILENO) != 0);
   const size_t dropped = first.dropped.size();

@@ -33,6 +33,7 @@
 #include "experiments/launch/recovery.h"
 #include "experiments/launch/run_place.h"
 #include "experiments/output/result_table.h"
+#include "experiments/plan/migration/format.h"
 #include "experiments/plan/plan_text.h"
 #include "experiments/prediction/step_prediction.h"
 #include "experiments/record/checkpoints/checkpoint_directory.h"
@@ -153,7 +154,7 @@ int DryRun(const Jobs& jobs) {
   for (const Job& job : jobs.list) {
     if (!job.name.empty()) std::printf("# arm %s\n", job.name.c_str());
     for (const std::string& note : job.notes) std::printf("# note: %s\n", note.c_str());
-    std::printf("%s\n", PrintText(job.config).c_str());
+    std::printf("%s\n", WithFormat(PrintText(job.config)).c_str());
     std::string plan = PlanText(*job.plan);
     plan.pop_back();
     std::printf("# %s\n\n", absl::StrReplaceAll(plan, {{"\n", "\n# "}}).c_str());
@@ -218,7 +219,8 @@ class Training {
       const auto open = [&]() -> absl::StatusOr<Output> {
         if (IsLead() && root == nullptr) {
           ASSIGN_OR_RETURN(auto made, MakeDirectory(place_));
-          RETURN_IF_ERROR(made->Write("config.textproto", PrintText(arms.config)));
+          RETURN_IF_ERROR(
+              made->Write("config.textproto", WithFormat(PrintText(arms.config), job.format)));
           RETURN_IF_ERROR(made->SetStatus(RunStatus::kRunning));
           root = std::move(made);
         }
@@ -290,6 +292,7 @@ bool HasBegun(const TrainOptions& options) {
 // that has begun needs it no more, and it may have been deleted since.
 absl::StatusOr<ConfigOptions> ConfigOf(const TrainOptions& options) {
   ConfigOptions config = options.config;
+  config.resumed_run = options.place.ResumedRun();
   if (options.init_from.empty() || HasBegun(options)) return config;
   const auto file = FindWeights(UserPath(options.init_from));
   if (!file.ok()) {

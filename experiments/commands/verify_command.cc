@@ -9,6 +9,7 @@
 #include "experiments/launch/jobs.h"
 #include "experiments/launch/launch.h"
 #include "experiments/launch/options.h"
+#include "experiments/plan/migration/upgrade.h"
 #include "experiments/training/rehearsal/agreement.h"
 
 namespace starling {
@@ -54,6 +55,9 @@ absl::StatusOr<int> Verify(const VerifyOptions& options, const Call& call) {
   RETURN_IF_ERROR(jobs.status());
   if (options.json) return 0;
   for (const Job& job : jobs->list) {
+    for (const std::string& note : job.notes) {
+      if (IsUpgradeNote(note)) std::fprintf(stderr, "note: %s\n", note.c_str());
+    }
     std::printf("%s%s\n%s", job.config.name().c_str(),
                 job.name.empty() ? "" : absl::StrCat(", arm ", job.name).c_str(),
                 job.verified.c_str());

@@ -22,6 +22,7 @@ starling_library(
         ":built_in_config",
         ":launch",
         ":options",
+        ":recorded_recipe",
         "//cluster:simulation_facts",
         "//core:plugin_table",
         "//core:status",
@@ -31,12 +32,28 @@ starling_library(
         "//experiments/plan",
         "//experiments/plan:experiment_cc_proto",
         "//experiments/plan:resolve_experiment",
+        "//experiments/plan/migration:format",
+        "//experiments/plan/migration:format_version",
+        "//experiments/plan/migration:upgrade",
         "//experiments/recipes",
         "//experiments/record:target",
         "//experiments/training/rehearsal",
         "//experiments/training/rehearsal:trial",
         "//third_party/glog",
         "//third_party/protobuf",
+    ],
+)
+
+starling_library(
+    name = "recorded_recipe",
+    deps = [
+        ":built_in_config",
+        ":options",
+        "//core/files:file_io",
+        "//experiments/plan:experiment_cc_proto",
+        "//experiments/plan:resolve_experiment",
+        "//experiments/plan/identity",
+        "//experiments/recipes",
     ],
 )
 

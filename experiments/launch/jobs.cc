@@ -1,6 +1,7 @@
 #include "experiments/launch/jobs.h"
 
 #include <algorithm>
+#include <optional>
 #include <set>
 #include <utility>
 
@@ -14,6 +15,9 @@
 #include "core/plugin_table.h"
 #include "core/status.h"
 #include "experiments/launch/launch.h"
+#include "experiments/launch/recorded_recipe.h"
+#include "experiments/plan/migration/format.h"
+#include "experiments/plan/migration/upgrade.h"
 #include "experiments/plan/resolve_experiment.h"
 #include "experiments/recipes/recipes.h"
 #include "experiments/record/target.h"
@@ -25,7 +29,7 @@ namespace starling {
 namespace {
 
 absl::Status ApplySet(const std::string& assignment, absl::string_view origin, Job* job) {
-  RETURN_IF_ERROR(SetField(&job->config, assignment, &job->notes));
+  RETURN_IF_ERROR(SetExperimentField(&job->config, assignment, &job->notes));
   job->locations.Record(assignment.substr(0, assignment.find('=')),
                         absl::StrCat(origin, assignment));
   return absl::OkStatus();
@@ -68,25 +72,60 @@ absl::Status CheckSimulatedCluster(const Job& job) {
   return ProblemsStatus({{"backend", absl::StrCat(backend, status.message())}}, job.locations);
 }
 
-}  // namespace
-
-absl::StatusOr<Job> LoadBase(const ConfigOptions& options, const BuiltInConfig& built_in) {
+// Returns the config as it stands in its file, with no newer defaults than those of `format`.
+absl::StatusOr<Job> Load(const std::string& file_or_recipe, const BuiltInConfig& built_in,
+                         int format) {
   Job base;
-  if (options.config.empty()) {
+  if (file_or_recipe.empty()) {
     if (built_in.text.empty() || built_in.is_sweep) {
       return absl::InvalidArgumentError(
           "--config=FILE is missing; `starling list recipes` prints some that are ready to run");
     }
+    ASSIGN_OR_RETURN(base.format, FormatOfText(built_in.text, built_in.file));
     RETURN_IF_ERROR(ParseText(built_in.text, built_in.file, &base.config, &base.locations));
   } else {
-    absl::Status loaded = LoadExperiment(options.config, &base.config, &base.locations);
+    absl::Status loaded =
+        LoadExperiment(file_or_recipe, &base.config, &base.locations, &base.format);
     if (!loaded.ok()) return absl::InvalidArgumentError(loaded.message());
   }
+  base.format = std::min(base.format, format);
+  return base;
+}
+
+absl::StatusOr<Job> WithOptions(const ConfigOptions& options, Job base) {
   for (const std::string& assignment : options.set) {
     RETURN_IF_ERROR(WithContext(ApplySet(assignment, "--set ", &base), "--set"));
   }
   RETURN_IF_ERROR(FollowLauncher(options, &base));
+  // Arms may choose other plug-ins, so Vary upgrades each.
+  if (base.config.arm().empty()) UpgradeConfig(base.format, &base.config);
   return base;
+}
+
+}  // namespace
+
+absl::StatusOr<Job> LoadBase(const ConfigOptions& options, const BuiltInConfig& built_in) {
+  std::optional<int> begun;
+  if (!options.resumed_run.empty()) {
+    ASSIGN_OR_RETURN(begun, FirstFormatOfRun(options.resumed_run));
+  }
+  ASSIGN_OR_RETURN(Job given, Load(options.config, built_in, begun.value_or(kFormatVersion)));
+  const Experiment recipe = given.config;
+  absl::StatusOr<Job> base = WithOptions(options, std::move(given));
+  if (!begun || !ResumesItsRecipe(options, built_in, recipe)) return base;
+
+  auto recorded = Load(absl::StrCat(options.resumed_run, "/config.textproto"), {}, *begun);
+  if (!recorded.ok()) return base;
+  TakeLaunchSettings(recipe, &recorded->config);
+  recorded = WithOptions(options, *std::move(recorded));
+  if (!recorded.ok()) return base;
+  const std::string changes =
+      base.ok() ? RecipeChanges(options.resumed_run, recorded->config, base->config)
+                : std::string(base.status().message());
+  if (changes.empty()) return base;
+  recorded->notes.push_back(absl::StrCat(
+      "the run keeps the config that it recorded, although its recipe has changed: ", changes));
+  return recorded;
 }
 
 std::vector<Problem> CheckArms(google::protobuf::RepeatedPtrField<Arm>* arms) {
@@ -115,11 +154,13 @@ absl::StatusOr<Job> Vary(const Job& base, const std::vector<std::string>& assign
   Job job;
   job.config = base.config;
   job.config.clear_arm();
+  job.format = base.format;
   job.locations = base.locations;
   job.notes = base.notes;
   for (const std::string& assignment : assignments) {
     RETURN_IF_ERROR(ApplySet(assignment, "", &job));
   }
+  UpgradeVariant(job.format, base.config, assignments, &job.config);
   return job;
 }
 
@@ -127,6 +168,13 @@ absl::Status MakeReady(Job* job) {
   RETURN_IF_ERROR(ResolveExperiment(job->locations, &job->config, &job->notes));
   RETURN_IF_ERROR(CheckSimulatedCluster(*job));
   ASSIGN_OR_RETURN(job->plan, MakePlan(job->config, job->locations));
+  Plan& plan = *job->plan;
+  const auto interval = EarlierEvalInterval(job->format, plan.batches.steps_per_epoch);
+  if (interval && !plan.config.train().has_eval_every_steps() &&
+      *interval != plan.eval_every_steps) {
+    plan.eval_every_steps = *interval;
+    plan.config.mutable_train()->set_eval_every_steps(*interval);
+  }
   ASSIGN_OR_RETURN(job->verified, VerifyPlan(job->plan.get(), job->locations));
   job->notes.insert(job->notes.end(), job->plan->notes.begin(), job->plan->notes.end());
   return absl::OkStatus();

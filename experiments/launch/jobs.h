@@ -15,6 +15,7 @@
 #include "experiments/launch/built_in_config.h"
 #include "experiments/launch/options.h"
 #include "experiments/plan/experiment.pb.h"
+#include "experiments/plan/migration/format_version.h"
 #include "experiments/plan/plan.h"
 #include "google/protobuf/repeated_field.h"
 
@@ -24,6 +25,7 @@ namespace starling {
 struct Job {
   std::string name;  // the arm's name; empty if there are no arms
   Experiment config;
+  int format = kFormatVersion;     // whose defaults hold for what the config leaves open
   TextLocations locations;         // where the values of the config come from
   std::vector<std::string> notes;  // what the user should know, such as fields without effect
   std::unique_ptr<Plan> plan;
@@ -37,7 +39,8 @@ struct Jobs {
 };
 
 // Loads the config that `options` name, or `built_in` if they name none, and applies the changes of
-// --set. The config is neither resolved nor checked yet, and still contains its arms.
+// --set. The config is neither resolved nor checked yet, and still contains its arms. A stored
+// config, and that of a run that is resumed, keeps the defaults and the recipe of its time.
 absl::StatusOr<Job> LoadBase(const ConfigOptions& options, const BuiltInConfig& built_in);
 
 // Returns what is wrong with the arms of an experiment or of a sweep. Older sweeps call the name of

@@ -17,6 +17,8 @@ namespace starling {
 struct ConfigOptions {
   std::string config;
   std::vector<std::string> set;  // "path=value", in order
+  // The directory of the run that is resumed, whose defaults and recipe hold. It is no flag.
+  std::string resumed_run;
 
   void AddTo(Flags* flags);
 };

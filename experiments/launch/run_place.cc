@@ -23,6 +23,12 @@ void RunPlaceOptions::AddTo(Flags* flags) {
              "--resume goes on although settings, data or files have changed");
 }
 
+std::string RunPlaceOptions::ResumedRun() const {
+  if (resume.empty()) return "";
+  const auto place = FindPlace(*this, Experiment());
+  return place.ok() ? place->resume->source : "";
+}
+
 bool RunPlace::Continues() const {
   namespace fs = std::filesystem;
   return resume && fs::weakly_canonical(resume->source) == fs::weakly_canonical(directory);

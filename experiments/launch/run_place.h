@@ -20,6 +20,9 @@ struct RunPlaceOptions {
   bool accept_changes = false;
 
   void AddTo(Flags* flags);
+
+  // Returns the directory of the run that --resume names, or "" if it names none.
+  std::string ResumedRun() const;
 };
 
 struct RunPlace {

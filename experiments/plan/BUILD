@@ -86,6 +86,7 @@ starling_library(
         "//core/config:resolve",
         "//core/files:file_io",
         "//experiments/plan/identity",
+        "//experiments/plan/migration:upgrade",
     ],
 )
 

@@ -11,6 +11,7 @@
 #include "experiments/plan/bucket_size.h"
 #include "experiments/plan/check_experiment.h"
 #include "experiments/plan/identity/identity.h"
+#include "experiments/plan/migration/upgrade.h"
 
 namespace starling {
 namespace {
@@ -60,6 +61,17 @@ void DropUnused(const AlgorithmFacts& facts, Experiment* config, std::vector<std
     drop("gamma", mixing->gamma());
     mixing->set_gamma(1);
   }
+}
+
+// Clears mixing.at_interval_start unless workers gossip at a fixed interval of several steps.
+void DropIntervalStart(const AlgorithmFacts& facts, Mixing* mixing,
+                       std::vector<std::string>* notes) {
+  if (mixing->at_interval_start() && mixing->every_steps() > 1) {
+    if (facts.needs_topology && mixing->qsr_alpha() == 0) return;
+    notes->push_back(
+        "mixing.at_interval_start is for mixing over a topology without qsr_alpha: it is dropped");
+  }
+  mixing->set_at_interval_start(false);
 }
 
 // Says how large buckets are if the result depends on it. Otherwise their size follows from that of
@@ -146,6 +158,7 @@ void DropGradientSettings(Experiment* config, std::vector<std::string>* notes) {
 absl::Status ResolveExperiment(const TextLocations& locations, Experiment* config,
                                std::vector<std::string>* notes) {
   std::vector<Problem> problems;
+  MoveDeprecatedFields(config, notes);
   ResolveDefaults(config);
   ValidateRules(*config, "", &problems);
   if (config->faults().ByteSizeLong() == 0) config->clear_faults();
@@ -179,6 +192,7 @@ absl::Status ResolveExperiment(const TextLocations& locations, Experiment* confi
     if (facts.deals_units) train->set_evaluate_each_worker(false);
     CheckExperiment(*config, facts, &problems);
     DropUnused(facts, config, notes);
+    DropIntervalStart(facts, config->mutable_mixing(), notes);
     FixBucketsThatMatter(train);
     NoteLocalSteps(facts, *config, notes);
   }

@@ -43,6 +43,7 @@ starling_library(
         "//core/config:text",
         "//core/files:file_io",
         "//experiments/plan:experiment_cc_proto",
+        "//experiments/plan/migration:format",
     ],
 )
 

@@ -1,5 +1,8 @@
 #include "experiments/recipes/recipes.h"
 
+#include <algorithm>
+#include <filesystem>
+#include <system_error>
 #include <utility>
 
 #include "absl/strings/ascii.h"
@@ -10,6 +13,7 @@
 #include "core/config/text.h"
 #include "core/files/file_io.h"
 #include "core/status.h"
+#include "experiments/plan/migration/format.h"
 #include "experiments/recipes/library.h"
 
 namespace starling {
@@ -39,16 +43,19 @@ const std::vector<Recipe>& Recipes() {
 }
 
 absl::Status LoadExperiment(absl::string_view file_or_recipe, Experiment* config,
-                            TextLocations* locations) {
+                            TextLocations* locations, int* format) {
   const std::string path = UserPath(file_or_recipe);
-  const absl::Status loaded = LoadText(path, config, locations);
-  if (!loaded.ok()) {
-    const std::string text = ReadFile(path).value_or("");
-    if (HasTopField(text, "base") || HasTopField(text, "base_file")) {
-      return absl::InvalidArgumentError(absl::StrCat(
-          path, " is a sweep, which runs an experiment many times: starling sweep --config=",
-          file_or_recipe));
-    }
+  const auto text = ReadFile(path);
+  // This comes first, because a newer format may have fields that are unknown here.
+  ASSIGN_OR_RETURN(const int found, text.ok() ? FormatOfText(*text, path) : kFormatVersion);
+  if (format != nullptr) *format = found;
+  const absl::Status loaded =
+      text.ok() ? ParseText(*text, path, config, locations) : LoadText(path, config, locations);
+  if (!loaded.ok() && text.ok() &&
+      (HasTopField(*text, "base") || HasTopField(*text, "base_file"))) {
+    return absl::InvalidArgumentError(absl::StrCat(
+        path, " is a sweep, which runs an experiment many times: starling sweep --config=",
+        file_or_recipe));
   }
   if (loaded.code() != absl::StatusCode::kNotFound) return loaded;
   std::vector<std::string> names;
@@ -61,6 +68,13 @@ absl::Status LoadExperiment(absl::string_view file_or_recipe, Experiment* config
   if (Nearest(file_or_recipe, names).empty()) return loaded;
   return absl::NotFoundError(absl::StrCat("no file and no recipe \"", file_or_recipe, "\"",
                                           DidYouMean(file_or_recipe, names)));
+}
+
+bool IsRecipe(absl::string_view file_or_recipe) {
+  std::error_code error;
+  return !std::filesystem::exists(UserPath(file_or_recipe), error) &&
+         std::any_of(Recipes().begin(), Recipes().end(),
+                     [&](const Recipe& recipe) { return recipe.name == file_or_recipe; });
 }
 
 }  // namespace starling

@@ -24,9 +24,13 @@ const std::vector<Recipe>& Recipes();
 
 // Reads an experiment from a file or, if there is no such file, from the recipe of that name.
 // `locations` gets the place of every value. INVALID_ARGUMENT lists what is wrong with the text, or
-// says that it is a sweep. NOT_FOUND says which recipe was perhaps meant.
+// says that it is a sweep. NOT_FOUND says which recipe was perhaps meant. `format`, unless null,
+// gets the format in which to read the config; other errors are those of FormatOfText.
 absl::Status LoadExperiment(absl::string_view file_or_recipe, Experiment* config,
-                            TextLocations* locations);
+                            TextLocations* locations, int* format = nullptr);
+
+// Returns whether LoadExperiment reads a recipe, and not a file, for this name.
+bool IsRecipe(absl::string_view file_or_recipe);
 
 }  // namespace starling
 

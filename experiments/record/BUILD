@@ -158,10 +158,11 @@ starling_library(
         ":json_lines",
         ":metrics",
         "//core:status",
-        "//core/config:text",
         "//core/files:file_io",
         "//core/files:json",
         "//experiments/plan:experiment_cc_proto",
+        "//experiments/plan/migration:format",
+        "//experiments/plan/migration:upgrade",
     ],
 )
 

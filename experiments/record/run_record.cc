@@ -7,10 +7,11 @@
 #include "absl/status/status.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "core/config/text.h"
 #include "core/files/file_io.h"
 #include "core/files/json.h"
 #include "core/status.h"
+#include "experiments/plan/migration/format.h"
+#include "experiments/plan/migration/upgrade.h"
 #include "experiments/record/json_lines.h"
 
 namespace starling {
@@ -146,6 +147,7 @@ absl::StatusOr<RunSummary> ReadRunSummary(const std::string& directory) {
 }
 
 absl::StatusOr<RunRecord> ReadRunRecord(const std::string& directory) {
+  RETURN_IF_ERROR(FirstFormatOfRun(directory).status());
   RunRecord record;
   const auto metrics = ReadMetrics(directory);
   if (!metrics.ok() && !absl::IsNotFound(metrics.status())) return metrics.status();
@@ -154,12 +156,11 @@ absl::StatusOr<RunRecord> ReadRunRecord(const std::string& directory) {
   RETURN_IF_ERROR(UseJson(absl::StrCat(directory, "/prediction.json"), [&](const Json& json) {
     AddNumbers(json, "predicted/", &record.summary.numbers);
   }));
-  ASSIGN_OR_RETURN(const std::string config_text,
-                   ReadIfThere(absl::StrCat(directory, "/config.textproto")));
-  Experiment config;
-  if (!config_text.empty() && ParseText(config_text, "config.textproto", &config).ok()) {
-    record.config = config;
-  }
+  const std::string config_file = absl::StrCat(directory, "/config.textproto");
+  ASSIGN_OR_RETURN(const std::string config_text, ReadIfThere(config_file));
+  const auto config = ParseStoredConfig(config_text, config_file);
+  if (absl::IsFailedPrecondition(config.status())) return config.status();
+  if (!config_text.empty() && config.ok()) record.config = *config;
   return record;
 }
 

@@ -67,7 +67,7 @@ struct RunRecord {
 
 // Reads metrics.jsonl, summary.json, prediction.json and config.textproto of the run at
 // `directory`. What does not exist stays empty. Returns DATA_LOSS for a file that no run has
-// written.
+// written, and FAILED_PRECONDITION for a newer format.
 absl::StatusOr<RunRecord> ReadRunRecord(const std::string& directory);
 
 // Returns the value at `step` on the line through the known points. Before the first and after the

@@ -4,7 +4,12 @@ package(default_visibility = ["//experiments:__subpackages__", "//tests:__subpac
 
 starling_library(
     name = "findings",
-    deps = [":metric_comparison", "//experiments/record:digest_trail"],
+    deps = [
+        ":metric_comparison",
+        ":recorded_run",
+        "//experiments/plan/migration:corrections",
+        "//experiments/record:digest_trail",
+    ],
 )
 
 starling_library(
@@ -16,6 +21,9 @@ starling_library(
         "//core/files:json",
         "//experiments/plan:experiment_cc_proto",
         "//experiments/plan/identity:fingerprints",
+        "//experiments/plan/migration:format",
+        "//experiments/plan/migration:format_version",
+        "//experiments/plan/migration:upgrade",
         "//experiments/record:fingerprint_fields",
         "//experiments/record:kept_python",
         "//experiments/record:run_directory",
@@ -33,6 +41,7 @@ starling_library(
         ":state_difference",
         "//core:status",
         "//experiments/launch",
+        "//experiments/plan/migration:corrections",
         "//experiments/record:digest_trail",
     ],
 )
@@ -47,7 +56,6 @@ starling_library(
         ":state_difference",
         "//core:state",
         "//core:status",
-        "//core/config:text",
         "//core/files:safetensors",
         "//experiments/record:digest_trail",
         "//experiments/record/checkpoints:checkpoint_directory",

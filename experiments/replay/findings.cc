@@ -33,4 +33,14 @@ std::string CountsText(const TrailDifference& difference) {
                       " tensors differ there");
 }
 
+std::string CorrectionsText(const RecordedRun& run, const RunSymptoms& symptoms) {
+  std::string text;
+  for (const std::string& correction :
+       CorrectionsSince(run.first_format, run.experiment, symptoms)) {
+    absl::StrAppend(&text, run.path, " was begun in format ", run.first_format, ", before the ",
+                    correction, "\n");
+  }
+  return text;
+}
+
 }  // namespace starling

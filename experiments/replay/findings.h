@@ -5,8 +5,10 @@
 #include <string>
 
 #include "absl/strings/string_view.h"
+#include "experiments/plan/migration/corrections.h"
 #include "experiments/record/digest_trail.h"
 #include "experiments/replay/metric_comparison.h"
+#include "experiments/replay/recorded_run.h"
 
 namespace starling {
 
@@ -17,6 +19,9 @@ std::string DifferenceText(const MetricDifference& difference, absl::string_view
 
 // Returns for instance "1 of 4 workers and 3 of 24 tensors differ there".
 std::string CountsText(const TrailDifference& difference);
+
+// Returns a line for each correction of a wrong result that the run was begun before.
+std::string CorrectionsText(const RecordedRun& run, const RunSymptoms& symptoms);
 
 }  // namespace starling
 

@@ -11,6 +11,8 @@
 #include "core/files/json.h"
 #include "core/status.h"
 #include "experiments/plan/experiment.pb.h"
+#include "experiments/plan/migration/format.h"
+#include "experiments/plan/migration/upgrade.h"
 #include "experiments/record/fingerprint_fields.h"
 #include "experiments/record/kept_python.h"
 #include "experiments/record/run_directory.h"
@@ -55,22 +57,26 @@ absl::StatusOr<RecordedRun> ReadRecordedRun(const std::string& path) {
   if (run.status.empty()) {
     return absl::NotFoundError(absl::StrCat(path, " holds no run (no STATUS)"));
   }
+  ASSIGN_OR_RETURN(const std::optional<int> first_format, FirstFormatOfRun(path));
+  run.first_format = first_format.value_or(kFormatVersion);
   if (run.Has("comparison.txt") || !run.Has("manifest.json")) {
     return absl::InvalidArgumentError(absl::StrCat(
         path, " holds no run of its own (no manifest.json); of arms each has its directory there"));
   }
   ASSIGN_OR_RETURN(run.config, ReadFile(run.File("config.textproto")));
-  Experiment config;
-  RETURN_IF_ERROR(ParseText(run.config, run.File("config.textproto"), &config));
-  run.backend = config.backend().name();
+  ASSIGN_OR_RETURN(run.experiment, ParseStoredConfig(run.config, run.File("config.textproto")));
+  run.backend = run.experiment.backend().name();
   RETURN_IF_ERROR(ReadManifest(&run));
-  run.uses_kept_python = UseKeptPython(path, run.fingerprints, &config);
-  if (run.uses_kept_python) run.config = PrintText(config);
+  run.uses_kept_python = UseKeptPython(path, run.fingerprints, &run.experiment);
+  if (run.uses_kept_python) run.config = WithFormat(PrintText(run.experiment));
   const auto commands = ReadFile(run.File("command.txt"));
   run.resumed = commands.ok() && std::count(commands->begin(), commands->end(), '\n') > 1;
   if (run.Has("summary.json")) {
     ASSIGN_OR_RETURN(RunSummary summary, ReadRunSummary(path));
     run.steps = static_cast<int64_t>(summary.numbers["steps"]);
+    constexpr double kExploded = 1e12;
+    run.diverged = summary.status == RunStatusName(RunStatus::kDiverged) ||
+                   summary.numbers["train_loss"] > kExploded;
     run.ended_as_planned = summary.status == RunStatusName(RunStatus::kDone);
     // The digest is 0 if only time was simulated, because then there is no state.
     uint64_t digest = 0;

@@ -9,6 +9,7 @@
 #include "absl/strings/str_format.h"
 #include "core/status.h"
 #include "experiments/launch/launch.h"
+#include "experiments/plan/migration/corrections.h"
 #include "experiments/record/digest_trail.h"
 #include "experiments/replay/findings.h"
 #include "experiments/replay/metric_comparison.h"
@@ -97,7 +98,11 @@ absl::StatusOr<std::optional<bool>> CompareTrails(const Pair& pair) {
 
 absl::StatusOr<bool> ReplayOne(const RecordedRun& run, const ReplayOptions& options,
                                Exactness exactness) {
-  ASSIGN_OR_RETURN(const Replayed replayed, Replay(run, options));
+  const absl::StatusOr<Replayed> tried = Replay(run, options);
+  // A correction may be why the data have another fingerprint, or the config is refused.
+  if (!tried.ok() && IsLead()) std::printf("%s", CorrectionsText(run, {run.diverged}).c_str());
+  RETURN_IF_ERROR(tried.status());
+  const Replayed& replayed = *tried;
   if (!IsLead()) return true;
   if (!replayed.deterministic && exactness.obstacle.empty()) {
     exactness.obstacle = "the algorithm depends on timing, but where time is simulated";
@@ -125,6 +130,11 @@ absl::StatusOr<bool> ReplayOne(const RecordedRun& run, const ReplayOptions& opti
         "the last step, metrics.jsonl, or digests.jsonl (train.digest_every_steps)"));
   }
   const bool equal = digests.value_or(true) && metrics.value_or(true) && trails.value_or(true);
+  if (!equal) {
+    const RunSymptoms symptoms{run.diverged || replayed.result.status == RunStatus::kDiverged,
+                               !replayed.has_validation};
+    std::printf("%s", CorrectionsText(run, symptoms).c_str());
+  }
   std::printf("%s\n", !equal ? "different" : exact ? "equal" : "equal within tolerance");
   return equal;
 }

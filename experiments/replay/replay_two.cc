@@ -12,7 +12,6 @@
 #include "absl/status/status.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
-#include "core/config/text.h"
 #include "core/files/safetensors.h"
 #include "core/state.h"
 #include "core/status.h"
@@ -77,14 +76,14 @@ class TwoRuns {
 };
 
 void TwoRuns::PrintHeads() const {
-  std::array<Experiment, 2> configs;
-  for (int i : {0, 1}) {
-    const RecordedRun& run = sides_[i].run;
-    std::printf("%s: %s, %d steps, %s\n", sides_[i].name.c_str(), run.path.c_str(),
-                static_cast<int>(run.steps), run.status.c_str());
-    if (!ParseText(run.config, "", &configs[i]).ok()) return;
+  for (const Side& side : sides_) {
+    const RecordedRun& run = side.run;
+    std::printf("%s: %s, %d steps, %s\n%s", side.name.c_str(), run.path.c_str(),
+                static_cast<int>(run.steps), run.status.c_str(),
+                CorrectionsText(run, {run.diverged}).c_str());
   }
-  const auto differences = FindConfigDifferences(configs[0], configs[1]);
+  const auto differences =
+      FindConfigDifferences(sides_[0].run.experiment, sides_[1].run.experiment);
   if (differences.empty()) return;
   std::printf("their configs differ, first in %s: %s in A, %s in B\n", differences[0].path.c_str(),
               differences[0].before.c_str(), differences[0].now.c_str());
@@ -220,9 +219,7 @@ absl::StatusOr<std::string> TwoRuns::ValuesText(const TrailDifference& differenc
   }
   for (int i : {0, 1}) {
     if (IsInTrail(sides_[i], difference, tensors[i]->values)) continue;
-    Experiment config;
-    RETURN_IF_ERROR(ParseText(sides_[i].run.config, "", &config));
-    if (config.train().continue_from_average()) {
+    if (sides_[i].run.experiment.train().continue_from_average()) {
       return absl::UnavailableError(
           "a validation has put the average in their place (train.continue_from_average)");
     }

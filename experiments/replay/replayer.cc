@@ -115,6 +115,7 @@ absl::StatusOr<Replayed> Replay(const RecordedRun& run, const ReplayOptions& opt
   how.failed = [](const absl::Status& reason) { Complain(reason); };
   Replayed replayed;
   replayed.backend = plan.config.backend().name();
+  replayed.has_validation = plan.dataset->size(Split::kValidation) > 0;
   replayed.deterministic =
       plan.facts.deterministic || (run.backend == "sim" && replayed.backend == "sim");
   std::optional<ResumePoint> point;

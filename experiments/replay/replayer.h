@@ -35,8 +35,9 @@ struct Replayed {
   int64_t first_step = 0;  // how many steps had been made where the replay began
   std::string backend;
   bool deterministic =
-      true;          // whether timing can change no bit, neither in the run nor in the replay
-  RunResult result;  // complete only in the process that leads
+      true;  // whether timing can change no bit, neither in the run nor in the replay
+  bool has_validation = true;  // whether the data set has validation examples
+  RunResult result;            // complete only in the process that leads
 };
 
 // Return what training needs to repeat the run: its config, as if it were built into the program,

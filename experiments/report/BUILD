@@ -92,6 +92,7 @@ starling_library(
         "//core/files:file_io",
         "//core/files:json",
         "//experiments/output:csv",
+        "//experiments/plan/migration:format",
     ],
 )
 

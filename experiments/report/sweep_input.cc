@@ -11,6 +11,7 @@
 #include "core/files/json.h"
 #include "core/status.h"
 #include "experiments/output/csv.h"
+#include "experiments/plan/migration/format.h"
 
 namespace starling {
 namespace {
@@ -68,6 +69,7 @@ absl::Status ReadRuns(const std::string& sweep_dir, ReportInput* input) {
 }  // namespace
 
 absl::StatusOr<ReportInput> ReadSweep(const std::string& sweep_dir) {
+  RETURN_IF_ERROR(FirstFormatOfSweep(sweep_dir).status());
   ReportInput input;
   RETURN_IF_ERROR(ReadRuns(sweep_dir, &input));
   ASSIGN_OR_RETURN(input.config_text, ReadFile(absl::StrCat(sweep_dir, "/sweep.textproto")));

@@ -12,16 +12,39 @@ starling_proto(
 )
 
 starling_library(
+    name = "origin",
+    srcs = [],
+    deps = ["//experiments/plan/migration:format_version"],
+)
+
+starling_library(
+    name = "continuation",
+    deps = [
+        ":sweep_directory",
+        "//core:status",
+        "//core/config:text",
+        "//core/files:checksum",
+        "//core/files:file_io",
+        "//experiments/plan/identity",
+        "//experiments/recipes",
+        "//experiments/sweep/expansion:definition",
+    ],
+)
+
+starling_library(
     name = "sweep_directory",
     deps = [
+        ":origin",
         ":sweep_cc_proto",
         "//core:status",
         "//core/config:text",
         "//core/files:file_io",
+        "//core/files:file_lock",
         "//core/files:json",
         "//experiments/plan/identity",
+        "//experiments/plan/migration:format",
+        "//experiments/plan/migration:upgrade",
         "//experiments/record:run_directory",
-        "//core/files:file_lock",
     ],
 )
 

@@ -21,7 +21,7 @@ constexpr size_t kFinalists = 2;
 std::vector<std::string> SweepSession::TrainCommand(const SweepRun& run) const {
   return {options_.program,
           "train",
-          absl::StrCat("--config=", directory_.ConfigPath(run.id)),
+          absl::StrCat("--config=", directory_.ConfigPath(run.config_name())),
           absl::StrCat("--run_dir=", directory_.RunPath(run.id)),
           "--resume",
           absl::StrCat("--cpu=", options_.cpu)};

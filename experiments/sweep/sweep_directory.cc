@@ -10,6 +10,8 @@
 #include "core/files/json.h"
 #include "core/status.h"
 #include "experiments/plan/identity/identity.h"
+#include "experiments/plan/migration/format.h"
+#include "experiments/plan/migration/upgrade.h"
 #include "experiments/record/run_directory.h"
 
 namespace starling {
@@ -22,14 +24,18 @@ absl::Status MakeDirectory(const std::string& path) {
   return error ? FileError(error.value(), "make", path) : absl::OkStatus();
 }
 
-std::string DescriptionJson(const Sweep& sweep, const std::string& path, const std::string& build) {
+std::string DescriptionJson(const Sweep& sweep, const std::string& path, const std::string& build,
+                            const SweepOrigin& origin) {
   Json json;
+  json[kFormatKey] = kFormatVersion;
+  json[kFirstFormatKey] = origin.format;
   json["title"] = sweep.name();
   json["metric"] = sweep.metric();
   json["larger_is_better"] = sweep.larger_is_better();
   json["build"] = build;
   json["commands"] = {
       absl::StrCat("starling sweep --config=", path, "/sweep.textproto --sweep_dir=NEW_DIRECTORY")};
+  if (!origin.recipes.empty()) json["recipes"] = origin.recipes;
   return JsonText(json, 2) + "\n";
 }
 
@@ -75,8 +81,22 @@ std::string SweepDirectory::ConfigPath(absl::string_view id) const {
   return absl::StrCat(path_, "/configs/", id, ".textproto");
 }
 
-absl::Status SweepDirectory::Begin(const Sweep& sweep, const std::string& build,
-                                   bool accept_build) const {
+absl::StatusOr<std::optional<SweepOrigin>> SweepDirectory::ReadOrigin() const {
+  ASSIGN_OR_RETURN(const std::optional<int> format, FirstFormatOfSweep(path_));
+  if (!format) return std::nullopt;
+  SweepOrigin origin{*format, {}};
+  const Json description = ReadJsonObject(File("sweep.json"));
+  try {
+    if (description.contains("recipes")) description.at("recipes").get_to(origin.recipes);
+  } catch (const Json::exception& error) {
+    return absl::DataLossError(absl::StrCat(File("sweep.json"), " is damaged: ", error.what()));
+  }
+  return origin;
+}
+
+absl::Status SweepDirectory::Begin(const Sweep& sweep, const std::string& build, bool accept_build,
+                                   const SweepOrigin& origin) const {
+  RETURN_IF_ERROR(ReadOrigin().status());
   const std::string definition = File("sweep.textproto");
   std::error_code error;
   if (fs::exists(path_, error) && !fs::exists(definition, error) &&
@@ -95,8 +115,11 @@ absl::Status SweepDirectory::Begin(const Sweep& sweep, const std::string& build,
     RETURN_IF_ERROR(LoadText(definition, &before));
     std::vector<std::string> differences;
     Experiment base = sweep.base();
-    ClearPaths(&base);
-    ClearPaths(before.mutable_base());
+    for (Experiment* config : {&base, before.mutable_base()}) {
+      std::vector<std::string> notes;
+      MoveDeprecatedFields(config, &notes);
+      ClearPaths(config);
+    }
     for (const ConfigDifference& difference : Differences(before.base(), base)) {
       differences.push_back(difference.text());
     }
@@ -114,8 +137,9 @@ absl::Status SweepDirectory::Begin(const Sweep& sweep, const std::string& build,
     }
   }
   // The description is written first, so whoever finds a definition finds a description too.
-  RETURN_IF_ERROR(WriteFileAtomically(File("sweep.json"), DescriptionJson(sweep, path_, build)));
-  return WriteFileAtomically(definition, PrintText(sweep));
+  RETURN_IF_ERROR(
+      WriteFileAtomically(File("sweep.json"), DescriptionJson(sweep, path_, build, origin)));
+  return WriteFileAtomically(definition, WithFormat(PrintText(sweep), origin.format));
 }
 
 RunState SweepDirectory::StateOf(absl::string_view id) const {
@@ -126,14 +150,15 @@ RunState SweepDirectory::StateOf(absl::string_view id) const {
   return fs::exists(ConfigPath(id), error) ? RunState::kInterrupted : RunState::kPending;
 }
 
-absl::StatusOr<std::optional<Outcome>> SweepDirectory::ReadOutcome(absl::string_view id) const {
+absl::StatusOr<std::optional<SweepOutcome>> SweepDirectory::ReadOutcome(
+    absl::string_view id) const {
   const std::string path = File(absl::StrCat("outcomes/", id, ".json"));
   const auto text = ReadFile(path);
   if (absl::IsNotFound(text.status())) return std::nullopt;
   RETURN_IF_ERROR(text.status());
   try {
     const Json json = ParseJson(*text);
-    Outcome outcome;
+    SweepOutcome outcome;
     const std::string word = json.at("status").get<std::string>();
     for (RunState state :
          {RunState::kFailed, RunState::kStopped, RunState::kDiverged, RunState::kDone}) {
@@ -147,7 +172,7 @@ absl::StatusOr<std::optional<Outcome>> SweepDirectory::ReadOutcome(absl::string_
   }
 }
 
-absl::Status SweepDirectory::WriteOutcome(absl::string_view id, const Outcome& outcome) const {
+absl::Status SweepDirectory::WriteOutcome(absl::string_view id, const SweepOutcome& outcome) const {
   const Json json = {{"status", std::string(RunStateName(outcome.state))},
                      {"reason", outcome.reason},
                      {"attempts", outcome.attempts}};

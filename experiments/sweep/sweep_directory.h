@@ -2,7 +2,7 @@
 // may work on one sweep, also on several machines, and any of them may die at any moment:
 //
 //   sweep.textproto       the definition with its base
-//   sweep.json            title, metric, build
+//   sweep.json            format version, title, metric, build, recipes
 //   configs/<id>.textproto, runs/<id>/, logs/<id>.log        one of each for every run that was
 //   started claims/<id>           a file that the launcher of the run has locked (flock)
 //   outcomes/<id>.json    how the run ended; only runs that are over have this file
@@ -20,6 +20,7 @@
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
 #include "core/files/file_lock.h"
+#include "experiments/sweep/origin.h"
 #include "experiments/sweep/sweep.pb.h"
 
 namespace starling {
@@ -43,7 +44,7 @@ inline bool IsFinished(RunState state) {
 }
 
 // How a run ended.
-struct Outcome {
+struct SweepOutcome {
   RunState state = RunState::kDone;  // kDone, kDiverged, kStopped or kFailed
   std::string reason;                // why it was stopped or has failed
   int attempts = 1;                  // how often it has been tried
@@ -57,7 +58,12 @@ class SweepDirectory {
   // changed since, because the id of a run says what the run is. Returns FAILED_PRECONDITION if the
   // sweep in the directory had another base, with what differs, if another `build` of the program
   // began it and `accept_build` is false, or if the directory holds something else.
-  absl::Status Begin(const Sweep& sweep, const std::string& build, bool accept_build) const;
+  absl::Status Begin(const Sweep& sweep, const std::string& build, bool accept_build,
+                     const SweepOrigin& origin = {}) const;
+
+  // Returns the origin of the sweep in the directory, and nothing if there is none. Returns
+  // FAILED_PRECONDITION if it has a newer format.
+  absl::StatusOr<std::optional<SweepOrigin>> ReadOrigin() const;
 
   const std::string& path() const { return path_; }
   std::string File(absl::string_view name) const;
@@ -68,8 +74,8 @@ class SweepDirectory {
   RunState StateOf(absl::string_view id) const;
 
   // Returns how a run ended, and nothing if it is not over. A damaged file is DATA_LOSS.
-  absl::StatusOr<std::optional<Outcome>> ReadOutcome(absl::string_view id) const;
-  absl::Status WriteOutcome(absl::string_view id, const Outcome& outcome) const;
+  absl::StatusOr<std::optional<SweepOutcome>> ReadOutcome(absl::string_view id) const;
+  absl::Status WriteOutcome(absl::string_view id, const SweepOutcome& outcome) const;
 
   // Returns a lock that gives the right to run `id` and to write its outcome. Returns null while
   // another launcher has that lock, or while a process that a dead launcher left behind still

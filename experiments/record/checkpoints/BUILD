@@ -15,6 +15,8 @@ starling_library(
         "//core/files:safetensors",
         "//core/files:safetensors_parts",
         "//experiments/plan/identity:fingerprints",
+        "//experiments/plan/migration:format",
+        "//experiments/plan/migration:format_version",
         "//experiments/record:fingerprint_fields",
         "//third_party/glog",
     ],
@@ -25,6 +27,7 @@ starling_test(
     deps = [
         ":checkpoint_directory",
         "//core:status",
+        "//core/files:checksum",
         "//core/files:file_io",
         "//core/files:test_files",
     ],
@@ -32,7 +35,12 @@ starling_test(
 
 starling_library(
     name = "find_weights",
-    deps = [":checkpoint_directory", "//core:status", "//core/files:safetensors_parts"],
+    deps = [
+        ":checkpoint_directory",
+        "//core:status",
+        "//core/files:safetensors_parts",
+        "//experiments/plan/migration:format",
+    ],
 )
 
 starling_test(

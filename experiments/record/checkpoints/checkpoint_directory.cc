@@ -19,6 +19,7 @@
 #include "core/files/json.h"
 #include "core/files/safetensors_parts.h"
 #include "core/status.h"
+#include "experiments/plan/migration/format.h"
 #include "experiments/record/fingerprint_fields.h"
 #include "glog/logging.h"
 
@@ -141,6 +142,7 @@ absl::Status CheckpointDirectory::Begin(int64_t step) const {
 
 absl::Status CheckpointDirectory::Commit(const CheckpointManifest& manifest) const {
   Json json;
+  json[kFormatKey] = kFormatVersion;
   json["step"] = manifest.step;
   json["workers"] = manifest.workers;
   AddFingerprints(manifest.fingerprints, &json);
@@ -183,8 +185,13 @@ absl::StatusOr<CheckpointManifest> CheckpointDirectory::ReadManifest(int64_t ste
   const absl::Status damaged =
       absl::DataLossError(absl::StrCat(path, " is damaged: its checksum does not fit"));
   const auto json = Unseal(*text);
-  if (!json) return damaged;
+  if (!json) {
+    const absl::Status newer = FormatOfManifest(ReadJsonObject(path), "it").status();
+    if (!absl::IsFailedPrecondition(newer)) return damaged;
+    return absl::DataLossError(absl::StrCat(damaged.message(), ", or ", newer.message()));
+  }
   CheckpointManifest manifest;
+  ASSIGN_OR_RETURN(manifest.format, FormatOfManifest(*json, path));
   try {
     manifest.step = json->at("step").get<int64_t>();
     manifest.workers = json->at("workers").get<int>();

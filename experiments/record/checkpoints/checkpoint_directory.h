@@ -25,6 +25,7 @@
 #include "absl/status/statusor.h"
 #include "core/files/safetensors.h"
 #include "experiments/plan/identity/fingerprints.h"
+#include "experiments/plan/migration/format_version.h"
 
 namespace starling {
 
@@ -45,7 +46,8 @@ inline constexpr char kPlace[] = "place";
 inline constexpr char kOtherName[] = "other_name/";
 
 struct CheckpointManifest {
-  int64_t step = 0;  // how many steps the run had made
+  int format = kFormatVersion;  // in which it was read; Commit always writes kFormatVersion
+  int64_t step = 0;             // how many steps the run had made
   int workers = 0;
   std::string config;         // the resolved config in text format
   Fingerprints fingerprints;  // of all that it has read from files
@@ -84,7 +86,8 @@ class CheckpointDirectory {
   // Returns the steps of all complete checkpoints, the newest first.
   std::vector<int64_t> Steps() const;
 
-  // Returns DATA_LOSS, in one sentence, if the manifest is damaged.
+  // Returns DATA_LOSS, in one sentence, if the manifest is damaged, and FAILED_PRECONDITION if it
+  // has a newer format.
   absl::StatusOr<CheckpointManifest> ReadManifest(int64_t step) const;
 
   // Opens a file of the checkpoint and compares its checksum. Returns DATA_LOSS, in one sentence,

@@ -8,7 +8,9 @@
 
 #include "absl/status/status.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_format.h"
 #include "absl/types/span.h"
+#include "core/files/checksum.h"
 #include "core/files/file_io.h"
 #include "core/files/test_files.h"
 #include "core/status.h"
@@ -56,6 +58,21 @@ absl::Status Check(const CheckpointDirectory& directory, int64_t step, const std
   const auto manifest = directory.ReadManifest(step);
   if (!manifest.ok()) return manifest.status();
   return directory.OpenFile(*manifest, fs::path(path).filename().string()).status();
+}
+
+TEST(CheckpointDirectoryTest, ANewerFormatIsRefusedAndNotTakenForDamage) {
+  const CheckpointDirectory directory(NewDirectory());
+  Save(directory, 5);
+  EXPECT_EQ(directory.ReadManifest(5).value().format, kFormatVersion);
+  const std::string body = "{\n  \"format_version\": 99";
+  Crc64 crc;
+  crc.Add(body);
+  const std::string path = directory.Path(5, "manifest.json");
+  CHECK_OK(WriteFileAtomically(
+      path, absl::StrFormat("%s,\n  \"checksum\": \"%016x\"\n}\n", body, crc.value())));
+  const absl::Status status = directory.ReadManifest(5).status();
+  EXPECT_EQ(status.code(), absl::StatusCode::kFailedPrecondition);
+  EXPECT_THAT(status.message(), StartsWith(path + " has format version 99"));
 }
 
 TEST(CheckpointDirectoryTest, TriesWhetherItCanBeWritten) {

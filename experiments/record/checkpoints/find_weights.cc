@@ -10,6 +10,7 @@
 #include "absl/strings/str_join.h"
 #include "core/files/safetensors_parts.h"
 #include "core/status.h"
+#include "experiments/plan/migration/format.h"
 #include "experiments/record/checkpoints/checkpoint_directory.h"
 
 namespace starling {
@@ -53,11 +54,12 @@ absl::StatusOr<std::string> FindWeights(const std::string& path) {
     return AverageOf(CheckpointDirectory(fs::path(real).parent_path().parent_path().string()),
                      step);
   }
+  RETURN_IF_ERROR(FirstFormatOfRun(real).status());
   const CheckpointDirectory directory(real);
   absl::Status newest;
   for (const int64_t step : directory.Steps()) {
     auto average = AverageOf(directory, step);
-    if (average.ok()) return average;
+    if (average.ok() || absl::IsFailedPrecondition(average.status())) return average;
     newest.Update(average.status());
   }
   if (!newest.ok()) return newest;

@@ -46,6 +46,8 @@ starling_library(
         ":host",
         "//core/files:json",
         "//experiments/plan/identity:fingerprints",
+        "//experiments/plan/migration:format",
+        "//experiments/plan/migration:format_version",
         "//experiments/record:fingerprint_fields",
         "//third_party/protobuf",
     ],

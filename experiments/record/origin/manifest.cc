@@ -8,6 +8,7 @@
 #include "absl/base/config.h"
 #include "absl/strings/str_cat.h"
 #include "core/files/json.h"
+#include "experiments/plan/migration/format.h"
 #include "experiments/record/fingerprint_fields.h"
 #include "experiments/record/origin/host.h"
 #include "google/protobuf/stubs/common.h"
@@ -75,6 +76,8 @@ Json Host(const HostFacts& host) {
 
 std::string ManifestJson(const ManifestInputs& inputs) {
   Json json;
+  json[kFormatKey] = kFormatVersion;
+  json[kFirstFormatKey] = inputs.first_format;
   json["starling"] = Starling(inputs);
   json["command_line"] = inputs.command_line;
   json["working_directory"] = WorkingDirectory();

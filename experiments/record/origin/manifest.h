@@ -10,10 +10,12 @@
 
 #include "absl/time/time.h"
 #include "experiments/plan/identity/fingerprints.h"
+#include "experiments/plan/migration/format_version.h"
 
 namespace starling {
 
 struct ManifestInputs {
+  int first_format = kFormatVersion;  // in which the run was begun
   // BuildCommit() and BuildIsDirty() of build_stamp.h. An empty commit means that it is unknown.
   std::string commit;
   bool dirty = false;
@@ -33,6 +35,7 @@ struct ManifestInputs {
 
 // Returns manifest.json:
 //
+//   format_version  first_format_version   see experiments/plan/migration/format.h
 //   starling {commit dirty}                null where it is unknown
 //   command_line [..]  working_directory   the directory where the user stood, also for `bazel run`
 //   start_time  end_time                   ISO 8601 in UTC; end_time is null while the run goes on

@@ -5,13 +5,18 @@ package(default_visibility = ["//experiments:__subpackages__", "//tests:__subpac
 starling_library(
     name = "definition",
     deps = [
+        ":stored_runs",
         "//core:status",
         "//core/config:problem",
         "//core/config:resolve",
         "//core/config:text",
         "//core/files:file_io",
         "//experiments/launch:jobs",
+        "//experiments/plan/migration:earlier_defaults",
+        "//experiments/plan/migration:format",
+        "//experiments/plan/migration:upgrade",
         "//experiments/recipes",
+        "//experiments/sweep:origin",
         "//experiments/sweep:sweep_cc_proto",
         "//third_party/glog",
         "//third_party/protobuf",
@@ -32,6 +37,8 @@ starling_library(
         "//experiments/plan:experiment_cc_proto",
         "//experiments/plan:resolve_experiment",
         "//experiments/plan/identity:fingerprints",
+        "//experiments/plan/migration:format_version",
+        "//experiments/plan/migration:upgrade",
         "//third_party/protobuf",
     ],
 )
@@ -41,14 +48,17 @@ starling_test(
     deps = [
         ":expansion",
         ":run_id",
+        ":stored_runs",
         "//core:status",
         "//core/config:text",
         "//core/files:file_io",
+        "//core/files:test_files",
         "//data/datasets/fashion_mnist",
         "//data/datasets/tensor_file",
         "//experiments:smallest_run",
         "//experiments/sweep/launchers/local",
         "//optim/algorithms/allreduce",
+        "//optim/algorithms/diloco",
         "//optim/algorithms/gossip",
         "//optim/optimizers/adam",
         "//topology/complete",
@@ -73,6 +83,20 @@ starling_library(
         "//experiments/plan:experiment_cc_proto",
         "//experiments/plan/identity",
         "//experiments/plan/identity:fingerprints",
+        "//experiments/plan/migration:earlier_defaults",
         "//third_party/protobuf",
+    ],
+)
+
+starling_library(
+    name = "stored_runs",
+    deps = [
+        ":run_id",
+        "//core/config:text",
+        "//core/files:file_io",
+        "//experiments/plan:experiment_cc_proto",
+        "//experiments/plan:resolve_experiment",
+        "//experiments/plan/identity:fingerprints",
+        "//experiments/plan/migration:upgrade",
     ],
 )

@@ -3,16 +3,21 @@
 #include <algorithm>
 #include <filesystem>
 #include <iterator>
+#include <map>
 #include <set>
 #include <utility>
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/strip.h"
 #include "core/config/resolve.h"
 #include "core/config/text.h"
 #include "core/files/file_io.h"
 #include "core/status.h"
 #include "experiments/launch/jobs.h"
+#include "experiments/plan/migration/earlier_defaults.h"
+#include "experiments/plan/migration/format.h"
+#include "experiments/plan/migration/upgrade.h"
 #include "experiments/recipes/recipes.h"
 #include "glog/logging.h"
 #include "google/protobuf/descriptor.h"
@@ -37,14 +42,35 @@ std::string PlaceOf(const std::string& named, const std::string& sweep_file) {
   return fs::exists(beside, error) ? beside : named;
 }
 
+// Loads an experiment that the sweep names, and returns its format. A recipe is read as the sweep's
+// origin has it, or else added to that.
+absl::StatusOr<int> LoadNamed(const RecipeUse& use, const std::string& sweep_file,
+                              Experiment* config, TextLocations* locations,
+                              SweepDefinition* definition) {
+  const std::string place = PlaceOf(use.recipe, sweep_file);
+  std::map<std::string, std::string>& recipes = definition->origin.recipes;
+  std::error_code error;
+  const auto kept = fs::exists(UserPath(place), error) ? recipes.end() : recipes.find(place);
+  int format = kFormatVersion;
+  RETURN_IF_ERROR(kept == recipes.end()
+                      ? LoadExperiment(place, config, locations, &format)
+                      : ParseText(kept->second, "recorded recipe " + place, config, locations));
+  if (kept == recipes.end() && !IsRecipe(place)) return format;
+  recipes.emplace(place, PrintText(*config));
+  definition->recipe_uses.push_back(use);
+  return format;
+}
+
 absl::Status LoadBaseFile(const std::string& sweep_file, SweepDefinition* definition) {
   Sweep* sweep = &definition->sweep;
   if (sweep->has_base()) {
     return absl::InvalidArgumentError(
         absl::StrCat(sweep_file, ": base and base_file are both given; give one"));
   }
-  RETURN_IF_ERROR(LoadExperiment(PlaceOf(sweep->base_file(), sweep_file), sweep->mutable_base(),
-                                 &definition->base_locations));
+  ASSIGN_OR_RETURN(const int format,
+                   LoadNamed({sweep->base_file()}, sweep_file, sweep->mutable_base(),
+                             &definition->base_locations, definition));
+  definition->origin.format = std::min(definition->origin.format, format);
   sweep->clear_base_file();
   return absl::OkStatus();
 }
@@ -73,32 +99,45 @@ std::string ValueText(const Message& message, const FieldDescriptor& field) {
 
 // Adds an assignment for each field that `file` has and `base` leaves open. `path` leads to both.
 void TakeWhatIsOpen(const Message& file, const Message& base, const std::string& path,
-                    google::protobuf::RepeatedPtrField<std::string>* set) {
+                    std::vector<std::string>* set) {
   const Reflection& reflection = *file.GetReflection();
   std::vector<const FieldDescriptor*> fields;
   reflection.ListFields(file, &fields);
   for (const FieldDescriptor* field : fields) {
     // The lists of an experiment are its own arms, and where its metrics go.
     if (field->is_repeated() || reflection.HasField(base, field)) continue;
-    *set->Add() = absl::StrCat(path, field->name(), "=", ValueText(file, *field));
+    set->push_back(absl::StrCat(path, field->name(), "=", ValueText(file, *field)));
   }
 }
 
 // Turns the file of an arm into assignments of what it has and the base leaves open. The arm's own
 // assignments follow, and may change what came from the file.
-absl::Status TakeFromFile(const std::string& sweep_file, const Experiment& base, SweepArm* arm) {
+absl::Status TakeFromFile(const std::string& sweep_file, const Experiment& base, int index,
+                          SweepDefinition* definition) {
+  SweepArm* arm = definition->sweep.mutable_arm(index);
   Experiment file;
-  RETURN_IF_ERROR(LoadExperiment(PlaceOf(arm->base_file(), sweep_file), &file, nullptr));
-  file.clear_name();
-  file.clear_seed();
-  google::protobuf::RepeatedPtrField<std::string> set;
-  TakeWhatIsOpen(file, base, "", &set);
-  // How workers mix belongs to the method, so a base that says how exactly leaves the rest open.
-  if (base.has_mixing()) TakeWhatIsOpen(file.mixing(), base.mixing(), "mixing.", &set);
-  set.MergeFrom(arm->set());
-  arm->mutable_set()->Swap(&set);
+  ASSIGN_OR_RETURN(const int format, LoadNamed({arm->base_file(), index, arm->set_size()},
+                                               sweep_file, &file, nullptr, definition));
+  if (format < definition->origin.format) UpgradeConfig(format, &file);
+  // Else the file's own mixing.every_steps, which follows, would replace its local_steps.
+  std::vector<std::string> notes;
+  if (!base.has_algorithm() && file.mixing().has_every_steps()) MoveDeprecatedFields(&file, &notes);
+  std::vector<std::string> set = AssignmentsFrom(std::move(file), base);
+  set.insert(set.end(), arm->set().begin(), arm->set().end());
+  *arm->mutable_set() = {set.begin(), set.end()};
   arm->clear_base_file();
   return absl::OkStatus();
+}
+
+// SetField, which also takes the deprecated fields of the base.
+absl::Status SetSweepField(Sweep* sweep, absl::string_view assignment,
+                           std::vector<std::string>* notes) {
+  absl::string_view in_base = assignment;
+  if (!absl::ConsumePrefix(&in_base, "base.")) return SetField(sweep, assignment, notes);
+  const absl::Status status = SetExperimentField(sweep->mutable_base(), in_base, notes);
+  // The message begins with the assignment.
+  return status.ok() ? status
+                     : absl::Status(status.code(), absl::StrCat("base.", status.message()));
 }
 
 std::vector<Problem> CheckSweepArms(Sweep* sweep) {
@@ -226,9 +265,22 @@ bool LargerIsBetter(absl::string_view metric) {
                      [&](absl::string_view name) { return absl::StrContains(metric, name); });
 }
 
+std::vector<std::string> AssignmentsFrom(Experiment file, const Experiment& base) {
+  file.clear_name();
+  file.clear_seed();
+  std::vector<std::string> set;
+  TakeWhatIsOpen(file, base, "", &set);
+  // How workers mix belongs to the method, so a base that says how exactly leaves the rest open.
+  if (base.has_mixing()) TakeWhatIsOpen(file.mixing(), base.mixing(), "mixing.", &set);
+  return set;
+}
+
 absl::StatusOr<SweepDefinition> ParseSweep(const std::string& text, const std::string& file,
-                                           const std::vector<std::string>& set) {
+                                           const std::vector<std::string>& set,
+                                           const SweepOrigin* origin) {
   SweepDefinition definition;
+  if (origin != nullptr) definition.origin = *origin;
+  ASSIGN_OR_RETURN(definition.origin.format, FormatOfText(text, file));
   Sweep* sweep = &definition.sweep;
   TextLocations locations;
   const absl::Status parsed = ParseText(text, file, sweep, &locations);
@@ -240,9 +292,9 @@ absl::StatusOr<SweepDefinition> ParseSweep(const std::string& text, const std::s
   RETURN_IF_ERROR(parsed);
   definition.base_locations = locations.Below("base");
   if (sweep->has_base_file()) RETURN_IF_ERROR(LoadBaseFile(file, &definition));
-  std::vector<std::string> notes;
+  if (origin != nullptr) definition.origin.format = origin->format;
   for (const std::string& assignment : set) {
-    RETURN_IF_ERROR(WithContext(SetField(sweep, assignment, &notes), "--set"));
+    RETURN_IF_ERROR(WithContext(SetSweepField(sweep, assignment, &definition.notes), "--set"));
   }
   if (!sweep->has_base()) {
     return absl::InvalidArgumentError(absl::StrCat(
@@ -260,13 +312,14 @@ absl::StatusOr<SweepDefinition> ParseSweep(const std::string& text, const std::s
   }
   for (const Arm& arm : base.arm()) CopyArm(arm, sweep->add_arm());
   base.clear_arm();
-  for (SweepArm& arm : *sweep->mutable_arm()) {
-    if (!arm.has_base_file()) continue;
-    const std::string context = absl::StrCat(file, ": arm \"", arm.name(), "\"");
-    RETURN_IF_ERROR(WithContext(TakeFromFile(file, base, &arm), context));
+  for (int i = 0; i < sweep->arm_size(); ++i) {
+    if (!sweep->arm(i).has_base_file()) continue;
+    const std::string context = absl::StrCat(file, ": arm \"", sweep->arm(i).name(), "\"");
+    RETURN_IF_ERROR(WithContext(TakeFromFile(file, base, i, &definition), context));
   }
   if (!base.has_seed()) base.set_seed(1);
   if (!sweep->has_name() && !base.name().empty()) sweep->set_name(base.name());
+  FillDefaultsOf(definition.origin.format, sweep);
   std::vector<Problem> problems = Resolve(sweep);
   if (problems.empty()) problems = Checker(sweep).Check();
   RETURN_IF_ERROR(ProblemsStatus(problems, locations));

@@ -18,6 +18,7 @@
 #include "core/status.h"
 #include "experiments/launch/jobs.h"
 #include "experiments/output/combination_label.h"
+#include "experiments/plan/migration/upgrade.h"
 #include "experiments/plan/resolve_experiment.h"
 #include "experiments/sweep/expansion/metric_check.h"
 #include "experiments/sweep/expansion/run_id.h"
@@ -85,7 +86,8 @@ std::vector<Point> AxisPoints(const Sweep& sweep) {
 class Expander {
  public:
   explicit Expander(const SweepDefinition& definition, std::vector<std::string> columns)
-      : sweep_(definition.sweep) {
+      : sweep_(definition.sweep), stored_runs_(definition.stored_runs) {
+    base_.format = definition.origin.format;
     base_.config = sweep_.base();
     base_.locations = definition.base_locations;
     expansion_.columns = std::move(columns);
@@ -111,7 +113,10 @@ class Expander {
       run.seed = job->config.seed() + seed;
       run.config.set_seed(run.seed);
       run.fingerprints = job->plan->fingerprints;
-      run.id = RunId(run.config, run.fingerprints, combination.assignments);
+      run.format = base_.format;
+      const std::string id = RunId(run.config, run.fingerprints, combination.assignments);
+      run.id = stored_runs_.IdOf(run.config, run.fingerprints, combination.assignments);
+      run.has_earlier_id = run.id != id;
       const auto [same, is_new] = points_.insert({run.id, point});
       if (!is_new) reason = absl::StrCat("the same run as ", same->second);
       runs.push_back(std::move(run));
@@ -155,8 +160,9 @@ class Expander {
       std::vector<std::string> notes;
       bool holds = true;
       for (const std::string& when : exclusion.when()) {
-        holds = holds && SetField(&after, when, &notes).ok();
+        holds = holds && SetExperimentField(&after, when, &notes).ok();
       }
+      UpgradeConfig(base_.format, &after);
       // Resolving fills in defaults, so that they count as values.
       holds = holds && ResolveExperiment({}, &before, &notes).ok() &&
               ResolveExperiment({}, &after, &notes).ok();
@@ -170,6 +176,7 @@ class Expander {
   }
 
   const Sweep& sweep_;
+  const StoredRuns& stored_runs_;
   Job base_;
   Expansion expansion_;
   std::map<std::string, std::string> points_;  // by id

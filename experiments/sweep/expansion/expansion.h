@@ -9,6 +9,7 @@
 #include "absl/status/statusor.h"
 #include "experiments/plan/experiment.pb.h"
 #include "experiments/plan/identity/fingerprints.h"
+#include "experiments/plan/migration/format_version.h"
 #include "experiments/sweep/expansion/definition.h"
 
 namespace starling {
@@ -26,6 +27,13 @@ struct SweepRun {
   uint64_t seed = 0;
   Experiment config;          // the resolved config
   Fingerprints fingerprints;  // of what the combination reads; those of generated data: any seed's
+  int format = kFormatVersion;  // of the sweep's origin
+  // Whether `id` is that of an earlier Starling. The stored config, by which the run is recognized,
+  // must stay then.
+  bool has_earlier_id = false;
+
+  // Returns the name of the config that trains the run (SweepDirectory::ConfigPath).
+  std::string config_name() const { return has_earlier_id ? id + ".upgraded" : id; }
 };
 
 // A combination that does not run, and why.

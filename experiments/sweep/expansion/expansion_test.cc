@@ -2,10 +2,13 @@
 
 #include "absl/status/status.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_replace.h"
 #include "core/config/text.h"
 #include "core/files/file_io.h"
+#include "core/files/test_files.h"
 #include "core/status.h"
 #include "experiments/sweep/expansion/run_id.h"
+#include "experiments/sweep/expansion/stored_runs.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 
@@ -282,6 +285,36 @@ TEST(RunIdTest, IsOfWhatCanChangeTheResult) {
   // A sweep over how things are done has different runs.
   EXPECT_NE(id, RunId(config, {{"data", "7"}}, {"mixing.overlap=false"}));
   EXPECT_EQ(id, RunId(config, {{"data", "7"}}, {"workers=4"}));
+}
+
+// Release 09275f9 gave these ids. If a new field changes them, it lacks its line in
+// experiments/plan/migration/field_changes.cc.
+TEST(RunIdTest, NeverChanges) {
+  const std::string arms = R"(
+    arm { name: "gossip" }
+    arm { name: "adam" set: "optimizer={name: 'adam'}" set: "algorithm.name=allreduce" }
+    arm { name: "local" set: "algorithm.name=local_sgd" set: "mixing.every_steps=4" }
+    arm { name: "timed" set: "mixing.overlap=false" })";
+  const Expansion expansion = Expanded(arms + "\n# format_version: 2");
+  std::vector<std::string> ids;
+  for (const SweepRun& run : expansion.runs) ids.push_back(run.id);
+  EXPECT_THAT(ids, ElementsAre("a5550bf6bab361b5", "a7810bf14f61f8d2", "7d177f792ae5064c",
+                               "61ff3d10efd3ee45"));
+}
+
+TEST(RunIdTest, ARunIsFoundAfterItsPluginHasGainedAField) {
+  const SweepRun run = Expanded("").runs[0];
+  // As if `nesterov` were a new field of a user's plug-in, of which no table knows.
+  const std::string text = absl::StrReplaceAll(PrintText(run.config), {{"nesterov: false", ""}});
+  Experiment before;
+  ASSERT_EQ(ParseText(text, "f", &before), absl::OkStatus());
+  const std::string id = RunId(before, run.fingerprints, {}), folder = NewDirectory();
+  ASSERT_NE(id, run.id);
+  ASSERT_EQ(WriteFileAtomically(folder + "/" + id + ".textproto", text), absl::OkStatus());
+  const StoredRuns stored = StoredRuns::Read(folder);
+  EXPECT_EQ(stored.IdOf(run.config, run.fingerprints, {}), id);
+  const Fingerprints other_data = {{"data", "8"}};
+  EXPECT_EQ(stored.IdOf(run.config, other_data, {}), RunId(run.config, other_data, {}));
 }
 
 TEST(RunIdTest, IsOfWhatFilesHoldAndNotOfWhereTheyLie) {

@@ -7,34 +7,48 @@
 #include "core/config/text.h"
 #include "core/files/checksum.h"
 #include "experiments/plan/identity/identity.h"
+#include "experiments/plan/migration/earlier_defaults.h"
 
 namespace starling {
 namespace {
 
 // Clears the paths, but keeps the names of files within the directory of the data set. These have
 // always been part of ids, so that sweeps from before go on where they stopped.
-void ClearPlaces(Experiment* config) {
-  VisitPaths(config, [](const std::string& place, std::string* path) {
-    const bool in_data = absl::StartsWith(place, "dataset.") && place != "dataset.config.dir" &&
-                         place != "dataset.config.path";
+void ClearPlaces(IdScheme scheme, Experiment* config) {
+  VisitPaths(config, [&](const std::string& place, std::string* path) {
+    const bool is_data = place == "dataset.config.dir" || place == "dataset.config.path";
+    if (scheme == IdScheme::kPaths && !is_data) return;
+    const bool in_data = absl::StartsWith(place, "dataset.") && !is_data;
     *path = in_data ? path->substr(path->rfind('/') + 1) : "";
   });
 }
 
 }  // namespace
 
-std::string RunId(Experiment config, const Fingerprints& fingerprints,
-                  const std::vector<std::string>& assignments) {
+std::string IdentityText(Experiment config, IdScheme scheme) {
+  constexpr int kFormatOfIds = 2;
+  OmitFieldsAddedAfter(kFormatOfIds, &config);
   ClearHow(&config);
-  ClearPlaces(&config);
+  Train* train = config.mutable_train();
+  // Format 1 did not know that results with autocast F16 depend on buckets.
+  if (scheme == IdScheme::kPaths && train->grad_clip_per() != Train::BUCKET) {
+    train->clear_bucket_mb();
+  }
+  ClearPlaces(scheme, &config);
   std::string text = PrintText(config);
   // Configs once had this field, always with these values. It stays part of the identity, so that
   // sweeps from before go on where they stopped.
   text.insert(text.find("\ntrain {") + 1, "compression {\n  name: \"none\"\n  per: TENSOR\n}\n");
-  std::string identity = absl::StrCat(text, "data ", fingerprints.at("data"), "\n");
+  return text;
+}
+
+std::string RunId(const Experiment& config, const Fingerprints& fingerprints,
+                  const std::vector<std::string>& assignments, IdScheme scheme) {
+  std::string identity =
+      absl::StrCat(IdentityText(config, scheme), "data ", fingerprints.at("data"), "\n");
   for (const auto& [name, fingerprint] : fingerprints) {
     // The partition follows from the config and the data.
-    if (name == "data" || name == "partition") continue;
+    if (name == "data" || name == "partition" || scheme == IdScheme::kPaths) continue;
     absl::StrAppend(&identity, name, " ", fingerprint, "\n");
   }
   for (const std::string& assignment : assignments) {

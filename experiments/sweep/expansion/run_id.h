@@ -10,15 +10,25 @@
 
 namespace starling {
 
+enum class IdScheme {
+  kPaths,     // format 1, which knew files outside the data set by their paths
+  kContents,  // since format 2
+};
+
 // Returns 16 hexadecimal digits, which are a hash of
 //
 //  * the resolved config, without the fields that cannot change the result (ClearHow in identity.h)
-//    and without paths, which say only where something lies;
+//    and without paths, which say only where something lies, and without fields newer than format
+//    2 that do what their absence did (field_changes.h), so that adding a field changes no id;
 //  * the fingerprints of the data and of all files that the config names;
 //  * those `assignments` ("path=value") of the sweep that set a field which ClearHow clears,
 //    because a sweep over backends or over overlap compares times, so its runs need different ids.
-std::string RunId(Experiment config, const Fingerprints& fingerprints,
-                  const std::vector<std::string>& assignments);
+std::string RunId(const Experiment& config, const Fingerprints& fingerprints,
+                  const std::vector<std::string>& assignments,
+                  IdScheme scheme = IdScheme::kContents);
+
+// Returns the part of what RunId hashes that comes from the config.
+std::string IdentityText(Experiment config, IdScheme scheme);
 
 }  // namespace starling
 

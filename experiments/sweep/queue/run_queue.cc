@@ -22,6 +22,7 @@
 #include "core/status.h"
 #include "experiments/launch/launch.h"
 #include "experiments/output/combination_label.h"
+#include "experiments/plan/migration/format.h"
 #include "experiments/record/fingerprint_fields.h"
 #include "experiments/record/origin/host.h"
 #include "experiments/record/run_directory.h"
@@ -197,7 +198,8 @@ absl::StatusOr<bool> RunQueue::RecordEnded(const SweepRun& run) {
 }
 
 absl::Status RunQueue::Start(const SweepRun& run, std::unique_ptr<FileLock> claim, int attempts) {
-  RETURN_IF_ERROR(WriteFileAtomically(directory_.ConfigPath(run.id), PrintText(run.config)));
+  RETURN_IF_ERROR(WriteFileAtomically(directory_.ConfigPath(run.config_name()),
+                                      WithFormat(PrintText(run.config), run.format)));
   std::error_code error;
   std::filesystem::remove(directory_.File(absl::StrCat("outcomes/", run.id, ".json")), error);
   Running running;
@@ -293,7 +295,7 @@ absl::Status RunQueue::Ended(Running* running, int wait_status) {
   const SweepRun& run = *running->run;
   const std::string path = directory_.RunPath(run.id);
   const double seconds = WallClock().NowSeconds() - running->started;
-  Outcome outcome{OwnAccount(path), "", running->attempts};
+  SweepOutcome outcome{OwnAccount(path), "", running->attempts};
   if (outcome.state == RunState::kInterrupted) {
     outcome = {running->end_state, running->end_reason, running->attempts};
     if (running->kill_at == 0 && !WasStoppedByOthers(wait_status)) {

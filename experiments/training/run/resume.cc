@@ -13,6 +13,8 @@
 #include "core/status.h"
 #include "experiments/plan/faults/faults.h"
 #include "experiments/plan/identity/identity.h"
+#include "experiments/plan/migration/corrections.h"
+#include "experiments/plan/migration/upgrade.h"
 #include "experiments/plan/resolve_experiment.h"
 #include "experiments/record/checkpoints/find_weights.h"
 #include "experiments/record/run_directory.h"
@@ -41,13 +43,14 @@ void ClearWhatMayDiffer(Experiment* config) {
   train->clear_stop_at_target();
 }
 
-// Returns the config of a checkpoint. Fields that did not exist when it was made have their
-// defaults.
+// Returns the config of a checkpoint. Fields that did not exist when it was made have the values
+// that do what its format did.
 absl::StatusOr<Experiment> ConfigOf(const CheckpointManifest& manifest) {
   Experiment config;
   TextLocations locations;
   std::vector<std::string> notes;
   RETURN_IF_ERROR(ParseText(manifest.config, "its config", &config, &locations));
+  UpgradeConfig(manifest.format, &config);
   RETURN_IF_ERROR(ResolveExperiment(locations, &config, &notes));
   return config;
 }
@@ -212,6 +215,8 @@ absl::StatusOr<std::optional<ResumePoint>> FindResumePoint(const ResumeRequest& 
   for (int64_t step : steps) {
     auto manifest = directory.ReadManifest(step);
     absl::Status status = manifest.status();
+    // Passing over a checkpoint of a newer format would delete it.
+    if (absl::IsFailedPrecondition(status)) return status;
     const size_t earlier_changes = status.ok() ? manifest->changes.size() : 0;
     if (status.ok()) {
       status = AcceptChanges(directory, plan, request.accept, &*manifest);
@@ -225,6 +230,9 @@ absl::StatusOr<std::optional<ResumePoint>> FindResumePoint(const ResumeRequest& 
       notes->insert(notes->end(), manifest->changes.begin() + earlier_changes,
                     manifest->changes.end());
       notes->insert(notes->end(), advice.begin(), advice.end());
+      for (const std::string& correction : CorrectionsSince(manifest->format, plan.config)) {
+        notes->push_back(absl::StrCat("from here on the run has the ", correction));
+      }
       return ResumePoint{source, *manifest};
     }
     notes->push_back(

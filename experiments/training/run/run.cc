@@ -7,6 +7,7 @@
 #include <filesystem>
 #include <future>
 #include <map>
+#include <optional>
 #include <system_error>
 #include <utility>
 
@@ -20,6 +21,7 @@
 #include "core/registry.h"
 #include "core/state_tensors.h"
 #include "core/status.h"
+#include "experiments/plan/migration/format.h"
 #include "experiments/record/checkpoints/checkpoint_directory.h"
 #include "experiments/record/digest_trail.h"
 #include "experiments/record/era_log.h"
@@ -42,6 +44,10 @@ namespace {
 absl::Status WriteManifest(const Plan& plan, const Output& output, const RunOptions& options,
                            absl::Time start, bool ended) {
   ManifestInputs inputs;
+  ASSIGN_OR_RETURN(
+      const std::optional<int> first_format,
+      FirstFormatOfRun(output.resume && !ended ? output.resume->source : output.directory->path()));
+  inputs.first_format = first_format.value_or(kFormatVersion);
   inputs.commit = BuildCommit();
   inputs.dirty = BuildIsDirty();
   inputs.command_line = options.command_line;
@@ -140,7 +146,7 @@ absl::Status BeginRecord(const Plan& plan, const Output& output, const RunOption
   }
   const std::string patch = BuildPatch();
   if (!patch.empty()) RETURN_IF_ERROR(directory.Write(kSourcePatch, patch));
-  RETURN_IF_ERROR(directory.Write("config.textproto", PrintText(plan.config)));
+  RETURN_IF_ERROR(directory.Write("config.textproto", WithFormat(PrintText(plan.config))));
   RETURN_IF_ERROR(KeepPython(plan.config, directory));
   const auto earlier = ReadFile(directory.File("command.txt"));
   RETURN_IF_ERROR(directory.Write(

@@ -1,0 +1,72 @@
+#include "experiments/plan/migration/corrections.h"
+
+#include <algorithm>
+#include <initializer_list>
+
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/string_view.h"
+#include "core/config/text.h"
+
+namespace starling {
+namespace {
+
+struct Correction {
+  int format;  // the first format with the right result
+  absl::string_view text;
+  bool (*applies)(const Experiment& config, const RunSymptoms& symptoms);
+};
+
+bool IsOneOf(const PluginRef& plugin, std::initializer_list<absl::string_view> names) {
+  return std::find(names.begin(), names.end(), plugin.name()) != names.end();
+}
+
+constexpr Correction kCorrections[] = {
+    {2, "train.micro_batches no longer changes the augmentation and the text offsets of examples",
+     [](const Experiment& config, const RunSymptoms&) {
+       return config.train().micro_batches() > 1 &&
+              IsOneOf(config.dataset(), {"cifar10", "imagefolder", "text", "tokens"});
+     }},
+    {2, "losses and gradients are means over all target tokens, not over workers and micro-batches",
+     [](const Experiment& config, const RunSymptoms&) {
+       return IsOneOf(config.dataset(), {"translation"});
+     }},
+    {2, "PNG files with a gamma chunk and CMYK JPEG files are decoded as Pillow decodes them",
+     [](const Experiment& config, const RunSymptoms&) {
+       return IsOneOf(config.dataset(), {"imagefolder"});
+     }},
+    {2, "state that a TorchScript module reassigns while it trains is saved and averaged",
+     [](const Experiment& config, const RunSymptoms&) {
+       return IsOneOf(config.model(), {"torchscript"});
+     }},
+    {2,
+     "simulated messages no longer block their sender while in flight, and all-reduce traffic "
+     "is counted when it starts",
+     [](const Experiment& config, const RunSymptoms&) {
+       return IsOneOf(config.backend(), {"sim"});
+     }},
+    {2, "convolutions on GPUs no longer round to TF32 unless train.tf32 is set",
+     [](const Experiment& config, const RunSymptoms&) {
+       return IsOneOf(config.backend(), {"nccl"}) ||
+              absl::StrContains(PrintText(config.backend()), "\"cuda");
+     }},
+    {2, "a loss above 1e12 counts as diverged, and the step that diverges is not applied",
+     [](const Experiment&, const RunSymptoms& symptoms) { return symptoms.diverged; }},
+    {2, "an evaluation without examples reports no loss instead of 0",
+     [](const Experiment&, const RunSymptoms& symptoms) { return symptoms.lacks_validation; }},
+};
+
+}  // namespace
+
+std::vector<std::string> CorrectionsSince(int format, const Experiment& config,
+                                          const RunSymptoms& symptoms) {
+  std::vector<std::string> found;
+  for (const Correction& correction : kCorrections) {
+    if (correction.format <= format || !correction.applies(config, symptoms)) continue;
+    found.push_back(
+        absl::StrCat("correction in format ", correction.format, ": ", correction.text));
+  }
+  return found;
+}
+
+}  // namespace starling

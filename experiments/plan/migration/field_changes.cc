@@ -1,0 +1,81 @@
+#include "experiments/plan/migration/field_changes.h"
+
+#include <algorithm>
+
+namespace starling {
+namespace {
+
+constexpr FieldChange::Kind kAdded = FieldChange::kAdded, kNewDefault = FieldChange::kNewDefault;
+
+constexpr FieldChange kChanges[] = {
+    {2, kAdded, "AdamConfig.bias_correction", "true"},
+    {2, kAdded, "AdamWConfig.bias_correction", "true"},
+    {2, kAdded, "Arm.label", ""},
+    {2, kAdded, "D2Config.order", "ATC"},
+    {2, kAdded, "Experiment.min_workers", ""},
+    {2, kAdded, "Experiment.pipeline", ""},
+    {2, kAdded, "FromFileConfig.directed", "false"},
+    {2, kAdded, "GossipConfig.consensus_power", "0"},
+    {2, kAdded, "Gpt2Config.tied", "true"},
+    {2, kAdded, "LogisticRegressionConfig.l2", "0"},
+    {2, kAdded, "Mixing.allow_divergence", "true"},
+    {2, kAdded, "Mixing.compressor", ""},
+    {2, kAdded, "Mixing.memory", "1"},
+    {2, kAdded, "Mixing.qsr_alpha", "0"},
+    {2, kAdded, "Mixing.rounds", "1"},
+    {2, kAdded, "PacedConfig.activation_mb", "1"},
+    {2, kAdded, "Pipeline.flush_every_steps", "1"},
+    {2, kAdded, "Pipeline.placement", ""},
+    {2, kAdded, "Pipeline.replicas", ""},
+    {2, kAdded, "Pipeline.schedule", "ONE_F_ONE_B"},
+    {2, kAdded, "Pipeline.stages", "1"},
+    {2, kAdded, "QuadraticConfig.above_optimum", "false"},
+    {2, kAdded, "Sweep.tune_seeds", "1"},
+    {2, kAdded, "SweepArm.base_file", ""},
+    {2, kAdded, "SweepArm.name", ""},
+    {2, kAdded, "SweepArm.tune", ""},
+    {2, kAdded, "TensorFileConfig.group_by", ""},
+    {2, kAdded, "Train.init_from", ""},
+    {2, kAdded, "Train.schedule_steps", ""},
+    {2, kAdded, "Train.stop_at_target", "false"},
+    {2, kAdded, "Train.sync_seconds", ""},
+    {2, kAdded, "Train.target_accuracy", ""},
+    {2, kAdded, "Train.target_loss", ""},
+    {2, kAdded, "Train.target_mrr", ""},
+    {2, kAdded, "Train.tf32", "false"},
+    {2, kNewDefault, "LocalSgdConfig.local_steps", "4"},
+    {2, kNewDefault, "SlowMoConfig.local_steps", "48"},
+    {2, kNewDefault, "Train.bucket_mb", "25"},
+
+    // Format 2 changed these behaviours, and format 3 has fields that bring them back.
+    {2, kNewDefault, "ImagefolderConfig.fingerprint_contents", "false"},
+    {2, kNewDefault, "ImagefolderConfig.use_test_folder", "false"},
+    {2, kNewDefault, "LocalSgdConfig.average_parameters", "true"},
+    {2, kNewDefault, "Mixing.at_interval_start", "true"},
+    {2, kNewDefault, "TensorFileConfig.labels_as_given", "true"},
+    {3, kAdded, "ImagefolderConfig.fingerprint_contents", "true"},
+    {3, kAdded, "ImagefolderConfig.use_test_folder", "true"},
+    {3, kAdded, "LocalSgdConfig.average_parameters", "false"},
+    {3, kAdded, "Mixing.at_interval_start", "false"},
+    {3, kAdded, "TensorFileConfig.labels_as_given", "false"},
+};
+
+}  // namespace
+
+absl::Span<const FieldChange> FieldChanges() { return kChanges; }
+
+const FieldChange* ChangeAfter(int format, absl::string_view field,
+                               absl::Span<const FieldChange> changes) {
+  for (const FieldChange& change : changes) {
+    if (change.format > format && change.field == field) return &change;
+  }
+  return nullptr;
+}
+
+bool IsAddedAfter(int format, absl::string_view field, absl::Span<const FieldChange> changes) {
+  return std::any_of(changes.begin(), changes.end(), [&](const FieldChange& change) {
+    return change.format > format && change.kind == FieldChange::kAdded && change.field == field;
+  });
+}
+
+}  // namespace starling
