@@ -1,0 +1,24 @@
+load("//core:library.bzl", "starling_test")
+load("//experiments:experiment.bzl", "DEFAULT_PLUGINS")
+load("//tests:driver.bzl", "driver_test")
+
+driver_test(
+    name = "stored_test",
+    data = glob(["*.tar.xz"]),
+)
+
+starling_test(
+    name = "fields_test",
+    data = glob(["*.fields.txt"]),
+    tags = ["torch"],
+    deps = DEFAULT_PLUGINS + [
+        "//core:plugin_table",
+        "//core/config:fields",
+        "//core/config:text",
+        "//core/files:file_io",
+        "//experiments/plan/migration:field_changes",
+        "//experiments/plan/migration:format_version",
+        "//experiments/sweep:sweep_cc_proto",
+        "//third_party/protobuf",
+    ],
+)
