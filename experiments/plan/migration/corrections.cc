@@ -45,6 +45,10 @@ constexpr Correction kCorrections[] = {
      [](const Experiment& config, const RunSymptoms&) {
        return IsOneOf(config.backend(), {"sim"});
      }},
+    {2, "model paced rounds its training loss differently, which changes no parameter",
+     [](const Experiment& config, const RunSymptoms&) {
+       return IsOneOf(config.model(), {"paced"});
+     }},
     {2, "convolutions on GPUs no longer round to TF32 unless train.tf32 is set",
      [](const Experiment& config, const RunSymptoms&) {
        return IsOneOf(config.backend(), {"nccl"}) ||

@@ -72,7 +72,7 @@ TEST(CheckpointDirectoryTest, ANewerFormatIsRefusedAndNotTakenForDamage) {
       path, absl::StrFormat("%s,\n  \"checksum\": \"%016x\"\n}\n", body, crc.value())));
   const absl::Status status = directory.ReadManifest(5).status();
   EXPECT_EQ(status.code(), absl::StatusCode::kFailedPrecondition);
-  EXPECT_THAT(status.message(), StartsWith(path + " has format version 99"));
+  EXPECT_THAT(std::string(status.message()), StartsWith(path + " has format version 99"));
 }
 
 TEST(CheckpointDirectoryTest, TriesWhetherItCanBeWritten) {

@@ -13,10 +13,15 @@ from tests import starling
 HERE = Path(__file__).absolute().parent
 RELEASES = {"4f9cbba": 1, "09275f9": 2}
 CPU = "--cpu=avx2"
-# These need LibTorch. The others take the binary that starts faster.
-WITH_TORCH = {"images", "labels_from_1", "micro_batches", "python", "table", "stages"}
+# These need LibTorch, as do recipes. The others take the binary that starts faster.
+WITH_TORCH = set("images labels_from_1 micro_batches python table stages recipe recipes".split())
 # Runs whose results a later format has corrected, and words of the correction.
-CORRECTED = {("4f9cbba", "micro_batches"): "train.micro_batches no longer changes"}
+CORRECTED = {
+    ("4f9cbba", "micro_batches"): "train.micro_batches no longer changes",
+    ("4f9cbba", "stopped"): "model paced rounds its training loss",
+}
+# Those of them whose parameters change too.
+RETRAINED = {("4f9cbba", "micro_batches")}
 
 
 def read_json(path):
@@ -96,7 +101,7 @@ class StoredTest(unittest.TestCase):
                         self.assertEqual(result.code, 1, result.out + result.err)
                         self.assertIn(CORRECTED[release, name], result.out)
                         continue
-                    self.assertIn(result.code, [0] if self.bitwise else [0, 1], result)
+                    self.assertIn(result.code, [0] if self.bitwise else [0, 1], result.out)
                     recorded = read_json(f"{run}/summary.json")["train_loss"]
                     replayed = read_json(f"{again}/summary.json")["train_loss"]
                     self.assertAlmostEqual(replayed, recorded, delta=1e-5 * abs(recorded))
@@ -115,7 +120,7 @@ class StoredTest(unittest.TestCase):
                         self.assertEqual(manifest["changes"], [])
                         if (release, name) in CORRECTED:
                             self.assertIn(CORRECTED[release, name], result.err)
-                        else:
+                        if (release, name) not in RETRAINED:
                             self.check_result(f"{run}/{arm}", expected)
 
     def test_a_run_keeps_its_defaults_through_several_resumes(self):
@@ -166,7 +171,7 @@ class StoredTest(unittest.TestCase):
                     [f"--config={directory}/sweep.textproto", f"--sweep_dir={directory}"],
                     [f"--config={name}.sweep"],
                 ):
-                    self.call("sweep", *flags, "--resume", CPU)
+                    self.call("sweep", *flags, "--resume", CPU, case=name)
                     self.assertEqual(list(Path("sweeps").glob(f"{name}-*")), [directory])
                     self.assertEqual([contents(run) for run in finished], before)
                     table = (directory / "runs.csv").read_text()
@@ -183,7 +188,7 @@ class StoredTest(unittest.TestCase):
     def test_a_new_sweep_has_the_run_ids_of_09275f9(self):
         for name, case in unpack("09275f9")["sweeps"].items():
             words = [f"--config={case['directory']}/sweep.textproto", "--sweep_dir=new"]
-            planned = self.call("sweep", *words, "--dry_run").out
+            planned = self.call("sweep", *words, "--dry_run", case=name).out
             ids = re.findall(r"^  (\w{16})  seed", planned, re.M)
             self.assertEqual(sorted(ids), sorted(case["resumed"]), name)
 
@@ -203,15 +208,17 @@ class StoredTest(unittest.TestCase):
         self.call(*words, "--run_dir=run")
         self.call(*words, "--run_dir=whole", "--set=train.max_steps=12")
         shutil.rmtree("methods")
-        result = self.call(*words, "--run_dir=run", "--resume", "--set=train.max_steps=12")
+        result = self.call(
+            *words, "--run_dir=run", "--resume", "--set=train.max_steps=12", case="recipe"
+        )
         self.assertIn("although its recipe has changed", result.err)
         self.check_result("run", read_json("whole/summary.json"))
 
     def test_a_forgotten_set_is_no_change_of_the_recipe(self):
-        case = unpack("09275f9")["runs"]["recipe"]
-        flags = [flag for flag in case["flags"] if "every_steps" not in flag]
-        result = self.call("train", *flags, "--run_dir=recipe", "--resume", code=1)
-        self.assertIn("mixing.every_steps was 4 and is 16 now", result.err)
+        words = ["train", *unpack("09275f9")["runs"]["recipe"]["flags"], "--run_dir=run"]
+        self.call(*words, "--set=seed=7", case="recipe")
+        result = self.call(*words, "--resume", case="recipe", code=1)
+        self.assertIn("seed was 7 and is 1 now", result.err)
 
     def test_a_sweep_keeps_its_recipes(self):
         self.earlier_recipe()
@@ -229,7 +236,9 @@ class StoredTest(unittest.TestCase):
         for name in sweeps:
             before = contents(f"{name}/runs")
             for _ in range(2):
-                result = self.call("sweep", f"--config={name}.sweep", f"--sweep_dir={name}")
+                result = self.call(
+                    "sweep", f"--config={name}.sweep", f"--sweep_dir={name}", case="recipe"
+                )
                 self.assertIn("the sweep keeps the recipes that it recorded", result.err)
                 self.assertEqual(contents(f"{name}/runs"), before)
             recipes = read_json(f"{name}/sweep.json")["recipes"]
@@ -238,7 +247,13 @@ class StoredTest(unittest.TestCase):
     def test_an_arm_that_names_another_recipe_is_trained(self):
         directory = unpack("09275f9")["sweeps"]["recipes"]["directory"]
         edit("recipes.sweep", "methods/diloco", "methods/local_sgd")
-        self.call("sweep", "--config=recipes.sweep", f"--sweep_dir={directory}", "--accept_build")
+        self.call(
+            "sweep",
+            "--config=recipes.sweep",
+            f"--sweep_dir={directory}",
+            "--accept_build",
+            case="recipe",
+        )
         self.assertEqual(len(os.listdir(f"{directory}/runs")), 4)
 
     def test_a_newer_format_is_refused_and_left_alone(self):
