@@ -12,6 +12,7 @@ BINARY = os.path.join(os.environ["TEST_SRCDIR"], os.environ["TEST_WORKSPACE"], "
                       "starling_on_host_card")
 WORKERS = 4
 NCCL = '--set=backend={name: "nccl" config {deterministic: true}}'
+ON_CARD = '--set=backend={name: "threads" config {device: "cuda:0"}}'
 
 PLANS = {
     "allreduce in small buckets": ["--set=algorithm.name=allreduce", "--set=train.bucket_mb=0.001"],
@@ -57,8 +58,12 @@ class NcclTrainingTest(unittest.TestCase):
             with self.subTest(name):
                 threads = self.train(*flags)
                 nccl = self.train(*flags, NCCL, worlds=environments())
-                for key in ("state_digest", "eval_loss", "consensus_distance"):
+                for key in ("state_digest", "eval_loss"):
                     self.assertEqual(nccl.get(key), threads.get(key), key)
+                # A GPU reduces in another order than the CPU, so the distance has a GPU's bits.
+                on_gpu = self.train(*flags, ON_CARD)
+                for key in ("state_digest", "consensus_distance"):
+                    self.assertEqual(nccl.get(key), on_gpu.get(key), key)
 
     def test_ad_psgd_is_refused(self):
         result = starling.run("train", "--config=" + starling.write(starling.CONFIG),
