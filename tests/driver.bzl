@@ -19,8 +19,8 @@ def driver_test(name, size = "medium", srcs = None, binary = None, alone = False
       size: as for every test.
       srcs: replaces [<name>.py]. Its only file is also the test's main.
       binary: a driver of the test's own, whose path is the test's first argument.
-      alone: whether nothing may run beside the test.
-      mpirun: whether the test starts mpirun. Such tests always run alone, see //comm/backends/mpi.
+      alone: whether nothing may run beside the test, because it measures time.
+      mpirun: whether the test starts mpirun.
       tags: what to add to those that follow from the above.
       deps: what the test imports besides tests.starling.
       **kwargs: passed on to py_test.
@@ -33,7 +33,7 @@ def driver_test(name, size = "medium", srcs = None, binary = None, alone = False
         main = srcs[0],
         args = (["$(location %s)" % binary] if binary else []) + kwargs.pop("args", []),
         data = ([binary] if binary else []) + kwargs.pop("data", []),
-        tags = ["torch"] + (["exclusive"] if alone or mpirun else []) + (["mpi"] if mpirun else []) + tags,
+        tags = ["torch"] + (["exclusive"] if alone else []) + (["mpi"] if mpirun else []) + tags,
         deps = ["//tests:starling"] + deps,
         **kwargs
     )

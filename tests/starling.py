@@ -17,6 +17,9 @@ LIGHT_BINARY = os.path.join(_RUNFILES, "tests", "starling_without_torch")
 
 # Where data are prepared.
 os.environ["XDG_CACHE_HOME"] = os.path.join(os.environ["TEST_TMPDIR"], "cache")
+# Open MPI names its files after process ids, which are equal in different sandboxes.
+os.environ["OMPI_MCA_orte_tmpdir_base"] = os.environ["TEST_TMPDIR"]
+os.environ["OMPI_MCA_btl_vader_backing_directory"] = os.environ["TEST_TMPDIR"]
 
 # Eight workers, learnable in a second; every test changes what it is about.
 CONFIG = """

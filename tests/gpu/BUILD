@@ -91,7 +91,7 @@ py_test(
     srcs = ["accesses_test.py"],
     args = ["$(rootpaths :wide_pieces)"],
     data = [":wide_pieces"],
-    tags = ["manual"],
+    tags = ["gpu", "manual"],
     target_compatible_with = CUDA_ONLY,
 )
 
@@ -225,7 +225,7 @@ starling_test(
 starling_test(
     name = "nccl_test",
     size = "large",
-    tags = ["exclusive", "mpi"],
+    tags = ["mpi"],
     deps = [
         "//comm:backend",
         "//comm:stage_streams",
@@ -376,7 +376,7 @@ py_test(
     # After a run that has failed, MPI is not finalized, which mpirun takes for an error.
     env = {"GTEST_FILTER": "*BackendConformance*"},
     main = "//comm/backends/mpi:launch_test.py",
-    tags = ["exclusive", "mpi"],
+    tags = ["mpi"],
     target_compatible_with = WITHOUT_CUDA,
 )
 
@@ -385,7 +385,7 @@ py_test(
     size = "large",
     srcs = ["nccl_training_test.py"],
     data = [":starling_on_host_card"],
-    tags = ["exclusive", "mpi", "torch"],
+    tags = ["mpi", "torch"],
     target_compatible_with = WITHOUT_CUDA,
     deps = ["//tests:starling"],
 )

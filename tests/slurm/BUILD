@@ -1,9 +1,8 @@
 load("//tests:driver.bzl", "driver_test")
 
-# Starts Slurm's daemons as root: outside the sandbox, with nothing beside it.
+# Starts Slurm's daemons as root: outside the sandbox.
 driver_test(
     name = "slurm_test",
-    alone = True,
     data = ["//docs:clusters.md", "//docs:starling.sbatch", "with_slurm"],
     tags = ["local", "no-sandbox"],
 )

@@ -23,9 +23,7 @@ starling_library(
 plugin_library(
     name = "mpi",
     interface = "//comm:backend",
-    # Not two of them at once: Open MPI names its shared memory after its process number, and those
-    # are equal in different sandboxes.
-    tags = ["exclusive", "mpi"],
+    tags = ["mpi"],
     test_deps = ["//comm/testing:backend_conformance"],
     deps = [
         ":transport",
@@ -47,7 +45,7 @@ py_test(
     srcs = ["launch_test.py"],
     args = ["$(location :mpi_test)"],
     data = [":mpi_test"],
-    tags = ["exclusive", "mpi"],
+    tags = ["mpi"],
 )
 
 cc_binary(

@@ -6,6 +6,9 @@ import sys
 import unittest
 
 TEST = sys.argv.pop(1)
+# Open MPI names its files after process ids, which are equal in different sandboxes.
+os.environ["OMPI_MCA_orte_tmpdir_base"] = os.environ["TEST_TMPDIR"]
+os.environ["OMPI_MCA_btl_vader_backing_directory"] = os.environ["TEST_TMPDIR"]
 
 
 class LaunchTest(unittest.TestCase):
@@ -19,6 +22,7 @@ class LaunchTest(unittest.TestCase):
         ran = self.launch(workers)
         self.assertEqual(ran.returncode, 0, ran.stdout[-5000:])
         self.assertEqual(ran.stdout.count("[  PASSED  ]"), workers, ran.stdout[-5000:])
+        self.assertNotIn("[  SKIPPED ]", ran.stdout)
 
     def test_two(self):
         self.check(2)

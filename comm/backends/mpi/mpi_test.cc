@@ -13,6 +13,14 @@
 namespace starling {
 namespace {
 
+// Open MPI names its files after process ids, which are equal in different sandboxes.
+const bool has_own_files = [] {
+  for (const char* name : {"OMPI_MCA_orte_tmpdir_base", "OMPI_MCA_btl_vader_backing_directory"}) {
+    setenv(name, testing::TempDir().c_str(), /*overwrite=*/0);
+  }
+  return true;
+}();
+
 int WorldSize() {
   const char* size = std::getenv("OMPI_COMM_WORLD_SIZE");
   return size == nullptr ? 1 : std::atoi(size);
