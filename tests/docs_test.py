@@ -163,8 +163,9 @@ class DocsTest(unittest.TestCase):
         for command in sorted(planned):
             with self.subTest(shlex.join(command)):
                 result = self.run_here(*command)
-                if "$STARLING_DATA" not in result.err:
-                    self.assertEqual(result.code, 0, result.err)
+                if "$STARLING_DATA" in result.err:
+                    self.skipTest(result.err)
+                self.assertEqual(result.code, 0, result.err)
 
     def test_launchers_start_a_process_per_worker(self):
         workers = re.search(r"workers: (\d+)", self.config).group(1)
@@ -194,4 +195,4 @@ class DocsTest(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    unittest.main(verbosity=2)  # says why it skips

@@ -20,4 +20,5 @@ for kind in $kinds; do  # The algorithm comes last, and its golden run is made w
   targets+=("$(sed -n 's|^  ./bazelw test ||p' "$scratch/said")")
 done
 python3 tests/layering/layering_test.py
-./bazelw test --noshow_progress "${targets[@]}"
+# With their output, so that .ci/run sees the cases that they skip.
+./bazelw test --noshow_progress --test_output=all "${targets[@]}"

@@ -75,6 +75,7 @@ int TestWorld(int workers, int argc, char** argv) {
   int failed = 0, worker = 0;
   for (const auto& [status, output] : world.Finish(kMostSeconds)) {
     if (status != 0 || !Has(output, "[  PASSED  ]")) failed += Complain(what, worker, output);
+    if (worker == 0 && Has(output, "[  SKIPPED ]")) std::printf("%s", output.c_str());
     ++worker;
   }
   if (failed == 0) std::printf("[       OK ] %s\n", what.c_str());

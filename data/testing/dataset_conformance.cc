@@ -10,6 +10,7 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/string_view.h"
+#include "absl/strings/strip.h"
 #include "core/registry.h"
 #include "gmock/gmock.h"
 
@@ -69,6 +70,12 @@ std::vector<std::string> ReadBytes(const Dataset& dataset, Split split,
   return ReadBytes(dataset, split, ids, &batch);
 }
 
+// Returns whether the config names a path in the test's temporary directory.
+bool WroteItsFiles(const DatasetCase& test_case) {
+  return absl::StrContains(test_case.dataset.config().value(),
+                           absl::StripSuffix(testing::TempDir(), "/"));
+}
+
 }  // namespace
 
 std::string DatasetCaseName(const testing::TestParamInfo<DatasetCase>& info) {
@@ -92,7 +99,9 @@ void DatasetConformance::SetUp() {
   Dataset::Context context;
   context.seed = 1;
   auto dataset = Registry<Dataset>::Global().Create(GetParam().dataset, context);
-  if (absl::IsNotFound(dataset.status())) GTEST_SKIP() << dataset.status().message();
+  if (absl::IsNotFound(dataset.status()) && !WroteItsFiles(GetParam())) {
+    GTEST_SKIP() << dataset.status().message();
+  }
   ASSERT_TRUE(dataset.ok()) << dataset.status();
   dataset_ = *std::move(dataset);
 }

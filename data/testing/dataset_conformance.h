@@ -4,7 +4,7 @@
 //                            DatasetCaseName);
 //
 // If the files of a data set are not on this machine (its factory returns NOT_FOUND), its tests are
-// skipped with that message.
+// skipped with that message. Files that the test wrote below testing::TempDir() must be found.
 #ifndef DATA_TESTING_DATASET_CONFORMANCE_H_
 #define DATA_TESTING_DATASET_CONFORMANCE_H_
 

@@ -144,7 +144,8 @@ TEST_P(PartitionConformance, EdgesBetweenPartsBelongToNobody) {
   context.examples = static_cast<int64_t>(edges.size());
   context.graph = &graph;
   const auto assignment = Assign(GetParam(), context);
-  if (!assignment.ok() || assignment->part.empty()) return;
+  if (!assignment.ok()) GTEST_SKIP() << "refuses edges: " << assignment.status().message();
+  if (assignment->part.empty()) GTEST_SKIP() << "does not divide the graph";
   const std::vector<int32_t>& part = assignment->part;
   ASSERT_EQ(part.size(), size_t{kNodes});
   EXPECT_TRUE(std::all_of(part.begin(), part.end(), [](int32_t r) { return r >= 0 && r < 3; }));

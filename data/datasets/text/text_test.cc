@@ -126,7 +126,6 @@ TEST(TextTest, FilesOfADirectoryAreReadInTheOrderOfTheirNames) {
 
 TEST(TextTest, PiecesEndLinesAndStayBelowTheVocabulary) {
   const auto dataset = MakeDataset("text", Config(TextConfig::SENTENCEPIECE));
-  if (absl::IsNotFound(dataset.status())) GTEST_SKIP() << dataset.status().message();
   ASSERT_TRUE(dataset.ok()) << dataset.status();
   EXPECT_EQ((*dataset)->spec().vocabulary, 320);
   int ends = 0;
