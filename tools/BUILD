@@ -9,9 +9,25 @@ py_test(
 )
 
 # Counts test results for .ci/run.
-py_library(name = "tally", srcs = ["tally.py"])
+py_library(name = "tally", srcs = ["tally.py", "tally_cases.py"])
 
 py_test(name = "tally_test", size = "small", srcs = ["tally_test.py"], deps = [":tally"])
+
+py_test(
+    name = "tally_cases_test",
+    size = "small",
+    srcs = ["tally_cases_test.py"],
+    data = [":tally_planted"],
+    deps = [":tally"],
+)
+
+cc_binary(
+    name = "tally_planted",
+    testonly = True,
+    srcs = ["tally_planted.cc"],
+    copts = ["-O0"],
+    deps = ["//third_party/gtest:gtest_main"],
+)
 
 # The lists of plug-ins:  ./bazelw run //tools:update_plugins
 py_binary(
