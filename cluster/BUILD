@@ -40,18 +40,27 @@ starling_test(
 
 starling_library(
     name = "compute_times",
+    visibility = ["//visibility:public"],
     deps = [":cluster_cc_proto", "//core/random", "//third_party/glog"],
 )
 
 starling_test(name = "compute_times_test", deps = [":compute_times"])
 
-starling_library(name = "message_times", deps = ["//third_party/glog"])
+starling_library(
+    name = "message_times",
+    visibility = ["//visibility:public"],
+    deps = ["//third_party/glog"],
+)
 
 starling_test(name = "message_times_test", deps = [":message_times"])
 
-starling_library(name = "exchange_plan")
+starling_library(name = "exchange_plan", visibility = ["//visibility:public"])
 
-starling_library(name = "exchange_costs", deps = [":cluster", "//third_party/glog", "//topology"])
+starling_library(
+    name = "exchange_costs",
+    visibility = ["//visibility:public"],
+    deps = [":cluster", "//third_party/glog", "//topology"],
+)
 
 starling_test(
     name = "exchange_costs_test",
@@ -66,15 +75,21 @@ starling_test(
 
 starling_library(
     name = "recursion",
+    visibility = ["//visibility:public"],
     deps = [":compute_times", ":exchange_costs", ":exchange_plan", "//third_party/glog"],
 )
 
 starling_test(name = "recursion_test", deps = [":closed_forms", ":exchange_plan", ":recursion"])
 
-starling_library(name = "closed_forms", deps = [":exchange_costs", ":exchange_plan", ":recursion"])
+starling_library(
+    name = "closed_forms",
+    visibility = ["//visibility:public"],
+    deps = [":exchange_costs", ":exchange_plan", ":recursion"],
+)
 
 starling_library(
     name = "runtime_model",
+    visibility = ["//visibility:public"],
     deps = [
         ":closed_forms",
         ":cluster",
@@ -108,6 +123,7 @@ starling_test(
 
 starling_library(
     name = "nccl_tests",
+    visibility = ["//visibility:public"],
     deps = [":cluster_cc_proto", "//core:status", "//core/files:file_io"],
 )
 
@@ -117,6 +133,7 @@ exports_files(["published.csv"])
 
 starling_library(
     name = "step_measurements",
+    visibility = ["//visibility:public"],
     deps = [
         ":exchange_plan",
         "//core:registry",
@@ -142,6 +159,7 @@ starling_test(
 
 starling_library(
     name = "fit",
+    visibility = ["//visibility:public"],
     deps = [
         ":cluster",
         ":cluster_cc_proto",
@@ -171,6 +189,7 @@ starling_test(
 starling_library(
     name = "fit_testing",
     testonly = True,
+    visibility = ["//visibility:public"],
     deps = [
         ":cluster",
         ":cluster_cc_proto",

@@ -1,4 +1,5 @@
 load("//core:library.bzl", "starling_library", "starling_test")
+load("//tools/deprecated:labels.bzl", "deprecated_aliases")
 
 package(default_visibility = ["//:__subpackages__"])
 
@@ -69,6 +70,7 @@ starling_library(name = "clock", visibility = ["//visibility:public"])
 
 starling_library(
     name = "plugin_table",
+    visibility = ["//visibility:public"],
     deps = ["//core/config:nearest", "//third_party/glog", "//third_party/protobuf"],
 )
 
@@ -92,7 +94,7 @@ starling_library(
 
 starling_test(name = "registry_test", deps = [":registry", "//core/config:test_config_cc_proto"])
 
-starling_library(name = "cpu_level")
+starling_library(name = "cpu_level", visibility = ["//visibility:public"])
 
 starling_library(name = "allocation_counter", testonly = True)
 
@@ -113,3 +115,5 @@ starling_library(
     visibility = ["//visibility:public"],
     deps = [":cpu_level", ":status", "//third_party/gtest"],
 )
+
+deprecated_aliases()

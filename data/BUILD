@@ -1,4 +1,5 @@
 load("//core:library.bzl", "starling_library", "starling_test")
+load("//tools/deprecated:labels.bzl", "deprecated_aliases")
 
 package(default_visibility = ["//:__subpackages__"])
 
@@ -22,7 +23,11 @@ starling_library(
 
 starling_test(name = "partition_test", deps = [":partition"])
 
-starling_library(name = "sampler", deps = [":partition", "//core/random", "//third_party/glog"])
+starling_library(
+    name = "sampler",
+    visibility = ["//visibility:public"],
+    deps = [":partition", "//core/random", "//third_party/glog"],
+)
 
 starling_test(name = "sampler_test", deps = [":sampler"])
 
@@ -50,12 +55,13 @@ starling_test(
     deps = [":graph_parts", ":partition", "//data/testing:test_graph"],
 )
 
-starling_library(name = "bleu")
+starling_library(name = "bleu", visibility = ["//visibility:public"])
 
 starling_test(name = "bleu_test", deps = [":bleu"])
 
 starling_library(
     name = "token_sampler",
+    visibility = ["//visibility:public"],
     deps = [":partition", ":sampler", "//core/random", "//third_party/glog"],
 )
 
@@ -83,3 +89,5 @@ starling_library(
         "//core/random",
     ],
 )
+
+deprecated_aliases()

@@ -1,6 +1,7 @@
 load("//core:library.bzl", "starling_library", "starling_test")
 load("//experiments:experiment.bzl", "DEFAULT_PLUGINS", "starling_experiment", "starling_sweep")
 load("//third_party/cuda:cuda_library.bzl", "with_cuda")
+load("//tools/deprecated:labels.bzl", "deprecated_aliases")
 
 package(default_visibility = ["//experiments:__subpackages__", "//tests:__subpackages__"])
 
@@ -82,3 +83,5 @@ starling_library(
         "//optim/schedules/constant",
     ],
 )
+
+deprecated_aliases()

@@ -1,4 +1,5 @@
 load("//core:library.bzl", "starling_library", "starling_test")
+load("//tools/deprecated:labels.bzl", "deprecated_aliases")
 
 package(default_visibility = ["//:__subpackages__"])
 
@@ -16,6 +17,17 @@ starling_library(
         "//core:state",
         "//core:status",
         "//data:dataset",
+    ],
+)
+
+starling_test(
+    name = "model_test",
+    deps = [
+        ":model",
+        "//core:registry",
+        "//core:status",
+        "//core/config:plugin_ref_cc_proto",
+        "//third_party/protobuf",
     ],
 )
 
@@ -40,7 +52,7 @@ starling_library(
 
 starling_test(name = "beam_search_test", deps = [":beam_search", "//core/random"])
 
-starling_library(name = "versions")
+starling_library(name = "versions", visibility = ["//visibility:public"])
 
 starling_library(
     name = "language",
@@ -94,3 +106,5 @@ starling_test(
         "//core/files:test_files",
     ],
 )
+
+deprecated_aliases()

@@ -1,5 +1,6 @@
 load("//core:library.bzl", "starling_library", "starling_test")
 load("//topology:plugins.bzl", "TOPOLOGY_PLUGINS")
+load("//tools/deprecated:labels.bzl", "deprecated_aliases")
 
 package(default_visibility = ["//:__subpackages__"])
 
@@ -52,3 +53,5 @@ starling_test(
         "//core:registry",
     ] + TOPOLOGY_PLUGINS,
 )
+
+deprecated_aliases()

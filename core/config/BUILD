@@ -20,10 +20,11 @@ starling_proto(
     deps = ["@com_google_protobuf//:any_proto"],
 )
 
-starling_library(name = "nearest")
+starling_library(name = "nearest", visibility = ["//visibility:public"])
 
 starling_library(
     name = "fields",
+    visibility = ["//visibility:public"],
     deps = [
         ":nearest",
         ":options_cc_proto",
@@ -33,10 +34,11 @@ starling_library(
     ],
 )
 
-starling_library(name = "problem")
+starling_library(name = "problem", visibility = ["//visibility:public"])
 
 starling_library(
     name = "resolve",
+    visibility = ["//visibility:public"],
     deps = [
         ":fields",
         ":options_cc_proto",
@@ -78,6 +80,7 @@ starling_library(
 starling_library(
     name = "text",
     srcs = ["set_field.cc", "text.cc"],
+    visibility = ["//visibility:public"],
     deps = [
         ":fields",
         ":problem",

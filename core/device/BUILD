@@ -21,6 +21,7 @@ starling_test(
 
 starling_library(
     name = "deferred_number",
+    visibility = ["//visibility:public"],
     deps = [
         ":arena",
         ":device",
@@ -46,6 +47,7 @@ starling_test(
 
 starling_library(
     name = "host_state",
+    visibility = ["//visibility:public"],
     deps = [":device", "//core:buffer", "//core:state", "//core:status", "//core/ops"],
 )
 
@@ -79,7 +81,12 @@ starling_library(
 )
 
 # What kernels do with elements, for host and device.
-starling_library(name = "elements", srcs = [], deps = ["//core/ops:number", "//core/random:philox"])
+starling_library(
+    name = "elements",
+    srcs = [],
+    visibility = ["//visibility:public"],
+    deps = ["//core/ops:number", "//core/random:philox"],
+)
 
 starling_test(
     name = "elements_test",

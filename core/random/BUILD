@@ -17,6 +17,10 @@ starling_library(
 
 starling_test(name = "random_test", deps = [":random"])
 
-starling_library(name = "random_words", deps = [":philox", "//third_party/hwy"])
+starling_library(
+    name = "random_words",
+    visibility = ["//visibility:public"],
+    deps = [":philox", "//third_party/hwy"],
+)
 
 starling_test(name = "random_words_test", deps = [":random", ":random_words", "//core/ops:testing"])

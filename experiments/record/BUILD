@@ -33,6 +33,7 @@ starling_test(
 
 starling_library(
     name = "run_directory",
+    visibility = ["//:__subpackages__"],
     deps = ["//core:status", "//core/files:file_io", "//third_party/glog"],
 )
 
@@ -71,7 +72,11 @@ starling_test(
     ],
 )
 
-starling_library(name = "trace_file", deps = ["//core/files:file_io"])
+starling_library(
+    name = "trace_file",
+    visibility = ["//:__subpackages__"],
+    deps = ["//core/files:file_io"],
+)
 
 starling_test(
     name = "trace_file_test",

@@ -1,8 +1,8 @@
 #!/bin/bash
 # Proves on Bazel's own graph that no folder depends on one above it and no plug-in on another.
 # rules.py checks the #include lines; this sees every path between targets. Tests are left out, since
-# one may run what it tests in a simulated cluster. A test cannot call Bazel, so .ci/run calls this:
-# tests/layering/query.sh
+# one may run what it tests in a simulated cluster, and so are the aliases of deprecated labels. A
+# test cannot call Bazel, so .ci/run calls this: tests/layering/query.sh
 set -u
 cd -- "$(dirname -- "$0")/../.." || exit 1
 
@@ -35,7 +35,9 @@ targets() {
 forbid() {
   local from=$1 && shift
   none "$from/ must not depend on $*" \
-    "somepath($(targets "$from") - kind('_test|test_suite|clang_objects', $(targets "$from")), $(targets "$@"))"
+    "let own = $(targets "$from") in somepath(
+      \$own - kind('_test|test_suite|clang_objects', \$own) - attr(tags, deprecated, \$own),
+      $(targets "$@"))"
 }
 
 forbid core topology data models cluster comm optim experiments tests

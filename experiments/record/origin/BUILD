@@ -4,6 +4,7 @@ package(default_visibility = ["//experiments:__subpackages__", "//tests:__subpac
 
 starling_library(
     name = "host",
+    visibility = ["//:__subpackages__"],
     deps = ["//core/device", "//core/files:file_io", "//third_party/glog"],
 )
 
@@ -36,12 +37,14 @@ starling_library(
     name = "build_stamp",
     srcs = ["build_patch.cc", "build_stamp.cc"],
     linkstamp = "build_patch_stamp.cc",
+    visibility = ["//:__subpackages__"],
 )
 
 starling_test(name = "build_stamp_test", deps = [":build_stamp"])
 
 starling_library(
     name = "manifest",
+    visibility = ["//:__subpackages__"],
     deps = [
         ":host",
         "//core/files:json",

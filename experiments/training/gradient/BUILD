@@ -48,6 +48,7 @@ starling_test(
 
 starling_library(
     name = "loss_scale",
+    visibility = ["//:__subpackages__"],
     deps = [
         "//comm:communicator",
         "//comm:streams",
