@@ -1,0 +1,32 @@
+load("//core:library.bzl", "starling_library")
+load("//experiments:experiment.bzl", "DEFAULT_PLUGINS")
+load("//tests:driver.bzl", "driver_test")
+
+starling_library(
+    name = "config_names",
+    testonly = True,
+    srcs = ["print_config_names.cc"],
+    hdrs = [],
+    deps = [
+        "//cluster:cluster_cc_proto",
+        "//comm/backends/nccl:nccl_cc_proto",
+        "//core:plugin_table",
+        "//core/config:plugin_ref_cc_proto",
+        "//experiments/plan:experiment_cc_proto",
+        "//experiments/sweep:sweep_cc_proto",
+        "//third_party/protobuf",
+    ],
+)
+
+cc_binary(
+    name = "print_config_names",
+    testonly = True,
+    tags = ["torch"],
+    deps = [":config_names"] + DEFAULT_PLUGINS,
+)
+
+driver_test(
+    name = "interface_test",
+    binary = ":print_config_names",
+    data = ["interface.txt"],
+)
