@@ -3,11 +3,24 @@ py_library(name = "rules", srcs = ["rules.py"])
 
 py_test(name = "rules_test", size = "small", srcs = ["rules_test.py"], deps = [":rules"])
 
+py_library(name = "public", srcs = ["public.py"], deps = [":rules"])
+
+py_test(name = "public_test", size = "small", srcs = ["public_test.py"], deps = [":public", ":rules"])
+
+py_library(name = "type_names", srcs = ["type_names.py"], deps = [":rules"])
+
+py_test(
+    name = "type_names_test",
+    size = "small",
+    srcs = ["type_names_test.py"],
+    deps = [":rules", ":type_names"],
+)
+
 # Reads files that it does not declare, so it runs outside the sandbox and is never cached.
 py_test(
     name = "layering_test",
     size = "small",
     srcs = ["layering_test.py"],
     tags = ["external", "local", "no-sandbox"],
-    deps = [":rules"],
+    deps = [":public", ":rules", ":type_names"],
 )

@@ -1,0 +1,70 @@
+"""Holds the table of public headers and labels in docs/plugins.md to the BUILD files."""
+
+import ast
+import os
+import re
+
+from tests.layering import rules
+
+PAGE = "docs/plugins.md"
+DEPRECATED = "tools/deprecated/table.bzl"
+# Visible to all only because starling_experiment links them into users' programs.
+LINKED_BY_MACROS = ("//experiments/commands", "//experiments/launch:built_in_config")
+
+_ROW = re.compile(r"\| `//([\w/]+)` \| (.*) \|$")
+_ENTRY = re.compile(r"`([\w.]+)`(?: \(with ([^)]*)\))?")
+
+Files = dict[str, set[str]]  # label -> the files that it exports, relative to its package
+
+
+def _listed(tree: rules.Tree) -> Files:
+    listed: Files = {}
+    for row in filter(None, map(_ROW.match, tree.lines(PAGE))):
+        for entry, more in _ENTRY.findall(row.group(2)):
+            name, ending = os.path.splitext(entry)
+            label = f"//{row.group(1)}:{name}" + ("_proto" if ending == ".proto" else "")
+            listed[label] = set(re.findall("`(.*?)`", more)) | ({entry} if ending else set())
+    return listed
+
+
+def _visible(tree: rules.Tree) -> Files:
+    visible: Files = {}
+    for package, file in map(os.path.split, tree.files):
+        if file != "BUILD" or package.split("/")[0] not in rules.FOLDERS:
+            continue
+        calls = tree.rules(package)
+        default = next((c["default_visibility"] for c in calls if "default_visibility" in c), ())
+        for call in calls:
+            if "//visibility:public" not in call.get("visibility", default):
+                continue
+            name = next(iter(call.get("name", ())), "")
+            if call["rule"] == "starling_proto":
+                visible[f"//{package}:{name}_proto"] = {name + ".proto"}
+            elif call["rule"] in ("starling_library", "cc_library"):
+                headers = call.get("hdrs", set()) | call.get("textual_hdrs", set())
+                visible[f"//{package}:{name}"] = headers
+    return visible
+
+
+def _internal(tree: rules.Tree) -> list[str]:
+    """Returns the labels that are visible only because an earlier release exported them."""
+    table = re.search(r"^INTERNAL = (\[.*?\])", "\n".join(tree.lines(DEPRECATED)), re.M | re.S)
+    return ast.literal_eval(table.group(1)) if table else []
+
+
+def documented(tree: rules.Tree) -> list[str]:
+    """Returns problems in the form of rules.py."""
+    listed, visible = _listed(tree), _visible(tree)
+    problems = []
+    for label, files in sorted(listed.items()):
+        if label not in visible:
+            problems.append(f"{PAGE}:1: {label} is listed, but no BUILD file makes it public")
+        elif files != visible[label]:
+            problems.append(
+                f"{PAGE}:1: {label} is listed with {sorted(files)}, but exports "
+                f"{sorted(visible[label])}"
+            )
+    for label in sorted(visible.keys() - listed.keys() - set(_internal(tree))):
+        if not label.startswith(LINKED_BY_MACROS):
+            problems.append(f"{PAGE}:1: {label} is public; list it, or narrow its visibility")
+    return problems
