@@ -56,12 +56,13 @@ def plugin_library(
         then compiled with the options that these need, and left out under sanitizers.
       **kwargs: passed on to cc_library.
     """
+    # Only plug-ins written for 4f9cbba spell out the default of `proto`.
+    headers = forwarding_headers([[interface], deps, test_deps], always = proto == name + ".proto")
     if proto == None:
         # 4f9cbba required `srcs`, and leaving `proto` out meant that the macro declares no message.
         has_own = srcs and (native.existing_rule(name + "_proto") or not native.glob([name + ".proto"]))
         proto = "" if has_own else name + ".proto"
     srcs = srcs or [name + ".cc"]
-    headers = forwarding_headers([[interface], deps, test_deps])
     interface, test_main = translate([interface, test_main])
     deps, proto_deps, test_deps = translate(deps) + headers, translate(proto_deps), translate(test_deps)
     if headers:

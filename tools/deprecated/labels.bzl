@@ -43,14 +43,14 @@ def translate(labels):
     """Returns `labels` with the deprecated ones replaced. A select() is returned as it is."""
     return [_translate(label) for label in labels] if type(labels) in ["list", "tuple"] else labels
 
-def forwarding_headers(lists):
+def forwarding_headers(lists, always):
     """Returns the deps that provide the deprecated headers to a plug-in with these lists of labels.
 
     A label that has stayed may have exported a header that has moved, so every plug-in of another
-    workspace gets them.
+    workspace gets them, and so does one in this tree if the caller says `always`.
     """
     translated = [labels for labels in lists if type(labels) == "list" and translate(labels) != labels]
-    return [str(_HERE)] if translated or not _is_starling() else []
+    return [str(_HERE)] if always or translated or not _is_starling() else []
 
 def deprecated_aliases():
     """Declares the deprecated labels of the calling package, for rules that translate nothing."""
