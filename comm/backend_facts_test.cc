@@ -1,6 +1,10 @@
 #include "comm/backend_facts.h"
 
-#include "comm/backends/threads/threads.pb.h"
+#include <memory>
+#include <string>
+
+#include "core/plugin_table.h"
+#include "google/protobuf/text_format.h"
 #include "gtest/gtest.h"
 
 namespace starling {
@@ -23,9 +27,10 @@ TEST(BackendFactsTest, ABackendOfAUserDeclaresItsOwn) {
 TEST(BackendFactsTest, FactsFollowTheConfig) {
   PluginRef threads = Named("threads");
   EXPECT_FALSE(BackendFactsOf(threads).on_gpu);
-  ThreadsConfig config;
-  config.set_device("cuda:1");
-  threads.mutable_config()->PackFrom(config);
+  const PluginInfo* info = PluginTable::Global().Find("backend", "threads");
+  const std::unique_ptr<google::protobuf::Message> config(info->default_config->New());
+  ASSERT_TRUE(google::protobuf::TextFormat::ParseFromString("device: 'cuda:1'", config.get()));
+  threads.mutable_config()->PackFrom(*config);
   EXPECT_TRUE(BackendFactsOf(threads).on_gpu);
 }
 

@@ -67,6 +67,7 @@ starling_library(
     name = "replayer",
     deps = [
         ":recorded_run",
+        "//comm:backend_facts",
         "//core:status",
         "//experiments/launch",
         "//experiments/launch:built_in_config",

@@ -11,6 +11,7 @@
 #include "absl/status/status.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "comm/backend_facts.h"
 #include "core/status.h"
 #include "experiments/launch/launch.h"
 #include "experiments/plan/identity/identity.h"
@@ -77,7 +78,9 @@ ConfigOptions ConfigOptionsOf(const RecordedRun& run, const std::vector<std::str
   ConfigOptions options;
   const bool has_processes =
       workers.StartsProcesses() || (Launch().ok() && !Launch()->launcher.empty());
-  if (run.backend == "tcp" || (run.backend == "mpi" && !has_processes)) {
+  // A replay has no run directory to meet in. A run on GPUs stays there, or its bits would differ.
+  const BackendFacts backend = BackendFactsOf(run.experiment.backend());
+  if (!backend.on_gpu && (backend.fault_tolerant || (backend.needs_launcher && !has_processes))) {
     options.set.push_back(
         absl::StrCat("backend={name: \"", has_processes ? "mpi" : "threads", "\"}"));
   }
@@ -117,7 +120,8 @@ absl::StatusOr<Replayed> Replay(const RecordedRun& run, const ReplayOptions& opt
   replayed.backend = plan.config.backend().name();
   replayed.has_validation = plan.dataset->size(Split::kValidation) > 0;
   replayed.deterministic =
-      plan.facts.deterministic || (run.backend == "sim" && replayed.backend == "sim");
+      plan.facts.deterministic ||
+      (run.backend == replayed.backend && BackendFactsOf(plan.config.backend()).simulated);
   std::optional<ResumePoint> point;
   if (options.from_step > 0) {
     if (options.from_step >= how.end->step) {
