@@ -25,6 +25,10 @@ ZOO = {
     "checkpointed_anew": ("Checkpointed(reentrant=False)", ""),
     "normalized": ("Normalized()", ""),
     "lstm": ("RowReader()", "torch.nn.CrossEntropyLoss(label_smoothing=0.1)"),
+    "in_eval_mode": ("Normalized().eval()", ""),
+    "max_norm": ("MaxNorm()", ""),
+    "adversarial": ("ConvNet()", "adversarial"),
+    "inner_backward": ("ConvNet()", "clean_and_adversarial"),
 }
 # Those that do.
 RANDOM = {
@@ -54,7 +58,7 @@ losses = {}
 for name, (net, loss) in zoo_of_test.items():
     for optimizer in ("sgd", "adamw"):
         torch.manual_seed(3)
-        module = eval(net, vars(zoo)).double()
+        module = eval(net, vars(zoo)).double().train()
         criterion = eval(loss, vars(zoo)) if loss else torch.nn.CrossEntropyLoss()
         if isinstance(criterion, torch.nn.Module):
             measure = lambda: criterion(module(image), label)

@@ -34,24 +34,38 @@ namespace py = pybind11;
 
 // What is shorter in Python.
 constexpr char kHelpers[] = R"PYTHON(
-import copy, torch, weakref
+import copy, gc, torch, weakref
 
-given = weakref.WeakSet()  # the modules of all workers in this process
-
-def own_net(net, names):
-    """Returns `net`, or a copy if it is a variable of the user's file, which all workers would share."""
+def checked(net):
     if not isinstance(net, torch.nn.Module):
         hint = "; a class needs parentheses: Net()" if isinstance(net, type) else ""
         raise TypeError(f"model.config.net must make a torch.nn.Module; it makes {type(net)}{hint}")
-    if any(value is net for value in names.values()):
-        net = copy.deepcopy(net)
     if any(map(torch.nn.parameter.is_lazy, [*net.parameters(), *net.buffers()])):
         raise TypeError("model.config.net has lazy layers; give them the sizes of their inputs")
-    if net in given:
-        raise ValueError("model.config.net must make a new module for each worker; it gives the same "
-                         "one again")
-    given.add(net)
     return net
+
+shared = weakref.WeakKeyDictionary()  # by the user's file and the expression
+
+def is_shared(make, file, expression):
+    """Returns whether a trained parameter outlives the net, as those of a backbone do that was made
+    at import. All workers of this process would then get the same one."""
+    known = shared.setdefault(file, {})
+    if expression not in known:
+        net = checked(make())
+        parts = [weakref.ref(part) for part in net.parameters() if part.requires_grad]
+        del net
+        if any(part() is not None for part in parts):
+            gc.collect()
+        known[expression] = any(part() is not None for part in parts)
+    return known[expression]
+
+def own_net(net, is_shared):
+    if not is_shared:
+        return checked(net)
+    # deepcopy refuses computed tensors, such as the weight that weight norm keeps.
+    computed = {id(value): value.detach().clone() for module in checked(net).modules()
+                for value in vars(module).values() if torch.is_tensor(value) and not value.is_leaf}
+    return copy.deepcopy(net, computed)
 
 def loss_function(loss):
     """Returns a function of the net and the fields. PyTorch's own losses take output and target."""
@@ -393,10 +407,16 @@ class PythonModel final {
           py::module_::import("torch").attr("cuda").attr("init")();
         }
       }));
+      const auto make = [&] { return Evaluate(config.file(), config.net()); };
+      bool is_shared = false;
+      ThrowUnlessOk(RunPython(context.seed, [&] {
+        const py::object file = Evaluate(config.file(), "__import__('sys').modules[__name__]");
+        is_shared =
+            (**helpers)["is_shared"](py::cpp_function(make), file, config.net()).cast<bool>();
+      }));
       std::shared_ptr<PythonNet> module;
       ThrowUnlessOk(RunPython(context.seed, [&] {
-        const py::object net = (**helpers)["own_net"](Evaluate(config.file(), config.net()),
-                                                      Evaluate(config.file(), "globals()"));
+        const py::object net = (**helpers)["own_net"](make(), is_shared);
         const py::object loss =
             config.loss().empty() ? py::none() : Evaluate(config.file(), config.loss());
         module = std::make_shared<PythonNet>(*helpers, net, loss, context, Found());

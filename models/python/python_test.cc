@@ -83,6 +83,19 @@ def squares_and_correct(net, x, label):
 
 def mean_of_squares(net, x, label):
     return squares(net, x, label).mean(), torch.ones(len(x))
+
+cached = __import__("functools").cache(Net)
+
+def reshapes(net, x, label):
+    if len(x) == 5:
+        net.fc2.bias.data = torch.zeros(1)
+    return squares(net, x, label)
+
+def drops_gradient(net, x, label):
+    loss = squares(net, x, label)
+    if len(x) == 5:
+        loss.register_hook(lambda _: setattr(net.fc2.bias, "grad", None))
+    return loss
 )"));
     return file;
   }();
@@ -135,19 +148,32 @@ TEST(PythonTest, StartsAsTheSeedSays) {
 }
 
 TEST(PythonTest, EachWorkerHasAModuleOfItsOwn) {
-  const auto first = Make(Config("one_for_all")).value(),
-             second = Make(Config("one_for_all")).value();
-  const Arenas mine(first->layout(), DType::kF32), other(second->layout(), DType::kF32);
-  CHECK_OK(first->Initialize(1, mine.x()));
-  CHECK_OK(first->Bind(mine.x(), mine.g()));
-  CHECK_OK(second->Bind(other.x(), other.g()));  // zeros
-  const Batch batch = MadeUpBatch(LabelledSpec({4}, 3), 4, 1);
-  EXPECT_FLOAT_EQ(static_cast<float>(Pass(second.get(), batch)), std::log(3.0f));
-  EXPECT_NE(static_cast<float>(Pass(first.get(), batch)), std::log(3.0f));
+  for (const char* net : {"one_for_all", "nets[0]", "nn.Sequential(one_for_all)", "cached()"}) {
+    SCOPED_TRACE(net);
+    const auto first = Make(Config(net)).value(), second = Make(Config(net)).value();
+    const Arenas mine(first->layout(), DType::kF32), other(second->layout(), DType::kF32);
+    CHECK_OK(first->Initialize(1, mine.x()));
+    CHECK_OK(first->Bind(mine.x(), mine.g()));
+    CHECK_OK(second->Bind(other.x(), other.g()));  // zeros
+    const Batch batch = MadeUpBatch(LabelledSpec({4}, 3), 4, 1);
+    EXPECT_FLOAT_EQ(static_cast<float>(Pass(second.get(), batch)), std::log(3.0f));
+    EXPECT_NE(static_cast<float>(Pass(first.get(), batch)), std::log(3.0f));
+  }
+}
 
-  const auto last = Make(Config("nets[0]"));
-  EXPECT_THAT(ErrorOf(Config("nets[0]")),
-              HasSubstr("model.config.net must make a new module for each worker"));
+TEST(PythonTest, WhatCannotStayInTheArenasIsRefusedByName) {
+  const auto error = [](const std::string& loss) {
+    const auto model = Make(Config("Net()", loss)).value();
+    const Arenas arenas(model->layout(), DType::kF32);
+    CHECK_OK(model->Bind(arenas.x(), arenas.g()));
+    return model
+        ->ForwardBackward(MadeUpBatch(LabelledSpec({4}, 3), 5, 1), 1,
+                          [](int) { return absl::OkStatus(); })
+        .status()
+        .ToString();
+  };
+  EXPECT_THAT(error("reshapes"), HasSubstr("changes the shape of the parameter \"fc2.bias\""));
+  EXPECT_THAT(error("drops_gradient"), HasSubstr("has replaced the gradient of \"fc2.bias\""));
 }
 
 TEST(PythonTest, TensorsHaveTheNamesOfTheirStateDict) {

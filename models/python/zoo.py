@@ -181,3 +181,36 @@ def top_2(net, image, label):
     scores = net(image)
     correct = (scores.topk(2).indices == label[:, None]).any(1)
     return F.cross_entropy(scores, label, reduction="none"), correct
+
+
+class MaxNorm(nn.Module):
+    """A max-norm constraint, which gives a parameter other memory in every pass."""
+
+    def __init__(self):
+        super().__init__()
+        self.limited, self.out = nn.Linear(64, 8), nn.Linear(8, 4)
+
+    def forward(self, image):
+        self.limited.weight.data = self.limited.weight.data.renorm(2, 0, 0.5)
+        return self.out(torch.tanh(self.limited(image.flatten(1))))
+
+
+def _attack(net, image, label):
+    """Returns the image after one step of the fast gradient sign method."""
+    if not net.training:
+        return image
+    image = image.clone().requires_grad_()
+    F.cross_entropy(net(image), label).backward()
+    return (image + 0.05 * image.grad.sign()).detach()
+
+
+def adversarial(net, image, label):
+    """Adversarial training, which drops the gradients of its attack."""
+    image = _attack(net, image, label)
+    net.zero_grad(set_to_none=True)
+    return F.cross_entropy(net(image), label)
+
+
+def clean_and_adversarial(net, image, label):
+    """The same, but the attack's backward pass counts as the gradient of the clean loss."""
+    return F.cross_entropy(net(_attack(net, image, label)), label)

@@ -198,7 +198,11 @@ absl::StatusOr<std::vector<StageNet::Parameter>> StageNet::FindParameters(const 
   RETURN_IF_ERROR(Check());
   std::vector<int> order;
   std::vector<std::vector<int>> users;
-  RETURN_IF_ERROR(CatchExceptions(title_, [&] { ConvertTensors(); }));
+  RETURN_IF_ERROR(CatchExceptions(title_, [&] {
+    ConvertTensors();
+    // A user's module may come in evaluation mode, whatever the flag of its wrapper says.
+    net_.module->train(true);
+  }));
   if (shares_ > 1) RETURN_IF_ERROR(WithContext(TakeShare(), title_));
   RETURN_IF_ERROR(CatchExceptions(absl::StrCat(title_, ": pass over a batch of zeros"),
                                   [&] { users = DryPass(data, &order); }));

@@ -4,6 +4,7 @@
 #include <cmath>
 #include <map>
 #include <optional>
+#include <stdexcept>
 #include <string>
 #include <tuple>
 #include <utility>
@@ -65,6 +66,23 @@ class TorchModel final : public Model {
   // The same, or FAILED_PRECONDITION if no parameters are bound.
   absl::StatusOr<std::vector<torch::Tensor>> FieldsToEvaluate(const Batch& batch,
                                                               Buffer input = {}) const;
+
+  // Whether the net is a user's, whose code may do anything to parameters and gradients.
+  bool is_users() const { return net().start == TorchNet::Start::kAsBuilt; }
+
+  // Whether gradients are zeroed before the forward pass, as in a PyTorch loop, so that those of a
+  // backward pass within the user's loss count. A stage cannot, because its passes overlap.
+  bool zeroes_early() const { return is_users() && stage_.is_first() && stage_.is_last(); }
+
+  torch::Tensor ViewOf(size_t tensor, Buffer arena) const {
+    const TensorInfo& info = layout_.tensors[tensor];
+    return View(arena.Slice(info.offset, info.count), info.shape);
+  }
+  bool LiesIn(const torch::Tensor& values, size_t tensor, Buffer arena) const;
+
+  // Moves parameters and gradients to which the forward pass has given other memory back into the
+  // arenas, with the values that they have now. Throws if one has changed its shape.
+  void Reclaim();
 
   // Called when the gradient of layout_.tensors[tensor] is complete.
   void OnGradient(int tensor);
@@ -196,14 +214,39 @@ absl::Status TorchModel::Bind(Buffer x, Buffer g) {
   if (g.count != 0) RETURN_IF_ERROR(Check("g", g));
   const auto scope = Enter();
   for (size_t i = 0; i < tensors_.size(); ++i) {
-    const TensorInfo& info = layout_.tensors[i];
-    tensors_[i].set_data(View(x.Slice(info.offset, info.count), info.shape));
-    tensors_[i].mutable_grad() =
-        g.count == 0 ? torch::Tensor() : View(g.Slice(info.offset, info.count), info.shape);
+    tensors_[i].set_data(ViewOf(i, x));
+    tensors_[i].mutable_grad() = g.count == 0 ? torch::Tensor() : ViewOf(i, g);
   }
   x_ = x;
   g_ = g;
   return absl::OkStatus();
+}
+
+bool TorchModel::LiesIn(const torch::Tensor& values, size_t tensor, Buffer arena) const {
+  const TensorInfo& info = layout_.tensors[tensor];
+  return values.defined() && values.layout() == torch::kStrided && values.is_contiguous() &&
+         values.sizes() == torch::IntArrayRef(info.shape) &&
+         (info.count == 0 || values.data_ptr() == arena.Slice(info.offset, 0).data);
+}
+
+void TorchModel::Reclaim() {
+  const torch::NoGradGuard no_grad;
+  for (size_t i = 0; i < tensors_.size(); ++i) {
+    torch::Tensor& parameter = tensors_[i];
+    // The values are cloned because they may be another view of the same memory.
+    if (!LiesIn(parameter, i, x_)) {
+      if (parameter.sizes() != torch::IntArrayRef(layout_.tensors[i].shape)) {
+        throw std::invalid_argument(absl::StrCat("forward changes the shape of the parameter \"",
+                                                 layout_.tensors[i].name, "\""));
+      }
+      parameter.set_data(ViewOf(i, x_).copy_(parameter.clone()));
+    }
+    if (const torch::Tensor& gradient = parameter.grad(); !LiesIn(gradient, i, g_)) {
+      const torch::Tensor own = ViewOf(i, g_);
+      parameter.mutable_grad() =
+          gradient.defined() ? own.copy_(gradient.to_dense().clone()) : own.zero_();
+    }
+  }
 }
 
 absl::StatusOr<std::vector<torch::Tensor>> TorchModel::Fields(const Batch& batch,
@@ -248,6 +291,7 @@ absl::StatusOr<Forwarded> TorchModel::Forward(const Batch& batch, Buffer input, 
   if (pass >= static_cast<int>(passes_.size())) passes_.resize(pass + 1);
   Pass& kept = passes_[pass];
   kept = {};
+  if (zeroes_early()) ops::Zero(g_);
   Forwarded result;
   RETURN_IF_ERROR(CatchExceptions(absl::StrCat(title_, ": training pass"), [&] {
     if (input.count > 0) kept.input = fields[0].requires_grad_();
@@ -255,6 +299,7 @@ absl::StatusOr<Forwarded> TorchModel::Forward(const Batch& batch, Buffer input, 
       std::tie(kept.output, kept.backward) = own_pass_(fields);
     } else {
       kept.output = stage_.Train(fields, stream);
+      if (is_users()) Reclaim();
     }
     if (stage_.is_last()) {
       result.targets = kept.output.numel();
@@ -268,7 +313,7 @@ absl::StatusOr<Forwarded> TorchModel::Forward(const Batch& batch, Buffer input, 
 
 absl::StatusOr<Buffer> TorchModel::Backward(int pass, Buffer gradient, const BucketReady& ready) {
   // Autograd adds to existing gradients. If there were none, it would create tensors of its own.
-  if (!own_pass_) ops::Zero(g_);
+  if (!own_pass_ && !zeroes_early()) ops::Zero(g_);
   const auto scope = Enter();
   missing_.assign(layout_.buckets.size(), 0);
   for (const int bucket : buckets_) ++missing_[bucket];
@@ -304,8 +349,10 @@ absl::StatusOr<Buffer> TorchModel::Backward(int pass, Buffer gradient, const Buc
     RETURN_IF_ERROR(ready(next_bucket_++));
   }
   for (size_t i = 0; i < tensors_.size(); ++i) {
-    CHECK_EQ(tensors_[i].grad().data_ptr(), g_.Slice(layout_.tensors[i].offset, 0).data)
-        << title_ << ": autograd moved the gradient of " << layout_.tensors[i].name;
+    if (LiesIn(tensors_[i].grad(), i, g_)) continue;
+    return absl::InvalidArgumentError(absl::StrCat(
+        title_, ": the backward pass has replaced the gradient of \"", layout_.tensors[i].name,
+        "\"; let hooks return the new gradient, or change .grad in place"));
   }
   return input_gradient_.defined() ? BufferAt(input_gradient_) : Buffer();
 }

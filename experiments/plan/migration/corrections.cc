@@ -58,6 +58,17 @@ constexpr Correction kCorrections[] = {
      [](const Experiment&, const RunSymptoms& symptoms) { return symptoms.diverged; }},
     {2, "an evaluation without examples reports no loss instead of 0",
      [](const Experiment&, const RunSymptoms& symptoms) { return symptoms.lacks_validation; }},
+    {3, "a module that comes in evaluation mode is trained in training mode from the first step",
+     [](const Experiment& config, const RunSymptoms&) {
+       return IsOneOf(config.model(), {"python", "torchscript"});
+     }},
+    {3,
+     "a parameter that forward reassigns keeps getting updates, and a backward pass inside the "
+     "loss "
+     "adds to the gradient",
+     [](const Experiment& config, const RunSymptoms&) {
+       return IsOneOf(config.model(), {"python"});
+     }},
 };
 
 }  // namespace
