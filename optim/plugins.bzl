@@ -28,6 +28,5 @@ SCHEDULE_PLUGINS = [
     "//optim/schedules/constant",
     "//optim/schedules/cosine",
     "//optim/schedules/inverse_sqrt",
-    "//optim/schedules/linear",
     "//optim/schedules/step",
 ]
