@@ -5,7 +5,7 @@ import shutil
 import subprocess
 import unittest
 
-from tests.layering import public, rules
+from tests.layering import public, rules, type_names
 
 # The source tree itself, not the copy of declared files that Bazel makes: what is undeclared is
 # checked too.
@@ -51,6 +51,9 @@ class LayeringTest(unittest.TestCase):
 
     def test_packages_listed(self):
         self.check(rules.packages_listed(self.tree))
+
+    def test_no_two_types_share_a_name(self):
+        self.check(type_names.clashes(self.tree))
 
     def test_public_interface_is_documented(self):
         self.check(public.documented(self.tree))
