@@ -84,9 +84,9 @@ void CheckExperiment(const Experiment& config, const AlgorithmFacts& facts,
     CheckLength(config.train(), problems);
     CheckBatches(config, problems);
   }
+  CheckCompatibility(RunSetup(config, facts), problems);
   CheckPrecision(config, problems);
   CheckFaults(config, problems);
-  CheckCompatibility(RunSetup(config, facts), problems);
   if (!facts.needs_topology || config.has_topology()) return;
   problems->push_back(
       {"topology", absl::StrCat("topology is missing, and algorithm \"", config.algorithm().name(),
