@@ -31,7 +31,7 @@ class DryEngine {
   const Layout& layout() const { return layout_; }
 
  private:
-  explicit DryEngine(DType type);
+  explicit DryEngine(const MixingPlan& plan);
 
   const Layout layout_;
   const std::vector<double> zeros_;
