@@ -217,7 +217,7 @@ class StoredTest(unittest.TestCase):
     def test_a_forgotten_set_is_no_change_of_the_recipe(self):
         words = ["train", *unpack("09275f9")["runs"]["recipe"]["flags"], "--run_dir=run"]
         self.call(*words, "--set=seed=7", case="recipe")
-        result = self.call(*words, "--resume", case="recipe", code=1)
+        result = self.call(*words, "--resume", case="recipe", code=2)
         self.assertIn("seed was 7 and is 1 now", result.err)
 
     def test_a_sweep_keeps_its_recipes(self):
