@@ -1,6 +1,5 @@
 // Trains every pair of an algorithm and an option, and every pair of options. What `verify` accepts
 // must train to its end, and it must accept exactly what the compatibility table allows.
-#include <algorithm>
 #include <fstream>
 #include <memory>
 #include <string>
@@ -92,11 +91,18 @@ std::string WriteTemporary(const std::string& name, const std::string& text) {
   return path;
 }
 
-std::vector<Sample> Options() {
-  std::string sites, text;
-  for (const int gb : {8, 2, 5, 5}) {
+// Returns the setting that places a model of 9 GB on machines with so much memory.
+std::string PlacedOn(const std::vector<int>& memory_gb) {
+  std::string sites;
+  for (const int gb : memory_gb) {
     absl::StrAppend(&sites, "site { name: \"m", sites.size(), "\" gbps: 1 memory_gb: ", gb, " }\n");
   }
+  return absl::StrCat(R"(pipeline.placement={name: "ravnest" config { model_gb: 9 cluster: ")",
+                      WriteTemporary("sites.textproto", sites), "\" }}");
+}
+
+std::vector<Sample> Options() {
+  std::string text;
   for (int line = 0; line < 60; ++line) absl::StrAppend(&text, "line ", line, "\n");
   const std::string stages = "pipeline.stages=2", sim = "backend={name: \"sim\"}";
   return {
@@ -104,10 +110,7 @@ std::vector<Sample> Options() {
       {{F::kOrderedBackend, F::kGpu, F::kRank0Writes}, {R"(backend={name: "ordered"})"}},
       {{F::kTimeOnly}, {R"(backend={name: "sim" config { mode: TIME_ONLY }})"}},
       {{F::kStages}, {stages}},
-      {{F::kUnequalReplicas},
-       {stages, "pipeline.replicas=2",
-        absl::StrCat(R"(pipeline.placement={name: "ravnest" config { model_gb: 9 cluster: ")",
-                     WriteTemporary("sites.textproto", sites), "\" }}")}},
+      {{F::kUnequalReplicas}, {stages, "pipeline.replicas=2", PlacedOn({8, 2, 5, 5})}},
       {{F::kTiedStages},
        {stages, R"(model={name: "gpt2" config { layers: 2 heads: 1 width: 4 }})",
         absl::StrCat(R"(dataset={name: "text" config { context: 4 path: ")",
@@ -224,12 +227,10 @@ TEST(PairsTest, EveryPairOfOptions) {
 
 // Only the topology says that sgp exchanges weights, so the dry run must find this.
 TEST(PairsTest, PushSumOverADirectedGraphIsRefusedForUnequalReplicas) {
-  const std::vector<Sample> options = Options();
-  std::vector<std::string> settings =
-      std::find_if(options.begin(), options.end(), [](const Sample& sample) {
-        return sample.features[0] == F::kUnequalReplicas;
-      })->settings;
-  settings.insert(settings.end(), {"algorithm.name=sgp", "topology.name=random_push"});
+  // Among two replicas random_push is a plain average.
+  const std::vector<std::string> settings = {"workers=6",           "pipeline.stages=2",
+                                             "pipeline.replicas=3", PlacedOn({8, 2, 5, 5, 5, 5}),
+                                             "algorithm.name=sgp",  "topology.name=random_push"};
   EXPECT_THAT(Verified(settings).status().ToString(), testing::HasSubstr("nothing but parameters"));
 }
 

@@ -12,16 +12,13 @@
 namespace starling {
 namespace {
 
-Layout SmallLayout(const MixingPlan& plan) {
-  // Unequal replicas tell buckets from other messages by their size. So theirs must be longer than
-  // a padded scalar, such as a push-sum weight.
-  const int64_t elements = plan.same_layout ? kTensorPadding : 3 * kTensorPadding;
+Layout SmallLayout(DType type) {
   std::vector<TensorInfo> tensors(3);
   for (size_t i = 0; i < tensors.size(); ++i) {
     tensors[i].name = absl::StrCat("rehearsed", i);
-    tensors[i].shape = {4, elements / 4};
+    tensors[i].shape = {4, kTensorPadding / 4};
   }
-  return MakeLayout(std::move(tensors), /*bucket_bytes=*/1, SizeOf(plan.dtype));
+  return MakeLayout(std::move(tensors), /*bucket_bytes=*/1, SizeOf(type));
 }
 
 // Returns the communicator that a stage would have, over the same workers as `comm`.
@@ -42,14 +39,14 @@ std::unique_ptr<SubCommunicator> AsStage(Communicator* comm, const Layout& layou
 
 }  // namespace
 
-DryEngine::DryEngine(const MixingPlan& plan)
-    : layout_(SmallLayout(plan)),
+DryEngine::DryEngine(DType type)
+    : layout_(SmallLayout(type)),
       zeros_(layout_.parameters()),
       problem_(layout_, /*tensor=*/0, zeros_, zeros_) {}
 
 absl::StatusOr<std::unique_ptr<DryEngine>> DryEngine::Start(const MixingPlan& plan,
                                                             Communicator* comm) {
-  auto dry = absl::WrapUnique(new DryEngine(plan));
+  auto dry = absl::WrapUnique(new DryEngine(plan.dtype));
   if (StagesOf(plan.config) > 1) {
     dry->stage_comm_ = AsStage(comm, dry->layout_, plan.same_layout);
     comm = dry->stage_comm_.get();

@@ -31,7 +31,7 @@ class DryEngine {
   const Layout& layout() const { return layout_; }
 
  private:
-  explicit DryEngine(const MixingPlan& plan);
+  explicit DryEngine(DType type);
 
   const Layout layout_;
   const std::vector<double> zeros_;
