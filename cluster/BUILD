@@ -18,7 +18,8 @@ embedded_texts(
 
 starling_library(
     name = "cluster",
-    srcs = ["cluster.cc", "library.cc", "library.h"],
+    srcs = ["cluster.cc", "library.cc"],
+    hdrs = ["cluster.h", "library.h"],
     visibility = ["//visibility:public"],
     deps = [
         ":cluster_cc_proto",

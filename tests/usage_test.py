@@ -42,6 +42,11 @@ class UsageTest(unittest.TestCase):
         self.assertIn("ring", only)
         self.assertNotIn("accum_adam", only)
 
+    def test_list_says_what_a_cluster_is(self):
+        out = " ".join(light("list", "cluster").out.split())
+        self.assertIn("laptop Laptops with eight workers each, on gigabit Ethernet (assumed", out)
+        self.assertIn("which is a hundred times slower (assumed, not measured). t4_infiniband", out)
+
     def test_describe_prints_fields_with_defaults(self):
         out = light("describe", "optimizer", "accum_adam").out
         self.assertIn("window", out)
@@ -55,7 +60,8 @@ class UsageTest(unittest.TestCase):
 
     def test_describe_experiment_prints_the_switches(self):
         out = light("describe", "experiment").out
-        for field in ("workers_per_node", "global_batch_size", "every_steps", "at least 1"):
+        for field in ("workers_per_node", "global_batch_size", "every_steps", "at least 1",
+                      "keep", "stages"):
             self.assertIn(field, out)
         for line in out.splitlines():
             self.assertLessEqual(len(line), 80, line)

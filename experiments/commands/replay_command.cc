@@ -38,13 +38,12 @@ struct ReplayFlags {
 
   void AddTo(Flags* flags) {
     flags->Add("from_step", &from_step,
-               "compare what comes after so many steps; replays start from the newest checkpoint "
-               "that is not after it");
+               "compare from this step on; a replay starts from the latest checkpoint up to it");
     flags->Add("until_step", &until_step, "replay and compare up to this step; default: all");
-    flags->Add("set", &set, "path=value: changes one field of the config; may be repeated");
-    flags->Add("run_dir", &run_dir, "where replays write; default: a directory that is removed");
+    flags->Add("set", &set, "override a config field; repeatable");
+    flags->Add("run_dir", &run_dir, "directory of the replay; default: a temporary one");
     flags->Add("tolerance", &tolerance,
-               "relative, of metrics, where this processor lacks the run's vector level");
+               "relative tolerance of metrics, if this CPU lacks the run's SIMD instruction set");
     workers.AddTo(flags);
   }
 };
@@ -193,7 +192,7 @@ absl::StatusOr<int> ReplayOrSayWhyNot(const ReplayFlags& flags, const Call& call
 
 const bool registered =
     RegisterVerb({"replay", "replay RUN [OTHER] [--from_step=N] [--until_step=N] [flags]",
-                  "run a recorded run again, or find where two runs part",
+                  "reproduce a recorded run, or find where two runs diverge",
                   "it runs one run again, or compares two", 2},
                  ReplayOrSayWhyNot);
 

@@ -39,10 +39,10 @@ absl::StatusOr<int> Report(const ReportOptions& options, const Call&) {
   return 0;
 }
 
-const bool registered = RegisterVerb({"report", "report --run=DIR | --sweep=DIR",
-                                      "show runs in a browser, with statistics and figures",
-                                      "what to show is --run=DIR or --sweep=DIR"},
-                                     Report);
+const bool registered = RegisterVerb(
+    {"report", "report --run=DIR | --sweep=DIR", "write an HTML report of a run or sweep",
+     "what to show is --run=DIR or --sweep=DIR"},
+    Report);
 
 }  // namespace
 }  // namespace starling

@@ -45,18 +45,16 @@ struct SweepOptions {
 
   void AddTo(Flags* flags) {
     config.AddTo(flags);
-    flags->Add(
-        "sweep_dir", &sweep_dir,
-        "the sweep's directory; default: sweeps/<name>-<hash of the definition>, so that the "
-        "same sweep goes on");
-    flags->Add("jobs", &jobs, "runs at a time; default: the launcher's, for local one per core");
-    flags->Add("resume", &resume, "go on with runs that were interrupted", "auto");
-    flags->Add("retry_failed", &retry_failed, "run again what has failed");
+    flags->Add("sweep_dir", &sweep_dir,
+               "sweep directory; default: sweeps/<name>-<hash of the definition>, so a repeated "
+               "command continues");
+    flags->Add("jobs", &jobs, "concurrent runs; default: the launcher's, one per core for local");
+    flags->Add("resume", &resume, "resume interrupted runs", "auto");
+    flags->Add("retry_failed", &retry_failed, "rerun failed runs");
     flags->Add("fail_fast", &fail_fast, "stop at the first failure");
-    flags->Add("dry_run", &dry_run, "print what would run, resolved and checked; train nothing");
-    flags->Add("launcher", &launcher,
-               "where runs run, instead of what the sweep says: local, slurm, ...");
-    flags->Add("accept_build", &accept_build, "go on with a sweep that another build has begun");
+    flags->Add("dry_run", &dry_run, "print and check the runs; do not train");
+    flags->Add("launcher", &launcher, "override the sweep's launcher: local, slurm, ...");
+    flags->Add("accept_build", &accept_build, "continue a sweep that another build started");
     cpu.AddTo(flags);
   }
 };
@@ -205,7 +203,7 @@ absl::StatusOr<int> RunUntilStopped(const SweepOptions& options, const Call& cal
 
 const bool registered = RegisterVerb(
     {"sweep", "sweep --config=FILE --sweep_dir=DIR [--set PATH=VALUE]... [flags]",
-     "run an experiment many times with some fields varied", "the definition is --config=FILE"},
+     "run a config over a grid of settings and seeds", "the definition is --config=FILE"},
     RunUntilStopped);
 
 }  // namespace

@@ -57,9 +57,8 @@ struct TrainOptions {
   void AddTo(Flags* flags) {
     config.AddTo(flags);
     place.AddTo(flags);
-    flags->Add("init_from", &init_from,
-               "begin with the weights of this run, checkpoint or .safetensors file, at step 0");
-    flags->Add("dry_run", &dry_run, "print what would run, and train nothing");
+    flags->Add("init_from", &init_from, "initial weights: a run, checkpoint or .safetensors");
+    flags->Add("dry_run", &dry_run, "print the resolved config and plan; do not train");
     flags->Add("timeline", &timeline, "write trace.json, for ui.perfetto.dev");
     workers.AddTo(flags);
     cpu.AddTo(flags);
@@ -366,7 +365,7 @@ absl::StatusOr<int> TrainOrPrint(const TrainOptions& options, const Call& call) 
 
 const bool registered =
     RegisterVerb({"train", "train --config=FILE [--set PATH=VALUE]... [flags]",
-                  "train an experiment, or compare its arms", "the config is --config=FILE"},
+                  "train a config, or compare its arms", "the config is --config=FILE"},
                  TrainOrPrint);
 
 }  // namespace

@@ -21,7 +21,7 @@ struct VerifyOptions {
 
   void AddTo(Flags* flags) {
     config.AddTo(flags);
-    flags->Add("json", &json, "print JSON, also of a mistake");
+    flags->Add("json", &json, "print JSON, errors included");
   }
 };
 
@@ -67,8 +67,7 @@ absl::StatusOr<int> Verify(const VerifyOptions& options, const Call& call) {
 
 const bool registered =
     RegisterVerb({"verify", "verify --config=FILE [--set PATH=VALUE]... [--json]",
-                  "check that a training can neither hang nor fail late; train nothing",
-                  "the config is --config=FILE"},
+                  "run the pre-flight checks without training", "the config is --config=FILE"},
                  Verify);
 
 }  // namespace

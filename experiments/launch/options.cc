@@ -11,14 +11,16 @@
 namespace starling {
 
 void ConfigOptions::AddTo(Flags* flags) {
-  flags->Add("config", &config, "a file; for an experiment also the name of a recipe");
-  flags->Add("set", &set, "path=value: changes one field of the config; may be repeated");
+  flags->Add("config", &config, "config file, or the name of an experiment's recipe");
+  flags->Add("set", &set, "override a config field; repeatable");
 }
 
 void WorkerOptions::AddTo(Flags* flags) {
-  flags->Add("cores", &cores, "workers that compute at the same time; default: all cores");
-  flags->Add("np", &np, "start so many worker processes with mpirun (backend mpi)");
-  flags->Add("hosts", &hosts, "where --np starts them: host:slots,...; default: here");
+  flags->Add("cores", &cores, "workers computing at once; default: one per core");
+  flags->Add(
+      "np", &np,
+      "start this many worker processes with mpirun, on backend mpi (the default), tcp or nccl");
+  flags->Add("hosts", &hosts, "hosts for --np: host:slots,...; default: this one");
 }
 
 absl::Status WorkerOptions::Check() const {
@@ -36,7 +38,7 @@ absl::StatusOr<ProcessStart> WorkerOptions::StartOf(
 }
 
 void CpuOption::AddTo(Flags* flags) {
-  flags->Add("cpu", &level, "vector level: native, avx512 or avx2 (fixes the bits)");
+  flags->Add("cpu", &level, "SIMD instruction set: native, avx512 or avx2");
 }
 
 absl::Status CpuOption::Fix(char** argv) const {

@@ -13,14 +13,12 @@
 namespace starling {
 
 void RunPlaceOptions::AddTo(Flags* flags) {
-  flags->Add("run_dir", &run_dir,
-             "the run's directory, which train makes; default: runs/<name>/<date>-<hash>");
+  flags->Add("run_dir", &run_dir, "run directory; default: runs/<name>/<date>-<hash>");
   flags->Add("resume", &resume,
-             "go on from the latest checkpoint in --run_dir, or from that of a run or checkpoint "
-             "directory",
+             "resume from the latest checkpoint in --run_dir, or from the given run or checkpoint",
              "auto");
   flags->Add("accept_changes", &accept_changes,
-             "--resume goes on although settings, data or files have changed");
+             "resume even if settings, data or files have changed");
 }
 
 std::string RunPlaceOptions::ResumedRun() const {

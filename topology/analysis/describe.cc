@@ -161,7 +161,7 @@ void AppendTraffic(absl::Span<const MixingRound> rounds, int workers_per_node, d
   };
   absl::StrAppendFormat(page, "  %-20s%-28s%s\n", "", "mean", "most");
   row("by a worker", mean(means.worker_bytes), most_worker);
-  row("by a network card", mean(means.node_bytes), most_node);
+  row("by a NIC", mean(means.node_bytes), most_node);
 }
 
 // Returns one line about a round that is too large to draw.

@@ -59,7 +59,7 @@ mixing
 sent per round, S = bytes of the model
                       mean                        most
   by a worker         1.25 S = 500 KiB            1.5 S = 600 KiB
-  by a network card   0.5 S = 200 KiB             1 S = 400 KiB
+  by a NIC            0.5 S = 200 KiB             1 S = 400 KiB
 
 rounds
   round 0  {0 1} {2 3} {4 5 6 7}
@@ -98,7 +98,7 @@ mixing
 sent per round, S = bytes of the model
                       mean                        most
   by a worker         2 S                         2 S
-  by a network card   2 S                         2 S
+  by a NIC            2 S                         2 S
 
 rounds
   round 0  row: who receives, column: from whom

@@ -47,11 +47,12 @@ class Exponential final : public PeriodicTopology {
 };
 
 STARLING_REGISTER_PLUGIN(Topology, Exponential, ExponentialConfig,
-                         PluginFacts{"exponential",
-                                     "workers receive from those 1, 2, 4, ... places ahead",
-                                     "Ying et al., NeurIPS 2021",
-                                     {"exp2", "static_exponential"},
-                                     ""});
+                         PluginFacts{
+                             "exponential",
+                             "static exponential graph: receives from ranks 1, 2, 4, ... ahead",
+                             "Ying et al., NeurIPS 2021",
+                             {"exp2", "static_exponential"},
+                             ""});
 
 }  // namespace
 }  // namespace starling

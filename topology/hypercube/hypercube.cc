@@ -46,7 +46,7 @@ class Hypercube final : public PeriodicTopology {
 
 STARLING_REGISTER_PLUGIN(Topology, Hypercube, HypercubeConfig,
                          PluginFacts{"hypercube",
-                                     "workers whose numbers differ in one bit average",
+                                     "workers whose ranks differ in one bit average",
                                      "Chung, Spectral graph theory, 1997",
                                      {},
                                      "a power of two workers"});

@@ -63,7 +63,7 @@ class RandomPush final : public EndlessTopology {
 
 STARLING_REGISTER_PLUGIN(Topology, RandomPush, RandomPushConfig,
                          PluginFacts{"random_push",
-                                     "everybody sends to random others; for push-sum only",
+                                     "each worker sends to random peers; for push-sum only",
                                      "weights: Assran et al., ICML 2019",
                                      {},
                                      ""});

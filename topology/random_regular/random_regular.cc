@@ -73,7 +73,7 @@ class RandomRegular final : public EndlessTopology {
 
 STARLING_REGISTER_PLUGIN(Topology, RandomRegular, RandomRegularConfig,
                          PluginFacts{"random_regular",
-                                     "random partners, others in every round",
+                                     "a new random regular graph in every round",
                                      "de Vos et al., NeurIPS 2023",
                                      {"random_matching"},
                                      ""});

@@ -124,7 +124,7 @@ class Sequence final : public Topology {
 
 STARLING_REGISTER_PLUGIN(Topology, Sequence, SequenceConfig,
                          PluginFacts{"sequence",
-                                     "topologies that take turns, some rounds each",
+                                     "cycles through topologies, some rounds each",
                                      "",
                                      {},
                                      "workers that all its parts can serve"});

@@ -72,7 +72,7 @@ class SmallWorld {
 
 STARLING_REGISTER_PLUGIN(Topology, SmallWorld, SmallWorldConfig,
                          PluginFacts{"small_world",
-                                     "a ring with some of its edges moved at random",
+                                     "Watts-Strogatz graph: a ring with randomly rewired edges",
                                      "Watts, Strogatz, 1998; weights: Xiao, Boyd, Lall, IPSN 2005",
                                      {"watts_strogatz"},
                                      ""});

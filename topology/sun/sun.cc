@@ -51,7 +51,7 @@ class Sun final : public PeriodicTopology {
 
 STARLING_REGISTER_PLUGIN(Topology, Sun, SunConfig,
                          PluginFacts{"sun",
-                                     "a few workers average with everybody, others in every round",
+                                     "a few hubs, new in every round, average with all workers",
                                      "Huang, Yuan, arXiv 2211.00533",
                                      {},
                                      ""});

@@ -60,7 +60,7 @@ class Torus final : public PeriodicTopology {
 
 STARLING_REGISTER_PLUGIN(Topology, Torus, TorusConfig,
                          PluginFacts{"torus",
-                                     "neighbours average in a grid that closes on itself",
+                                     "neighbours average on a grid with wrap-around",
                                      "weights: Xiao, Boyd, Lall, IPSN 2005",
                                      {"grid"},
                                      "a multiple of `rows` workers, if that is set"});

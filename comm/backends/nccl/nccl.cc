@@ -355,10 +355,9 @@ class Nccl final : public Backend {
   std::unique_ptr<Lanes> lanes_;
 };
 
-STARLING_REGISTER_PLUGIN(Backend, Nccl, NcclConfig,
-                         PluginFacts{"nccl",
-                                     "workers are processes with a GPU each, on one machine or on "
-                                     "many; messages go from card to card"});
+STARLING_REGISTER_PLUGIN(
+    Backend, Nccl, NcclConfig,
+    PluginFacts{"nccl", "one process per GPU, on one or many nodes, communicating through NCCL"});
 
 }  // namespace
 }  // namespace starling

@@ -188,10 +188,9 @@ class Sim final : public Backend {
   Computing computing_;
 };
 
-STARLING_REGISTER_PLUGIN(Backend, Sim, SimConfig,
-                         PluginFacts{"sim",
-                                     "workers live in virtual time on a cluster that need not "
-                                     "exist; with numbers or without"});
+STARLING_REGISTER_PLUGIN(
+    Backend, Sim, SimConfig,
+    PluginFacts{"sim", "a simulated cluster in virtual time, with real training or timing only"});
 [[maybe_unused]] const bool declared = DeclareSimulation(&FactsOf);
 
 [[maybe_unused]] const bool declared_backend = [] {

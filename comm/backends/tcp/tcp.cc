@@ -152,9 +152,9 @@ class Tcp final : public Backend {
 };
 
 STARLING_REGISTER_PLUGIN(Backend, Tcp, Empty,
-                         PluginFacts{"tcp",
-                                     "workers are processes that find each other over TCP; the run "
-                                     "can survive lost ones"});
+                         PluginFacts{
+                             "tcp",
+                             "one process per worker over TCP; can survive worker failures"});
 
 [[maybe_unused]] const bool declared = [] {
   BackendFacts facts;

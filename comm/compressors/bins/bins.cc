@@ -116,7 +116,7 @@ class Bins final : public Compressor {
 };
 
 STARLING_REGISTER_PLUGIN(Compressor, Bins, BinsConfig,
-                         PluginFacts{"bins", "every entry as the mean of its bin, one of a few",
+                         PluginFacts{"bins", "quantization of each entry to the mean of its bin",
                                      "SparseLoCo, arXiv 2508.15706"});
 
 }  // namespace

@@ -131,7 +131,8 @@ class Dct final : public Compressor {
 };
 
 STARLING_REGISTER_PLUGIN(Compressor, Dct, DctConfig,
-                         PluginFacts{"dct", "another compressor, on the frequencies of tiles",
+                         PluginFacts{"dct",
+                                     "applies another compressor to the DCT coefficients of tiles",
                                      "DeMo, arXiv 2411.19870"});
 
 }  // namespace

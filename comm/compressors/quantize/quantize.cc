@@ -64,7 +64,7 @@ class Quantize final : public Compressor {
 
 STARLING_REGISTER_PLUGIN(Compressor, Quantize, QuantizeConfig,
                          PluginFacts{"quantize",
-                                     "every entry in a few bits",
+                                     "quantization to a few bits per entry",
                                      "Alistarh et al., NeurIPS 2017",
                                      {"qsgd"}});
 

@@ -100,8 +100,10 @@ class RandomK final : public Compressor {
 };
 
 STARLING_REGISTER_PLUGIN(Compressor, RandomK, RandomKConfig,
-                         PluginFacts{"random_k", "entries drawn at random, the same on all workers",
-                                     "Stich, Cordonnier, Jaggi, NeurIPS 2018; SPARTA"});
+                         PluginFacts{
+                             "random_k",
+                             "random-k sparsification, with the same indices on all workers",
+                             "Stich, Cordonnier, Jaggi, NeurIPS 2018; SPARTA"});
 
 }  // namespace
 }  // namespace starling

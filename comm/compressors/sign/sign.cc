@@ -76,7 +76,7 @@ class Sign final : public Compressor {
 
 STARLING_REGISTER_PLUGIN(Compressor, Sign, SignConfig,
                          PluginFacts{
-                             "sign", "one bit for every entry, and the mean magnitude",
+                             "sign", "1-bit compression: signs, scaled by the mean magnitude",
                              "Seide et al., Interspeech 2014; Karimireddy et al., ICML 2019"});
 
 }  // namespace

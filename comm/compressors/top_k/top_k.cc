@@ -178,7 +178,8 @@ class TopK final : public Compressor {
 };
 
 STARLING_REGISTER_PLUGIN(Compressor, TopK, TopKConfig,
-                         PluginFacts{"top_k", "the entries of largest magnitude",
+                         PluginFacts{"top_k",
+                                     "top-k sparsification: the entries of largest magnitude",
                                      "Stich, Cordonnier, Jaggi, NeurIPS 2018"});
 
 }  // namespace

@@ -73,7 +73,7 @@ struct BlockModel {
 
 STARLING_REGISTER_PLUGIN(Dataset, BlockModel, BlockModelConfig,
                          PluginFacts{"block_model",
-                                     "a generated graph whose classes are densely joined",
+                                     "a synthetic graph from a stochastic block model",
                                      /*source=*/"Holland et al., Social Networks 5, 1983",
                                      /*aliases=*/{},
                                      /*limits=*/""});

@@ -142,7 +142,7 @@ class SyntheticClassification final : public Dataset {
 
 STARLING_REGISTER_PLUGIN(Dataset, SyntheticClassification, SyntheticClassificationConfig,
                          PluginFacts{"synthetic_classification",
-                                     "generated Gaussian classes with a known best accuracy",
+                                     "synthetic Gaussian classes with a known Bayes accuracy",
                                      /*source=*/"", /*aliases=*/{}, /*limits=*/""});
 
 }  // namespace

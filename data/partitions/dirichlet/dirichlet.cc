@@ -119,10 +119,11 @@ class Dirichlet final : public Partition {
 };
 
 STARLING_REGISTER_PLUGIN(Partition, Dirichlet, DirichletConfig,
-                         PluginFacts{"dirichlet",
-                                     "uneven shares of each class, drawn from Dirichlet(alpha)",
-                                     "Yurochkin et al., ICML 2019",
-                                     /*aliases=*/{}, "data sets with labels"});
+                         PluginFacts{
+                             "dirichlet",
+                             "non-IID label skew: class proportions drawn from Dirichlet(alpha)",
+                             "Yurochkin et al., ICML 2019",
+                             /*aliases=*/{}, "data sets with labels"});
 
 }  // namespace
 }  // namespace starling

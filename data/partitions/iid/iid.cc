@@ -20,7 +20,7 @@ class Iid final : public Partition {
 };
 
 STARLING_REGISTER_PLUGIN(Partition, Iid, IidConfig,
-                         PluginFacts{"iid", "all examples, shuffled and dealt out in each epoch",
+                         PluginFacts{"iid", "IID: all examples, reshuffled and split in each epoch",
                                      /*source=*/"", /*aliases=*/{}, /*limits=*/""});
 
 }  // namespace

@@ -118,8 +118,7 @@ class MinCut final : public Partition {
 };
 
 STARLING_REGISTER_PLUGIN(Partition, MinCut, MinCutConfig,
-                         PluginFacts{"min_cut",
-                                     "clusters of a graph with few edges between them, by METIS",
+                         PluginFacts{"min_cut", "min-cut graph partitioning with METIS",
                                      "arXiv 2305.09887 (SuperTMA)",
                                      /*aliases=*/{}, "data sets that are a graph"});
 

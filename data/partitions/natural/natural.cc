@@ -72,7 +72,7 @@ class Natural final : public Partition {
 
 STARLING_REGISTER_PLUGIN(Partition, Natural, NaturalConfig,
                          PluginFacts{"natural",
-                                     "whole groups of examples, such as a writer's or a hospital's",
+                                     "non-IID: split by group, such as writer or hospital",
                                      "Caldas et al., LEAF, 2018",
                                      {"natural_id"},
                                      "data sets with groups, at least as many as workers"});

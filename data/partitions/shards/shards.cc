@@ -77,11 +77,10 @@ class Shards final : public Partition {
 };
 
 STARLING_REGISTER_PLUGIN(Partition, Shards, ShardsConfig,
-                         PluginFacts{
-                             "shards",
-                             "few classes per worker: shards of the examples, sorted by label",
-                             "McMahan et al., AISTATS 2017",
-                             /*aliases=*/{}, "data sets with labels"});
+                         PluginFacts{"shards",
+                                     "non-IID label skew: a few label-sorted shards per worker",
+                                     "McMahan et al., AISTATS 2017",
+                                     /*aliases=*/{}, "data sets with labels"});
 
 }  // namespace
 }  // namespace starling

@@ -12,8 +12,11 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "absl/strings/str_split.h"
+#include "absl/strings/strip.h"
 #include "absl/types/span.h"
 #include "cluster/cluster.h"
+#include "cluster/library.h"
 #include "core/config/nearest.h"
 #include "core/config/resolve.h"
 #include "core/config/text.h"
@@ -50,14 +53,12 @@ struct DescribeOptions {
   std::vector<std::string> set;
 
   void AddTo(Flags* flags) {
-    flags->Add("workers", &workers, "how many workers a topology or a partition has; default: 8");
+    flags->Add("workers", &workers, "world size of a topology or partition; default: 8");
     flags->Add("workers_per_node", &workers_per_node, "workers on one machine; default: all");
     flags->Add("model_mb", &model_mb, "size of the model in MB (10^6 bytes), for traffic in bytes");
-    flags->Add("json", &json, "print JSON, of a topology");
-    flags->Add("dataset", &dataset, "what a partition shall divide, e.g. block_model");
-    flags->Add("set", &set,
-               "path=value: changes one field of the topology, partition or algorithm; "
-               "may be repeated");
+    flags->Add("json", &json, "print a topology as JSON");
+    flags->Add("dataset", &dataset, "dataset to partition, e.g. block_model");
+    flags->Add("set", &set, "override a field of the topology, partition or algorithm; repeatable");
   }
 };
 
@@ -95,10 +96,14 @@ void Row(const std::string& left, const std::string& right, int column) {
 void Row(const std::string& what, const std::string& found) { Row(what, found, 20); }
 
 void ListClusters() {
-  for (const std::string& name : ClusterNames()) {
-    const auto cluster = LoadCluster(name);
-    CHECK_OK(cluster.status());
-    Row(name, cluster->source(), 28);
+  for (const auto& [name, text] : ClusterLibrary()) {
+    // The comment at the head of a cluster's file says what it is.
+    std::vector<absl::string_view> comment;
+    for (absl::string_view line : absl::StrSplit(text, '\n')) {
+      if (!absl::ConsumePrefix(&line, "# ")) break;
+      comment.push_back(line);
+    }
+    Row(name, absl::StrJoin(comment, " "), 28);
   }
 }
 
@@ -286,7 +291,8 @@ absl::StatusOr<int> Describe(const DescribeOptions& options, const Call& call) {
   using Descriptors = std::vector<const google::protobuf::Descriptor*>;
   const std::map<std::string, Descriptors> definitions = {
       {"experiment",
-       {Experiment::descriptor(), Train::descriptor(), Mixing::descriptor(), Arm::descriptor()}},
+       {Experiment::descriptor(), Train::descriptor(), Mixing::descriptor(),
+        Checkpoint::descriptor(), Pipeline::descriptor(), Arm::descriptor()}},
       {"sweep",
        {Sweep::descriptor(), Axis::descriptor(), SweepArm::descriptor(), Exclusion::descriptor(),
         EarlyStopping::descriptor()}}};
@@ -335,10 +341,11 @@ const bool list_registered =
     RegisterVerb({"list", "list [KIND]", "print the plug-ins in this binary, by kind",
                   "it lists one kind, or all", 1},
                  List);
-const bool describe_registered = RegisterVerb(
-    {"describe", "describe KIND NAME | experiment | sweep | compatibility [flags]",
-     "print what a plug-in is and takes; draw a topology", "it describes one thing at a time", 2},
-    Describe);
+const bool describe_registered =
+    RegisterVerb({"describe", "describe KIND NAME | experiment | sweep | compatibility [flags]",
+                  "print a plug-in's options and capabilities; draw a topology",
+                  "it describes one thing at a time", 2},
+                 Describe);
 
 }  // namespace
 }  // namespace starling

@@ -48,10 +48,10 @@ absl::StatusOr<int> PrintAdvice(const AdviseOptions& options, const Call& call) 
   return 0;
 }
 
-const bool registered = RegisterVerb(
-    {"advise", "advise --cluster=NAME_OR_FILE [--workers=N] [flags]",
-     "which topology to take on a cluster, and why", "the cluster is --cluster=NAME_OR_FILE"},
-    PrintAdvice);
+const bool registered =
+    RegisterVerb({"advise", "advise --cluster=NAME_OR_FILE [--workers=N] [flags]",
+                  "recommend a topology for a cluster", "the cluster is --cluster=NAME_OR_FILE"},
+                 PrintAdvice);
 
 }  // namespace
 }  // namespace starling

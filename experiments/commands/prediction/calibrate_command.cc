@@ -33,7 +33,7 @@ struct CalibrateOptions {
     flags->Add("out", &out, "the file to write, a text proto");
     config.AddTo(flags);
     flags->Add("import_nccl_tests", &import_nccl_tests,
-               "take the network from files that nccl-tests has printed, not from here: A,B,...");
+               "take the network's parameters from nccl-tests output files: A,B,...");
     workers.AddTo(flags);
     cpu.AddTo(flags);
   }
@@ -98,7 +98,7 @@ absl::StatusOr<int> MeasureOrImport(const CalibrateOptions& options, const Call&
 
 const bool registered = RegisterVerb(
     {"calibrate", "calibrate --out=FILE [--config=FILE] [flags]",
-     "measure this cluster, and the config's model on it", "the config is --config=FILE"},
+     "measure this cluster's network and the model's compute time", "the config is --config=FILE"},
     MeasureOrImport);
 
 }  // namespace

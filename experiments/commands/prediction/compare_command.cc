@@ -213,10 +213,10 @@ absl::StatusOr<int> Compare(const CompareOptions& options, const Call& call) {
   return 0;
 }
 
-const bool registered =
-    RegisterVerb({"compare", "compare --config=FILE [--cluster=NAME_OR_FILE] [flags]",
-                  "predicted beside measured step times, per arm", "the config is --config=FILE"},
-                 Compare);
+const bool registered = RegisterVerb(
+    {"compare", "compare --config=FILE [--cluster=NAME_OR_FILE] [flags]",
+     "compare predicted with measured step times, per arm", "the config is --config=FILE"},
+    Compare);
 
 }  // namespace
 }  // namespace starling

@@ -40,12 +40,12 @@ struct FitOptions {
     flags->Add("measurements", &measurements,
                "a CSV file: cluster,gpus,workers_per_node,method,ms");
     flags->Add("holdout", &holdout,
-               "rows to predict and not to fit, COLUMN:VALUE[,COLUMN:VALUE]: gpus:64");
-    flags->Add("out", &out, "a folder to write each cluster's figures into, as text protos");
+               "rows held out of the fit, COLUMN:VALUE[,COLUMN:VALUE]: gpus:64");
+    flags->Add("out", &out, "output folder for the fitted clusters, as text protos");
     flags->Add("json", &json, "print JSON");
     model.AddTo(flags);
     flags->Add("backward_shares", &backward_shares,
-               "of the backward pass, spent until each bucket is complete: 0.2,0.5,0.3");
+               "each bucket's share of the backward pass: 0.2,0.5,0.3");
   }
 };
 
@@ -244,7 +244,7 @@ absl::StatusOr<int> Fit(const FitOptions& options, const Call&) {
 
 const bool registered = RegisterVerb(
     {"fit", "fit --measurements=FILE.csv [--holdout=gpus:64] [--out=FOLDER]",
-     "a cluster's figures from measured step times", "the file is --measurements=FILE.csv"},
+     "fit a cluster's parameters to measured step times", "the file is --measurements=FILE.csv"},
     Fit);
 
 }  // namespace

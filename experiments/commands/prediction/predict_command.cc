@@ -27,8 +27,8 @@ struct PredictOptions {
   void AddTo(Flags* flags) {
     input.AddTo(flags);
     flags->Add("sweep", &sweep,
-               "a map of who is fastest where, nodes=2:64 nic_gbps=1:400 jitter=0:0.3; FROM:TO, "
-               "FROM:TO:POINTS or A,B,C of any figure of a cluster, compute_ms or model_mb");
+               "map the fastest method over parameters: nodes=2:64 nic_gbps=1:400 jitter=0:0.3; "
+               "FROM:TO, FROM:TO:POINTS or A,B,C of any cluster parameter, compute_ms or model_mb");
     flags->Add("csv", &csv, "with --sweep: a file to write the points to");
     flags->Add("svg", &svg, "with --sweep: a file to draw the map into");
     flags->Add("json", &json, "print JSON");
@@ -73,10 +73,10 @@ absl::StatusOr<int> PrintPrediction(const PredictOptions& options, const Call& c
   return 0;
 }
 
-const bool registered =
-    RegisterVerb({"predict", "predict --cluster=NAME_OR_FILE [--config=FILE] [flags]",
-                  "predict step times on a cluster; run nothing", "", Verb::kAnyNumber},
-                 PrintPrediction);
+const bool registered = RegisterVerb(
+    {"predict", "predict --cluster=NAME_OR_FILE [--config=FILE] [flags]",
+     "predict step times on a cluster from the performance model", "", Verb::kAnyNumber},
+    PrintPrediction);
 
 }  // namespace
 }  // namespace starling

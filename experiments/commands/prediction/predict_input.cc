@@ -174,8 +174,7 @@ absl::Status TakeMixing(PredictionInput* input) {
 void ModelOptions::AddTo(Flags* flags) {
   flags->Add("model", &model, "a model profile of the cluster, by name, or a file with one");
   flags->Add("model_bytes", &model_bytes, "size of the model");
-  flags->Add("buckets_mb", &buckets_mb,
-             "size at which buckets are cut, in MB (10^6 bytes), or all sizes: 26,26,95");
+  flags->Add("buckets_mb", &buckets_mb, "bucket size in MB (10^6 bytes), or all sizes: 26,26,95");
 }
 
 absl::Status ModelOptions::Resize(ModelProfile* profile, std::vector<std::string>* notes) const {

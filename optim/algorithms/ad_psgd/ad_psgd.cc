@@ -252,12 +252,12 @@ class AdPsgd final : public AlgorithmBase {
   bool quiet_ = true;
 };
 
-STARLING_REGISTER_PLUGIN(
-    Algorithm, AdPsgd, AdPsgdConfig,
-    PluginFacts{"ad_psgd",
-                "pairs of workers average whenever they can, and nobody waits; any optimizer",
-                "Lian et al., ICML 2018",
-                {"swarm_sgd"}});
+STARLING_REGISTER_PLUGIN(Algorithm, AdPsgd, AdPsgdConfig,
+                         PluginFacts{
+                             "ad_psgd",
+                             "asynchronous pairwise gossip without a barrier; any optimizer",
+                             "Lian et al., ICML 2018",
+                             {"swarm_sgd"}});
 
 }  // namespace
 }  // namespace starling

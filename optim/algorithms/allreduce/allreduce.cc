@@ -65,7 +65,7 @@ class Allreduce final : public AlgorithmBase {
 STARLING_REGISTER_PLUGIN(
     Algorithm, Allreduce, AllreduceConfig,
     PluginFacts{"allreduce",
-                "the centralized baseline: gradients averaged over all workers in every step",
+                "synchronous data parallelism (DDP): all-reduce of gradients in every step",
                 "",
                 {"ddp", "all_reduce"}});
 

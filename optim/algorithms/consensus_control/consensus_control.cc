@@ -211,7 +211,7 @@ class ConsensusControl final : public AlgorithmBase {
 STARLING_REGISTER_PLUGIN(
     Algorithm, ConsensusControl, ConsensusControlConfig,
     PluginFacts{"consensus_control",
-                "gossip that mixes again, within a step, until the workers are close enough",
+                "repeats gossip rounds within a step until the consensus distance is small",
                 "Kong et al., ICML 2021",
                 {}});
 

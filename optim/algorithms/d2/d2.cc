@@ -124,7 +124,7 @@ class D2 final : public AlgorithmBase {
 STARLING_REGISTER_PLUGIN(
     Algorithm, D2, D2Config,
     PluginFacts{"d2",
-                "gossip without the bias of heterogeneous data; static symmetric W, plain sgd",
+                "gossip with bias correction for non-IID data; static symmetric W, plain sgd",
                 "Tang et al., ICML 2018; Shi et al., SIAM J. Optim. 2015",
                 {"d_squared"}});
 

@@ -225,15 +225,16 @@ class LocalSgd {
   }
 };
 
-STARLING_REGISTER_PLUGIN(Algorithm, Diloco, DilocoConfig,
-                         PluginFacts{"diloco",
-                                     "local steps, then an outer step on everybody's mean",
-                                     "Douillard et al., 2023"});
+STARLING_REGISTER_PLUGIN(
+    Algorithm, Diloco, DilocoConfig,
+    PluginFacts{"diloco", "local steps, then an outer optimizer step on the mean pseudo-gradient",
+                "Douillard et al., 2023"});
 STARLING_REGISTER_PLUGIN(Algorithm, LocalSgd, LocalSgdConfig,
-                         PluginFacts{"local_sgd",
-                                     "local steps, then all go on from the exact average",
-                                     "Stich, ICLR 2019",
-                                     {"periodic_averaging"}});
+                         PluginFacts{
+                             "local_sgd",
+                             "local steps, then an all-reduce of the parameters (as in FedAvg)",
+                             "Stich, ICLR 2019",
+                             {"periodic_averaging"}});
 
 }  // namespace
 }  // namespace starling

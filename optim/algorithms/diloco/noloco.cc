@@ -96,7 +96,7 @@ class Noloco final : public AlgorithmBase {
 
 STARLING_REGISTER_PLUGIN(Algorithm, Noloco, NolocoConfig,
                          PluginFacts{"noloco",
-                                     "local steps, then an outer step on the neighbours' mean",
+                                     "DiLoCo with gossip in place of the all-reduce",
                                      "Kolehmainen et al., 2025",
                                      {"gossip_diloco"}});
 

@@ -142,10 +142,9 @@ class Dssfn final : public AlgorithmBase {
   std::unique_ptr<ConsensusAdmm> admm_;
 };
 
-STARLING_REGISTER_PLUGIN(
-    Algorithm, Dssfn, DssfnConfig,
-    PluginFacts{"dssfn", "solves for one layer after the other, without gradients; for model ssfn",
-                "Liang et al., 2020"});
+STARLING_REGISTER_PLUGIN(Algorithm, Dssfn, DssfnConfig,
+                         PluginFacts{"dssfn", "gradient-free layer-wise training; for model ssfn",
+                                     "Liang et al., 2020"});
 
 }  // namespace
 }  // namespace starling

@@ -126,10 +126,11 @@ class Gossip final : public AlgorithmBase {
 
 STARLING_REGISTER_PLUGIN(
     Algorithm, Gossip, GossipConfig,
-    PluginFacts{"gossip",
-                "workers average parameters with their neighbours; any optimizer, AWC or ATC",
-                "Lian et al., NeurIPS 2017; Wang et al., ICLR 2025",
-                {"dpsgd", "d_psgd", "dsgd", "dadam"}});
+    PluginFacts{
+        "gossip",
+        "decentralized training: averages parameters with neighbours; any optimizer, AWC or ATC",
+        "Lian et al., NeurIPS 2017; Wang et al., ICLR 2025",
+        {"dpsgd", "d_psgd", "dsgd", "dadam"}});
 
 }  // namespace
 }  // namespace starling

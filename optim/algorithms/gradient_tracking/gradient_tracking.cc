@@ -163,7 +163,7 @@ class GradientTracking final : public AlgorithmBase {
 STARLING_REGISTER_PLUGIN(
     Algorithm, GradientTracking, GradientTrackingConfig,
     PluginFacts{"gradient_tracking",
-                "every worker follows an estimate of the mean gradient; any optimizer, AWC or ATC",
+                "gossip that tracks the global mean gradient; any optimizer, AWC or ATC",
                 "Nedic, Olshevsky, Shi, SIAM J. Optim. 2017; Pu, Nedic, Math. Program. 2021",
                 {"gt", "dsgt", "diging"}});
 

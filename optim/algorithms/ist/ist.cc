@@ -241,10 +241,11 @@ class Ist final : public AlgorithmBase {
   int64_t under_way_ = 0;  // whether the round has begun: 0 or 1
 };
 
-STARLING_REGISTER_PLUGIN(Algorithm, Ist, IstConfig,
-                         PluginFacts{"ist",
-                                     "each worker trains a share of the hidden units for a while",
-                                     "Yuan et al., 2019"});
+STARLING_REGISTER_PLUGIN(
+    Algorithm, Ist, IstConfig,
+    PluginFacts{"ist",
+                "independent subnetwork training: hidden neurons are partitioned over workers",
+                "Yuan et al., 2019"});
 
 }  // namespace
 }  // namespace starling

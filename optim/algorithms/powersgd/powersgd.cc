@@ -255,7 +255,7 @@ class PowerSgd final : public AlgorithmBase {
 
 STARLING_REGISTER_PLUGIN(Algorithm, PowerSgd, PowerSgdConfig,
                          PluginFacts{"powersgd",
-                                     "allreduce that sends a low rank of each matrix's gradient",
+                                     "all-reduce with low-rank gradient compression",
                                      "Vogels et al., NeurIPS 2019",
                                      {"power_sgd"}});
 

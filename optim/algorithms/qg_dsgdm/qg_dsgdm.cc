@@ -93,12 +93,12 @@ class QgDsgdm final : public AlgorithmBase {
   Arena momentum_;
 };
 
-STARLING_REGISTER_PLUGIN(
-    Algorithm, QgDsgdm, QgDsgdmConfig,
-    PluginFacts{"qg_dsgdm",
-                "gossip with a momentum of what the parameters did (quasi-global); takes plain sgd",
-                "Lin et al., ICML 2021",
-                {"quasi_global_momentum"}});
+STARLING_REGISTER_PLUGIN(Algorithm, QgDsgdm, QgDsgdmConfig,
+                         PluginFacts{
+                             "qg_dsgdm",
+                             "gossip with quasi-global momentum, for non-IID data; takes plain sgd",
+                             "Lin et al., ICML 2021",
+                             {"quasi_global_momentum"}});
 
 }  // namespace
 }  // namespace starling

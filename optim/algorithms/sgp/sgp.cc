@@ -239,12 +239,12 @@ class PushSum final : public AlgorithmBase {
 using Sgp = PushSum;
 using Osgp = PushSum;
 
-STARLING_REGISTER_PLUGIN(Algorithm, Sgp, SgpConfig,
-                         PluginFacts{
-                             "sgp",
-                             "stochastic gradient push: directed weights whose columns sum to one",
-                             "Assran et al., ICML 2019",
-                             {"push_sum", "stochastic_gradient_push"}});
+STARLING_REGISTER_PLUGIN(
+    Algorithm, Sgp, SgpConfig,
+    PluginFacts{"sgp",
+                "stochastic gradient push: push-sum on directed, column-stochastic topologies",
+                "Assran et al., ICML 2019",
+                {"push_sum", "stochastic_gradient_push"}});
 STARLING_REGISTER_PLUGIN(
     Algorithm, Osgp, OsgpConfig,
     PluginFacts{"osgp",

@@ -101,12 +101,11 @@ class SlowMo final : public AlgorithmBase {
   Arena anchor_, momentum_;  // x_0 and u
 };
 
-STARLING_REGISTER_PLUGIN(
-    Algorithm, SlowMo, SlowMoConfig,
-    PluginFacts{"slowmo",
-                "local sgd whose averages are steps of a slow momentum; takes plain sgd",
-                "Wang et al., ICLR 2020",
-                {"slow_momentum"}});
+STARLING_REGISTER_PLUGIN(Algorithm, SlowMo, SlowMoConfig,
+                         PluginFacts{"slowmo",
+                                     "local SGD with slow (outer) momentum; takes plain sgd",
+                                     "Wang et al., ICLR 2020",
+                                     {"slow_momentum"}});
 
 }  // namespace
 }  // namespace starling

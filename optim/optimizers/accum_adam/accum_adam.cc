@@ -71,9 +71,10 @@ class AccumAdam final : public FusedOptimizer {
 using AccumAdamW = AccumAdam;
 
 STARLING_REGISTER_PLUGIN(Optimizer, AccumAdam, AccumAdamConfig,
-                         PluginFacts{"accum_adam",
-                                     "Adam whose moments see the mean gradient of a window",
-                                     "Wang et al., ICLR 2025"});
+                         PluginFacts{
+                             "accum_adam",
+                             "Adam with moments of gradients accumulated over a window of steps",
+                             "Wang et al., ICLR 2025"});
 STARLING_REGISTER_PLUGIN(Optimizer, AccumAdamW, AccumAdamWConfig,
                          PluginFacts{"accum_adamw", "accum_adam with decoupled weight decay",
                                      "Wang et al., ICLR 2025"});

@@ -60,8 +60,10 @@ class Sgd final : public FusedOptimizer {
 };
 
 STARLING_REGISTER_PLUGIN(Optimizer, Sgd, SgdConfig,
-                         PluginFacts{"sgd", "gradient descent, momentum or Nesterov on demand",
-                                     "Sutskever et al., ICML 2013; as in PyTorch"});
+                         PluginFacts{
+                             "sgd",
+                             "stochastic gradient descent, optionally with (Nesterov) momentum",
+                             "Sutskever et al., ICML 2013; as in PyTorch"});
 
 }  // namespace
 }  // namespace starling

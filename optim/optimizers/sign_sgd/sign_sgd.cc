@@ -48,7 +48,7 @@ class SignSgd final : public FusedOptimizer {
 };
 
 STARLING_REGISTER_PLUGIN(Optimizer, SignSgd, SignSgdConfig,
-                         PluginFacts{"sign_sgd", "descent by the signs of the gradient",
+                         PluginFacts{"sign_sgd", "signSGD: steps by the sign of the gradient",
                                      "Bernstein et al., ICML 2018"});
 
 }  // namespace

@@ -30,7 +30,7 @@ class Constant final : public Schedule {
 };
 
 STARLING_REGISTER_PLUGIN(Schedule, Constant, ConstantConfig,
-                         PluginFacts{"constant", "the full learning rate at every step"});
+                         PluginFacts{"constant", "constant learning rate"});
 
 }  // namespace
 }  // namespace starling

@@ -52,7 +52,7 @@ class Cosine final : public Schedule {
 };
 
 STARLING_REGISTER_PLUGIN(Schedule, Cosine, CosineConfig,
-                         PluginFacts{"cosine", "half a cosine wave down to final_factor",
+                         PluginFacts{"cosine", "cosine decay to final_factor",
                                      "Loshchilov and Hutter, ICLR 2017"});
 
 }  // namespace

@@ -44,7 +44,7 @@ class InverseSqrt final : public Schedule {
 };
 
 STARLING_REGISTER_PLUGIN(Schedule, InverseSqrt, InverseSqrtConfig,
-                         PluginFacts{"inverse_sqrt", "falls with the square root of the step",
+                         PluginFacts{"inverse_sqrt", "inverse square root decay",
                                      "Vaswani et al., NeurIPS 2017"});
 
 }  // namespace

@@ -59,7 +59,8 @@ class Step final : public Schedule {
 };
 
 STARLING_REGISTER_PLUGIN(Schedule, Step, StepConfig,
-                         PluginFacts{"step", "falls by gamma every few epochs, or at milestones",
+                         PluginFacts{"step",
+                                     "step decay by gamma every few epochs, or at milestones",
                                      "as StepLR and MultiStepLR of PyTorch"});
 
 }  // namespace

@@ -40,7 +40,7 @@ class ByStage final : public Placement {
 };
 
 STARLING_REGISTER_PLUGIN(Placement, ByStage, google::protobuf::Empty,
-                         PluginFacts{"by_stage", "neighbouring workers have the same stage"});
+                         PluginFacts{"by_stage", "consecutive ranks hold the same stage"});
 
 }  // namespace
 }  // namespace starling

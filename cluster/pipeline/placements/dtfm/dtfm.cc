@@ -218,7 +218,7 @@ class Dtfm final : public Placement {
 };
 
 STARLING_REGISTER_PLUGIN(Placement, Dtfm, DtfmConfig,
-                         PluginFacts{"dtfm", "an evolutionary search for short ways",
+                         PluginFacts{"dtfm", "evolutionary search for a low communication cost",
                                      "Yuan et al., NeurIPS 2022 (DT-FM)", /*aliases=*/{},
                                      "at most 12 stages; a known network"});
 

@@ -31,8 +31,7 @@ class InOrderPlacement final : public Placement {
 };
 
 STARLING_REGISTER_PLUGIN(Placement, InOrderPlacement, google::protobuf::Empty,
-                         PluginFacts{"in_order",
-                                     "neighbouring workers have the stages of one replica",
+                         PluginFacts{"in_order", "consecutive ranks hold the stages of one replica",
                                      "Yuan et al., NeurIPS 2022 (DT-FM)"});
 
 }  // namespace

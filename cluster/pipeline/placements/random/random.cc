@@ -46,7 +46,7 @@ class RandomPlacement final : public Placement {
 };
 
 STARLING_REGISTER_PLUGIN(Placement, RandomPlacement, google::protobuf::Empty,
-                         PluginFacts{"random", "stages are dealt out at random",
+                         PluginFacts{"random", "stages are assigned at random",
                                      "Yuan et al., NeurIPS 2022 (baseline of DT-FM)"});
 
 }  // namespace

@@ -139,7 +139,7 @@ exit "$code"
 };
 
 STARLING_REGISTER_PLUGIN(Launcher, SlurmLauncher, SlurmLauncherConfig,
-                         PluginFacts{"slurm", "a job array that shares the runs",
+                         PluginFacts{"slurm", "a Slurm job array that shares the runs",
                                      /*source=*/"", /*aliases=*/{}, /*limits=*/""});
 
 }  // namespace
