@@ -23,6 +23,8 @@
 
 namespace starling {
 
+class MessagePool;
+
 // An exchange under way. Whoever destroys it cancels the messages that have not found their other
 // end yet. On a device the exchange begins after the work that the caller's current queue holds.
 class Work {
@@ -61,6 +63,10 @@ struct ExchangeOptions {
   // another worker's, so it must be short. It must not destroy the Work, since that waits for the
   // call.
   std::function<void()> completed;
+
+  // Promises that each message has a receive of exactly its size that names its sender, and that
+  // both ends set this. A backend may then hold a message back until its receive has begun.
+  bool paired = false;
 };
 
 // One worker's connection to all others. Only that worker's thread may use it, and the calls of
@@ -126,6 +132,10 @@ class Communicator {
   // Returns the queue of the device on which group sums compute beside the worker's own work, and
   // null on the host.
   virtual Queue* background_queue() { return nullptr; }
+
+  // Returns where send buffers come from that other workers read in place (Send::shared), and null
+  // unless all workers share this process's memory.
+  virtual MessagePool* message_pool() { return nullptr; }
 
   // Lends memory for at least `count` elements, whose contents are arbitrary. ReturnScratch keeps
   // it for reuse. On a device only the background queue may use it.

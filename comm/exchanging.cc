@@ -32,6 +32,7 @@ Exchanging::Exchanging(int rank, absl::Span<const Send> sends, absl::Span<const 
       sends(sends.begin(), sends.end()),
       receives(receives.begin(), receives.end()),
       completed(options.completed),
+      paired(options.paired),
       patience(options.deadline),
       deadline(DeadlineAfter(options.deadline)),
       arrivals(receives.size()),

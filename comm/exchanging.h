@@ -47,6 +47,7 @@ struct Exchanging {
   const std::vector<Send> sends;
   const std::vector<Receive> receives;
   const std::function<void()> completed;  // ExchangeOptions::completed, which may be empty
+  const bool paired;                      // ExchangeOptions::paired
   const absl::Duration patience;
   const std::chrono::steady_clock::time_point deadline;  // max() if there is none
 

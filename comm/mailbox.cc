@@ -3,6 +3,7 @@
 #include <chrono>
 #include <cstring>
 
+#include "absl/strings/str_cat.h"
 #include "glog/logging.h"
 
 namespace starling {
@@ -26,7 +27,15 @@ void Mailbox::Copy(const Matcher::Match& match, std::unique_lock<std::mutex>* lo
   Exchanging* const sender = match.sender.exchange.get();
   Exchanging* const receiver = match.receiver.exchange.get();
   const bool fits = send.data.bytes() <= receive.into.bytes();
-  if (fits && send.data.count > 0) {
+  Arrival arrival{sender->rank, send.data.count};
+  if (receive.in_place) {
+    arrival.shared = send.shared;
+    if (send.shared == nullptr || send.data.bytes() != receive.into.bytes()) {
+      receiver->error = absl::StrCat("worker ", receiver->rank, " expects a shared buffer of ",
+                                     receive.into.bytes(), " bytes as ", ToString(send.key),
+                                     ", and worker ", sender->rank, " sent something else");
+    }
+  } else if (fits && send.data.count > 0) {
     lock->unlock();  // Meanwhile `busy` keeps both buffers alive.
     std::shared_ptr<const QueuePoint> copied;
     if (receive.into.place == Place::kDevice) {
@@ -42,7 +51,7 @@ void Mailbox::Copy(const Matcher::Match& match, std::unique_lock<std::mutex>* lo
   }
   if (!fits) receiver->TooLong(match.receiver.index, sender->rank, send.data.bytes());
   Finish(sender, sender->Sent(match.sender.index), lock);
-  Finish(receiver, receiver->Received(match.receiver.index, {sender->rank, send.data.count}), lock);
+  Finish(receiver, receiver->Received(match.receiver.index, arrival), lock);
 }
 
 std::shared_ptr<const QueuePoint> Mailbox::CopyOnDevice(const Matcher::Match& match) {

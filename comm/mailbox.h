@@ -1,6 +1,7 @@
 // The mailbox brings together sends and receives in one process and copies each message once, from
-// the sender's buffer into the receiver's. If the buffers lie on a device, it only queues the copy,
-// after the work that both workers had queued when they began their exchanges.
+// the sender's buffer into the receiver's, unless it is received in place. If the buffers lie on a
+// device, it only queues the copy, after the work that both workers had queued when they began
+// their exchanges.
 //
 // ThreadSanitizer must understand this code. So it uses std::mutex and not Debian's absl::Mutex,
 // and threads share no absl::Status, whose reference count ThreadSanitizer cannot see.

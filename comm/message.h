@@ -4,6 +4,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <memory>
 #include <string>
 
 #include "core/buffer.h"
@@ -39,18 +40,27 @@ struct Send {
   int to = 0;
   MessageKey key;
   Buffer data;  // must not change until the Work is done
+
+  // The owner of `data`, if receivers may keep it and read it in place. It must then never change
+  // again. Only for communicators that have a message_pool().
+  std::shared_ptr<const Arena> shared = nullptr;
 };
 
 struct Receive {
   int from = 0;  // a rank or kAnyone
   MessageKey key;
   Buffer into;  // may be larger than the message
+
+  // Whether the message is a shared one that stays where it is. `into` then has no memory.
+  bool in_place = false;
 };
 
 // The message that has come for one Receive.
 struct Arrival {
   int from = 0;
   int64_t count = 0;  // of elements
+
+  std::shared_ptr<const Arena> shared = nullptr;  // the message, if it was received in place
 };
 
 // Messages of measurements, such as the consensus distance and evaluations, are counted apart from

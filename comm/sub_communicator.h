@@ -42,6 +42,7 @@ class SubCommunicator final : public Communicator {
                                                      const ExchangeOptions& options) override;
   Simulation* simulation() override { return world_->simulation(); }
   Queue* background_queue() override { return world_->background_queue(); }
+  MessagePool* message_pool() override { return world_->message_pool(); }
 
  protected:
   // Returns UNIMPLEMENTED for receives from kAnyone.
