@@ -4,6 +4,7 @@
 #define DATA_DATASET_H_
 
 #include <cstdint>
+#include <memory>
 #include <string>
 #include <vector>
 
@@ -41,6 +42,10 @@ struct Batch {
   Arena (*allocate)(int64_t count, DType type) = [](int64_t count, DType type) {
     return Arena(count, type);
   };
+
+  // In place of the fields, if Dataset::Context::python_objects allows it: the batch as a
+  // DataLoader gives it. It points to a pybind11::object.
+  std::shared_ptr<const void> object = nullptr;
 };
 
 // Gives field `index` of `batch` the shape {size, shape...} and returns its elements. They are
@@ -58,6 +63,9 @@ struct FieldSpec {
   // Stands for every -1 in `shape` when a model is made and there is no batch yet. Training batches
   // have this length, or it is one that any model for such data takes.
   int64_t open_length = 2;
+
+  // PyTorch's name of the type that the values had, such as "bool", if `type` is a wider one.
+  std::string given_type = {};
 };
 
 // In a field of targets this number stands where there is no target, for instance where a sequence
@@ -77,6 +85,20 @@ struct DataSpec {
   // How many edges away from an example the nodes of its neighbourhood are at most, if the data are
   // a graph (graph.h). A graph network has as many layers.
   int hops = 0;
+
+  // Whether a user's code makes the examples. They and a model's activations may then be of any
+  // size, whatever `fields` says.
+  bool users_own = false;
+
+  // Whether the training examples are a stream, which is read in order. Their ids go on counting
+  // from one epoch to the next. The split's size is kEndless if the stream's length is unknown.
+  bool is_stream = false;
+  static constexpr int64_t kEndless = int64_t{1} << 48;
+
+  // Whether examples are dictionaries, whose keys are the names of the fields.
+  bool has_keys = false;
+
+  std::vector<std::string> notes = {};  // for the user, before the first step
 };
 
 class GraphData;
@@ -88,6 +110,11 @@ class Dataset {
   struct Context {
     uint64_t seed = 0;  // generated data depend on it; files do not
     int workers = 1;    // for generated data that differ between workers
+
+    bool python_objects = false;  // whether the model takes Batch::object
+
+    // Whether the run needs every example's label, even if that means reading all examples.
+    bool needs_labels = false;
   };
 
   virtual ~Dataset() = default;

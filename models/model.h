@@ -42,6 +42,10 @@ struct Forwarded {
   // next stage takes, Layout::outputs numbers per example in the model's type.
   Buffer values;
   int64_t targets = 0;  // how many the loss is the mean of; 0 if this is no loss
+
+  // The denominator of the loss if that is not `targets`, as with class weights, and otherwise 0. A
+  // stage before the last one gives the number of targets here if batches differ in it.
+  double weight = 0;
 };
 
 // What ForwardBackward returns: a Forwarded whose members also have their deprecated names.
@@ -72,13 +76,46 @@ struct MetricSums {
   double reciprocal_ranks = 0;
   double hits_at_10 = 0;
 
+  // The denominator of `loss` if that is not `targets`, as with class weights, and otherwise 0.
+  double weight = 0;
+  double denominator() const { return weight > 0 ? weight : static_cast<double>(targets); }
+
+  // How many predictions `correct` is about, if the model knows the accuracy whatever the data set
+  // says of its classes. Otherwise 0.
+  int64_t judged = 0;
+
   void Add(const MetricSums& other) {
     loss += other.loss;
     correct += other.correct;
     targets += other.targets;
     reciprocal_ranks += other.reciprocal_ranks;
     hits_at_10 += other.hits_at_10;
+    weight += other.weight;
+    judged += other.judged;
   }
+};
+
+// What a model has found out about a user's module. It is equal on all workers with the same stage.
+struct ModelTraits {
+  // Whether batches of equal size may differ in the denominator of their loss, even if
+  // DataSpec::uneven_targets is false.
+  bool uneven_targets = false;
+
+  // Whether the loss is a sum over the batch. Evaluate then counts examples as targets, and the
+  // loss of a split is its size times the mean.
+  bool loss_is_sum = false;
+
+  // Whether the forward pass writes to parameters, so that equal gradients need not keep workers
+  // equal.
+  bool changes_parameters = false;
+
+  int64_t frozen_parameters = 0;  // elements that VisitFrozen shows
+
+  // The safetensors type of each tensor that state_dict() has in another type than the model shows:
+  // "BF16" for float32 master weights, "C64" for pairs of reals, "BOOL" for bytes.
+  std::map<std::string, std::string> exported_types;
+
+  std::vector<std::string> notes;  // for the user, before the first step
 };
 
 // A model overrides Forward, Backward and the Evaluate that takes an input. Overriding
@@ -112,6 +149,21 @@ class Model {
     // If the hidden units are dealt to several workers, this model has one of so many equal shares
     // of them (TensorInfo::units).
     int shares = 1;
+
+    // A worker's step has so many passes of `pass_examples` examples each; 0 if that is unknown.
+    int micro_batches = 1;
+    int64_t pass_examples = 0;
+
+    // Reads `count` training examples, the same on all workers, for a user's module to be tried on.
+    // Valid only while the model is made. Empty if there are none to read.
+    std::function<absl::Status(int64_t count, Batch* batch)> read_examples = nullptr;
+
+    // The file that will overwrite the starting values, if any. Only models that name the same one
+    // share their frozen weights.
+    std::string init_from = {};
+
+    // Whether Initialize is called at most once, so that starting values need not be kept.
+    bool initializes_once = false;
   };
 
   virtual ~Model() = default;
@@ -188,6 +240,14 @@ class Model {
   // with kUnexported are of state that exported models do not have.
   virtual absl::Status VisitState(StateVisitor* visitor) = 0;
   static constexpr char kUnexported[] = "attributes/";
+
+  // Visits, with VisitTensor, the weights that no training changes, each in its own type. They are
+  // equal on all workers and not part of VisitState. The workers of a process share their memory,
+  // so a visitor may replace them only before the first step, and with the same values on all
+  // workers.
+  virtual absl::Status VisitFrozen(StateVisitor* /*visitor*/) { return absl::OkStatus(); }
+
+  virtual ModelTraits traits() const { return {}; }
 
   // Returns the further names of tensors that have several, such as tied layers, each with the name
   // in layout() or VisitState: {{"decoder.weight", "encoder.weight"}}. An exported model has them

@@ -74,6 +74,8 @@ class TimedModel final : public Model {
     return model_->SetUnits(units, scaled);
   }
   absl::Status VisitState(StateVisitor* visitor) override { return model_->VisitState(visitor); }
+  absl::Status VisitFrozen(StateVisitor* visitor) override { return model_->VisitFrozen(visitor); }
+  ModelTraits traits() const override { return model_->traits(); }
   std::map<std::string, std::string> other_names() const override { return model_->other_names(); }
 
  private:

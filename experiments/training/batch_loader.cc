@@ -41,6 +41,7 @@ Arena PageLocked(int64_t count, DType type) {
 // Copies `from` to `to`, which lies on the device, on this thread's queue.
 absl::Status Upload(const Batch& from, Batch* to) {
   to->size = from.size;
+  to->object = from.object;
   to->fields.resize(from.fields.size());
   for (size_t f = 0; f < from.fields.size(); ++f) {
     BatchField& field = to->fields[f];

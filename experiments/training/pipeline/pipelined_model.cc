@@ -138,7 +138,7 @@ class PipelinedModel final : public Model {
     if (after_ < 0) return forwarded;
     examples_[pass] = batch.size;
     RETURN_IF_ERROR(SendTo(after_, {kActivationsStream, activations_++, 0, 0}, forwarded.values));
-    return Forwarded{};
+    return Forwarded{{}, /*targets=*/0, forwarded.weight};
   }
 
   absl::StatusOr<Buffer> Backward(int pass, Buffer gradient, const BucketReady& ready) override {
@@ -168,6 +168,8 @@ class PipelinedModel final : public Model {
   }
 
   absl::Status VisitState(StateVisitor* visitor) override { return model_->VisitState(visitor); }
+  absl::Status VisitFrozen(StateVisitor* visitor) override { return model_->VisitFrozen(visitor); }
+  ModelTraits traits() const override { return model_->traits(); }
   std::map<std::string, std::string> other_names() const override { return model_->other_names(); }
 
  private:
