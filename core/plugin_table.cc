@@ -21,6 +21,14 @@ bool Answers(const PluginInfo& info, const std::string& canonical) {
   return false;
 }
 
+// Takes from `loser` the aliases that `winner` answers to. Returns whether it keeps its name.
+bool GiveWay(const PluginInfo& winner, PluginInfo* loser) {
+  const auto is_taken = [&](const std::string& name) { return Answers(winner, Canonical(name)); };
+  std::vector<std::string>& aliases = loser->facts.aliases;
+  aliases.erase(std::remove_if(aliases.begin(), aliases.end(), is_taken), aliases.end());
+  return !is_taken(loser->facts.name);
+}
+
 }  // namespace
 
 PluginTable& PluginTable::Global() {
@@ -28,16 +36,27 @@ PluginTable& PluginTable::Global() {
   return *table;
 }
 
-void PluginTable::Add(PluginInfo info) {
-  std::vector<std::string> names = info.facts.aliases;
-  names.push_back(info.facts.name);
-  for (const std::string& name : names) {
-    CHECK(Find(info.kind, name) == nullptr)
-        << info.kind << " \"" << name << "\" is registered twice";
-  }
+bool PluginTable::Add(PluginInfo info) {
   std::lock_guard<std::mutex> lock(mutex_);
-  auto& slot = kinds_[info.kind][info.facts.name];
+  auto& plugins = kinds_[info.kind];
+  for (auto other = plugins.begin(); other != plugins.end();) {
+    PluginInfo& present = *other->second;
+    if (info.facts.yields && !present.facts.yields && !GiveWay(present, &info)) return false;
+    if (present.facts.yields && !info.facts.yields && !GiveWay(info, &present)) {
+      other = plugins.erase(other);
+      continue;
+    }
+    std::vector<std::string> names = info.facts.aliases;
+    names.push_back(info.facts.name);
+    for (const std::string& name : names) {
+      CHECK(!Answers(present, Canonical(name)))
+          << info.kind << " \"" << name << "\" is registered twice";
+    }
+    ++other;
+  }
+  auto& slot = plugins[info.facts.name];
   slot = std::make_unique<PluginInfo>(std::move(info));
+  return true;
 }
 
 bool PluginTable::AddAbsent(absl::string_view kind, absl::string_view name, absl::string_view why) {

@@ -53,11 +53,9 @@ class Registry {
   }
 
   void Register(PluginInfo info, Factory factory) {
-    {
-      std::lock_guard<std::mutex> lock(mutex_);
-      factories_[info.facts.name] = std::move(factory);
-    }
-    PluginTable::Global().Add(std::move(info));
+    const std::string name = info.facts.name;
+    std::lock_guard<std::mutex> lock(mutex_);
+    if (PluginTable::Global().Add(std::move(info))) factories_[name] = std::move(factory);
   }
 
   // Makes the product that `ref` names. Returns the errors of PluginTable::Get and ResolvedConfig,
