@@ -16,6 +16,8 @@ starling_test(name = "status_test", deps = [":status"])
 
 starling_library(
     name = "buffer",
+    srcs = ["arena_meter.cc", "buffer.cc"],
+    hdrs = ["arena_meter.h", "buffer.h"],
     visibility = ["//visibility:public"],
     deps = ["//third_party/glog"],
 )

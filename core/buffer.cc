@@ -3,6 +3,8 @@
 #include <cstdlib>
 #include <cstring>
 
+#include "core/arena_meter.h"
+
 namespace starling {
 
 int64_t SizeOf(DType type) {
@@ -57,8 +59,9 @@ Arena::Arena(int64_t count, DType type, Place place) : count_(count), type_(type
   if (place == Place::kVirtual) return;
   const int64_t bytes = (count * SizeOf(type) + kAlignment - 1) / kAlignment * kAlignment;
   if (bytes == 0) return;
-  data_ = {std::aligned_alloc(kAlignment, bytes), std::free};
-  CHECK(data_ != nullptr) << "out of memory: " << bytes << " bytes";
+  void* const memory = std::aligned_alloc(kAlignment, bytes);
+  CHECK(memory != nullptr) << "out of memory: " << bytes << " bytes";
+  data_ = {memory, ArenaMeter::Note(memory, bytes)};
   std::memset(data_.get(), 0, bytes);
 }
 
