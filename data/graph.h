@@ -19,6 +19,7 @@
 
 #include <cstdint>
 #include <memory>
+#include <string>
 #include <vector>
 
 #include "absl/types/span.h"
@@ -47,6 +48,9 @@ class GraphData {
   // examples reach no node of another one. Validation and test data do not change. The result
   // shares features and examples with this data set, and may outlive it.
   virtual std::shared_ptr<const Dataset> Within(std::vector<int32_t> part) const = 0;
+
+  // Returns what users should know of how their graph was read, a sentence each.
+  virtual std::vector<std::string> reading_notes() const { return {}; }
 
   int64_t nodes() const { return static_cast<int64_t>(offsets().size()) - 1; }
 };

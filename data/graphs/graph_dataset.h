@@ -5,6 +5,7 @@
 #include <array>
 #include <cstdint>
 #include <memory>
+#include <string>
 #include <vector>
 
 #include "absl/status/status.h"
@@ -39,6 +40,8 @@ struct GraphContents {
   // How many neighbours of a node are drawn in training, from the examples outwards. -1 stands for
   // all. If it is empty, there are no neighbourhoods.
   std::vector<int64_t> fanout;
+
+  std::vector<std::string> notes;  // GraphData::reading_notes
 };
 
 // Makes the edges of the graph the examples, in place of its nodes. Of ten edges in a row, in
@@ -67,6 +70,7 @@ class GraphDataset final : public Dataset, public GraphData {
   }
   void CopyFeatures(absl::Span<const int32_t> nodes, Buffer rows) const override;
   std::shared_ptr<const Dataset> Within(std::vector<int32_t> part) const override;
+  std::vector<std::string> reading_notes() const override { return contents_->notes; }
 
  private:
   explicit GraphDataset(GraphContents contents);
