@@ -9,6 +9,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -46,6 +47,9 @@ struct TensorInfo {
   int number = 0;
 
   std::vector<int> unit_axes = {};  // Deprecated and unused; see `units`.
+
+  // Whether it is a weight of an output layer. Absent if the model does not say.
+  std::optional<bool> is_output = {};
 };
 
 struct Layout {

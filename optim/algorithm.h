@@ -129,6 +129,13 @@ struct AlgorithmFacts {
   bool groups_as_edges = false;
   int64_t exchange_every = 1;  // a period of the algorithm's own; follow StepInfo::mixes instead
   std::optional<double> eigenvalues_above = {};  // unused: the contraction factor is measured
+
+  // Whether parameter groups hold with it, as they do if the optimizer makes all updates. Set it if
+  // it has its own local rule that honours Worker::param_groups, or bypasses the optimizer.
+  std::optional<bool> takes_param_groups = {};
+  bool TakesParamGroups() const {
+    return takes_param_groups.value_or(!own_local_rule && !solves_layers);
+  }
 };
 
 class Algorithm {

@@ -30,7 +30,12 @@ absl::Status CheckParts(const Engine::Parts& parts) {
     return absl::InvalidArgumentError(absl::StrCat(
         "the algorithm needs the same tensors on all workers: ", facts.needs_same_layout));
   }
-  return absl::OkStatus();
+  if (parts.param_groups.empty()) return absl::OkStatus();
+  if (!facts.TakesParamGroups()) {
+    return absl::InvalidArgumentError("the algorithm takes no parameter groups");
+  }
+  const bool is_stage = worker.layout->inputs > 0 || worker.layout->outputs > 0;
+  return is_stage ? absl::OkStatus() : CheckGroupsMatch(parts.param_groups, *worker.layout);
 }
 
 // Allocates `vector` unless the caller has brought it.
@@ -50,6 +55,7 @@ Engine::Engine(Parts parts)
     : worker_(std::move(parts.worker)),
       x_(parts.x),
       g_(parts.g),
+      param_groups_(std::move(parts.param_groups)),
       optimizer_(std::move(parts.optimizer)),
       algorithm_(std::move(parts.algorithm)) {
   const AlgorithmFacts facts = algorithm_->facts();
@@ -57,6 +63,7 @@ Engine::Engine(Parts parts)
   worker_.id = worker_.comm->rank();
   worker_.count = worker_.comm->size();
   worker_.optimizer = optimizer_.get();
+  worker_.param_groups = param_groups_;
   if (!facts.needs_topology) worker_.topology = nullptr;
 }
 
@@ -66,6 +73,9 @@ absl::StatusOr<std::unique_ptr<Engine>> Engine::Start(Parts parts) {
   RETURN_IF_ERROR(Provide("x", parts.worker, type, &parts.x));
   RETURN_IF_ERROR(Provide("g", parts.worker, type, &parts.g));
   auto engine = absl::WrapUnique(new Engine(std::move(parts)));
+  if (!engine->param_groups_.empty()) {
+    RETURN_IF_ERROR(engine->optimizer_->SetGroups(engine->param_groups_));
+  }
   RETURN_IF_ERROR(engine->algorithm_->Start(engine->worker_, engine->x_, engine->g_));
   return engine;
 }

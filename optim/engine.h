@@ -19,6 +19,7 @@
 
 #include <functional>
 #include <memory>
+#include <vector>
 
 #include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
@@ -27,6 +28,7 @@
 #include "core/state.h"
 #include "optim/algorithm.h"
 #include "optim/optimizer.h"
+#include "optim/param_groups.h"
 #include "optim/take_step.h"
 #include "optim/worker.h"
 
@@ -38,7 +40,7 @@ class Engine {
  public:
   struct Parts {
     // `comm` and `layout` are required, and `topology` if the algorithm needs one. What they point
-    // to must outlive the engine. It fills in `id`, `count` and `optimizer`.
+    // to must outlive the engine. It fills in `id`, `count`, `optimizer` and `param_groups`.
     Worker worker;
 
     std::unique_ptr<Algorithm> algorithm;
@@ -48,6 +50,10 @@ class Engine {
     // that is left out, the communicator allocates zeros of `dtype`.
     Buffer x, g;
     DType dtype = DType::kF32;
+
+    // Tensors with their own learning rate or weight decay. StepInfo::lr / lr() scales every rate.
+    // Each pattern must match a tensor, unless the layout is that of a pipeline stage.
+    std::vector<ParamGroup> param_groups = {};
   };
 
   // Starts the algorithm and its optimizer. INVALID_ARGUMENT names a part that is missing or does
@@ -97,6 +103,7 @@ class Engine {
 
   Worker worker_;
   Buffer x_, g_;
+  const std::vector<ParamGroup> param_groups_;
   std::unique_ptr<Optimizer> optimizer_;
   std::unique_ptr<Algorithm> algorithm_;  // destroyed first: it uses the optimizer
   bool needs_gradients_ = true;

@@ -18,6 +18,7 @@
 #include "core/buffer.h"
 #include "core/layout.h"
 #include "core/state.h"
+#include "optim/param_groups.h"
 
 namespace starling {
 
@@ -53,6 +54,16 @@ class Optimizer {
   // Returns a sentence about how the tensors of `layout` are treated, or nothing if the rule is the
   // same for all of them. Users read it before their run begins.
   virtual std::string Note(const Layout&) const { return ""; }
+
+  // Gives tensors their own learning rate and weight decay, from the next Start on. A group's rate
+  // in a step is UpdateArgs::lr times its LrFactor. An optimizer that does not override this is
+  // refused for runs with groups.
+  virtual absl::Status SetGroups(absl::Span<const ParamGroup> groups) {
+    if (groups.empty()) return absl::OkStatus();
+    return absl::InvalidArgumentError(
+        "the optimizer takes no parameter groups; derive it from FusedOptimizer, or override "
+        "Optimizer::SetGroups");
+  }
 
   // Allocates the state for parameters of this layout, type and place, and sets it to zero. A
   // second call resets it. `layout` must outlive the optimizer.

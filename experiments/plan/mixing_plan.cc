@@ -9,12 +9,28 @@
 #include "experiments/plan/pipeline/stages.h"
 
 namespace starling {
+namespace {
+
+std::vector<ParamGroup> ParamGroupsOf(const Experiment& config) {
+  std::vector<ParamGroup> groups;
+  for (const Experiment::ParamGroup& given : config.param_group()) {
+    ParamGroup& group = groups.emplace_back();
+    group.match.assign(given.match().begin(), given.match().end());
+    if (given.has_lr()) group.lr = given.lr();
+    if (given.has_lr_factor()) group.lr_factor = given.lr_factor();
+    if (given.has_weight_decay()) group.weight_decay = given.weight_decay();
+  }
+  return groups;
+}
+
+}  // namespace
 
 absl::Status PlanExchanges(const Experiment& config, const TextLocations& locations,
                            MixingPlan* plan) {
   plan->config = config;
   plan->dtype = config.train().dtype() == Train::F64 ? DType::kF64 : DType::kF32;
   plan->precision = PrecisionOf(config.mixing());
+  plan->param_groups = ParamGroupsOf(config);
   ASSIGN_OR_RETURN(plan->facts, WithField(locations, "algorithm", FactsOf(config.algorithm())));
   if (plan->facts.needs_topology) {
     auto topology = MakePlugin<Topology>(config.topology(), TopologyContextOf(config), locations);
@@ -97,6 +113,7 @@ absl::StatusOr<Engine::Parts> EnginePartsOf(const MixingPlan& plan, Communicator
   parts.worker = WorkerOf(plan, comm);
   parts.worker.layout = layout;
   parts.dtype = plan.dtype;
+  parts.param_groups = plan.param_groups;
   ASSIGN_OR_RETURN(parts.optimizer, MakePlugin<Optimizer>(plan.config.optimizer(), {}, {}));
   ASSIGN_OR_RETURN(parts.algorithm, MakePlugin<Algorithm>(plan.config.algorithm(), {}, {}));
   return parts;

@@ -53,6 +53,8 @@ struct MixingPlan {
   std::optional<double> disagreement_growth;
 
   std::vector<std::string> notes;  // what the user should know before the run starts
+
+  std::vector<ParamGroup> param_groups;  // from PlanExchanges
 };
 
 // The two halves of planning, which are apart because a run's length may follow from its data.

@@ -202,6 +202,29 @@ absl::Status TryStartingWeights(Model* model, const TextLocations& locations, Pl
   return absl::OkStatus();
 }
 
+// Checks the parameter groups against the whole model and the optimizer, and notes what they hold.
+absl::Status TryParamGroups(Optimizer* optimizer, const TextLocations& locations, Plan* plan) {
+  if (plan->param_groups.empty()) return absl::OkStatus();
+  std::unique_ptr<Model> whole;
+  if (StagesOf(plan->config) > 1) {
+    ASSIGN_OR_RETURN(whole, MakeWholeModel(*plan, locations));
+  }
+  const Layout& layout = whole == nullptr ? plan->layout : whole->layout();
+  absl::Status status =
+      WithContext(optimizer->SetGroups(plan->param_groups),
+                  absl::StrCat("optimizer \"", plan->config.optimizer().name(), "\""));
+  std::string field = "optimizer";
+  if (status.ok()) {
+    status = CheckGroupsMatch(plan->param_groups, layout);
+    field = std::string(status.message().substr(0, status.message().find('.')));
+  }
+  if (!status.ok()) return ProblemsStatus({{field, std::string(status.message())}}, locations);
+  for (std::string& note : DescribeGroups(plan->param_groups, layout)) {
+    plan->notes.push_back(std::move(note));
+  }
+  return absl::OkStatus();
+}
+
 // Notes how much memory compressed mixing takes (optim/known_copies.h), if that is much.
 void AddNoteOnCopies(Plan* plan) {
   if (plan->compressor == nullptr || plan->topology == nullptr) return;
@@ -231,6 +254,9 @@ absl::StatusOr<std::unique_ptr<Plan>> MakePlan(const Experiment& config,
   ASSIGN_OR_RETURN(plan->dataset, WithField(locations, "dataset", SharedDataset(config)));
   ASSIGN_OR_RETURN(plan->assignment,
                    WithField(locations, Partition::kKind, AssignExamples(config, *plan->dataset)));
+  if (const GraphData* graph = plan->dataset->graph()) {
+    for (std::string& note : graph->reading_notes()) plan->notes.push_back(std::move(note));
+  }
   RunSetup setup(config, plan->facts);
   setup.whole_graph = plan->reads_together();
   RETURN_IF_ERROR(RefuseConflicts(setup, locations));
@@ -266,6 +292,7 @@ absl::StatusOr<std::unique_ptr<Plan>> MakePlan(const Experiment& config,
   if (train.has_init_from()) {
     RETURN_IF_ERROR(TryStartingWeights(parts.evaluated(), locations, plan.get()));
   }
+  RETURN_IF_ERROR(TryParamGroups(parts.optimizer.get(), locations, plan.get()));
   if (std::string note = parts.optimizer->Note(plan->layout); !note.empty()) {
     plan->notes.push_back(std::move(note));
   }

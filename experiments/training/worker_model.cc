@@ -59,6 +59,8 @@ Engine::Parts WorkerModel::TakeEngineParts(const MixingPlan& plan) {
   engine.x = x;
   engine.g = g;
   engine.dtype = plan.dtype;
+  // A simulation of time alone may have another model's layout, and updates nothing.
+  if (x.place != Place::kVirtual) engine.param_groups = plan.param_groups;
   return engine;
 }
 

@@ -11,6 +11,19 @@
 
 namespace starling {
 
+absl::Status FusedOptimizer::SetGroups(absl::Span<const ParamGroup> groups) {
+  RETURN_IF_ERROR(CheckGroupValues(groups, lr()));
+  for (const ParamGroup& group : groups) {
+    if (group.weight_decay > 0.0 && !settings_.has_weight_decay && settings_.weight_decay == 0) {
+      return absl::InvalidArgumentError(
+          "a parameter group has weight_decay, and the optimizer has none; if its RunPass applies "
+          "weight decay, set Settings::has_weight_decay");
+    }
+  }
+  groups_.assign(groups.begin(), groups.end());
+  return absl::OkStatus();
+}
+
 absl::Status FusedOptimizer::Start(const Layout& layout, DType type, Place place) {
   if (type != DType::kF32 && type != DType::kF64) {
     return absl::InvalidArgumentError(
@@ -26,12 +39,16 @@ absl::Status FusedOptimizer::Start(const Layout& layout, DType type, Place place
   segments_.clear();
   for (const TensorInfo& tensor : layout.tensors) {
     const bool decays = tensor.decay || settings_.decay_all;
-    const double weight_decay = decays ? settings_.weight_decay : 0;
-    if (!segments_.empty() && segments_.back().weight_decay == weight_decay) continue;
+    const ParamGroup* group = GroupOf(groups_, tensor.name);
+    double weight_decay = decays ? settings_.weight_decay : 0;
+    if (group != nullptr) weight_decay = group->weight_decay.value_or(weight_decay);
+    const double lr_factor = LrFactor(group, lr());
     if (!segments_.empty()) {
-      segments_.back().range.count = tensor.offset - segments_.back().range.offset;
+      Segment& last = segments_.back();
+      if (last.weight_decay == weight_decay && last.lr_factor == lr_factor) continue;
+      last.range.count = tensor.offset - last.range.offset;
     }
-    segments_.push_back({{tensor.offset, layout.size - tensor.offset}, weight_decay});
+    segments_.push_back({{tensor.offset, layout.size - tensor.offset}, weight_decay, lr_factor});
   }
   return absl::OkStatus();
 }
@@ -53,7 +70,7 @@ absl::Status FusedOptimizer::Update(const UpdateArgs& args) {
     const int64_t from = std::max(begin, s->range.offset);
     const int64_t to = std::min(end, s->range.offset + s->range.count);
     pass.range = {from - begin, to - from};
-    RunPass(pass, args.lr, s->weight_decay);
+    RunPass(pass, args.lr * s->lr_factor, s->weight_decay);
   }
   return absl::OkStatus();
 }

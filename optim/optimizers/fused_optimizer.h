@@ -10,8 +10,8 @@
 //   };
 //
 // Weight decay spares biases and norms, whose TensorInfo::decay is false, unless `decay_all` is
-// set. It is a constant of a pass, so there is one pass for each run of adjacent tensors of equal
-// decay.
+// set. Parameter groups override it and the learning rate. Both are constants of a pass, so there
+// is one pass for each run of adjacent tensors that agree in them.
 #ifndef OPTIM_OPTIMIZERS_FUSED_OPTIMIZER_H_
 #define OPTIM_OPTIMIZERS_FUSED_OPTIMIZER_H_
 
@@ -33,6 +33,8 @@ class FusedOptimizer : public Optimizer {
  public:
   double lr() const final { return settings_.lr; }
 
+  absl::Status SetGroups(absl::Span<const ParamGroup> groups) override;
+
   // Returns INVALID_ARGUMENT unless `type` is F32 or F64.
   absl::Status Start(const Layout& layout, DType type, Place place) final;
 
@@ -49,12 +51,14 @@ class FusedOptimizer : public Optimizer {
     double lr = 0;
     double weight_decay = 0;
     bool decay_all = false;
+    bool has_weight_decay =
+        false;  // whether RunPass heeds its weight_decay, even if that is 0 here
   };
 
   // Returns the settings of a resolved config that has these fields.
   template <typename Config>
   static Settings SettingsOf(const Config& config) {
-    return {config.lr(), config.weight_decay(), config.decay_all()};
+    return {config.lr(), config.weight_decay(), config.decay_all(), /*has_weight_decay=*/true};
   }
 
   FusedOptimizer(const Settings& settings, std::vector<std::string> state_names)
@@ -64,10 +68,11 @@ class FusedOptimizer : public Optimizer {
   int64_t step() const { return step_; }
 
  private:
-  // Adjacent tensors of equal weight decay.
+  // Adjacent tensors of equal weight decay and learning rate.
   struct Segment {
     Range range;
     double weight_decay;
+    double lr_factor;
   };
 
   // Runs the rule over `pass`, whose states are in the order of `state_names`.
@@ -75,6 +80,7 @@ class FusedOptimizer : public Optimizer {
 
   const Settings settings_;
   const std::vector<std::string> state_names_;
+  std::vector<ParamGroup> groups_;
   std::vector<Arena> state_;
   std::vector<Segment> segments_;  // in order; they cover the layout
   int64_t size_ = 0;               // of the layout

@@ -23,11 +23,12 @@ absl::StatusOr<LinearWarmup> LinearWarmup::Create(const Warmup& config,
     }
     steps = std::llround(config.epochs() * static_cast<double>(context.steps_per_epoch));
   }
-  return LinearWarmup(steps, config.factor());
+  return LinearWarmup(steps, config.factor(), config.exact_start());
 }
 
 double LinearWarmup::Factor(int64_t step) const {
-  return factor_ + (1 - factor_) * static_cast<double>(step + 1) / static_cast<double>(steps_);
+  const int64_t done = exact_start_ ? step : step + 1;
+  return factor_ + (1 - factor_) * static_cast<double>(done) / static_cast<double>(steps_);
 }
 
 }  // namespace starling

@@ -3,8 +3,8 @@
 //
 //   factor(t) = f + (1 - f) (t + 1) / w     for the steps t = 0 ... w - 1
 //
-// Step w - 1 is thus the first with the full learning rate. The schedule's own factor counts only
-// after the warm-up. The two are not multiplied.
+// Step w - 1 is thus the first with the full learning rate. With `exact_start`, t takes the place
+// of t + 1. The schedule's own factor counts only after the warm-up. The two are not multiplied.
 #ifndef OPTIM_SCHEDULES_WARMUP_H_
 #define OPTIM_SCHEDULES_WARMUP_H_
 
@@ -30,10 +30,12 @@ class LinearWarmup {
   double Factor(int64_t step) const;
 
  private:
-  LinearWarmup(int64_t steps, double factor) : steps_(steps), factor_(factor) {}
+  LinearWarmup(int64_t steps, double factor, bool exact_start)
+      : steps_(steps), factor_(factor), exact_start_(exact_start) {}
 
   int64_t steps_;
   double factor_;
+  bool exact_start_;
 };
 
 }  // namespace starling

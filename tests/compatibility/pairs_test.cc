@@ -137,6 +137,7 @@ std::vector<Sample> Options() {
         R"(dataset={name: "block_model" config { size: 10 fanout: [2, 2] }})",
         R"(partition={name: "random_nodes" config { whole_graph: true }})"}},
       {{F::kStatefulOptimizer}, {R"(optimizer={name: "adam"})"}},
+      {{F::kParamGroups}, {R"(param_group={match: "*" lr_factor: 0.5 weight_decay: 0.1})"}},
       {{F::kHostOnlyOptimizer, F::kStatefulOptimizer}, {R"(optimizer={name: "muon"})"}},
   };
 }

@@ -167,6 +167,12 @@ constexpr Conflict kConflicts[] = {
        return Of("mixing.every_steps", " is ", s.config.mixing().every_steps(), "; ",
                  TheAlgorithm(s), " needs weights that are equal in all steps: it must be 1");
      }},
+    {F::kParamGroups, F::kNoParamGroups,
+     [](S s) {
+       return Problem{"param_group[0]",
+                      absl::StrCat("param_group: ", TheAlgorithm(s),
+                                   " updates all parameters by a rule of its own; leave it out")};
+     }},
     // An algorithm that solves for layers drops the optimizer, with a note.
     {F::kStatefulOptimizer, F::kOwnLocalRule,
      [](S s) {

@@ -70,6 +70,7 @@ constexpr FeatureInfo kFeatures[] = {
     {F::kWholeGraph, kOption, "partition whole_graph", [](S s) { return s.whole_graph; }},
     {F::kStatefulOptimizer, kOption, "optimizers other than plain sgd",
      [](S s) { return !s.plain_optimizer; }},
+    {F::kParamGroups, kOption, "param_group", [](S s) { return s.config.param_group_size() > 0; }},
 
     {F::kRank0Writes, kTrait, "backends mpi and nccl",
      [](S s) { return s.backend.writes_at_rank_0; }},
@@ -109,6 +110,8 @@ constexpr FeatureInfo kFeatures[] = {
      [](S s) { return !s.algorithm.needs_same_layout.empty(); }},
     {F::kOwnMessages, kAlgorithm, "sends no plain vectors",
      [](S s) { return s.algorithm.exchange.bytes != nullptr; }},
+    {F::kNoParamGroups, kAlgorithm, "bypasses the optimizer",
+     [](S s) { return !s.algorithm.TakesParamGroups(); }},
 };
 
 constexpr bool FollowsTheEnum() {

@@ -65,6 +65,7 @@ enum class Feature {
   kClipPerBucket,
   kWholeGraph,
   kStatefulOptimizer,
+  kParamGroups,
 
   // Traits of the backend, the data, the model and the optimizer.
   kRank0Writes,
@@ -89,6 +90,7 @@ enum class Feature {
   kHostOnlyAlgorithm,
   kNeedsSameLayout,
   kOwnMessages,
+  kNoParamGroups,
 
   kCount
 };

@@ -58,6 +58,14 @@ constexpr FieldChange kChanges[] = {
     {3, kAdded, "LocalSgdConfig.average_parameters", "false"},
     {3, kAdded, "Mixing.at_interval_start", "false"},
     {3, kAdded, "TensorFileConfig.labels_as_given", "false"},
+
+    {3, kAdded, "Experiment.ParamGroup.lr", ""},
+    {3, kAdded, "Experiment.ParamGroup.lr_factor", ""},
+    {3, kAdded, "Experiment.ParamGroup.match", ""},
+    {3, kAdded, "Experiment.ParamGroup.weight_decay", ""},
+    {3, kAdded, "Experiment.param_group", ""},
+    {3, kAdded, "MuonConfig.output_by_order", "true"},
+    {3, kAdded, "Warmup.exact_start", "false"},
 };
 
 }  // namespace

@@ -8,13 +8,14 @@
 //
 // Lin, Karimireddy, Stich, Jaggi, "Quasi-global momentum: accelerating decentralized deep learning
 // on heterogeneous data", ICML 2021, algorithm 1 (QG-DSGDm, QG-DSGDm-N). Where lr is 0 the quotient
-// means nothing, and m stays.
+// means nothing, and m stays. With parameter groups, lr is each tensor's own.
 //
 // When workers leave or return, m begins anew with 0: what mixing with others has put into it sums
 // to zero over all who took part, not over those who are there.
 //
 // Traffic: the mixer's, one vector per step that mixes. State: m.
 #include <memory>
+#include <vector>
 
 #include "core/device/arena.h"
 #include "core/ops/ops.h"
@@ -26,6 +27,35 @@
 
 namespace starling {
 namespace {
+
+// Adjacent tensors of a bucket that share a learning rate.
+struct Piece {
+  Range range;  // within the bucket
+  double lr_factor;
+
+  Buffer Of(Buffer bucket) const { return bucket.Slice(range.offset, range.count); }
+};
+
+std::vector<std::vector<Piece>> PiecesOf(const Worker& worker) {
+  const Layout& layout = *worker.layout;
+  std::vector<std::vector<Piece>> by_bucket;
+  auto tensor = layout.tensors.begin();
+  for (const Range& bucket : layout.buckets) {
+    std::vector<Piece> pieces = {{{0, bucket.count}, 1}};
+    const int64_t end = bucket.offset + bucket.count;
+    for (; tensor != layout.tensors.end() && tensor->offset < end; ++tensor) {
+      const double factor =
+          LrFactor(GroupOf(worker.param_groups, tensor->name), worker.optimizer->lr());
+      Piece& last = pieces.back();
+      if (factor == last.lr_factor) continue;
+      last.range.count = tensor->offset - bucket.offset - last.range.offset;
+      if (last.range.count == 0) pieces.pop_back();
+      pieces.push_back({{tensor->offset - bucket.offset, end - tensor->offset}, factor});
+    }
+    by_bucket.push_back(pieces);
+  }
+  return by_bucket;
+}
 
 class QgDsgdm final : public AlgorithmBase {
  public:
@@ -42,12 +72,14 @@ class QgDsgdm final : public AlgorithmBase {
     facts.exchange = {Moment::kBucketReady, Moment::kStepEnd};
     facts.takes_membership = true;
     facts.own_local_rule = true;
+    facts.takes_param_groups = true;
     return facts;
   }
 
   absl::Status Start(const Worker& worker, Buffer x, Buffer g) override {
     ASSIGN_OR_RETURN(mixer_, Mixer::Create(worker, x.type));
     ASSIGN_OR_RETURN(momentum_, MakeArena(x.count, x.type, x.place));
+    pieces_ = PiecesOf(worker);
     return AlgorithmBase::Start(worker, x, g);
   }
 
@@ -59,7 +91,11 @@ class QgDsgdm final : public AlgorithmBase {
     ops::Axpy(beta_ * (nesterov_ ? beta_ / factor : 1), m(b), update.gradient);
     update.lr *= factor;
     // m takes in x now, and gives back x' at the end of the step.
-    if (info.lr != 0) ops::WeightedSum({{mu_, m(b)}, {Gain(info), x(b)}}, m(b));
+    for (const Piece& piece : pieces_[b]) {
+      const double lr = info.lr * piece.lr_factor;
+      if (lr == 0) continue;
+      ops::WeightedSum({{mu_, piece.Of(m(b))}, {Gain(lr), piece.Of(x(b))}}, piece.Of(m(b)));
+    }
     if (info.mixes) update.copy_to = mixer_->outgoing(b);
     RETURN_IF_ERROR(worker().optimizer->Update(update));
     return info.mixes ? mixer_->Begin(info.round, b, {update.copy_to}) : absl::OkStatus();
@@ -68,7 +104,10 @@ class QgDsgdm final : public AlgorithmBase {
   absl::Status OnStepEnd(const StepInfo& info) override {
     for (int b = 0; b < buckets(); ++b) {
       if (info.mixes) RETURN_IF_ERROR(mixer_->Mix(b, x(b)));
-      if (info.lr != 0) ops::Axpy(-Gain(info), x(b), m(b));
+      for (const Piece& piece : pieces_[b]) {
+        const double lr = info.lr * piece.lr_factor;
+        if (lr != 0) ops::Axpy(-Gain(lr), piece.Of(x(b)), piece.Of(m(b)));
+      }
     }
     return absl::OkStatus();
   }
@@ -85,12 +124,13 @@ class QgDsgdm final : public AlgorithmBase {
 
  private:
   Buffer m(int bucket) const { return Part(momentum_.buffer(), bucket); }
-  double Gain(const StepInfo& info) const { return (1 - mu_) / info.lr; }
+  double Gain(double lr) const { return (1 - mu_) / lr; }
 
   const double beta_, mu_;
   const bool nesterov_;
   std::unique_ptr<Mixer> mixer_;
   Arena momentum_;
+  std::vector<std::vector<Piece>> pieces_;  // by bucket
 };
 
 STARLING_REGISTER_PLUGIN(Algorithm, QgDsgdm, QgDsgdmConfig,

@@ -50,6 +50,7 @@ class SlowMo final : public AlgorithmBase {
     facts.usual_every_steps = "48";
     facts.state_is_shared = true;
     facts.own_local_rule = true;
+    facts.takes_param_groups = true;  // A group's constant factor on lr cancels in lr u.
     return facts;
   }
 

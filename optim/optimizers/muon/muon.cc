@@ -120,6 +120,12 @@ class Muon final : public Optimizer {
                         spared.empty() ? "" : ", such as ", absl::StrJoin(spared, ", "));
   }
 
+  absl::Status SetGroups(absl::Span<const ParamGroup> groups) override {
+    RETURN_IF_ERROR(CheckGroupValues(groups, lr()));
+    groups_.assign(groups.begin(), groups.end());
+    return WithContext(rest_->SetGroups(groups), "rest");
+  }
+
   absl::Status Start(const Layout& layout, DType type, Place place) override {
     if (place == Place::kDevice) {
       return absl::InvalidArgumentError(
@@ -136,7 +142,11 @@ class Muon final : public Optimizer {
       const Range range{tensor.offset, end - tensor.offset};
       if (IsMuons(tensor, layout)) {
         const int64_t rows = tensor.shape[0], columns = tensor.count / rows;
-        parts_.push_back({range, /*rest_offset=*/0, rows, columns, tensor.decay});
+        const ParamGroup* group = GroupOf(groups_, tensor.name);
+        double weight_decay = tensor.decay ? config_.weight_decay() : 0;
+        if (group != nullptr) weight_decay = group->weight_decay.value_or(weight_decay);
+        parts_.push_back(
+            {range, /*rest_offset=*/0, rows, columns, weight_decay, LrFactor(group, lr())});
         most_elements = std::max(most_elements, tensor.count);
         longest_side = std::max(longest_side, std::min(rows, columns));
         continue;
@@ -175,6 +185,7 @@ class Muon final : public Optimizer {
       for (const Source& source : args.mix) mix_.push_back({source.weight, cut(source.values)});
       own.mix = mix_;
       if (part->rows > 0) {
+        own.lr *= part->lr_factor;
         UpdateMatrix(*part, own);
         continue;
       }
@@ -198,17 +209,21 @@ class Muon final : public Optimizer {
     int64_t rest_offset = 0;  // where tensors of the rest begin in the rest's layout
     int64_t rows = 0;         // 0 for the rest
     int64_t columns = 0;
-    bool decays = false;
+    double weight_decay = 0;
+    double lr_factor = 1;
   };
 
-  // Returns whether Muon updates the tensor itself. The output layer stands first in the layout,
-  // because the backward pass completes its gradients first. A stage that hands on what it computes
-  // has none.
+  // If the model does not say, the output layer stands first in the layout, because the backward
+  // pass completes its gradients first. A stage that hands on what it computes has none.
+  bool IsOutput(const TensorInfo& tensor, const Layout& layout) const {
+    if (tensor.is_output && !config_.output_by_order()) return *tensor.is_output;
+    return layout.outputs == 0 && LayerOf(tensor.name) == LayerOf(layout.tensors[0].name);
+  }
+
+  // Returns whether Muon updates the tensor itself.
   bool IsMuons(const TensorInfo& tensor, const Layout& layout) const {
     if (tensor.shape.size() < 2 || tensor.count == 0) return false;
-    const bool is_output =
-        layout.outputs == 0 && LayerOf(tensor.name) == LayerOf(layout.tensors[0].name);
-    if (is_output && config_.spare_output()) return false;
+    if (config_.spare_output() && IsOutput(tensor, layout)) return false;
     return std::none_of(
         config_.spare().begin(), config_.spare().end(),
         [&](const std::string& pattern) { return Describes(pattern, tensor.name); });
@@ -234,13 +249,14 @@ class Muon final : public Optimizer {
     newton_schulz_.Run(direction, part.rows, part.columns);
 
     if (!args.mix.empty()) ops::WeightedSum(args.mix, args.x);
-    if (part.decays) ops::Scale(1 - args.lr * config_.weight_decay(), x);
+    if (part.weight_decay != 0) ops::Scale(1 - args.lr * part.weight_decay, x);
     ops::Axpy(-args.lr * std::sqrt(is_muloco ? shape : std::max(1.0, shape)), direction, x);
     if (args.copy_to.count > 0) ops::Convert(args.x, args.copy_to);
   }
 
   const MuonConfig config_;
   const std::unique_ptr<Optimizer> rest_;
+  std::vector<ParamGroup> groups_;
   Layout rest_layout_;       // of the tensors that `rest_` updates
   std::vector<Part> parts_;  // in order; they cover the layout
   NewtonSchulz newton_schulz_;
