@@ -131,15 +131,11 @@ class Filler final : public StateVisitor {
 
 absl::StatusOr<std::vector<std::string>> LoadStartingWeights(const std::string& path, Model* model,
                                                              Buffer x) {
-  std::vector<std::unique_ptr<SafetensorsFile>> files;
+  const auto files = OpenSafetensorsParts(UserPath(path));
+  if (!files.ok()) return absl::InvalidArgumentError(files.status().message());
   std::vector<Arena> turned;
   TensorMap tensors;
-  for (const std::string& part : AllSafetensorsParts(UserPath(path))) {
-    auto file = SafetensorsFile::Open(part);
-    if (!file.ok()) return absl::InvalidArgumentError(file.status().message());
-    tensors.insert((*file)->tensors().begin(), (*file)->tensors().end());
-    files.push_back(*std::move(file));
-  }
+  for (const auto& file : *files) tensors.insert(file->tensors().begin(), file->tensors().end());
   tensors = AsInModel(std::move(tensors), model->layout(), &turned);
   Filler filler(&tensors, model->other_names());
   HostState host(&filler);

@@ -32,7 +32,11 @@ starling_test(
     deps = [":file_io", ":python_sources", ":test_files", "//core:status"],
 )
 
-starling_library(name = "safetensors_parts", visibility = ["//visibility:public"])
+starling_library(
+    name = "safetensors_parts",
+    visibility = ["//visibility:public"],
+    deps = [":safetensors", "//core:status"],
+)
 
 starling_test(name = "safetensors_parts_test", deps = [":safetensors_parts"])
 

@@ -1,5 +1,7 @@
 #include "core/files/safetensors.h"
 
+#include <sys/mman.h>
+
 #include <algorithm>
 #include <cstring>
 #include <optional>
@@ -269,6 +271,20 @@ ShapedBuffer SafetensorsFile::ValuesAt(int64_t offset, std::vector<int64_t> shap
 uint64_t SafetensorsFile::checksum() const {
   Crc64 crc;
   crc.Add(bytes_);
+  return crc.value();
+}
+
+void SafetensorsFile::ReleasePages() const {
+  madvise(const_cast<char*>(bytes_.data()), bytes_.size(), MADV_DONTNEED);
+}
+
+uint64_t SafetensorsFile::ChecksumAndRelease() const {
+  constexpr size_t kPiece = 4 << 20;
+  Crc64 crc;
+  for (size_t begin = 0; begin < bytes_.size(); begin += kPiece) {
+    crc.Add(bytes_.substr(begin, kPiece));
+    ReleasePages();
+  }
   return crc.value();
 }
 

@@ -67,6 +67,11 @@ class SafetensorsFile {
 
   uint64_t checksum() const;  // CRC-64 of the whole file, which is read for it
 
+  // What has been read of a mapped file counts as this process's memory. These give it back, the
+  // second one piece by piece while it reads. Values stay valid, but lose what was written to them.
+  void ReleasePages() const;
+  uint64_t ChecksumAndRelease() const;
+
  private:
   explicit SafetensorsFile(std::unique_ptr<MappedFile> mapping)
       : mapping_(std::move(mapping)), bytes_(mapping_->bytes()) {}

@@ -30,9 +30,10 @@ enum class Purpose : uint32_t {
   kSynthetic = 7,  // generated data
   kCompression = 8,
   kTest = 9,
-  kCompute = 10,    // how long a simulated worker computes
-  kSweep = 11,      // which values a random search tries
-  kPlacement = 12,  // which worker has which stage
+  kCompute = 10,      // how long a simulated worker computes
+  kSweep = 11,        // which values a random search tries
+  kPlacement = 12,    // which worker has which stage
+  kMeasurement = 20,  // sketches of models, and the examples that a sample has
 };
 
 // Returns the 64-bit name of a stream. Use worker 0 and step 0 for what is shared by all.

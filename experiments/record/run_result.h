@@ -28,6 +28,14 @@ struct Evaluation {
   std::vector<double> worker_loss, worker_accuracy;
   bool of_replicas = false;
 
+  // Present if the workers' own models were not all evaluated on the whole split: each of `workers`
+  // was on the same `examples`.
+  struct Sample {
+    int64_t examples = 0, of_examples = 0;
+    int of_workers = 0;
+  };
+  std::optional<Sample> sample;
+
   // Returns what a target other than a loss is compared with: the accuracy or, if edges are
   // predicted, the mean reciprocal rank. NaN if there is neither.
   double score() const { return accuracy.value_or(mrr.value_or(std::nan(""))); }
@@ -54,6 +62,20 @@ struct SlowestWorker {
 struct LinkBytes {
   int from = 0, to = 0;
   int64_t bytes = 0;
+};
+
+// The bytes that workers send beside the messages of their method.
+struct OverheadBytes {
+  int64_t measurement = 0;  // consensus distances and evaluations
+  int64_t checkpoints = 0;
+  int64_t control = 0;  // reports, agreements, state for returning workers, protocol headers
+
+  int64_t total() const { return measurement + checkpoints + control; }
+  void Add(const OverheadBytes& other) {
+    measurement += other.measurement;
+    checkpoints += other.checkpoints;
+    control += other.control;
+  }
 };
 
 // Where the time of steps went. All means are taken over steps and workers.
@@ -90,6 +112,7 @@ struct RunResult {
   Evaluation test;
   uint64_t state_digest = 0;  // of the state of all workers at the end
   TimeSplit time;
+  OverheadBytes overhead;  // the sums over all workers
 };
 
 }  // namespace starling

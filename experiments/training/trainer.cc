@@ -149,7 +149,8 @@ absl::Status Trainer::Measure(int64_t steps_done) {
 absl::StatusOr<std::optional<Evaluation>> Trainer::Evaluate(int64_t steps_done, Split split) {
   RETURN_IF_ERROR(Measure(steps_done));
   const Train& train = plan_->config.train();
-  ASSIGN_OR_RETURN(auto evaluation, evaluator_->Evaluate(split, train.evaluate_each_worker()));
+  ASSIGN_OR_RETURN(auto evaluation, evaluator_->Evaluate(split, !train.has_evaluate_each_worker() ||
+                                                                    train.evaluate_each_worker()));
   if (evaluation && (split == Split::kTest || train.validation_bleu())) {
     ASSIGN_OR_RETURN(evaluation->bleu, evaluator_->Bleu(split));
   }

@@ -58,6 +58,10 @@ constexpr FieldChange kChanges[] = {
     {3, kAdded, "LocalSgdConfig.average_parameters", "false"},
     {3, kAdded, "Mixing.at_interval_start", "false"},
     {3, kAdded, "TensorFileConfig.labels_as_given", "false"},
+    {3, kAdded, "Checkpoint.all_reduce_average", "true"},
+    {3, kAdded, "Train.eval_batch_size", "0"},
+    {3, kAdded, "Train.exact_consensus", "true"},
+    {3, kNewDefault, "Train.evaluate_each_worker", "true"},
 
     {3, kAdded, "Experiment.ParamGroup.lr", ""},
     {3, kAdded, "Experiment.ParamGroup.lr_factor", ""},

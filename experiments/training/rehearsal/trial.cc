@@ -31,7 +31,10 @@ bool EvaluatesOneAlone(const Plan& plan, Split split) {
     }
     return false;
   };
-  if (plan.config.train().evaluate_each_worker() && has_one(0, size)) return true;
+  if ((!plan.config.train().has_evaluate_each_worker() ||
+       plan.config.train().evaluate_each_worker()) &&
+      has_one(0, size))
+    return true;
   for (int64_t worker = 0; worker < workers; ++worker) {
     if (has_one(size * worker / workers, size * (worker + 1) / workers)) return true;
   }
