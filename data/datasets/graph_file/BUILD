@@ -15,15 +15,25 @@ plugin_library(
         "//third_party/gtest",
     ],
     deps = [
+        ":graph_arrays",
         ":graph_tables",
         ":node_arrays",
         "//core:buffer",
         "//core:status",
         "//core/files:safetensors",
         "//data:data_directory",
-        "//data/formats:array_store",
         "//data/graphs:adjacency",
         "//data/graphs:graph_dataset",
+    ],
+)
+
+starling_library(
+    name = "graph_arrays",
+    deps = [
+        "//core:status",
+        "//core/files:safetensors",
+        "//data/formats:array_store",
+        "//data/formats:npy",
     ],
 )
 

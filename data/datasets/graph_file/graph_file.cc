@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <cstdint>
 #include <filesystem>
-#include <initializer_list>
 #include <memory>
 #include <string>
 #include <system_error>
@@ -21,24 +20,47 @@
 #include "core/status.h"
 #include "data/data_directory.h"
 #include "data/dataset.h"
+#include "data/datasets/graph_file/graph_arrays.h"
 #include "data/datasets/graph_file/graph_file.pb.h"
 #include "data/datasets/graph_file/graph_tables.h"
 #include "data/datasets/graph_file/node_arrays.h"
-#include "data/formats/array_store.h"
 #include "data/graphs/adjacency.h"
 #include "data/graphs/graph_dataset.h"
 
 namespace starling {
 namespace {
 
-// What each array may be called. Others than the first are names in PyTorch Geometric, DGL and OGB.
-using Names = std::initializer_list<absl::string_view>;
-constexpr Names kFeatures = {"x", "node_feat", "feat"};
-constexpr Names kClasses = {"y", "label"};
-constexpr Names kExamples[] = {{"train", "train_mask"},
-                               {"validation", "valid", "val", "valid_mask", "val_mask"},
-                               {"test", "test_mask"}};
-constexpr Names kOthers[] = {{}, {"validation_others"}, {"test_others"}};
+using Names = GraphArrays::Names;
+
+// What each array may be called. Others than the first are names in PyTorch Geometric, DGL, OGB and
+// the scripts of papers.
+struct Vocabulary {
+  explicit Vocabulary(bool more_names) {
+    if (!more_names) return;
+    features.insert(features.end(), {"features", "feats", "node_features"});
+    more_classes = {"labels", "node_label", "node_labels"};
+    const Names splits[] = {{"train"}, {"validation", "valid", "val"}, {"test"}};
+    for (int split = 0; split < 3; ++split) {
+      for (const std::string& word : splits[split]) {
+        for (const char* ending : {"_idx", "_index", "_indices", "_ids", "_nid", "_mask"}) {
+          examples[split].push_back(word + ending);
+        }
+        examples[split].push_back("idx_" + word);
+      }
+    }
+  }
+
+  Names features = {"x", "node_feat", "feat"};
+  Names classes = {"y", "label"};
+  Names more_classes;  // passed over if the splits hold edges
+  Names examples[3] = {{"train", "train_mask"},
+                       {"validation", "valid", "val", "valid_mask", "val_mask"},
+                       {"test", "test_mask"}};
+  Names others[3] = {{}, {"validation_others"}, {"test_others"}};
+};
+
+// One-hot features take memory by the square of the nodes: 268 MB for so many.
+constexpr int64_t kMostOneHotNodes = 8192;
 
 bool Exists(const std::string& path) {
   std::error_code ignored;
@@ -64,67 +86,95 @@ absl::StatusOr<std::string> Find(const std::string& path) {
                    ". dataset.config.path names a .npz file or a directory"));
 }
 
-// The arrays of one file or directory.
-class Arrays {
- public:
-  explicit Arrays(const std::string& path)
-      : packed_(absl::EndsWith(path, ".npz")),
-        prefix_(absl::StrCat(path, packed_ ? ":" : "/")),
-        store_(std::make_shared<ArrayStore>("")) {}
-
-  // Returns the array and where it lies. NOT_FOUND if it has none of `names`.
-  absl::StatusOr<std::pair<std::string, ShapedBuffer>> Get(Names names) const {
-    absl::Status missing;
-    for (absl::string_view name : names) {
-      const std::string place = absl::StrCat(prefix_, name, packed_ ? "" : ".npy");
-      auto array = store_->Get(place);
-      if (array.ok()) return std::make_pair(place, *std::move(array));
-      if (!absl::IsNotFound(array.status())) return array.status();
-      missing.Update(array.status());
-    }
-    return missing;
+// Returns the number of nodes of a graph without features. `edge_index` is not checked yet.
+absl::StatusOr<int64_t> CountNodes(const Vocabulary& names, const GraphArrays::Found& edge_index,
+                                   GraphArrays* arrays) {
+  if (const auto given = arrays->Get({"num_nodes"}); given.ok()) {
+    const auto count = NodesIn(given->second.values, INT32_MAX);
+    if (count.ok() && count->size() == 1) return count->front();
+    return absl::InvalidArgumentError(absl::StrCat(given->first, ": it must be one whole number"));
   }
+  for (const Names* classes : {&names.classes, &names.more_classes}) {
+    if (classes->empty()) continue;
+    const auto y = arrays->Peek(*classes);
+    if (y.ok() && !y->second.shape.empty()) return y->second.shape[0];
+  }
+  const auto ends = NodesIn(edge_index.second.values, INT32_MAX);
+  RETURN_IF_ERROR(WithContext(ends.status(), edge_index.first));
+  return ends->empty() ? 0 : int64_t{1} + *std::max_element(ends->begin(), ends->end());
+}
 
-  // Returns what keeps the arrays in memory.
-  std::shared_ptr<const void> memory() const { return store_; }
+// Gives each node a feature of its own, so that a network's first layer is an embedding. `missing`
+// is the error about the features, which stands if the file may have them under another name.
+absl::Status MakeOneHotFeatures(const GraphArrays& arrays, const absl::Status& missing,
+                                int64_t nodes, GraphContents* contents) {
+  ASSIGN_OR_RETURN(const Names unread, arrays.Unread());
+  for (const std::string& name : unread) {
+    const auto array = arrays.Peek({name});
+    if (!array.ok()) continue;
+    const ShapedBuffer& values = array->second;
+    if (values.shape.size() == 2 && values.shape[0] >= nodes && values.shape[1] > 1 &&
+        (values.shape[1] > 2 || values.values.type == DType::kF32 ||
+         values.values.type == DType::kF64)) {
+      return absl::NotFoundError(absl::StrCat(missing.message(), "; if ", name,
+                                              " holds the nodes' features, call it x, and "
+                                              "otherwise leave it out"));
+    }
+  }
+  if (nodes > kMostOneHotNodes) {
+    return absl::NotFoundError(absl::StrCat(
+        missing.message(), "; a graph without features may have ", kMostOneHotNodes,
+        " nodes, and this one has ", nodes, ", so save random vectors or degrees as x"));
+  }
+  const auto identity = std::make_shared<std::vector<float>>(nodes * nodes);
+  for (int64_t v = 0; v < nodes; ++v) (*identity)[v * nodes + v] = 1;
+  contents->width = nodes;
+  contents->features = *identity;
+  contents->memory = identity;
+  contents->notes.push_back(
+      absl::StrCat("dataset \"graph_file\" has no array x, so its ", nodes,
+                   " nodes get one-hot features: the first layer learns an embedding for each"));
+  return absl::OkStatus();
+}
 
- private:
-  const bool packed_;
-  const std::string prefix_;
-  const std::shared_ptr<ArrayStore> store_;
-};
-
-absl::Status LoadFeatures(const std::string& path, GraphContents* contents, int64_t* nodes) {
-  const Arrays arrays(path);
-  ASSIGN_OR_RETURN(const auto found, arrays.Get(kFeatures));
-  const auto& [place, x] = found;
+// Fills in the features, and returns the number of nodes.
+absl::StatusOr<int64_t> LoadFeatures(const Vocabulary& names, const GraphArrays::Found& edge_index,
+                                     GraphArrays* arrays, GraphContents* contents) {
+  const auto found = arrays->GetLasting(names.features, &contents->memory);
+  if (absl::IsNotFound(found.status())) {
+    ASSIGN_OR_RETURN(const int64_t nodes, CountNodes(names, edge_index, arrays));
+    RETURN_IF_ERROR(MakeOneHotFeatures(*arrays, found.status(), nodes, contents));
+    return nodes;
+  }
+  RETURN_IF_ERROR(found.status());
+  arrays->Get({"num_nodes"}).IgnoreError();  // OGB saves it; the features say the same.
+  const auto& [place, x] = *found;
   if (x.shape.empty() || x.shape.size() > 2 || x.shape[0] > INT32_MAX) {
     return absl::InvalidArgumentError(
         absl::StrCat(place, " has ", x.shape.size(),
                      " axes; it must have a row of features for each of up to 2^31 - 1 nodes"));
   }
-  *nodes = x.shape[0];
   contents->width = x.shape.size() == 1 ? 1 : x.shape[1];
   if (x.values.type == DType::kF32) {
     contents->features = x.values.as<float>();
-    contents->memory = arrays.memory();
   } else {
     const auto floats = std::make_shared<std::vector<float>>(FloatsIn(x.values));
     contents->features = *floats;
     contents->memory = floats;
   }
-  return absl::OkStatus();
+  return x.shape[0];
 }
 
 // Fills in the nodes of every split and their classes.
-absl::Status LoadNodes(const Arrays& arrays, const std::string& title,
-                       const std::vector<int32_t>& classes, GraphContents* contents) {
+absl::Status LoadNodes(const Vocabulary& names, const std::string& title,
+                       const std::vector<int32_t>& classes, GraphArrays* arrays,
+                       GraphContents* contents) {
   for (int32_t label : classes) {
     contents->classes = std::max<int64_t>(contents->classes, label + 1);
   }
   std::vector<int8_t> taken(classes.size(), -1);  // by node: its split
   for (int split = 0; split < 3; ++split) {
-    const auto array = arrays.Get(kExamples[split]);
+    const auto array = arrays->Get(names.examples[split]);
     if (absl::IsNotFound(array.status()) && split > 0) continue;
     RETURN_IF_ERROR(array.status());
     const auto& [place, selection] = *array;
@@ -166,11 +216,11 @@ void RemoveEdges(const Adjacency& hidden, std::vector<int32_t>* ends) {
 
 // Fills in the edges of every split, and removes from `ends` those that are predicted in
 // evaluations.
-absl::Status LoadEdges(const Arrays& arrays, int64_t nodes, std::vector<int32_t>* ends,
-                       GraphContents* contents) {
+absl::Status LoadEdges(const Vocabulary& names, int64_t nodes, GraphArrays* arrays,
+                       std::vector<int32_t>* ends, GraphContents* contents) {
   std::vector<int32_t> hidden;
   for (int split = 0; split < 3; ++split) {
-    const auto array = arrays.Get(kExamples[split]);
+    const auto array = arrays->Get(names.examples[split]);
     if (absl::IsNotFound(array.status())) continue;
     RETURN_IF_ERROR(array.status());
     auto pairs = PairsIn(array->second, nodes, /*by_rows=*/false);
@@ -180,7 +230,7 @@ absl::Status LoadEdges(const Arrays& arrays, int64_t nodes, std::vector<int32_t>
     if (split == 0) continue;
     hidden.insert(hidden.end(), examples.nodes.begin(), examples.nodes.end());
 
-    const auto others = arrays.Get(kOthers[split]);
+    const auto others = arrays->Get(names.others[split]);
     if (absl::IsNotFound(others.status())) continue;
     RETURN_IF_ERROR(others.status());
     const auto& [place, candidates] = *others;
@@ -205,33 +255,68 @@ absl::Status LoadEdges(const Arrays& arrays, int64_t nodes, std::vector<int32_t>
       "all edges of the array train are in validation or test, too, where they are to be found");
 }
 
-// With `predict_edges` the classes are not looked at, nor which nodes belong to which split.
-absl::StatusOr<GraphContents> ReadArrays(const std::string& path, bool predict_edges) {
-  GraphContents contents;
-  const Arrays arrays(path);
-  ASSIGN_OR_RETURN(const auto edge_index, arrays.Get({"edge_index"}));
-  int64_t nodes = 0;
-  RETURN_IF_ERROR(LoadFeatures(path, &contents, &nodes));
-  auto ends = PairsIn(edge_index.second, nodes, /*by_rows=*/true);
-  RETURN_IF_ERROR(WithContext(ends.status(), edge_index.first));
-  const auto y = arrays.Get(kClasses);
-  if (y.ok() && predict_edges) {
-    contents.graph = MakeAdjacency(nodes, *ends);
-    return contents;
+// What the first array of a split holds, to judge by its shape.
+enum class Holds { kNothing, kNodes, kEdges };
+
+Holds WhatSplitsHold(const Vocabulary& names, const GraphArrays& arrays, std::string* place) {
+  for (const Names& split : names.examples) {
+    const auto array = arrays.Peek(split);
+    if (!array.ok()) continue;
+    *place = array->first;
+    const std::vector<int64_t>& shape = array->second.shape;
+    const bool pairs = shape.size() == 2 && (shape[0] == 2 || shape[1] == 2);
+    return pairs ? Holds::kEdges : Holds::kNodes;
   }
+  return Holds::kNothing;
+}
+
+// Fills in the examples, which are nodes if there are classes. With `predict_edges` the classes are
+// not looked at, nor which nodes belong to which split.
+absl::Status LoadExamples(const Vocabulary& names, int64_t nodes, bool predict_edges,
+                          GraphArrays* arrays, std::vector<int32_t>* ends,
+                          GraphContents* contents) {
+  std::string split;
+  const Holds holds = WhatSplitsHold(names, *arrays, &split);
+  Names class_names = names.classes;
+  if (holds != Holds::kEdges) {
+    class_names.insert(class_names.end(), names.more_classes.begin(), names.more_classes.end());
+  }
+  if (predict_edges && (holds == Holds::kNodes || arrays->Peek(class_names).ok())) {
+    return absl::OkStatus();
+  }
+  const auto y = arrays->Get(class_names);
   if (y.ok()) {
     const auto classes = ClassesIn(y->second, nodes);
     RETURN_IF_ERROR(WithContext(classes.status(), y->first));
-    RETURN_IF_ERROR(LoadNodes(arrays, y->first, *classes, &contents));
-  } else if (absl::IsNotFound(y.status())) {
-    RETURN_IF_ERROR(LoadEdges(arrays, nodes, &*ends, &contents));
-  } else {
-    return y.status();
+    return LoadNodes(names, y->first, *classes, arrays, contents);
   }
+  if (!absl::IsNotFound(y.status())) return y.status();
+  if (holds == Holds::kNodes) {
+    return absl::InvalidArgumentError(absl::StrCat(
+        split, " holds no edges, [edges, 2], and nodes need classes: ", y.status().message()));
+  }
+  if (holds == Holds::kNothing && !predict_edges) {
+    contents->notes.push_back(
+        "dataset \"graph_file\" has no array y with classes, so the task is link prediction");
+  }
+  return LoadEdges(names, nodes, arrays, ends, contents);
+}
+
+absl::StatusOr<GraphContents> ReadArrays(const std::string& path, const GraphFileConfig& config) {
+  GraphContents contents;
+  const Vocabulary names(config.more_names());
+  GraphArrays arrays(path);
+  ASSIGN_OR_RETURN(const auto edge_index, arrays.Get({"edge_index"}));
+  ASSIGN_OR_RETURN(const int64_t nodes, LoadFeatures(names, edge_index, &arrays, &contents));
+  auto ends = PairsIn(edge_index.second, nodes, /*by_rows=*/true);
+  RETURN_IF_ERROR(WithContext(ends.status(), edge_index.first));
+  RETURN_IF_ERROR(LoadExamples(names, nodes, config.predict_edges(), &arrays, &*ends, &contents));
   contents.graph = MakeAdjacency(nodes, *ends);
-  if (contents.classes == 0 && contents.splits[0].nodes.empty() && !predict_edges) {
+  if (contents.classes == 0 && contents.splits[0].nodes.empty() && !config.predict_edges()) {
     contents.splits[0].nodes = contents.graph.Ends();
   }
+  ASSIGN_OR_RETURN(const Names unread, arrays.Unread());
+  for (std::string& note : NotesOnUnread(unread)) contents.notes.push_back(std::move(note));
   return contents;
 }
 
@@ -242,7 +327,7 @@ struct GraphFile {
     const auto path = Find(config.path());
     RETURN_IF_ERROR(WithContext(path.status(), kTitle));
     const bool tables = Exists(absl::StrCat(*path, "/nodes.tsv"));
-    auto contents = tables ? ReadGraphTables(*path) : ReadArrays(*path, config.predict_edges());
+    auto contents = tables ? ReadGraphTables(*path) : ReadArrays(*path, config);
     RETURN_IF_ERROR(WithContext(contents.status(), kTitle));
     const bool has_edges = contents->classes == 0 && !contents->splits[0].nodes.empty();
     if (config.predict_edges() && !has_edges) PredictEdges(&*contents);

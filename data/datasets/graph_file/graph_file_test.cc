@@ -157,6 +157,54 @@ TEST(GraphFileTest, UnderstandsWhatPythonsLibrariesCallArrays) {
   EXPECT_EQ(Make(Config(Packed(benchmark)))->spec().classes, 3);
 }
 
+TEST(GraphFileTest, UnderstandsWhatScriptsCallArrays) {
+  const uint64_t expected = Make(Config(Packed(Nodes())))->fingerprint();
+  for (const std::vector<std::string>& names :
+       {std::vector<std::string>{"edge_index", "x", "labels", "train_idx", "val_idx", "test_idx"},
+        {"edge_index", "features", "node_label", "idx_train", "idx_val", "idx_test"}}) {
+    Members members = Nodes();
+    for (size_t i = 0; i < members.size(); ++i) members[i].first = names[i] + ".npy";
+    GraphFileConfig config = Config(Packed(members));
+    EXPECT_EQ(Make(config)->fingerprint(), expected);
+    EXPECT_THAT(Make(config)->graph()->reading_notes(), testing::IsEmpty());
+    if (names[1] != "x") continue;
+    config.set_more_names(false);
+    EXPECT_THAT(Make(config)->graph()->reading_notes(),
+                ElementsAre(HasSubstr("the task is link prediction"),
+                            HasSubstr("does not use labels, test_idx, train_idx, val_idx")));
+  }
+  EXPECT_THAT(ErrorOf(With(With(Nodes(), "y", ""), "kinds", Row({0, 1, 2, 0, 1, 2, 0, 1}))),
+              AllOf(HasSubstr("train holds no edges"), HasSubstr("has no array \"y\"")));
+}
+
+TEST(GraphFileTest, NamesEveryArrayThatItDoesNotUse) {
+  Members members = With(Edges(), "edge_weight", Row<float>(std::vector<float>(9, 0.5)));
+  members = With(members, "test_neg", NpyOf<int64_t>({1, 2}, {1, 5}));
+  members = With(members, "labels", Row({0, 1, 2, 0, 1, 2, 0, 1}));
+  for (const std::string& path : {Packed(members), Unpacked(members)}) {
+    const auto data = Make(Config(path));
+    EXPECT_EQ(data->fingerprint(), Make(Config(Packed(Edges())))->fingerprint());
+    EXPECT_THAT(data->graph()->reading_notes(),
+                ElementsAre(HasSubstr("does not use edge_weight: all edges count alike"),
+                            HasSubstr("does not use test_neg: it draws negative samples"),
+                            testing::EndsWith("does not use labels")));
+  }
+}
+
+TEST(GraphFileTest, NodesWithoutFeaturesGetOneHotVectors) {
+  const auto data = Make(Config(Packed(With(Nodes(), "x", "")), 0));
+  Batch batch;
+  ASSERT_TRUE(data->Read(Split::kTrain, {3}, 1, &batch).ok());
+  EXPECT_THAT(batch.fields[0].buffer().as<float>(), ElementsAre(0, 0, 0, 0, 0, 0, 1, 0));
+  EXPECT_THAT(data->graph()->reading_notes(), ElementsAre(HasSubstr("8 nodes get one-hot")));
+
+  const Members edges = With(Edges(), "x", "");
+  EXPECT_EQ(Make(Config(Packed(edges)))->graph()->nodes(), 8);
+  const auto with_nodes = [&](int64_t count) { return With(edges, "num_nodes", Row({count})); };
+  EXPECT_EQ(Make(Config(Packed(with_nodes(11))))->graph()->nodes(), 11);
+  EXPECT_THAT(ErrorOf(with_nodes(1000000)), HasSubstr("without features may have 8192 nodes"));
+}
+
 TEST(GraphFileTest, HidesEdgesThatAreToBeFound) {
   const auto data = Make(Config(Packed(Edges())));
   // Of the nine edges, one is for validation and two are for the test.
@@ -215,7 +263,8 @@ TEST(GraphFileTest, SaysWhatIsWrongWithAnArray) {
   const Members nodes = Nodes(), edges = Edges();
   EXPECT_THAT(ErrorOf(With(nodes, "edge_index", "")),
               HasSubstr("graph.npz has no array \"edge_index\"; it has x, y, train"));
-  EXPECT_THAT(ErrorOf(With(nodes, "x", "")), HasSubstr("has no array \"x\""));
+  EXPECT_THAT(ErrorOf(With(With(nodes, "x", ""), "h", Features())),
+              AllOf(HasSubstr("has no array \"x\""), HasSubstr("if h holds the nodes' features")));
   EXPECT_THAT(ErrorOf(With(nodes, "train", "")), HasSubstr("has no array \"train\""));
   EXPECT_THAT(ErrorOf(With(nodes, "edge_index", NpyOf<int64_t>({2, 3}, {1, 2, 3, 4, 5, 8}))),
               HasSubstr("graph.npz:edge_index: it holds 8; the nodes of this graph are 0 to 7, so "

@@ -68,6 +68,7 @@ constexpr FieldChange kChanges[] = {
     {3, kAdded, "Experiment.ParamGroup.match", ""},
     {3, kAdded, "Experiment.ParamGroup.weight_decay", ""},
     {3, kAdded, "Experiment.param_group", ""},
+    {3, kAdded, "GraphFileConfig.more_names", "false"},
     {3, kAdded, "MuonConfig.output_by_order", "true"},
     {3, kAdded, "Warmup.exact_start", "false"},
 };
