@@ -7,6 +7,18 @@
 #include <utility>
 
 namespace starling {
+namespace {
+
+// The signals that the watcher has blocked, or null without a watcher.
+std::atomic<const sigset_t*> blocked{nullptr};
+
+// A forked child inherits the mask but not the watcher. Without this, SIGTERM could not end it,
+// which a multiprocessing.Pool in the user's Python waits for.
+void UnblockInChild() {
+  if (const sigset_t* set = blocked.exchange(nullptr)) pthread_sigmask(SIG_UNBLOCK, set, nullptr);
+}
+
+}  // namespace
 
 sigset_t RunSignals() {
   sigset_t set;
@@ -19,7 +31,10 @@ sigset_t RunSignals() {
 }
 
 InterruptWatcher::InterruptWatcher(SignalActions actions) {
-  const sigset_t set = RunSignals();
+  [[maybe_unused]] static const int registered = pthread_atfork(nullptr, nullptr, UnblockInChild);
+  static sigset_t set;
+  set = RunSignals();
+  blocked = &set;
   // Shells start background jobs so that they ignore SIGINT. A signal that is ignored cannot be
   // waited for.
   signal(SIGINT, SIG_DFL);
@@ -51,6 +66,7 @@ InterruptWatcher::~InterruptWatcher() {
   ending_ = true;
   pthread_kill(thread_.native_handle(), SIGTERM);
   thread_.join();
+  blocked = nullptr;
   const sigset_t set = RunSignals();
   pthread_sigmask(SIG_UNBLOCK, &set, nullptr);
 }

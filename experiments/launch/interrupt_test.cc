@@ -2,6 +2,7 @@
 
 #include <pthread.h>
 #include <signal.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include <future>
@@ -99,6 +100,19 @@ TEST(InterruptWatcherTest, AnotherOneMayFollow) {
     InterruptWatcher watcher({[&](int) { first.set_value(); }, [] {}, [] {}, [] {}});
     ASSERT_EQ(kill(getpid(), SIGINT), 0);
     first.get_future().get();
+  }
+}
+
+TEST(InterruptWatcherTest, SignalsEndAForkedChild) {
+  InterruptWatcher watcher({[](int) {}, [] {}, [] {}, [] {}});
+  for (const int signal : {SIGTERM, SIGINT}) {
+    const pid_t child = fork();
+    if (child == 0) _exit(static_cast<int>(sleep(5)));
+    ASSERT_EQ(kill(child, signal), 0);
+    int status = 0;
+    ASSERT_EQ(waitpid(child, &status, 0), child);
+    EXPECT_TRUE(testing::KilledBySignal(signal)(status)) << status;
+    EXPECT_TRUE(Blocked(signal));
   }
 }
 
