@@ -1,5 +1,6 @@
 #include "core/plugin_table.h"
 
+#include <algorithm>
 #include <string>
 #include <vector>
 
@@ -47,6 +48,29 @@ TEST_F(PluginTableTest, FindsNamesAndAliasesWithEitherDash) {
   EXPECT_EQ((*table_.Get("algorithm", "torus"))->kind, "algorithm");
   EXPECT_EQ(table_.Find("topology", "ring"), nullptr);
   EXPECT_EQ(table_.Find("dataset", "torus"), nullptr);
+}
+
+TEST_F(PluginTableTest, AYieldingPluginGivesWayInEitherOrder) {
+  const auto yielding = [](PluginInfo info) {
+    info.facts.yields = true;
+    return info;
+  };
+  for (const bool users_first : {false, true}) {
+    std::vector<PluginInfo> infos = {yielding(Info("schedule", "linear")),
+                                     yielding(Info("schedule", "poly")),
+                                     yielding(Info("schedule", "wsd", {"trapezoid", "hold"})),
+                                     Info("schedule", "linear"),
+                                     Info("schedule", "mine", {"poly"}),
+                                     Info("schedule", "trapezoid")};
+    if (users_first) std::reverse(infos.begin(), infos.end());
+    PluginTable table;
+    for (const PluginInfo& info : infos) table.Add(info);
+    EXPECT_FALSE(table.Find("schedule", "linear")->facts.yields);
+    EXPECT_EQ(table.Find("schedule", "poly")->facts.name, "mine");
+    EXPECT_EQ(table.Find("schedule", "trapezoid")->facts.name, "trapezoid");
+    EXPECT_THAT(table.Find("schedule", "wsd")->facts.aliases, ElementsAre("hold"));
+    EXPECT_EQ(table.List("schedule").size(), 4);
+  }
 }
 
 TEST_F(PluginTableTest, AnswersUnknownNamesWithTheNearestAndAll) {

@@ -57,6 +57,10 @@ STARLING_REGISTER_PLUGIN(Rate, Scaled, testing::AdamConfig,
                          PluginFacts{"scaled", "lr times workers", "", {"linear"}, ""});
 STARLING_REGISTER_PLUGIN(Rate, Fixed, testing::SgdConfig, PluginFacts{"fixed", "lr", "", {}, ""});
 
+// Registered last, it must not replace the factory of "fixed".
+using Latecomer = Scaled;
+STARLING_REGISTER_PLUGIN(Rate, Latecomer, testing::AdamConfig, Yielding({"fixed", "gives way"}));
+
 absl::StatusOr<std::unique_ptr<Rate>> Create(const PluginRef& ref, int workers = 1) {
   return Registry<Rate>::Global().Create(ref, Rate::Context{workers});
 }

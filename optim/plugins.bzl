@@ -28,5 +28,6 @@ SCHEDULE_PLUGINS = [
     "//optim/schedules/constant",
     "//optim/schedules/cosine",
     "//optim/schedules/inverse_sqrt",
+    "//optim/schedules/linear_wsd",
     "//optim/schedules/step",
 ]

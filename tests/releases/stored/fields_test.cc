@@ -116,6 +116,19 @@ TEST(FieldsTest, EveryChangeSinceAReleaseIsInTheTable) {
   }
 }
 
+// Users of a release may have given their own plug-ins any name that it did not have.
+TEST(FieldsTest, PluginsAddedSinceTheLastReleaseYield) {
+  const Fields release = FieldsOf(std::rbegin(kReleases)->second);
+  for (const std::string& kind : PluginTable::Global().Kinds()) {
+    for (const PluginInfo* info : PluginTable::Global().List(kind)) {
+      const Descriptor& type = *info->default_config->GetDescriptor();
+      if (release.count(NameOf(type)) > 0) continue;
+      EXPECT_TRUE(info->facts.yields) << info->facts.name << " needs Yielding() around its facts";
+      EXPECT_EQ(type.file()->package(), "starling.built_in") << type.name();
+    }
+  }
+}
+
 TEST(FieldsTest, NoticesANewFieldAndAnotherDefault) {
   Fields release = FieldsOf("09275f9");
   release.erase("SgdConfig.nesterov");
