@@ -14,7 +14,7 @@
 
 namespace starling {
 
-// Thread-safe. It must outlive the buffers that it has handed out.
+// Thread-safe. The buffers that it has handed out may outlive it.
 class MessagePool {
  public:
   // Returns host memory that nobody else uses. It holds zeros, or what an earlier taker of the same
@@ -26,10 +26,13 @@ class MessagePool {
 
  private:
   using Unused = std::vector<std::unique_ptr<Arena>>;
+  struct State {
+    std::mutex mutex;
+    std::map<std::tuple<uint64_t, int64_t, DType>, Unused> unused;
+    int64_t bytes = 0;
+  };
 
-  mutable std::mutex mutex_;
-  std::map<std::tuple<uint64_t, int64_t, DType>, Unused> unused_;
-  int64_t bytes_ = 0;
+  const std::shared_ptr<State> state_ = std::make_shared<State>();
 };
 
 }  // namespace starling

@@ -44,6 +44,7 @@ class TwoLevelWork final : public Work {
                const ExchangeOptions& options)
       : comm_(comm), key_(key), options_(options) {
     options_.is_counted = true;
+    options_.paired = true;
     const auto machines = MembersByMachine(group, comm->workers_per_node());
     for (size_t machine = 0; machine < machines.size(); ++machine) {
       const std::vector<int>& members = machines[machine];

@@ -9,7 +9,7 @@ namespace starling {
 absl::StatusOr<std::unique_ptr<ConsensusAdmm>> ConsensusAdmm::Create(const Worker& worker,
                                                                      const Options& options,
                                                                      uint16_t stream) {
-  ASSIGN_OR_RETURN(auto mixer, Mixer::Create(worker, DType::kF64, stream));
+  ASSIGN_OR_RETURN(auto mixer, Mixer::CreateShared(worker, DType::kF64, stream));
   return absl::WrapUnique(new ConsensusAdmm(options, worker.mixing.rounds, std::move(mixer)));
 }
 

@@ -1,4 +1,4 @@
-load("//core:library.bzl", "starling_test")
+load("//core:library.bzl", "starling_library", "starling_test")
 load("//core:plugin.bzl", "plugin_library")
 
 plugin_library(
@@ -6,12 +6,30 @@ plugin_library(
     interface = "//comm:backend",
     test_deps = ["//comm/testing:backend_conformance", "//core:status"],
     deps = [
+        ":shared_sums",
         "//comm:backend_facts",
         "//comm:first_cause",
         "//comm:mailbox",
+        "//comm:message_pool",
         "//core:clock",
         "//core:status",
         "//core/device",
+        "//third_party/glog",
+    ],
+)
+
+starling_library(
+    name = "sum_in_place",
+    deps = ["//core:buffer", "//core:layout", "//core/ops"],
+)
+
+starling_library(
+    name = "shared_sums",
+    deps = [
+        ":sum_in_place",
+        "//comm:communicator",
+        "//comm:compute_slots",
+        "//comm:exchanging",
         "//third_party/glog",
     ],
 )

@@ -12,9 +12,11 @@
 #include "absl/strings/str_cat.h"
 #include "comm/backend.h"
 #include "comm/backend_facts.h"
+#include "comm/backends/threads/shared_sums.h"
 #include "comm/backends/threads/threads.pb.h"
 #include "comm/first_cause.h"
 #include "comm/mailbox.h"
+#include "comm/message_pool.h"
 #include "core/clock.h"
 #include "core/device/device.h"
 #include "core/registry.h"
@@ -41,17 +43,58 @@ class SlotClock final : public Clock {
   ComputeSlots* slots_;
 };
 
+// What the workers of one run share.
+struct Shared {
+  Shared(const Backend::Context& world, int cores)
+      : mailbox(world.workers),
+        slots(cores),
+        clock(&slots),
+        sums(world.workers, world.workers_per_node, cores, &slots) {}
+
+  void Abort(const absl::Status& reason) {
+    const std::lock_guard<std::mutex> lock(aborting);  // so that both keep the same first reason
+    mailbox.Abort(reason);
+    sums.Abort(reason);
+  }
+
+  Mailbox mailbox;
+  ComputeSlots slots;
+  SlotClock clock;
+  SharedSums sums;
+  MessagePool pool;
+  std::mutex aborting;
+};
+
 class ThreadsCommunicator final : public Communicator {
  public:
-  ThreadsCommunicator(int rank, const Backend::Context& world, Mailbox* mailbox,
-                      ComputeSlots* slots, Clock* clock, Place place, Queue* background)
-      : Communicator(rank, world.workers, world.workers_per_node, clock, place),
-        mailbox_(mailbox),
-        slots_(slots),
+  ThreadsCommunicator(int rank, const Backend::Context& world, Shared* shared, Place place,
+                      Queue* background)
+      : Communicator(rank, world.workers, world.workers_per_node, &shared->clock, place),
+        shared_(shared),
         background_(background) {}
 
-  void Abort(const absl::Status& reason) override { mailbox_->Abort(reason); }
+  void Abort(const absl::Status& reason) override { shared_->Abort(reason); }
   Queue* background_queue() override { return background_; }
+  MessagePool* message_pool() override { return &shared_->pool; }
+
+  absl::StatusOr<std::unique_ptr<Work>> AllReduceSum(absl::Span<const int> group, MessageKey key,
+                                                     Buffer values,
+                                                     const ExchangeOptions& options) override {
+    // The default also reports ranks outside the world.
+    if (values.place != Place::kHost || group.size() < 2 || group.front() < 0 ||
+        group.back() >= size()) {
+      return Communicator::AllReduceSum(group, key, values, options);
+    }
+    // The record shows the bytes that other backends send. As many come in as go out.
+    const std::vector<Send> sends = shared_->sums.MessagesOf(rank(), group, key, values);
+    Receive all{sends[0].to, key, {nullptr, 0, values.type, Place::kVirtual}};
+    for (const Send& send : sends) all.into.count += send.data.count;
+    ExchangeOptions silent = options;
+    silent.completed = nullptr;
+    return Recorded(sends, {all}, silent, [&](const ExchangeOptions& inner) {
+      return shared_->sums.Start(rank(), group, key, values, inner);
+    });
+  }
 
  private:
   absl::StatusOr<std::unique_ptr<Work>> StartExchange(absl::Span<const Send> sends,
@@ -62,12 +105,11 @@ class ThreadsCommunicator final : public Communicator {
       exchange->queue = background_;
       exchange->ready = QueuePoint::After(CurrentQueue());
     }
-    mailbox_->Post(exchange);
-    return std::make_unique<MailboxWork>(mailbox_, slots_, std::move(exchange));
+    shared_->mailbox.Post(exchange);
+    return std::make_unique<MailboxWork>(&shared_->mailbox, &shared_->slots, std::move(exchange));
   }
 
-  Mailbox* mailbox_;
-  ComputeSlots* slots_;
+  Shared* shared_;
   Queue* background_;
 };
 
@@ -84,19 +126,17 @@ class Threads final : public Backend {
   }
 
   absl::Status Run(const std::function<absl::Status(Communicator*)>& worker) override {
-    Mailbox mailbox(context_.workers);
     // Workers that compute on a card need no core.
-    ComputeSlots slots(card_ ? context_.workers : context_.cores);
-    SlotClock clock(&slots);
+    Shared shared(context_, card_ ? context_.workers : context_.cores);
     std::mutex mutex;
     absl::Status result;
     const auto body = [&](int rank) {
-      absl::Status status = RunWorker(rank, &mailbox, &slots, &clock, worker);
+      absl::Status status = RunWorker(rank, &shared, worker);
       if (status.ok()) return;
       status = WithContext(status, absl::StrCat("worker ", rank));
       std::lock_guard<std::mutex> lock(mutex);
       result = FirstCause(result, status);
-      mailbox.Abort(status);
+      shared.Abort(status);
     };
     std::vector<std::thread> threads;
     threads.reserve(context_.workers);
@@ -106,7 +146,7 @@ class Threads final : public Backend {
   }
 
  private:
-  absl::Status RunWorker(int rank, Mailbox* mailbox, ComputeSlots* slots, Clock* clock,
+  absl::Status RunWorker(int rank, Shared* shared,
                          const std::function<absl::Status(Communicator*)>& worker) const {
     OwnedQueue computing, exchanging;  // They must outlive the communicator's memory.
     if (card_) {
@@ -115,16 +155,16 @@ class Threads final : public Backend {
       ASSIGN_OR_RETURN(exchanging, OwnedQueue::New());
     }
     const QueueScope scope(computing.get());
-    ThreadsCommunicator comm(rank, context_, mailbox, slots, clock,
-                             card_ ? Place::kDevice : Place::kHost, exchanging.get());
-    slots->Acquire();
+    ThreadsCommunicator comm(rank, context_, shared, card_ ? Place::kDevice : Place::kHost,
+                             exchanging.get());
+    shared->slots.Acquire();
     absl::Status status = worker(&comm);
     // An error on the card explains the errors here.
     if (card_) {
       const absl::Status on_card = LinkedDevice()->Wait(computing.get());
       if (!on_card.ok()) status = on_card;
     }
-    slots->Release();
+    shared->slots.Release();
     return status;
   }
 

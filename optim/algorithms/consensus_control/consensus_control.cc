@@ -90,7 +90,7 @@ class ConsensusControl final : public AlgorithmBase {
   }
 
   absl::Status Start(const Worker& worker, Buffer x, Buffer g) override {
-    ASSIGN_OR_RETURN(mixer_, Mixer::Create(worker, x.type));
+    ASSIGN_OR_RETURN(mixer_, Mixer::CreateShared(worker, x.type));
     x_ = x;
     ASSIGN_OR_RETURN(sum_,
                      worker.comm->Allocate(std::min(kSampled, x.count) + 1, DType::kF64, x.place));

@@ -57,7 +57,7 @@ class D2 final : public AlgorithmBase {
   }
 
   absl::Status Start(const Worker& worker, Buffer x, Buffer g) override {
-    ASSIGN_OR_RETURN(mixer_, Mixer::Create(worker, x.type));
+    ASSIGN_OR_RETURN(mixer_, Mixer::CreateShared(worker, x.type));
     ASSIGN_OR_RETURN(psi_, MakeArena(x.count, x.type, x.place));
     ops::Copy(x, psi_.buffer());
     return AlgorithmBase::Start(worker, x, g);

@@ -44,7 +44,7 @@ class Noloco final : public AlgorithmBase {
   }
 
   absl::Status Start(const Worker& worker, Buffer x, Buffer g) override {
-    ASSIGN_OR_RETURN(mixer_, Mixer::Create(worker, x.type));
+    ASSIGN_OR_RETURN(mixer_, Mixer::CreateShared(worker, x.type));
     RETURN_IF_ERROR(outer_.Start(x));
     return AlgorithmBase::Start(worker, x, g);
   }

@@ -55,10 +55,10 @@ class Gossip final : public AlgorithmBase {
 
   absl::Status Start(const Worker& worker, Buffer x, Buffer g) override {
     staleness_ = worker.mixing.staleness;
-    ASSIGN_OR_RETURN(mixer_,
-                     Mixer::Create(worker, x.type, /*stream=*/1, /*vectors=*/1,
-                                   /*depth=*/staleness_ + 1,
-                                   staleness_ > 0 ? Mixer::Form::kDifference : Mixer::Form::kSum));
+    ASSIGN_OR_RETURN(
+        mixer_, Mixer::CreateShared(worker, x.type, /*stream=*/1, /*vectors=*/1,
+                                    /*depth=*/staleness_ + 1,
+                                    staleness_ > 0 ? Mixer::Form::kDifference : Mixer::Form::kSum));
     return AlgorithmBase::Start(worker, x, g);
   }
 

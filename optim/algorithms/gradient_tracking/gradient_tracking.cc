@@ -60,8 +60,8 @@ class GradientTracking final : public AlgorithmBase {
   }
 
   absl::Status Start(const Worker& worker, Buffer x, Buffer g) override {
-    ASSIGN_OR_RETURN(x_mixer_, Mixer::Create(worker, x.type));
-    ASSIGN_OR_RETURN(y_mixer_, Mixer::Create(worker, x.type, /*stream=*/2));
+    ASSIGN_OR_RETURN(x_mixer_, Mixer::CreateShared(worker, x.type));
+    ASSIGN_OR_RETURN(y_mixer_, Mixer::CreateShared(worker, x.type, /*stream=*/2));
     // Zeroes: the first step makes y = g of them.
     ASSIGN_OR_RETURN(tracker_, MakeArena(x.count, x.type, x.place));
     ASSIGN_OR_RETURN(last_gradient_, MakeArena(x.count, x.type, x.place));

@@ -77,7 +77,7 @@ class QgDsgdm final : public AlgorithmBase {
   }
 
   absl::Status Start(const Worker& worker, Buffer x, Buffer g) override {
-    ASSIGN_OR_RETURN(mixer_, Mixer::Create(worker, x.type));
+    ASSIGN_OR_RETURN(mixer_, Mixer::CreateShared(worker, x.type));
     ASSIGN_OR_RETURN(momentum_, MakeArena(x.count, x.type, x.place));
     pieces_ = PiecesOf(worker);
     return AlgorithmBase::Start(worker, x, g);

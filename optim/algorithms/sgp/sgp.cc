@@ -98,7 +98,8 @@ class PushSum final : public AlgorithmBase {
       edges_ = std::make_unique<EdgesOfWorker>(worker.topology, worker.id);
       mixing.topology = edges_.get();
     }
-    ASSIGN_OR_RETURN(mixer_, Mixer::Create(mixing, x.type, /*stream=*/1, /*vectors=*/1, tau_ + 1));
+    ASSIGN_OR_RETURN(mixer_,
+                     Mixer::CreateShared(mixing, x.type, /*stream=*/1, /*vectors=*/1, tau_ + 1));
     if (weighted_) {
       ASSIGN_OR_RETURN(numerator_, MakeArena(x.count, x.type, x.place));
       ops::Copy(x, numerator_.buffer());
