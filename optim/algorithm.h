@@ -136,6 +136,10 @@ struct AlgorithmFacts {
   bool TakesParamGroups() const {
     return takes_param_groups.value_or(!own_local_rule && !solves_layers);
   }
+
+  // If it forms the mean gradient of all workers and calls Worker::clip_mean_gradient before it
+  // updates, set this.
+  bool takes_mean_clipping = false;
 };
 
 class Algorithm {

@@ -5,6 +5,7 @@
 #ifndef OPTIM_ALGORITHM_BASE_H_
 #define OPTIM_ALGORITHM_BASE_H_
 
+#include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
 #include "core/buffer.h"
 #include "core/ops/ops.h"
@@ -59,6 +60,22 @@ class AlgorithmBase : public Algorithm {
     update.gradient = g(bucket);
     update.lr = info.lr;
     return update;
+  }
+
+  // Updates all buckets by the mean gradient, which `await_mean` leaves in g(bucket). With clipping
+  // the first update waits for the last bucket (AlgorithmFacts::takes_mean_clipping).
+  absl::Status UpdateByMeanGradient(const StepInfo& info,
+                                    absl::FunctionRef<absl::Status(int bucket)> await_mean) {
+    const bool clips = worker_.clip_mean_gradient != nullptr;
+    if (clips) {
+      for (int b = 0; b < buckets(); ++b) RETURN_IF_ERROR(await_mean(b));
+      RETURN_IF_ERROR(worker_.clip_mean_gradient(info.step));
+    }
+    for (int b = 0; b < buckets(); ++b) {
+      if (!clips) RETURN_IF_ERROR(await_mean(b));
+      RETURN_IF_ERROR(worker_.optimizer->Update(UpdateOf(info, b)));
+    }
+    return absl::OkStatus();
   }
 
  private:

@@ -72,6 +72,9 @@ absl::StatusOr<std::unique_ptr<Engine>> Engine::Start(Parts parts) {
   const DType type = parts.x.count == 0 ? parts.dtype : parts.x.type;
   RETURN_IF_ERROR(Provide("x", parts.worker, type, &parts.x));
   RETURN_IF_ERROR(Provide("g", parts.worker, type, &parts.g));
+  ASSIGN_OR_RETURN(
+      parts.worker.clip_mean_gradient,
+      MakeMeanClipper(parts.clipping, parts.worker, parts.algorithm->facts(), parts.g));
   auto engine = absl::WrapUnique(new Engine(std::move(parts)));
   if (!engine->param_groups_.empty()) {
     RETURN_IF_ERROR(engine->optimizer_->SetGroups(engine->param_groups_));

@@ -27,6 +27,7 @@
 #include "core/buffer.h"
 #include "core/state.h"
 #include "optim/algorithm.h"
+#include "optim/mean_clipping.h"
 #include "optim/optimizer.h"
 #include "optim/param_groups.h"
 #include "optim/take_step.h"
@@ -40,7 +41,8 @@ class Engine {
  public:
   struct Parts {
     // `comm` and `layout` are required, and `topology` if the algorithm needs one. What they point
-    // to must outlive the engine. It fills in `id`, `count`, `optimizer` and `param_groups`.
+    // to must outlive the engine. It fills in `id`, `count`, `optimizer`, `param_groups` and
+    // `clip_mean_gradient`.
     Worker worker;
 
     std::unique_ptr<Algorithm> algorithm;
@@ -54,6 +56,9 @@ class Engine {
     // Tensors with their own learning rate or weight decay. StepInfo::lr / lr() scales every rate.
     // Each pattern must match a tensor, unless the layout is that of a pipeline stage.
     std::vector<ParamGroup> param_groups = {};
+
+    // Clips the mean gradient between the all-reduce and the update, if the algorithm forms one.
+    MeanClipping clipping = {};
   };
 
   // Starts the algorithm and its optimizer. INVALID_ARGUMENT names a part that is missing or does

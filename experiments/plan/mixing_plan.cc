@@ -95,6 +95,10 @@ MixingOptions MixingOptionsOf(const Mixing& mixing, const Compressor* compressor
   return options;
 }
 
+MeanClipping MeanClippingOf(const Train& train) {
+  return {train.grad_clip_per() == Train::MEAN ? train.grad_clip_norm() : 0};
+}
+
 Worker WorkerOf(const MixingPlan& plan, Communicator* comm) {
   Worker worker;
   worker.id = comm->rank();
@@ -113,6 +117,7 @@ absl::StatusOr<Engine::Parts> EnginePartsOf(const MixingPlan& plan, Communicator
   parts.worker = WorkerOf(plan, comm);
   parts.worker.layout = layout;
   parts.dtype = plan.dtype;
+  parts.clipping = MeanClippingOf(plan.config.train());
   parts.param_groups = plan.param_groups;
   ASSIGN_OR_RETURN(parts.optimizer, MakePlugin<Optimizer>(plan.config.optimizer(), {}, {}));
   ASSIGN_OR_RETURN(parts.algorithm, MakePlugin<Algorithm>(plan.config.algorithm(), {}, {}));

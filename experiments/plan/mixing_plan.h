@@ -75,6 +75,9 @@ std::optional<DType> PrecisionOf(const Mixing& mixing);
 // names, or null. It is not owned.
 MixingOptions MixingOptionsOf(const Mixing& mixing, const Compressor* compressor);
 
+// Returns how the engine clips the mean gradient. A pipeline's stages are left to the caller.
+MeanClipping MeanClippingOf(const Train& train);
+
 // Returns what an algorithm is told about the worker that `comm` belongs to. If the model is cut
 // into stages, `comm` connects the workers with the same stage. The caller still has to set its
 // layout.

@@ -21,8 +21,8 @@ void DropUnused(const AlgorithmFacts& facts, Experiment* config, std::vector<std
   Train* train = config->mutable_train();
   if (train->grad_clip_norm() == 0 && train->grad_clip_per() != Train::GLOBAL) {
     notes->push_back(
-        "without train.grad_clip_norm nothing is clipped: train.grad_clip_per BUCKET "
-        "is dropped");
+        absl::StrCat("without train.grad_clip_norm nothing is clipped: train.grad_clip_per ",
+                     Train::ClipPer_Name(train->grad_clip_per()), " is dropped"));
     train->set_grad_clip_per(Train::GLOBAL);
   }
   Mixing* mixing = config->mutable_mixing();

@@ -27,6 +27,8 @@ absl::Status JoinPipeline(const Plan& plan, Collectives* all, int64_t first_step
   }
   peers[place.replica] = comm->rank();
   const absl::Duration deadline = absl::Seconds(plan.config.mixing().timeout_seconds());
+  model->clipping.stages = plan.replicas[place.replica];
+  model->clipping.world = comm;
   model->stage_comm = std::make_unique<SubCommunicator>(comm, place.replica, std::move(peers));
   model->same_stage =
       std::make_unique<Collectives>(model->stage_comm.get(), deadline, kSameStageStream);
@@ -59,6 +61,7 @@ Engine::Parts WorkerModel::TakeEngineParts(const MixingPlan& plan) {
   engine.x = x;
   engine.g = g;
   engine.dtype = plan.dtype;
+  engine.clipping = clipping;
   // A simulation of time alone may have another model's layout, and updates nothing.
   if (x.place != Place::kVirtual) engine.param_groups = plan.param_groups;
   return engine;
@@ -70,6 +73,7 @@ absl::StatusOr<WorkerModel> MakeWorkerModel(const Plan& plan, Collectives* all, 
   WorkerModel model;
   WorkerParts& parts = model.parts;
   model.replicas = all;
+  model.clipping = MeanClippingOf(plan.config.train());
   ASSIGN_OR_RETURN(parts, MakeWorkerParts(plan, comm));
   if (StagesOf(plan.config) > 1) RETURN_IF_ERROR(JoinPipeline(plan, all, first_step, &model));
   ASSIGN_OR_RETURN(model.x, comm->Allocate(parts.model->layout().size, plan.dtype));

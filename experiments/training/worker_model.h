@@ -25,6 +25,7 @@ struct WorkerModel {
   WorkerParts parts;
   Buffer x, g;     // parts.model is bound to them
   Buffer whole_x;  // of parts.evaluated(): x, unless this worker trains a subnetwork
+  MeanClipping clipping;
 
   // Returns what the engine is made of, and gives up parts.algorithm and parts.optimizer to it.
   Engine::Parts TakeEngineParts(const MixingPlan& plan);

@@ -132,6 +132,7 @@ std::vector<Sample> Options() {
       {{F::kContinueFromAverage}, {"train.continue_from_average=true"}},
       {{F::kAutocastF16}, {"train.autocast=F16", R"(model={name: "any_precision"})"}},
       {{F::kClipPerBucket}, {"train.grad_clip_norm=1", "train.grad_clip_per=BUCKET"}},
+      {{F::kClipMean}, {"train.grad_clip_norm=1", "train.grad_clip_per=MEAN"}},
       {{F::kWholeGraph},
        {R"(model={name: "gcn" config { hidden: 8 }})",
         R"(dataset={name: "block_model" config { size: 10 fanout: [2, 2] }})",

@@ -150,6 +150,11 @@ constexpr Conflict kConflicts[] = {
                      : "keeps state that belongs to each worker's own parameters",
                  ": it must be false");
      }},
+    {F::kClipMean, F::kNoMeanGradient,
+     [](S s) {
+       return Of("train.grad_clip_per", " is MEAN; ", TheAlgorithm(s),
+                 " forms no mean gradient: use GLOBAL, which clips each worker's own gradient");
+     }},
     {F::kSyncSeconds, F::kLockstepOnly,
      [](S s) {
        return Of("train.sync_seconds", " is ", s.config.train().sync_seconds(), "; ",
@@ -234,6 +239,8 @@ constexpr Conflict kConflicts[] = {
      [](S s) { return NeedsEqualReplicas(s, "mixing.compressor"); }},
     {F::kUnequalReplicas, F::kClipPerBucket,
      [](S s) { return NeedsEqualReplicas(s, "train.grad_clip_per BUCKET"); }},
+    {F::kUnequalReplicas, F::kClipMean,
+     [](S s) { return NeedsEqualReplicas(s, "train.grad_clip_per MEAN"); }},
     {F::kUnequalReplicas, F::kTiedStages,
      [](S s) {
        return NeedsEqualReplicas(s, absl::StrCat("the tensor \"", s.tied->name,

@@ -23,9 +23,10 @@ bool Rank0Leaves(S s) {
   });
 }
 
-bool ClipsPerBucket(S s) {
+template <Train::ClipPer kPer>
+bool Clips(S s) {
   const Train& train = s.config.train();
-  return train.grad_clip_norm() > 0 && train.grad_clip_per() == Train::BUCKET;
+  return train.grad_clip_norm() > 0 && train.grad_clip_per() == kPer;
 }
 
 constexpr FeatureInfo kFeatures[] = {
@@ -66,7 +67,8 @@ constexpr FeatureInfo kFeatures[] = {
      [](S s) { return s.config.train().continue_from_average(); }},
     {F::kAutocastF16, kOption, "train.autocast F16",
      [](S s) { return s.config.train().autocast() == Train::F16; }},
-    {F::kClipPerBucket, kOption, "train.grad_clip_per BUCKET", ClipsPerBucket},
+    {F::kClipPerBucket, kOption, "train.grad_clip_per BUCKET", Clips<Train::BUCKET>},
+    {F::kClipMean, kOption, "train.grad_clip_per MEAN", Clips<Train::MEAN>},
     {F::kWholeGraph, kOption, "partition whole_graph", [](S s) { return s.whole_graph; }},
     {F::kStatefulOptimizer, kOption, "optimizers other than plain sgd",
      [](S s) { return !s.plain_optimizer; }},
@@ -100,6 +102,8 @@ constexpr FeatureInfo kFeatures[] = {
      [](S s) { return s.algorithm.needs_topology && !s.algorithm.TakesRounds(); }},
     {F::kNoNewParameters, kAlgorithm, "keeps its own parameters",
      [](S s) { return !s.algorithm.takes_new_parameters; }},
+    {F::kNoMeanGradient, kAlgorithm, "forms no mean gradient",
+     [](S s) { return !s.algorithm.takes_mean_clipping; }},
     {F::kOwnLocalRule, kAlgorithm, "has its own update rule",
      [](S s) { return s.algorithm.own_local_rule; }},
     {F::kStaticWeights, kAlgorithm, "needs a static mixing matrix",

@@ -66,7 +66,8 @@ absl::StatusOr<std::unique_ptr<StepGradient>> StepGradient::Create(Parts given) 
     ASSIGN_OR_RETURN(gradient->loss_scale_,
                      LossScale::Create(parts.comm, g.type, gradient->deadline_));
   }
-  if (train.grad_clip_norm() <= 0) return gradient;
+  // The engine clips the mean gradient.
+  if (train.grad_clip_norm() <= 0 || train.grad_clip_per() == Train::MEAN) return gradient;
   std::vector<Range> ranges = {{0, g.count}};
   if (train.grad_clip_per() == Train::BUCKET) ranges = layout.buckets;
   for (const Range& range : ranges) {

@@ -31,6 +31,7 @@ class Allreduce final : public AlgorithmBase {
     facts.takes_membership = true;
     facts.state_is_shared = true;
     facts.equals_mean_gradient = true;
+    facts.takes_mean_clipping = true;
     return facts;
   }
 
@@ -44,11 +45,7 @@ class Allreduce final : public AlgorithmBase {
   }
 
   absl::Status OnStepEnd(const StepInfo& info) override {
-    for (int b = 0; b < buckets(); ++b) {
-      RETURN_IF_ERROR(average_->End(b));
-      RETURN_IF_ERROR(worker().optimizer->Update(UpdateOf(info, b)));
-    }
-    return absl::OkStatus();
+    return UpdateByMeanGradient(info, [this](int b) { return average_->End(b); });
   }
 
   absl::Status OnMembership(const Membership& membership) override {

@@ -110,6 +110,7 @@ class PowerSgd final : public AlgorithmBase {
     facts.takes_membership = true;
     facts.state_is_shared = true;  // When workers return, e_i is 0.
     facts.equals_mean_gradient = true;
+    facts.takes_mean_clipping = true;
     facts.host_only = true;
     facts.needs_same_layout = "it exchanges low-rank factors";
     return facts;
@@ -156,15 +157,9 @@ class PowerSgd final : public AlgorithmBase {
   }
 
   absl::Status OnStepEnd(const StepInfo& info) override {
-    for (int b = 0; b < buckets(); ++b) {
-      if (info.step < start_step_) {
-        RETURN_IF_ERROR(whole_->End(b));
-      } else {
-        RETURN_IF_ERROR(EndBucket(SideOf(info), b));
-      }
-      RETURN_IF_ERROR(worker().optimizer->Update(UpdateOf(info, b)));
-    }
-    return absl::OkStatus();
+    return UpdateByMeanGradient(info, [&](int b) {
+      return info.step < start_step_ ? whole_->End(b) : EndBucket(SideOf(info), b);
+    });
   }
 
   absl::Status OnMembership(const Membership& membership) override {
