@@ -3,6 +3,7 @@
 FROM debian:12
 COPY third_party/install-packages third_party/debian-packages*.txt /tmp/packages/
 RUN cd /tmp/packages && ./install-packages debian-packages.txt debian-packages-test.txt \
+    debian-packages-docs.txt \
     && rm -rf /tmp/packages /var/lib/apt/lists/*
 WORKDIR /starling
 CMD ["/bin/bash"]

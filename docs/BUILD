@@ -23,3 +23,6 @@ filegroup(
     srcs = ["papers.md"] + glob(["figures/papers_*.svg"]),
     visibility = ["//experiments/papers:__pkg__"],
 )
+
+# The manual as a website:  ./bazelw run //docs:site
+alias(name = "site", actual = "//tools/manual")

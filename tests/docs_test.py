@@ -71,7 +71,9 @@ class DocsTest(unittest.TestCase):
         cls.config = block_starting("README.md", 'name: "mine"')
         cls.folder = starling.scratch()
         sweep = block_starting("docs/sweeps.md", 'name: "mine"')
-        for name, text in (("mine.textproto", cls.config), ("mine.sweep.textproto", sweep)):
+        topologies = block_starting("docs/quickstart.md", 'name: "topologies"')
+        for name, text in (("mine.textproto", cls.config), ("mine.sweep.textproto", sweep),
+                           ("topologies.sweep.textproto", topologies)):
             with open(os.path.join(cls.folder, name), "w", encoding="utf-8") as file:
                 file.write(text)
 
@@ -151,7 +153,7 @@ class DocsTest(unittest.TestCase):
         planned = set()
         for page, verb, arguments in commands(PAGES):
             line = " ".join(arguments)
-            config = re.search(r"--config=mine\.\S+", line)
+            config = re.search(r"--config=(mine|topologies)\.\S+", line)
             if verb in TRAINING and config and page != "docs/gpus.md":
                 settings = ["--set=" + value for flag, value in zip(arguments, arguments[1:])
                             if flag == "--set"]

@@ -38,3 +38,9 @@ py_binary(
 
 # A new plug-in:  ./bazelw run //tools:new_plugin -- algorithm late_gossip
 alias(name = "new_plugin", actual = "//tools/new_plugin")
+
+py_library(
+    name = "debian_python",
+    srcs = ["debian_python.py"],
+    visibility = ["//experiments:__subpackages__", "//tools:__subpackages__"],
+)

@@ -2,6 +2,8 @@ load("//core:library.bzl", "starling_library", "starling_proto", "starling_test"
 
 package(default_visibility = ["//:__subpackages__"])
 
+exports_files(["options.proto"], visibility = ["//tools/manual:__pkg__"])
+
 starling_proto(
     name = "options",
     visibility = ["//visibility:public"],

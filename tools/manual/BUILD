@@ -1,0 +1,22 @@
+py_library(
+    name = "library",
+    srcs = ["check.py", "fields.py", "pages.py", "reference.py"],
+)
+
+# Builds the manual as a website. It reads the source tree.
+py_binary(
+    name = "manual",
+    srcs = ["manual.py"],
+    args = ["--starling=$(location //experiments:starling)"],
+    data = ["//experiments:starling"],
+    visibility = ["//docs:__pkg__"],
+    deps = [":library", "//tools:debian_python"],
+)
+
+py_test(
+    name = "manual_test",
+    size = "medium",
+    srcs = ["manual.py", "manual_test.py"],
+    data = glob(["theme/**"]) + ["mkdocs.yml", "//core/config:options.proto"],
+    deps = [":library", "//tools:debian_python"],
+)
