@@ -115,6 +115,8 @@ class Dataset {
 
     // Whether the run needs every example's label, even if that means reading all examples.
     bool needs_labels = false;
+
+    bool needs_size = false;  // the same for the number of training examples
   };
 
   virtual ~Dataset() = default;

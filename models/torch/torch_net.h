@@ -28,7 +28,15 @@ struct TorchOutput {
                           // undefined without classes
   torch::Tensor rank;     // of the target among others, from 1 on; needed in evaluation only,
                           // undefined for nets that rank nothing
+
+  // If greater than 0, `losses` is one number, the mean of the batch, and this is its denominator.
+  double weight = 0;
+
+  // Whether `correct` gives an accuracy even if the data set names no classes.
+  bool judges = false;
 };
+
+class UserNet;
 
 // What one layer learns from a batch: its matrix is to turn the inputs [examples, n] into the
 // targets [examples, outputs].
@@ -113,6 +121,9 @@ struct TorchNet {
   using OwnPass = std::function<std::pair<torch::Tensor, OwnBackward>(
       const std::vector<torch::Tensor>& fields)>;
   OwnPass own_pass = nullptr;
+
+  // What the net adds if `module` shows a user's module (user_net.h). Otherwise null.
+  std::shared_ptr<UserNet> user = nullptr;
 };
 
 // Returns the fields of a small batch of zeros (ones for tokens), in the types of `data`. With
