@@ -92,4 +92,10 @@ absl::Span<const int64_t> ExampleSampler::Next(int64_t step) {
   return batch_;
 }
 
+absl::Span<const int64_t> StreamSampler::Next(int64_t step) {
+  std::iota(batch_.begin(), batch_.end(),
+            (step * workers_ + worker_) * static_cast<int64_t>(batch_.size()));
+  return batch_;
+}
+
 }  // namespace starling

@@ -67,6 +67,25 @@ class ExampleSampler final : public Sampler {
   std::vector<int64_t> batch_;
 };
 
+// Reads a stream in order (DataSpec::is_stream). Global batch t is the t-th slice of the stream,
+// and worker r reads slice r of that batch.
+class StreamSampler final : public Sampler {
+ public:
+  StreamSampler(int worker, int workers, int64_t local_batch_size, int64_t steps_per_epoch)
+      : worker_(worker),
+        workers_(workers),
+        steps_per_epoch_(steps_per_epoch),
+        batch_(local_batch_size) {}
+
+  absl::Span<const int64_t> Next(int64_t step) override;
+  int64_t steps_per_epoch() const override { return steps_per_epoch_; }
+
+ private:
+  int worker_, workers_;
+  int64_t steps_per_epoch_;
+  std::vector<int64_t> batch_;
+};
+
 }  // namespace starling
 
 #endif  // DATA_SAMPLER_H_
