@@ -44,8 +44,8 @@ class UsageTest(unittest.TestCase):
 
     def test_list_says_what_a_cluster_is(self):
         out = " ".join(light("list", "cluster").out.split())
-        self.assertIn("laptop Laptops with eight workers each, on gigabit Ethernet (assumed", out)
-        self.assertIn("which is a hundred times slower (assumed, not measured). t4_infiniband", out)
+        self.assertIn("laptop Laptops with eight workers each, on an office's gigabit Ethernet.", out)
+        self.assertIn("a hundred times as fast as across. Assumed, not measured. t4_infiniband", out)
 
     def test_describe_prints_fields_with_defaults(self):
         out = light("describe", "optimizer", "accum_adam").out

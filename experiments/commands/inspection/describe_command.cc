@@ -103,6 +103,9 @@ void ListClusters() {
       if (!absl::ConsumePrefix(&line, "# ")) break;
       comment.push_back(line);
     }
+    const auto cluster = LoadCluster(name);
+    CHECK_OK(cluster.status());
+    if (absl::StartsWith(cluster->source(), "assumed")) comment.push_back("Assumed, not measured.");
     Row(name, absl::StrJoin(comment, " "), 28);
   }
 }
