@@ -187,6 +187,17 @@ TEST(MuonTest, SaysWhichMatricesItSpares) {
             "optimizer \"muon\" updates 4 of 4 matrices; \"adamw\" updates everything else");
 }
 
+TEST(MuonTest, TakesTheOutputLayerThatTheModelNames) {
+  Layout layout = LayoutOf({{"scale", {1}}, {"head.weight", {2, 4}}, {"body.weight", {4, 4}}});
+  for (TensorInfo& tensor : layout.tensors) tensor.is_output = tensor.name == "head.weight";
+  EXPECT_EQ(
+      CreateFromText<Optimizer>("muon", "").value()->Note(layout),
+      "optimizer \"muon\" updates 1 of 2 matrices; \"adamw\" updates everything else, such as "
+      "head.weight");
+  EXPECT_EQ(CreateFromText<Optimizer>("muon", "output_by_order: true").value()->Note(layout),
+            "optimizer \"muon\" updates 2 of 2 matrices; \"adamw\" updates everything else");
+}
+
 TEST(MuonTest, OnlyTheLastStageHasAnOutputLayer) {
   Layout stage = Network();
   stage.outputs = 6;
