@@ -2,6 +2,7 @@
 
 #include <cstdlib>
 #include <cstring>
+#include <new>
 
 #include "core/arena_meter.h"
 
@@ -60,7 +61,7 @@ Arena::Arena(int64_t count, DType type, Place place) : count_(count), type_(type
   const int64_t bytes = (count * SizeOf(type) + kAlignment - 1) / kAlignment * kAlignment;
   if (bytes == 0) return;
   void* const memory = std::aligned_alloc(kAlignment, bytes);
-  CHECK(memory != nullptr) << "out of memory: " << bytes << " bytes";
+  if (memory == nullptr) throw std::bad_alloc();  // as containers do; see core/memory/exhaustion.h
   data_ = {memory, ArenaMeter::Note(memory, bytes)};
   std::memset(data_.get(), 0, bytes);
 }

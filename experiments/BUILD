@@ -47,6 +47,7 @@ starling_library(
     name = "driver",
     deps = [
         "//core/config:nearest",
+        "//core/memory:exhaustion",
         "//experiments/commands",
         "//experiments/launch",
         "//experiments/launch:built_in_config",

@@ -9,6 +9,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "core/config/nearest.h"
+#include "core/memory/exhaustion.h"
 #include "experiments/commands/commands.h"
 #include "experiments/launch/launch.h"
 #include "experiments/record/origin/build_stamp.h"
@@ -59,6 +60,7 @@ absl::Status UnknownVerb(const std::string& name) {
 }  // namespace
 
 int RunDriver(char** argv, const BuiltInConfig& built_in) {
+  ExitCleanlyWhenOutOfMemory();
   Call call{{}, {}, built_in, argv};
   for (char** word = argv; *word != nullptr; ++word) call.command_line.emplace_back(*word);
   std::vector<std::string> args(call.command_line.begin() + 1, call.command_line.end());
@@ -75,7 +77,7 @@ int RunDriver(char** argv, const BuiltInConfig& built_in) {
   const auto found = LinkedCommands().find(name);
   if (found == LinkedCommands().end()) return Complain(UnknownVerb(name));
   const absl::StatusOr<int> code = found->second.run(args, std::move(call));
-  return code.ok() ? *code : Complain(code.status());
+  return code.ok() ? *code : Complain(ExplainOutOfMemory(code.status()));
 }
 
 }  // namespace starling

@@ -23,12 +23,14 @@
 #include "comm/backend_facts.h"
 #include "core/config/text.h"
 #include "core/files/file_io.h"
+#include "core/memory/exhaustion.h"
 #include "core/status.h"
 #include "experiments/commands/commands.h"
 #include "experiments/commands/stopper.h"
 #include "experiments/launch/interrupt.h"
 #include "experiments/launch/jobs.h"
 #include "experiments/launch/launch.h"
+#include "experiments/launch/memory_check.h"
 #include "experiments/launch/options.h"
 #include "experiments/launch/recovery.h"
 #include "experiments/launch/run_place.h"
@@ -50,6 +52,7 @@ struct TrainOptions {
   ConfigOptions config;
   WorkerOptions workers;
   CpuOption cpu;
+  MemoryOption memory;
   RunPlaceOptions place;
   std::string init_from;
   bool dry_run = false, timeline = false;
@@ -62,6 +65,7 @@ struct TrainOptions {
     flags->Add("timeline", &timeline, "write trace.json, for ui.perfetto.dev");
     workers.AddTo(flags);
     cpu.AddTo(flags);
+    memory.AddTo(flags);
   }
 };
 
@@ -302,6 +306,21 @@ absl::StatusOr<ConfigOptions> ConfigOf(const TrainOptions& options) {
   return config;
 }
 
+// Adds to each job a note on its memory, or refuses it. A dry run refuses nothing.
+absl::Status NoteMemory(const TrainOptions& options, int processes_here, Jobs* jobs) {
+  for (Job& job : jobs->list) {
+    const auto note = CheckMemory(job, {options.memory.skip || options.dry_run}, processes_here);
+    if (!note.ok() && !IsLead() && Launch()->local_rank == 0) {
+      // The lead's machine may be larger, and then it has nothing to say.
+      std::fprintf(stderr, "starling: worker %d: %s\n", Launch()->rank,
+                   std::string(note.status().message()).c_str());
+    }
+    RETURN_IF_ERROR(note.status());
+    if (!note->empty()) job.notes.push_back(*note);
+  }
+  return absl::OkStatus();
+}
+
 // Returns 0 if all is done, 1 if a run has failed or diverged, kResumableExitCode if a scheduler
 // has stopped it, and kCtrlCExitCode if the user has.
 absl::StatusOr<int> TrainOrPrint(const TrainOptions& options, const Call& call) {
@@ -311,8 +330,11 @@ absl::StatusOr<int> TrainOrPrint(const TrainOptions& options, const Call& call) 
   if (options.workers.StartsProcesses()) {
     ASSIGN_OR_RETURN(ProcessStart start, options.workers.StartOf(call.command_line));
     config.set.push_back(start.world_setting);
-    ASSIGN_OR_RETURN(const Jobs jobs, PlanJobs(config, call.built_in));
+    ASSIGN_OR_RETURN(Jobs jobs, PlanJobs(config, call.built_in));
     RETURN_IF_ERROR(CheckTargets(jobs.list));
+    if (options.workers.hosts.empty()) {
+      RETURN_IF_ERROR(NoteMemory(options, options.workers.np, &jobs));
+    }
     if (options.dry_run) return DryRun(jobs);
     RETURN_IF_ERROR(CheckData(jobs));
     if (BackendFactsOf(jobs.config.backend()).fault_tolerant && options.place.run_dir.empty()) {
@@ -341,8 +363,12 @@ absl::StatusOr<int> TrainOrPrint(const TrainOptions& options, const Call& call) 
                             [&] { stopper.Second(); },
                             [&] { stopper.Report("SIGUSR2; who waits for whom:"); }});
 
-  ASSIGN_OR_RETURN(const Jobs jobs, PlanJobs(config, call.built_in));
+  std::optional<MemoryWatch> memory_watch;
+  if (!options.memory.Skips()) memory_watch.emplace();
+
+  ASSIGN_OR_RETURN(Jobs jobs, PlanJobs(config, call.built_in));
   RETURN_IF_ERROR(CheckTargets(jobs.list));
+  RETURN_IF_ERROR(NoteMemory(options, Launch()->local_size, &jobs));
   if (options.dry_run) return IsLead() ? DryRun(jobs) : 0;
   RETURN_IF_ERROR(CheckData(jobs));
   const Job& first = jobs.list[0];

@@ -1,13 +1,17 @@
 // `starling verify` checks an experiment without training it.
 #include <cstdio>
+#include <optional>
+#include <string>
 
 #include "absl/status/statusor.h"
 #include "absl/strings/str_cat.h"
 #include "core/files/json.h"
+#include "core/memory/exhaustion.h"
 #include "core/status.h"
 #include "experiments/commands/commands.h"
 #include "experiments/launch/jobs.h"
 #include "experiments/launch/launch.h"
+#include "experiments/launch/memory_check.h"
 #include "experiments/launch/options.h"
 #include "experiments/plan/migration/upgrade.h"
 #include "experiments/training/rehearsal/agreement.h"
@@ -17,17 +21,26 @@ namespace {
 
 struct VerifyOptions {
   ConfigOptions config;
+  MemoryOption memory;
   bool json = false;
 
   void AddTo(Flags* flags) {
     config.AddTo(flags);
+    memory.AddTo(flags);
     flags->Add("json", &json, "print JSON, errors included");
   }
 };
 
 absl::StatusOr<Jobs> VerifiedJobs(const VerifyOptions& options, const Call& call) {
+  std::optional<MemoryWatch> memory_watch;
+  if (!options.memory.Skips()) memory_watch.emplace();
   ASSIGN_OR_RETURN(Jobs jobs, PlanJobs(options.config, call.built_in));
   RETURN_IF_ERROR(CheckTargets(jobs.list));
+  for (Job& job : jobs.list) {
+    ASSIGN_OR_RETURN(const std::string memory,
+                     CheckMemory(job, options.memory, /*processes_here=*/0));
+    if (!memory.empty()) absl::StrAppend(&job.verified, "  ", memory, "\n");
+  }
   RETURN_IF_ERROR(TryModels(jobs));
   return jobs;
 }
@@ -39,7 +52,7 @@ Json VerdictJson(const absl::StatusOr<Jobs>& jobs) {
   if (!jobs.ok()) {
     return {{"ok", false},
             {"disagreement_growth", NumberOrNull(RefusedGrowth(jobs.status()))},
-            {"message", std::string(jobs.status().message())}};
+            {"message", std::string(ExplainOutOfMemory(jobs.status()).message())}};
   }
   Json growth;
   for (const Job& job : jobs->list) {

@@ -71,6 +71,18 @@ starling_library(
 starling_test(name = "launch_test", deps = [":launch"])
 
 starling_library(
+    name = "memory_check",
+    deps = [
+        ":flags",
+        ":jobs",
+        "//comm:backend_facts",
+        "//core/memory:limits",
+        "//experiments/plan/compatibility",
+        "//experiments/training/rehearsal:memory_estimate",
+    ],
+)
+
+starling_library(
     name = "run_place",
     deps = [
         ":flags",

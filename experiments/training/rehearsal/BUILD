@@ -49,6 +49,19 @@ starling_library(
 )
 
 starling_library(
+    name = "memory_estimate",
+    deps = [
+        ":dry_engine",
+        "//comm:backend",
+        "//comm/rehearsal",
+        "//core:buffer",
+        "//core:registry",
+        "//core:status",
+        "//experiments/plan",
+    ],
+)
+
+starling_library(
     name = "rehearsal",
     deps = [
         ":agreement",

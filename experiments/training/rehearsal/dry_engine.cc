@@ -39,14 +39,15 @@ std::unique_ptr<SubCommunicator> AsStage(Communicator* comm, const Layout& layou
 
 }  // namespace
 
-DryEngine::DryEngine(DType type)
-    : layout_(SmallLayout(type)),
+DryEngine::DryEngine(Layout layout)
+    : layout_(std::move(layout)),
       zeros_(layout_.parameters()),
       problem_(layout_, /*tensor=*/0, zeros_, zeros_) {}
 
 absl::StatusOr<std::unique_ptr<DryEngine>> DryEngine::Start(const MixingPlan& plan,
-                                                            Communicator* comm) {
-  auto dry = absl::WrapUnique(new DryEngine(plan.dtype));
+                                                            Communicator* comm,
+                                                            const Layout* layout) {
+  auto dry = absl::WrapUnique(new DryEngine(layout ? *layout : SmallLayout(plan.dtype)));
   if (StagesOf(plan.config) > 1) {
     dry->stage_comm_ = AsStage(comm, dry->layout_, plan.same_layout);
     comm = dry->stage_comm_.get();

@@ -21,9 +21,11 @@ namespace starling {
 // stage can.
 class DryEngine {
  public:
-  // `comm` has one worker for each replica. It and `plan` must outlive the result.
+  // `comm` has one worker for each replica. It and `plan` must outlive the result. `layout`
+  // replaces the three buckets.
   static absl::StatusOr<std::unique_ptr<DryEngine>> Start(const MixingPlan& plan,
-                                                          Communicator* comm);
+                                                          Communicator* comm,
+                                                          const Layout* layout = nullptr);
 
   absl::Status Step(const StepInfo& info);
 
@@ -31,7 +33,7 @@ class DryEngine {
   const Layout& layout() const { return layout_; }
 
  private:
-  explicit DryEngine(DType type);
+  explicit DryEngine(Layout layout);
 
   const Layout layout_;
   const std::vector<double> zeros_;

@@ -65,6 +65,7 @@ starling_library(
         "//core:status",
         "//core/config:text",
         "//core/files:file_io",
+        "//core/memory:exhaustion",
         "//experiments/monitor",
         "//experiments/plan",
         "//experiments/plan/migration:format",

@@ -17,6 +17,7 @@
 #include "core/config/text.h"
 #include "core/cpu_level.h"
 #include "core/files/file_io.h"
+#include "core/memory/exhaustion.h"
 #include "core/plugin_table.h"
 #include "core/registry.h"
 #include "core/state_tensors.h"
@@ -380,7 +381,13 @@ absl::StatusOr<RunResult> RunTraining(const Plan& plan,
   if (!output.ok()) return EndAll(backend.get(), options, output.status());
   const absl::Time start = absl::Now();
   RunResult result;
-  absl::Status status = TrainAndMeasure(plan, backend.get(), *output, options, start, &result);
+  const OnOutOfMemory record([&](const absl::Status& reason) {
+    if (const RunDirectory* directory = output->directory.get()) {
+      WriteFailure(plan, WithWayOn(reason, *directory), directory->path());
+    }
+  });
+  absl::Status status =
+      ExplainOutOfMemory(TrainAndMeasure(plan, backend.get(), *output, options, start, &result));
   if (options.survives_losses && IsLoss(status)) return status;
   const RunDirectory* directory = output->directory.get();
   if (directory == nullptr) {
