@@ -7,6 +7,7 @@ import os
 import unittest
 from unittest import mock
 
+from experiments.output import figure
 from experiments.papers import papers
 from tests import starling
 
@@ -37,6 +38,7 @@ class PapersTest(unittest.TestCase):
                 contextlib.redirect_stdout(io.StringIO()) as out:
             return papers.main(list(arguments)), out.getvalue()
 
+    @unittest.skipUnless(figure.AVAILABLE, "python3-matplotlib is not installed")
     def test_a_paper_is_tried_and_its_page_written(self):
         short = ("consensus_control", "--set=seeds=1", "--set=base.train.max_steps=40")
         code, out = self.run_papers(*short)
@@ -76,4 +78,4 @@ class PapersTest(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    unittest.main(verbosity=2)  # says why it skips

@@ -4,7 +4,6 @@ py_library(
         "collect.py",
         "definition.py",
         "page.py",
-        "web.py",
     ],
     deps = ["//experiments/output:figure"],
 )
@@ -16,7 +15,7 @@ py_binary(
     args = ["--starling=$(location //experiments:starling)"],
     data = ["//experiments:starling"],
     visibility = ["//experiments:__pkg__"],
-    deps = [":pages"],
+    deps = [":pages", "//tools:debian_python"],
 )
 
 # Reads recipes and styles of the tree, so it runs outside the sandbox.
@@ -27,5 +26,5 @@ py_test(
     args = ["$(location //experiments:starling)"],
     data = ["//experiments:starling"],
     tags = ["external", "local", "no-sandbox"],
-    deps = [":pages"],
+    deps = [":pages", "//tools:debian_python"],
 )

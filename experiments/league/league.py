@@ -21,6 +21,7 @@ import sys
 import tempfile
 
 from experiments.league import collect, definition, page
+from tools import debian_python
 
 HERE = os.path.dirname(os.path.realpath(__file__))  # in the source tree, not in Bazel's copy
 ROOT = os.path.dirname(os.path.dirname(HERE))
@@ -170,4 +171,5 @@ def main(arguments):
 
 
 if __name__ == "__main__":
+    debian_python.use_docs_packages()
     main(sys.argv[1:])

@@ -10,6 +10,7 @@ import unittest
 from unittest import mock
 
 from experiments.league import collect, definition, league, page
+from experiments.output import figure
 
 RECIPES = os.path.join(league.ROOT, "experiments", "recipes", "methods")
 STARLING = os.path.abspath(sys.argv.pop(1))  # the tests do not know this flag
@@ -64,6 +65,7 @@ class LeagueTest(unittest.TestCase):
         self.root = folder.name
         os.symlink(os.path.join(league.ROOT, "experiments"), os.path.join(self.root, "experiments"))
 
+    @unittest.skipUnless(figure.AVAILABLE, "python3-matplotlib is not installed")
     def test_trains_a_method_into_the_table_and_once_more(self):
         short = "--set=base.train.max_steps=21"
         self.run_league("--task=images", "--only=alone", short)
@@ -93,28 +95,22 @@ class CollectTest(unittest.TestCase):
 
 class PageTest(unittest.TestCase):
 
-    def test_is_written_in_all_forms(self):
+    @unittest.skipUnless(figure.AVAILABLE, "python3-matplotlib is not installed")
+    def test_is_written_with_its_figures(self):
         with tempfile.TemporaryDirectory() as root:
-            style = os.path.join(root, "experiments", "report", "page")
-            os.makedirs(style)
-            os.symlink(os.path.join(league.ROOT, "experiments", "report", "page", "page.css"),
-                       os.path.join(style, "page.css"))
             page.write(RESULTS, root)
-            files = {name: pathlib.Path(root, "docs", name).read_text(encoding="utf-8")
-                     for name in ("league.md", "league.html", "figures/league_text_sent.svg")}
-        markdown, html = files["league.md"], files["league.html"]
+            markdown = pathlib.Path(root, "docs", "league.md").read_text(encoding="utf-8")
+            shown = re.findall(r"\]\(figures/(.*)\)", markdown)
+            self.assertEqual(len(shown), 4)
+            self.assertCountEqual(shown, os.listdir(os.path.join(root, "docs", "figures")))
         self.assertEqual(re.findall(r"^\| \[`(\w+)`", markdown, re.MULTILINE),
                          ["good", "cheap", "alone", "worse", "good", "cheap"])
         self.assertIn("| 0.900 ± 0.010 | 100 | 4 | 12 | 0.5 | 0.1 * | `00ff` |", markdown)
         self.assertIn("| 0.600 ± 0.010 | 50 | 4 | – |", markdown)
         self.assertIn("a validation accuracy of 0.7", markdown)
         self.assertEqual(re.findall("or have diverged: (.*)", markdown), ["`late`."])
-        self.assertIn("Gossip: &lt;all&gt; &amp; some", html)
-        self.assertEqual(html.count("<table>"), 2)
-        self.assertEqual(html.count('<svg xmlns'), 4)
-        for text in (markdown, html):
-            self.assertNotRegex(text, r"TASKS|METHODS|MACHINE|TARGET|DATE")
+        self.assertNotRegex(markdown, r"TASKS|METHODS|MACHINE|TARGET")
 
 
 if __name__ == "__main__":
-    unittest.main()
+    unittest.main(verbosity=2)  # says why it skips

@@ -1,13 +1,12 @@
-"""Writes docs/league.md, its figures, and the same page as docs/league.html."""
+"""Writes docs/league.md and its figures."""
 
 import os
 
-from experiments.league import web
 from experiments.output import figure
 
-COLUMNS = ("method", "%s", "MB sent", "s to target, fast", "s to target, slow", "disagreement",
-           "learning rate", "digest")
-FIGURES = (("sent", "MB that each worker sent", 1e-6), ("seconds", "seconds on the slow cluster", 1))
+COLUMNS = ("method", "%s", "MB sent", "s to target, fast", "s to target, slow",
+           "consensus distance", "learning rate", "digest")
+FIGURES = (("sent", "MB sent per worker", 1e-6), ("seconds", "seconds on the slow cluster", 1))
 RESULTS = {"eval_accuracy": "test accuracy", "eval_loss": "test loss"}
 TARGETS = {"eval_accuracy": "a validation accuracy of %g", "eval_loss": "a validation loss of %g"}
 
@@ -58,10 +57,9 @@ def table(task):
     return "\n".join(lines)
 
 
-def drawing(task, key, cost, unit, alone):
+def drawing(task, key, cost, unit):
     points = [(name, row[key] * unit, row["result"][0]) for name, row in task["methods"].items()]
-    return figure.scatter(points, cost, RESULTS[task["metric"]], is_loss(task), alone,
-                          known=["allreduce"])
+    return figure.scatter(points, cost, RESULTS[task["metric"]], is_loss(task), known=["allreduce"])
 
 
 def figures(name, task):
@@ -97,22 +95,16 @@ def markdown(results):
     return (read("page.md")
             .replace("TASKS", "\n\n".join(section(name, task) for name, task in tasks.items()))
             .replace("METHODS", methods(tasks))
-            .replace("MACHINE", results["machine"]).replace("DATE", results["date"]))
+            .replace("MACHINE", results["machine"]))
 
 
 def write(results, root):
-    """Writes the pages and the figures into the folder docs/ of the tree `root`."""
+    """Writes the page and the figures into the folder docs/ of the tree `root`."""
     docs = os.path.join(root, "docs")
-    text = markdown(results)
-    files, inline = {"league.md": text}, {}
+    files = {"league.md": markdown(results)}
     for name, task in results["tasks"].items():
         for file, what in figures(name, task).items():
-            files["figures/" + file] = drawing(task, *what, alone=True)
-            inline["figures/" + file] = drawing(task, *what, alone=False)
-    with open(os.path.join(root, "experiments", "report", "page", "page.css"),
-              encoding="utf-8") as file:
-        style = file.read()
-    files["league.html"] = web.page(text, inline, style + read("page.css"), read("page.js"))
+            files["figures/" + file] = drawing(task, *what)
     os.makedirs(os.path.join(docs, "figures"), exist_ok=True)
     for name, content in files.items():
         with open(os.path.join(docs, name), "w", encoding="utf-8") as file:

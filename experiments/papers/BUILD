@@ -10,7 +10,7 @@ py_binary(
     srcs = ["papers.py"],
     data = ["//experiments:starling"],
     visibility = ["//experiments:__pkg__", "//tests:__pkg__"],
-    deps = [":page"],
+    deps = [":page", "//tools:debian_python"],
 )
 
 py_test(

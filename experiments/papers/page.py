@@ -5,18 +5,18 @@ import textwrap
 
 from experiments.papers.rows import PAPERS, SHARED, Numbers
 
-HEAD = """# Ten papers
+HEAD = """# Paper reproductions
 
-    ./bazelw run //experiments:papers                 # tries what all of them claim
-    ./bazelw run //experiments:papers -- mc_dsgt      # tries one
-    ./bazelw run //experiments:papers -- --list       # says what there is
+    ./bazelw run //experiments:papers                 # tests all claims
+    ./bazelw run //experiments:papers -- mc_dsgt      # tests one
+    ./bazelw run //experiments:papers -- --list       # lists them
 
-Starling began with ten papers. For each there is a small sweep that tries what the paper claims, and for
-the first one there are two. The command runs the sweeps, goes on where it was stopped, and writes what came
-out into this page.
+Small sweeps test the claims of ten papers. The command runs or resumes them, and generates this page. The
+experiments are much smaller than the papers', so a claim that is not reproduced may still hold at scale. They
+ran on %s.
 
-"Seen" says whether the numbers agree with the claim: all of them, some, or none. The experiments are much
-smaller than those of the papers, so a "no" only means that a claim does not show at this size.
+AER is the alternating exponential ring, and Exp the one-peer exponential graph. AWC is adapt-while-communicating,
+and ATC adapt-then-combine.
 """
 
 
@@ -37,17 +37,17 @@ def _anchor(method):
 def _section(paper, result, sentences, image):
     """Returns what the page says about one paper."""
     source = "[%s](https://arxiv.org/abs/%s), %s." % (paper.title, paper.arxiv, paper.year)
-    origin = "`%s` runs [this sweep](../experiments/%s), here on %s with %s and %s." % (
-        paper.name, paper.sweep, result["date"], result["machine"],
+    origin = "`%s` runs [this sweep](../experiments/%s), with %s." % (
+        paper.name, paper.sweep,
         "1 seed" if result["seeds"] == 1 else "%d seeds" % result["seeds"])
     return "\n\n".join([
-        "## " + paper.method, *([source] if paper.title else []), textwrap.fill(sentences, 100),
-        "![%s](%s)" % (paper.method, image), origin])
+        "## " + paper.method, *([source] if paper.title else []),
+        textwrap.fill(sentences, 100, break_on_hyphens=False), "![%s](%s)" % (paper.method, image), origin])
 
 
 def files(results):
     """Returns the page and its figures as {path: text}. Papers without results are left out."""
-    written, table, sections = {}, ["| paper | claims | seen |", "|---|---|---|"], []
+    written, table, sections = {}, ["| paper | claim | reproduced |", "|---|---|---|"], []
     for paper in PAPERS + [SHARED]:
         if paper.name not in results:
             continue
@@ -57,5 +57,6 @@ def files(results):
         table.append("| [%s](%s) | %s | %s |" % (
             paper.method, _anchor(paper.method), paper.claim, verdict))
         sections.append(_section(paper, results[paper.name], sentences, image))
-    written["docs/papers.md"] = "\n\n".join([HEAD + "\n" + "\n".join(table), *sections]) + "\n"
+    head = HEAD % " or ".join(sorted({result["machine"] for result in results.values()}))
+    written["docs/papers.md"] = "\n\n".join([head + "\n" + "\n".join(table), *sections]) + "\n"
     return written

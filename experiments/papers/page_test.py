@@ -2,6 +2,7 @@ import json
 import os
 import unittest
 
+from experiments.output import figure
 from experiments.papers import page
 from experiments.papers.rows import PAPERS, SHARED, NoNumber, Numbers, falls
 
@@ -20,6 +21,7 @@ def rows(metric, numbers):
 
 class PageTest(unittest.TestCase):
 
+    @unittest.skipUnless(figure.AVAILABLE, "python3-matplotlib is not installed")
     def test_page_and_figures_are_those_of_the_results(self):
         results = json.loads(read("experiments/papers/results.json"))
         self.assertEqual(list(results), [paper.name for paper in PAPERS + [SHARED]])
@@ -27,6 +29,7 @@ class PageTest(unittest.TestCase):
             with self.subTest(path):
                 self.assertEqual(text, read(path), "`./bazelw run //experiments:papers -- --page` writes it")
 
+    @unittest.skipUnless(figure.AVAILABLE, "python3-matplotlib is not installed")
     def test_a_claim_is_seen_wholly_partly_or_not(self):
         paper = next(paper for paper in PAPERS if paper.name == "consensus_control")
 
@@ -57,4 +60,4 @@ class PageTest(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    unittest.main(verbosity=2)  # says why it skips

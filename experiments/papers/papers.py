@@ -20,6 +20,7 @@ import sys
 
 from experiments.papers import page
 from experiments.papers.rows import PAPERS, SHARED, NoNumber
+from tools import debian_python
 
 # Bazel says where the tree is, because it starts programs elsewhere.
 ROOT = os.environ.get("BUILD_WORKSPACE_DIRECTORY", os.getcwd())
@@ -121,4 +122,5 @@ def main(arguments):
 
 
 if __name__ == "__main__":
+    debian_python.use_docs_packages()
     sys.exit(main(sys.argv[1:]))

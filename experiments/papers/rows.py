@@ -80,10 +80,10 @@ def _practice(numbers):
     arms = ("All-Reduce", "Exp", "AER")
     slow = {arm: numbers("sim_step_ms", arm, "laptop") for arm in arms}
     fast = {arm: numbers("sim_step_ms", arm, "a100_infiniband") for arm in arms}
-    return figure.bars("ms of a step on gigabit Ethernet", list(slow.items()), "%.0f"), [
+    return figure.bars("ms per step on gigabit Ethernet", list(slow.items()), "%.0f"), [
         (slow["AER"] < 0.99 * slow["All-Reduce"],
-         "On gigabit Ethernet a simulated step takes %.0f ms over AER and %.0f ms with All-Reduce. Over Exp, "
-         "which has no centre either, it takes %.0f ms." % (slow["AER"], slow["All-Reduce"], slow["Exp"])),
+         "On gigabit Ethernet a simulated step takes %.0f ms over AER, %.0f ms with all-reduce "
+         "and %.0f ms over Exp." % (slow["AER"], slow["All-Reduce"], slow["Exp"])),
         (fast["AER"] < 0.99 * fast["All-Reduce"],
          "On InfiniBand it takes %.0f, %.0f and %.0f ms." % (
              fast["AER"], fast["All-Reduce"], fast["Exp"]))]
@@ -96,10 +96,10 @@ def _accum_adam(numbers):
     reduce, awc, atc, usual = (loss for _, loss in losses)
     return figure.bars("test loss after 400 steps", losses, "%.3f"), [
         (awc < 1.01 * reduce,
-         "After 400 steps the test loss is %.3f with All-Reduce. With AccumAdam it is %.3f in the paper's order "
-         "AWC, and %.3f with the usual beta1." % (reduce, awc, usual)),
+         "After 400 steps, AccumAdam's test loss differs from all-reduce's by %+.3f in the "
+         "paper's order AWC, and by %+.3f with the usual beta1." % (awc - reduce, usual - reduce)),
         (atc < 1.01 * reduce,
-         "In the order ATC it is %.3f. [A page of its own](accum_adam.md) says why." % atc)]
+         "In the order ATC it differs by %+.3f. [Tuning AccumAdam](accum_adam.md) explains why." % (atc - reduce))]
 
 
 def _ravnest(numbers):
@@ -109,19 +109,19 @@ def _ravnest(numbers):
     faster = numbers("sim_step_ms", "1 cluster", 1) / numbers("sim_step_ms", "1 cluster", 16)
     fewer, linear = falls(flows)
     return figure.lines("clusters", "steps to the target", {
-        "never waits": flows, "waits after each step": waits, "linear": _linear(flows + waits)}), [
-            (faster > 1.1, "Stages that do not wait make %.1f times as many steps per second." % faster),
+        "rare flushes": flows, "flush in each step": waits, "linear": _linear(flows + waits)}), [
+            (faster > 1.1, "With rare flushes, a pipeline takes %.1f times as many steps per second." % faster),
             (linear, "Four clusters need %.1f times fewer steps than one." % fewer)]
 
 
 def _ist(numbers):
     parts = numbers("eval_loss", "ist")
     whole = numbers("eval_loss", "allreduce, random_k")
-    return figure.bars("loss above the optimum", [("trains parts", parts), ("trains the whole", whole)],
+    return figure.bars("loss above the optimum", [("subnetworks", parts), ("whole model", whole)],
                        "%.2f"), [
                            (parts > 0.1 > 100 * whole,
-                            "Training by parts ends %.2f above the optimal loss, and training the whole "
-                            "%.2f above it." % (parts, whole))]
+                            "Subnetwork training ends %.2f above the optimal loss, and training "
+                            "the whole model %.2f above it." % (parts, whole))]
 
 
 def _random_tma(numbers):
@@ -134,10 +134,10 @@ def _random_tma(numbers):
     worst = min(whole["random"], whole["super"])
     costs = {name: whole[name] - lost[name] for name in systems}
     return figure.bars("test accuracy", values, "%.2f"), [
-        (worst > whole["pa"], "Test accuracy is %.2f with random parts, %.2f with random clusters and %.2f "
-         "with parts that are cut apart." % (whole["random"], whole["super"], whole["pa"])),
+        (worst > whole["pa"], "Test accuracy is %.2f with random nodes, %.2f with random clusters"
+                              " and %.2f with a min-cut partition." % (whole["random"], whole["super"], whole["pa"])),
         (max(costs["random"], costs["super"]) < costs["pa"],
-         "If a trainer fails, that costs %.2f, %.2f and %.2f." % (
+         "A worker failure costs %.2f, %.2f and %.2f." % (
              costs["random"], costs["super"], costs["pa"]))]
 
 
@@ -165,15 +165,16 @@ def _mc_dsgt(numbers):
 
 def _dtfm(numbers):
     placements = {"dtfm": "DT-FM's search", "in_order": "in order", "by_stage": "stage by stage",
-                  "random": "by chance"}
+                  "random": "random"}
     seconds = {name: numbers("sim_step_ms", "worldwide", name) / 1000 for name in placements}
     chance = seconds["random"] / seconds["dtfm"]
     order = seconds["in_order"] / seconds["dtfm"]
-    return figure.bars("seconds of a step, worldwide", [
+    return figure.bars("seconds per step, worldwide", [
         (label, seconds[name]) for name, label in placements.items()], "%.0f"), [
-            (chance > 1.1, "The search makes steps %.1f times as fast as chance does." % chance),
-            (order > 1.1, "Compared with workers in the order of their places, steps are %.1f times as "
-             "fast. Megatron is not simulated." % order)]
+            (chance > 1.1, "With the search, steps are %.1f times as fast as with random "
+                           "placement." % chance),
+            (order > 1.1, "They are %.1f times as fast as with workers in rank order. Megatron is"
+                          " not simulated." % order)]
 
 
 def _consensus_control(numbers):
@@ -181,10 +182,11 @@ def _consensus_control(numbers):
             "distance at most 4": "at most 4", "gossip": "not controlled"}
     loss = {arm: numbers("eval_loss", arm) for arm in arms}
     near = loss["distance at most 0.39"]
-    return figure.bars("loss above the optimum, by distance", [
+    return figure.bars("loss above the optimum, by consensus distance", [
         (label, loss[arm]) for arm, label in arms.items()], "%.3f"), [
-            (near < 1.05 * loss["allreduce"], "With distances up to the critical one, 0.39, the loss ends "
-             "%.3f above its optimum, and with All-Reduce %.3f." % (near, loss["allreduce"])),
+            (near < 1.05 * loss["allreduce"], "With distances up to the critical 0.39, the loss "
+                                              "ends %.3f above its optimum, and with all-reduce "
+                                              "%.3f." % (near, loss["allreduce"])),
             (loss["gossip"] > 1.5 * near, "Without control it is %.3f." % loss["gossip"])]
 
 
@@ -196,8 +198,8 @@ def _dssfn(numbers):
     apart = max(abs(other - alone) for other in others)
     return figure.bars("test accuracy", [(label, accuracy[arm]) for arm, label in arms.items()],
                        "%.4f"), [
-                           (apart <= 0.002, "Test accuracy is %.4f with one worker, and at most %.4f from "
-                            "that with eight." % (alone, apart))]
+                           (apart <= 0.002, "Test accuracy is %.4f with one worker, and within "
+                                            "%.4f of that with eight." % (alone, apart))]
 
 
 def _d_adam(numbers):
@@ -220,7 +222,7 @@ def _quantized_push_sum(numbers):
     accuracy = {arm: numbers("eval_accuracy", arm) for arm in arms}
     sent = {arm: numbers("bytes_sent_per_worker", arm) / 1e6 for arm in arms}
     less = sent["32 bits"] / sent["4 bits"]
-    return figure.bars("MB that each worker sends", [(arm, sent[arm]) for arm in arms], "%.0f"), [
+    return figure.bars("MB sent per worker", [(arm, sent[arm]) for arm in arms], "%.0f"), [
         (accuracy["4 bits"] > accuracy["32 bits"] - 0.005, "Test accuracy is %.3f with 4 bits, and %.3f "
          "with 32." % (accuracy["4 bits"], accuracy["32 bits"])),
         (less >= 5, "Workers send %.1f times fewer bytes." % less)]
@@ -246,61 +248,58 @@ def _more_workers(numbers):
 
 PAPERS = [
     Paper("practice", "AER", "From promise to practice", "ICLR 2025", "2410.11998",
-          "Over AER a step takes less time than with All-Reduce, most of all where the network is slow.",
+          "Steps over AER are faster than with all-reduce, most of all on slow networks.",
           "recipes/claims/practice.sweep.textproto", ("sim_step_ms",), _practice),
     Paper("accum_adam", "AccumAdam", "From promise to practice", "ICLR 2025", "2410.11998",
-          "Over AER and with AccumAdam workers learn as well as with All-Reduce and Adam.",
+          "AccumAdam over AER matches the quality of all-reduce Adam.",
           "recipes/claims/accum_adam.sweep.textproto", ("eval_loss",), _accum_adam),
     Paper("ravnest", "Ravnest", "Decentralized asynchronous training on heterogeneous devices", "2024",
           "2401.01728",
-          "The number of steps falls linearly with the number of clusters that computers form, although "
-          "no stage of their pipelines waits for another.",
+          "Asynchronous pipelines have linear speedup in the number of clusters.",
           "recipes/claims/ravnest.sweep.textproto", ("steps_to_target", "sim_step_ms"), _ravnest),
     Paper("ist", "Independent subnetwork training",
           "Towards a better theoretical understanding of independent subnetwork training", "2023",
           "2306.16484",
-          "If each worker trains another part of the network, they end beside the optimum, however small "
-          "their steps become.",
+          "Training a different subnetwork on each worker has a bias that does not vanish with "
+          "the step size.",
           "recipes/claims/ist_bias.sweep.textproto", ("eval_loss",), _ist),
     Paper("random_tma", "RandomTMA and SuperTMA",
           "Simplifying distributed neural network training on massive graphs", "2023", "2305.09887",
-          "Trainers learn more from random parts of a graph than from parts that are cut apart, and "
-          "suffer less when one of them fails.",
+          "Random graph partitions beat min-cut partitions, and suffer less from a worker "
+          "failure.",
           "recipes/graphs/cora.sweep.textproto", ("eval_accuracy",), _random_tma),
     Paper("mc_dsgt", "MC-DSGT",
           "Optimal complexity in non-convex decentralized learning over time-varying networks", "2022",
           "2211.00533",
-          "If a round of mixing leaves the share beta of the disagreement, no method needs fewer rounds "
-          "than about 1 / (1 - beta), and this one comes close to that.",
+          "With a contraction factor of beta, any method needs on the order of 1 / (1 - beta) "
+          "rounds, and this one nearly attains that.",
           "recipes/claims/mc_dsgt.sweep.textproto", ("steps_to_target",), _mc_dsgt),
     Paper("dtfm", "DT-FM",
           "Decentralized training of foundation models in heterogeneous environments", "NeurIPS 2022",
           "2206.01288",
-          "A search for who computes which layers makes training around the world 4.8 times as fast as "
-          "Megatron.",
+          "An optimized placement of pipeline stages makes worldwide training 4.8 times as fast "
+          "as Megatron.",
           "recipes/claims/dtfm.sweep.textproto", ("sim_step_ms",), _dtfm),
     Paper("consensus_control", "Consensus control",
           "Consensus control for decentralized deep learning", "ICML 2021", "2102.04828",
-          "As long as workers are no further from each other than a critical distance, they learn as "
-          "with All-Reduce.",
+          "Below a critical consensus distance, gossip converges like all-reduce.",
           "recipes/claims/consensus_control.sweep.textproto", ("eval_loss",), _consensus_control),
     Paper("dssfn", "dSSFN", "A low complexity decentralized neural net with centralized equivalence",
           "2020", "2009.13982",
-          "Workers that only talk to neighbours find the network that one worker with all data finds.",
+          "Decentralized layer-wise training finds the centralized solution.",
           "recipes/claims/dssfn.sweep.textproto", ("eval_accuracy",), _dssfn),
     Paper("d_adam", "D-Adam and CD-Adam", "Adaptive serverless learning", "2020", "2008.10422",
-          "The number of steps falls linearly with the number of workers, also if they send only "
-          "compressed differences.",
+          "Decentralized Adam has linear speedup, also with compressed differences.",
           "recipes/claims/d_adam.sweep.textproto", ("steps_to_target", "bytes_to_target"), _d_adam),
     Paper("quantized_push_sum", "Quantized push-sum",
           "Quantized decentralized stochastic learning over directed graphs", "ICML 2020", "2002.09964",
-          "Where connections go one way only, workers learn as well with five to ten times fewer bits.",
+          "On directed graphs, five to ten times fewer bits cost no accuracy.",
           "recipes/claims/quantized_push_sum.sweep.textproto",
           ("eval_accuracy", "bytes_sent_per_worker"), _quantized_push_sum),
 ]
 
 # All that claim it, in one figure.
-SHARED = Paper("more_workers", "More workers", "", "", "",
+SHARED = Paper("more_workers", "Linear speedup", "", "", "",
                "Twice as many workers need half as many steps.",
                "recipes/claims/more_workers.sweep.textproto", ("steps_to_target",), _more_workers,
                beside=("d_adam",))
