@@ -80,6 +80,11 @@ class PagesTest(TreeTest):
         self.assertIn(b"workers: 8", files["optim/a.textproto.md"])
         self.assertEqual(files["docs/cli.md"], b"# Flags\n\n## More\n")
 
+    def test_lists_are_indented_by_four_columns(self):
+        self.assertEqual(pages.widen_lists(
+            "* a, ICML\n  2019. b\n  * c\n\n  d\n* e\n```\n* f\n  g\n```"),
+            "* a, ICML\n    2019\\. b\n    * c\n\n    d\n\n* e\n```\n* f\n  g\n```")
+
     def test_a_broken_link_is_refused(self):
         self.write("docs/guide.md", "[gone](gone.md)")
         with self.assertRaisesRegex(ManualError, "^docs/guide.md links to gone.md, which is not"):

@@ -25,6 +25,7 @@ plugins:
 markdown_extensions:
   - tables
   - toc: {permalink: true}
+  - pymdownx.betterem  # x* is no emphasis
   - pymdownx.highlight: {guess_lang: false}
   - pymdownx.superfences
   - pymdownx.magiclink

@@ -31,6 +31,19 @@ def source_page(root: Path, path: str) -> str:
     return f"# `{path}`\n\n````text\n{text.rstrip()}\n````\n"
 
 
+def widen_lists(text: str) -> str:
+    """Rewrites lists as GitHub reads them for Python-Markdown, which nests by four columns."""
+    def widen(item: re.Match[str]) -> str:
+        if item["marker"] is None:
+            return item[0]
+        body = re.sub(r"\n(?= )", "\n" + " " * (4 - len(item["marker"])), item[0])
+        # A year that begins a line is no item, and an item of several blocks ends in a blank line.
+        return re.sub(r"(\n +\d{4})\. ", r"\1\\. ", body) + "\n" * ("\n\n" in body)
+
+    return re.sub(r"^```(?s:.*?)^```|^(?P<marker>[*-] |\d\. ).*(?:\n+  .*)*", widen, text,
+                  flags=re.MULTILINE)
+
+
 def collect(root: Path, generated: dict[str, str]) -> dict[str, bytes]:
     """Returns the files of the site by path: the manual and all that it links to.
 
@@ -66,7 +79,7 @@ def collect(root: Path, generated: dict[str, str]) -> dict[str, bytes]:
             continue
         written = (root / page).read_text(encoding="utf-8") if (root / page).exists() else ""
         text = "\n".join(filter(None, (written, generated.get(page))))
-        files[page] = CODE_OR_LINK.sub(functools.partial(follow, page), text).encode()
+        files[page] = widen_lists(CODE_OR_LINK.sub(functools.partial(follow, page), text)).encode()
     return files
 
 
