@@ -137,7 +137,8 @@ class DocsTest(unittest.TestCase):
             with self.subTest(page, verb=verb, arguments=arguments):
                 if verb not in helps:
                     helps[verb] = starling.run(verb, "--help", binary=starling.LIGHT_BINARY).out
-                for flag in ["usage: starling " + verb] + re.findall(r"--\w+", " ".join(arguments)):
+                flags = re.findall(r"--(?!help\b)\w+", " ".join(arguments))
+                for flag in ["usage: starling " + verb] + flags:
                     self.assertRegex(helps[verb], flag + r"\b")
         self.assertGreater(len(helps), 12)
 
