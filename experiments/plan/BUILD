@@ -125,9 +125,15 @@ starling_library(
 )
 
 starling_library(
+    name = "evaluation_traffic",
+    deps = [":mixing_plan", "//core:layout", "//experiments/plan/pipeline:stages"],
+)
+
+starling_library(
     name = "plan",
     deps = [
         ":bucket_size",
+        ":evaluation_traffic",
         ":experiment_cc_proto",
         ":make_plugin",
         ":mixing_plan",

@@ -16,6 +16,7 @@
 #include "data/token_sampler.h"
 #include "experiments/plan/bucket_size.h"
 #include "experiments/plan/compatibility/compatibility.h"
+#include "experiments/plan/evaluation_traffic.h"
 #include "experiments/plan/make_plugin.h"
 #include "experiments/plan/simulated_parts.h"
 #include "models/fixed_state.h"
@@ -297,6 +298,10 @@ absl::StatusOr<std::unique_ptr<Plan>> MakePlan(const Experiment& config,
     plan->notes.push_back(std::move(note));
   }
   AddNoteOnCopies(plan.get());
+  if (std::string note = NoteOnEvaluationTraffic(*plan, plan->layout, plan->eval_every_steps);
+      !note.empty()) {
+    plan->notes.push_back(std::move(note));
+  }
   if (replicas > 1 && !plan->facts.equals_mean_gradient && !config.mixing().at_interval_start() &&
       config.mixing().every_steps() > plan->steps) {
     plan->notes.push_back(absl::StrCat("the workers never mix: mixing.every_steps is ",
