@@ -16,13 +16,14 @@ embedded_texts(
     header = "cluster/library.h",
 )
 
+starling_library(name = "library_texts", srcs = ["library.cc"], hdrs = ["library.h"])
+
 starling_library(
     name = "cluster",
-    srcs = ["cluster.cc", "library.cc"],
-    hdrs = ["cluster.h", "library.h"],
     visibility = ["//visibility:public"],
     deps = [
         ":cluster_cc_proto",
+        ":library_texts",
         "//core:buffer",
         "//core:layout",
         "//core:status",

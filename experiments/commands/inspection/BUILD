@@ -8,6 +8,7 @@ starling_library(
     alwayslink = True,
     deps = [
         "//cluster",
+        "//cluster:library_texts",
         "//core:plugin_table",
         "//core:registry",
         "//core:status",
