@@ -31,6 +31,8 @@ ALGORITHMS = {
                  '--set=optimizer={name: "sgd" config {lr: 0.05}}'],
     "micro-batches, clipped": ['--set=train.micro_batches=2', '--set=train.grad_clip_norm=0.5'],
     "clipped per bucket": ['--set=train.grad_clip_norm=0.5', '--set=train.grad_clip_per=BUCKET'],
+    "mean clipped": ['--set=algorithm.name=allreduce', '--set=train.grad_clip_norm=0.5',
+                     '--set=train.grad_clip_per=MEAN'],
     "autocast": ['--set=train.autocast=BF16'],
     "small buckets": ['--set=train.bucket_mb=0.001'],
     "no overlap": ['--set=mixing.overlap=false'],
