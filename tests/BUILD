@@ -57,6 +57,8 @@ driver_test(
     deps = [":safetensors"],
 )
 
+driver_test(name = "mean_clipping_test")
+
 driver_test(name = "pytorch_test", data = ["//docs:pytorch"], mpirun = True)
 
 driver_test(name = "recipes_test", data = ["//experiments/recipes:files"])
