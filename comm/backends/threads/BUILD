@@ -34,6 +34,20 @@ starling_library(
     ],
 )
 
+starling_test(
+    name = "shared_sums_test",
+    deps = [
+        ":sum_in_place",
+        ":threads",
+        "//comm:backend",
+        "//comm:communicator",
+        "//core:create_from_text",
+        "//core:status",
+        "//core/ops",
+        "//core/random",
+    ],
+)
+
 # On a card that this machine need not have.
 starling_test(
     name = "threads_device_test",
