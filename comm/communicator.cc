@@ -110,15 +110,18 @@ absl::StatusOr<Buffer> Communicator::Allocate(int64_t count, DType type, Place p
 }
 
 absl::StatusOr<Arena> Communicator::TakeScratch(int64_t count, DType type, Place place) {
+  // The smallest that fits: a small bucket must not take the block that a large one needs next.
+  Arena* best = nullptr;
   for (Arena& arena : scratch_) {
     const Buffer memory = arena.buffer();
     if (memory.count < count || memory.type != type || memory.place != place) continue;
-    std::swap(arena, scratch_.back());
-    Arena found = std::move(scratch_.back());
-    scratch_.pop_back();
-    return found;
+    if (best == nullptr || memory.count < best->count()) best = &arena;
   }
-  return MakeArena(count, type, place);
+  if (best == nullptr) return MakeArena(count, type, place);
+  std::swap(*best, scratch_.back());
+  Arena found = std::move(scratch_.back());
+  scratch_.pop_back();
+  return found;
 }
 
 void Communicator::ReturnScratch(Arena scratch) {
