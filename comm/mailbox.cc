@@ -83,6 +83,11 @@ void Mailbox::Sent(const std::shared_ptr<Exchanging>& exchange, int index) {
   Finish(exchange.get(), exchange->Sent(index), &lock);
 }
 
+void Mailbox::NotSent(Exchanging* exchange, int messages) {
+  std::lock_guard<std::mutex> lock(mutex_);
+  exchange->busy -= messages;
+}
+
 bool Mailbox::Done(const Exchanging& exchange) {
   std::lock_guard<std::mutex> lock(mutex_);
   return exchange.open == 0 || aborted_.has_value();

@@ -37,6 +37,9 @@ class Mailbox {
   // `busy` must have counted it since before Post.
   void Sent(const std::shared_ptr<Exchanging>& exchange, int index);
 
+  // Notes that so many of its messages will never leave. Cancel must follow.
+  void NotSent(Exchanging* exchange, int messages);
+
   // Returns whether the exchange is done or the run was aborted.
   bool Done(const Exchanging& exchange);
 

@@ -1,9 +1,14 @@
 load("//core:library.bzl", "starling_library", "starling_test")
 load("//core:plugin.bzl", "plugin_library")
 
+starling_library(name = "flow_control", deps = ["//comm:communicator", "//comm:exchanging"])
+
+starling_test(name = "flow_control_test", deps = [":flow_control"])
+
 starling_library(
     name = "transport",
     deps = [
+        ":flow_control",
         "//comm:exchanging",
         "//comm:mailbox",
         "//comm/processes:sockets",

@@ -69,7 +69,7 @@ class TcpCommunicator final : public Communicator {
     }
     auto exchange = std::make_shared<Exchanging>(rank(), sends, receives, options);
     transport_->Post(exchange);
-    return std::make_unique<MailboxWork>(transport_->mailbox(), slots_, std::move(exchange));
+    return std::make_unique<TcpWork>(transport_, slots_, exchange);
   }
 
   TcpTransport* transport_;

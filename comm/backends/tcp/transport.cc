@@ -17,6 +17,9 @@ namespace {
 // Up to here a copy costs less than to hear from ZeroMQ that the buffer is free.
 constexpr int64_t kCopied = 64 << 10;
 
+// What goes out before its receivers are ready. It keeps a link of 300 Mbit/s busy for 100 ms.
+constexpr int64_t kEarlyBytes = 4 << 20;
+
 // How long a worker has to answer when another one opens a connection. Its system does that.
 constexpr int kConnectMilliseconds = 4000;
 
@@ -29,7 +32,19 @@ struct Header {
   int64_t round;
   int32_t from, bucket;
   uint16_t stream, part, type;
+  uint16_t ready;  // If not 0, this only says that `from` has begun to receive this key.
 };
+
+zmq::message_t HeaderFrame(int from, const MessageKey& key, DType type, bool ready) {
+  const Header header{
+      key.round, from, key.bucket, key.stream, key.part, static_cast<uint16_t>(type), ready};
+  return {&header, sizeof(header)};
+}
+
+// Both ends of a message come to the same answer.
+bool IsFlowControlled(const Exchanging& exchange, const Buffer& message) {
+  return exchange.paired && message.bytes() > kCopied;
+}
 
 // A message that has come, as an exchange of the worker that has sent it.
 struct Arrived {
@@ -49,7 +64,11 @@ zmq::socket_t Open(zmq::context_t* context, zmq::socket_type type) {
 }  // namespace
 
 TcpTransport::TcpTransport(int worker, int workers, std::function<void(int)> lost)
-    : worker_(worker), lost_(std::move(lost)), mailbox_(workers), connected_(workers) {}
+    : worker_(worker),
+      lost_(std::move(lost)),
+      mailbox_(workers),
+      flow_(kEarlyBytes),
+      connected_(workers) {}
 
 TcpTransport::~TcpTransport() {
   Stop();
@@ -83,34 +102,58 @@ void TcpTransport::Post(const std::shared_ptr<Exchanging>& exchange) {
   const int sends = static_cast<int>(exchange->sends.size());
   exchange->carried = true;
   exchange->busy = sends;  // Nobody else knows the exchange yet.
-  for (int i = 0; i < sends; ++i) Carry(exchange, i);
+  // Notices go first, so that they do not queue behind this exchange's messages.
+  for (const Receive& receive : exchange->receives) {
+    if (!IsFlowControlled(*exchange, receive.into)) continue;
+    if (receive.from == kAnyone || !Reaches(receive.from)) continue;
+    SendFrames(receive.from, HeaderFrame(worker_, receive.key, receive.into.type, /*ready=*/true),
+               {});
+  }
+  for (int i = 0; i < sends; ++i) {
+    if (IsFlowControlled(*exchange, exchange->sends[i].data)) {
+      std::lock_guard<std::mutex> lock(flow_mutex_);
+      if (!flow_.Admit({exchange, i})) continue;
+    }
+    Carry(exchange, i);
+  }
   mailbox_.Post(exchange);
+}
+
+void TcpTransport::DropHeld(Exchanging* exchange) {
+  std::unique_lock<std::mutex> lock(flow_mutex_);
+  const int dropped = flow_.Drop(*exchange);
+  lock.unlock();
+  if (dropped > 0) mailbox_.NotSent(exchange, dropped);
+}
+
+void TcpTransport::OnReady(int worker, const MessageKey& key) {
+  std::unique_lock<std::mutex> lock(flow_mutex_);
+  const std::vector<FlowControl::Message> released = flow_.Ready(worker, key);
+  lock.unlock();
+  for (const FlowControl::Message& message : released) Carry(message.exchange, message.index);
+}
+
+void TcpTransport::SendFrames(int to, zmq::message_t header, zmq::message_t elements) {
+  const std::string name = absl::StrCat(to);
+  std::lock_guard<std::mutex> lock(out_mutex_);
+  if (aborted_) return;
+  if (!connected_[to]) {
+    out_.set(zmq::sockopt::connect_routing_id, name);
+    out_.connect(addresses_[to]);
+    connected_[to] = true;
+  }
+  out_.send(zmq::message_t(name), zmq::send_flags::sndmore);
+  out_.send(header, zmq::send_flags::sndmore);
+  out_.send(elements, zmq::send_flags::none);
 }
 
 void TcpTransport::Carry(const std::shared_ptr<Exchanging>& exchange, int index) {
   const Send& send = exchange->sends[index];
-  const MessageKey& key = send.key;
-  const Header header{key.round,  worker_,  key.bucket,
-                      key.stream, key.part, static_cast<uint16_t>(send.data.type)};
-  const std::string name = absl::StrCat(send.to);
   const bool copied = send.data.bytes() <= kCopied;
-  zmq::message_t frames[] = {zmq::message_t(name), zmq::message_t(&header, sizeof(header)),
-                             copied ? zmq::message_t(send.data.data, send.data.bytes())
-                                    : zmq::message_t(send.data.data, send.data.bytes(), GiveBack,
-                                                     new Lent{this, exchange, index})};
-  {
-    std::lock_guard<std::mutex> lock(out_mutex_);
-    if (!aborted_ && !connected_[send.to]) {
-      out_.set(zmq::sockopt::connect_routing_id, name);
-      out_.connect(addresses_[send.to]);
-      connected_[send.to] = true;
-    }
-    if (!aborted_) {
-      out_.send(frames[0], zmq::send_flags::sndmore);
-      out_.send(frames[1], zmq::send_flags::sndmore);
-      out_.send(frames[2], zmq::send_flags::none);
-    }
-  }
+  SendFrames(send.to, HeaderFrame(worker_, send.key, send.data.type, /*ready=*/false),
+             copied ? zmq::message_t(send.data.data, send.data.bytes())
+                    : zmq::message_t(send.data.data, send.data.bytes(), GiveBack,
+                                     new Lent{this, exchange, index}));
   if (copied) mailbox_.Sent(exchange, index);
 }
 
@@ -183,9 +226,11 @@ void TcpTransport::TakeMessage() {
   CHECK(frame.size() == sizeof(header) && frame.more());
   std::memcpy(&header, frame.data(), sizeof(header));
   (void)in_.recv(arrived->elements);  // It has come together with the first frame.
+  const MessageKey key{header.stream, header.round, header.bucket, header.part};
+  if (header.ready != 0) return OnReady(header.from, key);
   const DType type = static_cast<DType>(header.type);
   const Send send{worker_,
-                  {header.stream, header.round, header.bucket, header.part},
+                  key,
                   {arrived->elements.data(),
                    static_cast<int64_t>(arrived->elements.size()) / SizeOf(type), type}};
   arrived->exchange.emplace(header.from, absl::MakeConstSpan(&send, 1), absl::Span<const Receive>(),

@@ -2,7 +2,8 @@
 //
 // A worker has one socket at which it listens, and one that sends, with a connection to each worker
 // that has got a message. Received messages are matched by a Mailbox, as those between threads are.
-// A large message is sent from where it lies. ZeroMQ says when it needs the buffer no more.
+// A large message is sent from where it lies. ZeroMQ says when it needs the buffer no more. In a
+// paired exchange it may first wait for its receiver (flow_control.h).
 //
 // Both sockets need the word that the run's workers share (ZeroMQ's mechanism PLAIN). Whoever does
 // not know it gets no message in.
@@ -20,6 +21,7 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "comm/backends/tcp/flow_control.h"
 #include "comm/exchanging.h"
 #include "comm/mailbox.h"
 #include "zmq.hpp"
@@ -45,6 +47,7 @@ class TcpTransport {
 
   // Begins an exchange of this worker, which then belongs to the mailbox like any other.
   void Post(const std::shared_ptr<Exchanging>& exchange);
+  void DropHeld(Exchanging* exchange);  // This comes before the mailbox cancels it.
   Mailbox* mailbox() { return &mailbox_; }
 
   // Ends all waiting, now and later, with ABORTED. Only the first reason counts. What has not been
@@ -62,6 +65,7 @@ class TcpTransport {
     int index;
   };
 
+  void SendFrames(int to, zmq::message_t header, zmq::message_t elements);
   void Carry(const std::shared_ptr<Exchanging>& exchange, int index);
   static void GiveBack(void* data, void* lent);
   void Wake();
@@ -69,6 +73,7 @@ class TcpTransport {
   // These are the thread's.
   void Loop();
   void TakeMessage();
+  void OnReady(int worker, const MessageKey& key);
   void TakeBack();
   std::optional<int> LostWorker();
 
@@ -77,6 +82,9 @@ class TcpTransport {
   Mailbox mailbox_;
   std::string word_;
   std::vector<std::string> addresses_;  // by worker
+
+  std::mutex flow_mutex_;
+  FlowControl flow_;
 
   int wake_ = -1;  // an eventfd that wakes the thread for what follows
   std::mutex returned_mutex_;
@@ -94,6 +102,26 @@ class TcpTransport {
   std::vector<bool> connected_;
 
   std::thread thread_;
+};
+
+// An exchange that was posted to a transport, as its worker sees it.
+class TcpWork final : public Work {
+ public:
+  TcpWork(TcpTransport* transport, ComputeSlots* slots, const std::shared_ptr<Exchanging>& exchange)
+      : transport_(transport),
+        exchange_(exchange.get()),
+        work_(transport->mailbox(), slots, exchange) {}
+  ~TcpWork() override { transport_->DropHeld(exchange_); }
+
+  bool Done() override { return work_.Done(); }
+  absl::Status Wait() override { return work_.Wait(); }
+  absl::Span<const Arrival> arrivals() const override { return work_.arrivals(); }
+  std::string Missing() const override { return work_.Missing(); }
+
+ private:
+  TcpTransport* transport_;
+  Exchanging* exchange_;
+  MailboxWork work_;
 };
 
 }  // namespace starling

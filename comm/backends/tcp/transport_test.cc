@@ -36,12 +36,13 @@ class TransportTest : public testing::Test {
 
   std::unique_ptr<Work> Begin(TcpTransport* transport, int rank, const std::vector<Send>& sends,
                               const std::vector<Receive>& receives,
-                              absl::Duration patience = absl::Seconds(20)) {
+                              absl::Duration patience = absl::Seconds(20), bool paired = false) {
     ExchangeOptions options;
+    options.paired = paired;
     options.deadline = patience;
     auto exchange = std::make_shared<Exchanging>(rank, sends, receives, options);
     transport->Post(exchange);
-    return std::make_unique<MailboxWork>(transport->mailbox(), &slots_, exchange);
+    return std::make_unique<TcpWork>(transport, &slots_, exchange);
   }
 
   std::vector<float> out_ = std::vector<float>(kLarge, 1), in_ = std::vector<float>(kLarge, 0);
@@ -61,6 +62,23 @@ TEST_F(TransportTest, LargeMessagesArriveWhole) {
   const auto send = Begin(&zero_, 0, {send_}, {});
   EXPECT_EQ(send->Wait(), absl::OkStatus());
   EXPECT_EQ(receive->Wait(), absl::OkStatus());
+  EXPECT_EQ(in_, out_);
+}
+
+TEST_F(TransportTest, PairedMessagesBeyondTheAllowanceWaitForTheirReceiver) {
+  Connect("word");
+  const auto paired = [&](int rank, int bucket, absl::Duration patience) {
+    Send send = send_;
+    Receive receive = receive_;
+    send.key.bucket = receive.key.bucket = bucket;
+    return rank == 0 ? Begin(&zero_, 0, {send}, {}, patience, /*paired=*/true)
+                     : Begin(one_.get(), 1, {}, {receive}, patience, /*paired=*/true);
+  };
+  EXPECT_EQ(paired(0, 0, absl::Seconds(20))->Wait(), absl::OkStatus());
+  const auto held = paired(0, 1, absl::Milliseconds(100));
+  EXPECT_THAT(held->Wait().ToString(), HasSubstr("for worker 1 to take"));
+  paired(0, 2, absl::Seconds(20)).reset();  // Giving one up does not wait for the receiver.
+  EXPECT_EQ(paired(1, 1, absl::Seconds(20))->Wait(), absl::OkStatus());
   EXPECT_EQ(in_, out_);
 }
 
