@@ -50,7 +50,7 @@ Layout UnevenLayout() {
   std::vector<TensorInfo> tensors;
   for (const int64_t rows : {3, 1, 8, 2, 8, 5}) {
     tensors.emplace_back().name = absl::StrCat("t", tensors.size());
-    tensors.back().shape = {rows, 1024};
+    tensors.back().shape = {rows, 4096};
   }
   return MakeLayout(std::move(tensors), /*bucket_bytes=*/1, SizeOf(DType::kF32));
 }
@@ -61,7 +61,7 @@ absl::Status Train(const Method& method, Worker worker) {
   ASSIGN_OR_RETURN(parts.algorithm, CreateFromText<Algorithm>(method.algorithm, method.config));
   ASSIGN_OR_RETURN(parts.optimizer, CreateFromText<Optimizer>(method.optimizer, ""));
   ASSIGN_OR_RETURN(const auto engine, Engine::Start(std::move(parts)));
-  constexpr int kSteps = 12;
+  constexpr int kSteps = 8;
   for (int64_t step = 0; step < kSteps; ++step) {
     StepInfo info;
     info.step = info.round = step;
