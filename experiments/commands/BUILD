@@ -17,10 +17,9 @@ starling_library(
         "//core:status",
         "//core/files:file_io",
         "//core/files:safetensors",
-        "//experiments/plan/migration:format",
         "//experiments/record/checkpoints:checkpoint_directory",
         "//experiments/record/checkpoints:find_weights",
-        "//models:model",
+        "//experiments/record/checkpoints:stored_model",
     ],
 )
 

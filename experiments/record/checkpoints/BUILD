@@ -34,9 +34,28 @@ starling_test(
 )
 
 starling_library(
+    name = "average_of_files",
+    deps = ["//core:buffer", "//core:status", "//core/files:safetensors", "//core/ops"],
+)
+
+starling_library(
+    name = "stored_model",
+    deps = [
+        ":average_of_files",
+        ":checkpoint_directory",
+        "//core:buffer",
+        "//core:status",
+        "//core/files:safetensors",
+        "//core/files:safetensors_parts",
+        "//models:model",
+    ],
+)
+
+starling_library(
     name = "find_weights",
     deps = [
         ":checkpoint_directory",
+        ":stored_model",
         "//core:status",
         "//core/files:safetensors_parts",
         "//experiments/plan/migration:format",

@@ -30,6 +30,7 @@ namespace fs = std::filesystem;
 constexpr char kManifestFile[] = "manifest.json";
 constexpr char kLastFile[] = "last_checkpoint";
 constexpr absl::string_view kStepPrefix = "step_";
+constexpr absl::string_view kOfTheRun = "../";  // begins the name of a file beside the checkpoints
 
 std::string StepName(int64_t step) { return absl::StrFormat("%s%06d", kStepPrefix, step); }
 
@@ -86,7 +87,19 @@ std::vector<std::string> AverageFiles(const CheckpointManifest& manifest) {
   for (const auto& [file, checksum] : manifest.checksums) {
     if (absl::StartsWith(file, "average")) files.push_back(file);
   }
-  if (files.empty()) files.push_back(kAverageFile);  // whoever opens it learns that it is missing
+  return files;
+}
+
+std::string FrozenFile(int stage, int stages) {
+  return absl::StrCat(
+      kOfTheRun, stages == 1 ? "frozen.safetensors" : SafetensorsPart("frozen", stage, stages));
+}
+
+std::map<std::string, uint64_t> FrozenFiles(const CheckpointManifest& manifest) {
+  std::map<std::string, uint64_t> files;
+  for (const auto& file : manifest.checksums) {
+    if (absl::StartsWith(file.first, kOfTheRun)) files.insert(file);
+  }
   return files;
 }
 
@@ -98,6 +111,9 @@ std::string CheckpointDirectory::Path(int64_t step) const {
 }
 
 std::string CheckpointDirectory::Path(int64_t step, const std::string& file) const {
+  if (absl::StartsWith(file, kOfTheRun)) {
+    return (fs::path(path_) / file.substr(kOfTheRun.size())).string();
+  }
   return (fs::path(Path(step)) / file).string();
 }
 
@@ -225,7 +241,7 @@ absl::StatusOr<std::unique_ptr<SafetensorsFile>> CheckpointDirectory::OpenFile(
   }
   RETURN_IF_ERROR(opened.status());
   const auto expected = manifest.checksums.find(file);
-  const uint64_t checksum = (*opened)->checksum();
+  const uint64_t checksum = (*opened)->ChecksumAndRelease();
   if (expected == manifest.checksums.end() || expected->second != checksum) {
     return absl::DataLossError(absl::StrCat(
         path, " is damaged: its checksum is ", Hex(checksum), ", but was ",

@@ -5,6 +5,8 @@
 //                                                            file per stage if it has several
 //                                   record.safetensors       totals with which metrics continue
 //                                   manifest.json            written last
+//   RUN_DIR/checkpoints/frozen.safetensors                   frozen weights, for all checkpoints;
+//                                                            one file per stage
 //   RUN_DIR/checkpoints/last_checkpoint                      "step_000200", for people and scripts
 //
 // A checkpoint is complete, and only then used, when it has a manifest. The manifest says what the
@@ -37,6 +39,11 @@ inline constexpr char kRecordFile[] = "record.safetensors";
 std::string AverageFile(int stage, int stages);
 std::string WorkerFile(int worker);  // "worker_3.safetensors"
 
+// Returns the name that a checkpoint has for the frozen weights of a stage:
+// "../frozen.safetensors". The files that need them say so (kNeededFile in
+// core/files/safetensors_parts.h).
+std::string FrozenFile(int stage, int stages);
+
 // If the model is cut into stages, the metadata of a worker's file says under this name what the
 // worker has: "stage 1 of replica 0".
 inline constexpr char kPlace[] = "place";
@@ -44,6 +51,9 @@ inline constexpr char kPlace[] = "place";
 // A file with a model's tensors has each of them once. For every further name of a tensor
 // (Model::other_names) its metadata has {kOtherName + further name: name in the file}.
 inline constexpr char kOtherName[] = "other_name/";
+
+// For ModelTraits::exported_types the metadata has {kExportedType + name: type}.
+inline constexpr char kExportedType[] = "type of ";
 
 struct CheckpointManifest {
   int format = kFormatVersion;  // in which it was read; Commit always writes kFormatVersion
@@ -59,7 +69,11 @@ struct CheckpointManifest {
 };
 
 // Returns the files of a checkpoint that have the average model together: one for each stage.
+// There are none if it was made on the way by workers that have no directory in common.
 std::vector<std::string> AverageFiles(const CheckpointManifest& manifest);
+
+// Returns the checksums of the files with frozen weights, by their names.
+std::map<std::string, uint64_t> FrozenFiles(const CheckpointManifest& manifest);
 
 class CheckpointDirectory {
  public:

@@ -20,11 +20,7 @@ namespace fs = std::filesystem;
 
 absl::StatusOr<std::string> AverageOf(const CheckpointDirectory& directory, int64_t step) {
   ASSIGN_OR_RETURN(const CheckpointManifest manifest, directory.ReadManifest(step));
-  const std::vector<std::string> parts = AverageFiles(manifest);
-  for (const std::string& part : parts) {
-    RETURN_IF_ERROR(directory.OpenFile(manifest, part).status());
-  }
-  return directory.Path(step, parts[0]);
+  return ProvideAverageFile(directory, manifest);
 }
 
 // Returns the files of weights that lie in the folder itself, sorted.
@@ -68,6 +64,23 @@ absl::StatusOr<std::string> FindWeights(const std::string& path) {
   if (published == AllSafetensorsParts(published[0])) return published[0];
   return absl::NotFoundError(absl::StrCat(
       real, " holds several models; name one of them: ", absl::StrJoin(published, ", ")));
+}
+
+absl::StatusOr<StoredModel> ReadRunModel(const std::string& run_directory, int worker,
+                                         std::vector<std::string>* notes) {
+  const CheckpointDirectory directory(run_directory);
+  RETURN_IF_ERROR(FirstFormatOfRun(run_directory).status());
+  absl::Status newest;
+  for (const int64_t step : directory.Steps()) {
+    const auto manifest = directory.ReadManifest(step);
+    absl::StatusOr<StoredModel> model =
+        manifest.ok() ? ReadModel(directory, *manifest, worker) : manifest.status();
+    if (!absl::IsDataLoss(model.status())) return model;
+    notes->push_back(absl::StrCat("checkpoint ", directory.Path(step),
+                                  " is passed over: ", model.status().message()));
+    newest.Update(model.status());
+  }
+  return newest.ok() ? NoCheckpointIn(run_directory, "export") : newest;
 }
 
 absl::Status NoCheckpointIn(const std::string& run_directory, absl::string_view purpose) {

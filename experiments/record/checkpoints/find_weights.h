@@ -3,10 +3,12 @@
 #define EXPERIMENTS_RECORD_CHECKPOINTS_FIND_WEIGHTS_H_
 
 #include <string>
+#include <vector>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
+#include "experiments/record/checkpoints/stored_model.h"
 
 namespace starling {
 
@@ -16,6 +18,11 @@ namespace starling {
 // parts (core/files/safetensors_parts.h), of which the first is returned. NOT_FOUND or DATA_LOSS
 // say what is there instead.
 absl::StatusOr<std::string> FindWeights(const std::string& path);
+
+// Returns ReadModel of a run's newest checkpoint that is not damaged. `notes` says which ones were
+// passed over.
+absl::StatusOr<StoredModel> ReadRunModel(const std::string& run_directory, int worker,
+                                         std::vector<std::string>* notes);
 
 // Returns the NOT_FOUND error for a directory of a run that has no checkpoint, with which the user
 // wanted to do something, such as "export". If it holds the runs of several arms, the error names
