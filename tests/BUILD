@@ -37,6 +37,8 @@ driver_test(name = "fit_test")
 
 driver_test(name = "measure_torch_test", data = ["//cluster/tools:measure_torch.py"])
 
+driver_test(name = "measuring_test", deps = [":safetensors"])
+
 driver_test(name = "mistakes_test", size = "small")
 
 # Reads the whole tree, so it runs outside the sandbox and is never cached.

@@ -76,7 +76,8 @@ void PrintResult(const RunResult& result, const Plan& plan) {
   }
   if (result.sim_seconds) {
     std::printf(
-        "simulated: %.6g s, %.6g ms per step\n", *result.sim_seconds,
+        "simulated: %.6g s, %.6g ms per step (measuring and checkpoints take no time)\n",
+        *result.sim_seconds,
         *result.sim_seconds * 1e3 / static_cast<double>(std::max<int64_t>(result.steps, 1)));
   }
   // Simulations that compute nothing but time have no training loss.
@@ -91,9 +92,15 @@ void PrintResult(const RunResult& result, const Plan& plan) {
               result.evaluated ? absl::StrFormat("test loss %.6g", result.test.loss).c_str()
                                : "nothing to test",
               result.train_loss, static_cast<int>(result.steps), result.wall_seconds);
-  std::printf("%.4g MB sent per worker, state digest %016lx\n",
-              static_cast<double>(result.bytes_sent) / plan.config.workers() / 1e6,
+  const auto megabytes = [&](int64_t bytes) {
+    return static_cast<double>(bytes) / plan.config.workers() / 1e6;
+  };
+  const OverheadBytes& overhead = result.overhead;
+  std::printf("%.4g MB sent per worker, state digest %016lx\n", megabytes(result.bytes_sent),
               static_cast<unsigned long>(result.state_digest));
+  std::printf("%.4g MB with measuring (%.3g), checkpoints (%.3g) and control (%.3g)\n",
+              megabytes(result.bytes_sent + overhead.total()), megabytes(overhead.measurement),
+              megabytes(overhead.checkpoints), megabytes(overhead.control));
   std::printf("%s", TargetText(plan.config, result).c_str());
 }
 
@@ -180,7 +187,7 @@ std::string ComparisonText(const Jobs& arms, const RunPlace& place) {
     }
     rows.push_back({job.name, summary->status, std::move(summary->numbers), std::nullopt});
   }
-  return absl::StrCat(ResultTable(metric, rows), TargetTable(rows), what,
+  return absl::StrCat(ResultTable(metric, rows), TrafficTable(rows), TargetTable(rows), what,
                       " is the averaged model's. All workers share this machine's cores, so\n"
                       "seconds say nothing about the speed of either method on a cluster.\n");
 }

@@ -65,6 +65,13 @@ starling_library(
 starling_test(name = "outcome_test", deps = [":outcome", "//core:state_tensors", "//core:status"])
 
 starling_library(
+    name = "overhead_meter",
+    deps = [":monitor", ":socket_bytes", "//comm:communicator", "//experiments/record:run_result"],
+)
+
+starling_library(name = "socket_bytes")
+
+starling_library(
     name = "progress",
     deps = ["//core:clock", "//data:dataset", "//experiments/record:run_result"],
 )

@@ -98,21 +98,40 @@ void Monitor::Attach(Communicator* comm) {
 void Monitor::Detach(Communicator* comm) {
   hang_report_.Detach(comm->rank());
   comm->recorder().set_trace(nullptr);
-  const WorkerTotals totals{comm->recorder().bytes_by_destination(),
-                            comm->recorder().communication_seconds()};
+  std::lock_guard<std::mutex> lock(mutex_);
+  // Some end early, because they never return.
+  if (leads() && --attached_ == 0) clock_.Simulate(nullptr);
+}
+
+void Monitor::ReportTotals(const Communicator& comm, const OverheadBytes& overhead) {
+  const WorkerTotals totals{comm.recorder().bytes_by_destination(),
+                            comm.recorder().communication_seconds()};
   if (leads()) {
     std::lock_guard<std::mutex> lock(mutex_);
-    if (--attached_ == 0) clock_.Simulate(nullptr);  // some end early, because they never return
-    return outcome_.SetTotals(comm->rank(), totals);
+    outcome_.AddOverhead(overhead);
+    return outcome_.SetTotals(comm.rank(), totals);
   }
   SendReports();
   RunMessage message;
-  message.mutable_totals()->set_worker(comm->rank());
-  message.mutable_totals()->set_communication_seconds(totals.communication_seconds);
-  for (int64_t bytes : totals.bytes_by_destination) {
-    message.mutable_totals()->add_bytes_by_destination(bytes);
-  }
+  RunMessage::Totals& told = *message.mutable_totals();
+  told.set_worker(comm.rank());
+  told.set_communication_seconds(totals.communication_seconds);
+  for (int64_t bytes : totals.bytes_by_destination) told.add_bytes_by_destination(bytes);
+  told.set_measurement_bytes(overhead.measurement);
+  told.set_checkpoint_bytes(overhead.checkpoints);
+  told.set_control_bytes(overhead.control);
   options_.group->Tell(0, message.SerializeAsString());
+}
+
+void Monitor::AddOverhead(const OverheadBytes& overhead) {
+  std::lock_guard<std::mutex> lock(mutex_);
+  outcome_.AddOverhead(overhead);
+}
+
+void Monitor::CarryOver(int worker, std::optional<WorkerTotals> saved) {
+  std::lock_guard<std::mutex> lock(mutex_);
+  if (saved) outcome_.SetTotals(worker, *std::move(saved));
+  outcome_.CarryOver(worker);
 }
 
 void Monitor::OnMessage(int from, const std::string& bytes) {
@@ -130,11 +149,13 @@ void Monitor::OnMessage(int from, const std::string& bytes) {
       return;
     }
     case RunMessage::kTotals: {
-      const auto& bytes = message.totals().bytes_by_destination();
+      const RunMessage::Totals& told = message.totals();
+      const auto& bytes = told.bytes_by_destination();
       std::lock_guard<std::mutex> lock(mutex_);
-      return outcome_.SetTotals(
-          message.totals().worker(),
-          {{bytes.begin(), bytes.end()}, message.totals().communication_seconds()});
+      outcome_.AddOverhead(
+          {told.measurement_bytes(), told.checkpoint_bytes(), told.control_bytes()});
+      return outcome_.SetTotals(told.worker(),
+                                {{bytes.begin(), bytes.end()}, told.communication_seconds()});
     }
     case RunMessage::kTrace:
       if (options_.timeline) options_.timeline(message.trace());
@@ -176,7 +197,9 @@ void Monitor::SendReports() {
 
 void Monitor::SendReportsLocked() {
   if (unsent_.steps().step().empty()) return;
-  options_.group->Tell(0, unsent_.SerializeAsString());
+  const std::string bytes = unsent_.SerializeAsString();
+  report_bytes_ += static_cast<int64_t>(bytes.size());
+  options_.group->Tell(0, bytes);
   unsent_.Clear();
   sent_seconds_ = WallClock().NowSeconds();
 }

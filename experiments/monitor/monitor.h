@@ -7,6 +7,7 @@
 #define EXPERIMENTS_MONITOR_MONITOR_H_
 
 #include <algorithm>
+#include <atomic>
 #include <condition_variable>
 #include <cstdint>
 #include <deque>
@@ -76,6 +77,19 @@ class Monitor {
   // `comm` must live until then.
   void Attach(Communicator* comm);
   void Detach(Communicator* comm);
+
+  // A worker calls this when it ends or leaves. `overhead` is what nobody has reported yet.
+  void ReportTotals(const Communicator& comm, const OverheadBytes& overhead);
+
+  // Adds what all workers have sent since they last reported it. Called in the lead, before Settle.
+  void AddOverhead(const OverheadBytes& overhead);
+
+  // Called in the lead after restoring, for a worker that is away and so counts from 0 again.
+  // `saved` are its totals if the checkpoint has a file of it.
+  void CarryOver(int worker, std::optional<WorkerTotals> saved);
+
+  bool has_processes() const { return options_.group != nullptr; }
+  int64_t report_bytes() const { return report_bytes_; }  // that this process has sent to the lead
 
   // Every worker calls this before each step. Returns false if the run ends before this step; then
   // it does so for all workers. With train.sync_seconds it is called before each lap, where `step`
@@ -158,6 +172,7 @@ class Monitor {
   std::mutex unsent_mutex_;  // guards the next two, which only processes behind the lead use
   RunMessage unsent_;        // reports
   double sent_seconds_ = 0;  // when the last ones left
+  std::atomic<int64_t> report_bytes_ = 0;
 
   mutable std::mutex mutex_;
   std::condition_variable changed_;               // notified when a step ends, or the run fails

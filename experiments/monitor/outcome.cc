@@ -18,8 +18,13 @@ bool Outcome::Diverges(int worker, int64_t step, double loss) {
 }
 
 void Outcome::AddReport(int worker, const StepReport& report) {
-  bytes_sent_[worker] = report.bytes_sent;
+  bytes_sent_[worker] = carried_bytes_[worker] + report.bytes_sent;
   times_.AddStep(worker, report.phase_seconds);
+}
+
+void Outcome::CarryOver(int worker) {
+  carried_bytes_[worker] = bytes_sent_[worker];
+  times_.CarryOver(worker);
 }
 
 void Outcome::EndStep(double loss, double seconds, int64_t steps) {
@@ -71,6 +76,7 @@ RunResult Outcome::Result(std::optional<StopReason> stop) const {
   result.steps = steps_;
   result.consensus_distance = consensus_distance_;
   result.bytes_sent = bytes_sent();
+  result.overhead = overhead_;
   result.validations = validations_;
   result.time = times_.Split();
   const auto last = std::min(static_cast<int64_t>(step_loss_.size()), steps_per_epoch_);
@@ -95,6 +101,15 @@ absl::Status Outcome::VisitState(bool needs_validations, StateVisitor* visitor) 
   RETURN_IF_ERROR(visitor->Visit("bytes_sent", AsBuffer(absl::MakeSpan(bytes_sent_))));
   RETURN_IF_ERROR(
       visitor->Visit("consensus_distance", AsBuffer(absl::MakeSpan(&consensus_distance_, 1))));
+  // Formats 1 and 2 lack these.
+  for (const auto& [name, counts] :
+       {std::pair("carried_bytes", absl::MakeSpan(carried_bytes_)),
+        {"measurement_bytes", absl::MakeSpan(&overhead_.measurement, 1)},
+        {"checkpoint_bytes", absl::MakeSpan(&overhead_.checkpoints, 1)},
+        {"control_bytes", absl::MakeSpan(&overhead_.control, 1)}}) {
+    const absl::Status visited = visitor->Visit(name, AsBuffer(counts));
+    if (!absl::IsDataLoss(visited)) RETURN_IF_ERROR(visited);
+  }
   const absl::Status status = VisitVector("validations", &validations_, visitor);
   if (!absl::IsDataLoss(status)) return status;
   if (!needs_validations) return absl::OkStatus();

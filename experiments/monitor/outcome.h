@@ -26,7 +26,8 @@ class Outcome {
       : planned_steps_(steps),
         steps_per_epoch_(steps_per_epoch),
         times_(workers),
-        bytes_sent_(workers) {}
+        bytes_sent_(workers),
+        carried_bytes_(workers) {}
 
   // Looks at the loss of one worker as soon as it is reported, when others may still be at earlier
   // steps. Returns true for the first loss of the run that is not finite.
@@ -47,6 +48,10 @@ class Outcome {
 
   void SetConsensusDistance(double distance) { consensus_distance_ = distance; }
   void SetTotals(int worker, WorkerTotals totals) { times_.SetTotals(worker, std::move(totals)); }
+  void AddOverhead(const OverheadBytes& overhead) { overhead_.Add(overhead); }
+
+  // Keeps what `worker` has sent so far, and adds to it what the worker reports from now on.
+  void CarryOver(int worker);
 
   int64_t steps() const { return steps_; }  // that have ended
   int64_t bytes_sent() const;               // by all workers
@@ -56,8 +61,7 @@ class Outcome {
   // run's duration are left for others to fill in.
   RunResult Result(std::optional<StopReason> stop) const;
 
-  // Saves or restores the sums and the validations, so that a resumed run goes on with them. What
-  // each worker totals at its end is not among them, because the workers save that themselves.
+  // Saves or restores the sums and the validations, so that a resumed run goes on with them.
   // Checkpoints of older versions hold no validations, which is an error if the run needs them.
   absl::Status VisitState(bool needs_validations, StateVisitor* visitor);
 
@@ -72,7 +76,9 @@ class Outcome {
   int64_t steps_ = 0;
   std::vector<double> step_loss_;  // mean over the workers, of the last epoch's steps at least
   TimeLedger times_;
-  std::vector<int64_t> bytes_sent_;  // by worker
+  std::vector<int64_t> bytes_sent_;     // by worker
+  std::vector<int64_t> carried_bytes_;  // the part of these that a worker's own count lacks
+  OverheadBytes overhead_;
   double consensus_distance_ = 0;
   std::vector<Validation> validations_;
   std::optional<Divergence> divergence_;

@@ -8,6 +8,21 @@
 #include "experiments/record/run_result.h"
 
 namespace starling {
+namespace {
+
+// Says what the workers' own results were measured on, unless all had the whole split.
+std::string SampleText(const Evaluation& evaluation) {
+  if (!evaluation.sample) return "";
+  const auto [examples, of_examples, of_workers] = *evaluation.sample;
+  std::string text = " (";
+  if (static_cast<int>(evaluation.workers.size()) < of_workers) {
+    absl::StrAppend(&text, evaluation.workers.size(), " of ", of_workers, ", ");
+  }
+  if (examples == of_examples) return absl::StrCat(text, "on all examples)");
+  return absl::StrCat(text, "on ", examples, " of ", of_examples, " examples)");
+}
+
+}  // namespace
 
 std::string StepText(const ProgressLine& line, bool with_bar) {
   std::string text = absl::StrFormat("%d/%d ", line.step, line.steps);
@@ -48,7 +63,7 @@ std::string EvaluationText(int64_t step, Split split, const Evaluation& evaluati
     absl::StrAppend(&text, evaluation.of_replicas ? "over the replicas " : "over the workers ",
                     classes ? absl::StrFormat("%.4f-%.4f", *low, *high)
                             : absl::StrFormat("%.6g-%.6g", *low, *high),
-                    ", ");
+                    SampleText(evaluation), ", ");
   }
   absl::StrAppendFormat(&text, "consensus distance %.3g", consensus_distance);
   return text;

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cmath>
 #include <numeric>
+#include <utility>
 
 #include "core/status.h"
 
@@ -25,6 +26,35 @@ double ComputeOf(const PhaseSeconds& phases) {
          phases[static_cast<int>(Phase::kOutside)];
 }
 
+WorkerTotals Sum(WorkerTotals a, const WorkerTotals& b) {
+  const std::vector<int64_t>& more = b.bytes_by_destination;
+  a.bytes_by_destination.resize(std::max(a.bytes_by_destination.size(), more.size()));
+  for (size_t to = 0; to < more.size(); ++to) a.bytes_by_destination[to] += more[to];
+  a.communication_seconds += b.communication_seconds;
+  return a;
+}
+
+// Shows one row for each worker that has totals: its rank, its seconds, and its bytes to each
+// worker. Formats 1 and 2 have no rows.
+absl::Status VisitTotals(absl::string_view name, std::vector<WorkerTotals>* all,
+                         StateVisitor* visitor) {
+  const size_t workers = all->size(), width = workers + 2;
+  std::vector<double> rows;
+  for (size_t worker = 0; worker < workers; ++worker) {
+    const auto& [bytes, seconds] = (*all)[worker];
+    if (bytes.size() != workers) continue;
+    rows.insert(rows.end(), {static_cast<double>(worker), seconds});
+    rows.insert(rows.end(), bytes.begin(), bytes.end());
+  }
+  const absl::Status status = VisitVector(name, &rows, visitor);
+  if (!status.ok()) return absl::IsDataLoss(status) ? absl::OkStatus() : status;
+  for (size_t begin = 0; begin + width <= rows.size(); begin += width) {
+    const double* const row = &rows[begin];
+    all->at(static_cast<size_t>(row[0])) = {{row + 2, row + width}, row[1]};
+  }
+  return absl::OkStatus();
+}
+
 }  // namespace
 
 void TimeLedger::AddStep(int worker, const PhaseSeconds& phases) {
@@ -33,7 +63,13 @@ void TimeLedger::AddStep(int worker, const PhaseSeconds& phases) {
 
 void TimeLedger::EndStep(double seconds) { step_ms_.push_back(static_cast<float>(seconds * 1e3)); }
 
+void TimeLedger::CarryOver(int worker) {
+  carried_[worker] = Sum(std::exchange(totals_[worker], {}), carried_[worker]);
+}
+
 absl::Status TimeLedger::VisitState(StateVisitor* visitor) {
+  RETURN_IF_ERROR(VisitTotals("worker_totals", &totals_, visitor));
+  RETURN_IF_ERROR(VisitTotals("carried_totals", &carried_, visitor));
   RETURN_IF_ERROR(VisitVector("phase_seconds", &phases_, visitor));
   return VisitVector("step_ms", &step_ms_, visitor);
 }
@@ -55,8 +91,8 @@ TimeSplit TimeLedger::Split() const {
     }
     split.worker_phase_ms.push_back(ms);
     waiting += WaitOf(phases_[worker]);
-    communicating += totals_[worker].communication_seconds;
-    const auto& bytes = totals_[worker].bytes_by_destination;
+    const auto [bytes, seconds] = Sum(totals_[worker], carried_[worker]);
+    communicating += seconds;
     for (int to = 0; to < static_cast<int>(bytes.size()); ++to) {
       if (bytes[to] > 0) split.links.push_back({worker, to, bytes[to]});
     }

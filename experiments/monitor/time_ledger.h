@@ -14,7 +14,7 @@
 
 namespace starling {
 
-// What each worker reports once, when it has ended.
+// What each worker reports when it ends or leaves.
 struct WorkerTotals {
   std::vector<int64_t> bytes_by_destination;  // by rank, without measurements
   double communication_seconds = 0;           // during which at least one exchange was under way
@@ -23,7 +23,7 @@ struct WorkerTotals {
 // Not thread-safe: the monitor uses it under its lock.
 class TimeLedger {
  public:
-  explicit TimeLedger(int workers) : phases_(workers), totals_(workers) {}
+  explicit TimeLedger(int workers) : phases_(workers), totals_(workers), carried_(workers) {}
 
   // A step is added in two parts: first the phases of every worker that took part in it, then how
   // long it took them on average.
@@ -32,15 +32,19 @@ class TimeLedger {
 
   void SetTotals(int worker, WorkerTotals totals) { totals_[worker] = std::move(totals); }
 
+  // Keeps the worker's totals, and adds to them those that it reports from now on.
+  void CarryOver(int worker);
+
   TimeSplit Split() const;
 
-  // Saves or restores what the steps have added up to. The workers save their totals themselves.
+  // Saves or restores what the steps have added up to. Of the totals these are only those of
+  // workers that have left, because the others save their own.
   absl::Status VisitState(StateVisitor* visitor);
 
  private:
   std::vector<PhaseSeconds> phases_;  // by worker, added up over the steps
   std::vector<float> step_ms_;
-  std::vector<WorkerTotals> totals_;
+  std::vector<WorkerTotals> totals_, carried_;
 };
 
 }  // namespace starling

@@ -83,6 +83,27 @@ std::string ResultTable(const std::string& metric, const std::vector<VariantResu
   return text;
 }
 
+std::string TrafficTable(const std::vector<VariantResult>& rows) {
+  const absl::ParsedFormat<'s', 's', 's', 's', 's', 's'> format("%-13s %11s %13s %13s %13s %12s\n");
+  std::string text;
+  for (const VariantResult& row : rows) {
+    const double bytes[] = {
+        ValueIn(row, "bytes_sent_per_worker"), ValueIn(row, "measurement_bytes_per_worker"),
+        ValueIn(row, "checkpoint_bytes_per_worker"), ValueIn(row, "control_bytes_per_worker")};
+    const double total = bytes[0] + bytes[1] + bytes[2] + bytes[3];
+    if (std::isnan(total)) continue;
+    if (text.empty()) {
+      absl::StrAppendFormat(&text, format, "MB per worker", "training", "measuring", "checkpoints",
+                            "control", "total");
+    }
+    const auto mb = [](double value) { return NumberText(value / 1e6); };
+    const std::string name = FittingName(row, &text);
+    absl::StrAppendFormat(&text, format, name, mb(bytes[0]), mb(bytes[1]), mb(bytes[2]),
+                          mb(bytes[3]), mb(total));
+  }
+  return text;
+}
+
 std::string TargetTable(const std::vector<VariantResult>& rows) {
   const absl::ParsedFormat<'s', 's', 's', 's', 's', 's'> format("%-11s %-15s %10s %9s %11s %10s\n");
   std::string text;

@@ -29,7 +29,11 @@ struct VariantResult {
 // than 80 characters, unless a name is.
 std::string ResultTable(const std::string& metric, const std::vector<VariantResult>& rows);
 
-// Returns a second table, with a row for each variant that has a target (train.target_loss,
+// Returns a table of the megabytes that a worker has sent for its method, for measuring, for
+// checkpoints and for control. Returns "" if no variant has counted these.
+std::string TrafficTable(const std::vector<VariantResult>& rows);
+
+// Returns a table with a row for each variant that has a target (train.target_loss,
 // target_accuracy or target_mrr): whether it has reached this, and after how many steps, seconds
 // and bytes. Simulated seconds are marked "sim". Returns "" if no variant has a target.
 std::string TargetTable(const std::vector<VariantResult>& rows);

@@ -98,7 +98,8 @@ std::string PredictionText(const PredictionInput& input, const PredictionTable& 
                       "the speedup over All-Reduce (%s ms) is at most %.3f.\n",
                       Ms(table.bound_ms), Ms(table.all_reduce.mean_ms), table.most_speedup),
       "exposed: ms per step not spent on a worker's own computing. steps: how many\n"
-      "more an algorithm may need for the same result before All-Reduce wins.\n");
+      "more an algorithm may need for the same result before All-Reduce wins.\n"
+      "The traffic of measuring, checkpoints and control is not included.\n");
   if (unsure) {
     absl::StrAppend(&text, "+-: one standard deviation of the cluster's and model's figures.\n");
   }

@@ -81,9 +81,20 @@ std::string SummaryJson(const Plan& plan, const RunResult& result) {
   };
   json["worker_accuracy"] = numbers(result.test.worker_accuracy);
   json["worker_loss"] = numbers(result.test.worker_loss);
+  if (const auto& sample = result.test.sample) {
+    json["worker_sample"] = {{"workers", result.test.workers},
+                             {"examples", sample->examples},
+                             {"of_examples", sample->of_examples}};
+  }
   json["consensus_distance"] = NumberOrNull(result.consensus_distance);
   json["disagreement_growth"] = NumberOrNull(plan.disagreement_growth);
-  json["bytes_sent_per_worker"] = static_cast<double>(result.bytes_sent) / config.workers();
+  const auto per_worker = [&](int64_t bytes) {
+    return static_cast<double>(bytes) / config.workers();
+  };
+  json["bytes_sent_per_worker"] = per_worker(result.bytes_sent);
+  json["measurement_bytes_per_worker"] = per_worker(result.overhead.measurement);
+  json["checkpoint_bytes_per_worker"] = per_worker(result.overhead.checkpoints);
+  json["control_bytes_per_worker"] = per_worker(result.overhead.control);
   json["wall_seconds"] = result.wall_seconds;
   if (result.sim_seconds) {
     json["sim_seconds"] = *result.sim_seconds;

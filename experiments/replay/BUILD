@@ -104,6 +104,7 @@ starling_library(
         "//core:status",
         "//core/files:safetensors",
         "//core/ops",
+        "//experiments/record/checkpoints:average_of_files",
         "//experiments/record/checkpoints:checkpoint_directory",
     ],
 )

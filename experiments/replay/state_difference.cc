@@ -15,6 +15,7 @@
 #include "absl/strings/strip.h"
 #include "core/ops/ops.h"
 #include "core/status.h"
+#include "experiments/record/checkpoints/average_of_files.h"
 
 namespace starling {
 namespace {
@@ -91,7 +92,8 @@ void CompareWorker(int worker, const TensorMap& a, const TensorMap& b,
   std::set<std::string> names;
   for (const TensorMap* tensors : {&a, &b}) {
     for (const auto& [name, tensor] : *tensors) {
-      if (!absl::StartsWith(name, kTotals)) names.insert(name);
+      if (!absl::StartsWith(name, kTotals) && !absl::StartsWith(name, kEstimate))
+        names.insert(name);
     }
   }
   const int64_t before = difference->differing_tensors;

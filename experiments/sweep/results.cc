@@ -291,7 +291,8 @@ std::string ResultsText(const Sweep& sweep, const Expansion& expansion,
   for (size_t c = 0; c < expansion.combinations.size(); ++c) {
     results.push_back(MeansOf(sweep, expansion, rows, static_cast<int>(c)));
   }
-  absl::StrAppend(&text, ResultTable(sweep.metric(), results), TargetTable(results));
+  absl::StrAppend(&text, ResultTable(sweep.metric(), results), TrafficTable(results),
+                  TargetTable(results));
   const Comparisons comparisons = Compare(sweep, expansion, rows);
   const bool several = sweep.seeds() > 1 && !comparisons.differences.empty();
   if (several)

@@ -25,24 +25,39 @@ int64_t Collectives::position() const {
 }
 
 absl::Status Collectives::Sum(Buffer values) {
-  Layout whole;
-  whole.buckets = {{0, values.count}};
-  return SumBuckets(whole, values);
+  // An eighth of a long vector is in flight, which keeps links with a high latency busy.
+  constexpr int64_t kPieces = 32, kAtATime = 4, kLeastCount = 1 << 18;
+  const int64_t count = std::max(kLeastCount, (values.count + kPieces - 1) / kPieces);
+  std::vector<Range> pieces;
+  for (int64_t begin = 0; begin < values.count; begin += count) {
+    pieces.push_back({begin, std::min(count, values.count - begin)});
+  }
+  return SumPieces(pieces, kAtATime, values, deadline_);
 }
 
 absl::Status Collectives::SumBuckets(const Layout& layout, Buffer values) {
+  // All at once, since replicas that are cut in different ways have different partners for each.
+  return SumPieces(layout.buckets, layout.buckets.size(), values, deadline_);
+}
+
+absl::Status Collectives::SumPieces(absl::Span<const Range> pieces, size_t at_a_time, Buffer values,
+                                    absl::Duration deadline) {
   ExchangeOptions options;
-  options.deadline = deadline_;
+  options.deadline = deadline;
   options.traffic = Traffic::kMeasurement;
   const int64_t round = round_++;
   std::vector<std::unique_ptr<Work>> sums;
-  for (const Range& bucket : layout.buckets) {
-    const MessageKey key{stream_, round, static_cast<int32_t>(sums.size()), 0};
-    ASSIGN_OR_RETURN(
-        sums.emplace_back(),
-        comm_->AllReduceSum(members_, key, values.Slice(bucket.offset, bucket.count), options));
+  for (size_t ended = 0; ended < pieces.size(); ++ended) {
+    while (sums.size() < std::min(pieces.size(), ended + at_a_time)) {
+      const Range& piece = pieces[sums.size()];
+      const MessageKey key{stream_, round, static_cast<int32_t>(sums.size()), 0};
+      ASSIGN_OR_RETURN(
+          sums.emplace_back(),
+          comm_->AllReduceSum(members_, key, values.Slice(piece.offset, piece.count), options));
+    }
+    RETURN_IF_ERROR(sums[ended]->Wait());
+    sums[ended] = nullptr;  // The next one can use its scratch memory.
   }
-  for (const auto& sum : sums) RETURN_IF_ERROR(sum->Wait());
   return absl::OkStatus();
 }
 
@@ -53,14 +68,38 @@ absl::StatusOr<std::vector<double>> Collectives::Gather(double own) {
   return values;
 }
 
-absl::StatusOr<std::vector<uint64_t>> Collectives::GatherBits(uint64_t own) {
-  ASSIGN_OR_RETURN(const auto high, Gather(static_cast<double>(own >> 32)));
-  ASSIGN_OR_RETURN(const auto low, Gather(static_cast<double>(own & 0xffffffff)));
+absl::StatusOr<std::vector<uint64_t>> Collectives::GatherBits(uint64_t own,
+                                                              absl::Duration patience) {
+  std::vector<double> halves(2 * members_.size(), 0.0);
+  halves[2 * position()] = static_cast<double>(own >> 32);
+  halves[2 * position() + 1] = static_cast<double>(own & 0xffffffff);
+  const Buffer all = AsBuffer(absl::MakeSpan(halves));
+  RETURN_IF_ERROR(SumPieces({{0, all.count}}, 1, all, deadline_ + patience));
   std::vector<uint64_t> values;
-  for (size_t k = 0; k < high.size(); ++k) {
-    values.push_back(static_cast<uint64_t>(high[k]) << 32 | static_cast<uint64_t>(low[k]));
+  for (size_t k = 0; k < halves.size(); k += 2) {
+    values.push_back(static_cast<uint64_t>(halves[k]) << 32 | static_cast<uint64_t>(halves[k + 1]));
   }
   return values;
+}
+
+// n numbers are equal if and only if n sum h^2 = (sum h)^2. With h of 16 bits and at most 2^16
+// members, doubles hold the sums exactly and 64 bits both sides.
+absl::StatusOr<std::vector<bool>> Collectives::AllEqual(absl::Span<const uint64_t> own) {
+  constexpr size_t kSums = 8;  // of each number
+  std::vector<double> sums;
+  for (const uint64_t number : own) {
+    for (int shift = 0; shift < 64; shift += 16) {
+      const auto h = static_cast<double>(number >> shift & 0xffff);
+      sums.insert(sums.end(), {h, h * h});
+    }
+  }
+  RETURN_IF_ERROR(Sum(AsBuffer(absl::MakeSpan(sums))));
+  std::vector<bool> equal(own.size(), true);
+  for (size_t i = 0; i < sums.size(); i += 2) {
+    const auto sum = static_cast<uint64_t>(sums[i]), squares = static_cast<uint64_t>(sums[i + 1]);
+    if (members_.size() * squares != sum * sum) equal[i / kSums] = false;
+  }
+  return equal;
 }
 
 }  // namespace starling

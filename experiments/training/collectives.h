@@ -9,6 +9,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
+#include "absl/types/span.h"
 #include "comm/communicator.h"
 #include "comm/streams.h"
 #include "core/buffer.h"
@@ -35,7 +36,8 @@ class Collectives {
   // as to report a measurement.
   bool leads() const { return comm_->rank() == members_.front(); }
 
-  // Replaces `values` by their sum over the members.
+  // Replaces `values` by their sum over the members. A long vector goes piece by piece, so that the
+  // all-reduce needs little memory of its own.
   absl::Status Sum(Buffer values);
 
   // The same for a vector that lies in memory as `layout` says, bucket by bucket. This works also
@@ -45,10 +47,20 @@ class Collectives {
   // Returns what each member has passed as `own`, in the order of members().
   absl::StatusOr<std::vector<double>> Gather(double own);
 
-  // The same for all 64 bits of a number, of which a double holds 53.
-  absl::StatusOr<std::vector<uint64_t>> GatherBits(uint64_t own);
+  // The same for all 64 bits of a number, of which a double holds 53. `patience` is added to the
+  // deadline, for a member that has long work to do first.
+  absl::StatusOr<std::vector<uint64_t>> GatherBits(uint64_t own,
+                                                   absl::Duration patience = absl::ZeroDuration());
+
+  // Returns, for each of `own`, whether all members have passed the same number there. The messages
+  // do not grow with the number of members.
+  absl::StatusOr<std::vector<bool>> AllEqual(absl::Span<const uint64_t> own);
 
  private:
+  // Sums `pieces` of `values`, of which `at_a_time` are in flight.
+  absl::Status SumPieces(absl::Span<const Range> pieces, size_t at_a_time, Buffer values,
+                         absl::Duration deadline);
+
   Communicator* const comm_;
   const absl::Duration deadline_;
   const uint16_t stream_;

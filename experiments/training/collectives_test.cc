@@ -36,6 +36,26 @@ TEST(CollectivesTest, GathersAllBits) {
   });
 }
 
+TEST(CollectivesTest, TellsWhichNumbersAreEqual) {
+  OnEveryWorker([](Communicator* comm, Collectives* collectives) -> absl::Status {
+    const auto rank = static_cast<uint64_t>(comm->rank());
+    // The mean of the second number is that of worker 1.
+    ASSIGN_OR_RETURN(const auto equal,
+                     collectives->AllEqual({~uint64_t{0}, rank, (rank / 2) << 63, 0}));
+    EXPECT_EQ(equal, std::vector<bool>({true, false, false, true}));
+    return absl::OkStatus();
+  });
+}
+
+TEST(CollectivesTest, SumsALongVectorInPieces) {
+  OnEveryWorker([](Communicator* comm, Collectives* collectives) -> absl::Status {
+    std::vector<float> values(5 * (1 << 18) + 7, static_cast<float>(1 << comm->rank()));
+    RETURN_IF_ERROR(collectives->Sum(AsBuffer(absl::MakeSpan(values))));
+    EXPECT_TRUE(values == std::vector<float>(values.size(), 7));
+    return absl::OkStatus();
+  });
+}
+
 TEST(CollectivesTest, OnlyMembersAnswer) {
   OnEveryWorker([](Communicator* comm, Collectives* collectives) -> absl::Status {
     RETURN_IF_ERROR(collectives->Gather(0).status());

@@ -1,107 +1,81 @@
-// Measures a training while it runs, without changing it: how good the average of the workers'
-// models is, how good each of them is, and how far they are apart.
+// Evaluates a training while it runs, without changing it: how good the average of the workers'
+// models is, and how good each of them is.
 #ifndef EXPERIMENTS_TRAINING_EVALUATOR_H_
 #define EXPERIMENTS_TRAINING_EVALUATOR_H_
 
 #include <cstdint>
-#include <memory>
 #include <optional>
-#include <utility>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "absl/types/span.h"
 #include "data/dataset.h"
 #include "experiments/record/run_result.h"
-#include "experiments/training/collectives.h"
+#include "experiments/training/measure/average_model.h"
+#include "experiments/training/measure/evaluation_batches.h"
 #include "models/model.h"
-#include "optim/algorithm.h"
 
 namespace starling {
+
+struct EvaluatorOptions {
+  EvaluationBatches batches;
+
+  // Whether the average model is evaluated with the mean of the workers' statistics, such as those
+  // of batch norm. Otherwise each worker does its share with its own.
+  bool average_statistics = true;
+
+  // Whether every worker evaluates its own model on the whole split, or none does. If absent, they
+  // share a fixed budget (BudgetedSample).
+  std::optional<bool> each_worker = true;
+  uint64_t seed = 0;
+
+  bool keep_average = false;  // whether AverageModel::values() is needed after an evaluation
+};
+
+// Returns on what the own models of `workers` are evaluated, if they are, in a split of `size`.
+WorkerSample SampleOf(const EvaluatorOptions& options, int64_t size, int64_t workers);
 
 // One worker's part. All members of its collectives make the same calls between the same two steps,
 // and get the same results, which are about these workers.
 class Evaluator {
  public:
-  // Nothing is owned. `replicas` are the members that have the same part of the model as this
-  // worker. If each has the whole model, they are all members, and the two pointers are equal. x is
-  // the parameters that the worker trains. `dataset` and `model` may be null
-  // if nothing is evaluated. With `average_statistics` the average model has the mean of the
-  // workers' statistics, see Evaluate. RESOURCE_EXHAUSTED: a device has no room for the average
-  // model.
-  static absl::StatusOr<std::unique_ptr<Evaluator>> Create(Collectives* collectives,
-                                                           Collectives* replicas,
-                                                           const Dataset* dataset, Model* model,
-                                                           Algorithm* algorithm, Buffer x,
-                                                           bool average_statistics = true);
+  // Nothing is owned.
+  Evaluator(AverageModel* average, const Dataset* dataset, Model* model,
+            const EvaluatorOptions& options = {})
+      : average_(average), dataset_(dataset), model_(model), options_(options) {}
 
-  // Computes the average model, which is the sum of all workers' numerators divided by the sum of
-  // their weights (Algorithm::Estimate). Call this before any other function.
-  absl::Status UpdateAverage();
-
-  // Lets all workers go on from the average model, which replaces their parameters x. Only allowed
-  // after Algorithm::Quiesce.
-  absl::Status ContinueFromAverage();
-
-  // Returns how far the n workers are from their average x_bar:
-  //
-  //   sqrt( 1/n sum_i ||x_i - x_bar||^2 )
-  //
-  // where x_i is worker i's numerator divided by its weight.
-  absl::StatusOr<double> ConsensusDistance();
-
-  // Evaluates the average model, of which each worker does a share of the split. If `each_worker`,
-  // every worker also evaluates its own model on the whole split. Returns nothing if the split has
-  // no targets, because a mean over nothing is no number. Afterwards the model is bound to the
-  // average, so the caller must bind it to x again.
-  //
-  // A model may have statistics beside its parameters, such as the running means of batch norm, and
-  // these differ from worker to worker. With average_statistics the average model is evaluated with
-  // their mean, otherwise each worker does its share with its own. Afterwards every worker has its
-  // own statistics again, to the bit.
-  absl::StatusOr<std::optional<Evaluation>> Evaluate(Split split, bool each_worker = true);
-
-  // Returns the BLEU score of the average model's translations of the split, of which each worker
-  // makes a share. Absent if the split is empty, if the data are no sentence pairs or if the model
-  // does not translate. Binds the model as Evaluate does.
-  absl::StatusOr<std::optional<double>> Bleu(Split split);
+  // Evaluates the average model, of which each worker does a share of the split, and then the
+  // workers' own models. With `bleu` the average also translates, if the data are sentence pairs
+  // and the model can. Returns nothing if the split has no targets, because a mean over nothing is
+  // no number. Afterwards the caller must bind the model to x again.
+  absl::StatusOr<std::optional<Evaluation>> Evaluate(Split split, bool bleu = false);
 
   // Whether Evaluate has failed because a worker could not evaluate its examples. All workers have
   // got an error then, that of this worker or ABORTED, and they can still exchange and save.
   bool failed() const { return failed_; }
 
-  // The average model, as UpdateAverage has computed it last.
-  Buffer average() const { return average_; }
-
-  // Returns how many examples from `begin` on are evaluated as one batch. None lies beyond `end`.
-  static int64_t BatchSize(const Dataset& dataset, Split split, int64_t begin, int64_t end);
-
  private:
-  Evaluator(Collectives* collectives, Collectives* replicas, const Dataset* dataset, Model* model,
-            Algorithm* algorithm, Buffer x, bool average_statistics);
+  // Reads the next batch into batch_, and drops its examples from `examples`.
+  absl::Status ReadNext(Split split, absl::Span<const int64_t>* examples);
 
-  bool in_stages() const { return replicas_ != collectives_; }
-
-  // Returns the begin and the end of this worker's share of `size` examples.
-  std::pair<int64_t, int64_t> Share(int64_t size) const;
-
-  absl::StatusOr<int64_t> ReadSome(Split split, int64_t begin, int64_t end);  // returns BatchSize
   // Returns what is summed up so far if the model or the data fail, and stores that in failure_.
-  MetricSums EvaluateRange(Split split, int64_t begin, int64_t end);
+  MetricSums EvaluateExamples(Split split, absl::Span<const int64_t> examples);
   absl::Status AgreeOnFailure();  // returns an error to all workers if one has a failure_
-  absl::Status EvaluateEachWorker(Split split, Evaluation* evaluation);
-  absl::StatusOr<MetricSums> EvaluateShareOfAverage(Split split);
+  double LossOf(Split split, double sum, double denominator) const;
 
-  Collectives* collectives_;
-  Collectives* replicas_;
-  const Dataset* dataset_;
-  Model* model_;
-  Algorithm* algorithm_;
-  Buffer x_;
-  bool average_statistics_;
-  Buffer own_, average_;
+  absl::StatusOr<std::optional<Evaluation>> EvaluateAverage(Split split,
+                                                            absl::Span<const int64_t> share);
+  absl::StatusOr<std::optional<double>> Bleu(Split split, absl::Span<const int64_t> share);
+  absl::Status EvaluateWorkers(Split split, Evaluation* evaluation);
+
+  AverageModel* const average_;
+  const Dataset* const dataset_;
+  Model* const model_;
+  const EvaluatorOptions options_;
   Batch batch_;
-  absl::Status failure_;  // of this worker
-  bool failed_ = false;   // any worker
+  int64_t most_examples_ = INT64_MAX;  // in a batch, once one of this split was too large
+  absl::Status failure_;               // of this worker
+  bool failed_ = false;                // any worker
 };
 
 }  // namespace starling

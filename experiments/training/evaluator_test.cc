@@ -4,6 +4,7 @@
 #include <cmath>
 #include <functional>
 #include <memory>
+#include <numeric>
 #include <optional>
 #include <string>
 #include <vector>
@@ -204,23 +205,45 @@ void OnEveryWorker(const std::function<absl::Status(Communicator*)>& body) {
   EXPECT_TRUE(status.ok()) << status;
 }
 
-// ... with an evaluator->
+// What one worker evaluates with.
+struct Evaluating {
+  Evaluating(Communicator* comm, const Dataset* dataset, Model* model,
+             const EvaluatorOptions& options = {})
+      : algorithm(comm->rank()),
+        collectives(comm, absl::Seconds(30)),
+        average(PartsOf(&collectives, &algorithm, x.buffer())),
+        evaluator(&average, dataset, model, options) {}
+
+  static AverageModel::Parts PartsOf(Collectives* all, Algorithm* algorithm, Buffer x) {
+    AverageModel::Parts parts;
+    parts.all = parts.replicas = all;
+    parts.algorithm = algorithm;
+    parts.x = x;
+    return parts;
+  }
+
+  PushSumLike algorithm;
+  Arena x{kDimension, DType::kF64};
+  Collectives collectives;
+  AverageModel average;
+  Evaluator evaluator;
+};
+
+// Runs `body` on every worker, with an evaluator of Linear.
 void OnEveryWorker(const Numbers& dataset, bool model_translates,
-                   const std::function<absl::Status(Communicator*, Evaluator*)>& body) {
+                   const std::function<absl::Status(Communicator*, Evaluator*)>& body,
+                   const EvaluatorOptions& options = {}) {
   OnEveryWorker([&](Communicator* comm) {
     Linear model(model_translates);
-    PushSumLike algorithm(comm->rank());
-    const Arena x(kDimension, DType::kF64);
-    Collectives collectives(comm, absl::Seconds(30));
-    ASSIGN_OR_RETURN(const auto evaluator, Evaluator::Create(&collectives, &collectives, &dataset,
-                                                             &model, &algorithm, x.buffer()));
-    return body(comm, evaluator.get());
+    Evaluating own(comm, &dataset, &model, options);
+    return body(comm, &own.evaluator);
   });
 }
 
 void OnEveryWorker(int64_t classes,
-                   const std::function<absl::Status(Communicator*, Evaluator*)>& body) {
-  OnEveryWorker(Numbers(classes), /*model_translates=*/false, body);
+                   const std::function<absl::Status(Communicator*, Evaluator*)>& body,
+                   const EvaluatorOptions& options = {}) {
+  OnEveryWorker(Numbers(classes), /*model_translates=*/false, body, options);
 }
 
 TEST(EvaluatorTest, RanksAreOfTheWholeSplit) {
@@ -231,12 +254,8 @@ TEST(EvaluatorTest, RanksAreOfTheWholeSplit) {
       const Numbers dataset(0, 0, false, /*hops=*/2);
       Linear model(/*translates=*/false);
       model.ranks = ranks;
-      PushSumLike algorithm(comm->rank());
-      const Arena x(kDimension, DType::kF64);
-      Collectives collectives(comm, absl::Seconds(30));
-      ASSIGN_OR_RETURN(const auto evaluator, Evaluator::Create(&collectives, &collectives, &dataset,
-                                                               &model, &algorithm, x.buffer()));
-      RETURN_IF_ERROR(evaluator->UpdateAverage());
+      Evaluating own(comm, &dataset, &model);
+      Evaluator* const evaluator = &own.evaluator;
       ASSIGN_OR_RETURN(const auto evaluation, evaluator->Evaluate(Split::kTest));
       EXPECT_EQ(evaluation.value().mrr.has_value(), ranks);
       EXPECT_EQ(evaluation.value().hits_at_10.has_value(), ranks);
@@ -256,9 +275,9 @@ TEST(EvaluatorTest, ConsensusDistanceIsTheDefinition) {
     }
   }
   std::vector<double> distances(kWorkers);
-  OnEveryWorker(0, [&](Communicator* comm, Evaluator* evaluator) -> absl::Status {
-    RETURN_IF_ERROR(evaluator->UpdateAverage());
-    ASSIGN_OR_RETURN(distances[comm->rank()], evaluator->ConsensusDistance());
+  OnEveryWorker([&](Communicator* comm) -> absl::Status {
+    Evaluating own(comm, /*dataset=*/nullptr, /*model=*/nullptr);
+    ASSIGN_OR_RETURN(distances[comm->rank()], own.average.ConsensusDistance());
     return absl::OkStatus();
   });
   for (double distance : distances) EXPECT_DOUBLE_EQ(distance, std::sqrt(expected));
@@ -267,7 +286,6 @@ TEST(EvaluatorTest, ConsensusDistanceIsTheDefinition) {
 TEST(EvaluatorTest, EvaluatesTheWeightedAverageAndEveryWorkersOwnModel) {
   std::vector<std::optional<Evaluation>> evaluations(kWorkers);
   OnEveryWorker(2, [&](Communicator* comm, Evaluator* evaluator) -> absl::Status {
-    RETURN_IF_ERROR(evaluator->UpdateAverage());
     ASSIGN_OR_RETURN(evaluations[comm->rank()], evaluator->Evaluate(Split::kTest));
     return absl::OkStatus();
   });
@@ -288,15 +306,78 @@ TEST(EvaluatorTest, EvaluatesTheWeightedAverageAndEveryWorkersOwnModel) {
 }
 
 TEST(EvaluatorTest, LeavesOutTheWorkersOnDemand) {
-  OnEveryWorker(2, [&](Communicator*, Evaluator* evaluator) -> absl::Status {
-    RETURN_IF_ERROR(evaluator->UpdateAverage());
-    ASSIGN_OR_RETURN(const auto alone, evaluator->Evaluate(Split::kTest, false));
-    ASSIGN_OR_RETURN(const auto whole, evaluator->Evaluate(Split::kTest));
-    EXPECT_EQ(alone.value().loss, whole.value().loss);
-    EXPECT_EQ(alone.value().accuracy, whole.value().accuracy);
+  EvaluatorOptions options;
+  options.each_worker = false;
+  const auto body = [&](Communicator*, Evaluator* evaluator) -> absl::Status {
+    ASSIGN_OR_RETURN(const auto alone, evaluator->Evaluate(Split::kTest));
+    EXPECT_NEAR(alone.value().loss, LinearLoss(Average(0), Average(1)), 1e-9);
     EXPECT_TRUE(alone.value().worker_loss.empty() && alone.value().worker_accuracy.empty());
     return absl::OkStatus();
-  });
+  };
+  OnEveryWorker(2, body, options);
+}
+
+TEST(EvaluatorTest, WorkersShareABudgetAndSayWhatWasSampled) {
+  EvaluatorOptions options;
+  options.each_worker = std::nullopt;
+  const std::vector<int64_t> ids = SampleOf(options, kExamples, kWorkers).examples;
+  ASSERT_EQ(ids.size(), 2048u / kWorkers);
+  const double mean = std::accumulate(ids.begin(), ids.end(), 0.0) / (2048 / kWorkers);
+  const auto body = [&](Communicator*, Evaluator* evaluator) -> absl::Status {
+    ASSIGN_OR_RETURN(const auto evaluation, evaluator->Evaluate(Split::kTest));
+    EXPECT_NEAR(evaluation.value().loss, LinearLoss(Average(0), Average(1)), 1e-9);
+    EXPECT_EQ(evaluation.value().sample.value().examples, 2048 / kWorkers);
+    EXPECT_EQ(evaluation.value().sample.value().of_examples, kExamples);
+    for (int worker = 0; worker < kWorkers; ++worker) {
+      EXPECT_NEAR(evaluation.value().worker_loss.at(worker),
+                  Estimated(worker, 0) * mean + Estimated(worker, 1), 1e-9);
+    }
+    return absl::OkStatus();
+  };
+  OnEveryWorker(2, body, options);
+}
+
+// The weight of example i is i + 1 and its loss is i. Only even examples are judged.
+class Weighted final : public Model {
+ public:
+  const Layout& layout() const override { return layout_; }
+  absl::Status Initialize(uint64_t, Buffer) override { return absl::OkStatus(); }
+  absl::Status Bind(Buffer, Buffer) override { return absl::OkStatus(); }
+  absl::StatusOr<Buffer> Evaluate(const Batch& batch, Buffer, MetricSums* sums) override {
+    for (const int64_t id : batch.fields[0].buffer().as<int64_t>()) {
+      sums->loss += static_cast<double>(id * (id + 1));
+      sums->weight += static_cast<double>(id + 1);
+      sums->judged += id % 2 == 0;
+      sums->correct += id % 2 == 0 && id < 100;
+    }
+    sums->targets += batch.size;
+    return Buffer();
+  }
+  absl::Status VisitState(StateVisitor*) override { return absl::OkStatus(); }
+  ModelTraits traits() const override { return own_traits; }
+
+  ModelTraits own_traits;
+
+ private:
+  Layout layout_;
+};
+
+TEST(EvaluatorTest, TheModelSaysWhatItsLossAndAccuracyAreMeansOf) {
+  const Numbers dataset(/*classes=*/0);
+  for (const bool is_sum : {false, true}) {
+    OnEveryWorker([&](Communicator* comm) -> absl::Status {
+      Weighted model;
+      model.own_traits.loss_is_sum = is_sum;
+      Evaluating own(comm, &dataset, &model);
+      ASSIGN_OR_RETURN(const auto evaluation, own.evaluator.Evaluate(Split::kTest));
+      const double loss = 2.0 * (kExamples - 1) / 3 * (is_sum ? kExamples : 1);
+      EXPECT_DOUBLE_EQ(evaluation.value().loss, loss);
+      EXPECT_DOUBLE_EQ(evaluation.value().worker_loss.at(2), loss);
+      EXPECT_EQ(evaluation.value().accuracy, 50.0 / 502);
+      EXPECT_EQ(evaluation.value().worker_accuracy.at(2), 50.0 / 502);
+      return absl::OkStatus();
+    });
+  }
 }
 
 TEST(EvaluatorTest, AveragesStatisticsOnDemandAndGivesThemBack) {
@@ -305,13 +386,10 @@ TEST(EvaluatorTest, AveragesStatisticsOnDemandAndGivesThemBack) {
   for (const bool average : {true, false}) {
     OnEveryWorker([&](Communicator* comm) -> absl::Status {
       WithStatistics model(kStatistics[comm->rank()]);
-      PushSumLike algorithm(comm->rank());
-      const Arena x(kDimension, DType::kF64);
-      Collectives collectives(comm, absl::Seconds(30));
-      ASSIGN_OR_RETURN(const auto evaluator,
-                       Evaluator::Create(&collectives, &collectives, &dataset, &model, &algorithm,
-                                         x.buffer(), average));
-      RETURN_IF_ERROR(evaluator->UpdateAverage());
+      EvaluatorOptions options;
+      options.average_statistics = average;
+      Evaluating own(comm, &dataset, &model, options);
+      Evaluator* const evaluator = &own.evaluator;
       ASSIGN_OR_RETURN(const auto evaluation, evaluator->Evaluate(Split::kTest));
       EXPECT_EQ(evaluation.value().worker_loss, std::vector<double>({0, 1, 3}));
       // Of 1003 examples the workers take 334, 334 and 335.
@@ -325,7 +403,6 @@ TEST(EvaluatorTest, AveragesStatisticsOnDemandAndGivesThemBack) {
 
 TEST(EvaluatorTest, WithoutClassesThereIsNoAccuracy) {
   OnEveryWorker(0, [&](Communicator*, Evaluator* evaluator) -> absl::Status {
-    RETURN_IF_ERROR(evaluator->UpdateAverage());
     ASSIGN_OR_RETURN(const auto evaluation, evaluator->Evaluate(Split::kTest));
     EXPECT_FALSE(evaluation.value().accuracy.has_value());
     EXPECT_FALSE(evaluation.value().perplexity.has_value());
@@ -342,12 +419,8 @@ TEST(EvaluatorTest, TokensHaveAPerplexityAndSmallBatches) {
   const Numbers dataset(/*classes=*/0, /*vocabulary=*/7);
   const absl::Status status = (*backend)->Run([&](Communicator* comm) -> absl::Status {
     Linear model(/*translates=*/false);
-    PushSumLike algorithm(0);
-    const Arena x(kDimension, DType::kF64);
-    Collectives collectives(comm, absl::Seconds(30));
-    ASSIGN_OR_RETURN(const auto evaluator, Evaluator::Create(&collectives, &collectives, &dataset,
-                                                             &model, &algorithm, x.buffer()));
-    RETURN_IF_ERROR(evaluator->UpdateAverage());
+    Evaluating own(comm, &dataset, &model);
+    Evaluator* const evaluator = &own.evaluator;
     ASSIGN_OR_RETURN(const auto evaluation, evaluator->Evaluate(Split::kTest));
     EXPECT_FALSE(evaluation.value().accuracy.has_value());
     EXPECT_NEAR(evaluation.value().loss, LinearLoss(Estimated(0, 0), Estimated(0, 1)), 1e-9);
@@ -360,11 +433,8 @@ TEST(EvaluatorTest, TokensHaveAPerplexityAndSmallBatches) {
 
 TEST(EvaluatorTest, ASplitWithoutTargetsHasNoEvaluation) {
   OnEveryWorker(2, [&](Communicator*, Evaluator* evaluator) -> absl::Status {
-    RETURN_IF_ERROR(evaluator->UpdateAverage());
     ASSIGN_OR_RETURN(const auto evaluation, evaluator->Evaluate(Split::kValidation));
     EXPECT_FALSE(evaluation.has_value());
-    ASSIGN_OR_RETURN(const auto alone, evaluator->Evaluate(Split::kValidation, false));
-    EXPECT_FALSE(alone.has_value());
     return absl::OkStatus();
   });
 }
@@ -376,11 +446,9 @@ TEST(EvaluatorTest, BleuIsThatOfTheWholeSplit) {
   EXPECT_LT(expected.Score(), 99);
   OnEveryWorker(Numbers(0, 0, /*translates=*/true), /*model_translates=*/true,
                 [&](Communicator*, Evaluator* evaluator) -> absl::Status {
-                  RETURN_IF_ERROR(evaluator->UpdateAverage());
-                  ASSIGN_OR_RETURN(const auto bleu, evaluator->Bleu(Split::kTest));
-                  EXPECT_EQ(bleu, expected.Score());
-                  ASSIGN_OR_RETURN(const auto of_nothing, evaluator->Bleu(Split::kTrain));
-                  EXPECT_EQ(of_nothing, std::nullopt);
+                  ASSIGN_OR_RETURN(const auto evaluation,
+                                   evaluator->Evaluate(Split::kTest, /*bleu=*/true));
+                  EXPECT_EQ(evaluation.value().bleu, expected.Score());
                   return absl::OkStatus();
                 });
 }
@@ -389,9 +457,9 @@ TEST(EvaluatorTest, WithoutTranslationsThereIsNoBleu) {
   for (bool data_translate : {true, false}) {
     OnEveryWorker(Numbers(0, 0, data_translate), /*model_translates=*/!data_translate,
                   [&](Communicator*, Evaluator* evaluator) -> absl::Status {
-                    RETURN_IF_ERROR(evaluator->UpdateAverage());
-                    ASSIGN_OR_RETURN(const auto bleu, evaluator->Bleu(Split::kTest));
-                    EXPECT_EQ(bleu, std::nullopt);
+                    ASSIGN_OR_RETURN(const auto evaluation,
+                                     evaluator->Evaluate(Split::kTest, /*bleu=*/true));
+                    EXPECT_EQ(evaluation.value().bleu, std::nullopt);
                     return absl::OkStatus();
                   });
   }

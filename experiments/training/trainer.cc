@@ -2,18 +2,21 @@
 
 #include <algorithm>
 #include <cmath>
+#include <functional>
 #include <utility>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
 #include "absl/time/time.h"
-#include "core/device/host_state.h"
 #include "core/status.h"
 #include "experiments/plan/pace/position.h"
 #include "experiments/record/target.h"
 #include "experiments/training/check_layouts.h"
+#include "experiments/training/checkpoint/frozen_weights.h"
 #include "experiments/training/gradient/step_gradient.h"
 #include "experiments/training/layer_problems.h"
+#include "experiments/training/measure/evaluation_plan.h"
+#include "experiments/training/measure/on_host.h"
 #include "experiments/training/pace/lockstep.h"
 #include "experiments/training/pace/own_pace.h"
 #include "experiments/training/training_batches.h"
@@ -40,6 +43,7 @@ Trainer::Trainer(const Plan* plan, Communicator* comm, Monitor* monitor, RunStar
       start_(std::move(start)),
       numeric_(comm->place() != Place::kVirtual),
       collectives_(comm, absl::Seconds(plan->config.mixing().timeout_seconds())),
+      meter_(comm, monitor),
       ends_at_target_(start_.ends_at_target()) {}
 
 absl::Status Trainer::Start() {
@@ -51,13 +55,16 @@ absl::Status Trainer::Start() {
   Engine::Parts parts = model_.TakeEngineParts(*plan_);
   source_->Serve(&parts.worker);
   ASSIGN_OR_RETURN(engine_, Engine::Start(std::move(parts)));
-  ASSIGN_OR_RETURN(evaluator_,
-                   Evaluator::Create(&collectives_, model_.replicas, plan_->dataset.get(),
-                                     model_.parts.evaluated(), engine_->algorithm(), model_.whole_x,
-                                     plan_->config.train().average_statistics()));
+  ASSIGN_OR_RETURN(average_, MakeAverage());
+  Model* const evaluated = model_.parts.evaluated();
+  evaluator_ = std::make_unique<Evaluator>(average_.get(), plan_->dataset.get(), evaluated,
+                                           EvaluatorOptionsOf(*plan_));
   checkpointer_ = std::make_unique<Checkpointer>(
-      plan_, &collectives_, model_.replicas, evaluator_.get(), monitor_, &model->layout(), start_,
-      [this](StateVisitor* visitor) { return VisitState(visitor); });
+      Checkpointer::Parts{plan_, average_.get(), monitor_, &meter_, evaluated, &model->layout(),
+                          [this](StateVisitor* visitor) { return VisitState(visitor); }},
+      start_);
+  // Also by a worker that is away, since nobody sends it these when it returns.
+  RETURN_IF_ERROR(LoadFrozenWeights(start_, comm_->rank(), evaluated));
   attendance_ =
       std::make_unique<Attendance>(plan_, &collectives_, engine_.get(), model, source_.get());
   return attendance_->Join(start_.step(), [&](bool was_there) -> absl::Status {
@@ -86,6 +93,30 @@ absl::StatusOr<std::unique_ptr<StepSource>> Trainer::MakeStepSource() {
     parts.stop = [this] { monitor_->RequestStop(); };
   }
   return StepGradient::Create(std::move(parts));
+}
+
+absl::StatusOr<std::unique_ptr<AverageModel>> Trainer::MakeAverage() {
+  AverageModel::Parts parts;
+  parts.all = &collectives_;
+  parts.replicas = model_.replicas;
+  parts.algorithm = engine_->algorithm();
+  parts.x = model_.whole_x;
+  parts.layout = &model_.parts.evaluated()->layout();
+  parts.same_layout = plan_->same_layout;
+  parts.exact = plan_->config.train().exact_consensus();
+  parts.seed = plan_->config.seed();
+  if (!numeric_ || model_.parts.whole != nullptr) return std::make_unique<AverageModel>(parts);
+  // The gradient's memory is free between steps, unless an algorithm keeps state in it.
+  const Buffer g = parts.spare = model_.g;
+  EachArray look([&](absl::string_view, Buffer state) {
+    const std::less<> precedes;
+    if (!precedes(state.data, g.data) && precedes(state.data, g.Slice(g.count, 0).data)) {
+      parts.spare = Buffer();
+    }
+    return absl::OkStatus();
+  });
+  RETURN_IF_ERROR(engine_->VisitState(&look));
+  return std::make_unique<AverageModel>(parts);
 }
 
 void Trainer::Pause(int64_t step) {
@@ -134,30 +165,31 @@ absl::Status Trainer::ReportLastStep() {
   return status;
 }
 
-absl::Status Trainer::Measure(int64_t steps_done) {
+absl::Status Trainer::Measure(int64_t steps_done, bool exact) {
   RETURN_IF_ERROR(ReportLastStep());
   monitor_->SendReports();
   RETURN_IF_ERROR(engine_->Quiesce());  // no estimate counts what is still on its way
-  RETURN_IF_ERROR(evaluator_->UpdateAverage());
   // Between workers that have different parts of the model there is no distance.
   if (model_.parts.whole != nullptr) return absl::OkStatus();
-  ASSIGN_OR_RETURN(const double distance, evaluator_->ConsensusDistance());
+  const OverheadMeter::Scope scope(&meter_, &OverheadBytes::measurement);
+  ASSIGN_OR_RETURN(const double distance,
+                   exact ? average_->ConsensusDistance() : average_->EstimateConsensusDistance());
   if (!collectives_.leads()) return absl::OkStatus();
   return monitor_->ReportConsensus(steps_done, distance);
 }
 
 absl::StatusOr<std::optional<Evaluation>> Trainer::Evaluate(int64_t steps_done, Split split) {
-  RETURN_IF_ERROR(Measure(steps_done));
+  RETURN_IF_ERROR(Measure(steps_done, /*exact=*/true));
+  const OverheadMeter::Scope scope(&meter_, &OverheadBytes::measurement);
   const Train& train = plan_->config.train();
-  ASSIGN_OR_RETURN(auto evaluation, evaluator_->Evaluate(split, !train.has_evaluate_each_worker() ||
-                                                                    train.evaluate_each_worker()));
-  if (evaluation && (split == Split::kTest || train.validation_bleu())) {
-    ASSIGN_OR_RETURN(evaluation->bleu, evaluator_->Bleu(split));
+  auto evaluated = evaluator_->Evaluate(split, split == Split::kTest || train.validation_bleu());
+  if (evaluated.ok() && split == Split::kValidation && train.continue_from_average()) {
+    RETURN_IF_ERROR(average_->ContinueFromAverage());
   }
-  RETURN_IF_ERROR(model_.parts.model->Bind(model_.x, model_.g));
-  if (split == Split::kValidation && train.continue_from_average()) {
-    RETURN_IF_ERROR(evaluator_->ContinueFromAverage());
-  }
+  average_->Release();
+  const absl::Status bound = model_.parts.model->Bind(model_.x, model_.g);
+  ASSIGN_OR_RETURN(std::optional<Evaluation> evaluation, std::move(evaluated));
+  RETURN_IF_ERROR(bound);
   if (evaluation && collectives_.leads()) {
     RETURN_IF_ERROR(monitor_->ReportEvaluation(steps_done, split, *evaluation));
   }
@@ -172,23 +204,28 @@ absl::Status Trainer::VisitState(StateVisitor* visitor) {
   return model_.parts.model->VisitState(&of_model);
 }
 
+absl::StatusOr<DigestVisitor> Trainer::OwnDigests() {
+  DigestVisitor digests(&model_.parts.model->layout());
+  BrieflyOnHost host(&digests, BrieflyOnHost::Access::kRead);
+  RETURN_IF_ERROR(VisitState(&host));
+  PrefixVisitor of_model("model/", &host);
+  RETURN_IF_ERROR(model_.parts.model->VisitFrozen(&of_model));
+  return digests;
+}
+
 absl::StatusOr<TensorDigests> Trainer::DigestsAfter(const StepInfo& info) {
   const int64_t every = plan_->config.train().digest_every_steps();
   if (!info.ends_lap || !numeric_ || !pace_->IsDueAfter(info, every)) return TensorDigests();
   RETURN_IF_ERROR(engine_->Quiesce());
-  DigestVisitor visitor(&model_.parts.model->layout());
-  HostState host(&visitor);
-  RETURN_IF_ERROR(VisitState(&host));
-  return visitor.entries();
+  ASSIGN_OR_RETURN(const DigestVisitor own, OwnDigests());
+  return own.entries();
 }
 
 absl::StatusOr<uint64_t> Trainer::Digest() {
   RETURN_IF_ERROR(engine_->Quiesce());
   if (!numeric_) return 0;
-  DigestVisitor visitor(&model_.parts.model->layout());
-  HostState host(&visitor);
-  RETURN_IF_ERROR(VisitState(&host));
-  ASSIGN_OR_RETURN(const auto digests, collectives_.GatherBits(visitor.digest()));
+  ASSIGN_OR_RETURN(const DigestVisitor own, OwnDigests());
+  ASSIGN_OR_RETURN(const auto digests, collectives_.GatherBits(own.digest()));
   return CombineDigests(digests);
 }
 
@@ -199,9 +236,9 @@ absl::StatusOr<bool> Trainer::AnyDiverged() {
   return std::count(diverged.begin(), diverged.end(), 1.0) > 0;
 }
 
-absl::Status Trainer::Save(int64_t steps_done) {
+absl::Status Trainer::Save(int64_t steps_done, Checkpointer::When when) {
   RETURN_IF_ERROR(engine_->Quiesce());
-  return WithContext(checkpointer_->Save(steps_done, model_.parts.evaluated()),
+  return WithContext(checkpointer_->Save(steps_done, when),
                      absl::StrCat("checkpoint after step ", steps_done));
 }
 
@@ -214,6 +251,7 @@ absl::StatusOr<TrainedState> Trainer::Run() {
   } else if (source_ != nullptr && !source_->failure().ok()) {
     trained = source_->failure();  // all workers have finished the step in which this one failed
   }
+  monitor_->ReportTotals(*comm_, meter_.Take());
   monitor_->Detach(comm_);
   // A card may wait for others in an exchange that never ends now, and its memory is only freed
   // when it has done everything. So the others must hear of the error before.
@@ -233,14 +271,14 @@ absl::Status Trainer::BetweenSteps(int64_t before, int64_t steps_done) {
     ends_at_target_ = train.stop_at_target() && *evaluation &&
                       ReachesTarget(train, (*evaluation)->loss, (*evaluation)->score());
   } else if (IsDue(plan_->config.train().consensus_every_steps(), before, steps_done)) {
-    RETURN_IF_ERROR(
-        WithContext(Measure(steps_done), absl::StrCat("measurement at step ", steps_done)));
+    RETURN_IF_ERROR(WithContext(Measure(steps_done, /*exact=*/false),
+                                absl::StrCat("measurement at step ", steps_done)));
   }
   if (!IsDue(checkpointer_->every_steps(), before, steps_done)) {
     return absl::OkStatus();
   }
   ASSIGN_OR_RETURN(const bool diverged, AnyDiverged());
-  return diverged ? absl::OkStatus() : Save(steps_done);
+  return diverged ? absl::OkStatus() : Save(steps_done, Checkpointer::When::kOnTheWay);
 }
 
 absl::StatusOr<TrainedState> Trainer::RunSteps() {
@@ -253,6 +291,7 @@ absl::StatusOr<TrainedState> Trainer::RunSteps() {
     if (!attendance_->present()) {
       RETURN_IF_ERROR(ReportLastStep());
       monitor_->SendReports();
+      monitor_->ReportTotals(*comm_, meter_.Take());
       ASSIGN_OR_RETURN(step, attendance_->AwaitReturn(step));
       if (step < 0) return state;
     }
@@ -268,24 +307,29 @@ absl::StatusOr<TrainedState> Trainer::RunSteps() {
     if (step == plan_->steps) continue;  // the end comes below
     const absl::Status between = BetweenSteps(before, step);
     if (evaluator_->failed()) {
-      RETURN_IF_ERROR(Save(step));
+      RETURN_IF_ERROR(Save(step, Checkpointer::When::kAtTheEnd));
       RETURN_IF_ERROR(collectives_.Gather(0).status());  // the first one completes the checkpoint
     }
     RETURN_IF_ERROR(between);
+    average_->Release();
   }
   RETURN_IF_ERROR(attendance_->Dismiss(step));
   // All workers must do the same from here on. They know that they have stopped at the same step,
   // and they ask each other whether anybody's loss was not finite.
   ASSIGN_OR_RETURN(const bool diverged, AnyDiverged());
   // If the run is killed in the last evaluation, it can go on from this checkpoint.
-  if (!diverged && numeric_) RETURN_IF_ERROR(Save(step));
-  if (step == plan_->steps) RETURN_IF_ERROR(attendance_->Update(step));
+  if (!diverged && numeric_) RETURN_IF_ERROR(Save(step, Checkpointer::When::kAtTheEnd));
+  // What follows uses the checkpoint's average, unless others take part in it.
+  if (step == plan_->steps && ChangesAt(plan_->eras, step)) {
+    average_->Release();
+    RETURN_IF_ERROR(attendance_->Update(step));
+  }
   if (!attendance_->present()) return state;
   ASSIGN_OR_RETURN(state.state_digest, Digest());
   if (diverged || !numeric_) return state;
   if (step < plan_->steps && !ends_at_target_ && !monitor_->out_of_time()) {
     state.interrupted = true;
-    RETURN_IF_ERROR(Measure(step));
+    RETURN_IF_ERROR(Measure(step, /*exact=*/true));
     return state;
   }
   ASSIGN_OR_RETURN(state.test, Evaluate(step, Split::kTest));

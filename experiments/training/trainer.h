@@ -16,6 +16,7 @@
 #include "comm/communicator.h"
 #include "core/state.h"
 #include "experiments/monitor/monitor.h"
+#include "experiments/monitor/overhead_meter.h"
 #include "experiments/monitor/step_report.h"
 #include "experiments/plan/plan.h"
 #include "experiments/record/digest_trail.h"
@@ -24,6 +25,7 @@
 #include "experiments/training/checkpoint/run_start.pb.h"
 #include "experiments/training/collectives.h"
 #include "experiments/training/evaluator.h"
+#include "experiments/training/measure/average_model.h"
 #include "experiments/training/pace/pace.h"
 #include "experiments/training/step_source.h"
 #include "experiments/training/worker_model.h"
@@ -56,6 +58,7 @@ class Trainer {
   // Makes all that a worker trains with, and goes to where the run starts.
   absl::Status Start();
   absl::StatusOr<std::unique_ptr<StepSource>> MakeStepSource();
+  absl::StatusOr<std::unique_ptr<AverageModel>> MakeAverage();
 
   // Sleeps on the worker's clock before `step`, if the config says that this worker does.
   void Pause(int64_t step);
@@ -68,9 +71,9 @@ class Trainer {
   // Evaluates, measures and saves a checkpoint, whichever is due after `steps_done` steps. There
   // was the same opportunity after `before` steps.
   absl::Status BetweenSteps(int64_t before, int64_t steps_done);
-  absl::Status Measure(int64_t steps_done);
+  absl::Status Measure(int64_t steps_done, bool exact);
   absl::StatusOr<std::optional<Evaluation>> Evaluate(int64_t steps_done, Split split);
-  absl::Status Save(int64_t steps_done);
+  absl::Status Save(int64_t steps_done, Checkpointer::When when);
 
   // Returns the digests of this worker's state after this step, or none if none are to be recorded
   // now. With train.sync_seconds they are recorded after every lap.
@@ -78,6 +81,9 @@ class Trainer {
 
   // Shows the visitor all that this worker must keep between steps.
   absl::Status VisitState(StateVisitor* visitor);
+
+  // Returns the digests of that state and of the frozen weights.
+  absl::StatusOr<DigestVisitor> OwnDigests();
 
   // Both return the same on all workers: a digest of the state of all of them, and whether the loss
   // of any of them was not finite.
@@ -90,12 +96,14 @@ class Trainer {
   const RunStart start_;
   const bool numeric_;       // false in simulations without numbers (comm/simulation.h)
   Collectives collectives_;  // between those who are there
+  OverheadMeter meter_;
 
   // Each of these uses the ones above it.
   WorkerModel model_;
   std::unique_ptr<Pace> pace_;
   std::unique_ptr<StepSource> source_;
   std::unique_ptr<Engine> engine_;
+  std::unique_ptr<AverageModel> average_;
   std::unique_ptr<Evaluator> evaluator_;
   std::unique_ptr<Checkpointer> checkpointer_;
   std::unique_ptr<Attendance> attendance_;

@@ -339,6 +339,10 @@ function runsSection() {
     ['eval_perplexity', 'eval perplexity'], ['eval_loss', 'eval loss'], ['train_loss', 'train loss'],
     ['consensus_distance', 'consensus'], ['steps', 'steps'], ['wall_seconds', 'seconds'],
     ['sim_seconds', 'simulated s'], ['bytes_sent_per_worker', 'sent per worker', bytesText],
+    ['measurement_bytes_per_worker', 'for measuring', bytesText],
+    ['checkpoint_bytes_per_worker', 'for checkpoints', bytesText],
+    ['control_bytes_per_worker', 'for control', bytesText],
+    ['worker_sample/examples', 'examples for own models'],
     ['steps_to_target', 'steps to target'], ['seconds_to_target', 'seconds to target'],
     ['bytes_to_target', 'sent to target', bytesText],
   ].filter(([name]) => has(name) && name !== data.metric);

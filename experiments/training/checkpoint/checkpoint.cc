@@ -9,18 +9,23 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_format.h"
+#include "absl/time/time.h"
+#include "comm/backend_facts.h"
 #include "core/buffer.h"
 #include "core/config/text.h"
 #include "core/device/host_state.h"
-#include "core/ops/ops.h"
+#include "core/files/safetensors_parts.h"
 #include "core/state_tensors.h"
 #include "core/status.h"
+#include "experiments/record/checkpoints/average_of_files.h"
 #include "experiments/record/era_log.h"
+#include "experiments/training/checkpoint/frozen_weights.h"
+#include "experiments/training/checkpoint/worker_file.h"
+#include "experiments/training/measure/on_host.h"
 
 namespace starling {
 namespace {
-
-bool IsFloat(DType type) { return type == DType::kF32 || type == DType::kF64; }
 
 // Counts the bytes of all state.
 class SizeVisitor final : public StateVisitor {
@@ -55,10 +60,28 @@ CheckpointManifest ManifestOf(const Plan& plan, int64_t step) {
   return manifest;
 }
 
+Checkpointer::Checkpointer(Parts parts, const RunStart& start)
+    : parts_(std::move(parts)),
+      plan_(parts_.plan),
+      collectives_(parts_.average->all()),
+      replicas_(parts_.average->replicas()),
+      comm_(collectives_->comm()),
+      start_(start),
+      directory_(start.run_directory()),
+      every_steps_(plan_->config.checkpoint().every_steps()),
+      chooses_interval_(every_steps_ == 0 && plan_->config.has_min_workers() &&
+                        BackendFactsOf(plan_->config.backend()).fault_tolerant) {
+  if (chooses_interval_) every_steps_ = kFirstInterval;
+  const auto frozen = start.frozen().find(FrozenFile(stage(), stages()));
+  if (start.source() == start.run_directory() && frozen != start.frozen().end()) {
+    frozen_checksum_ = frozen->second;
+  }
+}
+
 absl::Status Checkpointer::Restore(bool was_there) {
   if (!start_.source().empty() && was_there) {
     const CheckpointDirectory directory(start_.source());
-    RETURN_IF_ERROR(WithContext(Load(directory, start_.step()),
+    RETURN_IF_ERROR(WithContext(Load(start_.step()),
                                 absl::StrCat("checkpoint ", directory.Path(start_.step()))));
   }
   if (!start_.source().empty() && start_.source() == start_.run_directory()) {
@@ -66,7 +89,7 @@ absl::Status Checkpointer::Restore(bool was_there) {
   }
   // If the run goes back to an earlier checkpoint, its later ones are no longer valid.
   if (collectives_->leads() && !start_.run_directory().empty()) {
-    RETURN_IF_ERROR(CheckpointDirectory(start_.run_directory()).RemoveAfter(saved_step_));
+    RETURN_IF_ERROR(directory_.RemoveAfter(saved_step_));
   }
   first_step_ = start_.step();
   first_seconds_ = comm_->clock().NowSeconds();
@@ -76,17 +99,19 @@ absl::Status Checkpointer::Restore(bool was_there) {
 
 absl::Status Checkpointer::CheckRoom() {
   SizeVisitor own;
-  RETURN_IF_ERROR(visit_(&own));
+  RETURN_IF_ERROR(parts_.visit(&own));
   ASSIGN_OR_RETURN(const auto sizes, collectives_->Gather(static_cast<double>(own.bytes())));
   const double bytes = std::accumulate(sizes.begin(), sizes.end(), 0.0);
   if (!collectives_->leads() || !IsUsed() || bytes == 0) return absl::OkStatus();
   const Checkpoint& config = plan_->config.checkpoint();
   // A new checkpoint is complete before the oldest one is removed.
   const double needed = config.every_steps() > 0 ? bytes * (config.keep() + 1) : bytes;
-  return CheckpointDirectory(start_.run_directory()).CheckRoom(needed);
+  ASSIGN_OR_RETURN(const int64_t frozen, BytesOfFrozenWeights(parts_.model));
+  return directory_.CheckRoom(needed + static_cast<double>(frozen * stages()));
 }
 
-absl::Status Checkpointer::Load(const CheckpointDirectory& directory, int64_t step) {
+absl::Status Checkpointer::Load(int64_t step) {
+  const CheckpointDirectory directory(start_.source());
   ASSIGN_OR_RETURN(const CheckpointManifest manifest, directory.ReadManifest(step));
   ASSIGN_OR_RETURN(const auto file, directory.OpenFile(manifest, WorkerFile(comm_->rank())));
   const auto before = file->metadata().find(kPlace);
@@ -97,12 +122,19 @@ absl::Status Checkpointer::Load(const CheckpointDirectory& directory, int64_t st
                      " now, because pipeline.placement sees another cluster; give it the one from "
                      "before"));
   }
-  TensorLoader loader(layout_, &file->tensors());
-  HostState host(&loader);
-  RETURN_IF_ERROR(visit_(&host));
-  RETURN_IF_ERROR(host.PutBack());
+  WorkerFileLoader loader(parts_.layout, file.get());
+  RETURN_IF_ERROR(parts_.visit(&loader));
   PrefixVisitor totals("totals/", &loader);
   RETURN_IF_ERROR(comm_->recorder().VisitTotals(&totals));
+  parts_.meter->NoteRestored();
+  loader.IgnoreAll(kEstimate);
+  // Formats 1 and 2 have frozen weights here, and a stage also has those of the others.
+  EachArray ignore([&](absl::string_view name, Buffer) {
+    loader.Ignore(absl::StrCat("model/", name));
+    return absl::OkStatus();
+  });
+  RETURN_IF_ERROR(parts_.model->VisitFrozen(&ignore));
+  if (manifest.format < 3 && StagesOf(plan_->config) > 1) loader.IgnoreAll("model/");
   return loader.CheckAllUsed();
 }
 
@@ -120,110 +152,214 @@ absl::Status Checkpointer::ChooseInterval(int64_t step, double began) {
   return absl::OkStatus();
 }
 
-absl::Status Checkpointer::Save(int64_t step, Model* model) {
-  if (step == saved_step_ || !IsUsed()) return absl::OkStatus();
-  const double began = comm_->clock().NowSeconds();
-  const CheckpointDirectory directory(start_.run_directory());
-  RETURN_IF_ERROR(directory.Begin(step));
-  TensorSaver saver(layout_);
-  HostState host(&saver);
-  RETURN_IF_ERROR(visit_(&host));
-  PrefixVisitor totals("totals/", &saver);
-  RETURN_IF_ERROR(comm_->recorder().VisitTotals(&totals));
-  Metadata metadata = MetadataOf(step);
-  for (const auto& [other, name] : model->other_names()) {
-    metadata[absl::StrCat(kOtherName, other)] = name;
+absl::Status Checkpointer::Save(int64_t step, When when) {
+  if (!IsUsed()) return absl::OkStatus();
+  const OverheadMeter::Scope scope(parts_.meter, &OverheadBytes::checkpoints);
+  if (step == saved_step_) {
+    return when == When::kAtTheEnd ? AddMissingAverage(step) : absl::OkStatus();
   }
-  const int stages = static_cast<int>(plan_->replicas[0].size());  // which write the average
-  const StagePlace place = plan_->PlaceOf(comm_->rank());
-  const bool cut = StagesOf(plan_->config) > 1;
-  Metadata own = metadata;
-  if (cut) own[kPlace] = place.text();
-  const std::string file = WorkerFile(comm_->rank());
-  ASSIGN_OR_RETURN(const uint64_t checksum,
-                   WriteSafetensors(directory.Path(step, file), saver.tensors(), own));
-  const std::string average = AverageFile(place.stage, stages);
-  ASSIGN_OR_RETURN(const uint64_t average_checksum,
-                   WriteAverage(directory.Path(step, average), metadata, model));
-  // Each worker sends its checksum after it has written its file. When all checksums are here, all
-  // files are written.
-  ASSIGN_OR_RETURN(const auto checksums, collectives_->GatherBits(checksum));
-  std::vector<uint64_t> averages = {average_checksum};
-  if (cut) {
-    ASSIGN_OR_RETURN(averages, collectives_->GatherBits(average_checksum));
+  RETURN_IF_ERROR(directory_.Begin(step));
+  ASSIGN_OR_RETURN(Checksums files, SaveFrozen());
+  const double began = comm_->clock().NowSeconds();  // Frozen weights are written only once.
+  const Metadata metadata = MetadataOfModel(step, files);
+  bool from_files = when == When::kOnTheWay && !plan_->config.checkpoint().all_reduce_average();
+  if (from_files) {
+    ASSIGN_OR_RETURN(const bool equal, parts_.average->WorkersAreEqual());
+    from_files = !equal;
   }
+  ASSIGN_OR_RETURN(Checksums workers, SaveWorkers(step, metadata, from_files));
+  ASSIGN_OR_RETURN(Checksums average, SaveAverage(step, metadata, from_files));
   saved_step_ = step;
   if (chooses_interval_) RETURN_IF_ERROR(ChooseInterval(step, began));
+  RETURN_IF_ERROR(ReportOverhead());
   if (!collectives_->leads()) return absl::OkStatus();
   CheckpointManifest manifest = ManifestOf(*plan_, step);
   manifest.changes = {start_.changes().begin(), start_.changes().end()};
-  for (size_t k = 0; k < checksums.size(); ++k) {
-    manifest.checksums[WorkerFile(collectives_->members()[k])] = checksums[k];
-  }
-  for (size_t k = 0; k < averages.size(); ++k) {
-    if (averages[k] == 0) continue;
-    const int stage = cut ? plan_->PlaceOf(static_cast<int>(k)).stage : 0;
-    manifest.checksums[AverageFile(stage, stages)] = averages[k];
-  }
-  return Commit(directory, std::move(manifest));
+  for (Checksums* part : {&files, &workers, &average}) manifest.checksums.merge(*part);
+  return Commit(std::move(manifest));
 }
 
-absl::StatusOr<uint64_t> Checkpointer::WriteAverage(const std::string& path,
-                                                    const Metadata& metadata, Model* model) {
-  RETURN_IF_ERROR(evaluator_->UpdateAverage());
-  TensorSaver saver(/*layout=*/nullptr);
+absl::Status Checkpointer::AddMissingAverage(int64_t step) {
+  CheckpointManifest manifest;
+  if (collectives_->leads()) {
+    ASSIGN_OR_RETURN(manifest, directory_.ReadManifest(step));
+  }
+  double missing = collectives_->leads() && AverageFiles(manifest).empty() ? 1 : 0;
+  RETURN_IF_ERROR(collectives_->Sum(AsBuffer(absl::MakeSpan(&missing, 1))));
+  if (missing == 0) return absl::OkStatus();
+  ASSIGN_OR_RETURN(const Checksums frozen, SaveFrozen());
+  ASSIGN_OR_RETURN(Checksums average,
+                   SaveAverage(step, MetadataOfModel(step, frozen), /*from_files=*/false));
+  manifest.checksums.merge(average);
+  return collectives_->leads() ? directory_.Commit(manifest) : absl::OkStatus();
+}
+
+Metadata Checkpointer::MetadataOfModel(int64_t step, const Checksums& frozen) const {
+  Metadata metadata = MetadataOf(step);
+  for (const auto& [other, name] : parts_.model->other_names()) {
+    metadata[absl::StrCat(kOtherName, other)] = name;
+  }
+  for (const auto& [name, type] : parts_.model->traits().exported_types) {
+    metadata[absl::StrCat(kExportedType, name)] = type;
+  }
+  for (const auto& [file, checksum] : frozen) {
+    if (plan_->same_layout && file != FrozenFile(stage(), stages())) continue;
+    metadata[absl::StrCat(kNeededFile, file)] = absl::StrFormat("%016x", checksum);
+  }
+  return metadata;
+}
+
+absl::StatusOr<Checkpointer::Checksums> Checkpointer::ShareChecksums(uint64_t own,
+                                                                     std::string (*file)(int, int),
+                                                                     int64_t bytes) {
+  constexpr double kSlowDisk = 20e6;  // bytes per second
+  ASSIGN_OR_RETURN(
+      const std::vector<uint64_t> all,
+      collectives_->GatherBits(own, absl::Seconds(static_cast<double>(bytes) / kSlowDisk)));
+  Checksums checksums;
+  for (size_t k = 0; k < all.size(); ++k) {
+    if (all[k] == 0) continue;
+    checksums[file(plan_->PlaceOf(collectives_->members()[k]).stage, stages())] = all[k];
+  }
+  return checksums;
+}
+
+absl::StatusOr<Checkpointer::Checksums> Checkpointer::SaveFrozen() {
+  if (replicas_->leads() && frozen_checksum_ == 0) {
+    const std::string path = directory_.Path(/*step=*/0, FrozenFile(stage(), stages()));
+    ASSIGN_OR_RETURN(frozen_checksum_, WriteFrozenWeights(path, parts_.model));
+  }
+  ASSIGN_OR_RETURN(const int64_t bytes, BytesOfFrozenWeights(parts_.model));
+  return ShareChecksums(replicas_->leads() ? frozen_checksum_ : 0, FrozenFile, bytes * stages());
+}
+
+absl::StatusOr<Checkpointer::Checksums> Checkpointer::SaveWorkers(int64_t step, Metadata metadata,
+                                                                  bool for_average) {
+  TensorSaver saver(parts_.layout);
   HostState host(&saver);
-  RETURN_IF_ERROR(model->VisitState(&host));
-  TensorMap tensors = saver.tensors();
-  int64_t count = 0;
-  for (const auto& [name, tensor] : tensors) {
-    if (IsFloat(tensor.values.type)) count += tensor.values.count;
-  }
-  // All statistics are summed over the workers in a single exchange. Counters need no sum, because
-  // they are equal on all workers.
-  const Arena sum(count, DType::kF64);
-  std::vector<Arena> averages;
-  const auto each = [&](const auto& body) {
-    int64_t offset = 0;
-    for (auto& [name, tensor] : tensors) {
-      if (!IsFloat(tensor.values.type)) continue;
-      body(sum.buffer().Slice(offset, tensor.values.count), &tensor.values);
-      offset += tensor.values.count;
+  RETURN_IF_ERROR(parts_.visit(&host));
+  PrefixVisitor totals("totals/", &saver);
+  RETURN_IF_ERROR(comm_->recorder().VisitTotals(&totals));
+  if (StagesOf(plan_->config) > 1) metadata[kPlace] = plan_->PlaceOf(comm_->rank()).text();
+  if (for_average) {
+    ASSIGN_OR_RETURN(const AverageModel::Share share, parts_.average->OwnShare());
+    if (!share.is_x || parts_.layout != &parts_.model->layout()) {
+      metadata[kEstimateWeight] = absl::StrFormat("%.17g", share.weight);
+      for (const TensorInfo& tensor : parts_.model->layout().tensors) {
+        RETURN_IF_ERROR(host.VisitTensor(absl::StrCat(kEstimate, "parameters/", tensor.name),
+                                         tensor.shape,
+                                         share.numerator.Slice(tensor.offset, tensor.count)));
+      }
+      PrefixVisitor of_model(absl::StrCat(kEstimate, "model/"), &host);
+      RETURN_IF_ERROR(parts_.model->VisitState(&of_model));
     }
-  };
-  each([](Buffer part, const Buffer* values) { ops::Convert(*values, part); });
-  if (count > 0) RETURN_IF_ERROR(replicas_->Sum(sum.buffer()));
-  if (!replicas_->leads()) return 0;
-  ops::Scale(1.0 / static_cast<double>(replicas_->members().size()), sum.buffer());
-  each([&](Buffer part, Buffer* values) {
-    *values = averages.emplace_back(part.count, values->type).buffer();
-    ops::Convert(part, *values);
-  });
-  ASSIGN_OR_RETURN(const Buffer average, host.OnHost(evaluator_->average()));
-  for (const TensorInfo& tensor : model->layout().tensors) {
-    tensors[tensor.name] = {tensor.shape, average.Slice(tensor.offset, tensor.count)};
   }
-  return WriteSafetensors(path, tensors, metadata);
+  ASSIGN_OR_RETURN(const uint64_t own,
+                   WriteSafetensors(directory_.Path(step, WorkerFile(comm_->rank())),
+                                    saver.tensors(), metadata));
+  // Each worker sends its checksum after it has written its file. When all checksums are here, all
+  // files are written.
+  ASSIGN_OR_RETURN(const std::vector<uint64_t> all, collectives_->GatherBits(own));
+  Checksums checksums;
+  for (size_t k = 0; collectives_->leads() && k < all.size(); ++k) {
+    checksums[WorkerFile(collectives_->members()[k])] = all[k];
+  }
+  return checksums;
 }
 
-absl::Status Checkpointer::Commit(const CheckpointDirectory& directory,
-                                  CheckpointManifest manifest) {
-  ASSIGN_OR_RETURN(manifest.metrics, monitor_->Settle(manifest.step));
+absl::StatusOr<Checkpointer::Checksums> Checkpointer::SaveAverage(int64_t step,
+                                                                  const Metadata& metadata,
+                                                                  bool from_files) {
+  const std::string path = directory_.Path(step, AverageFile(stage(), stages()));
+  ASSIGN_OR_RETURN(const uint64_t own, from_files ? WriteFromFiles(step, path, metadata)
+                                                  : WriteAllReduced(path, metadata));
+  const Layout& layout = parts_.model->layout();
+  const auto copies = static_cast<int64_t>(from_files ? replicas_->members().size() + 1 : 1);
+  ASSIGN_OR_RETURN(
+      Checksums checksums,
+      ShareChecksums(own, AverageFile,
+                     copies * std::max(layout.size, layout.whole_size) * SizeOf(plan_->dtype)));
+  if (static_cast<int>(checksums.size()) < stages()) checksums.clear();
+  return checksums;
+}
+
+absl::StatusOr<uint64_t> Checkpointer::WriteAllReduced(const std::string& path,
+                                                       const Metadata& metadata) {
+  AverageModel& average = *parts_.average;
+  RETURN_IF_ERROR(average.Update());
+  uint64_t checksum = 0;
+  RETURN_IF_ERROR(average.WithMeanStatistics(parts_.model, [&]() -> absl::Status {
+    if (!replicas_->leads()) return absl::OkStatus();
+    TensorSaver saver(/*layout=*/nullptr);
+    HostState host(&saver);
+    RETURN_IF_ERROR(parts_.model->VisitState(&host));
+    for (const TensorInfo& tensor : parts_.model->layout().tensors) {
+      RETURN_IF_ERROR(host.VisitTensor(tensor.name, tensor.shape,
+                                       average.values().Slice(tensor.offset, tensor.count)));
+    }
+    ASSIGN_OR_RETURN(checksum, WriteSafetensors(path, saver.tensors(), metadata));
+    return absl::OkStatus();
+  }));
+  return checksum;
+}
+
+absl::StatusOr<uint64_t> Checkpointer::WriteFromFiles(int64_t step, const std::string& path,
+                                                      const Metadata& metadata) {
+  if (!replicas_->leads()) return 0;
+  WorkerFiles files;
+  TensorMap average;
+  for (const int worker : collectives_->members()) {
+    auto file = SafetensorsFile::Open(directory_.Path(step, WorkerFile(worker)));
+    if (absl::IsNotFound(file.status())) return 0;  // It lies on another machine's disk.
+    RETURN_IF_ERROR(file.status());
+    if (worker == comm_->rank()) average = TermsIn(**file);
+    files.push_back(*std::move(file));
+  }
+  // The parameters go where this worker's share was, which is in its file now.
+  HostState host(nullptr);
+  ASSIGN_OR_RETURN(const Buffer parameters, host.OnHost(parts_.average->values()));
+  TensorMap placed;
+  for (const TensorInfo& tensor : parts_.model->layout().tensors) {
+    placed[tensor.name] = {tensor.shape, parameters.Slice(tensor.offset, tensor.count)};
+  }
+  std::vector<Arena> others;
+  for (const auto& [name, term] : average) {
+    if (placed.count(name) > 0) continue;
+    placed[name] = {term.shape, others.emplace_back(term.values.count, term.values.type).buffer()};
+  }
+  RETURN_IF_ERROR(AverageOfFiles(files, placed));
+  return WriteSafetensors(path, placed, metadata);
+}
+
+absl::Status Checkpointer::ReportOverhead() {
+  const OverheadBytes own = parts_.meter->Take();
+  double sums[] = {static_cast<double>(own.measurement), static_cast<double>(own.checkpoints),
+                   static_cast<double>(own.control)};
+  RETURN_IF_ERROR(collectives_->Sum(AsBuffer(absl::MakeSpan(sums))));
+  if (collectives_->leads()) {
+    parts_.monitor->AddOverhead({static_cast<int64_t>(sums[0]), static_cast<int64_t>(sums[1]),
+                                 static_cast<int64_t>(sums[2])});
+  }
+  return absl::OkStatus();
+}
+
+absl::Status Checkpointer::Commit(CheckpointManifest manifest) {
+  ASSIGN_OR_RETURN(manifest.metrics, parts_.monitor->Settle(manifest.step));
   TensorSaver record(/*layout=*/nullptr);
-  RETURN_IF_ERROR(monitor_->VisitState(&record));
+  RETURN_IF_ERROR(parts_.monitor->VisitState(&record));
   ASSIGN_OR_RETURN(manifest.checksums[kRecordFile],
-                   WriteSafetensors(directory.Path(manifest.step, kRecordFile), record.tensors(),
+                   WriteSafetensors(directory_.Path(manifest.step, kRecordFile), record.tensors(),
                                     MetadataOf(manifest.step)));
   // A lead that was frozen may wake up and finish a checkpoint after the others have gone on
   // without it.
   if (start_.eras() > 0) {
-    ASSIGN_OR_RETURN(const std::vector<EraRecord> eras, ReadEras(directory.run_directory()));
+    ASSIGN_OR_RETURN(const std::vector<EraRecord> eras, ReadEras(directory_.run_directory()));
     if (static_cast<int64_t>(eras.size()) != start_.eras()) {
       return absl::UnavailableError("the other workers have gone on without this one");
     }
   }
-  RETURN_IF_ERROR(directory.Commit(manifest));
-  return directory.Prune(plan_->config.checkpoint().keep());
+  RETURN_IF_ERROR(directory_.Commit(manifest));
+  return directory_.Prune(plan_->config.checkpoint().keep());
 }
 
 }  // namespace starling

@@ -5,10 +5,11 @@
 // random streams, learning rates and topology rounds follow from the step and the config. A resumed
 // run therefore ends in the same bits as one that was never stopped.
 //
-// Two counts of bytes may differ then. What an algorithm had already sent for the next step it
-// sends again, and that counts twice. A worker that is away when a checkpoint is made has no file
-// in it, and one that leaves right afterwards does not load its file. They need none in order to
-// return, but the bytes that they had sent before are forgotten.
+// Frozen weights lie beside the checkpoints, once for all of them (frozen_weights.h).
+//
+// A checkpoint also holds the average of the workers' models. The last one of a run all-reduces it,
+// and the final evaluation uses the same average. Those on the way send no model: a worker forms
+// the average from the others' files, and leaves it out if it cannot see them.
 //
 // A run that survives losses (min_workers) chooses itself how often it saves if
 // checkpoint.every_steps is 0. The work that a loss costs and the time that saving takes are
@@ -23,20 +24,22 @@
 
 #include <cstdint>
 #include <functional>
+#include <map>
+#include <string>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
-#include "comm/backend_facts.h"
 #include "comm/communicator.h"
 #include "core/files/safetensors.h"
 #include "core/layout.h"
 #include "core/state.h"
 #include "experiments/monitor/monitor.h"
+#include "experiments/monitor/overhead_meter.h"
 #include "experiments/plan/plan.h"
 #include "experiments/record/checkpoints/checkpoint_directory.h"
 #include "experiments/training/checkpoint/run_start.pb.h"
 #include "experiments/training/collectives.h"
-#include "experiments/training/evaluator.h"
+#include "experiments/training/measure/average_model.h"
 #include "models/model.h"
 
 namespace starling {
@@ -45,28 +48,17 @@ namespace starling {
 // between the same two steps, while no exchange is under way.
 class Checkpointer {
  public:
-  using VisitState = std::function<absl::Status(StateVisitor*)>;
-
-  // The caller keeps ownership of all pointers. `replicas` are those who have the same part of the
-  // model (Evaluator). `visit` shows a visitor all state of this worker.
-  // `layout` says how its parameters lie in memory.
-  Checkpointer(const Plan* plan, Collectives* collectives, Collectives* replicas,
-               Evaluator* evaluator, Monitor* monitor, const Layout* layout, const RunStart& start,
-               VisitState visit)
-      : plan_(plan),
-        comm_(collectives->comm()),
-        collectives_(collectives),
-        replicas_(replicas),
-        evaluator_(evaluator),
-        monitor_(monitor),
-        layout_(layout),
-        start_(start),
-        visit_(std::move(visit)),
-        every_steps_(plan->config.checkpoint().every_steps()),
-        chooses_interval_(every_steps_ == 0 && plan->config.has_min_workers() &&
-                          BackendFactsOf(plan->config.backend()).fault_tolerant) {
-    if (chooses_interval_) every_steps_ = kFirstInterval;
-  }
+  // Nothing is owned.
+  struct Parts {
+    const Plan* plan = nullptr;
+    AverageModel* average = nullptr;
+    Monitor* monitor = nullptr;
+    OverheadMeter* meter = nullptr;
+    Model* model = nullptr;                            // the one that is evaluated
+    const Layout* layout = nullptr;                    // of the parameters that this worker trains
+    std::function<absl::Status(StateVisitor*)> visit;  // shows all state of this worker
+  };
+  Checkpointer(Parts parts, const RunStart& start);
 
   // Loads the checkpoint that the run goes on from, if there is one, and removes later checkpoints
   // from the run's own directory. A worker that was away when it was made (`was_there` is false)
@@ -85,32 +77,51 @@ class Checkpointer {
   int64_t every_steps() const { return every_steps_; }
 
   // Writes a checkpoint after `step` steps, unless there is one already or the run keeps none. Once
-  // it is complete, the oldest ones are removed. The checkpoint also holds the average of all
-  // workers' models, which other programs can use. `model` is this worker's.
-  absl::Status Save(int64_t step, Model* model);
+  // it is complete, the oldest ones are removed. The caller must release the average afterwards.
+  enum class When { kOnTheWay, kAtTheEnd };
+  absl::Status Save(int64_t step, When when);
 
  private:
-  static constexpr int64_t kFirstInterval = 10;  // steps, until their time is known
+  static constexpr int64_t kFirstInterval = 10;       // steps, until their time is known
+  using Checksums = std::map<std::string, uint64_t>;  // by file
 
-  absl::Status Load(const CheckpointDirectory& directory, int64_t step);
+  absl::Status Load(int64_t step);
   absl::Status CheckRoom();
   absl::Status ChooseInterval(int64_t step, double began);
-  // Returns the checksum, or 0 if another worker writes this part of the average.
-  absl::StatusOr<uint64_t> WriteAverage(const std::string& path, const Metadata& metadata,
-                                        Model* model);
-  absl::Status Commit(const CheckpointDirectory& directory, CheckpointManifest manifest);
 
-  const Plan* plan_;
-  Communicator* comm_;
-  Collectives* collectives_;
-  Collectives* replicas_;
-  Evaluator* evaluator_;
-  Monitor* monitor_;
-  const Layout* layout_;
+  // Each of these returns the files for the manifest, once all workers have written their part.
+  absl::StatusOr<Checksums> SaveFrozen();
+  absl::StatusOr<Checksums> SaveWorkers(int64_t step, Metadata metadata, bool for_average);
+  absl::StatusOr<Checksums> SaveAverage(int64_t step, const Metadata& metadata, bool from_files);
+
+  // Tells all workers the checksums of the files that the first worker of each stage has written,
+  // where 0 stands for none. They wait long enough for a disk to move `bytes`.
+  absl::StatusOr<Checksums> ShareChecksums(uint64_t own, std::string (*file)(int stage, int stages),
+                                           int64_t bytes);
+
+  // Both return the checksum, or 0 if this worker writes no average.
+  absl::StatusOr<uint64_t> WriteAllReduced(const std::string& path, const Metadata& metadata);
+  absl::StatusOr<uint64_t> WriteFromFiles(int64_t step, const std::string& path,
+                                          const Metadata& metadata);
+
+  absl::Status AddMissingAverage(int64_t step);
+  Metadata MetadataOfModel(int64_t step, const Checksums& frozen) const;
+  absl::Status ReportOverhead();
+  absl::Status Commit(CheckpointManifest manifest);
+
+  int stage() const { return plan_->PlaceOf(comm_->rank()).stage; }
+  int stages() const { return static_cast<int>(plan_->replicas[0].size()); }  // that write files
+
+  const Parts parts_;
+  const Plan* const plan_;
+  Collectives* const collectives_;
+  Collectives* const replicas_;
+  Communicator* const comm_;
   const RunStart start_;
-  VisitState visit_;
-  int64_t saved_step_ = -1;  // step of the newest checkpoint; -1 if there is none
-  int64_t every_steps_;      // how many steps lie between checkpoints; 0 if none are due
+  const CheckpointDirectory directory_;
+  int64_t saved_step_ = -1;       // step of the newest checkpoint; -1 if there is none
+  uint64_t frozen_checksum_ = 0;  // of this stage's file, if this worker knows that it is there
+  int64_t every_steps_;           // how many steps lie between checkpoints; 0 if none are due
   const bool chooses_interval_;
   int64_t first_step_ = 0;  // of those that the next interval is chosen by, and when they began
   double first_seconds_ = 0;

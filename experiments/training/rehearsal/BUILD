@@ -74,7 +74,7 @@ starling_library(
         "//experiments/plan",
         "//experiments/plan/faults",
         "//experiments/training:collectives",
-        "//experiments/training:evaluator",
+        "//experiments/training/measure:average_model",
         "//experiments/training/pace:lockstep",
         "//experiments/training/pace:own_pace",
         "//topology",
@@ -129,7 +129,7 @@ starling_library(
         "//core/random",
         "//data:dataset",
         "//experiments/plan",
-        "//experiments/training:evaluator",
+        "//experiments/training/measure:evaluation_plan",
         "//models:model",
     ],
 )

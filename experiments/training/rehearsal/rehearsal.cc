@@ -16,7 +16,7 @@
 #include "core/status.h"
 #include "experiments/plan/faults/faults.h"
 #include "experiments/training/collectives.h"
-#include "experiments/training/evaluator.h"
+#include "experiments/training/measure/average_model.h"
 #include "experiments/training/pace/lockstep.h"
 #include "experiments/training/pace/own_pace.h"
 #include "experiments/training/rehearsal/agreement.h"
@@ -109,14 +109,16 @@ absl::Status RehearseWorker(const MixingPlan& plan, Communicator* comm,
   Engine* const engine = dry->engine();
   Collectives collectives(comm, absl::InfiniteDuration());
   const std::unique_ptr<Pace> pace = DryPace(plan, &collectives);
-  ASSIGN_OR_RETURN(const auto evaluator,
-                   Evaluator::Create(&collectives, &collectives, /*dataset=*/nullptr,
-                                     /*model=*/nullptr, engine->algorithm(), engine->x()));
+  AverageModel::Parts parts;
+  parts.all = parts.replicas = &collectives;
+  parts.algorithm = engine->algorithm();
+  parts.x = engine->x();
+  AverageModel average(parts);
   const auto measure = [&]() -> absl::Status {
     RETURN_IF_ERROR(engine->Quiesce());
-    RETURN_IF_ERROR(evaluator->UpdateAverage());
-    RETURN_IF_ERROR(evaluator->ConsensusDistance().status());
-    return plan.config.train().continue_from_average() ? evaluator->ContinueFromAverage()
+    average.Release();
+    RETURN_IF_ERROR(average.ConsensusDistance().status());
+    return plan.config.train().continue_from_average() ? average.ContinueFromAverage()
                                                        : absl::OkStatus();
   };
   const auto no_pause = [](int64_t) {};

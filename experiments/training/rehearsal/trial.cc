@@ -14,7 +14,7 @@
 #include "core/random/random.h"
 #include "core/status.h"
 #include "data/dataset.h"
-#include "experiments/training/evaluator.h"
+#include "experiments/training/measure/evaluation_plan.h"
 #include "models/model.h"
 
 namespace starling {
@@ -23,20 +23,20 @@ namespace {
 // Returns whether a worker will evaluate a batch of a single example.
 bool EvaluatesOneAlone(const Plan& plan, Split split) {
   const int64_t size = plan.dataset->size(split), workers = ReplicasOf(plan.config);
-  const auto has_one = [&](int64_t begin, int64_t end) {
-    while (begin < end) {
-      const int64_t count = Evaluator::BatchSize(*plan.dataset, split, begin, end);
+  const EvaluatorOptions options = EvaluatorOptionsOf(plan);
+  const auto has_one = [&](absl::Span<const int64_t> examples) {
+    while (!examples.empty()) {
+      const int64_t count = options.batches.SizeOfNext(*plan.dataset, split, examples);
       if (count == 1) return true;
-      begin += count;
+      examples.remove_prefix(count);
     }
     return false;
   };
-  if ((!plan.config.train().has_evaluate_each_worker() ||
-       plan.config.train().evaluate_each_worker()) &&
-      has_one(0, size))
+  if (options.each_worker.value_or(true) && has_one(SampleOf(options, size, workers).examples)) {
     return true;
+  }
   for (int64_t worker = 0; worker < workers; ++worker) {
-    if (has_one(size * worker / workers, size * (worker + 1) / workers)) return true;
+    if (has_one(ShareOfSplit(size, worker, workers))) return true;
   }
   return false;
 }

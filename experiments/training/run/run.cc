@@ -202,6 +202,8 @@ RunStart StartOf(const Plan& plan, const Output& output) {
   if (output.resume) {
     start.set_source(output.resume->source);
     start.set_step(output.resume->manifest.step);
+    const auto frozen = FrozenFiles(output.resume->manifest);
+    start.mutable_frozen()->insert(frozen.begin(), frozen.end());
   }
   return start;
 }
@@ -274,6 +276,27 @@ absl::StatusOr<MonitorOptions> OptionsOf(const Plan& plan, const Output& output,
   return monitor;
 }
 
+// Workers that are away at the checkpoint load no file, so the monitor keeps what they have sent.
+absl::Status CarryOverAbsent(const Plan& plan, const ResumePoint& point, Monitor* monitor) {
+  const CheckpointManifest& manifest = point.manifest;
+  const int workers = plan.config.workers();
+  for (int worker = 0; worker < workers; ++worker) {
+    if (manifest.checksums.count(WorkerFile(worker)) == 0) {
+      monitor->CarryOver(worker, std::nullopt);
+    } else if (!EraOf(plan.eras, manifest.step).membership.alive[worker]) {
+      ASSIGN_OR_RETURN(const auto file,
+                       CheckpointDirectory(point.source).OpenFile(manifest, WorkerFile(worker)));
+      TensorLoader loader(/*layout=*/nullptr, &file->tensors());
+      PrefixVisitor totals("totals/", &loader);
+      Recorder saved(worker, workers, &WallClock());
+      RETURN_IF_ERROR(saved.VisitTotals(&totals));
+      monitor->CarryOver(worker,
+                         WorkerTotals{saved.bytes_by_destination(), saved.communication_seconds()});
+    }
+  }
+  return absl::OkStatus();
+}
+
 // Restores the metrics and totals of a run to what they were when its checkpoint was made.
 absl::Status RestoreRecord(const ResumePoint& point, Monitor* monitor) {
   const CheckpointDirectory directory(point.source);
@@ -297,7 +320,10 @@ absl::StatusOr<std::unique_ptr<Monitor>> MakeMonitor(const Plan& plan, const Out
   ASSIGN_OR_RETURN(MonitorOptions monitor_options, OptionsOf(plan, output, options, group, files));
   auto monitor = std::make_unique<Monitor>(&plan, options.progress, std::move(sinks),
                                            std::move(monitor_options));
-  if (output.resume) RETURN_IF_ERROR(RestoreRecord(*output.resume, monitor.get()));
+  if (output.resume) {
+    RETURN_IF_ERROR(RestoreRecord(*output.resume, monitor.get()));
+    RETURN_IF_ERROR(CarryOverAbsent(plan, *output.resume, monitor.get()));
+  }
   return monitor;
 }
 
@@ -403,6 +429,7 @@ absl::StatusOr<RunResult> RunTraining(const Plan& plan,
     status = WithWayOn(status, *directory);
     RunResult failed = Failed(status);
     failed.time = std::move(result.time);
+    failed.overhead = result.overhead;
     failed.steps = result.steps;
     failed.lost_workers = std::move(result.lost_workers);
     failed.validations = std::move(result.validations);

@@ -1,0 +1,66 @@
+load("//core:library.bzl", "starling_library", "starling_test")
+
+package(default_visibility = ["//experiments:__subpackages__", "//tests:__subpackages__"])
+
+starling_library(
+    name = "average_model",
+    deps = [
+        ":consensus_sketch",
+        ":mean_statistics",
+        ":on_host",
+        "//core:buffer",
+        "//core:layout",
+        "//core:state",
+        "//core:status",
+        "//core/ops",
+        "//experiments/training:collectives",
+        "//models:model",
+        "//optim:algorithm",
+    ],
+)
+
+starling_library(
+    name = "consensus_sketch",
+    deps = [":on_host", "//core:buffer", "//core:layout", "//core:status", "//core/random"],
+)
+
+starling_test(
+    name = "consensus_sketch_test",
+    deps = [":consensus_sketch", "//core:buffer", "//core:layout", "//core/random"],
+)
+
+starling_library(
+    name = "evaluation_batches",
+    deps = ["//core:buffer", "//core/random", "//data:dataset"],
+)
+
+starling_test(name = "evaluation_batches_test", deps = [":evaluation_batches", "//data:dataset"])
+
+starling_library(
+    name = "evaluation_plan",
+    deps = ["//experiments/plan", "//experiments/training:evaluator"],
+)
+
+starling_library(
+    name = "mean_statistics",
+    deps = [
+        ":on_host",
+        "//core:buffer",
+        "//core:status",
+        "//core/ops",
+        "//experiments/training:collectives",
+        "//models:fixed_state",
+        "//models:model",
+    ],
+)
+
+starling_library(
+    name = "on_host",
+    deps = [
+        "//core:buffer",
+        "//core:digest",
+        "//core:state",
+        "//core:status",
+        "//core/device:host_state",
+    ],
+)
