@@ -7,6 +7,8 @@ starling_library(name = "dataset", visibility = ["//visibility:public"], deps = 
 
 starling_test(name = "dataset_test", deps = [":dataset"])
 
+starling_library(name = "first_examples", deps = [":dataset"])
+
 starling_library(
     name = "data_directory",
     visibility = ["//visibility:public"],

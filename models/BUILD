@@ -80,6 +80,7 @@ starling_test(
 starling_library(
     name = "starting_weights",
     deps = [
+        ":exported_types",
         ":foreign_weights",
         ":model",
         "//core:buffer",
@@ -104,6 +105,21 @@ starling_test(
         "//core/files:safetensors",
         "//core/files:safetensors_parts",
         "//core/files:test_files",
+    ],
+)
+
+starling_library(
+    name = "exported_types",
+    deps = ["//core:buffer", "//core/files:safetensors", "//core/ops"],
+)
+
+starling_library(
+    name = "plain_module",
+    deps = [
+        ":model",
+        "//core/config:plugin_ref_cc_proto",
+        "//core/files:safetensors",
+        "//data:dataset",
     ],
 )
 

@@ -18,6 +18,7 @@
 #include "core/ops/ops.h"
 #include "core/state.h"
 #include "core/status.h"
+#include "models/exported_types.h"
 #include "models/foreign_weights.h"
 
 namespace starling {
@@ -136,12 +137,14 @@ absl::StatusOr<std::vector<std::string>> LoadStartingWeights(const std::string& 
   std::vector<Arena> turned;
   TensorMap tensors;
   for (const auto& file : *files) tensors.insert(file->tensors().begin(), file->tensors().end());
+  for (const auto& file : *files) tensors.merge(FromExportedTypes(file->others(), &turned));
   tensors = AsInModel(std::move(tensors), model->layout(), &turned);
   Filler filler(&tensors, model->other_names());
   HostState host(&filler);
   ASSIGN_OR_RETURN(const Buffer parameters, host.OnHost(x));
   filler.FillParameters(model->layout(), parameters);
   RETURN_IF_ERROR(model->VisitState(&host));
+  RETURN_IF_ERROR(model->VisitFrozen(&host));
   const std::vector<std::string> unused = filler.unused();
   if (!filler.odd().empty()) {
     return absl::InvalidArgumentError(absl::StrCat(

@@ -47,34 +47,38 @@ int64_t BitsOf(absl::string_view dtype) {
   return found == others.end() ? 0 : found->second;
 }
 
+using NamedTensor = std::pair<std::string, OtherTensor>;
+
 // Returns the tensors with the widest elements first, so that all of them lie at multiples of their
 // size.
-std::vector<const TensorMap::value_type*> FileOrder(const TensorMap& tensors) {
-  std::vector<const TensorMap::value_type*> order;
-  for (const auto& tensor : tensors) order.push_back(&tensor);
-  std::stable_sort(order.begin(), order.end(), [](const auto* a, const auto* b) {
-    return SizeOf(a->second.values.type) > SizeOf(b->second.values.type);
+std::vector<NamedTensor> FileOrder(const TensorMap& tensors,
+                                   const std::map<std::string, OtherTensor>& others) {
+  std::vector<NamedTensor> order;
+  for (const auto& [name, value] : tensors) {
+    int64_t count = 1;
+    for (int64_t extent : value.shape) count *= extent;
+    CHECK_EQ(count, value.values.count) << "tensor " << name;
+    order.emplace_back(name, OtherTensor{std::string(DTypeName(value.values.type)), value.shape,
+                                         BytesOf(value.values)});
+  }
+  order.insert(order.end(), others.begin(), others.end());
+  std::stable_sort(order.begin(), order.end(), [](const NamedTensor& a, const NamedTensor& b) {
+    return BitsOf(a.second.dtype) > BitsOf(b.second.dtype);
   });
   return order;
 }
 
-absl::StatusOr<std::string> Header(const std::vector<const TensorMap::value_type*>& order,
+absl::StatusOr<std::string> Header(const std::vector<NamedTensor>& order,
                                    const Metadata& metadata) {
   Json json = Json::object();
   if (!metadata.empty()) json[kMetadata] = metadata;
   int64_t offset = 0;
-  for (const auto* tensor : order) {
-    const auto& [name, value] = *tensor;
+  for (const auto& [name, value] : order) {
     if (name == kMetadata) {
       return absl::InvalidArgumentError(absl::StrCat("no tensor can be named ", kMetadata));
     }
-    int64_t count = 1;
-    for (int64_t extent : value.shape) count *= extent;
-    CHECK_EQ(count, value.values.count) << "tensor " << name;
-    const int64_t end = offset + value.values.bytes();
-    json[name] = {{"dtype", std::string(DTypeName(value.values.type))},
-                  {"shape", value.shape},
-                  {"data_offsets", {offset, end}}};
+    const int64_t end = offset + static_cast<int64_t>(value.elements.size());
+    json[name] = {{"dtype", value.dtype}, {"shape", value.shape}, {"data_offsets", {offset, end}}};
     offset = end;
   }
   std::string text;
@@ -164,7 +168,13 @@ absl::Status CheckCoverage(std::vector<std::pair<Entry, std::string>> entries, i
 
 absl::StatusOr<uint64_t> WriteSafetensors(const std::string& path, const TensorMap& tensors,
                                           const Metadata& metadata) {
-  const auto order = FileOrder(tensors);
+  return WriteSafetensorsWithOthers(path, tensors, {}, metadata);
+}
+
+absl::StatusOr<uint64_t> WriteSafetensorsWithOthers(
+    const std::string& path, const TensorMap& tensors,
+    const std::map<std::string, OtherTensor>& others, const Metadata& metadata) {
+  const auto order = FileOrder(tensors, others);
   const auto header = Header(order, metadata);
   RETURN_IF_ERROR(WithContext(header.status(), path));
   ASSIGN_OR_RETURN(auto file, AtomicFile::Create(path));
@@ -178,7 +188,7 @@ absl::StatusOr<uint64_t> WriteSafetensors(const std::string& path, const TensorM
   std::memcpy(prefix.data(), &length, sizeof(length));  // little-endian, as the elements
   RETURN_IF_ERROR(append(prefix));
   RETURN_IF_ERROR(append(*header));
-  for (const auto* tensor : order) RETURN_IF_ERROR(append(BytesOf(tensor->second.values)));
+  for (const auto& [name, tensor] : order) RETURN_IF_ERROR(append(tensor.elements));
   RETURN_IF_ERROR(file->Commit());
   return crc.value();
 }

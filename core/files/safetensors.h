@@ -47,6 +47,11 @@ struct OtherTensor {
 absl::StatusOr<uint64_t> WriteSafetensors(const std::string& path, const TensorMap& tensors,
                                           const Metadata& metadata);
 
+// The same with `others` too, whose names must differ from those of `tensors`.
+absl::StatusOr<uint64_t> WriteSafetensorsWithOthers(
+    const std::string& path, const TensorMap& tensors,
+    const std::map<std::string, OtherTensor>& others, const Metadata& metadata);
+
 // A safetensors file that is open for reading and mapped into memory (mapped_file.h).
 class SafetensorsFile {
  public:

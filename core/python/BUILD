@@ -1,9 +1,19 @@
-load("//core:library.bzl", "starling_library", "starling_test")
+load("//core:library.bzl", "embedded_texts", "starling_library", "starling_test")
 load("//third_party/pybind11:python_only.bzl", "PYTHON_ONLY")
 
 package(default_visibility = ["//:__subpackages__"])
 
 starling_library(name = "find_python", deps = ["//core:status"])
+
+embedded_texts(
+    name = "sources",
+    srcs = ["generators.py"],
+    below = "python",
+    function = "InterpreterInPython",
+    header = "core/python/sources.h",
+)
+
+starling_library(name = "sources")
 
 # The tag is for the sanitizers, which do not know Python's memory.
 starling_library(
@@ -13,6 +23,7 @@ starling_library(
     visibility = ["//visibility:public"],
     deps = [
         ":find_python",
+        ":sources",
         "//core:status",
         "//core/files:file_io",
         "//third_party/pybind11",

@@ -15,6 +15,7 @@
 #include "absl/strings/string_view.h"
 #include "core/files/file_io.h"
 #include "core/python/find_python.h"
+#include "core/python/sources.h"
 #include "core/status.h"
 
 namespace starling {
@@ -24,7 +25,7 @@ namespace py = pybind11;
 
 // What is shorter in Python. `turn` is an object with the methods take() and end().
 constexpr char kHelpers[] = R"PYTHON(
-import contextlib, importlib, os, random, sys
+import contextlib, importlib, importlib.util, os, sys
 
 folders = []  # of the files that Evaluate was given
 
@@ -57,29 +58,45 @@ def describe(error, trace):
         text = text[:500] + " ..."
     return f"{where}{type(error).__name__}: {text}" if text else where + type(error).__name__
 
-def run_file(path, name):
+def users_modules():
+    # Not getattr, with which lazy modules import what they stand for.
+    return {name: module for name, module in list(sys.modules.items())
+            if place(getattr(module, "__dict__", {}).get("__file__") or "")}
+
+class Imports:
+    """Keeps the user's modules once for each seed, if importing them draws random numbers."""
+    seed, drew, parked, current = None, False, {}, {}
+
+    def switch_to(self, seed):
+        if self.drew and seed != self.seed:
+            self.parked[self.seed] = {name: sys.modules.pop(name) for name in users_modules()}
+            self.current = self.parked.pop(seed, {})
+            sys.modules.update(self.current)
+        self.seed = seed
+
+imports = Imports()
+
+def run_file(path, name, seed):
     """Runs the user's file as the module `name`, unless that has been done."""
+    imports.switch_to(seed)
     known = getattr(sys.modules.get(name), "__file__", None)
     if known and place(known) and os.path.realpath(known) != path:
         # Another version of the same program, such as the copy that a run has kept.
-        for other, module in list(sys.modules.items()):
-            if place(getattr(module, "__file__", None) or ""):
-                del sys.modules[other]
-        sys.path.remove(os.path.dirname(path))
-        sys.path.insert(0, os.path.dirname(path))
+        for other in users_modules():
+            del sys.modules[other]
     if name in sys.modules:
         return sys.modules[name]
-    # A process runs the file once. So its random numbers must not depend on who needs it first.
-    states = random.getstate(), numpy.random.get_state(), torch.get_rng_state()
-    begin(0)
-    try:
-        return importlib.import_module(name)
-    finally:
-        random.setstate(states[0])
-        numpy.random.set_state(states[1])
-        torch.set_rng_state(states[2])
+    sys.path.remove(os.path.dirname(path))
+    sys.path.insert(0, os.path.dirname(path))
+    # The file's random numbers must not depend on who needs it first.
+    with generators.forked(seed):
+        before = generators.position()
+        module = importlib.import_module(name)
+        imports.drew = imports.drew or generators.position() != before
+    imports.current = users_modules()
+    return module
 
-def evaluate(path, expression):
+def evaluate(path, expression, seed):
     folder, file = os.path.split(path)
     name, ending = os.path.splitext(file)
     if ending != ".py":
@@ -87,27 +104,53 @@ def evaluate(path, expression):
     if folder not in folders:
         folders.append(folder)
         sys.path.insert(0, folder)
-    module = run_file(path, name)
+    module = run_file(path, name, seed)
     found = getattr(module, "__file__", None) or "a built-in one"
     if os.path.realpath(found) != path:
         raise ImportError(f"{path} needs another name, because Python has a module {name} already "
                           f"({found})")
     return eval(compile(expression, "<expression> " + expression, "eval"), module.__dict__)
 
-import numpy, torch
+class Embedded:
+    """Finds and loads the Python files that are part of the program."""
+    texts = {}  # by the names of modules; None for a package
 
-def begin(stream):
-    random.seed(stream)
-    numpy.random.seed([stream & 0xffffffff, stream >> 32])
-    torch.default_generator.manual_seed(stream)
-    if torch.cuda.is_initialized():
-        torch.cuda.manual_seed_all(stream)
+    def find_spec(self, name, path=None, target=None):
+        if name in self.texts:
+            return importlib.util.spec_from_loader(name, self, is_package=self.texts[name] is None)
 
-def generators():
-    _, keys, position, *_ = numpy.random.get_state()
-    cards = torch.cuda.get_rng_state_all() if torch.cuda.is_initialized() else []
-    return hash((random.getstate(), keys.tobytes(), position,
-                 *(state.numpy().tobytes() for state in [torch.get_rng_state(), *cards])))
+    def create_module(self, spec):
+        return None
+
+    def exec_module(self, module):
+        name = module.__name__
+        exec(compile(self.texts[name] or "", f"<{name}>", "exec"), vars(module))
+
+def import_embedded(package, files, name):
+    Embedded.texts[package] = None
+    Embedded.texts.update((f"{package}.{file.removesuffix('.py')}", text) for file, text in files)
+    return importlib.import_module(f"{package}.{name}")
+
+import torch
+
+sys.meta_path.insert(0, Embedded())
+generators = import_embedded("starling_interpreter", own_files, "generators")
+generators.seed_unseeded()
+begin = generators.begin
+
+def generators_of_files():
+    return generators.Own(*(value for _, module in sorted(imports.current.items())
+                            for name, value in vars(module).items()
+                            if not name.startswith("__") and is_users(value)))
+
+def is_users(value):
+    """Returns false for the classes and functions that a file has imported from libraries."""
+    if not isinstance(value, (type, type(is_users))):
+        return True
+    return bool(place(getattr(sys.modules.get(value.__module__), "__file__", None) or ""))
+
+def announce_draws():
+    generators.announce_draws(claim, imports.current.values())
 
 def in_turn(fork_rng):
     @contextlib.contextmanager
@@ -158,6 +201,13 @@ class Turn {
 
 Turn turn;
 
+// A run of RepeatedPython that has begun without a turn.
+struct Turnless {
+  uint64_t stream;
+  std::unique_lock<Turn> claimed{turn, std::defer_lock};
+};
+thread_local Turnless* turnless = nullptr;
+
 // Runs `body` and turns exceptions into a Status. The caller has the interpreter's lock.
 absl::Status Catch(const std::function<void()>& body) {
   try {
@@ -195,6 +245,8 @@ absl::Status Start() {
     Helpers()["passed_over"] = found.passed_over;
     Helpers()["take_turn"] = py::cpp_function([] { turn.lock(); });
     Helpers()["end_turn"] = py::cpp_function([] { turn.unlock(); });
+    Helpers()["claim"] = py::cpp_function(&ClaimGenerators);
+    Helpers()["own_files"] = InterpreterInPython();
     py::exec(kHelpers, Helpers());
   });
   PyEval_SaveThread();  // gives the interpreter's lock back
@@ -222,44 +274,69 @@ absl::Status RunPython(std::optional<uint64_t> stream, const std::function<void(
   });
 }
 
-py::object Evaluate(const std::string& file, const std::string& expression) {
+py::object Evaluate(const std::string& file, const std::string& expression, uint64_t import_seed) {
   const std::string path = std::filesystem::weakly_canonical(UserPath(file)).string();
   errno = 0;
   if (!std::ifstream(path)) {
     throw std::invalid_argument(std::string(FileError(errno, "open", path).message()));
   }
-  return Helpers()["evaluate"](path, expression);
+  return Helpers()["evaluate"](path, expression, import_seed);
+}
+
+py::object GeneratorsOfFiles() { return Helpers()["generators_of_files"](); }
+
+py::object ImportEmbedded(const char* package, const PythonFiles& files, const char* name) {
+  return Helpers()["import_embedded"](package, files, name);
+}
+
+KeptPython Keep(py::object object) {
+  return KeptPython(new py::object(std::move(object)), [](const py::object* kept) {
+    const py::gil_scoped_acquire interpreter;
+    delete kept;
+  });
 }
 
 uint64_t PythonGenerators() {
-  return static_cast<uint64_t>(Helpers()["generators"]().cast<int64_t>());
+  return static_cast<uint64_t>(Helpers()["generators"].attr("position")().cast<int64_t>());
+}
+
+void ClaimGenerators() {
+  if (turnless == nullptr || turnless->claimed.owns_lock()) return;
+  turnless->claimed.lock();
+  const py::gil_scoped_acquire interpreter;
+  Helpers()["begin"](turnless->stream);
 }
 
 absl::Status RepeatedPython::Run(uint64_t stream, const std::function<void()>& body) {
   constexpr uint64_t kLookEvery = 64;
   const Draws draws = draws_;
   if (draws == kAlways) return RunPython(stream, body);
-  if (draws == kNever && ++runs_ % kLookEvery != 0) return RunPython(std::nullopt, body);
   bool drew = false;
-  const auto watched = [&] {
+  const std::function<void()> watched = [&] {
     const int64_t turns = turn.changes();
     const uint64_t before = PythonGenerators();
     body();
     // Without a turn, somebody else may have drawn who has one.
     const bool alone = draws == kUnknown || (turns % 2 == 0 && turn.changes() == turns);
     drew = alone && PythonGenerators() != before;
+    if (draws == kUnknown && !drew) Helpers()["announce_draws"]();
   };
-  if (draws == kNever) {
-    RETURN_IF_ERROR(RunPython(std::nullopt, watched));
-    if (!drew) return absl::OkStatus();
-    return absl::FailedPreconditionError(
-        "the Python code draws random numbers, but it did not do so when it ran for the first "
-        "time; "
-        "let it draw one each time, so that the run can be repeated");
+  if (draws == kUnknown) {
+    RETURN_IF_ERROR(RunPython(stream, watched));
+    draws_ = drew ? kAlways : kNever;
+    return absl::OkStatus();
   }
-  RETURN_IF_ERROR(RunPython(stream, watched));
-  draws_ = drew ? kAlways : kNever;
-  return absl::OkStatus();
+  const uint64_t run = ++runs_;
+  Turnless own{stream};
+  Turnless* const outer = std::exchange(turnless, &own);
+  const absl::Status status =
+      RunPython(std::nullopt, run < kLookEvery || run % kLookEvery == 0 ? watched : body);
+  turnless = outer;
+  if (own.claimed.owns_lock()) draws_ = kAlways;
+  if (!status.ok() || !drew || own.claimed.owns_lock()) return status;
+  return absl::FailedPreconditionError(
+      "the Python code draws random numbers inside a library, but did not in its first pass, so "
+      "the run would not be reproducible; let it draw one in every pass");
 }
 
 }  // namespace starling

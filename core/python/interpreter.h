@@ -21,8 +21,11 @@
 #include <atomic>
 #include <cstdint>
 #include <functional>
+#include <memory>
 #include <optional>
 #include <string>
+#include <utility>
+#include <vector>
 
 #include "absl/status/status.h"
 
@@ -35,22 +38,46 @@ namespace starling {
 absl::Status RunPython(std::optional<uint64_t> stream, const std::function<void()>& body);
 
 // Returns the value of `expression` among the names that the user's `file` defines. The file is run
-// when it is first named, with random numbers that are always the same. It may import other files
-// of its folder. `file` is a path as the user means it (UserPath). Throws exceptions, so it is
-// called inside RunPython only.
-pybind11::object Evaluate(const std::string& file, const std::string& expression);
+// when it is first named, with random numbers that begin with `import_seed`; if it draws any, it is
+// run once for each such seed. It may import other files of its folder. `file` is a path as the
+// user means it (UserPath). Throws exceptions, so it is called inside RunPython only.
+pybind11::object Evaluate(const std::string& file, const std::string& expression,
+                          uint64_t import_seed = 0);
+
+// Returns the generators that the user's imported files have made for themselves, as a
+// generators.Own. Call it inside RunPython, after Evaluate.
+pybind11::object GeneratorsOfFiles();
+
+// Imports `name` from the package `package` of Starling's own, which consists of `files`: names
+// such as "calls.py", and their texts. Call it inside RunPython. generators.py is
+// starling_interpreter.generators.
+using PythonFiles = std::vector<std::pair<const char*, const char*>>;
+pybind11::object ImportEmbedded(const char* package, const PythonFiles& files, const char* name);
+
+// Returns `object` in a form that any thread may drop.
+using KeptPython = std::shared_ptr<const pybind11::object>;
+KeptPython Keep(pybind11::object object);
 
 // Returns a digest of where the generators stand. If two of them differ, somebody has drawn in
 // between. Call it inside RunPython. Within a turn, that somebody is the caller.
 uint64_t PythonGenerators();
 
+// Tells RepeatedPython that this thread is about to draw. The functions of `random` and
+// numpy.random call this by themselves. It may be called with or without the interpreter's lock.
+void ClaimGenerators();
+
 // Code of the user's that runs again and again, and of which nobody knows whether it draws random
 // numbers. The first run has a turn, and finds out. If nothing was drawn, later runs take no turns,
-// so that several threads run at the same time. Several threads may call Run.
+// so that several threads run at the same time, until one calls ClaimGenerators. Several threads
+// may call Run.
 class RepeatedPython {
  public:
-  // As RunPython. FAILED_PRECONDITION if the body draws, but did not do so in the first run. One
-  // run in 64 looks for that.
+  // Whether the next run may be one without a turn.
+  bool skips_turns() const { return draws_ == kNever; }
+  void TakeTurns() { draws_ = kAlways; }
+
+  // As RunPython. FAILED_PRECONDITION if the body draws without a turn and without saying so. The
+  // first runs look for that, and then one in 64.
   absl::Status Run(uint64_t stream, const std::function<void()>& body);
 
  private:

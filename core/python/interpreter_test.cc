@@ -164,6 +164,12 @@ def draws_later():
     global runs
     runs += 1
     return int(torch.randint(1000, ())) if runs > 10 else 0
+
+from random import getrandbits
+import numpy
+
+def draws_if(wanted):
+    return getrandbits(40) + int(numpy.random.randint(1 << 30)) if wanted else 0
 )");
   int64_t number = 0;
   RepeatedPython always, later;
@@ -177,7 +183,30 @@ def draws_later():
   for (int i = 0; i < 100 && status.ok(); ++i) {
     status = later.Run(/*stream=*/5, [&] { Evaluate(file, "draws_later()"); });
   }
-  EXPECT_THAT(std::string(status.message()), HasSubstr("let it draw one each time"));
+  EXPECT_THAT(std::string(status.message()), HasSubstr("let it draw one in every pass"))
+      << "nobody has announced the operator of torch";
+
+  RepeatedPython announced;
+  for (const char* expression : {"draws_if(False)", "draws_if(False)", "draws_if(True)"}) {
+    CHECK_OK(
+        announced.Run(/*stream=*/5, [&] { number = Evaluate(file, expression).cast<int64_t>(); }));
+  }
+  EXPECT_EQ(number, *Number(file, "draws_if(True)", /*stream=*/5));
+  EXPECT_FALSE(announced.skips_turns());
+}
+
+TEST(InterpreterTest, AFileThatDrawsIsRunOnceForEachSeed) {
+  const std::string file = UserFile("seeded.py", "import random\na = [random.getrandbits(40)]\n");
+  const auto number = [&](const char* expression, uint64_t seed) {
+    int64_t value = 0;
+    CHECK_OK(RunPython(0, [&] { value = Evaluate(file, expression, seed).cast<int64_t>(); }));
+    return value;
+  };
+  EXPECT_EQ(number("a[0]", 1), number("random.Random(1).getrandbits(40)", 1));
+  EXPECT_EQ(number("a.append(0) or len(a)", 1), 2);
+  EXPECT_EQ(number("a[0]", 2), number("random.Random(2).getrandbits(40)", 2));
+  EXPECT_EQ(number("len(a)", 2), 1);
+  EXPECT_EQ(number("len(a)", 1), 2) << "the first module is back";
 }
 
 }  // namespace

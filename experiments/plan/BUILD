@@ -146,6 +146,7 @@ starling_library(
         "//core:status",
         "//core/config:problem",
         "//data:dataset",
+        "//data:first_examples",
         "//data:graph",
         "//data:graph_parts",
         "//data:partition",

@@ -11,6 +11,7 @@
 #include "core/clock.h"
 #include "core/state.h"
 #include "core/status.h"
+#include "data/first_examples.h"
 #include "data/graph.h"
 #include "data/partition.h"
 #include "data/token_sampler.h"
@@ -96,6 +97,11 @@ Model::Context ModelContextOf(const Plan& plan, Communicator* comm) {
   if (train.autocast() == Train::F16) context.autocast = DType::kF16;
   context.deterministic = train.deterministic();
   context.tf32 = train.tf32();
+  context.micro_batches = train.micro_batches();
+  context.pass_examples = plan.batches.local_examples / train.micro_batches();
+  context.read_examples = FirstExamplesOf(*plan.dataset);
+  context.init_from = train.init_from();
+  context.initializes_once = true;
   return context;
 }
 
@@ -148,10 +154,9 @@ class StatisticsFinder final : public StateVisitor {
 
 // Returns whether all examples have the same size.
 bool AreAlike(const DataSpec& data) {
-  return !data.uneven_targets &&
-         std::none_of(data.fields.begin(), data.fields.end(), [](const FieldSpec& field) {
-           return std::count(field.shape.begin(), field.shape.end(), -1) > 0;
-         });
+  return std::none_of(data.fields.begin(), data.fields.end(), [](const FieldSpec& field) {
+    return std::count(field.shape.begin(), field.shape.end(), -1) > 0;
+  });
 }
 
 // Says which worker has which stage.
@@ -255,6 +260,7 @@ absl::StatusOr<std::unique_ptr<Plan>> MakePlan(const Experiment& config,
   ASSIGN_OR_RETURN(plan->dataset, WithField(locations, "dataset", SharedDataset(config)));
   ASSIGN_OR_RETURN(plan->assignment,
                    WithField(locations, Partition::kKind, AssignExamples(config, *plan->dataset)));
+  for (const std::string& note : plan->dataset->spec().notes) plan->notes.push_back(note);
   if (const GraphData* graph = plan->dataset->graph()) {
     for (std::string& note : graph->reading_notes()) plan->notes.push_back(std::move(note));
   }
@@ -263,6 +269,12 @@ absl::StatusOr<std::unique_ptr<Plan>> MakePlan(const Experiment& config,
   RETURN_IF_ERROR(RefuseConflicts(setup, locations));
   RETURN_IF_ERROR(DivideGraph(plan.get(), locations));
   if (plan->facts.solves_layers) {
+    if (plan->dataset->size(Split::kTrain) == DataSpec::kEndless) {
+      return ProblemsStatus({{"train",
+                              "train: each layer takes a pass over the stream of training "
+                              "examples, so train.epochs must be given"}},
+                            locations);
+    }
     plan->batches = WholeEpochs(*plan->dataset, replicas);
   } else {
     ASSIGN_OR_RETURN(plan->batches,
@@ -274,7 +286,11 @@ absl::StatusOr<std::unique_ptr<Plan>> MakePlan(const Experiment& config,
   // before anything runs.
   ASSIGN_OR_RETURN(const WorkerParts parts, MakeWorkerParts(*plan, nullptr, locations));
   plan->layout = InBuckets(train, parts.model->layout(), plan->dtype);
+  const ModelTraits traits = parts.model->traits();
+  plan->frozen_parameters = traits.frozen_parameters;
+  plan->notes.insert(plan->notes.end(), traits.notes.begin(), traits.notes.end());
   setup.uneven_examples = plan->batches.local_tokens > 0 || !AreAlike(plan->dataset->spec());
+  setup.uneven_targets = plan->dataset->spec().uneven_targets;
   setup.host_only_model = parts.model->host_only();
   setup.host_only_optimizer = parts.optimizer->host_only();
   setup.plain_optimizer = parts.optimizer->is_plain();
@@ -388,6 +404,10 @@ std::unique_ptr<Sampler> MakeSampler(const Plan& plan, int replica) {
   if (batches.local_tokens > 0) {
     return std::make_unique<TokenSampler>(&plan.assignment, batches.costs, replica, workers,
                                           batches.local_tokens, seed);
+  }
+  if (plan.dataset->spec().is_stream) {
+    return std::make_unique<StreamSampler>(replica, workers, batches.local_examples,
+                                           batches.steps_per_epoch);
   }
   return std::make_unique<ExampleSampler>(&plan.assignment, plan.dataset->size(Split::kTrain),
                                           replica, workers, batches.local_examples, seed);

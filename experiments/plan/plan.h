@@ -52,7 +52,8 @@ struct Plan : MixingPlan {
   // record and not the clock.
   Laps recorded_laps;
 
-  Layout layout;  // of the model, or of its first stage
+  Layout layout;                  // of the model, or of its first stage
+  int64_t frozen_parameters = 0;  // of the same
 
   // Which stage of which replica a worker has.
   StagePlace PlaceOf(int worker) const { return places[worker]; }

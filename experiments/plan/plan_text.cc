@@ -9,6 +9,23 @@
 #include "experiments/plan/faults/faults.h"
 
 namespace starling {
+namespace {
+
+// Says what was read, so that a user sees at once if it is not what they meant.
+std::string DataText(const Plan& plan) {
+  const Dataset& data = *plan.dataset;
+  const int64_t train = data.size(Split::kTrain), classes = data.spec().classes;
+  std::string text = absl::StrCat(
+      "  examples: ", train == DataSpec::kEndless ? "a stream for" : absl::StrCat(train),
+      " training, ", data.size(Split::kValidation), " validation, ", data.size(Split::kTest),
+      " test", classes > 0 ? absl::StrCat("; ", classes, " classes") : "", "\n");
+  if (plan.frozen_parameters == 0) return text;
+  return absl::StrCat(text, "  parameters: ", plan.layout.parameters(), " trained, ",
+                      plan.frozen_parameters, " frozen",
+                      StagesOf(plan.config) > 1 ? " in the first stage" : "", "\n");
+}
+
+}  // namespace
 
 std::string PlanText(const Plan& plan) {
   const Experiment& config = plan.config;
@@ -43,9 +60,13 @@ std::string PlanText(const Plan& plan) {
   } else {
     absl::StrAppend(&text, "\n  ", plan.steps, " steps of ", by_tokens ? "up to " : "",
                     local * ReplicasOf(config), by_tokens ? " tokens (" : " examples (", local,
-                    StagesOf(config) > 1 ? " per replica), " : " per worker), ",
-                    plan.batches.steps_per_epoch, " steps per epoch\n");
+                    StagesOf(config) > 1 ? " per replica)" : " per worker)",
+                    plan.dataset->size(Split::kTrain) == DataSpec::kEndless
+                        ? ""
+                        : absl::StrCat(", ", plan.batches.steps_per_epoch, " steps per epoch"),
+                    "\n");
   }
+  absl::StrAppend(&text, DataText(plan));
   const std::string placement = absl::StrCat(", placement ", config.pipeline().placement().name());
   if (!plan.same_layout) {
     const auto [fewest, most] = std::minmax_element(

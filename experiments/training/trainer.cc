@@ -81,9 +81,8 @@ absl::StatusOr<std::unique_ptr<StepSource>> Trainer::MakeStepSource() {
   StepGradient::Parts parts;
   parts.plan = plan_;
   parts.comm = comm_;
-  if (plan_->dataset->spec().uneven_targets && plan_->facts.equals_mean_gradient) {
-    parts.averaging = &collectives_;
-  }
+  const bool uneven = plan_->dataset->spec().uneven_targets || model->traits().uneven_targets;
+  if (uneven && plan_->facts.equals_mean_gradient) parts.averaging = model_.replicas;
   parts.model = model;
   parts.x = model_.x;
   parts.g = model_.g;

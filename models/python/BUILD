@@ -1,11 +1,31 @@
+load("//core:library.bzl", "embedded_texts", "starling_library")
 load("//core:plugin.bzl", "plugin_library")
 load("//third_party/pybind11:python_only.bzl", "with_python")
+
+embedded_texts(
+    name = "sources",
+    srcs = ["attributes.py", "calls.py", "modules.py", "plain.py", "pretrained.py"],
+    below = "python",
+    function = "ModelInPython",
+    header = "models/python/sources.h",
+)
+
+starling_library(name = "sources")
 
 # Without Python it only says what it needs.
 plugin_library(
     name = "python",
     srcs = select({
-        "//third_party/pybind11:is_there": ["python.cc"],
+        "//third_party/pybind11:is_there": [
+            "plain_module.cc",
+            "python.cc",
+            "python_net.cc",
+            "python_net.h",
+            "python_tensors.cc",
+            "python_tensors.h",
+            "users_file.cc",
+            "users_file.h",
+        ],
         "//conditions:default": ["absent.cc"],
     }),
     interface = "//models:model",
@@ -24,11 +44,15 @@ plugin_library(
     ],
     test_main = "//core:cpu_level_test_main",
     deps = [
+        ":sources",
         "//core:status",
+        "//models:plain_module",
+        "//models/torch:op_watch",
         "//models/torch:shared_tensors",
+        "//models/torch:tensors",
+        "//models/torch:torch_device",
         "//models/torch:torch_model",
-        "//models/torch:user_losses",
-        "//third_party/glog",
+        "//models/torch:user_net",
         "//third_party/torch",
     ] + with_python([
         "//core/python:interpreter",

@@ -1,6 +1,7 @@
 #include <cmath>
 #include <memory>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "core/files/file_io.h"
@@ -195,7 +196,9 @@ TEST(PythonTest, TensorsHaveTheNamesOfTheirStateDict) {
     std::vector<std::string> all;
   } state;
   CHECK_OK(model->VisitState(&state));
-  EXPECT_THAT(state.all, UnorderedElementsAre("fc3.bias", "attributes/mask"));
+  EXPECT_THAT(std::exchange(state.all, {}), ElementsAre("attributes/mask"));
+  CHECK_OK(model->VisitFrozen(&state));
+  EXPECT_THAT(state.all, ElementsAre("fc3.bias"));
 }
 
 TEST(PythonTest, SaysNothingOfAccuracyIfTheLossDoesNot) {

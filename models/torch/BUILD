@@ -38,15 +38,56 @@ starling_library(
 )
 
 starling_library(
+    name = "op_watch",
+    tags = ["torch"],
+    visibility = ["//models:__subpackages__"],
+    deps = ["//third_party/torch"],
+)
+
+starling_library(
+    name = "reductions",
+    tags = ["torch"],
+    deps = [":op_watch", "//third_party/torch"],
+)
+
+starling_library(
     name = "user_losses",
     tags = ["torch"],
     visibility = ["//models:__subpackages__"],
     deps = [
+        ":reductions",
         ":torch_net",
-        "//data:dataset",
         "//models:classification",
+        "//models:model",
+        "//third_party/glog",
         "//third_party/torch",
     ],
+)
+
+starling_library(
+    name = "user_net",
+    tags = ["torch"],
+    visibility = ["//models:__subpackages__"],
+    deps = [
+        ":tensors",
+        ":user_losses",
+        "//core:state",
+        "//data:dataset",
+        "//models:model",
+        "//third_party/torch",
+    ],
+)
+
+starling_library(
+    name = "pass_trace",
+    tags = ["torch"],
+    deps = [":op_watch", ":torch_net", ":user_net"],
+)
+
+starling_library(
+    name = "net_state",
+    tags = ["torch"],
+    deps = [":tensors", "//core:state", "//models:model", "//third_party/torch"],
 )
 
 starling_library(
@@ -239,8 +280,10 @@ starling_library(
         ":autocast",
         ":exceptions",
         ":gradient_watch",
+        ":pass_trace",
         ":tensors",
         ":torch_net",
+        ":user_net",
         "//core:dealt_units",
         "//core:layout",
         "//core:status",
@@ -257,6 +300,7 @@ starling_library(
         ":autocast",
         ":exceptions",
         ":gradient_watch",
+        ":net_state",
         ":stage_net",
         ":starting_values",
         ":tensors",
@@ -264,6 +308,7 @@ starling_library(
         ":torch_device",
         ":torch_least_squares",
         ":torch_net",
+        ":user_net",
         "//core:status",
         "//core/device",
         "//core/ops",

@@ -4,6 +4,7 @@
 #include <functional>
 #include <numeric>
 #include <set>
+#include <stdexcept>
 
 #include "absl/strings/str_cat.h"
 #include "core/dealt_units.h"
@@ -11,6 +12,7 @@
 #include "models/torch/exceptions.h"
 #include "models/torch/gradient_watch.h"
 #include "models/torch/tensors.h"
+#include "models/torch/user_net.h"
 
 namespace starling {
 namespace {
@@ -33,6 +35,7 @@ StageNet::StageNet(std::string title, TorchNet net, const Model::Context& contex
       stage_(context.stage),
       stages_(context.stages),
       shares_(context.shares) {
+  for (const FieldSpec& field : context.data->fields) given_types_.push_back(field.given_type);
   const auto layers = static_cast<int64_t>(net_.chain.size());
   if (stages_ == 1 || layers < stages_) return;  // Check refuses the latter
   for (int stage = 0; stage < stages_; ++stage) {
@@ -83,11 +86,20 @@ TorchOutput StageNet::Compute(const std::vector<torch::Tensor>& fields, uint64_t
   return output;
 }
 
-torch::Tensor StageNet::Train(const std::vector<torch::Tensor>& fields, uint64_t stream) const {
+TorchOutput StageNet::Train(const std::vector<torch::Tensor>& fields, uint64_t stream) const {
   return Run(/*training=*/true, [&] {
-    const torch::Tensor losses = Compute(fields, stream).losses;
-    return is_last() ? InFullPrecision(losses) : losses;
+    TorchOutput output = Compute(fields, stream);
+    if (is_last()) output.losses = InFullPrecision(output.losses);
+    return output;
   });
+}
+
+torch::Tensor StageNet::Field(size_t index, const torch::Tensor& values) const {
+  if (net_.user != nullptr) {
+    return net_.user->Handed(values.to(device_, /*non_blocking=*/true), given_types_[index]);
+  }
+  return values.to(device_, values.is_floating_point() ? type_ : torch::kInt64,
+                   /*non_blocking=*/true);
 }
 
 TorchOutput StageNet::Evaluate(const std::vector<torch::Tensor>& fields) const {
@@ -110,14 +122,24 @@ absl::Status StageNet::Check() const {
   return absl::OkStatus();
 }
 
-void StageNet::ConvertTensors() {
+bool StageNet::ConvertTensors(bool keep_types) {
+  std::vector<torch::Tensor> tensors = net_.module->parameters();
+  const bool keeps_doubles =
+      keep_types && std::none_of(tensors.begin(), tensors.end(), [](const torch::Tensor& tensor) {
+        return c10::toRealValueType(tensor.scalar_type()) == torch::kFloat64;
+      });
+  for (const torch::Tensor& tensor : net_.module->buffers()) tensors.push_back(tensor);
+  bool has_others = false;
   // Module::to is not used because it would also convert integer buffers such as counters.
-  const auto convert = [this](const torch::Tensor& tensor) {
-    const bool real = tensor.is_floating_point();
-    tensor.set_data(tensor.to(device_, real ? type_ : tensor.scalar_type()));
-  };
-  for (const torch::Tensor& tensor : net_.module->parameters()) convert(tensor);
-  for (const torch::Tensor& tensor : net_.module->buffers()) convert(tensor);
+  for (const torch::Tensor& tensor : tensors) {
+    torch::ScalarType type = tensor.scalar_type();
+    const bool keeps = c10::toRealValueType(type) == torch::kFloat64 ? keeps_doubles : keep_types;
+    if (!keeps && tensor.is_floating_point()) type = type_;
+    if (!keeps && tensor.is_complex()) type = c10::toComplexType(type_);
+    has_others = has_others || (tensor.is_floating_point() && type != type_);
+    tensor.set_data(tensor.to(device_, type));
+  }
+  return has_others;
 }
 
 absl::Status StageNet::TakeShare() {
@@ -141,30 +163,25 @@ absl::Status StageNet::TakeShare() {
   return absl::OkStatus();
 }
 
-std::vector<std::vector<int>> StageNet::DryPass(const DataSpec& data, std::vector<int>* order) {
-  // What passes between stages has the length of the real sequences.
-  std::vector<torch::Tensor> fields = BatchOfZeros(data, net_.takes_any_length && stages_ == 1);
-  for (torch::Tensor& field : fields) field = field.to(device_, FieldType(field.scalar_type()));
-
-  std::vector<torch::Tensor> state = net_.module->buffers(), saved;
-  for (const auto& [name, tensor] : net_.attributes) state.push_back(tensor);
-  for (const torch::Tensor& tensor : state) saved.push_back(tensor.clone());
-
+StageNet::Uses StageNet::TrainOnce(std::vector<torch::Tensor> fields, PassTrace* trace) {
   const std::vector<torch::Tensor> parameters = net_.module->parameters();
-  std::vector<std::vector<int>> users(parameters.size());
+  Uses uses;
+  uses.stages.resize(parameters.size());
   int stage = stage_;
   const GradientWatch watch(parameters, [&](int parameter) {
-    users[parameter].push_back(stage);
-    if (stage == stage_) order->push_back(parameter);
+    uses.stages[parameter].push_back(stage);
+    if (stage == stage_) uses.order.push_back(parameter);
   });
-  torch::Tensor x = fields[0];
+  input_ = output_ = {};
+  torch::Tensor x = stages_ > 1 ? fields[0] : torch::Tensor();
   for (stage = 0; stage < stages_; ++stage) {
+    trace->EnterStage(stage);
     if (stage == stage_) {
       if (!is_first()) {
         input_ = PassedOf(x);
         fields[0] = x.requires_grad_();
       }
-      const torch::Tensor output = Train(fields, /*stream=*/0);
+      const torch::Tensor output = Train(fields, /*stream=*/0).losses;
       if (!is_last()) output_ = PassedOf(output);
       (is_last() ? output.mean() : output.sum()).backward();
       x = output.detach();
@@ -177,10 +194,101 @@ std::vector<std::vector<int>> StageNet::DryPass(const DataSpec& data, std::vecto
     }
   }
   if (net_.update_state) net_.update_state();
-  torch::NoGradGuard no_grad;
-  for (size_t i = 0; i < state.size(); ++i) state[i].copy_(saved[i]);
-  for (const torch::Tensor& parameter : parameters) parameter.mutable_grad() = torch::Tensor();
-  return users;
+  return uses;
+}
+
+absl::StatusOr<PassFindings> StageNet::WithoutTrace(const DataSpec& data, const Batch* batch,
+                                                    const Pass& pass) {
+  std::optional<PassTrace> trace;
+  const char* const what = batch == nullptr ? ": pass over a batch of zeros" : ": first pass";
+  const absl::Status status = CatchExceptions(title_ + what, [&] {
+    std::vector<torch::Tensor> fields;
+    Batch zeros;
+    if (batch == nullptr) {
+      // What passes between stages has the length of the real sequences.
+      fields = BatchOfZeros(data, net_.takes_any_length && stages_ == 1);
+      zeros.size = fields[0].size(0);
+    } else {
+      for (const BatchField& field : batch->fields) {
+        fields.push_back(View(field.buffer(), field.shape));
+      }
+    }
+    for (size_t f = 0; f < fields.size(); ++f) fields[f] = Field(f, fields[f]);
+    if (net_.user != nullptr) net_.user->batch = batch == nullptr ? &zeros : batch;
+    pass(std::move(fields), &trace.emplace(net_));
+  });
+  PassFindings findings;
+  RETURN_IF_ERROR(CatchExceptions(title_, [&] {
+    if (trace) findings = trace->Undo();
+    // A user's module may come in evaluation mode, whatever the flag of its wrapper says.
+    net_.module->train(true);
+  }));
+  RETURN_IF_ERROR(status);
+  return findings;
+}
+
+absl::Status StageNet::FirstPass(const DataSpec& data, const Batch* batch, Uses* uses) {
+  const Pass train = [&](std::vector<torch::Tensor> fields, PassTrace* trace) {
+    *uses = TrainOnce(std::move(fields), trace);
+  };
+  ASSIGN_OR_RETURN(findings_, WithoutTrace(data, batch, train));
+  return absl::OkStatus();
+}
+
+absl::Status StageNet::FirstPassInAnyWay(const Model::Context& context, Uses* uses) {
+  std::optional<torch::ScalarType> narrow;
+  for (const auto& tensors : {net_.module->buffers(), net_.module->parameters()}) {
+    for (const torch::Tensor& tensor : tensors) {
+      if (tensor.is_floating_point() && tensor.element_size() == 2) narrow = tensor.scalar_type();
+    }
+  }
+  // Two examples are cheap. A module that is made for one batch size gets that.
+  std::vector<int64_t> sizes = {context.pass_examples == 1 ? 1 : 2};
+  if (context.pass_examples > 2 && context.read_examples) sizes.push_back(context.pass_examples);
+  absl::Status error;
+  for (const int64_t size : sizes) {
+    Batch batch;
+    if (context.read_examples) RETURN_IF_ERROR(context.read_examples(size, &batch));
+    for (const UserNet::Way& way : net_.user->Ways(narrow)) {
+      net_.user->way = way;
+      const absl::Status status =
+          FirstPass(*context.data, context.read_examples ? &batch : nullptr, uses);
+      if (status.ok()) return status;
+      // The last conversion leaves the mistake that is not one of types.
+      if (!way.other_call) error = status;
+    }
+  }
+  return error;
+}
+
+absl::Status StageNet::FirstPassOfUser(const Model::Context& context, bool has_other_types,
+                                       Uses* uses) {
+  const absl::Status as_it_is = FirstPassInAnyWay(context, uses);
+  if (!as_it_is.ok()) {
+    if (!has_other_types) return as_it_is;
+    RETURN_IF_ERROR(CatchExceptions(title_, [&] { ConvertTensors(/*keep_types=*/false); }));
+    RETURN_IF_ERROR(FirstPassInAnyWay(context, uses));
+    net_.user->notes.push_back(absl::StrCat(
+        "all weights are converted to train.dtype, since in their own types ", as_it_is.message()));
+  }
+  if (net_.user->losses.is_unsettled() && context.read_examples) SettleLoss(context);
+  return absl::OkStatus();
+}
+
+void StageNet::SettleLoss(const Model::Context& context) {
+  // A module that cannot evaluate these batches has its loss weighted by examples.
+  CatchExceptions(title_, [&] {
+    net_.user->losses.Settle([&](bool twice) {
+      Batch batch;
+      absl::Status status = context.read_examples(twice ? 4 : 2, &batch);
+      const Pass evaluate = [&](const std::vector<torch::Tensor>& fields, PassTrace*) {
+        const torch::NoGradGuard no_grad;
+        Evaluate(fields);
+      };
+      if (status.ok()) status = WithoutTrace(*context.data, &batch, evaluate).status();
+      if (!status.ok()) throw std::runtime_error(std::string(status.message()));
+    });
+  }).IgnoreError();
 }
 
 void StageNet::FindState(const std::vector<Parameter>& own) {
@@ -189,23 +297,30 @@ void StageNet::FindState(const std::vector<Parameter>& own) {
   for (const std::string& name : names_) all.insert(ModuleOf(name));
   for (const auto& item : net_.module->named_buffers()) {
     const std::string module = ModuleOf(item.key());
-    if (trained.count(module) == 0 && all.count(module) > 0) continue;  // another stage has it
-    state_.emplace_back(item.key(), item.value());
+    bool uses = trained.count(module) > 0 || all.count(module) == 0;
+    const auto seen = findings_.stages.find(item.key());
+    if (stages_ > 1 && seen != findings_.stages.end() && net_.user->options.as_state_dict) {
+      uses = seen->second.count(stage_) > 0;
+    }
+    if (uses) state_.emplace_back(item.key(), item.value());
   }
 }
 
-absl::StatusOr<std::vector<StageNet::Parameter>> StageNet::FindParameters(const DataSpec& data) {
+absl::StatusOr<std::vector<StageNet::Parameter>> StageNet::FindParameters(
+    const Model::Context& context) {
   RETURN_IF_ERROR(Check());
-  std::vector<int> order;
-  std::vector<std::vector<int>> users;
+  bool has_other_types = false;
   RETURN_IF_ERROR(CatchExceptions(title_, [&] {
-    ConvertTensors();
-    // A user's module may come in evaluation mode, whatever the flag of its wrapper says.
+    has_other_types = ConvertTensors(net_.user != nullptr && net_.user->options.as_state_dict &&
+                                     type_ == torch::kFloat32);
     net_.module->train(true);
   }));
   if (shares_ > 1) RETURN_IF_ERROR(WithContext(TakeShare(), title_));
-  RETURN_IF_ERROR(CatchExceptions(absl::StrCat(title_, ": pass over a batch of zeros"),
-                                  [&] { users = DryPass(data, &order); }));
+  Uses uses;
+  RETURN_IF_ERROR(net_.user == nullptr ? FirstPass(*context.data, /*batch=*/nullptr, &uses)
+                                       : FirstPassOfUser(context, has_other_types, &uses));
+  std::vector<std::vector<int>>& users = uses.stages;
+  std::vector<int>& order = uses.order;
 
   const auto parameters = net_.module->named_parameters();
   std::vector<int> completions;
@@ -213,7 +328,8 @@ absl::StatusOr<std::vector<StageNet::Parameter>> StageNet::FindParameters(const 
     const std::string& name = parameters[i].key();
     completions.push_back(static_cast<int>(std::count(users[i].begin(), users[i].end(), stage_)));
     names_.push_back(name);
-    const int64_t count = parameters[i].value().numel();
+    const torch::Tensor& tensor = parameters[i].value();
+    const int64_t count = tensor.numel() * (tensor.is_complex() ? 2 : 1);
     whole_size_ += (count + kTensorPadding - 1) / kTensorPadding * kTensorPadding;
     if (stages_ == 1 && users[i].size() != 1) users[i].clear();
     if (!users[i].empty()) continue;
@@ -235,6 +351,7 @@ absl::StatusOr<std::vector<StageNet::Parameter>> StageNet::FindParameters(const 
     info.name = parameters[i].key();
     info.shape = parameters[i].value().sizes().vec();
     info.decay = DecaysByDefault(info.shape);
+    if (parameters[i].value().is_complex()) info.shape.push_back(2);  // as PyTorch's optimizers do
     if (net_.transposed_elsewhere) info.transposed_elsewhere = net_.transposed_elsewhere(info.name);
     if (users[i].size() > 1) info.stages = users[i];
     info.number = static_cast<int>(std::lower_bound(names_.begin(), names_.end(), info.name) -

@@ -1,12 +1,14 @@
 // The part of a net that one worker trains. That is the whole net, or one of the stages that its
 // chain of layers is cut into. Stage s of S has the layers [L s / S, L (s + 1) / S) of L.
 //
-// Which parameters belong to a stage, nobody declares. A pass over a batch of zeros shows which of
-// them get a gradient there, and in which order.
+// Which parameters belong to a stage, nobody declares. A first pass, which leaves no trace, shows
+// which of them get a gradient there, and in which order. A user's module gets real examples for
+// it, and other nets a batch of zeros.
 #ifndef MODELS_TORCH_STAGE_NET_H_
 #define MODELS_TORCH_STAGE_NET_H_
 
 #include <cstdint>
+#include <functional>
 #include <optional>
 #include <string>
 #include <utility>
@@ -18,6 +20,7 @@
 #include "data/dataset.h"
 #include "models/model.h"
 #include "models/torch/autocast.h"
+#include "models/torch/pass_trace.h"
 #include "models/torch/torch_net.h"
 
 namespace starling {
@@ -46,7 +49,9 @@ class StageNet {
   // gradients. Those that other stages use as well come last. INVALID_ARGUMENT if the net cannot be
   // cut or thinned as the context says, or if a parameter gets no gradient. Called once, before the
   // functions below.
-  absl::StatusOr<std::vector<Parameter>> FindParameters(const DataSpec& data);
+  absl::StatusOr<std::vector<Parameter>> FindParameters(const Model::Context& context);
+
+  const PassFindings& findings() const { return findings_; }  // of the first pass
 
   // How many elements all parameters of the net have together, as they lie in an arena.
   int64_t whole_size() const { return whole_size_; }
@@ -54,7 +59,7 @@ class StageNet {
   // The names of all parameters of the net, sorted.
   const std::vector<std::string>& names() const { return names_; }
 
-  // The buffers of the modules whose parameters this stage has, and their names.
+  // The buffers that this stage uses, and their names.
   const std::vector<std::pair<std::string, torch::Tensor>>& state() const { return state_; }
 
   // How many numbers per example the stage takes from the one before it, and hands to the next one.
@@ -72,9 +77,9 @@ class StageNet {
   // Returns what the stage makes of a batch in training: the targets' losses or, before the last
   // stage, what the next one takes. `fields` are the batch's, with the stage's input in place of
   // field 0.
-  torch::Tensor Train(const std::vector<torch::Tensor>& fields, uint64_t stream) const;
+  TorchOutput Train(const std::vector<torch::Tensor>& fields, uint64_t stream) const;
 
-  // The same in evaluation. What the next stage takes is in `losses`.
+  // The same in evaluation.
   TorchOutput Evaluate(const std::vector<torch::Tensor>& fields) const;
 
   // Returns tensors that refer to `values`: the stage's input for so many examples, and the
@@ -87,10 +92,8 @@ class StageNet {
   // Returns the gradient of the stage's input, in the order in which the input lies in memory.
   torch::Tensor InputGradient(const torch::Tensor& input) const;
 
-  // In which type the net gets a field of type `type`.
-  torch::ScalarType FieldType(torch::ScalarType type) const {
-    return torch::isFloatingType(type) ? type_ : torch::kInt64;
-  }
+  // Returns field `index` of a batch on the device, in the type in which the net gets it.
+  torch::Tensor Field(size_t index, const torch::Tensor& values) const;
 
  private:
   // What passes between two stages. Images may have the channels of a pixel side by side.
@@ -105,14 +108,30 @@ class StageNet {
   static Passed PassedOf(const torch::Tensor& x);
 
   absl::Status Check() const;
-  void ConvertTensors();     // to the device and the type
+
+  // Moves the tensors to the device and gives them the model's type. With `keep_types` only those
+  // change their type that could not be trained otherwise. Returns whether any keeps another one.
+  bool ConvertTensors(bool keep_types);
   absl::Status TakeShare();  // gives parameters the shapes that one share of the hidden units has
   torch::Tensor RunLayers(torch::Tensor x, uint64_t stream, Range layers) const;
   TorchOutput Compute(const std::vector<torch::Tensor>& fields, uint64_t stream) const;
 
-  // Makes a training pass over zeros. Returns for every parameter of the net the stages that use
-  // it, and in `order` those that this stage uses, in the order of their gradients.
-  std::vector<std::vector<int>> DryPass(const DataSpec& data, std::vector<int>* order);
+  // For every parameter of the net the stages that use it, and those that this stage uses, in the
+  // order of their gradients.
+  struct Uses {
+    std::vector<std::vector<int>> stages;
+    std::vector<int> order;
+  };
+  Uses TrainOnce(std::vector<torch::Tensor> fields, PassTrace* trace);
+
+  // Runs `pass` with the fields of `batch`, or with zeros if that is null, and undoes it.
+  using Pass = std::function<void(std::vector<torch::Tensor> fields, PassTrace* trace)>;
+  absl::StatusOr<PassFindings> WithoutTrace(const DataSpec& data, const Batch* batch,
+                                            const Pass& pass);
+  absl::Status FirstPass(const DataSpec& data, const Batch* batch, Uses* uses);
+  absl::Status FirstPassInAnyWay(const Model::Context& context, Uses* uses);
+  absl::Status FirstPassOfUser(const Model::Context& context, bool has_other_types, Uses* uses);
+  void SettleLoss(const Model::Context& context);
   void FindState(const std::vector<Parameter>& own);
 
   const std::string title_;
@@ -126,6 +145,8 @@ class StageNet {
   int64_t whole_size_ = 0;
   std::vector<std::pair<std::string, torch::Tensor>> state_;
   Passed input_, output_;
+  std::vector<std::string> given_types_;  // of the fields
+  PassFindings findings_;
 };
 
 }  // namespace starling

@@ -17,12 +17,14 @@
 #include "models/torch/autocast.h"
 #include "models/torch/exceptions.h"
 #include "models/torch/gradient_watch.h"
+#include "models/torch/net_state.h"
 #include "models/torch/stage_net.h"
 #include "models/torch/starting_values.h"
 #include "models/torch/tensors.h"
 #include "models/torch/threads.h"
 #include "models/torch/torch_device.h"
 #include "models/torch/torch_least_squares.h"
+#include "models/torch/user_net.h"
 #include "models/versions.h"
 #include "torch/version.h"
 
@@ -43,7 +45,7 @@ class TorchModel final : public Model {
         stage_(title_, std::move(net), context, this->device()) {}
 
   // Finds the order of the tensors. It is called once, before anything else.
-  absl::Status FindLayout(const DataSpec& data, int64_t bucket_bytes);
+  absl::Status FindLayout(const Context& context);
 
   const TorchNet& net() const { return stage_.net(); }
   const Layout& layout() const override { return layout_; }
@@ -57,9 +59,14 @@ class TorchModel final : public Model {
   absl::StatusOr<std::unique_ptr<LeastSquares>> Layer(int64_t layer,
                                                       const NextBatch& next) override;
   absl::Status VisitState(StateVisitor* visitor) override;
+  absl::Status VisitFrozen(StateVisitor* visitor) override;
+  ModelTraits traits() const override { return traits_; }
   std::map<std::string, std::string> other_names() const override;
 
  private:
+  void FindState(const Context& context);
+  void FindTraits();
+
   // Returns the fields of `batch` with `input`, unless that is empty, in place of field 0.
   absl::StatusOr<std::vector<torch::Tensor>> Fields(const Batch& batch, Buffer input) const;
 
@@ -76,7 +83,18 @@ class TorchModel final : public Model {
 
   torch::Tensor ViewOf(size_t tensor, Buffer arena) const {
     const TensorInfo& info = layout_.tensors[tensor];
-    return View(arena.Slice(info.offset, info.count), info.shape);
+    const torch::Tensor view = View(arena.Slice(info.offset, info.count), info.shape);
+    return tensors_[tensor].is_complex() ? torch::view_as_complex(view) : view;
+  }
+
+  // A 16-bit parameter keeps its own memory, and the arena has its master weights.
+  bool IsNarrow(size_t tensor) const { return tensors_[tensor].element_size() == 2; }
+  void LoadNarrow() const;
+  void CollectNarrowGradient(size_t tensor);
+
+  torch::IntArrayRef ShapeOf(size_t tensor) const {
+    const std::vector<int64_t>& shape = layout_.tensors[tensor].shape;
+    return {shape.data(), shape.size() - (tensors_[tensor].is_complex() ? 1 : 0)};
   }
   bool LiesIn(const torch::Tensor& values, size_t tensor, Buffer arena) const;
 
@@ -101,7 +119,7 @@ class TorchModel final : public Model {
   Buffer BufferAt(const torch::Tensor& tensor) const {
     return {tensor.data_ptr(), tensor.numel(), *DTypeFor(tensor.scalar_type()), place()};
   }
-  void FillWithStartingValues(uint64_t stream, Buffer x) const;  // on the host
+  void FillWithStartingValues(uint64_t stream, Buffer x);  // on the host
 
   const std::string name_;   // mlp
   const std::string title_;  // model "mlp"
@@ -110,6 +128,10 @@ class TorchModel final : public Model {
   const TorchNet::OwnPass own_pass_;  // empty if autograd is to be used
   StageNet stage_;
   size_t fields_ = 0;
+  bool uneven_targets_ = false, initializes_once_ = false;
+  NetState state_, attributes_;
+  FrozenWeights frozen_;
+  ModelTraits traits_;
   Layout layout_;
   std::vector<torch::Tensor> tensors_;  // the parameters, in the order of layout_.tensors
   std::vector<int> buckets_;            // of the same
@@ -125,6 +147,7 @@ class TorchModel final : public Model {
   struct Pass {
     torch::Tensor input, output;
     TorchNet::OwnBackward backward;  // empty if autograd is to be used
+    bool is_void = false;            // without targets, where a user's gradient may be 0 / 0
   };
   std::vector<Pass> passes_;
   torch::Tensor loss_, input_gradient_, evaluated_;  // what was returned last
@@ -143,6 +166,7 @@ void TorchModel::OnGradient(int tensor) {
         title_, ": \"", layout_.tensors[tensor].name, "\" got its gradient in several parts, but ",
         "in one when the model was made; let activation checkpoints use it always or never"));
   }
+  CollectNarrowGradient(tensor);
   --missing_[buckets_[tensor]];
   while (next_bucket_ < static_cast<int>(missing_.size()) && missing_[next_bucket_] == 0) {
     // Autograd cannot be interrupted. Later gradients are computed and ignored.
@@ -151,18 +175,81 @@ void TorchModel::OnGradient(int tensor) {
   }
 }
 
-absl::Status TorchModel::FindLayout(const DataSpec& data, int64_t bucket_bytes) {
+void TorchModel::LoadNarrow() const {
+  for (size_t i = 0; i < tensors_.size(); ++i) {
+    if (IsNarrow(i)) tensors_[i].variable_data().copy_(ViewOf(i, x_));
+  }
+}
+
+void TorchModel::CollectNarrowGradient(size_t tensor) {
+  if (!IsNarrow(tensor) || !tensors_[tensor].grad().defined()) return;
+  ViewOf(tensor, g_).copy_(std::exchange(tensors_[tensor].mutable_grad(), {}).detach().to_dense());
+}
+
+void TorchModel::FindState(const Context& context) {
+  const UserNet* const user = net().user.get();
+  const PassFindings& findings = stage_.findings();
+  const bool keeps_types = user != nullptr && user->options.as_state_dict;
+  for (const auto& [name, tensor] : stage_.state()) {
+    const auto reshaped = findings.reshaped.find(name);
+    const torch::Tensor later = reshaped == findings.reshaped.end() ? tensor : reshaped->second;
+    if (user != nullptr && user->unset.count(name) > 0 && later.is_same(tensor)) continue;
+    const bool exported = net().unexported.count(name) == 0;
+    const std::string shown = absl::StrCat(exported ? "" : kUnexported, name);
+    if (user != nullptr && user->options.share_frozen && user->frozen.count(name) > 0 &&
+        findings.changed_frozen.count(name) == 0) {
+      frozen_.Add(shown, tensor, context);
+    } else {
+      state_.Add(shown, tensor, later);
+    }
+    const std::string type = ExportedType(later.scalar_type());
+    if (keeps_types && exported && !type.empty()) traits_.exported_types[name] = type;
+  }
+  for (const auto& [name, tensor] : net().attributes) {
+    attributes_.Add(absl::StrCat(kUnexported, name), tensor);
+  }
+}
+
+void TorchModel::FindTraits() {
+  const UserNet* const user = net().user.get();
+  if (user == nullptr) return;
+  for (size_t i = 0; i < tensors_.size(); ++i) {
+    const std::string type = ExportedType(tensors_[i].scalar_type());
+    if (!type.empty()) traits_.exported_types[layout_.tensors[i].name] = type;
+  }
+  traits_.uneven_targets = user->losses.is_own();
+  traits_.loss_is_sum = user->losses.is_sum();
+  traits_.frozen_parameters = frozen_.elements();
+  traits_.notes = user->notes;
+  if (traits_.loss_is_sum) {
+    traits_.notes.push_back(
+        "the loss is a sum over the batch, so training losses and gradients are those of the "
+        "global batch, and an evaluation gives the sum over its split");
+  }
+  const std::vector<std::string>& changed = stage_.findings().changed_parameters;
+  traits_.changes_parameters = !changed.empty();
+  if (changed.empty()) return;
+  traits_.notes.push_back(absl::StrCat(
+      "forward itself changes the parameter \"", changed[0], "\"",
+      changed.size() > 1 ? absl::StrCat(" and ", changed.size() - 1, " more") : "",
+      "; if that depends on the batch, as in ActNorm, the workers' models differ from then on, and "
+      "averaging gradients does not bring them together again"));
+}
+
+absl::Status TorchModel::FindLayout(const Context& context) {
   ComputeOnThisThreadOnly();
   const auto scope = Enter();
-  fields_ = data.fields.size();
-  ASSIGN_OR_RETURN(const auto parameters, stage_.FindParameters(data));
+  fields_ = context.data->fields.size();
+  uneven_targets_ = context.data->uneven_targets;
+  initializes_once_ = context.initializes_once;
+  ASSIGN_OR_RETURN(const auto parameters, stage_.FindParameters(context));
   std::vector<TensorInfo> tensors;
   for (const StageNet::Parameter& parameter : parameters) {
     tensors.push_back(parameter.info);
     tensors_.push_back(parameter.tensor);
     completes_once_.push_back(parameter.completions == 1);
   }
-  layout_ = MakeLayout(std::move(tensors), bucket_bytes, SizeOf(dtype_));
+  layout_ = MakeLayout(std::move(tensors), context.bucket_bytes, SizeOf(dtype_));
   layout_.inputs = stage_.inputs();
   layout_.outputs = stage_.outputs();
   layout_.stage = stage_.stage();
@@ -174,9 +261,13 @@ absl::Status TorchModel::FindLayout(const DataSpec& data, int64_t bucket_bytes) 
     buckets_.push_back(bucket);
   }
   watch_ = std::make_unique<GradientWatch>(tensors_, [this](int tensor) { OnGradient(tensor); });
+  RETURN_IF_ERROR(CatchExceptions(title_, [&] { FindState(context); }));
+  FindTraits();
   if (net().start == TorchNet::Start::kAsBuilt) {
-    // These are copies, because binding gives the parameters other memory.
-    for (const torch::Tensor& tensor : tensors_) built_.push_back(tensor.detach().cpu());
+    // These are copies, because binding gives all but narrow parameters other memory.
+    for (size_t i = 0; i < tensors_.size(); ++i) {
+      built_.push_back((IsNarrow(i) ? tensors_[i].clone() : tensors_[i]).detach().cpu());
+    }
     return absl::OkStatus();
   }
   auto starting = StartingDistributions(layout_, net().starting);
@@ -185,20 +276,22 @@ absl::Status TorchModel::FindLayout(const DataSpec& data, int64_t bucket_bytes) 
   return absl::OkStatus();
 }
 
-void TorchModel::FillWithStartingValues(uint64_t stream, Buffer x) const {
+void TorchModel::FillWithStartingValues(uint64_t stream, Buffer x) {
   if (net().start == TorchNet::Start::kDrawn) {
     DrawStartingValues(layout_, starting_, stage_.names(), stream, x);
     return;
   }
   ops::Zero(x);
-  for (size_t i = 0; i < built_.size(); ++i) {
-    const TensorInfo& info = layout_.tensors[i];
-    View(x.Slice(info.offset, info.count), info.shape).copy_(built_[i]);
-  }
+  for (size_t i = 0; i < built_.size(); ++i) ViewOf(i, x).copy_(built_[i]);
+  if (initializes_once_) built_.clear();
 }
 
 absl::Status TorchModel::Initialize(uint64_t stream, Buffer x) {
   RETURN_IF_ERROR(Check("x", x));
+  if (is_users() && built_.size() != tensors_.size()) {
+    return absl::FailedPreconditionError(absl::StrCat(
+        title_, " was made to be initialized once, and has dropped its starting values"));
+  }
   if (device_ == nullptr) {
     FillWithStartingValues(stream, x);
     return absl::OkStatus();
@@ -214,6 +307,7 @@ absl::Status TorchModel::Bind(Buffer x, Buffer g) {
   if (g.count != 0) RETURN_IF_ERROR(Check("g", g));
   const auto scope = Enter();
   for (size_t i = 0; i < tensors_.size(); ++i) {
+    if (IsNarrow(i)) continue;
     tensors_[i].set_data(ViewOf(i, x));
     tensors_[i].mutable_grad() = g.count == 0 ? torch::Tensor() : ViewOf(i, g);
   }
@@ -225,7 +319,7 @@ absl::Status TorchModel::Bind(Buffer x, Buffer g) {
 bool TorchModel::LiesIn(const torch::Tensor& values, size_t tensor, Buffer arena) const {
   const TensorInfo& info = layout_.tensors[tensor];
   return values.defined() && values.layout() == torch::kStrided && values.is_contiguous() &&
-         values.sizes() == torch::IntArrayRef(info.shape) &&
+         values.sizes() == ShapeOf(tensor) &&
          (info.count == 0 || values.data_ptr() == arena.Slice(info.offset, 0).data);
 }
 
@@ -233,9 +327,16 @@ void TorchModel::Reclaim() {
   const torch::NoGradGuard no_grad;
   for (size_t i = 0; i < tensors_.size(); ++i) {
     torch::Tensor& parameter = tensors_[i];
+    if (IsNarrow(i)) {
+      if (!traits_.changes_parameters) continue;
+      const torch::Tensor master = ViewOf(i, x_);
+      master.copy_(torch::where(parameter.eq(master.to(parameter.dtype())), master,
+                                parameter.to(master.dtype())));
+      continue;
+    }
     // The values are cloned because they may be another view of the same memory.
     if (!LiesIn(parameter, i, x_)) {
-      if (parameter.sizes() != torch::IntArrayRef(layout_.tensors[i].shape)) {
+      if (parameter.sizes() != ShapeOf(i)) {
         throw std::invalid_argument(absl::StrCat("forward changes the shape of the parameter \"",
                                                  layout_.tensors[i].name, "\""));
       }
@@ -251,6 +352,8 @@ void TorchModel::Reclaim() {
 
 absl::StatusOr<std::vector<torch::Tensor>> TorchModel::Fields(const Batch& batch,
                                                               Buffer input) const {
+  if (net().user != nullptr) net().user->batch = &batch;
+  if (net().user != nullptr && batch.object != nullptr) return std::vector<torch::Tensor>();
   if (batch.fields.size() != fields_ || batch.size < 1) {
     return absl::InvalidArgumentError(absl::StrCat(title_, " was made for batches of ", fields_,
                                                    " fields and at least one example; given are ",
@@ -272,9 +375,7 @@ absl::StatusOr<std::vector<torch::Tensor>> TorchModel::Fields(const Batch& batch
     const Buffer buffer = field.buffer();
     CHECK(buffer.place == Place::kHost || device_ != nullptr)
         << title_ << " computes on the host, and the batch lies elsewhere";
-    const torch::Tensor values = View(buffer, field.shape);
-    fields.push_back(
-        values.to(device(), stage_.FieldType(values.scalar_type()), /*non_blocking=*/true));
+    fields.push_back(stage_.Field(fields.size(), View(buffer, field.shape)));
   }
   return fields;
 }
@@ -298,13 +399,20 @@ absl::StatusOr<Forwarded> TorchModel::Forward(const Batch& batch, Buffer input, 
     if (own_pass_) {
       std::tie(kept.output, kept.backward) = own_pass_(fields);
     } else {
-      kept.output = stage_.Train(fields, stream);
+      LoadNarrow();
+      frozen_.CheckUnchanged();
+      const TorchOutput output = stage_.Train(fields, stream);
+      kept.output = output.losses;
+      result.weight = output.weight;
       if (is_users()) Reclaim();
     }
     if (stage_.is_last()) {
-      result.targets = kept.output.numel();
+      result.targets = result.weight > 0 ? batch.size : kept.output.numel();
+      kept.is_void = result.targets == 0 && zeroes_early();
       kept.output = kept.output.mean();
       loss_ = kept.output.detach();
+    } else if (uneven_targets_) {
+      result.weight = fields.back().ne(kNoTarget).sum().item<double>();
     }
     result.values = BufferAt(kept.output);
   }));
@@ -322,7 +430,10 @@ absl::StatusOr<Buffer> TorchModel::Backward(int pass, Buffer gradient, const Buc
   ready_ = &ready;
   const absl::Status status = CatchExceptions(absl::StrCat(title_, ": training pass"), [&] {
     const Pass kept = std::exchange(passes_.at(pass), {});
-    if (stage_.is_last()) {
+    if (!stage_.is_last()) LoadNarrow();  // a later pass may have had other parameters
+    if (kept.is_void) {
+      ops::Zero(g_);
+    } else if (stage_.is_last()) {
       const double scale = gradient.count == 0 ? 1 : gradient.as<double>()[0];
       const torch::Tensor of_mean = torch::full_like(kept.output, scale);
       if (kept.backward) {
@@ -337,7 +448,10 @@ absl::StatusOr<Buffer> TorchModel::Backward(int pass, Buffer gradient, const Buc
     } else {
       kept.output.backward(stage_.OutputGradient(gradient, kept.output.size(0)));
     }
+    for (size_t i = 0; i < tensors_.size(); ++i) CollectNarrowGradient(i);
     if (net().update_state) net().update_state();
+    state_.CheckShapes();
+    frozen_.CheckUnchanged();
     input_gradient_ = kept.input.defined() ? stage_.InputGradient(kept.input) : torch::Tensor();
   });
   ready_ = nullptr;
@@ -349,7 +463,7 @@ absl::StatusOr<Buffer> TorchModel::Backward(int pass, Buffer gradient, const Buc
     RETURN_IF_ERROR(ready(next_bucket_++));
   }
   for (size_t i = 0; i < tensors_.size(); ++i) {
-    if (LiesIn(tensors_[i].grad(), i, g_)) continue;
+    if (IsNarrow(i) || LiesIn(tensors_[i].grad(), i, g_)) continue;
     return absl::InvalidArgumentError(absl::StrCat(
         title_, ": the backward pass has replaced the gradient of \"", layout_.tensors[i].name,
         "\"; let hooks return the new gradient, or change .grad in place"));
@@ -384,6 +498,7 @@ absl::StatusOr<Buffer> TorchModel::Evaluate(const Batch& batch, Buffer input, Me
   ASSIGN_OR_RETURN(const auto fields, FieldsToEvaluate(batch, input));
   RETURN_IF_ERROR(CatchExceptions(absl::StrCat(title_, ": evaluation"), [&] {
     torch::NoGradGuard no_grad;
+    LoadNarrow();
     const TorchOutput output = stage_.Evaluate(fields);
     evaluated_ = stage_.is_last() ? torch::Tensor() : output.losses;
     if (!stage_.is_last()) return;
@@ -394,7 +509,13 @@ absl::StatusOr<Buffer> TorchModel::Evaluate(const Batch& batch, Buffer input, Me
       batch_sums.reciprocal_ranks = output.rank.reciprocal().sum().item<double>();
       batch_sums.hits_at_10 = output.rank.le(10).sum().item<double>();
     }
-    batch_sums.targets = output.losses.numel();
+    batch_sums.targets = output.weight > 0 ? batch.size : output.losses.numel();
+    if (output.weight > 0) batch_sums.loss *= output.weight;
+    if (traits_.uneven_targets) {
+      batch_sums.weight =
+          output.weight > 0 ? output.weight : static_cast<double>(batch_sums.targets);
+    }
+    if (output.judges) batch_sums.judged = output.correct.numel();
     sums->Add(batch_sums);
   }));
   return evaluated_.defined() ? BufferAt(evaluated_) : Buffer();
@@ -426,19 +547,14 @@ absl::StatusOr<std::unique_ptr<LeastSquares>> TorchModel::Layer(int64_t layer,
 
 absl::Status TorchModel::VisitState(StateVisitor* visitor) {
   const auto scope = Enter();
-  const auto visit = [&](absl::string_view name, const torch::Tensor& tensor, Place place) {
-    return visitor->VisitTensor(
-        name, tensor.sizes().vec(),
-        Buffer{tensor.data_ptr(), tensor.numel(), *DTypeFor(tensor.scalar_type()), place});
-  };
-  for (const auto& [name, tensor] : stage_.state()) {
-    const bool exported = net().unexported.count(name) == 0;
-    RETURN_IF_ERROR(visit(absl::StrCat(exported ? "" : kUnexported, name), tensor, place()));
-  }
-  for (const auto& [name, tensor] : net().attributes) {
-    RETURN_IF_ERROR(visit(absl::StrCat(kUnexported, name), tensor, Place::kHost));
-  }
-  return absl::OkStatus();
+  RETURN_IF_ERROR(state_.Visit(visitor, place()));
+  RETURN_IF_ERROR(attributes_.Visit(visitor, Place::kHost));
+  return net().user == nullptr ? absl::OkStatus() : net().user->VisitExtraState(visitor);
+}
+
+absl::Status TorchModel::VisitFrozen(StateVisitor* visitor) {
+  const auto scope = Enter();
+  return frozen_.Visit(visitor, place());
 }
 
 std::map<std::string, std::string> TorchModel::other_names() const {
@@ -483,9 +599,11 @@ absl::StatusOr<std::unique_ptr<Model>> MakeTorchModel(absl::string_view name,
       return losses(x, fields);
     };
   }
-  RETURN_IF_ERROR(CheckBuffers(absl::StrCat("model \"", name, "\""), *net.module));
+  if (net.user == nullptr) {
+    RETURN_IF_ERROR(CheckBuffers(absl::StrCat("model \"", name, "\""), *net.module));
+  }
   auto model = std::make_unique<TorchModel>(name, std::move(net), context, device);
-  RETURN_IF_ERROR(model->FindLayout(*context.data, context.bucket_bytes));
+  RETURN_IF_ERROR(model->FindLayout(context));
   return model;
 }
 

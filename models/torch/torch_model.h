@@ -15,8 +15,8 @@
 // to other arenas. Autograd adds to the gradients, which are set to zero before each pass. A hook
 // at each parameter's gradient counts how many tensors of its bucket are still missing. Tensors
 // have PyTorch's names ("fc.weight"). Their order is the one in which autograd completes their
-// gradients. It is found once, when the model is made, by a pass over a batch of zeros (ones for
-// tokens) that changes no state.
+// gradients. It is found once, when the model is made, by a first pass that changes no state
+// (stage_net.h).
 //
 // Parameters start from PyTorch's default distributions or from those that the net chooses, drawn
 // from our random streams (starting_values.h). The values that the module's constructor drew with

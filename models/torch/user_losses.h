@@ -3,8 +3,10 @@
 #define MODELS_TORCH_USER_LOSSES_H_
 
 #include <cstdint>
+#include <functional>
 
-#include "data/dataset.h"
+#include "models/model.h"
+#include "models/torch/reductions.h"
 #include "models/torch/torch_net.h"
 #include "torch/types.h"
 
@@ -12,19 +14,48 @@ namespace starling {
 
 class UserLosses {
  public:
-  explicit UserLosses(const DataSpec& data);
+  explicit UserLosses(const Model::Context& context);
 
   // Returns the cross-entropy of `logits`, [examples, classes] or [examples, places, classes], with
   // `labels`, the last field of the batch. Throws std::invalid_argument if they do not fit.
   TorchOutput OfLogits(const torch::Tensor& logits, const torch::Tensor& labels) const;
 
-  // Returns the elements of `values` in one row. If the values belong to the places of `labels` one
-  // by one, those without a target (kNoTarget) are left out.
-  torch::Tensor OfTargets(const torch::Tensor& values, const torch::Tensor& labels) const;
+  // What a user's loss gives for a batch.
+  struct Result {
+    torch::Tensor loss;     // one number, or one for each example or token
+    torch::Tensor correct;  // the same, or undefined
+    torch::Tensor labels;   // of the batch, or undefined
+  };
+
+  // Runs `compute` on a batch of so many examples, and weights its result so that batches add up.
+  // Throws std::invalid_argument if the parts of the result do not fit together.
+  TorchOutput Of(const std::function<Result()>& compute, int64_t examples, bool training);
+
+  // Whether the operators of the last loss have left open what it is the mean of. Settle decides
+  // that from `evaluate`, which calls Of for two examples, or with `twice` for each of them twice.
+  bool is_unsettled() const;
+  void Settle(const std::function<void(bool twice)>& evaluate);
+
+  bool is_own() const { return is_own_; }  // whether Of has been called
+  bool is_sum() const { return rule_ == Rule::kSum; }
 
  private:
-  int64_t classes_;
-  bool uneven_targets_;
+  // What one number that a loss returns is weighted by.
+  enum class Rule { kTargetsOrExamples, kCount, kDivisor, kSum };
+
+  double WeightOf(const Reduction& reduction, int64_t examples) const;
+
+  // Returns the places in `losses` that have a target, or an undefined tensor for all.
+  torch::Tensor PlacesAmong(const torch::Tensor& losses, const torch::Tensor& labels,
+                            const Reductions& reductions) const;
+
+  const int64_t classes_;
+  const bool uneven_targets_, judges_logits_;
+  const int parts_;  // of the global batch, each with a loss of its own
+  Rule rule_ = Rule::kTargetsOrExamples;
+  bool is_own_ = false;
+  std::optional<Reduction> last_;  // if the last loss was one number
+  torch::Tensor last_value_;
 };
 
 }  // namespace starling

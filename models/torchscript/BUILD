@@ -32,7 +32,7 @@ plugin_library(
         "//models:classification",
         "//models/torch:exceptions",
         "//models/torch:torch_model",
-        "//models/torch:user_losses",
+        "//models/torch:user_net",
         "//third_party/torch",
     ],
 )

@@ -8,6 +8,7 @@
 #include <fstream>
 #include <map>
 #include <memory>
+#include <numeric>
 #include <set>
 #include <stdexcept>
 #include <string>
@@ -24,7 +25,7 @@
 #include "models/model.h"
 #include "models/torch/exceptions.h"
 #include "models/torch/torch_model.h"
-#include "models/torch/user_losses.h"
+#include "models/torch/user_net.h"
 #include "models/torchscript/attribute_uses.h"
 #include "models/torchscript/script_dropout.h"
 #include "models/torchscript/script_layers.h"
@@ -79,12 +80,13 @@ std::string WithoutTraceback(absl::string_view text) {
 
 class ScriptNet final : public ScriptTensors {
  public:
-  // `fields` is the number of the data set's fields that forward takes: all, or all but the last.
-  ScriptNet(torch::jit::Module script, size_t fields, const DataSpec& data, SharedTensors* shared)
+  // `arguments` are the fields that forward takes, in its order: all, or all but the last.
+  ScriptNet(torch::jit::Module script, std::vector<size_t> arguments, UserNet* user,
+            SharedTensors* shared)
       : ScriptTensors(script, /*prefix=*/"", shared),
         script_(std::move(script)),
-        fields_(fields),
-        losses_(data) {}
+        arguments_(std::move(arguments)),
+        user_(user) {}
 
   void train(bool on) override {
     torch::nn::Module::train(on);
@@ -92,8 +94,22 @@ class ScriptNet final : public ScriptTensors {
   }
 
   TorchOutput Losses(const std::vector<torch::Tensor>& fields, uint64_t stream) {
-    const auto end = fields.begin() + static_cast<ptrdiff_t>(fields_);
-    return LossesOf(Call("forward", {fields.begin(), end}, stream, /*first_dropout=*/0), fields);
+    std::vector<c10::IValue> arguments;
+    for (const size_t field : arguments_) arguments.emplace_back(fields[field]);
+    const auto forward = [&] { return Call("forward", arguments, stream, /*first_dropout=*/0); };
+    if (arguments_.size() < fields.size()) return user_->losses.OfLogits(forward(), fields.back());
+    const int64_t examples = fields[0].size(0);
+    const auto compute = [&] {
+      const torch::Tensor loss = forward();
+      if (loss.is_floating_point() && (loss.dim() == 0 || loss.size(0) % examples == 0)) {
+        return UserLosses::Result{loss, {}, fields.back()};
+      }
+      throw std::invalid_argument(absl::StrCat(
+          "forward takes all fields, so it must return the loss, or one for each example, [",
+          examples, ", ...] numbers here; it returns ", ShapeOf(loss), " of ",
+          torch::toString(loss.scalar_type())));
+    };
+    return user_->losses.Of(compute, examples, is_training());
   }
 
   // Calls a method of the script. Its dropouts are numbered from `first_dropout` on.
@@ -110,24 +126,24 @@ class ScriptNet final : public ScriptTensors {
     }
   }
 
-  // Returns the losses, if forward returns `result` for these fields.
-  TorchOutput LossesOf(const torch::Tensor& result,
-                       const std::vector<torch::Tensor>& fields) const {
-    if (fields_ < fields.size()) return losses_.OfLogits(result, fields.back());
-    if (!result.is_floating_point() || result.dim() == 0 || result.size(0) != fields[0].size(0)) {
-      throw std::invalid_argument(absl::StrCat(
-          "forward takes all fields, so it must return a loss for each example (reduction=\"none\"",
-          "), [", fields[0].size(0), ", ...] numbers here; it returns ", ShapeOf(result), " of ",
-          torch::toString(result.scalar_type())));
-    }
-    return {losses_.OfTargets(result, fields.back()), {}, {}};
-  }
-
  private:
   torch::jit::Module script_;
-  const size_t fields_;
-  const UserLosses losses_;
+  const std::vector<size_t> arguments_;
+  UserNet* const user_;
 };
+
+// Returns the names of the parameters with requires_grad = False that forward does not change.
+std::set<std::string> FrozenOf(const torch::jit::Module& script,
+                               const std::vector<AttributeUse>& uses) {
+  std::set<std::string> names;
+  for (const auto& parameter : script.named_parameters()) {
+    if (!parameter.value.requires_grad()) names.insert(parameter.name);
+  }
+  for (const AttributeUse& use : uses) {
+    if (use.set || use.changed_in_place) names.erase(use.name);
+  }
+  return names;
+}
 
 class Torchscript final {
  public:
@@ -160,7 +176,9 @@ class Torchscript final {
     RETURN_IF_ERROR(WithContext(TakeOverDropout(&script), title));
     return MakeTorchModel("torchscript", context, [&] {
       SharedTensors shared;
-      const auto module = std::make_shared<ScriptNet>(script, *fields, *context.data, &shared);
+      const auto user = std::make_shared<UserNet>(
+          context, UserNet::Options{config.as_state_dict(), config.share_frozen()});
+      const auto module = std::make_shared<ScriptNet>(script, *fields, user.get(), &shared);
       if (module->parameters().empty()) {
         throw std::invalid_argument(
             absl::StrCat(path, " has no parameters that require a gradient (was it frozen?)"));
@@ -169,6 +187,8 @@ class Torchscript final {
       const auto state = std::make_shared<ScriptState>(uses, *module);
       TorchNet net;
       net.module = module;
+      net.user = user;
+      user->frozen = FrozenOf(script, uses);
       if (layers.empty()) {
         net.forward = [state, module = module.get()](const std::vector<torch::Tensor>& batch,
                                                      uint64_t stream) {
@@ -202,14 +222,36 @@ class Torchscript final {
         return module->Call(layer.method, {x}, stream, layer.first_dropout);
       });
     }
-    net->losses = [module](const torch::Tensor& result, const std::vector<torch::Tensor>& fields) {
-      return module->LossesOf(result, fields);
+    net->losses = [user = net->user.get()](const torch::Tensor& logits,
+                                           const std::vector<torch::Tensor>& fields) {
+      return user->losses.OfLogits(logits, fields.back());
     };
   }
 
-  // Returns how many fields of `data` forward takes, which is the number of its tensor arguments.
-  static absl::StatusOr<size_t> FieldsOfForward(const torch::jit::Module& script,
-                                                const DataSpec& data) {
+  // Returns the field of `data` for each argument of forward. Keys go to the arguments of their
+  // names, and so do other fields if all have such a name. The rest go by position.
+  static std::vector<size_t> ByName(const c10::FunctionSchema& schema, const DataSpec& data) {
+    const size_t count = schema.arguments().size() - 1;
+    std::vector<size_t> rest(count), fields(count, count);
+    std::iota(rest.begin(), rest.end(), 0);
+    const std::vector<size_t> in_order = rest;
+    for (size_t i = 0; i < count; ++i) {
+      const auto named = std::find_if(rest.begin(), rest.end(), [&](size_t field) {
+        return data.fields[field].name == schema.arguments()[i + 1].name();
+      });
+      if (named == rest.end()) continue;
+      fields[i] = *named;
+      rest.erase(named);
+    }
+    if (!rest.empty() && !data.has_keys) return in_order;
+    auto next = rest.begin();
+    for (size_t& field : fields) field = field == count ? *next++ : field;
+    return fields;
+  }
+
+  // Returns the fields of `data` that forward takes.
+  static absl::StatusOr<std::vector<size_t>> FieldsOfForward(const torch::jit::Module& script,
+                                                             const DataSpec& data) {
     const auto method = script.find_method("forward");
     if (!method.has_value()) return absl::InvalidArgumentError("it has no method \"forward\"");
     const c10::FunctionSchema& schema = method->function().getSchema();
@@ -222,7 +264,7 @@ class Torchscript final {
         schema.returns().size() == 1 && is_tensor(schema.returns()[0]);
     const size_t fields = data.fields.size();
     if (all_tensors && arguments > 0 && (arguments == fields || arguments + 1 == fields)) {
-      return arguments;
+      return ByName(schema, data);
     }
     std::vector<std::string> names;
     for (const FieldSpec& field : data.fields) names.push_back(field.name);

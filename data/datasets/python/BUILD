@@ -1,16 +1,20 @@
-load("//core:library.bzl", "embedded_texts", "starling_library")
+load("//core:library.bzl", "embedded_texts", "starling_library", "starling_test")
 load("//core:plugin.bzl", "plugin_library")
 load("//third_party/pybind11:python_only.bzl", "with_python")
 
 embedded_texts(
     name = "examples",
-    srcs = ["examples.py"],
+    srcs = ["batches.py", "examples.py", "sources.py", "splits.py", "survey.py"],
     below = "python",
     function = "ExamplesInPython",
     header = "data/datasets/python/examples.h",
 )
 
 starling_library(name = "examples")
+
+starling_library(name = "validation_cut", deps = ["//core/random"])
+
+starling_test(name = "validation_cut_test", deps = [":validation_cut"])
 
 # Without Python it only says what it needs.
 plugin_library(
@@ -33,6 +37,7 @@ plugin_library(
     ],
     deps = [
         ":examples",
+        ":validation_cut",
         "//core:state",
         "//core:status",
         "//core/random",

@@ -7,7 +7,8 @@
 
 namespace starling {
 
-// Returns the name and the text of examples.py. The build generates the function.
+// Returns the names and the texts of the Python files beside this one. The build generates the
+// function.
 const std::vector<std::pair<const char*, const char*>>& ExamplesInPython();
 
 }  // namespace starling

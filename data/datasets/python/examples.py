@@ -1,6 +1,6 @@
-"""What dataset "python" does with the objects that the user's expressions give.
+"""Turns the examples of dataset "python" into arrays, and finds the labels that a data set tells.
 
-python.cc runs this file. `name` is the split that an object is for, which the messages mention.
+`name` is the split that an object is for, which the messages mention.
 """
 
 from collections.abc import Mapping
@@ -11,9 +11,6 @@ LABELS = ("label", "labels")
 
 # What people name in place of a data set, and what they can do about it.
 INSTEAD = {
-    "DataLoader": "write .dataset behind it, because Starling makes the batches",
-    "IterableDataset": "workers share examples by their numbers, which it does not have; list() "
-                       "gives them numbers if they fit into memory",
     "dict": "name one of its entries",
     "tuple": "torch.utils.data.TensorDataset makes one data set of several arrays",
     "type": "write () behind its name to make one",
@@ -48,30 +45,41 @@ def fields_of(example):
     return [example], None
 
 
-def array_of(value, name, number):
-    """Returns a value of an example as an array."""
+def refuse_image(value, name, number):
     if type(value).__module__.startswith("PIL."):
         raise Mistake(f"example {number} of {name} has an image of PIL; with transform=ToTensor() "
                       "the data set gives tensors")
+
+
+def array_of(value, name, number):
+    """Returns a value of an example as an array."""
+    refuse_image(value, name, number)
     try:
+        if given_type(value) == "bfloat16":  # which NumPy lacks
+            value = value.float()
         # Tensors have numpy(), which takes half the time.
-        array = value.numpy() if hasattr(value, "numpy") else numpy.asarray(value)
+        array = value.detach().numpy() if hasattr(value, "detach") else numpy.asarray(value)
         if array.dtype.kind in "biuf":
             return array
     except ValueError:  # Tensors within a tuple or a list.
         pass
     raise Mistake(f"example {number} of {name} has a {type(value).__name__} among its values; "
-                  "wanted are numbers, arrays and tensors")
+                  "only model \"python\" without stages takes more than numbers, arrays and tensors")
 
 
-def specs_of(train):
-    """Returns (name, shape, type) of every field, as the first training example has them."""
-    values, names = fields_of(train[0])
+def given_type(value):
+    return str(getattr(value, "dtype", "")).removeprefix("torch.")
+
+
+def specs_of(example):
+    """Returns [name, shape, type, given type] of every field, and whether the names are keys."""
+    values, names = fields_of(example)
     if len(values) == 0:
         raise Mistake("example 0 of train is empty")
     names = names or [f"input{field}" for field in range(len(values))]
     arrays = [array_of(value, "train", 0) for value in values]
-    return [(str(field), list(array.shape), type_of(array)) for field, array in zip(names, arrays)]
+    return [[str(field), list(array.shape), type_of(array), given_type(value) or array.dtype.name]
+            for field, value, array in zip(names, values, arrays)], isinstance(example, Mapping)
 
 
 def type_of(array):
@@ -81,21 +89,36 @@ def type_of(array):
     return "float64" if array.dtype.itemsize == 8 else "float32"
 
 
-def read(name, data, numbers, batch):
-    """Writes the examples with these numbers into `batch`.
+def values_of(example, specs, name, number):
+    """Returns the values of an example in the order of the fields."""
+    values, names = fields_of(example)
+    if len(values) != len(specs):
+        raise Mistake(f"example {number} of {name} has another number of values ({len(values)}) "
+                      f"than the first one of train ({len(specs)})")
+    by_name = dict(zip(map(str, names or ()), values))
+    if by_name.keys() != {spec[0] for spec in specs}:
+        return values
+    return [by_name[spec[0]] for spec in specs]
 
-    It has (memory, shape, type) for each field.
-    """
-    arrays = [numpy.frombuffer(memory, type_).reshape(shape) for memory, shape, type_ in batch]
-    # PyTorch's DataLoader uses this method, too. Data sets of Hugging Face read faster with it.
-    several = getattr(data, "__getitems__", None)
-    examples = several(numbers) if several else map(data.__getitem__, numbers)
+
+def write_batch(name, batch, size, specs, reserve):
+    """Writes what a collate_fn has returned into the arrays that reserve(field, shape) gives."""
+    for field, value in enumerate(values_of(batch, specs, name, 0)):
+        array, (title, shape, type_, _) = array_of(value, name, 0), specs[field]
+        fits = array.ndim == len(shape) + 1 and len(array) == size and all(
+            wanted in (-1, extent) for wanted, extent in zip(shape, array.shape[1:]))
+        if not fits:
+            raise Mistake(f"collate_fn gives {title} of {name} the shape {list(array.shape)}, and "
+                          f"this model needs {[size, *shape]}; model \"python\" takes any")
+        numpy.frombuffer(reserve(field, array.shape[1:]), type_).reshape(array.shape)[...] = array
+
+
+def write_examples(name, examples, numbers, specs, reserve):
+    """Writes the examples with these numbers into the arrays that reserve(field, shape) gives."""
+    arrays = [numpy.frombuffer(reserve(field, shape), type_).reshape(len(numbers), *shape)
+              for field, (_, shape, type_, _) in enumerate(specs)]
     for row, (number, example) in enumerate(zip(numbers, examples)):
-        values, _ = fields_of(example)
-        if len(values) != len(arrays):
-            raise Mistake(f"example {number} of {name} has another number of values ({len(values)}) "
-                          f"than the first one of train ({len(arrays)})")
-        for value, array in zip(values, arrays):
+        for value, array in zip(values_of(example, specs, name, number), arrays):
             value, place = array_of(value, name, number), array[row, ...]
             alike = value.dtype == place.dtype or numpy.can_cast(value.dtype, place.dtype,
                                                                  "same_kind")
@@ -103,7 +126,7 @@ def read(name, data, numbers, batch):
                 raise Mistake(
                     f"example {number} of {name} has {value.dtype} {list(value.shape)} where the "
                     f"first one of train has {place.dtype} {list(place.shape)}; examples must be "
-                    "alike, so pad or crop them")
+                    "alike, so pad or crop them, or give dataset.config.collate_fn")
             place[...] = value
 
 
@@ -118,7 +141,8 @@ def targets_of(data):
     for column in LABELS:  # Data sets of Hugging Face.
         if column in (getattr(data, "column_names", None) or ()):
             plain = data.with_format(None) if hasattr(data, "with_format") else data
-            return numpy.asarray(plain[column][:])
+            # A column of sequences may be as large as the data.
+            return numpy.asarray(plain[column][:]) if numpy.ndim(plain[column][0]) == 0 else None
     if hasattr(data, "tensors"):  # TensorDataset
         return numpy.asarray(data.tensors[-1])
     if hasattr(data, "dataset") and hasattr(data, "indices"):  # Subset
@@ -132,7 +156,10 @@ def targets_of(data):
 
 def labels_of(data):
     """Returns the class of every example, or nothing if the data set does not tell classes."""
-    targets = targets_of(data)
+    try:
+        targets = targets_of(data)
+    except (LookupError, RuntimeError, TypeError, ValueError):  # The attribute is something else.
+        return []
     if targets is None or targets.shape != (len(data),) or targets.dtype.kind not in "iu":
         return []
     return targets.tolist() if 0 <= targets.min() <= targets.max() < 2**31 else []

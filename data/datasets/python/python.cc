@@ -1,15 +1,15 @@
-// Data sets that the user has in Python: whatever has a length and gives examples by their numbers.
-// README.md says what examples may be. examples.py looks at them and writes them into batches.
+// Data sets that the user has in Python. README.md says what they may be. splits.py reads them and
+// makes their batches.
 //
 // Users write such code for processes of their own, and not for threads. So only one thread reads
 // at a time, whatever the number of workers. It has a turn (core/python/interpreter.h), because an
 // example may be changed at random.
-#include <pybind11/eval.h>
+#include <pybind11/functional.h>
 #include <pybind11/stl.h>
 
 #include <algorithm>
 #include <array>
-#include <atomic>
+#include <functional>
 #include <memory>
 #include <numeric>
 #include <stdexcept>
@@ -27,6 +27,7 @@
 #include "data/dataset.h"
 #include "data/datasets/python/examples.h"
 #include "data/datasets/python/python.pb.h"
+#include "data/datasets/python/validation_cut.h"
 
 namespace starling {
 namespace {
@@ -41,12 +42,6 @@ constexpr int64_t kProbed = 16;  // how many examples of each split are read bef
 constexpr std::pair<DType, const char*> kTypes[] = {
     {DType::kF32, "float32"}, {DType::kF64, "float64"}, {DType::kI64, "int64"}};
 
-const char* NameOf(DType type) {
-  return std::find_if(std::begin(kTypes), std::end(kTypes),
-                      [&](const auto& known) { return known.first == type; })
-      ->second;
-}
-
 DType TypeOf(const std::string& name) {
   return std::find_if(std::begin(kTypes), std::end(kTypes),
                       [&](const auto& known) { return known.second == name; })
@@ -55,9 +50,10 @@ DType TypeOf(const std::string& name) {
 
 // The examples of one split.
 struct Examples {
-  py::object data;               // the user's data set
-  std::vector<int64_t> numbers;  // of the split's examples in it
+  py::object split;              // a splits.Split
+  std::vector<int64_t> numbers;  // of the split's examples in it; empty for a stream
   std::vector<int32_t> labels;
+  bool tells_labels = false;  // whether they come from an attribute, and not from reading
 
   int64_t size() const { return static_cast<int64_t>(numbers.size()); }
 };
@@ -67,7 +63,7 @@ class PythonDataset final : public Dataset {
   static absl::StatusOr<std::unique_ptr<Dataset>> Create(const PythonDatasetConfig& config,
                                                          const Dataset::Context& context) {
     auto data = std::make_unique<PythonDataset>();
-    RETURN_IF_ERROR(WithContext(data->Load(config, context.seed), kTitle));
+    RETURN_IF_ERROR(WithContext(data->Load(config, context), kTitle));
     return data;
   }
 
@@ -75,12 +71,14 @@ class PythonDataset final : public Dataset {
     // This drops objects of Python, and that cannot fail.
     (void)RunPython(std::nullopt, [this] {
       splits_ = {};
-      tools_ = {};
+      specs_ = mistake_ = {};
     });
   }
 
   const DataSpec& spec() const override { return spec_; }
-  int64_t size(Split split) const override { return of(split).size(); }
+  int64_t size(Split split) const override {
+    return IsStream(split) ? stream_size_ : of(split).size();
+  }
   uint64_t fingerprint() const override { return fingerprint_; }
   absl::Span<const int32_t> labels(Split split) const override { return of(split).labels; }
   absl::Span<const int64_t> groups() const override { return groups_; }
@@ -92,33 +90,51 @@ class PythonDataset final : public Dataset {
   Examples& of(Split split) { return splits_[static_cast<int>(split)]; }
   const Examples& of(Split split) const { return splits_[static_cast<int>(split)]; }
 
-  absl::Status Load(const PythonDatasetConfig& config, uint64_t seed);
-  void Open(Split split, const PythonDatasetConfig& config, const std::string& expression);
-  void CutValidation(double share);
-  void MakeSpec();
-  absl::Status Probe();
-  absl::Status ReadExamples(Split split, absl::Span<const int64_t> examples, uint64_t stream,
-                            Batch* out) const;
+  bool IsStream(Split split) const { return spec_.is_stream && split == Split::kTrain; }
 
-  // Calls a function of examples.py, inside RunPython. What it says about a mistake of the user's
-  // is the whole message.
+  absl::Status Load(const PythonDatasetConfig& config, const Dataset::Context& context);
+  void Open(const PythonDatasetConfig& config, const Dataset::Context& context);
+  void CutValidation(const PythonDatasetConfig& config);
+  void FindFields();
+  void FindClasses();
+  void Probe();
+
+  // Calls a method of splits.Split that reads examples, inside RunPython.
   template <typename... Arguments>
-  py::object Call(const char* function, Arguments&&... arguments) const {
-    try {
-      return tools_[function](std::forward<Arguments>(arguments)...);
-    } catch (py::error_already_set& error) {
-      if (!error.matches(tools_["Mistake"])) throw;
-      throw std::invalid_argument(py::str(error.value()).cast<std::string>());
+  py::object CallWithExamples(const char* method, Split split, absl::Span<const int64_t> examples,
+                              uint64_t stream, Arguments&&... arguments) const {
+    std::vector<int64_t> numbers(examples.begin(), examples.end());
+    if (!IsStream(split)) {
+      for (int64_t& number : numbers) number = of(split).numbers[number];
     }
+    const std::function<uint64_t(size_t)> seed_of = [&](size_t place) {
+      return StreamKey(stream, Purpose::kAugmentation, /*worker=*/0, examples[place]);
+    };
+    return of(split).split.attr(method)(numbers, seed_of, std::forward<Arguments>(arguments)...);
+  }
+  void ReadArrays(Split split, absl::Span<const int64_t> examples, uint64_t stream,
+                  Batch* out) const;
+
+  // As RunPython. What the Python half says about a mistake of the user's is the whole message.
+  absl::Status Run(uint64_t stream, const std::function<void()>& body) const {
+    return RunPython(stream, [&] {
+      try {
+        body();
+      } catch (py::error_already_set& error) {
+        if (!mistake_ || !error.matches(mistake_)) throw;
+        throw std::invalid_argument(py::str(error.value()).cast<std::string>());
+      }
+    });
   }
 
-  py::object tools_;                // a dictionary with the names of examples.py
+  py::object mistake_;              // the class of that name
+  py::object specs_;                // of examples.specs_of; null if batches are no arrays
   std::array<Examples, 3> splits_;  // by split
   std::vector<int64_t> groups_;     // of the training split
   DataSpec spec_;
+  bool gives_objects_ = false;
+  int64_t stream_size_ = DataSpec::kEndless;
   uint64_t fingerprint_ = 0;
-  // Whether examples were ever changed at random. From then on each has a stream of its own.
-  mutable std::atomic<bool> draws_ = false;
 };
 
 // Returns whether some places of the last field have no target.
@@ -131,60 +147,51 @@ bool LacksTargets(const Batch& batch) {
 
 absl::Status PythonDataset::Read(Split split, absl::Span<const int64_t> examples, uint64_t stream,
                                  Batch* out) const {
-  RETURN_IF_ERROR(CheckExamples(*this, split, examples));
-  RETURN_IF_ERROR(WithContext(ReadExamples(split, examples, stream, out), kTitle));
-  if (spec_.uneven_targets || !LacksTargets(*out)) return absl::OkStatus();
-  return absl::InvalidArgumentError(absl::StrCat(
-      kTitle, ": split \"", SplitName(split), "\" has places without a target (", kNoTarget,
-      "), but there were none in the examples that are looked at before the run; let the first "
-      "example have one, so that losses are weighted by the number of targets"));
+  if (!IsStream(split)) RETURN_IF_ERROR(CheckExamples(*this, split, examples));
+  out->size = static_cast<int64_t>(examples.size());
+  RETURN_IF_ERROR(WithContext(Run(stream,
+                                  [&] {
+                                    if (!gives_objects_)
+                                      return ReadArrays(split, examples, stream, out);
+                                    out->object = examples.empty()
+                                                      ? nullptr
+                                                      : Keep(CallWithExamples("batch", split,
+                                                                              examples, stream));
+                                  }),
+                              kTitle));
+  if (gives_objects_ || spec_.uneven_targets || !LacksTargets(*out)) return absl::OkStatus();
+  return absl::InvalidArgumentError(
+      absl::StrCat(kTitle, ": split \"", SplitName(split), "\" has a label ", kNoTarget,
+                   ", which its attribute `targets` or `labels` lacks"));
 }
 
-absl::Status PythonDataset::ReadExamples(Split split, absl::Span<const int64_t> examples,
-                                         uint64_t stream, Batch* out) const {
+void PythonDataset::ReadArrays(Split split, absl::Span<const int64_t> examples, uint64_t stream,
+                               Batch* out) const {
   out->size = static_cast<int64_t>(examples.size());
   out->fields.resize(spec_.fields.size());
-  std::vector<Buffer> buffers;
-  for (size_t f = 0; f < spec_.fields.size(); ++f) {
-    const FieldSpec& field = spec_.fields[f];
-    buffers.push_back(ReserveField(out, static_cast<int>(f), out->size, field.shape, field.type));
-  }
-  if (out->size == 0) return absl::OkStatus();
-
-  // Reads `count` examples from the one at `begin` on.
-  const auto read = [&](int64_t begin, int64_t count) {
-    py::list batch;
-    for (size_t f = 0; f < buffers.size(); ++f) {
-      const int64_t row = buffers[f].count / out->size;
-      const Buffer part = buffers[f].Slice(begin * row, count * row);
-      std::vector<int64_t> shape = out->fields[f].shape;
-      shape[0] = count;
-      batch.append(py::make_tuple(py::memoryview::from_memory(part.data, part.bytes()), shape,
-                                  NameOf(part.type)));
-    }
-    std::vector<int64_t> numbers;
-    for (int64_t i = begin; i < begin + count; ++i) {
-      numbers.push_back(of(split).numbers[examples[i]]);
-    }
-    Call("read", std::string(SplitName(split)), of(split).data, numbers, batch);
+  const std::function<py::object(int, const std::vector<int64_t>&)> reserve =
+      [&](int field, const std::vector<int64_t>& shape) -> py::object {
+    const Buffer values = ReserveField(out, field, out->size, shape, spec_.fields[field].type);
+    if (values.count == 0) return py::bytearray();
+    return py::memoryview::from_memory(values.data, values.bytes());
   };
-  return RunPython(stream, [&] {
-    if (!draws_) {
-      const uint64_t before = PythonGenerators();
-      read(0, out->size);
-      draws_ = PythonGenerators() != before;
-    }
-    if (!draws_) return;
-    // An example is the same with whatever others it is read.
-    for (int64_t i = 0; i < out->size; ++i) {
-      const uint64_t own = StreamKey(stream, Purpose::kAugmentation, /*worker=*/0, examples[i]);
-      const absl::Status one = RunPython(own, [&] { read(i, 1); });
-      if (!one.ok()) throw std::runtime_error(std::string(one.message()));
-    }
-  });
+  if (out->size > 0) {
+    CallWithExamples("write", split, examples, stream, specs_, reserve);
+    return;
+  }
+  for (size_t f = 0; f < spec_.fields.size(); ++f) {
+    std::vector<int64_t> shape = spec_.fields[f].shape;
+    std::replace(shape.begin(), shape.end(), int64_t{-1}, int64_t{0});
+    reserve(static_cast<int>(f), shape);
+  }
 }
 
-absl::Status PythonDataset::Load(const PythonDatasetConfig& config, uint64_t seed) {
+py::object Import(const char* name) {
+  return ImportEmbedded("starling_dataset", ExamplesInPython(), name);
+}
+
+absl::Status PythonDataset::Load(const PythonDatasetConfig& config,
+                                 const Dataset::Context& context) {
   for (const auto& [field, value, meaning] :
        {std::tuple("file", &config.file(), "it is the Python file that has the data sets"),
         {"train", &config.train(), "it is the expression for the training examples"},
@@ -193,64 +200,137 @@ absl::Status PythonDataset::Load(const PythonDatasetConfig& config, uint64_t see
     return absl::InvalidArgumentError(
         absl::StrCat("dataset.config.", field, " is not set; ", meaning));
   }
-  RETURN_IF_ERROR(RunPython(seed, [&] {
-    tools_ = py::dict();
-    py::exec(ExamplesInPython()[0].second, tools_);
-    Open(Split::kTrain, config, config.train());
-    if (!config.validation().empty()) Open(Split::kValidation, config, config.validation());
-    Open(Split::kTest, config, config.test());
-    if (config.validation().empty()) CutValidation(config.validation_share());
-    MakeSpec();
-  }));
-  return Probe();
+  spec_.users_own = true;
+  gives_objects_ = context.python_objects;
+  return Run(context.seed, [&] {
+    mistake_ = Import("examples").attr("Mistake");
+    Open(config, context);
+    if (config.validation().empty()) CutValidation(config);
+    // After the cut, so that it is the same for every partition.
+    for (Examples& examples : splits_) {
+      if (context.needs_labels && examples.size() > 0) examples.split.attr("look_at_all")();
+    }
+    FindFields();
+    FindClasses();
+    Probe();
+  });
 }
 
-void PythonDataset::Open(Split split, const PythonDatasetConfig& config,
-                         const std::string& expression) {
-  const std::string name(SplitName(split));
-  Examples& examples = of(split);
-  examples.data = Evaluate(config.file(), expression);
-  examples.numbers.resize(Call("size_of", name, examples.data).cast<int64_t>());
-  std::iota(examples.numbers.begin(), examples.numbers.end(), 0);
-  examples.labels = Call("labels_of", examples.data).cast<std::vector<int32_t>>();
-  if (split != Split::kTrain || config.group_by().empty()) return;
-  const py::object groups =
-      Evaluate(config.file(), absl::StrCat("lambda train: ", config.group_by()))(examples.data);
-  groups_ = Call("groups_of", groups, examples.data).cast<std::vector<int64_t>>();
-}
-
-// Takes examples from everywhere, because data are often sorted by their classes.
-void PythonDataset::CutValidation(double share) {
-  const Examples all = std::exchange(of(Split::kTrain), {});
-  of(Split::kTrain).data = of(Split::kValidation).data = all.data;
-  const std::vector<int64_t> groups = std::exchange(groups_, {});
-  const auto count = static_cast<int64_t>(share * static_cast<double>(all.size()));
-  for (int64_t i = 0; i < all.size(); ++i) {
-    const bool cut = (i + 1) * count / all.size() > i * count / all.size();
-    Examples& split = of(cut ? Split::kValidation : Split::kTrain);
-    split.numbers.push_back(all.numbers[i]);
-    if (!all.labels.empty()) split.labels.push_back(all.labels[i]);
-    if (!cut && !groups.empty()) groups_.push_back(groups[i]);
+void PythonDataset::Open(const PythonDatasetConfig& config, const Dataset::Context& context) {
+  const std::function<py::object(const std::string&)> evaluate =
+      [file = config.file(), seed = config.seed_import() ? context.seed : 0](
+          const std::string& expression) { return Evaluate(file, expression, seed); };
+  evaluate("None");
+  py::dict expressions;
+  expressions["train"] = config.train();
+  if (!config.validation().empty()) expressions["validation"] = config.validation();
+  expressions["test"] = config.test();
+  const py::tuple loaded =
+      Import("splits").attr("load")(expressions, config.collate_fn(), evaluate, GeneratorsOfFiles(),
+                                    context.seed, context.workers, config.align_splits());
+  spec_.notes = loaded[1].cast<std::vector<std::string>>();
+  for (const Split split : kSplits) {
+    const py::str name(std::string(SplitName(split)));
+    if (!expressions.contains(name)) continue;
+    Examples& examples = of(split);
+    examples.split = loaded[0][name];
+    examples.numbers.resize(examples.split.attr("source").attr("size").cast<int64_t>());
+    std::iota(examples.numbers.begin(), examples.numbers.end(), 0);
   }
+  const py::object train = of(Split::kTrain).split.attr("source");
+  spec_.is_stream = of(Split::kTrain).split.attr("is_stream").cast<bool>();
+  if (spec_.is_stream && context.needs_size) {
+    train.attr("count")();
+    stream_size_ = train.attr("size").cast<int64_t>();
+  }
+  if (config.group_by().empty()) return;
+  if (spec_.is_stream) {
+    throw std::invalid_argument("group_by needs examples with numbers, and train is a stream");
+  }
+  const py::object data = train.attr("data");
+  groups_ = Import("examples")
+                .attr("groups_of")(
+                    evaluate(absl::StrCat("lambda train: ", config.group_by()))(data), data)
+                .cast<std::vector<int64_t>>();
 }
 
-void PythonDataset::MakeSpec() {
-  using Field = std::tuple<std::string, std::vector<int64_t>, std::string>;
-  for (const auto& [name, shape, type] :
-       Call("specs_of", of(Split::kTrain).data).cast<std::vector<Field>>()) {
-    FieldSpec field;
+void PythonDataset::CutValidation(const PythonDatasetConfig& config) {
+  Examples& train = of(Split::kTrain);
+  const double share = config.validation_share();
+  if (share == 0) return;
+  if (spec_.is_stream) {
+    spec_.notes.push_back(
+        "train is a stream, from which no validation split is cut; give dataset.config.validation");
+    return;
+  }
+  using Config = PythonDatasetConfig;
+  const Config::ValidationCut kind = config.validation_cut();
+  const bool heeds_windows = kind == Config::AUTO || kind == Config::END;
+  const int64_t gap = heeds_windows ? train.split.attr("window_gap")().cast<int64_t>() : 0;
+  ValidationCut cut;
+  if (kind == Config::STRIDE) {
+    cut = CutAtStride(train.size(), share);
+  } else if (kind == Config::END || gap > 0) {
+    cut = CutAtEnd(train.size(), share, gap, groups_);
+  } else {
+    cut = CutAtRandom(train.size(), share,
+                      train.split.attr("labels")().cast<std::vector<int32_t>>(), groups_);
+  }
+  if (gap > 0 && !cut.validation.empty()) {
+    spec_.notes.push_back(absl::StrCat(
+        "the training examples are sliding windows, so the validation split is their end, and ",
+        train.size() - cut.train.size() - cut.validation.size(), " that overlap it are left out"));
+  }
+  of(Split::kValidation).split = train.split;
+  of(Split::kValidation).numbers = std::move(cut.validation);
+  train.numbers = std::move(cut.train);
+  if (groups_.empty()) return;
+  std::vector<int64_t> groups;
+  groups.reserve(train.numbers.size());
+  for (const int64_t number : train.numbers) groups.push_back(groups_[number]);
+  groups_ = std::move(groups);
+}
+
+void PythonDataset::FindFields() {
+  const py::object train = of(Split::kTrain).split;
+  try {
+    const py::tuple found = train.attr("specs")();
+    specs_ = found[0];
+    spec_.has_keys = found[1].cast<bool>();
+  } catch (py::error_already_set& error) {
+    if (!gives_objects_ || !error.matches(mistake_)) throw;
+    const auto count = std::max<size_t>(train.attr("field_count")().cast<size_t>(), 1);
+    spec_.fields.assign(count, {"input", {-1}, DType::kI64});
+    return;
+  }
+  using Field = std::tuple<std::string, std::vector<int64_t>, std::string, std::string>;
+  for (const auto& [name, shape, type, given] : specs_.cast<std::vector<Field>>()) {
+    FieldSpec& field = spec_.fields.emplace_back();
     field.name = name;
     field.shape = shape;
     field.type = TypeOf(type);
-    spec_.fields.push_back(std::move(field));
+    if (given != type) field.given_type = given;
   }
+}
+
+void PythonDataset::FindClasses() {
   FieldSpec& last = spec_.fields.back();
-  const bool has_classes =
-      last.type == DType::kI64 && last.shape.empty() &&
-      std::all_of(splits_.begin(), splits_.end(), [](const Examples& examples) {
-        return examples.labels.size() == examples.numbers.size();
-      });
-  if (has_classes) last.name = "label";
+  // What a collate_fn makes of an example's label is not known, but partitions may use the label.
+  bool has_classes = !spec_.is_stream && (gives_objects_ || last.shape.empty());
+  for (Examples& examples : splits_) {
+    if (!examples.split) continue;
+    const auto all = examples.split.attr("labels")().cast<std::vector<int32_t>>();
+    examples.tells_labels = py::len(examples.split.attr("told")) > 0;
+    has_classes = has_classes && !all.empty() && (gives_objects_ || last.type == DType::kI64);
+    for (const int64_t number : examples.numbers) {
+      if (has_classes) examples.labels.push_back(all[number]);
+    }
+    const bool may_be_labels = last.type == DType::kI64 || !specs_;
+    if (may_be_labels && !examples.split.attr("has_all_targets")().cast<bool>()) {
+      spec_.uneven_targets = true;
+    }
+  }
+  if (has_classes && last.type == DType::kI64 && last.shape.empty()) last.name = "label";
   for (Examples& examples : splits_) {
     if (!has_classes) examples.labels.clear();
     for (int32_t label : examples.labels) {
@@ -260,37 +340,39 @@ void PythonDataset::MakeSpec() {
 }
 
 // Computes the fingerprint. To read every example could take as long as an epoch, so it covers a
-// few of each split, and all classes and groups.
-absl::Status PythonDataset::Probe() {
+// few of each split, and all groups and the classes that the data sets tell.
+void PythonDataset::Probe() {
   std::vector<uint64_t> digests(groups_.begin(), groups_.end());
   const auto add = [&](const void* data, int64_t bytes) {
     digests.push_back(DigestBytes({static_cast<const char*>(data), static_cast<size_t>(bytes)}));
   };
+  const bool told = std::all_of(splits_.begin(), splits_.end(), [](const Examples& examples) {
+    return examples.size() == 0 || examples.tells_labels;
+  });
   for (Split split : kSplits) {
-    const int64_t count = std::min(size(split), kProbed);
-    std::vector<int64_t> examples;
-    for (int64_t i = 0; i < count; ++i) examples.push_back(i * size(split) / count);
+    const int64_t size = IsStream(split) ? kProbed : of(split).size();
+    const int64_t count = std::min(size, kProbed);
+    std::vector<int64_t> examples(count);
+    for (int64_t i = 0; i < count; ++i) examples[i] = i * size / count;
+    digests.push_back(static_cast<uint64_t>(size));
+    add(labels(split).data(),
+        told ? static_cast<int64_t>(labels(split).size() * sizeof(int32_t)) : 0);
     Batch batch;
-    RETURN_IF_ERROR(ReadExamples(split, examples, /*stream=*/0, &batch));
-    spec_.uneven_targets = spec_.uneven_targets || LacksTargets(batch);
-    for (int64_t i = 0; i < count && spec_.classes > 0; ++i) {
-      const int64_t target = batch.fields.back().buffer().as<int64_t>()[i];
-      const int32_t label = labels(split)[examples[i]];
-      if (target == label) continue;
-      return absl::InvalidArgumentError(
-          absl::StrCat("example ", of(split).numbers[examples[i]], " of ", SplitName(split),
-                       " has class ", target, ", but the data set names class ", label,
-                       " for it (targets, labels); give both the same order"));
+    try {
+      if (specs_) ReadArrays(split, examples, /*stream=*/0, &batch);
+    } catch (py::error_already_set& error) {
+      if (!gives_objects_ || !error.matches(mistake_)) throw;
+      batch.fields.clear();
     }
-    digests.push_back(static_cast<uint64_t>(size(split)));
-    add(labels(split).data(), static_cast<int64_t>(labels(split).size() * sizeof(int32_t)));
     for (const BatchField& field : batch.fields) {
       digests.insert(digests.end(), field.shape.begin(), field.shape.end());
       add(field.buffer().data, field.buffer().bytes());
     }
+    if (!batch.fields.empty() || count == 0) continue;
+    digests.push_back(
+        DigestBytes(CallWithExamples("digest", split, examples, /*stream=*/0).cast<std::string>()));
   }
   fingerprint_ = CombineDigests(digests);
-  return absl::OkStatus();
 }
 
 STARLING_REGISTER_PLUGIN(Dataset, PythonDataset, PythonDatasetConfig,

@@ -107,6 +107,7 @@ PythonDatasetConfig Config(const std::string& train, const std::string& test = "
   config.set_file(UsersFile());
   config.set_train(train);
   config.set_test(test);
+  config.set_validation_cut(PythonDatasetConfig::STRIDE);  // so that tests know the examples
   return config;
 }
 
@@ -171,15 +172,19 @@ TEST(PythonTest, ValuesHaveManyTypes) {
 
 TEST(PythonTest, FindsTheClassesThatDataSetsTell) {
   for (const char* train :
-       {"plain", "Mine(noise=0)", "Columns()", "Subset(plain, list(range(40)))",
+       {"plain", "Mine(noise=0)", "Columns()", "list(plain)", "DataLoader(plain)",
+        "Subset(plain, list(range(40)))",
         "ConcatDataset([Subset(Mine(), range(20)), Subset(plain, range(20, 40))])"}) {
     const auto dataset = Make(Config(train));
     EXPECT_THAT(dataset->labels(Split::kTrain), SizeIs(36)) << train;
     EXPECT_EQ(dataset->labels(Split::kTrain)[7], 3) << train;
     EXPECT_EQ(dataset->spec().classes, 4) << train;
   }
-  EXPECT_THAT(Make(Config("list(plain)"))->labels(Split::kTrain), IsEmpty());
-  EXPECT_EQ(Make(Config("list(plain)"))->spec().classes, 0);
+  EXPECT_EQ(Make(Config("Backward()"))->labels(Split::kTrain)[7], 0) << "not as `targets` says";
+  EXPECT_THAT(Make(Config("list(plain) * 200"))->labels(Split::kTrain), IsEmpty());
+  Dataset::Context context;
+  context.needs_labels = true;
+  EXPECT_EQ(MakeDataset("python", Config("list(plain) * 200"), context).value()->spec().classes, 4);
 }
 
 TEST(PythonTest, NamesOfGroupsBecomeNumbers) {
@@ -217,21 +222,40 @@ TEST(PythonTest, RandomChangesComeFromTheStream) {
 
 TEST(PythonTest, PlacesWithoutTargetAreSeen) {
   EXPECT_TRUE(Make(Config("masked[:40]", "masked[:40]"))->spec().uneven_targets);
-  const auto dataset = Make(Config("masked[40:]", "masked[40:]"));
-  EXPECT_FALSE(dataset->spec().uneven_targets);
-  Batch batch;
-  EXPECT_THAT(std::string(dataset->Read(Split::kTrain, {8}, 0, &batch).message()),
-              HasSubstr("split \"train\" has places without a target (-100)"));
+  EXPECT_TRUE(Make(Config("masked[40:]", "masked[40:]"))->spec().uneven_targets);
+  EXPECT_FALSE(Make(Config("masked[1:8]", "masked[1:8]"))->spec().uneven_targets);
+  EXPECT_TRUE(Make(Config("masked[1:8] * 1000", "masked[1:8]"))->spec().uneven_targets)
+      << "they are too many to look at";
+}
+
+TEST(PythonTest, ACollateFunctionPadsEachBatch) {
+  PythonDatasetConfig config = Config("ragged", "ragged");
+  config.set_collate_fn(
+      "lambda rows: (torch.nn.utils.rnn.pad_sequence([x + 1 for x, _ in rows], True), "
+      "torch.tensor([y for _, y in rows]))");
+  const auto dataset = Make(config);
+  EXPECT_THAT(dataset->spec().fields[0].shape, ElementsAre(-1));
+  EXPECT_THAT(Numbers<float>(*dataset, 0, {0, 1}), ElementsAre(1, 1, 1, 1));
+  EXPECT_THAT(Numbers<float>(*dataset, 0, {0, 7}), ElementsAre(1, 1, 0, 1, 1, 1));
+}
+
+TEST(PythonTest, AStreamIsReadAgainAndAgainFromAnyPlace) {
+  const auto dataset = Make(Config("Stream()", "Stream()"));
+  EXPECT_EQ(dataset->size(Split::kTrain), DataSpec::kEndless);
+  EXPECT_EQ(dataset->size(Split::kTest), 40);
+  // The second place lies beyond the window of recent examples.
+  for (const int64_t first : {39, 20'039, 79}) {
+    EXPECT_THAT(Numbers<float>(*dataset, 0, {first, first + 1}), ElementsAre(78, 79, 0, 1));
+  }
 }
 
 TEST(PythonTest, MistakesAreAnswered) {
   const std::pair<const char*, const char*> mistakes[] = {
-      {"DataLoader(plain)",
-       "train is of type DataLoader; write .dataset behind it, because Starling makes the batches"},
-      {"Stream()",
-       "train is of type IterableDataset; workers share examples by their numbers, which it does "
-       "not "
-       "have; list() gives them numbers if they fit into memory"},
+      {"DataLoader(plain, batch_sampler=[[0]])",
+       "train is a DataLoader that chooses its batches in a way of its own, and Starling makes the "
+       "batches; write .dataset behind it"},
+      {"iter([])",
+       "train has no examples in pass 1; its expression must give a stream that can be read again"},
       {"(x, y)",
        "train is of type tuple; torch.utils.data.TensorDataset makes one data set of several "
        "arrays"},
@@ -246,20 +270,17 @@ TEST(PythonTest, MistakesAreAnswered) {
        "example 0 of train has an image of PIL; with transform=ToTensor() the data set gives "
        "tensors"},
       {"[('a', 1)]",
-       "example 0 of train has a str among its values; wanted are numbers, arrays and tensors"},
+       "example 0 of train has a str among its values; only model \"python\" without stages takes "
+       "more than numbers, arrays and tensors"},
       {"ragged",
        "example 7 of train has float32 [3] where the first one of train has float32 [2]; examples "
-       "must be alike, so pad or crop them"},
+       "must be alike, so pad or crop them, or give dataset.config.collate_fn"},
       {"[(1, 1), (1.5, 1)]",
        "example 1 of train has float64 [] where the first one of train has int64 []; examples must "
-       "be alike, so pad or crop them"},
+       "be alike, so pad or crop them, or give dataset.config.collate_fn"},
       {"[(1, 1), (1,)]",
        "example 1 of train has another number of values (1) than the first one of train (2)"},
       {"Fails()", "users_data.py:35: OSError: the disk is gone"},
-      {"Backward()",
-       "example 0 of train has class 3, but the data set names class 0 for it (targets, labels); "
-       "give "
-       "both the same order"},
       {"nothing", "nothing: NameError: name 'nothing' is not defined"}};
   for (const auto& [train, message] : mistakes) {
     PythonDatasetConfig config = Config(train, "plain");

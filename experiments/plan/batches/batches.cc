@@ -46,24 +46,47 @@ void CheckTokenBatches(const Train& train, std::vector<Problem>* problems) {
                                            "fewer tokens per batch take less memory")});
 }
 
+Dataset::Context DatasetContextOf(const Experiment& config) {
+  Dataset::Context context = {config.seed(), ReplicasOf(config)};
+  // Other data sets know their labels and their size, and stay shared between runs that differ.
+  if (config.dataset().name() != "python") return context;
+  const std::string &model = config.model().name(), &partition = config.partition().name();
+  context.python_objects = model == "python" && StagesOf(config) == 1;
+  // Built-in models are made for a number of classes, and unequal replicas refuse labels of -100.
+  context.needs_labels =
+      (model != "python" && model != "torchscript") ||
+      (partition != "iid" && partition != "natural") ||
+      (StagesOf(config) > 1 &&
+       (config.pipeline().has_replicas() || config.pipeline().placement().name() != "in_order"));
+  context.needs_size = config.train().has_epochs();
+  return context;
+}
+
 }  // namespace
 
 absl::StatusOr<std::shared_ptr<const Dataset>> SharedDataset(const Experiment& config) {
   static std::mutex mutex;
   static auto* const made = new std::map<std::string, std::weak_ptr<const Dataset>>;
+  const Dataset::Context context = DatasetContextOf(config);
   const std::string key =
-      absl::StrCat(PrintText(config.dataset()), config.seed(), " ", ReplicasOf(config));
+      absl::StrCat(PrintText(config.dataset()), context.seed, " ", context.workers, " ",
+                   context.python_objects, context.needs_labels, context.needs_size);
   std::lock_guard<std::mutex> lock(mutex);
   std::weak_ptr<const Dataset>& known = (*made)[key];
   if (std::shared_ptr<const Dataset> dataset = known.lock()) return dataset;
-  ASSIGN_OR_RETURN(
-      std::shared_ptr<const Dataset> dataset,
-      Registry<Dataset>::Global().Create(config.dataset(), {config.seed(), ReplicasOf(config)}));
+  ASSIGN_OR_RETURN(std::shared_ptr<const Dataset> dataset,
+                   Registry<Dataset>::Global().Create(config.dataset(), context));
   known = dataset;
   return dataset;
 }
 
 absl::StatusOr<Assignment> AssignExamples(const Experiment& config, const Dataset& dataset) {
+  if (dataset.spec().is_stream && config.partition().name() != "iid") {
+    return absl::InvalidArgumentError(absl::StrCat(
+        "partition \"", config.partition().name(),
+        "\" needs examples with numbers, and the training examples are a stream; use \"iid\", or "
+        "list() if they fit into memory"));
+  }
   Partition::Context context;
   context.workers = ReplicasOf(config);
   context.seed = config.seed();
@@ -129,7 +152,9 @@ absl::StatusOr<BatchPlan> PlanBatches(const Experiment& config, const Dataset& d
                                                        : train.global_batch_size() / workers;
     plan.steps_per_epoch = examples / (plan.local_examples * workers);
     // A worker with examples of its own reads them again and again, so a batch may be larger.
-    if (!assignment.shared) plan.steps_per_epoch = std::max<int64_t>(1, plan.steps_per_epoch);
+    if (!assignment.shared || dataset.spec().is_stream) {
+      plan.steps_per_epoch = std::max<int64_t>(1, plan.steps_per_epoch);
+    }
     if (plan.steps_per_epoch > 0) return plan;
     const char* field =
         train.has_global_batch_size() ? "train.global_batch_size" : "train.local_batch_size";

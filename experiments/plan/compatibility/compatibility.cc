@@ -247,6 +247,8 @@ constexpr Conflict kConflicts[] = {
                                                  "\", which several stages share (\"gpt2\" has "
                                                  "none with model.config.tied: false)"));
      }},
+    {F::kUnequalReplicas, F::kUnevenTargets,
+     [](S s) { return NeedsEqualReplicas(s, "labels of -100"); }},
     {F::kUnequalReplicas, F::kBatchNorm,
      [](S s) {
        return NeedsEqualReplicas(

@@ -79,6 +79,7 @@ constexpr FeatureInfo kFeatures[] = {
     {F::kRealNetwork, kTrait, "backends other than sim", [](S s) { return !s.backend.simulated; }},
     {F::kUnevenExamples, kTrait, "examples of different sizes",
      [](S s) { return s.uneven_examples; }},
+    {F::kUnevenTargets, kTrait, "labels of -100", [](S s) { return s.uneven_targets; }},
     {F::kBatchNorm, kTrait, "batch norm", [](S s) { return s.batch_norm; }},
     {F::kHostOnlyModel, kTrait, "CPU-only models (paced, quadratic)",
      [](S s) { return s.host_only_model; }},

@@ -29,7 +29,7 @@ struct RunSetup {
   // The rest is known once MakePlan has made the plug-in in question.
   bool has_topology = false;
   bool whole_graph = false;
-  bool uneven_examples = false;
+  bool uneven_examples = false, uneven_targets = false;
   bool host_only_model = false;
   bool host_only_optimizer = false;
   bool plain_optimizer = true;
@@ -72,6 +72,7 @@ enum class Feature {
   kRank0Writes,
   kRealNetwork,
   kUnevenExamples,
+  kUnevenTargets,
   kBatchNorm,
   kHostOnlyModel,
   kHostOnlyOptimizer,

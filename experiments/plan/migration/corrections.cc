@@ -63,6 +63,16 @@ constexpr Correction kCorrections[] = {
        return IsOneOf(config.model(), {"python", "torchscript"});
      }},
     {3,
+     "a user's loss is weighted by its own denominator, dictionaries reach a module by keyword, "
+     "and the first pass uses real examples and leaves no trace",
+     [](const Experiment& config, const RunSymptoms&) {
+       return IsOneOf(config.model(), {"python", "torchscript"});
+     }},
+    {3, "generators that a Python data set or module makes for itself follow the seed",
+     [](const Experiment& config, const RunSymptoms&) {
+       return IsOneOf(config.model(), {"python"}) || IsOneOf(config.dataset(), {"python"});
+     }},
+    {3,
      "a parameter that forward reassigns keeps getting updates, and a backward pass inside the "
      "loss "
      "adds to the gradient",

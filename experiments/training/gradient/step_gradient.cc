@@ -28,6 +28,7 @@ StepGradient::StepGradient(Parts parts)
       deadline_(absl::Seconds(parts_.plan->config.mixing().timeout_seconds())),
       micro_batches_(train_.micro_batches()),
       numeric_(parts_.x.place != Place::kVirtual),
+      weighs_targets_(parts_.model->traits().uneven_targets),
       place_(parts_.plan->PlaceOf(parts_.comm->rank())),
       work_(WorkOf(parts_.plan->config, place_)),
       half_passes_(HalfPasses(work_, place_.stage)),
@@ -111,10 +112,13 @@ absl::Status StepGradient::Forward(const HalfPass& half) {
                                              place_.replica, DrawOf(step, half.part)),
                                    half.place));
   MicroBatchLoss& loss = LossesOf(step)[half.part];
-  loss.targets = forwarded.targets;
+  const double weight = forwarded.weight > 0 ? forwarded.weight : forwarded.targets;
+  loss.targets = forwarded.targets > 0 ? weight : 0;
   if (forwarded.targets > 0) RETURN_IF_ERROR(loss.mean.Take(forwarded.values));
-  // Only the last stage counts targets. Stages are refused where the numbers may differ.
-  targets_[half.place] = place_.stage + 1 < work_.stages ? 1 : forwarded.targets;
+  // Earlier stages count targets only where the numbers may differ.
+  const bool counts =
+      place_.stage + 1 == work_.stages || (numeric_ && parts_.plan->dataset->spec().uneven_targets);
+  targets_[half.place] = counts ? weight : 1;
   return absl::OkStatus();
 }
 
@@ -234,18 +238,23 @@ absl::Status StepGradient::Compute(int64_t step, HandOverBucket hand_over) {
 }
 
 int64_t StepGradient::Targets(int64_t step) const {
-  int64_t targets = 0;
+  constexpr double kFractions = 1 << 24;
+  return static_cast<int64_t>(std::ceil(WeightOf(step) * (weighs_targets_ ? kFractions : 1)));
+}
+
+double StepGradient::WeightOf(int64_t step) const {
+  double targets = 0;
   for (const MicroBatchLoss& loss : LossesOf(step)) targets += loss.targets;
   return targets;
 }
 
 absl::StatusOr<double> StepGradient::Loss(int64_t step) const {
-  const auto all = static_cast<double>(Targets(step));
+  const double all = WeightOf(step);
   double mean = 0;
   for (const MicroBatchLoss& loss : LossesOf(step)) {
     if (loss.targets == 0) continue;
     ASSIGN_OR_RETURN(const double value, loss.mean.Read());
-    mean += value / (all / static_cast<double>(loss.targets));
+    mean += value / (all / loss.targets);
   }
   return mean;
 }

@@ -61,7 +61,8 @@ class StepGradient final : public StepSource {
   absl::Status Compute(int64_t step, HandOverBucket hand_over) override;
 
   // The mean loss of a step over its targets, and how many these are. There are none if this worker
-  // has a stage that is not the last one. Loss waits for the device. Both may be asked until two
+  // has a stage that is not the last one. A user's loss may weigh its targets, and they are then
+  // counted in small fractions. Loss waits for the device. Both may be asked until two
   // further steps have been computed.
   int64_t Targets(int64_t step) const override;
   absl::StatusOr<double> Loss(int64_t step) const override;
@@ -80,7 +81,7 @@ class StepGradient final : public StepSource {
   // The mean loss of a micro-batch and how many targets it is the mean of.
   struct MicroBatchLoss {
     DeferredNumber mean;
-    int64_t targets = 0;
+    double targets = 0;
   };
 
   void BeginWork(int64_t step);
@@ -93,6 +94,7 @@ class StepGradient final : public StepSource {
   absl::Status ClipAll(int64_t step);
   absl::Status WeighAndHandOver(int bucket, HandOverBucket hand_over);
   Buffer GradientOf(int bucket) const;
+  double WeightOf(int64_t step) const;
   std::vector<MicroBatchLoss>& LossesOf(int64_t step) { return losses_[step % losses_.size()]; }
   const std::vector<MicroBatchLoss>& LossesOf(int64_t step) const {
     return losses_[step % losses_.size()];
@@ -104,13 +106,14 @@ class StepGradient final : public StepSource {
   const absl::Duration deadline_;
   const int micro_batches_;
   const bool numeric_;  // false in simulations without numbers (comm/simulation.h)
+  const bool weighs_targets_;
   const StagePlace place_;
   PipelineWork work_;
   std::vector<HalfPass> half_passes_;  // of work_
   size_t next_ = 0;                    // the half pass that comes next
   int64_t first_step_ = 0;             // of the work
   std::vector<Arena> stash_;           // parameters of the passes under way, by place
-  std::vector<int64_t> targets_;       // of the same passes
+  std::vector<double> targets_;        // of the same passes
   int own_buckets_ = 0;                // the first ones, of which no other stage has a part
 
   Batch nothing_;     // stands for every micro-batch if nothing is read

@@ -12,27 +12,23 @@ void TargetWeights::BeginStep() {
   share_ = -1;
 }
 
-void TargetWeights::Add(int64_t targets) {
+void TargetWeights::Add(double targets) {
   if (first_ == 0) first_ = targets;
   last_ = targets;
   all_ += targets;
 }
 
-double TargetWeights::WeightInSum() const {
-  return first_ == 0 ? 0 : static_cast<double>(last_) / static_cast<double>(first_);
-}
+double TargetWeights::WeightInSum() const { return first_ == 0 ? 0 : last_ / first_; }
 
-double TargetWeights::FactorOfSum() const {
-  return all_ == 0 ? 0 : static_cast<double>(first_) / static_cast<double>(all_);
-}
+double TargetWeights::FactorOfSum() const { return all_ == 0 ? 0 : first_ / all_; }
 
 absl::Status TargetWeights::WeighWorker(Buffer gradient) {
   if (workers_ == nullptr) return absl::OkStatus();
   if (share_ < 0) {
-    auto total = static_cast<double>(all_);
+    double total = all_;
     RETURN_IF_ERROR(workers_->Sum(AsBuffer(absl::MakeSpan(&total, 1))));
     const auto workers = static_cast<double>(workers_->members().size());
-    share_ = total == 0 ? 1 : static_cast<double>(all_) * workers / total;
+    share_ = total == 0 ? 1 : all_ * workers / total;
   }
   if (share_ != 1) ops::Scale(share_, gradient);
   return absl::OkStatus();

@@ -14,8 +14,6 @@
 #ifndef EXPERIMENTS_TRAINING_GRADIENT_TARGET_WEIGHTS_H_
 #define EXPERIMENTS_TRAINING_GRADIENT_TARGET_WEIGHTS_H_
 
-#include <cstdint>
-
 #include "absl/status/status.h"
 #include "core/buffer.h"
 #include "experiments/training/collectives.h"
@@ -30,11 +28,12 @@ class TargetWeights {
 
   void BeginStep();
 
-  // Counts the targets of the next micro-batch. This must happen before its gradient is used.
-  void Add(int64_t targets);
+  // Counts the targets of the next micro-batch, each with its class weight if the loss has such.
+  // This must happen before its gradient is used.
+  void Add(double targets);
 
   // How many targets the last micro-batch has, or -1 before the first one of a step.
-  int64_t last() const { return last_; }
+  double last() const { return last_; }
 
   // The weight of the last micro-batch's gradient in the sum over all of them.
   double WeightInSum() const;
@@ -51,7 +50,7 @@ class TargetWeights {
   Collectives* workers_;
   // The targets of the first micro-batch that has any, of the last one (-1 before the first) and of
   // all.
-  int64_t first_ = 0, last_ = -1, all_ = 0;
+  double first_ = 0, last_ = -1, all_ = 0;
   double share_ = -1;  // N_i / mean(N), or -1 before the workers have told each other
 };
 

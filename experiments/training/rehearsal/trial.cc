@@ -72,7 +72,9 @@ class Trial {
     RETURN_IF_ERROR(model_->Initialize(
         StreamKey(plan_.config.seed(), Purpose::kInitialization, /*worker=*/0, /*step=*/0),
         x.buffer()));
-    if (HasOpenShape(plan_.dataset->spec()) && !plan_.facts.solves_layers) {
+    // The examples of a user's data set do not tell their lengths.
+    if (HasOpenShape(plan_.dataset->spec()) && !plan_.dataset->spec().users_own &&
+        !plan_.facts.solves_layers) {
       const Arena g(layout.size, plan_.dtype);
       RETURN_IF_ERROR(model_->Bind(x.buffer(), g.buffer()));
       RETURN_IF_ERROR(TrainOnce());
@@ -119,7 +121,7 @@ class Trial {
     RETURN_IF_ERROR(ReadLongest(split, EvaluatesOneAlone(plan_, split)));
     std::vector<std::vector<int64_t>> shapes;
     for (const BatchField& field : batch_.fields) shapes.push_back(field.shape);
-    if (!evaluated_.insert(shapes).second) return absl::OkStatus();
+    if (!evaluated_.insert(shapes).second && batch_.object == nullptr) return absl::OkStatus();
     MetricSums sums;
     RETURN_IF_ERROR(Failure("model",
                             absl::StrCat("evaluating ", batch_.size, " ", SplitName(split),

@@ -1,0 +1,174 @@
+"""Evaluates the user's expressions for the splits, and reads batches from them for python.cc."""
+
+from collections.abc import Callable
+from typing import Any
+
+from starling_interpreter import generators
+
+from . import batches, examples, sources, survey
+from .examples import Mistake
+
+
+class Split:
+    """The examples that one expression gives."""
+
+    def __init__(self, name: str, source: Any, collate: Any) -> None:
+        self.name, self.source, self.collate = name, source, collate
+        self.is_stream = isinstance(source, sources.Stream)
+        self.own = generators.Own(collate)
+        self.told: list[int] = []  # the labels in an attribute such as `targets`
+        self.survey: survey.Survey | None = None
+
+    def look(self, drew: bool) -> None:
+        if self.is_stream:
+            return
+        told = examples.labels_of(self.source.data)
+        self.told = told if told and survey.agrees(self.source, told) else []
+        count = survey.affordable(self.source)
+        if count == self.source.size or drew:
+            self.survey = survey.Survey(self.source, count)
+
+    def look_at_all(self) -> None:
+        if not self.is_stream and not self.told and not self.is_known():
+            self.survey = survey.Survey(self.source, self.source.size)
+
+    def is_known(self) -> bool:
+        return self.survey is not None and self.survey.is_complete
+
+    def labels(self) -> list[int]:
+        return self.told or (self.survey.labels if self.survey else [])
+
+    def has_all_targets(self) -> bool:
+        """Returns whether no batch can have a label of -100."""
+        if self.collate is not None:
+            return False
+        if self.labels():
+            return True
+        padded = self.survey is None or self.survey.lacks_targets
+        return self.is_known() and not padded and not self.source.draws
+
+    def window_gap(self) -> int:
+        return survey.window_gap(self.source)
+
+    def batch(self, numbers: list[int], seed_of: sources.SeedOf) -> Any:
+        """Returns the batch as a DataLoader gives it."""
+        read = self.source.read(numbers, seed_of)
+        if self.collate is None:
+            return batches.collate(read, self.name, numbers)
+        seed = seed_of(0) ^ 1
+        generators.begin(seed)
+        with self.own.restored():
+            self.own.begin(seed)
+            return self.collate(batches.loosened(read))
+
+    def specs(self) -> tuple[list[Any], bool]:
+        """Returns examples.specs_of, with -1 for lengths that a collate_fn may change."""
+        if self.collate is None:
+            return examples.specs_of(self.source.read([0], lambda place: 0)[0])
+        size = self.source.size or 16
+        shapes = []
+        for first in range(8):
+            numbers = [first * size // 8, (first * size // 8 + 1) % size]
+            specs, keys = examples.specs_of(self.batch(numbers, lambda place: 0))
+            shapes.append([shape[1:] for _, shape, *_ in specs])
+        for field, spec in enumerate(specs):
+            seen = zip(*(shape[field] for shape in shapes), strict=True)
+            spec[1] = [extents[0] if len(set(extents)) == 1 else -1 for extents in seen]
+        return specs, keys
+
+    def field_count(self) -> int:
+        return len(examples.fields_of(self.batch([0], lambda place: 0))[0])
+
+    def write(self, numbers: list[int], seed_of: sources.SeedOf, specs: Any, reserve: Any) -> None:
+        """Writes the batch into the arrays that reserve(field, shape) returns."""
+        if self.collate is None:
+            read = self.source.read(numbers, seed_of)
+            examples.write_examples(self.name, read, numbers, specs, reserve)
+        else:
+            batch = self.batch(numbers, seed_of)
+            examples.write_batch(self.name, batch, len(numbers), specs, reserve)
+
+    def digest(self, numbers: list[int], seed_of: sources.SeedOf) -> bytes:
+        return b"".join(map(batches.digest, self.source.read(numbers, seed_of)))
+
+
+def _pairs(splits: dict[str, Split]) -> list[tuple[Split, Split]]:
+    indexed = [split for split in splits.values() if not split.is_stream]
+    return [(a, b) for place, a in enumerate(indexed) for b in indexed[place + 1 :]]
+
+
+def _overlap(splits: dict[str, Split]) -> int:
+    count = 0
+    for known, held_out in _pairs(splits):
+        count += survey.shared_indices(known.source.data, held_out.source.data)
+        if known.survey and held_out.survey:
+            count += survey.shared(known.survey, held_out.survey)
+    return count
+
+
+def _overlap_notes(splits: dict[str, Split]) -> list[str]:
+    notes = []
+    for known, held_out in _pairs(splits):
+        if not known.survey or not held_out.survey:
+            continue
+        count, seen = survey.shared(known.survey, held_out.survey), len(held_out.survey.digests)
+        # Where few examples are possible, they repeat in every split.
+        distinct = len(set(known.survey.digests)) >= 0.9 * len(known.survey.digests)
+        if distinct and count > seen / 100:
+            notes.append(
+                f"the splits overlap: {count} of {seen} {held_out.name} examples are also in "
+                f"{known.name}"
+            )
+    return notes
+
+
+def load(
+    expressions: dict[str, str],
+    collate_fn: str,
+    evaluate: Callable[[str], Any],
+    of_files: Any,
+    seed: int,
+    workers: int,
+    align_splits: bool,
+) -> tuple[dict[str, Split], list[str]]:
+    """Returns the splits by their names, and notes for the user."""
+    notes: list[str] = []
+
+    def anew(name: str) -> Any:
+        with generators.forked(seed), of_files.restored():
+            return evaluate(expressions[name])
+
+    def opened(made: dict[str, Any], drew: bool) -> dict[str, Split]:
+        notes.clear()
+        splits = {}
+        for name, value in made.items():
+            data, own_collate = sources.unwrapped(name, value)
+            source: Any
+            if not sources.is_stream(data):
+                source = sources.Indexed(name, data, of_files)
+            elif name == "train":
+                source = sources.Stream(
+                    lambda: sources.unwrapped("train", anew("train"))[0], seed, workers, of_files
+                )
+            else:
+                with generators.forked(seed), of_files.restored():
+                    source = sources.Indexed(name, sources.held(name, data, notes), of_files)
+            splits[name] = Split(name, source, collate or own_collate)
+            splits[name].look(drew)
+        return splits
+
+    with of_files.restored():
+        before = generators.position(), of_files.position()
+        made = {name: evaluate(expression) for name, expression in expressions.items()}
+        drew = (generators.position(), of_files.position()) != before
+        collate = evaluate(collate_fn) if collate_fn else None
+    if collate_fn and not callable(collate):
+        raise Mistake(f"collate_fn is of type {type(collate).__name__}; it must be a function")
+    splits = opened(made, drew)
+    # Expressions draw one after the other, so that generated splits differ. But if each of them
+    # calls a function that splits at random, they must draw the same numbers.
+    if align_splits and drew and (overlap := _overlap(splits)) > 0:
+        aligned = opened({name: anew(name) for name in expressions}, drew)
+        if 2 * _overlap(aligned) < overlap:
+            splits = aligned
+    return splits, notes + _overlap_notes(splits)

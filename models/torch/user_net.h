@@ -1,0 +1,81 @@
+// What a user's module needs beyond a net of Starling's own (TorchNet::user). Models `python` and
+// `torchscript` have one.
+#ifndef MODELS_TORCH_USER_NET_H_
+#define MODELS_TORCH_USER_NET_H_
+
+#include <functional>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "absl/status/status.h"
+#include "core/state.h"
+#include "data/dataset.h"
+#include "models/model.h"
+#include "models/torch/user_losses.h"
+#include "torch/types.h"
+
+namespace starling {
+
+class UserNet {
+ public:
+  // The options of these names that both models have.
+  struct Options {
+    bool as_state_dict = true;
+    bool share_frozen = true;
+  };
+
+  // How a batch is handed to the module. The first pass takes the first way that works, so a module
+  // gets what PyTorch would give it, and one that relies on conversions still trains.
+  struct Way {
+    enum class Types {
+      kAsGiven,
+      kFloats,   // floating-point values get train.dtype
+      kNarrow,   // or the 16-bit type of the module's weights
+      kWidened,  // as kFloats, and all others become int64
+    };
+    Types types = Types::kWidened;
+    bool other_call = false;  // see has_other_call
+  };
+
+  UserNet(const Model::Context& context, Options options);
+  virtual ~UserNet() = default;
+
+  // Returns the ways in the order in which they are tried. `narrow` is the 16-bit type among the
+  // module's weights, if there is one.
+  std::vector<Way> Ways(std::optional<torch::ScalarType> narrow);
+
+  // Returns a tensor of a batch as the module gets it. `given_type` is that of its FieldSpec.
+  torch::Tensor Handed(const torch::Tensor& values, const std::string& given_type = "") const;
+
+  // Whether there is a second way to match a batch with the arguments of forward.
+  virtual bool has_other_call() const { return false; }
+
+  // Returns a function that undoes what passes do from now on to anything but the module's tensors.
+  virtual std::function<void()> Remember() {
+    return [] {};
+  }
+
+  // Visits the state that is neither a parameter nor a buffer.
+  virtual absl::Status VisitExtraState(StateVisitor* /*visitor*/) { return absl::OkStatus(); }
+
+  const Options options;
+  UserLosses losses;
+  Way way;
+  const Batch* batch = nullptr;  // of the current pass
+
+  // Buffers of TorchNet::module by name: parameters with requires_grad = False, and buffers that
+  // are None until a pass sets them.
+  std::set<std::string> frozen, unset;
+
+  std::vector<std::string> notes;  // for ModelTraits
+
+ private:
+  const bool has_own_types_;  // whether the data set's types mean anything to the module
+  const torch::ScalarType type_;
+  std::optional<torch::ScalarType> narrow_;
+};
+
+}  // namespace starling
+
+#endif  // MODELS_TORCH_USER_NET_H_
