@@ -20,6 +20,9 @@ starling_library(
         "//experiments/record/checkpoints:checkpoint_directory",
         "//experiments/record/checkpoints:find_weights",
         "//experiments/record/checkpoints:stored_model",
+        "//experiments/replay:recorded_run",
+        "//models:exported_types",
+        "//models:plain_module",
     ],
 )
 
@@ -136,6 +139,7 @@ starling_library(
         "//experiments/launch:memory_check",
         "//experiments/launch:options",
         "//experiments/plan/migration:upgrade",
+        "//experiments/training/rehearsal:against_pytorch",
         "//experiments/training/rehearsal:agreement",
     ],
 )

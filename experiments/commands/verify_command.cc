@@ -14,6 +14,7 @@
 #include "experiments/launch/memory_check.h"
 #include "experiments/launch/options.h"
 #include "experiments/plan/migration/upgrade.h"
+#include "experiments/training/rehearsal/against_pytorch.h"
 #include "experiments/training/rehearsal/agreement.h"
 
 namespace starling {
@@ -22,11 +23,14 @@ namespace {
 struct VerifyOptions {
   ConfigOptions config;
   MemoryOption memory;
-  bool json = false;
+  bool json = false, against_pytorch = false;
 
   void AddTo(Flags* flags) {
     config.AddTo(flags);
     memory.AddTo(flags);
+    flags->Add("against_pytorch", &against_pytorch,
+               "also train a Python model for a few steps, here and in a plain PyTorch loop, and "
+               "name the first tensor that differs");
     flags->Add("json", &json, "print JSON, errors included");
   }
 };
@@ -42,6 +46,14 @@ absl::StatusOr<Jobs> VerifiedJobs(const VerifyOptions& options, const Call& call
     if (!memory.empty()) absl::StrAppend(&job.verified, "  ", memory, "\n");
   }
   RETURN_IF_ERROR(TryModels(jobs));
+  for (Job& job : jobs.list) {
+    if (!options.against_pytorch) break;
+    const absl::StatusOr<std::string> agreed = CompareWithPytorch(*job.plan);
+    RETURN_IF_ERROR(WithContext(
+        agreed.status(), absl::StrCat(job.name.empty() ? "" : absl::StrCat("arm ", job.name, ": "),
+                                      "--against_pytorch")));
+    absl::StrAppend(&job.verified, "  ", *agreed, "\n");
+  }
   return jobs;
 }
 
@@ -78,10 +90,10 @@ absl::StatusOr<int> Verify(const VerifyOptions& options, const Call& call) {
   return 0;
 }
 
-const bool registered =
-    RegisterVerb({"verify", "verify --config=FILE [--set PATH=VALUE]... [--json]",
-                  "run the pre-flight checks without training", "the config is --config=FILE"},
-                 Verify);
+const bool registered = RegisterVerb(
+    {"verify", "verify --config=FILE [--set PATH=VALUE]... [--against_pytorch] [--json]",
+     "run the pre-flight checks without training", "the config is --config=FILE"},
+    Verify);
 
 }  // namespace
 }  // namespace starling

@@ -151,3 +151,17 @@ starling_test(
         "//third_party/protobuf",
     ],
 )
+
+starling_library(
+    name = "against_pytorch",
+    deps = [
+        "//core:state_tensors",
+        "//core:status",
+        "//core/ops",
+        "//core/random",
+        "//data:first_examples",
+        "//experiments/plan",
+        "//experiments/plan:make_plugin",
+        "//models:plain_module",
+    ],
+)
