@@ -29,7 +29,7 @@ TREE = {
     "optim/a.textproto": "workers: 8\n",
     "optim/sgd/README.md": "# Plain SGD\n",
     "optim/sgd/sgd.cc": 'STARLING_REGISTER_PLUGIN(\n    MetricSink, Sgd, SgdConfig, '
-                        'PluginFacts{"sgd"});',
+                        'Wrapped({"sgd", "what"}));',
     "optim/sgd/sgd.proto": PROTO + """
         message SgdConfig {
           optional double lr = 1 [(rules) = {default: "1e-3" min: 0 exclusive_min: true

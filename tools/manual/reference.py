@@ -8,8 +8,8 @@ from pathlib import Path
 from tools.manual.fields import Schema, prose
 from tools.manual.pages import PACKAGES, ManualError
 
-REGISTRATION = re.compile(r'^STARLING_REGISTER_PLUGIN\(\s*(\w+),\s*\w+,\s*([\w:]+),\s*'
-                          r'PluginFacts\{\s*"(\w+)"', re.MULTILINE)
+REGISTRATION = re.compile(r'^STARLING_REGISTER_PLUGIN\(\s*(\w+),\s*\w+,\s*([\w:]+),[^";]*"(\w+)"',
+                          re.MULTILINE)
 
 
 def output(starling: Path, *arguments: str) -> str:
