@@ -37,8 +37,12 @@ class Schema:
             files = descriptor_pb2.FileDescriptorSet.FromString(out.read()).file
         self._pool = descriptor_pool.DescriptorPool()
         self._comments: dict[str, str] = {}
+        self._declared: dict[str, list[tuple[Path, str]]] = {}  # (folder, full name) by name
         for file in files:
             self._pool.Add(file)
+            for message in file.message_type:
+                self._declared.setdefault(message.name, []).append(
+                    (Path(file.name).parent, f"{file.package}.{message.name}"))
             comments = {tuple(place.path): place.trailing_comments or place.leading_comments
                         for place in file.source_code_info.location}
             self._note(file.package, file.message_type, (4,), comments)
@@ -92,6 +96,12 @@ class Schema:
             path = prefix + field.name + ("[i]." if field.label == field.LABEL_REPEATED else ".")
             rows += self._rows(inner, path, (*stop, inner.full_name))
         return rows
+
+    def full_name(self, name: str, folder: Path) -> str:
+        """Returns the message that C++ code in `folder` calls `name`, in whatever package."""
+        if name not in self._declared:
+            raise ManualError(f"{folder} uses the message {name}, which no .proto file declares")
+        return max(self._declared[name], key=lambda place: place[0] == folder)[1]
 
     def table(self, name: str, prefix: str = "", stop: tuple[str, ...] = ()) -> str:
         """Returns the fields of a message by their paths for --set.

@@ -30,7 +30,7 @@ TREE = {
     "optim/sgd/README.md": "# Plain SGD\n",
     "optim/sgd/sgd.cc": 'STARLING_REGISTER_PLUGIN(\n    MetricSink, Sgd, SgdConfig, '
                         'Wrapped({"sgd", "what"}));',
-    "optim/sgd/sgd.proto": PROTO + """
+    "optim/sgd/sgd.proto": PROTO.replace("starling;", "starling.inner;") + """
         message SgdConfig {
           optional double lr = 1 [(rules) = {default: "1e-3" min: 0 exclusive_min: true
                                              help: "a |step| of <size>"}];

@@ -56,9 +56,7 @@ def registrations(root: Path) -> dict[tuple[str, str], tuple[str, Path]]:
     for path in sources(root, "*.cc"):
         for product, config, name in REGISTRATION.findall(path.read_text(encoding="utf-8")):
             kind = re.sub(r"\B([A-Z])", r"_\1", product).lower()
-            config = config.split("::")[-1]
-            message = "google.protobuf.Empty" if config == "Empty" else "starling." + config
-            found[kind, name] = (message, path.parent.relative_to(root))
+            found[kind, name] = (config.split("::")[-1], path.parent.relative_to(root))
     return found
 
 
@@ -84,7 +82,7 @@ def config(root: Path, starling: Path) -> dict[str, str]:
                 raise ManualError(f"found no STARLING_REGISTER_PLUGIN of {kind} {name}")
             message, folder = registered[kind, name]
             parts += [f"## {name}\n", f"{prose(summary)} ([details](../../{folder}))\n",
-                      schema.table(message)]
+                      schema.table(schema.full_name(message, folder))]
             links.append(f"[`{name}`](fields/{kind}.md#{name})")
         pages[f"docs/fields/{kind}.md"] = "\n".join(parts)
         index.append(f"| {kind} | {', '.join(links)} |")
