@@ -90,10 +90,10 @@ absl::StatusOr<int> Verify(const VerifyOptions& options, const Call& call) {
   return 0;
 }
 
-const bool registered = RegisterVerb(
-    {"verify", "verify --config=FILE [--set PATH=VALUE]... [--against_pytorch] [--json]",
-     "run the pre-flight checks without training", "the config is --config=FILE"},
-    Verify);
+const bool registered =
+    RegisterVerb({"verify", "verify --config=FILE [--set PATH=VALUE]... [flags]",
+                  "run the pre-flight checks without training", "the config is --config=FILE"},
+                 Verify);
 
 }  // namespace
 }  // namespace starling
