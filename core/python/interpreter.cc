@@ -316,9 +316,9 @@ absl::Status RepeatedPython::Run(uint64_t stream, const std::function<void()>& b
     const int64_t turns = turn.changes();
     const uint64_t before = PythonGenerators();
     body();
-    // Without a turn, somebody else may have drawn who has one.
-    const bool alone = draws == kUnknown || (turns % 2 == 0 && turn.changes() == turns);
-    drew = alone && PythonGenerators() != before;
+    // Without a turn, somebody else may have drawn who has one, up to the end of the second look.
+    drew = PythonGenerators() != before &&
+           (draws == kUnknown || (turns % 2 == 0 && turn.changes() == turns));
     if (draws == kUnknown && !drew) Helpers()["announce_draws"]();
   };
   if (draws == kUnknown) {

@@ -101,6 +101,7 @@ class Maker:
         if not self.copies:
             return checked(make()), None
         if template is None:
+            gc.collect()  # The frozen weights of earlier workers may still hang in a cycle.
             template = checked(make())
         if self.template() is None:
             self.template = weakref.ref(template)

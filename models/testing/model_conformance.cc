@@ -237,13 +237,13 @@ TEST_P(ModelConformance, EvaluationChangesNothing) {
     EXPECT_GT(once.targets, 0);
     EXPECT_EQ(once.targets % batch_.size, 0);  // made-up examples have equally many
     EXPECT_TRUE(std::isfinite(once.loss));
-    EXPECT_GE(once.correct, 0);
-    EXPECT_LE(once.correct, static_cast<double>(once.targets));
+    // It is no number if a user's loss does not say what is correct.
+    EXPECT_FALSE(once.correct < 0 || once.correct > static_cast<double>(once.targets));
     // Evaluation adds to the sums, and needs only parameters.
     CHECK_OK(model->Bind(arenas.x(), Buffer()));
     CHECK_OK(model->Evaluate(batch_, &sums));
     EXPECT_EQ(sums.loss, 2 * once.loss);
-    EXPECT_EQ(sums.correct, 2 * once.correct);
+    EXPECT_TRUE(std::isnan(once.correct) || sums.correct == 2 * once.correct);
     EXPECT_EQ(sums.targets, 2 * once.targets);
     EXPECT_EQ(Bits(arenas.x()), x);
     EXPECT_EQ(Bits(arenas.g()), g);

@@ -272,12 +272,12 @@ absl::Status StageNet::FirstPassOfUser(const Model::Context& context, bool has_o
         "all weights are converted to train.dtype, since in their own types ", as_it_is.message()));
   }
   if (net_.user->losses.is_unsettled() && context.read_examples) SettleLoss(context);
+  net_.user->losses.EndTrials();
   return absl::OkStatus();
 }
 
 void StageNet::SettleLoss(const Model::Context& context) {
-  // A module that cannot evaluate these batches has its loss weighted by examples.
-  CatchExceptions(title_, [&] {
+  const absl::Status settled = CatchExceptions("it cannot evaluate two and four examples", [&] {
     net_.user->losses.Settle([&](bool twice) {
       Batch batch;
       absl::Status status = context.read_examples(twice ? 4 : 2, &batch);
@@ -288,7 +288,10 @@ void StageNet::SettleLoss(const Model::Context& context) {
       if (status.ok()) status = WithoutTrace(*context.data, &batch, evaluate).status();
       if (!status.ok()) throw std::runtime_error(std::string(status.message()));
     });
-  }).IgnoreError();
+  });
+  if (settled.ok()) return;
+  net_.user->notes.push_back(
+      absl::StrCat("the loss is taken for a mean over examples, since ", settled.message()));
 }
 
 void StageNet::FindState(const std::vector<Parameter>& own) {

@@ -66,7 +66,7 @@ double UserLosses::WeightOf(const Reduction& reduction, int64_t examples) const 
   if (rule_ == Rule::kDivisor && reduction.divisor) return *reduction.divisor;
   const bool counts = reduction.count && (reduction.counts_targets || rule_ == Rule::kCount);
   if (rule_ == Rule::kSum || !counts) return static_cast<double>(examples);
-  if (reduction.is_mixed) {
+  if (reduction.is_mixed && !is_trial_) {
     LOG_FIRST_N(WARNING, 1) << "the loss adds means with different denominators; batches are "
                                "weighted by that of the first one that skips targets, so the other "
                                "terms may differ from those of one large batch";

@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <optional>
 
 #include "models/model.h"
 #include "models/torch/reductions.h"
@@ -36,6 +37,8 @@ class UserLosses {
   bool is_unsettled() const;
   void Settle(const std::function<void(bool twice)>& evaluate);
 
+  void EndTrials() { is_trial_ = false; }  // the passes ahead of the run warn of nothing
+
   bool is_own() const { return is_own_; }  // whether Of has been called
   bool is_sum() const { return rule_ == Rule::kSum; }
 
@@ -53,7 +56,7 @@ class UserLosses {
   const bool uneven_targets_, judges_logits_;
   const int parts_;  // of the global batch, each with a loss of its own
   Rule rule_ = Rule::kTargetsOrExamples;
-  bool is_own_ = false;
+  bool is_own_ = false, is_trial_ = true;
   std::optional<Reduction> last_;  // if the last loss was one number
   torch::Tensor last_value_;
 };

@@ -4,6 +4,7 @@
 #define MODELS_TORCH_USER_NET_H_
 
 #include <functional>
+#include <optional>
 #include <set>
 #include <string>
 #include <vector>

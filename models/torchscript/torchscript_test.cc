@@ -137,23 +137,29 @@ TEST(TorchscriptTest, FrozenParametersStayAsTheyAre) {
   DigestVisitor state(&model->layout());
   CHECK_OK(model->VisitState(&state));
   DigestVisitor none(&model->layout());
-  EXPECT_NE(state.digest(), none.digest()) << "what is not trained is state";
+  EXPECT_EQ(state.digest(), none.digest()) << "no worker has a copy of its own";
+  CHECK_OK(model->VisitFrozen(&state));
+  EXPECT_NE(state.digest(), none.digest());
 }
 
-TEST(TorchscriptTest, BuffersOfUnknownKindsAreNamed) {
+TEST(TorchscriptTest, BuffersOfAnyKindAreState) {
   const auto with_buffer = [](const torch::Tensor& buffer) {
     Module net = Net(kForward);
     net.register_buffer("mask", buffer);
     return net;
   };
-  const auto masked = Make(with_buffer(torch::ones({3, 3}, torch::kBool).tril())).value();
-  DigestVisitor state(&masked->layout());
-  EXPECT_TRUE(masked->VisitState(&state).ok());
-  EXPECT_EQ(ErrorOf(with_buffer(torch::ones({3}, torch::kInt16))),
-            "model \"torchscript\": buffer \"mask\" is of type Short; buffers may be "
-            "floating-point, int, long, byte or bool");
-  EXPECT_EQ(ErrorOf(with_buffer(torch::ones({2, 3}).t())),
-            "model \"torchscript\": buffer \"mask\" is not contiguous; register its contiguous()");
+  const std::pair<torch::Tensor, const char*> buffers[] = {
+      {torch::ones({3, 3}, torch::kBool).tril(), "BOOL"},
+      {torch::ones({3}, torch::kInt16), "I16"},
+      {torch::ones({3}, torch::kComplexFloat), "C64"},
+      {torch::ones({2, 3}).t(), ""}};
+  for (const auto& [buffer, type] : buffers) {
+    const auto model = Make(with_buffer(buffer)).value();
+    DigestVisitor state(&model->layout());
+    CHECK_OK(model->VisitState(&state));
+    EXPECT_EQ(state.entries().size(), 1u);
+    EXPECT_EQ(model->traits().exported_types["mask"], type);
+  }
 }
 
 TEST(TorchscriptTest, TiedParametersAreOne) {
@@ -307,10 +313,9 @@ TEST(TorchscriptTest, SaysWhatForwardMustReturn) {
   EXPECT_THAT(ErrorOf(Net(kForward), LabelledSpec({4}, 10)),
               HasSubstr("the classes (10) as one more axis; it returns [2, 3] of Float"));
   EXPECT_THAT(
-      ErrorOf(
-          Net("def forward(self, x, y): return torch.mean(self.fc2.forward(self.fc1.forward(x)))")),
-      HasSubstr("it must return a loss for each example (reduction=\"none\"), [2, ...] numbers "
-                "here; it returns [] of Float"));
+      ErrorOf(Net("def forward(self, x, y): return self.fc2.forward(self.fc1.forward(x)).sum(0)")),
+      HasSubstr("it must return the loss, or one for each example, [2, ...] numbers here; it "
+                "returns [3] of Float"));
 }
 
 TEST(TorchscriptTest, ErrorsOfTheScriptBecomeOneLine) {

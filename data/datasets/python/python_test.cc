@@ -162,12 +162,12 @@ TEST(PythonTest, ValuesHaveManyTypes) {
     }
     return text;
   };
-  EXPECT_EQ(types("(x[0].half(), True)"), "input0 F32 1 input1 I64 0 ");
+  EXPECT_EQ(types("(x[0].half(), True)"), "input0 F32 1 label I64 0 ");
   EXPECT_EQ(types("[0.5, numpy.zeros((2, 3), 'uint8')]"), "input0 F64 0 input1 I64 2 ");
   EXPECT_EQ(types("x[0]"), "input0 F32 1 ");
   EXPECT_EQ(types("Pair(1, 2.5)"), "left I64 0 right F64 0 ");
   EXPECT_EQ(types("{'labels': 1, 'ids': [1, 2], 'mask': [1, 1]}"),
-            "ids I64 1 mask I64 1 labels I64 0 ");
+            "ids I64 1 mask I64 1 label I64 0 ");
 }
 
 TEST(PythonTest, FindsTheClassesThatDataSetsTell) {
