@@ -1,0 +1,57 @@
+"""Splits, labels and streams of dataset "python", in whole runs."""
+
+import unittest
+
+from tests import starling
+from tests.modules.plain_loop import Case, Habit, config, digests, exported, flags
+
+STREAM = Habit(data="Shuffled(%d + %d)")
+
+
+class DataTest(Case):
+    def test_splits_that_each_expression_draws_do_not_overlap(self):
+        settings = ("model.config.net=nn.Linear(60, 2)", "dataset.config.train=part(0)",
+                    "dataset.config.test=part(1)", "optimizer.config.lr=20", "train.max_steps=20")
+        result, run = self.train(None, *settings)
+        self.assertNotIn("overlap", result.err)
+        self.assertLess(starling.summary(run)["eval_accuracy"], 0.75)  # the labels are noise
+        result, _ = self.train(None, *settings, "dataset.config.align_splits=false")
+        self.assertRegex(result.err, r"the splits overlap: \d+ of 20 test examples are also in")
+
+    def test_validation_examples_do_not_overlap_the_training_windows(self):
+        result, _ = self.train(None, "model.config.net=bigrams()", "dataset.config.train=windows()",
+                               "dataset.config.test=padded(4, 1)",
+                               "dataset.config.validation_share=0.1")
+        self.assertIn("examples: 173 training, 20 validation", result.err)
+        self.assertIn("sliding windows", result.err)
+
+    def test_labels_are_read_from_the_examples_if_a_partition_needs_them(self):
+        result, run = self.train(None, "dataset.config.train=list(points(5000, 1))", "workers=2",
+                                 "partition.name=dirichlet")
+        self.assertIn("5000 training, 0 validation, 13 test; 3 classes", result.err)
+        self.assertIsNotNone(starling.summary(run)["eval_accuracy"])
+
+    def test_random_data_are_the_same_on_threads_and_processes_and_after_a_resume(self):
+        habits = {"stream": STREAM, "jittered": Habit(data="Jittered() or (%d, %d)")}
+        threads, processes = (self.train(habits, "workers=2", *more)[1] for more in ([], ["--np=2"]))
+        self.assertEqual(digests(threads, habits), digests(processes, habits))
+        self.assert_resumes(habits, "workers=2")
+
+    def test_workers_share_an_endless_stream(self):
+        result, run = self.train(None, "model.config.net=Summing()", "workers=4",
+                                 "dataset.config.train=numbered()", "train.max_steps=30")
+        self.assertIn("examples: a stream for training", result.err)
+        for worker in range(4):
+            self.assertEqual(exported(run, f"--worker={worker}")["total"],
+                             sum(n for n in range(30 * 16) if n // 4 % 4 == worker))
+
+    def test_a_stream_has_epochs_and_no_other_partition(self):
+        settings = ("dataset.config.train=Shuffled(32)", "train.epochs=2", "train.max_steps=99")
+        self.assertIn("4 steps of 16 examples", self.train(None, *settings)[0].err)
+        result, _ = starling.train(config(), *flags((*settings, "partition.name=dirichlet")))
+        self.assertEqual(result.code, 2)
+        self.assertIn("the training examples are a stream", result.err)
+
+
+if __name__ == "__main__":
+    unittest.main()
