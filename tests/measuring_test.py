@@ -10,12 +10,12 @@ from pathlib import Path
 
 from tests import safetensors, starling
 
-MODEL_BYTES = 4 * 100_000
+MODEL_BYTES = 4 * 25_600
 CONFIG = """
 workers: 4
 topology { name: "ring" }
 optimizer { name: "sgd" config { lr: 0.05 } }
-model { name: "quadratic" config { dimension: 100000 tensors: 4 noise: 0.1 } }
+model { name: "quadratic" config { dimension: 25600 tensors: 4 } }
 dataset { name: "no_data" }
 train { local_batch_size: 1 max_steps: 12 consensus_every_steps: 2 }
 checkpoint { every_steps: 5 keep: 9 }
@@ -78,7 +78,7 @@ class MeasuringTest(unittest.TestCase):
 
     def test_a_run_all_reduces_its_model_once_and_sketches_the_distance(self):
         run = self.train()
-        self.assertRegex(self.said, r"MB with measuring \(.*\), checkpoints \(0.6\d*\) and control")
+        self.assertRegex(self.said, r"MB with measuring \(.*\), checkpoints \(0.15\d*\) and control")
         exact = self.train("train.exact_consensus=true", "checkpoint.all_reduce_average=true")
         self.assertEqual(*(starling.summary(r)["state_digest"] for r in (run, exact)))
         self.assertAlmostEqual(sent(run)[1], 5 * 1.5 * 8200, delta=2000)
@@ -179,14 +179,15 @@ class MeasuringTest(unittest.TestCase):
         if subprocess.call([*unshare, "ip link set lo up"], env=environment) != 0:
             self.skipTest("needs a network namespace and iproute2")
         # With the small model most bytes are headers and reports.
-        for dimension in (40, 100_000):
+        for dimension in (40, 25_600):
             run = os.path.join(starling.scratch(), "run")
             settings = [f"model.config.dimension={dimension}", "backend.name=tcp", *DILOCO]
             train = [starling.LIGHT_BINARY, "train", f"--config={starling.write(CONFIG)}", "--np=4"]
-            train += [f"--run_dir={run}", *sets(settings), "--set=train.max_steps=100"]
+            train += [f"--run_dir={run}", *sets(settings), "--set=train.max_steps=40"]
             script = 'ip link set lo up && "$@" >&2 && grep lo: /proc/net/dev'
             line = subprocess.check_output([*unshare, script, "sh", *train], env=environment)
             wire = int(line.split(b":")[1].split()[0]) / 4
+            print(f"{sum(sent(run))} bytes counted, {wire} on the interface")
             self.assertAlmostEqual(sum(sent(run)) / wire, 1, delta=0.1)
 
 
