@@ -84,7 +84,8 @@ class MeasuringTest(unittest.TestCase):
         self.assertAlmostEqual(sent(run)[1], 5 * 1.5 * 8200, delta=2000)
         self.assertAlmostEqual(sent(run)[2], ALL_REDUCE, delta=3000)
         self.assertAlmostEqual(sent(exact)[1], 5 * ALL_REDUCE, delta=3000)
-        self.assertAlmostEqual(sent(exact)[2], 3 * ALL_REDUCE, delta=3000)
+        # The checkpoint after step 10 reuses the average of that step's measurement.
+        self.assertAlmostEqual(sent(exact)[2], 2 * ALL_REDUCE, delta=3000)
         estimated, true = distances(run), distances(exact)
         self.assertEqual(estimated.pop(12), true.pop(12))
         self.assertEqual(sorted(estimated), [2, 4, 6, 8, 10])
@@ -165,7 +166,7 @@ class MeasuringTest(unittest.TestCase):
         config = starling.CONFIG + "checkpoint { keep: 0 }"
         flags = sets(["workers=32", "train.max_steps=2", "dataset.config.test_examples=1000"])
         result, run = starling.train(config, *flags)
-        self.assertIn("(8 of 32, on 256 of 1000 examples)", result.err)
+        self.assertIn("(8 of 32 workers, each on 256 of 1000 examples)", result.err)
         sampled = starling.summary(run)
         self.assertEqual(len(sampled["worker_sample"]["workers"]), len(sampled["worker_loss"]))
         whole = starling.trained_summary(config, *flags, "--set=train.evaluate_each_worker=true")
@@ -187,7 +188,6 @@ class MeasuringTest(unittest.TestCase):
             script = 'ip link set lo up && "$@" >&2 && grep lo: /proc/net/dev'
             line = subprocess.check_output([*unshare, script, "sh", *train], env=environment)
             wire = int(line.split(b":")[1].split()[0]) / 4
-            print(f"{sum(sent(run))} bytes counted, {wire} on the interface")
             self.assertAlmostEqual(sum(sent(run)) / wire, 1, delta=0.1)
 
 

@@ -14,12 +14,9 @@ namespace {
 std::string SampleText(const Evaluation& evaluation) {
   if (!evaluation.sample) return "";
   const auto [examples, of_examples, of_workers] = *evaluation.sample;
-  std::string text = " (";
-  if (static_cast<int>(evaluation.workers.size()) < of_workers) {
-    absl::StrAppend(&text, evaluation.workers.size(), " of ", of_workers, ", ");
-  }
-  if (examples == of_examples) return absl::StrCat(text, "on all examples)");
-  return absl::StrCat(text, "on ", examples, " of ", of_examples, " examples)");
+  return absl::StrCat("\n  (", evaluation.workers.size(), " of ", of_workers,
+                      evaluation.of_replicas ? " replicas" : " workers", ", each on ", examples,
+                      " of ", of_examples, " examples)");
 }
 
 }  // namespace
@@ -63,10 +60,10 @@ std::string EvaluationText(int64_t step, Split split, const Evaluation& evaluati
     absl::StrAppend(&text, evaluation.of_replicas ? "over the replicas " : "over the workers ",
                     classes ? absl::StrFormat("%.4f-%.4f", *low, *high)
                             : absl::StrFormat("%.6g-%.6g", *low, *high),
-                    SampleText(evaluation), ", ");
+                    ", ");
   }
   absl::StrAppendFormat(&text, "consensus distance %.3g", consensus_distance);
-  return text;
+  return text + SampleText(evaluation);
 }
 
 void Progress::Step(const ProgressLine& line) {

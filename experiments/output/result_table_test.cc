@@ -125,5 +125,19 @@ TEST(TargetTableTest, SaysWhoHasReachedTheTargetAndWhen) {
             "            loss 0.5            2 of 3         -           -          -\n");
 }
 
+TEST(TrafficTableTest, AddsUpWhatTheVariantsHaveCounted) {
+  VariantResult counted, older;
+  counted.name = "diloco";
+  counted.numbers = {{"bytes_sent_per_worker", 5e5},
+                     {"measurement_bytes_per_worker", 1.25e5},
+                     {"checkpoint_bytes_per_worker", 2e6},
+                     {"control_bytes_per_worker", 1e3}};
+  older.numbers = {{"bytes_sent_per_worker", 5e5}};
+  EXPECT_EQ(TrafficTable({counted, older}),
+            "MB per worker    training     measuring   checkpoints       control        total\n"
+            "diloco                0.5         0.125             2         0.001        2.626\n");
+  EXPECT_EQ(TrafficTable({older}), "");
+}
+
 }  // namespace
 }  // namespace starling

@@ -73,7 +73,8 @@ std::string NoteOnEvaluationTraffic(const MixingPlan& plan, const Layout& layout
   const int64_t validations = eval_every_steps > 0 ? (plan.steps - 1) / eval_every_steps : 0;
   const int64_t looked_at = std::min<int64_t>(validations, 10000);
   double unequal = 0;
-  for (int64_t k = 1; k <= looked_at; ++k) unequal += AreEqualAfter(plan, k * eval_every_steps) ? 0 : 1;
+  for (int64_t k = 1; k <= looked_at; ++k)
+    unequal += AreEqualAfter(plan, k * eval_every_steps) ? 0 : 1;
   if (looked_at > 0) unequal *= static_cast<double>(validations) / static_cast<double>(looked_at);
   if (!AreEqualAfter(plan, plan.steps)) ++unequal;
   const double evaluating =
