@@ -49,7 +49,7 @@ algorithm { name: "allreduce" }
 optimizer { name: "sgd" config { lr: 0.5 momentum: 0.9 } }
 model { name: "python" config { file: "%(file)s" net: "net()" } }
 dataset { name: "python" config { file: "%(file)s" train: "%(data)s" validation: "%(data)s" test: "%(data)s" } }
-train { global_batch_size: 32 max_steps: 6 dtype: F64 bucket_mb: 1e-4
+train { global_batch_size: 32 max_steps: 6 eval_every_steps: 0 dtype: F64 bucket_mb: 1e-4
         grad_clip_norm: 0.1 grad_clip_per: MEAN }
 """
 
@@ -69,7 +69,7 @@ class MeanClippingTest(unittest.TestCase):
 
     def loss(self, padded, *flags):
         config = CONFIG % {"file": self.file, "data": f"data({padded})"}
-        return starling.trained_summary(config, *flags)["test"]["loss"]
+        return starling.trained_summary(config, *flags)["eval_loss"]
 
     def test_uneven_targets_in_micro_batches(self):
         self.assertGreater(abs(self.padded - self.unclipped), 100 * TOLERANCE)
