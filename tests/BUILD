@@ -89,6 +89,8 @@ driver_test(
     data = ["//experiments/configs:quickstart.textproto"],
 )
 
+driver_test(name = "memory_check_test", size = "small")
+
 driver_test(name = "verify_test", size = "small")
 
 driver_test(

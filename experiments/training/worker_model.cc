@@ -1,5 +1,7 @@
 #include "experiments/training/worker_model.h"
 
+#include <malloc.h>
+
 #include <utility>
 #include <vector>
 
@@ -43,6 +45,12 @@ absl::Status JoinPipeline(const Plan& plan, Collectives* all, int64_t first_step
   return absl::OkStatus();
 }
 
+// Returns freed heap memory to the system. A model is built from many tensors, whose memory would
+// otherwise stay resident for the whole run.
+void TrimHeap(const Communicator& comm, int64_t parameters) {
+  if (comm.place() != Place::kVirtual && parameters >= (1 << 18)) malloc_trim(0);
+}
+
 }  // namespace
 
 Engine::Parts WorkerModel::TakeEngineParts(const MixingPlan& plan) {
@@ -76,8 +84,9 @@ absl::StatusOr<WorkerModel> MakeWorkerModel(const Plan& plan, Collectives* all, 
   model.clipping = MeanClippingOf(plan.config.train());
   ASSIGN_OR_RETURN(parts, MakeWorkerParts(plan, comm));
   if (StagesOf(plan.config) > 1) RETURN_IF_ERROR(JoinPipeline(plan, all, first_step, &model));
-  ASSIGN_OR_RETURN(model.x, comm->Allocate(parts.model->layout().size, plan.dtype));
-  ASSIGN_OR_RETURN(model.g, comm->Allocate(parts.model->layout().size, plan.dtype));
+  const int64_t size = parts.model->layout().size;
+  TrimHeap(*comm, size);
+  ASSIGN_OR_RETURN(model.x, comm->Allocate(size, plan.dtype));
   // All workers start from the same values, because all draw them from the stream of worker 0.
   const uint64_t stream =
       StreamKey(plan.config.seed(), Purpose::kInitialization, /*worker=*/0, /*step=*/0);
@@ -92,6 +101,10 @@ absl::StatusOr<WorkerModel> MakeWorkerModel(const Plan& plan, Collectives* all, 
     RETURN_IF_ERROR(
         LoadStartingWeights(train.init_from(), parts.evaluated(), model.whole_x).status());
   }
+  // The model lets go of its own parameters before the gradient takes memory.
+  RETURN_IF_ERROR(parts.model->Bind(model.x, /*g=*/{}));
+  TrimHeap(*comm, size);
+  ASSIGN_OR_RETURN(model.g, comm->Allocate(size, plan.dtype));
   RETURN_IF_ERROR(parts.model->Bind(model.x, model.g));
   return model;
 }

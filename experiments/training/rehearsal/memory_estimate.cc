@@ -116,8 +116,18 @@ absl::StatusOr<MemoryEstimate> EstimateMemory(const Plan& plan) {
   estimate.copies = static_cast<double>(bytes) /
                     static_cast<double>(fewer.config.workers() * small.size * SizeOf(plan.dtype));
   if (plan.config.train().micro_batches() > 1) ++estimate.copies;  // their sum
+  double model_bytes = ModelBytes(plan);
+  if (plan.facts.deals_units && plan.config.workers() > 1) {
+    // Beside its subnetwork a worker has the whole model: the starting values, the algorithm's
+    // copy, and the average with which it is evaluated.
+    constexpr double kWholeCopies = 3;
+    ASSIGN_OR_RETURN(const WorkerParts parts, MakeWorkerParts(plan));
+    const auto whole = static_cast<double>(parts.whole->layout().size * SizeOf(plan.dtype));
+    estimate.copies = kWholeCopies + estimate.copies * model_bytes / whole;
+    model_bytes = whole;
+  }
   estimate.bytes_per_worker =
-      estimate.copies * ModelBytes(plan) * ReplicasOf(plan.config) / plan.config.workers();
+      estimate.copies * model_bytes * ReplicasOf(plan.config) / plan.config.workers();
   return estimate;
 }
 
