@@ -94,7 +94,9 @@ void ExpectEachTensorAsAlone(const std::string& algorithm, const std::string& op
     const std::string both = absl::StrCat("lr: ", lr, " weight_decay: ", decay);
     std::string config = absl::StrCat(both, " decay_all: ", all ? "true" : "false");
     if (optimizer == "muon") {
-      config = absl::StrCat(both, " rest { name: \"adamw\" config { ", config, " } }");
+      config = absl::StrCat(
+          both, " rest { name: \"adamw\" config { [type.googleapis.com/starling.AdamWConfig] { ",
+          config, " } } }");
     }
     return Train(algorithm, optimizer, config, groups, workers).value();
   };

@@ -76,6 +76,7 @@ starling_library(
         ":flags",
         ":jobs",
         "//comm:backend_facts",
+        "//core:status",
         "//core/memory:limits",
         "//experiments/plan/compatibility",
         "//experiments/training/rehearsal:memory_estimate",

@@ -11,6 +11,7 @@
 #include "absl/strings/str_format.h"
 #include "comm/backend_facts.h"
 #include "core/memory/limits.h"
+#include "core/status.h"
 #include "experiments/plan/compatibility/features.h"
 #include "experiments/training/rehearsal/memory_estimate.h"
 
@@ -19,6 +20,19 @@ namespace {
 
 // Below this, one copy of the model for every worker is lost in the program's own memory.
 constexpr double kTinyBytes = 10e6;
+
+// Returns what a process holds besides its workers' vectors. Frozen weights lie in it once, while
+// it has a model.
+absl::StatusOr<ProcessMemory> MemoryBesideVectors(const Plan& plan) {
+  WorkerParts parts;
+  if (2 * static_cast<double>(plan.frozen_parameters) >= kTinyBytes) {
+    ASSIGN_OR_RETURN(parts, MakeWorkerParts(plan));
+  }
+  malloc_trim(0);  // Planning has made models and freed them.
+  ProcessMemory memory = MemoryOfProcess();
+  if (parts.model != nullptr) memory.own_bytes -= parts.model->layout().size * SizeOf(plan.dtype);
+  return memory;
+}
 
 }  // namespace
 
@@ -35,7 +49,9 @@ absl::StatusOr<std::string> CheckMemory(const Job& job, const MemoryOption& opti
                                         int processes_here) {
   const Plan& plan = *job.plan;
   const RunSetup setup(plan.config, plan.facts);
-  if (setup.time_only || ModelBytes(plan) * ReplicasOf(plan.config) < kTinyBytes) return "";
+  const double at_least =
+      ModelBytes(plan) * ReplicasOf(plan.config) + 2 * static_cast<double>(plan.frozen_parameters);
+  if (setup.time_only || at_least < kTinyBytes) return "";
   const auto estimate = EstimateMemory(plan);
   if (!estimate.ok()) {  // A plug-in may reject the small model, which says nothing about the run.
     return absl::StrCat("memory was not estimated: ", estimate.status().message());
@@ -45,8 +61,7 @@ absl::StatusOr<std::string> CheckMemory(const Job& job, const MemoryOption& opti
                       MemoryText(estimate->bytes_per_worker), estimate->copies);
   if (setup.backend.on_gpu) return absl::StrCat("GPU memory without activations: ", each);
 
-  malloc_trim(0);  // Planning has made models and freed them.
-  const ProcessMemory now = MemoryOfProcess();
+  ASSIGN_OR_RETURN(const ProcessMemory now, MemoryBesideVectors(plan));
   const int processes = setup.backend.needs_launcher ? std::max(processes_here, 1) : 1;
   const int workers = setup.backend.needs_launcher ? processes : plan.config.workers();
   const double vectors = estimate->bytes_per_worker * workers;
