@@ -118,9 +118,9 @@ absl::StatusOr<MemoryEstimate> EstimateMemory(const Plan& plan) {
   if (plan.config.train().micro_batches() > 1) ++estimate.copies;  // their sum
   double model_bytes = ModelBytes(plan);
   if (plan.facts.deals_units && plan.config.workers() > 1) {
-    // Beside its subnetwork a worker has the whole model: the starting values, the algorithm's
-    // copy, and the average with which it is evaluated.
-    constexpr double kWholeCopies = 3;
+    // Beside its subnetwork a worker has the whole model: its own tensors, the starting values, the
+    // algorithm's copy, and the average with which it is evaluated.
+    constexpr double kWholeCopies = 4;
     ASSIGN_OR_RETURN(const WorkerParts parts, MakeWorkerParts(plan));
     const auto whole = static_cast<double>(parts.whole->layout().size * SizeOf(plan.dtype));
     estimate.copies = kWholeCopies + estimate.copies * model_bytes / whole;

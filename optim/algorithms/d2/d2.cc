@@ -52,6 +52,7 @@ class D2 final : public AlgorithmBase {
     facts.needs_static = true;
     facts.takes_membership = true;
     facts.own_local_rule = true;
+    facts.takes_param_groups = true;  // The optimizer applies every learning rate.
     facts.variants = D2Config::descriptor()->FindFieldByNumber(D2Config::kOrderFieldNumber);
     return facts;
   }

@@ -122,7 +122,8 @@ TEST(FieldsTest, PluginsAddedSinceTheLastReleaseYield) {
   for (const std::string& kind : PluginTable::Global().Kinds()) {
     for (const PluginInfo* info : PluginTable::Global().List(kind)) {
       const Descriptor& type = *info->default_config->GetDescriptor();
-      if (release.count(NameOf(type)) > 0) continue;
+      // The lists of a release do not tell plug-ins without a config apart.
+      if (release.count(NameOf(type)) > 0 || type.field_count() == 0) continue;
       EXPECT_TRUE(info->facts.yields) << info->facts.name << " needs Yielding() around its facts";
       EXPECT_EQ(type.file()->package(), "starling.built_in") << type.name();
     }
