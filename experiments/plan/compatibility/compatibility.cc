@@ -150,11 +150,13 @@ constexpr Conflict kConflicts[] = {
                      : "keeps state that belongs to each worker's own parameters",
                  ": it must be false");
      }},
+    // An algorithm that solves for layers drops clipping, with a note.
     {F::kClipMean, F::kNoMeanGradient,
      [](S s) {
        return Of("train.grad_clip_per", " is MEAN; ", TheAlgorithm(s),
                  " forms no mean gradient: use GLOBAL, which clips each worker's own gradient");
-     }},
+     },
+     F::kSolvesLayers},
     {F::kSyncSeconds, F::kLockstepOnly,
      [](S s) {
        return Of("train.sync_seconds", " is ", s.config.train().sync_seconds(), "; ",
