@@ -78,7 +78,8 @@ absl::StatusOr<std::string> CheckMemory(const Job& job, const MemoryOption& opti
     excess = absl::StrCat("ulimit -v leaves a process ",
                           MemoryText(static_cast<double>(*space - now.address_space)));
   }
-  if (excess.empty() || option.Skips()) {
+  // A machine without the data only checks a run that is meant for another one.
+  if (excess.empty() || option.Skips() || !plan.dataset->Available().ok()) {
     return absl::StrCat("memory without activations: about ", need, ", ", each,
                         excess.empty() ? "" : ", but ", excess);
   }
