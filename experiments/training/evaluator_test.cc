@@ -88,6 +88,11 @@ class Numbers final : public Dataset, public Translations {
     out->size = static_cast<int64_t>(examples.size());
     const auto ids = ReserveField(out, 0, out->size, {}, DType::kI64).as<int64_t>();
     std::copy(examples.begin(), examples.end(), ids.begin());
+    if (hidden_bytes > 0) {
+      out->fields.resize(2);
+      out->fields[1] = {{out->size, hidden_bytes},
+                        Arena(out->size * hidden_bytes, DType::kByte, Place::kVirtual)};
+    }
     return absl::OkStatus();
   }
   absl::Span<const int32_t> labels(Split) const override { return {}; }
@@ -96,6 +101,8 @@ class Numbers final : public Dataset, public Translations {
     return references_[example];
   }
   std::string Text(absl::Span<const int64_t> tokens) const override { return Sentence(tokens[0]); }
+
+  int64_t hidden_bytes = 0;  // of each example, which the spec does not tell of
 
  private:
   const bool translates_;
@@ -429,6 +436,21 @@ TEST(EvaluatorTest, TokensHaveAPerplexityAndSmallBatches) {
     return absl::OkStatus();
   });
   EXPECT_TRUE(status.ok()) << status;
+}
+
+TEST(EvaluatorTest, BatchesThatTurnOutLargeAreSplit) {
+  Numbers dataset(0);
+  dataset.hidden_bytes = EvaluationBatches::kMostBytes / 10 - 100;
+  EvaluatorOptions options;
+  options.batches.size = std::nullopt;
+  OnEveryWorker([&](Communicator* comm) -> absl::Status {
+    Linear model(/*translates=*/false);
+    Evaluating own(comm, &dataset, &model, options);
+    ASSIGN_OR_RETURN(const auto evaluation, own.evaluator.Evaluate(Split::kTest));
+    EXPECT_NEAR(evaluation.value().loss, LinearLoss(Average(0), Average(1)), 1e-9);
+    EXPECT_EQ(model.largest_batch, 10);
+    return absl::OkStatus();
+  });
 }
 
 TEST(EvaluatorTest, ASplitWithoutTargetsHasNoEvaluation) {

@@ -64,3 +64,18 @@ starling_library(
         "//core/device:host_state",
     ],
 )
+
+starling_test(
+    name = "memory_test",
+    deps = [
+        "//comm:backend",
+        "//core:buffer",
+        "//core:registry",
+        "//core:status",
+        "//experiments:smallest_run",
+        "//experiments/training:trainer",
+        "//experiments/training:try_training",
+        "//optim:algorithm_base",
+        "//third_party/protobuf",
+    ],
+)
