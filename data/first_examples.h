@@ -10,9 +10,9 @@
 
 namespace starling {
 
-// Returns a function that reads two training examples in turn until there are `count`, so that a
-// batch of four is that of two, twice. It is empty if the examples are not on this machine.
-// `dataset` must outlive it.
+// Returns a function that reads `count` examples from all over the training split, since data are
+// often sorted by class. A batch of four is that of two, twice, which tells a sum from a mean. The
+// function is empty if the examples are not on this machine. `dataset` must outlive it.
 std::function<absl::Status(int64_t count, Batch* batch)> FirstExamplesOf(const Dataset& dataset);
 
 }  // namespace starling

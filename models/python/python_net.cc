@@ -3,6 +3,7 @@
 #include <pybind11/stl.h>
 
 #include <algorithm>
+#include <map>
 #include <memory>
 #include <optional>
 #include <stdexcept>
@@ -70,7 +71,8 @@ class PythonUser final : public UserNet {
   std::vector<KeptPython> layers_;  // lists of modules, if the net is a torch.nn.Sequential
   std::vector<Runner> runners_;     // one per layer, or one for the net
   std::shared_ptr<PythonTensors> tensors_;
-  std::vector<torch::Tensor> shown_;  // of the extra state; a visitor may keep references
+  // The tensors of the extra state. A visitor may keep references beyond the next visit.
+  std::map<std::string, torch::Tensor> shown_;
 };
 
 PythonUser::PythonUser(const PythonModelConfig& config, const Model::Context& context)
@@ -276,7 +278,6 @@ absl::Status PythonUser::VisitExtraState(StateVisitor* visitor) {
   if (extra_ == nullptr) return absl::OkStatus();
   absl::Status visited;
   RETURN_IF_ERROR(RunPython(std::nullopt, [&] {
-    shown_.clear();
     for (const py::handle part : extra_->attr("get")()) {
       const py::object key = part[py::int_(0)], value = part[py::int_(1)];
       const auto name = key.cast<std::string>();
@@ -287,10 +288,14 @@ absl::Status PythonUser::VisitExtraState(StateVisitor* visitor) {
         if (bytes != before) extra_->attr("put")(key, py::bytes(bytes));
         continue;
       }
-      const torch::Tensor tensor = shown_.emplace_back(FromPython(value, name));
-      const torch::Tensor before = tensor.clone();
+      const torch::Tensor before = FromPython(value, name);
+      torch::Tensor& tensor = shown_[name];
+      if (!tensor.defined() || !tensor.is_same_size(before) || tensor.dtype() != before.dtype()) {
+        tensor = torch::empty_like(before);
+      }
+      tensor.copy_(before);
       visited.Update(visitor->VisitTensor(name, tensor.sizes().vec(), BufferOf(tensor)));
-      if (!tensor.equal(before)) extra_->attr("put")(key, value);
+      if (!tensor.equal(before)) extra_->attr("put")(key, ToPython(tensor));
     }
   }));
   return visited;

@@ -153,6 +153,11 @@ int64_t FrozenWeights::elements() const {
 
 void FrozenWeights::CheckUnchanged() {
   for (Entry& entry : entries_) {
+    if (entry.tensor.requires_grad()) {
+      throw std::invalid_argument(
+          absl::StrCat("forward unfreezes \"", entry.name,
+                       "\"; let it require a gradient from the start, and detach it until then"));
+    }
     const uint64_t before = std::exchange(entry.mark, MarkOf(entry.tensor));
     if (!is_marked_ || entry.mark == before) continue;
     throw std::invalid_argument(

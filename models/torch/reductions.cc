@@ -70,6 +70,34 @@ std::optional<Reductions::Origin> Reductions::OfClassLoss(OpWatch::Values inputs
   return Origin{{}, {{count, /*counts_targets=*/true, places}}, {}, {}};
 }
 
+// Returns the mean that a division by mask.sum() or mask.mean() makes.
+std::optional<Reductions::Origin> Reductions::Over(const Origin& denominator) {
+  std::function<double()> count = [sum = denominator.sum] { return sum.item<double>(); };
+  if (!denominator.means.empty()) {
+    if (denominator.means.size() > 1 || denominator.means[0].counts_targets) return std::nullopt;
+    count = [mean = denominator.value, elements = denominator.means[0].count] {
+      return mean.item<double>() * elements();
+    };
+  }
+  return Origin{{}, {{count, /*counts_targets=*/true}}, {}, {}};
+}
+
+// For (losses * mask / mask.sum()).sum().
+void Reductions::FollowNormalized(absl::string_view name, OpWatch::Values inputs,
+                                  const torch::Tensor& output) {
+  std::optional<Origin> origin;
+  const Origin* const divisor = name == "div" ? Find(inputs[1]) : nullptr;
+  if (divisor != nullptr) origin = Over(*divisor);
+  for (const c10::IValue& input : inputs) {
+    if (origin || !input.isTensor() || !IsOneOf(name, {"mul", "neg", "to"})) continue;
+    const auto found = normalized_.find(input.toTensor().unsafeGetTensorImpl());
+    if (found != normalized_.end()) origin = found->second;
+  }
+  if (!origin) return;
+  origin->value = output;
+  normalized_[output.unsafeGetTensorImpl()] = *std::move(origin);
+}
+
 std::optional<Reductions::Origin> Reductions::OfArithmetic(absl::string_view name,
                                                            OpWatch::Values inputs,
                                                            const torch::Tensor& output) const {
@@ -78,11 +106,12 @@ std::optional<Reductions::Origin> Reductions::OfArithmetic(absl::string_view nam
   if (first == nullptr && second == nullptr) return std::nullopt;
   Origin result = first != nullptr ? *first : *second;
   const bool divides = IsOneOf(name, {"div", "divide", "true_divide"});
+  if (divides && second != nullptr &&
+      (first == nullptr || (first->means.empty() == second->means.empty() &&
+                            (first->means.empty() || !first->means[0].counts_targets)))) {
+    if (std::optional<Origin> mean = Over(*second)) return mean;
+  }
   if (first != nullptr && second != nullptr) {
-    if (divides && first->means.empty() && second->means.empty()) {
-      const auto count = [sum = second->sum] { return sum.item<double>(); };
-      return Origin{{}, {{count, /*counts_targets=*/true}}, {}, {}};
-    }
     if (!IsOneOf(name, {"add", "sub"})) return result;
     if (first->means.empty() && !second->means.empty()) result.divisor = second->divisor;
     result.means.insert(result.means.end(), second->means.begin(), second->means.end());
@@ -113,7 +142,13 @@ void Reductions::Follow(absl::string_view name, OpWatch::Values inputs, OpWatch:
   if (IsOneOf(name, {"cross_entropy_loss", "nll_loss_nd", "nll_loss", "nll_loss2d"})) {
     origin = OfClassLoss(inputs, output);
   } else if (output.is_nested() || output.numel() != 1) {
-    return;
+    return FollowNormalized(name, inputs, output);
+  } else if (const auto normalized = normalized_.find(input.unsafeGetTensorImpl());
+             normalized != normalized_.end() && (name == "sum" || name == "mean")) {
+    origin = normalized->second;
+  } else if (name == "nanmean") {
+    const auto count = [input] { return input.isnan().logical_not().sum().item<double>(); };
+    origin = Origin{{}, {{count, /*counts_targets=*/true}}, {}, {}};
   } else if (absl::EndsWith(name, "_loss") || absl::StartsWith(name, "binary_cross_entropy") ||
              name == "kl_div") {
     int64_t reduction = at::Reduction::None;  // the last integer among the inputs

@@ -54,10 +54,14 @@ class Reductions {
   std::optional<Origin> OfClassLoss(OpWatch::Values inputs, const torch::Tensor& output);
   std::optional<Origin> OfArithmetic(absl::string_view name, OpWatch::Values inputs,
                                      const torch::Tensor& output) const;
+  void FollowNormalized(absl::string_view name, OpWatch::Values inputs,
+                        const torch::Tensor& output);
+  static std::optional<Origin> Over(const Origin& denominator);
   const Origin* Find(const c10::IValue& value) const;
 
-  std::map<const void*, Origin> origins_;  // of tensors with one element
-  std::vector<double> items_;              // sums that Python has taken as numbers
+  std::map<const void*, Origin> origins_;     // of tensors with one element
+  std::map<const void*, Origin> normalized_;  // of larger ones that were divided by a count
+  std::vector<double> items_;                 // sums that Python has taken as numbers
   std::vector<std::pair<torch::Tensor, int64_t>> unreduced_;  // targets and their ignore_index
 };
 

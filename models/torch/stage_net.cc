@@ -253,7 +253,9 @@ absl::Status StageNet::FirstPassInAnyWay(const Model::Context& context, Uses* us
       net_.user->way = way;
       const absl::Status status =
           FirstPass(*context.data, context.read_examples ? &batch : nullptr, uses);
-      if (status.ok()) return status;
+      // A buffer that gets its shape in the pass may get that of the batch.
+      if (status.ok() && (findings_.reshaped.empty() || size == sizes.back())) return status;
+      if (status.ok()) break;
       // The last conversion leaves the mistake that is not one of types.
       if (!way.other_call) error = status;
     }

@@ -33,7 +33,8 @@ class DataTest(Case):
 
     def test_random_data_are_the_same_on_threads_and_processes_and_after_a_resume(self):
         habits = {"stream": STREAM, "jittered": Habit(data="Jittered() or (%d, %d)")}
-        threads, processes = (self.train(habits, "workers=2", *more)[1] for more in ([], ["--np=2"]))
+        threads = self.train(habits, "workers=2")[1]
+        processes = self.train(habits, "--np=2")[1]
         self.assertEqual(digests(threads, habits), digests(processes, habits))
         self.assert_resumes(habits, "workers=2")
 

@@ -60,6 +60,16 @@ def masked_mean(net, tokens, labels):
     return (net(tokens).square().sum(2) * mask).sum() / mask.sum().clamp(min=1)
 
 
+def normalized(net, tokens, labels):
+    weights = (labels >= 0) / (labels >= 0).sum()
+    return (net(tokens).square().sum(2) * weights).sum()
+
+
+def ratio_of_means(net, tokens, labels):
+    mask = (labels >= 0).float()
+    return (net(tokens).square().sum(2) * mask).mean() / mask.mean()
+
+
 def over_counted_tokens(net, tokens, labels):
     return shifted(net, tokens, labels, reduction="sum") / (labels[:, 1:] >= 0).sum().item()
 
@@ -202,6 +212,19 @@ class Centering(nn.Linear):
             self.mean = x.mean(0) if self.mean is None else 0.5 * (self.mean + x.mean(0))
         return super().forward((x - (0 if self.mean is None else self.mean))
                                * self.ones[:len(x), None])
+
+
+class Carrying(nn.Linear):
+    """Carries a state for each place in the batch from step to step."""
+
+    def __init__(self):
+        super().__init__(5, 3)
+        self.register_buffer("last", None)
+
+    def forward(self, x):
+        if self.training:
+            self.last = torch.ones_like(x) if self.last is None else self.last / 2
+        return super().forward(x * self.last.mean())
 
 
 class Scheduled(nn.Linear):
@@ -408,8 +431,9 @@ def composed_batch(seed, examples):
 
 
 def composed_collate(seed):
-    collated = choices(seed)["form"] == "collated"
-    return (lambda rows: composed_batch(seed, rows)) if collated else torch.utils.data.default_collate
+    if choices(seed)["form"] == "collated":
+        return lambda rows: composed_batch(seed, rows)
+    return torch.utils.data.default_collate
 
 
 class Again(IterableDataset):

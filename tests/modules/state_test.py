@@ -26,7 +26,8 @@ class StateTest(Case):
         self.assertEqual(digests(first, habits), digests(second, habits))
 
     def test_16_bit_weights_keep_their_type_and_have_float32_masters(self):
-        habit = Habit("mlp().bfloat16()", plain="cross_entropy(lambda x: net(x.bfloat16()), *batch)")
+        habit = Habit("mlp().bfloat16()",
+                      plain="cross_entropy(lambda x: net(x.bfloat16()), *batch)")
         run = self.train({"a": habit})[1] + "/a"
         torch.testing.assert_close(exported(run), habit.trained()[0], rtol=0.02, atol=0.01)
 

@@ -39,7 +39,8 @@ class Survey:
                 if isinstance(array, numpy.ndarray) and array.dtype.kind == "i":
                     self.lacks_targets = self.lacks_targets or bool((array == NO_TARGET).any())
             labels.append(label_of(example))
-        self.labels = labels if self.is_complete and None not in labels else []
+        classes = [label for label in labels if label is not None]
+        self.labels = classes if len(classes) == source.size else []
 
 
 def label_of(example: Any) -> int | None:
