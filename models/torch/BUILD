@@ -274,12 +274,21 @@ starling_library(
 )
 
 starling_library(
+    name = "output_layers",
+    tags = ["torch"],
+    deps = ["//third_party/torch"],
+)
+
+starling_test(name = "output_layers_test", tags = ["torch"], deps = [":output_layers"])
+
+starling_library(
     name = "stage_net",
     tags = ["torch"],
     deps = [
         ":autocast",
         ":exceptions",
         ":gradient_watch",
+        ":output_layers",
         ":pass_trace",
         ":tensors",
         ":torch_net",

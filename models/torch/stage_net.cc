@@ -11,6 +11,7 @@
 #include "core/status.h"
 #include "models/torch/exceptions.h"
 #include "models/torch/gradient_watch.h"
+#include "models/torch/output_layers.h"
 #include "models/torch/tensors.h"
 #include "models/torch/user_net.h"
 
@@ -183,6 +184,9 @@ StageNet::Uses StageNet::TrainOnce(std::vector<torch::Tensor> fields, PassTrace*
       }
       const torch::Tensor output = Train(fields, /*stream=*/0).losses;
       if (!is_last()) output_ = PassedOf(output);
+      if (is_last() && net_.start == TorchNet::Start::kAsBuilt) {
+        is_output_ = FindOutputLayers(output, parameters);
+      }
       (is_last() ? output.mean() : output.sum()).backward();
       x = output.detach();
       if (is_last()) break;
@@ -359,6 +363,8 @@ absl::StatusOr<std::vector<StageNet::Parameter>> StageNet::FindParameters(
     if (parameters[i].value().is_complex()) info.shape.push_back(2);  // as PyTorch's optimizers do
     if (net_.transposed_elsewhere) info.transposed_elsewhere = net_.transposed_elsewhere(info.name);
     if (users[i].size() > 1) info.stages = users[i];
+    // Stages that share a tensor must update it alike, and only the last one sees the loss.
+    if (is_output_) info.is_output = (*is_output_)[i] && info.stages.empty();
     info.number = static_cast<int>(std::lower_bound(names_.begin(), names_.end(), info.name) -
                                    names_.begin());
     const auto units = net_.units.find(info.name);

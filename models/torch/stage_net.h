@@ -147,6 +147,7 @@ class StageNet {
   Passed input_, output_;
   std::vector<std::string> given_types_;  // of the fields
   PassFindings findings_;
+  std::optional<std::vector<bool>> is_output_;  // by parameter; only for a user's net
 };
 
 }  // namespace starling
