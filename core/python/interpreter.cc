@@ -29,6 +29,10 @@ import contextlib, importlib, importlib.util, os, sys
 
 folders = []  # of the files that Evaluate was given
 
+# Children must be forked: only then are the signals that a run blocks unblocked for them.
+import subprocess
+subprocess._USE_VFORK = subprocess._USE_POSIX_SPAWN = False
+
 def place(path):
     """Returns the path of a user's source file relative to its folder; None for other files."""
     if "-packages" + os.sep in path or path.startswith(os.path.dirname(os.__file__) + os.sep):
