@@ -91,6 +91,8 @@ driver_test(
 
 driver_test(name = "memory_check_test", size = "small")
 
+driver_test(name = "users_python_test", size = "small")
+
 driver_test(name = "verify_test", size = "small")
 
 driver_test(

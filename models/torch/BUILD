@@ -279,7 +279,11 @@ starling_library(
     deps = ["//third_party/torch"],
 )
 
-starling_test(name = "output_layers_test", tags = ["torch"], deps = [":output_layers"])
+starling_test(
+    name = "output_layers_test",
+    tags = ["torch"],
+    deps = [":output_layers", "//third_party/torch"],
+)
 
 starling_library(
     name = "stage_net",
