@@ -100,7 +100,13 @@ class Plain:
         padded = labels is not None and labels.dtype == torch.int64 and bool((labels < 0).any())
         return loss[loss != 0].mean() if padded and loss.numel() > 1 else loss.mean()
 
-    def _find_way(self, batch: Any, as_given: bool) -> None:
+    def _pass(self, batch: Any, convert: Callable[[Any], Any], other: bool) -> float:
+        self.net.zero_grad(set_to_none=True)
+        loss = self._loss(batch, convert, other)
+        loss.backward()
+        return float(loss.detach())
+
+    def _first_pass(self, batch: Any, as_given: bool) -> float:
         """Takes the first of the conversions of UserNet::Way with which a pass works."""
         conversions: list[Callable[[Any], Any]] = [
             self._floats,
@@ -117,29 +123,25 @@ class Plain:
                 undo = attributes.remember(self.net, self.caller.function)
                 buffers = [(buffer, buffer.clone()) for buffer in self.net.buffers()]
                 try:
-                    self.net.zero_grad(set_to_none=True)
-                    self.first_loss = self._loss(batch, convert, other)
-                    self.first_loss.backward()
+                    loss = self._pass(batch, convert, other)
                     self.way = convert, other
-                    return
                 except Exception as error:
                     errors.append(error)
-                    undo()
-                    for buffer, values in buffers:
-                        buffer.data = values
+                # To find out that forward computes the loss has taken a second call of it.
+                if self.way and not (self.caller.function is None and self.caller.gives_loss):
+                    return loss
+                undo()
+                for buffer, values in buffers:
+                    buffer.data = values
+                if self.way:
+                    return self._pass(batch, *self.way)
         raise errors[len(conversions) - 1]
 
     def backward(self, batch: Any, stream: int, as_given: bool) -> float:
         self.net.train()
         self.stream = stream
         with self.of_files.restored():
-            if self.way is None:
-                self._find_way(batch, as_given)
-                return float(self.first_loss.detach())
-            self.net.zero_grad(set_to_none=True)
-            loss = self._loss(batch, *self.way)
-            loss.backward()
-        return float(loss.detach())
+            return self._pass(batch, *self.way) if self.way else self._first_pass(batch, as_given)
 
     def descend(self, lr: float) -> None:
         torch.optim.SGD([p for p in self.net.parameters() if p.requires_grad], lr=lr).step()

@@ -131,9 +131,9 @@ def pad_batch(examples):
 class Causal(nn.Module):
     """Returns its loss in a dictionary, as the models of Hugging Face do."""
 
-    def __init__(self):
+    def __init__(self, dropout=0.0):
         super().__init__()
-        self.body = bigrams()
+        self.body = nn.Sequential(*bigrams(), nn.Dropout(dropout))
 
     def forward(self, input_ids, labels=None, **options):
         loss = None if labels is None else shifted(self.body, input_ids, labels)

@@ -103,6 +103,7 @@ class HabitsTest(Case):
         del habits["lazy"]
         habits["dropout"] = Habit("nn.Sequential(nn.Dropout(), *mlp(), nn.Dropout(0.2))")
         habits["late_dropout"] = Habit("Growing(F.dropout)")
+        habits["own_loss"] = Habit("Causal(0.2)", "sentences(%d, %d)", collate="pad_batch")
         habits["quantized"] = Habit("quantized()")
         habits["bfloat16"] = Habit("mlp().bfloat16()")
         result = self.verify(habits)
