@@ -48,7 +48,8 @@ workers: 4  seed: 3
 algorithm { name: "allreduce" }
 optimizer { name: "sgd" config { lr: 0.5 momentum: 0.9 } }
 model { name: "python" config { file: "%(file)s" net: "net()" } }
-dataset { name: "python" config { file: "%(file)s" train: "%(data)s" validation: "%(data)s" test: "%(data)s" } }
+dataset { name: "python" config { file: "%(file)s" train: "%(data)s"
+                                  validation: "%(data)s" test: "%(data)s" } }
 train { global_batch_size: 32 max_steps: 6 eval_every_steps: 0 dtype: F64 bucket_mb: 1e-4
         grad_clip_norm: 0.1 grad_clip_per: MEAN }
 """
