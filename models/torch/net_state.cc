@@ -60,7 +60,7 @@ std::string ExportedType(torch::ScalarType type) {
   return "";
 }
 
-void NetState::Add(std::string name, torch::Tensor tensor, const torch::Tensor& settled) {
+void NetState::Add(std::string name, const torch::Tensor& tensor, const torch::Tensor& settled) {
   const torch::Tensor& later = settled.defined() ? settled : tensor;
   entries_.push_back({std::move(name), tensor, tensor.sizes().vec(), later.sizes().vec(),
                       later.scalar_type(), torch::Tensor()});

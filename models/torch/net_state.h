@@ -22,7 +22,7 @@ class NetState {
  public:
   // `settled` has the shape and type that the first training pass gives the tensor, if these differ
   // from what it starts with, as for the observers of quantization-aware training.
-  void Add(std::string name, torch::Tensor tensor, const torch::Tensor& settled = {});
+  void Add(std::string name, const torch::Tensor& tensor, const torch::Tensor& settled = {});
 
   // 16-bit tensors are shown as float32, in which workers average them.
   absl::Status Visit(StateVisitor* visitor, Place place);
