@@ -26,7 +26,9 @@ class PluginsTest(unittest.TestCase):
                    and label != "//comm/backends/nccl"]  # in programs with CUDA only
         self.assertGreater(len(plugins), 30)
         for label in plugins:
-            self.assertIn(re.split("[/:]", label)[-1], listed, label)
+            name = re.split("[/:]", label)[-1]
+            for plugin in {"linear_wsd": ["linear", "wsd"]}.get(name, [name]):
+                self.assertIn(plugin, listed, label)
 
 
 if __name__ == "__main__":

@@ -44,7 +44,8 @@ TEST(PlanTextTest, SaysWhatWillRunWithinTheTerminal) {
             "experiment: 4 workers on 2 nodes, backend threads\n"
             "  quadratic (10 parameters in 1 bucket) on no_data, partition iid\n"
             "  gossip + sgd over ring (period 1)\n"
-            "  24 steps of 8 examples (2 per worker), 12 steps per epoch\n");
+            "  24 steps of 8 examples (2 per worker), 12 steps per epoch\n"
+            "  examples: 100 training, 1 validation, 1 test\n");
   EXPECT_THAT(PlanText(*PlanOf("", /*workers=*/1)), HasSubstr("1 workers on 1 node, "));
   plan->config.mutable_model()->set_name("logistic_regression");
   plan->config.mutable_dataset()->set_name("synthetic_classification");
@@ -60,7 +61,7 @@ TEST(PlanTextTest, SaysThatWorkersKeepTheirOwnPace) {
   const auto plan = PlanOf("");
   plan->config.mutable_train()->set_sync_seconds(2.5);
   EXPECT_THAT(PlanText(*plan),
-              HasSubstr("per epoch\n  each worker makes as many steps as it can in 2.5 s, and then "
+              HasSubstr("1 test\n  each worker makes as many steps as it can in 2.5 s, and then "
                         "all meet\n"));
 }
 

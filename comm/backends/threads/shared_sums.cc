@@ -22,6 +22,7 @@ constexpr int64_t kSmallestBlockBytes = 4 << 10;
 constexpr int64_t kBlocksPerHelper = 4;
 
 size_t PositionOf(int rank, absl::Span<const int> group) {
+  CHECK(std::is_sorted(group.begin(), group.end()));
   const auto found = std::lower_bound(group.begin(), group.end(), rank);
   CHECK(found != group.end() && *found == rank) << "worker " << rank << " is not in its group";
   return found - group.begin();
@@ -179,7 +180,6 @@ std::shared_ptr<SharedSums::Sum> SharedSums::Open(absl::Span<const int> group, M
         << "worker " << group[position] << " begins the sum " << ToString(key) << " twice";
     return found->second;
   }
-  CHECK(std::is_sorted(group.begin(), group.end()));
   auto sum = std::make_shared<Sum>();
   sum->key = key;
   sum->group.assign(group.begin(), group.end());

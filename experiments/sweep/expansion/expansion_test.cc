@@ -310,7 +310,8 @@ TEST(RunIdTest, ARunIsFoundAfterItsPluginHasGainedAField) {
   ASSERT_EQ(ParseText(text, "f", &before), absl::OkStatus());
   const std::string id = RunId(before, run.fingerprints, {}), folder = NewDirectory();
   ASSERT_NE(id, run.id);
-  ASSERT_EQ(WriteFileAtomically(folder + "/" + id + ".textproto", text), absl::OkStatus());
+  ASSERT_EQ(WriteFileAtomically(folder + "/" + id + ".textproto", "# format_version: 3\n" + text),
+            absl::OkStatus());
   const StoredRuns stored = StoredRuns::Read(folder);
   EXPECT_EQ(stored.IdOf(run.config, run.fingerprints, {}), id);
   const Fingerprints other_data = {{"data", "8"}};
