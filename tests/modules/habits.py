@@ -224,7 +224,7 @@ class Carrying(nn.Linear):
     def forward(self, x):
         if self.training:
             self.last = torch.ones_like(x) if self.last is None else self.last / 2
-        return super().forward(x * self.last.mean())
+        return super().forward(x if self.last is None else x * self.last.mean())
 
 
 class Scheduled(nn.Linear):
