@@ -33,6 +33,7 @@ enum class Purpose : uint32_t {
   kCompute = 10,      // how long a simulated worker computes
   kSweep = 11,        // which values a random search tries
   kPlacement = 12,    // which worker has which stage
+  kAlgorithm = 13,    // what an algorithm in Python draws
   kMeasurement = 20,  // sketches of models, and the examples that a sample has
 };
 
