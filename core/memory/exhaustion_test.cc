@@ -1,10 +1,12 @@
 #include "core/memory/exhaustion.h"
 
+#include <dlfcn.h>
 #include <unistd.h>
 
 #include <cstdio>
 #include <filesystem>
 #include <fstream>
+#include <new>
 #include <stdexcept>
 #include <string>
 #include <thread>
@@ -45,13 +47,14 @@ TEST(ExhaustionTest, RewordsWhatAllocatorsSay) {
 }
 
 TEST(ExhaustionDeathTest, AFailedAllocationOnAnyThreadEndsInOneSentence) {
-#if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__)
-  GTEST_SKIP() << "sanitizers abort on such a request";
-#endif
   const auto allocate = [] {
     ExitCleanlyWhenOutOfMemory();
     const OnOutOfMemory record(Record);
-    std::thread([] { const Arena arena(int64_t{1} << 58, DType::kF32); }).join();
+    std::thread([] {
+      // AddressSanitizer aborts where an allocator would fail.
+      if (dlsym(RTLD_DEFAULT, "__asan_init") != nullptr) throw std::bad_alloc();
+      const Arena arena(int64_t{1} << 58, DType::kF32);
+    }).join();
   };
   EXPECT_EXIT(allocate(), ExitedWithCode(1), "^starling: out of memory; [^\n]*\nrecorded 1\n$");
 }
