@@ -3,7 +3,7 @@ load("//experiments:experiment.bzl", "DEFAULT_PLUGINS", "starling_experiment", "
 load("//third_party/cuda:cuda_library.bzl", "with_cuda")
 load("//tools/deprecated:labels.bzl", "deprecated_aliases")
 
-package(default_visibility = ["//experiments:__subpackages__", "//tests:__subpackages__"])
+package(default_visibility = ["//experiments:__subpackages__", "//python:__subpackages__", "//tests:__subpackages__"])
 
 # The one binary with everything.
 starling_experiment(name = "starling", visibility = ["//visibility:public"])

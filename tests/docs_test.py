@@ -13,7 +13,7 @@ from tests import starling
 # The real folder of the tree: this file in the runfiles is a link to it.
 ROOT = os.path.dirname(os.path.dirname(os.path.realpath(__file__)))
 TRAINING = ("train", "verify", "sweep")  # verbs that need the model of mine.textproto
-ROOMS = "cluster|comm|core|data|docs|experiments|models|optim|tests|third_party|tools|topology"
+ROOMS = "cluster|comm|core|data|docs|experiments|models|optim|python|tests|third_party|tools|topology"
 TARGET = r"(?<![\w:/])//([\w/]*)(?:/\.\.\.|:([\w.]+))?"
 # The plug-in that docs/plugins.md has its readers write: only the finished example is there.
 UNWRITTEN = re.compile(r"(?<!docs/example/)late_gossip\b")

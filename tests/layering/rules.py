@@ -20,8 +20,8 @@ MAY_INCLUDE = {
     "models": {"core", "data"},
     "optim": {"core", "topology", "comm"},
 }
-# These assemble everything; the second list may use the first.
-ASSEMBLERS = ["experiments", "docs", "tests"]
+# These assemble everything; each may use those before it.
+ASSEMBLERS = ["experiments", "python", "docs", "tests"]
 FOLDERS = sorted(name for name in MAY_INCLUDE if "/" not in name) + ASSEMBLERS
 
 # The rooms of experiments/, from the ground up: each may include those before it. What lies in

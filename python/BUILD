@@ -1,0 +1,54 @@
+# The Python package. In a checkout:  ./bazelw build //python:package; export PYTHONPATH=$PWD/bazel-bin/python
+load("//comm:plugins.bzl", "COMPRESSOR_PLUGINS")
+load("//experiments:experiment.bzl", "DEFAULT_PLUGINS", "VERBS")
+load("//optim:plugins.bzl", "ALGORITHM_PLUGINS", "OPTIMIZER_PLUGINS", "SCHEDULE_PLUGINS")
+load("//third_party/pybind11:python_only.bzl", "PYTHON_ONLY")
+load("//topology:plugins.bzl", "TOPOLOGY_PLUGINS")
+load(":package_files.bzl", "package_files")
+load(":shared_library.bzl", "starling_shared_library")
+load(":testing.bzl", "package_test")
+
+package(default_visibility = ["//:__subpackages__"])
+
+# The module starling._engine, which needs no LibTorch.
+starling_shared_library(
+    name = "libstarling_core.so",
+    tags = ["torch"],
+    target_compatible_with = PYTHON_ONLY,
+    deps = ALGORITHM_PLUGINS + COMPRESSOR_PLUGINS + OPTIMIZER_PLUGINS + SCHEDULE_PLUGINS +
+           TOPOLOGY_PLUGINS + ["//python/engine"],
+)
+
+# The rest of the program, whose `main` the installed command calls.
+starling_shared_library(
+    name = "libstarling_program.so",
+    base = ":libstarling_core.so",
+    linkopts = ["-Wl,--undefined=main"],
+    stamp = 1,
+    tags = ["torch"],
+    target_compatible_with = PYTHON_ONLY,
+    deps = DEFAULT_PLUGINS + VERBS.values() + [
+        "//experiments:main",
+        "//experiments:starling_config",
+    ],
+)
+
+package_files(
+    name = "files",
+    srcs = glob(["starling/**"], exclude = ["**/__pycache__/**"]),
+    engine = ":libstarling_core.so",
+    tags = ["torch"],
+)
+
+# The package without the program, which only runs need.
+py_library(name = "library", data = [":files"], imports = ["."], tags = ["torch"])
+
+py_library(
+    name = "package",
+    data = ["//experiments:starling"],
+    tags = ["torch"],
+    visibility = ["//visibility:public"],
+    deps = [":library"],
+)
+
+package_test(name = "import_test", program = False)

@@ -1,0 +1,24 @@
+"""Decentralized and low-communication training."""
+
+import importlib
+from typing import Any
+
+from starling._errors import ConfigError, Error, RunError
+
+# Public names and their modules, which are imported on first use because torch and pandas take
+# seconds. Type checkers read __init__.pyi.
+_MODULES: dict[str, str] = {}
+
+__all__ = ["ConfigError", "Error", "RunError", *_MODULES]
+
+
+def __getattr__(name: str) -> Any:
+    if name not in _MODULES:
+        raise AttributeError(f"module 'starling' has no attribute {name!r}")
+    module = importlib.import_module("starling." + _MODULES[name])
+    globals()[name] = module if name == _MODULES[name] else getattr(module, name)
+    return globals()[name]
+
+
+def __dir__() -> list[str]:
+    return sorted(__all__)
