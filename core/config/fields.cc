@@ -115,6 +115,12 @@ std::string DigitsOf(const std::string& text) {
   return absl::StrCat(static_cast<int64_t>(value));
 }
 
+std::string WithoutQuotes(const std::string& text) {
+  const bool quoted =
+      text.size() >= 2 && (text[0] == '"' || text[0] == '\'') && text.back() == text[0];
+  return quoted ? text.substr(1, text.size() - 2) : text;
+}
+
 }  // namespace
 
 const FieldRules& RulesOf(const FieldDescriptor& field) {
@@ -134,15 +140,16 @@ bool IsPlainMessage(const FieldDescriptor& field) {
 std::string ParseScalar(const std::string& text, const FieldDescriptor& field, Message* message) {
   const std::string wrong =
       absl::StrCat("expected ", Expected(field), ", got ", text.empty() ? "nothing" : text);
-  if (field.cpp_type() == FieldDescriptor::CPPTYPE_ENUM &&
-      field.enum_type()->FindValueByName(text) == nullptr) {
-    return wrong;
+  std::string plain = IsInteger(field) ? DigitsOf(text) : text;
+  if (field.cpp_type() == FieldDescriptor::CPPTYPE_ENUM) {
+    // A program that writes configs cannot tell an enum from a string, so quotes are allowed.
+    plain = WithoutQuotes(text);
+    if (field.enum_type()->FindValueByName(plain) == nullptr) return wrong;
   }
   FirstError error;
   TextFormat::Parser parser;
   parser.RecordErrorsTo(&error);
-  const bool parsed =
-      parser.ParseFieldValueFromString(IsInteger(field) ? DigitsOf(text) : text, &field, message);
+  const bool parsed = parser.ParseFieldValueFromString(plain, &field, message);
   if (absl::StartsWith(error.message(), "Integer out of range") &&
       field.cpp_type() != FieldDescriptor::CPPTYPE_BOOL) {
     return absl::StrCat(text, " does not fit into ", field.type_name());

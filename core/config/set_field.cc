@@ -142,6 +142,10 @@ class Assignment {
       TextField text;
       RETURN_IF_ERROR(ParseValue(&text));
       if (text.is_list && !whole_list) return Error("expected one value, got a list");
+      // Like any string, the name of a plug-in needs no quotes here.
+      if (IsPluginRef(field) && absl::ascii_isalpha(value_[0])) {
+        text.values[0].scalar = absl::StrCat("\"", value_, "\"");
+      }
       TextBuilder builder;
       builder.FillField(text, field, path, message);
       RETURN_IF_ERROR(StatusOf(builder));

@@ -64,6 +64,17 @@ TEST(SetFieldTest, SetsScalarsOfEveryType) {
   ExpectSets("", " seed = 4 ", "seed: 4");
 }
 
+TEST(SetFieldTest, EnumsMayHaveQuotes) {
+  ExpectSets("", "algorithm.config.order=\"ATC\"", "algorithm { config { order: ATC } }");
+}
+
+TEST(SetFieldTest, ANameAloneReplacesThePluginWithItsConfig) {
+  for (const char* assignment : {"optimizer=adam", "optimizer=\"adam\""}) {
+    ExpectSets("optimizer { name: \"sgd\" config { lr: 2 } }", assignment,
+               "optimizer { name: \"adam\" }");
+  }
+}
+
 TEST(SetFieldTest, StringsNeedNoQuotes) {
   ExpectSets("", "name=a b=c", "name: \"a b=c\"");
   ExpectSets("", "name=\"a b\"", "name: \"a b\"");
@@ -177,8 +188,8 @@ TEST(SetFieldTest, ComplainsAboutValues) {
   EXPECT_EQ(Complaint("", "train.workers=99999999999"), "99999999999 does not fit into int32");
   EXPECT_EQ(Complaint("", "algorithm.config.order=XYZ"), "expected one of AWC, ATC, got XYZ");
   EXPECT_EQ(Complaint("", "train=5"), "train: expected a block in braces, got 5");
-  EXPECT_EQ(Complaint("", "optimizer=adam"),
-            "optimizer: expected a block such as { name: \"...\" }, got adam");
+  EXPECT_EQ(Complaint("", "optimizer=5"),
+            "optimizer: expected a block such as { name: \"...\" }, got 5");
   EXPECT_EQ(Complaint("", "seed=[1]"), "expected an integer, got [1]");
   EXPECT_EQ(Complaint("limit: 1", "limit=[1, x]"), "limit[1]: expected a number, got x");
   EXPECT_EQ(Complaint("limit: 1", "limit[0]=x"), "expected a number, got x");

@@ -30,6 +30,22 @@ std::string PlaceText(TextPosition position) {
 // Returns whether `block` holds a message in the long form, with its type in brackets.
 bool IsLongForm(const TextValue& block) { return !block.fields.empty() && block.fields[0].is_type; }
 
+bool IsString(const TextValue& value) {
+  return !value.is_block && (value.scalar[0] == '"' || value.scalar[0] == '\'');
+}
+
+// Returns { name: "ring" }, for which "ring" is short.
+TextValue BlockWithName(const TextValue& name) {
+  TextValue block;
+  block.position = name.position;
+  block.is_block = true;
+  TextField& field = block.fields.emplace_back();
+  field.position = field.value_position = name.position;
+  field.name = "name";
+  field.values = {name};
+  return block;
+}
+
 // Tells the user once that a field is skipped. A report or a sweep may read it in many configs.
 void WarnOfRetiredField(const std::string& path) {
   static std::mutex mutex;
@@ -119,6 +135,11 @@ void TextBuilder::FillValue(const TextValue& value, const FieldDescriptor& field
   const Reflection& reflection = *message->GetReflection();
   Message* child = field.is_repeated() ? reflection.AddMessage(message, &field)
                                        : reflection.MutableMessage(message, &field);
+  if (IsPluginRef(field) && IsString(value)) {
+    FillPlugin(BlockWithName(value), RulesOf(field), position, path,
+               static_cast<PluginRef*>(child));
+    return;
+  }
   if (!value.is_block) {
     Report(value.position, absl::StrCat(path, ": expected ",
                                         IsPluginRef(field) ? "a block such as { name: \"...\" }"

@@ -93,6 +93,10 @@ INSTANTIATE_TEST_SUITE_P(
               R"(optimizer { name: "adam" config { )" ADAM R"( {} } })"},
         Forms{"alias", R"(algorithm { name: "d_psgd" config { order: ATC } })",
               R"(algorithm { name: "d_psgd" config { )" GOSSIP R"( { order: ATC } } })"},
+        Forms{"enum in quotes", R"(algorithm { config { order: "ATC" } })",
+              R"(algorithm { config { )" GOSSIP R"( { order: ATC } } })"},
+        Forms{"name alone", R"(optimizer: "adam" compressor: ["sign", { name: "top_k" }])",
+              R"(optimizer { name: "adam" } compressor: [{ name: "sign" }, { name: "top_k" }])"},
         Forms{"default name", R"(algorithm { config { order: ATC } })",
               R"(algorithm { config { )" GOSSIP R"( { order: ATC } } })"},
         Forms{"nested",
@@ -243,9 +247,11 @@ TEST(MistakesTest, WrongShapes) {
   EXPECT_THAT(Mistakes("seed { x: 1 }"), ElementsAre("1:6: seed: expected an integer, got {"));
   EXPECT_THAT(Mistakes("seed: [1]"), ElementsAre("1:7: seed: expected one value, got a list"));
   EXPECT_THAT(Mistakes("train: 5"), ElementsAre("1:8: train: expected a block in braces, got 5"));
-  EXPECT_THAT(Mistakes("optimizer: \"adam\""),
-              ElementsAre("1:12: optimizer: expected a block such as { name: \"...\" }, got "
-                          "\"adam\""));
+  EXPECT_THAT(Mistakes("optimizer: adam"),
+              ElementsAre("1:12: optimizer: expected a block such as { name: \"...\" }, got adam"));
+  EXPECT_THAT(Mistakes("optimizer: \"adm\""), ElementsAre(HasSubstr("1:12: no optimizer \"adm\"")));
+  EXPECT_THAT(Mistakes("algorithm { config { order: \"AWX\" } }"),
+              ElementsAre("1:29: algorithm.config.order: expected one of AWC, ATC, got \"AWX\""));
   EXPECT_THAT(Mistakes("algorithm { config: 5 }"),
               ElementsAre("1:21: algorithm.config: expected a block in braces"));
   EXPECT_THAT(Mistakes("algorithm { config [{}] }"),
