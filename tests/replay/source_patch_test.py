@@ -22,6 +22,8 @@ class SourcePatchTest(unittest.TestCase):
         self.write("folder/moved.cc", "moved\n")
         self.write("bits.bin", bytes(range(256)))
         self.write(".gitignore", "ignored/\n")
+        self.write("BUILD", 'exports_files(["script", "results.txt", "image.png"])\n')
+        self.write("folder/BUILD", 'glob(["*"])\n')
         self.git("add", "--all")
         self.git("commit", "--quiet", "--message=first")
 
@@ -67,12 +69,15 @@ class SourcePatchTest(unittest.TestCase):
                     os.path.join(self.directory, "folder/here.cc"))
         self.write("bits.bin", bytes(reversed(range(256))))
         self.write("new folder/new ü.cc", "new\n")
-        self.write("empty.cc", "")
+        self.write("new folder/BUILD", "")
+        self.write("experiments/recipes/methods/mine.textproto", "workers: 2\n")
+        self.write("python/starling/mine.py", "pass\n")
+        self.write("folder/empty.cc", "")
         self.write("script", "#!/bin/sh\n")
         os.chmod(os.path.join(self.directory, "script"), 0o755)
         self.write("ignored/large.bin", b"\0" * 10)
-        self.write("staged.cc", "staged\n")
-        self.git("add", "staged.cc")
+        self.write("folder/staged.cc", "staged\n")
+        self.git("add", "folder/staged.cc")
         before = self.git("status", "--porcelain")
         patch = self.patch()
         self.assertEqual(self.git("status", "--porcelain"), before, "the index is as it was")
@@ -88,6 +93,33 @@ class SourcePatchTest(unittest.TestCase):
         expected = self.contents(self.directory)
         del expected["results.txt"], expected["image.png"]
         self.assertEqual(self.applied(patch), expected)
+
+    def test_private_files_are_neither_printed_nor_named(self):
+        private = [".env", "ward.csv", "net.py", "notes.cc", "my.textproto", "folder/.netrc",
+                   "folder/ward.csv", "folder/net.py", "folder/.old/key.h", "data/deep/key.pem",
+                   "experiments/configs/my.textproto", "experiments/recipes/notes.txt",
+                   "python/starling/.env"]
+        for name in private:
+            self.write(name, "secret\n")
+        self.write("folder/weights.bin", b"\0" * 200000)
+        self.assertEqual(self.patch(), b"")
+        self.git("add", "--all")
+        self.assertEqual(self.patch(), b"")
+        self.write("folder/plugin.cc", "int plugin;\n")
+        patch = self.patch()
+        self.assertIn(b"+int plugin;", patch)
+        self.assertEqual(patch.count(b"diff --git"), 1)
+
+    def test_a_workspace_inside_a_repository_takes_nothing_from_around_it(self):
+        self.write("folder/WORKSPACE", "")
+        self.write("changed.cc", "secret\n")
+        self.write("other/BUILD", "secret\n")
+        self.write("folder/ward.csv", "secret\n")
+        self.git("add", "folder/ward.csv")
+        self.write("folder/moved.cc", "ours\n")
+        patch = self.patch()
+        self.assertIn(b"+ours", patch)
+        self.assertNotIn(b"secret", patch)
 
     def test_a_huge_patch_is_left_out(self):
         self.write("changed.cc", "line\n" * 200000)
