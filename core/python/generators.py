@@ -14,12 +14,12 @@ _DEPTH = 8  # of attributes within which generators are looked for
 _ENTRIES = 1000  # larger containers hold data, not generators
 
 
-def begin(stream: int) -> None:
+def begin(stream: int, gpus: bool = True) -> None:
     """Seeds the global generators of Python, NumPy and torch."""
     random.seed(stream)
     numpy.random.seed([stream & 0xFFFFFFFF, stream >> 32])
     torch.default_generator.manual_seed(stream)
-    if torch.cuda.is_initialized():
+    if gpus and torch.cuda.is_initialized():
         torch.cuda.manual_seed_all(stream)
 
 
@@ -32,10 +32,10 @@ def position() -> int:
 
 
 @contextlib.contextmanager
-def forked(stream: int) -> Iterator[None]:
+def forked(stream: int, gpus: bool = True) -> Iterator[None]:
     """Seeds the global generators of the CPU, and puts them back afterwards."""
     states = random.getstate(), numpy.random.get_state(), torch.default_generator.get_state()
-    begin(stream)
+    begin(stream, gpus)
     try:
         yield
     finally:

@@ -5,6 +5,7 @@
 
 #include <atomic>
 #include <cerrno>
+#include <cstdlib>
 #include <exception>
 #include <filesystem>
 #include <fstream>
@@ -23,19 +24,20 @@ namespace {
 
 namespace py = pybind11;
 
-// What is shorter in Python. `turn` is an object with the methods take() and end().
+// What is shorter in Python. `is_guest` says that the process is the user's own.
 constexpr char kHelpers[] = R"PYTHON(
-import contextlib, importlib, importlib.util, os, sys
+import contextlib, importlib, importlib.machinery, importlib.util, os, sys
 
 folders = []  # of the files that Evaluate was given
 
-# Children must be forked: only then are the signals that a run blocks unblocked for them.
-import subprocess
-subprocess._USE_VFORK = subprocess._USE_POSIX_SPAWN = False
+class EngineError(RuntimeError):
+    """An error of the engine on its way through the user's code. `status` is a capsule."""
 
 def place(path):
     """Returns the path of a user's source file relative to its folder; None for other files."""
     if "-packages" + os.sep in path or path.startswith(os.path.dirname(os.__file__) + os.sep):
+        return None
+    if path.startswith(tuple(f + os.sep for f in getattr(sys.modules.get("starling"), "__path__", ()))):
         return None
     return next((path[len(f) + 1:] for f in folders if path.startswith(f + os.sep)), None)
 
@@ -100,6 +102,17 @@ def run_file(path, name, seed):
     imports.current = users_modules()
     return module
 
+def import_as_guest(path, name):
+    """Returns the module of the user's file, which may be the running script."""
+    for module in map(sys.modules.get, ("__main__", name)):
+        if os.path.realpath(getattr(module, "__file__", None) or os.sep) == path:
+            return module
+    sys.path.insert(0, os.path.dirname(path))
+    try:
+        return importlib.import_module(name)
+    finally:
+        sys.path.remove(os.path.dirname(path))
+
 def evaluate(path, expression, seed):
     folder, file = os.path.split(path)
     name, ending = os.path.splitext(file)
@@ -107,8 +120,9 @@ def evaluate(path, expression, seed):
         raise ImportError(f"{path} must have a name that ends in .py")
     if folder not in folders:
         folders.append(folder)
-        sys.path.insert(0, folder)
-    module = run_file(path, name, seed)
+        if not is_guest:
+            sys.path.insert(0, folder)
+    module = import_as_guest(path, name) if is_guest else run_file(path, name, seed)
     found = getattr(module, "__file__", None) or "a built-in one"
     if os.path.realpath(found) != path:
         raise ImportError(f"{path} needs another name, because Python has a module {name} already "
@@ -117,30 +131,52 @@ def evaluate(path, expression, seed):
 
 class Embedded:
     """Finds and loads the Python files that are part of the program."""
-    texts = {}  # by the names of modules; None for a package
+    texts, packages, extensions = {}, set(), set()  # by the names of modules
 
     def find_spec(self, name, path=None, target=None):
+        if name in self.extensions:
+            return importlib.machinery.BuiltinImporter.find_spec(name)
         if name in self.texts:
-            return importlib.util.spec_from_loader(name, self, is_package=self.texts[name] is None)
+            return importlib.util.spec_from_loader(name, self, is_package=name in self.packages)
 
     def create_module(self, spec):
         return None
 
     def exec_module(self, module):
         name = module.__name__
-        exec(compile(self.texts[name] or "", f"<{name}>", "exec"), vars(module))
+        exec(compile(self.texts[name], f"<{name}>", "exec"), vars(module))
+
+def embed(package, files):
+    texts = {f"{package}.{file.removesuffix('.py')}": text for file, text in files}
+    Embedded.packages.add(package)
+    Embedded.texts[package] = texts.pop(package + ".__init__", "")
+    Embedded.texts.update(texts)
 
 def import_embedded(package, files, name):
-    Embedded.texts[package] = None
-    Embedded.texts.update((f"{package}.{file.removesuffix('.py')}", text) for file, text in files)
+    embed(package, files)
     return importlib.import_module(f"{package}.{name}")
+
+if not is_guest:
+    # Children must be forked: only then are the signals that a run blocks unblocked for them.
+    import subprocess
+    subprocess._USE_VFORK = subprocess._USE_POSIX_SPAWN = False
+    sys.dont_write_bytecode = True  # The user's folder stays as it is.
+    for stream in sys.stdout, sys.stderr:  # The program ends without flushing them.
+        if hasattr(stream, "reconfigure"):
+            stream.reconfigure(line_buffering=True)
 
 import torch
 
 sys.meta_path.insert(0, Embedded())
+for package, files, extension in offered:
+    embed(package, files)
+    Embedded.extensions.add(extension)
 generators = import_embedded("starling_interpreter", own_files, "generators")
-generators.seed_unseeded()
 begin = generators.begin
+
+def in_fork(stream, body):
+    with generators.forked(stream, gpus=False):
+        body()
 
 def generators_of_files():
     return generators.Own(*(value for _, module in sorted(imports.current.items())
@@ -167,13 +203,29 @@ def in_turn(fork_rng):
             end_turn()
     return forked
 
-torch.random.fork_rng = in_turn(torch.random.fork_rng)
+if not is_guest:
+    torch.random.fork_rng = in_turn(torch.random.fork_rng)
+    generators.seed_unseeded()
 )PYTHON";
 
 // The names that kHelpers defines. They are never dropped, because the interpreter never ends.
 py::dict& Helpers() {
   static auto* const helpers = new py::dict;
   return *helpers;
+}
+
+// Whether the process is the user's own. Start sets it.
+bool is_guest = false;
+
+struct OfferedPackage {
+  const char* name;
+  const PythonFiles& files;
+  const char* extension;
+  PyObject* (*init)();
+};
+std::vector<OfferedPackage>& Offered() {
+  static auto* const offered = new std::vector<OfferedPackage>;
+  return *offered;
 }
 
 // The right to use the process's generators. A thread that has it may take it again.
@@ -219,6 +271,13 @@ absl::Status Catch(const std::function<void()>& body) {
     return absl::OkStatus();
   } catch (py::error_already_set& error) {
     if (!Helpers().contains("describe")) return absl::InvalidArgumentError(error.what());
+    if (py::isinstance(error.value(), Helpers()["EngineError"])) {
+      return *static_cast<absl::Status*>(error.value().attr("status").cast<py::capsule>());
+    }
+    if (is_guest && error.matches(PyExc_KeyboardInterrupt)) {
+      PyErr_SetInterrupt();  // The user's loop gets it again once the engine has returned.
+      return absl::CancelledError("interrupted");
+    }
     const py::object trace = error.trace() ? error.trace() : py::none();
     return absl::InvalidArgumentError(
         Helpers()["describe"](error.value(), trace).cast<std::string>());
@@ -227,15 +286,17 @@ absl::Status Catch(const std::function<void()>& body) {
   }
 }
 
-absl::Status Start() {
-  ASSIGN_OR_RETURN(const FoundPython found, FindPython());
-  const std::string& python = found.path;
+// Starts an interpreter in a program that has none.
+absl::Status Embed(const std::string& python) {
+  for (const OfferedPackage& package : Offered()) {
+    PyImport_AppendInittab(package.extension, package.init);
+  }
   PyConfig config;
   PyConfig_InitPythonConfig(&config);
   config.install_signal_handlers = 0;  // Starling itself handles Ctrl-C.
   config.parse_argv = 0;
-  config.write_bytecode = 0;  // The user's folder stays as it is.
-  config.use_hash_seed = 1;   // Sets have the same order in every process.
+  config.write_bytecode = 0;
+  config.use_hash_seed = 1;  // Sets have the same order in every process.
   config.hash_seed = 0;
   config.buffered_stdio = 0;  // The interpreter never ends, so nobody would write what is left.
   PyStatus status = PyConfig_SetBytesString(&config, &config.program_name, python.c_str());
@@ -245,7 +306,27 @@ absl::Status Start() {
     return absl::FailedPreconditionError(
         absl::StrCat(python, " does not start: ", status.err_msg == nullptr ? "" : status.err_msg));
   }
+  PyEval_SaveThread();  // gives the interpreter's lock back
+  return absl::OkStatus();
+}
+
+absl::Status Start() {
+  FoundPython found = {"Python", ""};
+  if (Py_IsInitialized() == 0) {
+    ASSIGN_OR_RETURN(found, FindPython());
+    RETURN_IF_ERROR(Embed(found.path));
+  } else {
+    is_guest = std::getenv("STARLING_INSTALLED") == nullptr;
+    Offered().clear();
+  }
+  const py::gil_scoped_acquire interpreter;
   const absl::Status ready = Catch([&found] {
+    py::list offered;
+    for (const OfferedPackage& package : Offered()) {
+      offered.append(py::make_tuple(package.name, package.files, package.extension));
+    }
+    Helpers()["offered"] = offered;
+    Helpers()["is_guest"] = is_guest;
     Helpers()["passed_over"] = found.passed_over;
     Helpers()["take_turn"] = py::cpp_function([] { turn.lock(); });
     Helpers()["end_turn"] = py::cpp_function([] { turn.unlock(); });
@@ -253,13 +334,20 @@ absl::Status Start() {
     Helpers()["own_files"] = InterpreterInPython();
     py::exec(kHelpers, Helpers());
   });
-  PyEval_SaveThread();  // gives the interpreter's lock back
-  return WithContext(ready, python);
+  return WithContext(ready, found.path);
 }
 
 const absl::Status& Started() {
-  static const auto* const started = new absl::Status(Start());
-  return *started;
+  static std::atomic<const absl::Status*> known{nullptr};
+  if (known == nullptr) {
+    // Whoever starts needs the interpreter's lock, so nobody waits for that thread with it.
+    static const bool ran_already = Py_IsInitialized() != 0;
+    std::optional<py::gil_scoped_release> waiting;
+    if (ran_already && PyGILState_Check() != 0) waiting.emplace();
+    static const auto* const started = new absl::Status(Start());
+    known = started;
+  }
+  return *known;
 }
 
 }  // namespace
@@ -270,12 +358,32 @@ absl::Status RunPython(std::optional<uint64_t> stream, const std::function<void(
   if (stream.has_value()) alone.lock();
   const py::gil_scoped_acquire interpreter;
   return Catch([&] {
+    if (is_guest) {
+      if (!stream.has_value()) return body();
+      Helpers()["in_fork"](*stream, py::cpp_function([&body] { body(); }));
+      return;
+    }
     thread_local bool is_new = true;
     // Sums of several threads would have other bits than those of one.
     if (std::exchange(is_new, false)) Helpers()["torch"].attr("set_num_threads")(1);
     if (stream.has_value()) Helpers()["begin"](*stream);
     body();
   });
+}
+
+void CallEngine(const std::function<absl::Status()>& body) {
+  absl::Status status;
+  {
+    const py::gil_scoped_release waiting;
+    status = body();
+  }
+  if (status.ok()) return;
+  const py::object type = Helpers()["EngineError"];
+  const py::object error = type(std::string(status.message()));
+  error.attr("status") = py::capsule(new absl::Status(std::move(status)),
+                                     [](void* kept) { delete static_cast<absl::Status*>(kept); });
+  PyErr_SetObject(type.ptr(), error.ptr());
+  throw py::error_already_set();
 }
 
 py::object Evaluate(const std::string& file, const std::string& expression, uint64_t import_seed) {
@@ -293,8 +401,15 @@ py::object ImportEmbedded(const char* package, const PythonFiles& files, const c
   return Helpers()["import_embedded"](package, files, name);
 }
 
+bool OfferPackage(const char* package, const PythonFiles& files, const char* extension,
+                  PyObject* (*init)()) {
+  Offered().push_back({package, files, extension, init});
+  return true;
+}
+
 KeptPython Keep(py::object object) {
   return KeptPython(new py::object(std::move(object)), [](const py::object* kept) {
+    if (Py_IsInitialized() == 0) return;  // The user's process is ending.
     const py::gil_scoped_acquire interpreter;
     delete kept;
   });
@@ -302,6 +417,17 @@ KeptPython Keep(py::object object) {
 
 uint64_t PythonGenerators() {
   return static_cast<uint64_t>(Helpers()["generators"].attr("position")().cast<int64_t>());
+}
+
+bool DrawsWithoutTurn(const std::function<void()>& body) {
+  if (is_guest) {
+    body();
+    return false;
+  }
+  const int64_t turns = turn.changes();
+  const uint64_t before = PythonGenerators();
+  body();
+  return PythonGenerators() != before && turns % 2 == 0 && turn.changes() == turns;
 }
 
 void ClaimGenerators() {

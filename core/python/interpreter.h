@@ -3,6 +3,10 @@
 // The interpreter is the `python3` that FindPython names. It starts when a plug-in first needs it,
 // and never ends. So a run without such a plug-in pays nothing.
 //
+// If the process is a Python already, that one is used. The installed command, which sets
+// STARLING_INSTALLED, is then set up in the same way. Any other process belongs to the user, whose
+// threads, generators and modules stay as they are: a turn puts the generators back when it ends.
+//
 //   py::object net;
 //   RETURN_IF_ERROR(RunPython(seed, [&] { net = Evaluate("mnist.py", "Net(hidden=64)"); }));
 //
@@ -31,36 +35,55 @@
 
 namespace starling {
 
+// Functions with pybind11's types need PYBIND11_EXPORT, or a shared library would hide them.
+
 // Runs `body`, which may use Python. With a `stream` it has a turn, and the generators begin with
 // that stream. An exception of Python becomes INVALID_ARGUMENT, "net.py:12: ValueError: text", with
-// the innermost line of the user's own files. So does any other exception, with its text alone.
+// the innermost line of the user's own files. So does any other exception, with its text alone,
+// except that an error of the engine (CallEngine) comes back as it was.
 // FAILED_PRECONDITION if there is no Python that fits (find_python.h).
 absl::Status RunPython(std::optional<uint64_t> stream, const std::function<void()>& body);
+
+// Runs engine code for a caller in Python, without the interpreter's lock: the engine may wait for
+// another worker, who needs it. An error is thrown as an exception of Python, which RunPython turns
+// back into the same status. Call it inside RunPython, without a turn.
+void CallEngine(const std::function<absl::Status()>& body);
 
 // Returns the value of `expression` among the names that the user's `file` defines. The file is run
 // when it is first named, with random numbers that begin with `import_seed`; if it draws any, it is
 // run once for each such seed. It may import other files of its folder. `file` is a path as the
 // user means it (UserPath). Throws exceptions, so it is called inside RunPython only.
-pybind11::object Evaluate(const std::string& file, const std::string& expression,
-                          uint64_t import_seed = 0);
+PYBIND11_EXPORT pybind11::object Evaluate(const std::string& file, const std::string& expression,
+                                          uint64_t import_seed = 0);
 
 // Returns the generators that the user's imported files have made for themselves, as a
 // generators.Own. Call it inside RunPython, after Evaluate.
-pybind11::object GeneratorsOfFiles();
+PYBIND11_EXPORT pybind11::object GeneratorsOfFiles();
 
 // Imports `name` from the package `package` of Starling's own, which consists of `files`: names
 // such as "calls.py", and their texts. Call it inside RunPython. generators.py is
 // starling_interpreter.generators.
 using PythonFiles = std::vector<std::pair<const char*, const char*>>;
-pybind11::object ImportEmbedded(const char* package, const PythonFiles& files, const char* name);
+PYBIND11_EXPORT pybind11::object ImportEmbedded(const char* package, const PythonFiles& files,
+                                                const char* name);
+
+// Lets users' files import `package`, which consists of `files`, among them "__init__.py", and of
+// the extension module `extension` ("package.name") that `init` makes. It hides an installed
+// package of that name. Call it before main; it has no effect on an interpreter that runs already.
+bool OfferPackage(const char* package, const PythonFiles& files, const char* extension,
+                  PyObject* (*init)());
 
 // Returns `object` in a form that any thread may drop.
 using KeptPython = std::shared_ptr<const pybind11::object>;
-KeptPython Keep(pybind11::object object);
+PYBIND11_EXPORT KeptPython Keep(pybind11::object object);
 
 // Returns a digest of where the generators stand. If two of them differ, somebody has drawn in
 // between. Call it inside RunPython. Within a turn, that somebody is the caller.
 uint64_t PythonGenerators();
+
+// Runs `body`, and returns true if it is certain that somebody without a turn has drawn meanwhile.
+// In a user's own process, where anybody may, it never is. Call it inside RunPython.
+bool DrawsWithoutTurn(const std::function<void()>& body);
 
 // Tells RepeatedPython that this thread is about to draw. The functions of `random` and
 // numpy.random call this by themselves. It may be called with or without the interpreter's lock.
