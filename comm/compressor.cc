@@ -34,6 +34,16 @@ absl::Status Compressor::AddDecoded(const TensorInfo& /*tensor*/,
       "take a TensorInfo (comm/compressor.h)");
 }
 
+absl::Status Compressor::CheckTensor(const TensorInfo& /*tensor*/, DType /*type*/) const {
+  return absl::OkStatus();
+}
+
+absl::Status Compressor::TryEncode(const TensorInfo& tensor, Buffer values,
+                                   const MessageStreams& streams, Buffer message) const {
+  Encode(tensor, values, streams, message);
+  return absl::OkStatus();
+}
+
 double Compressor::contraction(int64_t /*n*/) const { return 0; }
 
 int64_t Compressor::MaxBytes(int64_t /*n*/) const { return -1; }

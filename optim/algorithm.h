@@ -140,6 +140,10 @@ struct AlgorithmFacts {
   // If it forms the mean gradient of all workers and calls Worker::clip_mean_gradient before it
   // updates, set this.
   bool takes_mean_clipping = false;
+
+  // If it cannot run on buffers without values (Place::kVirtual), set this. Simulations with mode
+  // TIME_ONLY then refuse it.
+  bool needs_numbers = false;
 };
 
 class Algorithm {

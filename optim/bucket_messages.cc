@@ -1,6 +1,7 @@
 #include "optim/bucket_messages.h"
 
 #include "core/random/random.h"
+#include "core/status.h"
 
 namespace starling {
 
@@ -8,6 +9,13 @@ absl::Status CompressorsNeedHostMemory() {
   return absl::FailedPreconditionError(
       "mixing.compressor works on the host's memory, and the parameters are on a device: leave it "
       "out, or use a backend whose workers compute on the host");
+}
+
+absl::Status CheckTensors(const Compressor& compressor, const Layout& layout, DType type) {
+  for (const TensorInfo& tensor : layout.tensors) {
+    RETURN_IF_ERROR(compressor.CheckTensor(tensor, type));
+  }
+  return absl::OkStatus();
 }
 
 BucketMessages::BucketMessages(const Worker& worker, uint16_t stream, DType type)
@@ -45,14 +53,18 @@ void BucketMessages::ForEachTensor(int bucket, absl::FunctionRef<void(const Part
   }
 }
 
-void BucketMessages::Encode(int64_t round, int bucket, Buffer values, Buffer message) {
-  if (values.place == Place::kVirtual) return;
+absl::Status BucketMessages::Encode(int64_t round, int bucket, Buffer values, Buffer message) {
+  if (values.place == Place::kVirtual) return absl::OkStatus();
+  absl::Status status;
   ForEachTensor(bucket, [&](const Part& part) {
+    if (!status.ok()) return;
     const uint64_t shared = SharedStream(round, part.index);
-    compressor_.Encode(part.tensor, values.Slice(part.elements.offset, part.elements.count),
-                       {shared, StreamKey(shared, Purpose::kCompression, worker_, 1)},
-                       message.Slice(part.bytes.offset, part.bytes.count));
+    status =
+        compressor_.TryEncode(part.tensor, values.Slice(part.elements.offset, part.elements.count),
+                              {shared, StreamKey(shared, Purpose::kCompression, worker_, 1)},
+                              message.Slice(part.bytes.offset, part.bytes.count));
   });
+  return status;
 }
 
 absl::Status BucketMessages::AddDecoded(int64_t round, int bucket,

@@ -30,6 +30,7 @@ KnownCopies::KnownCopies(const Worker& worker, DType type, uint16_t stream, int 
 
 absl::StatusOr<std::unique_ptr<KnownCopies>> KnownCopies::Create(const Worker& worker, DType type,
                                                                  uint16_t stream, int vectors) {
+  RETURN_IF_ERROR(CheckTensors(*worker.mixing.compressor, *worker.layout, type));
   auto copies = absl::WrapUnique(new KnownCopies(worker, type, stream, vectors));
   RETURN_IF_ERROR(copies->Allocate());
   return copies;
@@ -100,12 +101,12 @@ absl::StatusOr<std::unique_ptr<Work>> KnownCopies::Begin(int64_t round, int buck
   for (int v = 0; v < vectors_; ++v) {
     const Buffer message = Message(sent_[v], bucket);
     if (memory == 0) {
-      messages_.Encode(round, bucket, values[v], message);
+      RETURN_IF_ERROR(messages_.Encode(round, bucket, values[v], message));
     } else {
       const Buffer own = Part(CopiesOf(round, v).own, bucket);
       if (memory != 1) ops::Scale(memory, own);
       ops::Axpy(-1, own, values[v]);
-      messages_.Encode(round, bucket, values[v], message);
+      RETURN_IF_ERROR(messages_.Encode(round, bucket, values[v], message));
       RETURN_IF_ERROR(messages_.AddDecoded(round, bucket, {{1, message}}, own));
     }
     const MessageKey key{static_cast<uint16_t>(stream_ + v), round, bucket, 0};

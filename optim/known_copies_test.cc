@@ -191,7 +191,7 @@ TEST(BucketMessages, AreAsLongWithoutNumbers) {
   EXPECT_EQ(messages.range(1).count, 768 / 2 * 8);
   const Buffer values{nullptr, 768, DType::kF64, Place::kVirtual};
   const Buffer message{nullptr, 768 / 2 * 8, DType::kByte, Place::kVirtual};
-  messages.Encode(0, 1, values, message);
+  EXPECT_TRUE(messages.Encode(0, 1, values, message).ok());
   EXPECT_EQ(messages.AddDecoded(0, 1, {{1, message}}, values), absl::OkStatus());
 }
 

@@ -84,11 +84,20 @@ class Dct final : public Compressor {
 
   void Encode(const TensorInfo& tensor, Buffer values, const MessageStreams& streams,
               Buffer message) const override {
+    CHECK_OK(TryEncode(tensor, values, streams, message));
+  }
+
+  absl::Status CheckTensor(const TensorInfo& tensor, DType type) const override {
+    return of_->CheckTensor(Frequencies(tensor), type);
+  }
+
+  absl::Status TryEncode(const TensorInfo& tensor, Buffer values, const MessageStreams& streams,
+                         Buffer message) const override {
     const Tiling tiling = TilingOf(tensor);
     const Scratch frequencies(values.count, values.type);
     TransformTiles(tiling, bases_.Get(tiling.height, false, values.type),
                    bases_.Get(tiling.width, true, values.type), values, frequencies.buffer());
-    of_->Encode(Frequencies(tensor), frequencies.buffer(), streams, message);
+    return of_->TryEncode(Frequencies(tensor), frequencies.buffer(), streams, message);
   }
 
   absl::Status AddDecoded(const TensorInfo& tensor, absl::Span<const Source> messages,
@@ -96,9 +105,8 @@ class Dct final : public Compressor {
     RETURN_IF_ERROR(CheckLengths("dct", tensor, messages, Bytes(tensor, out.type)));
     const Scratch sum(out.count, out.type);
     ops::Zero(sum.buffer());
-    if (!of_->AddDecoded(Frequencies(tensor), messages, shared, sum.buffer()).ok()) {
-      return DamagedMessage("dct", tensor);
-    }
+    const absl::Status added = of_->AddDecoded(Frequencies(tensor), messages, shared, sum.buffer());
+    if (!added.ok()) return absl::IsDataLoss(added) ? DamagedMessage("dct", tensor) : added;
     const Tiling tiling = TilingOf(tensor);
     AddTransformedTiles(tiling, bases_.Get(tiling.height, true, out.type),
                         bases_.Get(tiling.width, false, out.type), sum.buffer(), out);

@@ -55,6 +55,15 @@ class TopK final : public Compressor {
 
   void Encode(const TensorInfo& tensor, Buffer values, const MessageStreams& streams,
               Buffer message) const override {
+    CHECK_OK(TryEncode(tensor, values, streams, message));
+  }
+
+  absl::Status CheckTensor(const TensorInfo& tensor, DType type) const override {
+    return values_ == nullptr ? absl::OkStatus() : values_->CheckTensor(Chosen(tensor), type);
+  }
+
+  absl::Status TryEncode(const TensorInfo& tensor, Buffer values, const MessageStreams& streams,
+                         Buffer message) const override {
     const int64_t longest = std::min(chunk_, tensor.count);
     const Scratch magnitudes(longest, values.type), found(longest * kIndexBytes, DType::kByte);
     auto* const indices = static_cast<uint16_t*>(found.buffer().data);
@@ -67,7 +76,7 @@ class TopK final : public Compressor {
       to += kept * kIndexBytes;
     }
     if (values.type == DType::kF32) return EncodeValues<float>(tensor, values, streams, message);
-    EncodeValues<double>(tensor, values, streams, message);
+    return EncodeValues<double>(tensor, values, streams, message);
   }
 
   absl::Status AddDecoded(const TensorInfo& tensor, absl::Span<const Source> messages,
@@ -114,19 +123,17 @@ class TopK final : public Compressor {
   }
 
   template <typename T>
-  void EncodeValues(const TensorInfo& tensor, Buffer values, const MessageStreams& streams,
-                    Buffer message) const {
+  absl::Status EncodeValues(const TensorInfo& tensor, Buffer values, const MessageStreams& streams,
+                            Buffer message) const {
     const TensorInfo chosen = Chosen(tensor);
     const Scratch scratch(chosen.count, values.type);
     const T* const all = values.as<T>().data();
     T* const few = scratch.buffer().as<T>().data();
     VisitChosen(tensor, message, [=](int64_t entry, int64_t i) { few[i] = all[entry]; });
     const Buffer to = ValuesOf(chosen, message);
-    if (values_ == nullptr) {
-      std::memcpy(to.data, few, to.count);
-    } else {
-      values_->Encode(chosen, scratch.buffer(), streams, to);
-    }
+    if (values_ != nullptr) return values_->TryEncode(chosen, scratch.buffer(), streams, to);
+    std::memcpy(to.data, few, to.count);
+    return absl::OkStatus();
   }
 
   // Sets `few` to the values that the message stands for.

@@ -40,10 +40,13 @@ Problem CpuOnly(S s, const char* kind, const PluginRef& plugin) {
 }
 
 Problem NeedsNumbers(S s) {
-  return Of(
-      "backend", ": \"", s.config.backend().name(),
-      "\" as configured computes nothing but time, and ", TheAlgorithm(s), " needs numbers to ",
-      s.algorithm.solves_layers ? "solve for layers" : "deal hidden units", ": use mode NUMERIC");
+  return Of("backend", ": \"", s.config.backend().name(),
+            "\" as configured computes nothing but time, and ", TheAlgorithm(s),
+            " needs numbers to ",
+            s.algorithm.solves_layers ? "solve for layers"
+            : s.algorithm.deals_units ? "deal hidden units"
+                                      : "take a step",
+            ": use mode NUMERIC");
 }
 
 Problem CutsTheModelItself(S s) {
@@ -127,6 +130,7 @@ constexpr Conflict kConflicts[] = {
     {F::kTiedStages, F::kOwnMessages, [](S s) { return UntiesWeights(s, TheAlgorithm(s)); }},
     {F::kTimeOnly, F::kSolvesLayers, NeedsNumbers},
     {F::kTimeOnly, F::kDealsUnits, NeedsNumbers},
+    {F::kTimeOnly, F::kNeedsNumbers, NeedsNumbers},
     {F::kStaleness, F::kNoStaleness,
      [](S s) {
        return Of("mixing.staleness", " is ", s.config.mixing().staleness(), "; ", TheAlgorithm(s),

@@ -117,6 +117,8 @@ constexpr FeatureInfo kFeatures[] = {
      [](S s) { return s.algorithm.exchange.bytes != nullptr; }},
     {F::kNoParamGroups, kAlgorithm, "bypasses the optimizer",
      [](S s) { return !s.algorithm.TakesParamGroups(); }},
+    {F::kNeedsNumbers, kAlgorithm, "computes with the values",
+     [](S s) { return s.algorithm.needs_numbers; }},
 };
 
 constexpr bool FollowsTheEnum() {

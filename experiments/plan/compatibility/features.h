@@ -94,6 +94,7 @@ enum class Feature {
   kNeedsSameLayout,
   kOwnMessages,
   kNoParamGroups,
+  kNeedsNumbers,
 
   kCount
 };
