@@ -54,6 +54,7 @@ absl::StatusOr<std::unique_ptr<DryEngine>> DryEngine::Start(const MixingPlan& pl
   }
   ASSIGN_OR_RETURN(Engine::Parts parts, EnginePartsOf(plan, comm, &dry->layout_));
   parts.param_groups.clear();  // They name the real model's tensors, and change no message.
+  parts.worker.dry_run = true;
   parts.worker.mixing.deadline = absl::InfiniteDuration();
   parts.worker.layer = [problem = &dry->problem_](int64_t) { return problem; };
   ASSIGN_OR_RETURN(dry->engine_, Engine::Start(std::move(parts)));
