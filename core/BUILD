@@ -104,7 +104,6 @@ starling_library(name = "take_turns", testonly = True, srcs = [])
 
 starling_library(
     name = "create_from_text",
-    testonly = True,
     srcs = [],
     visibility = ["//visibility:public"],
     deps = [":registry", ":status", "//third_party/protobuf"],

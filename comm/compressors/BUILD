@@ -8,7 +8,11 @@ starling_library(name = "codes")
 
 starling_test(name = "codes_test", deps = [":codes"])
 
-starling_library(name = "messages", deps = ["//core:buffer", "//core:layout"])
+starling_library(
+    name = "messages",
+    visibility = ["//comm/compressors:__subpackages__", "//python/parts:__pkg__"],
+    deps = ["//core:buffer", "//core:layout"],
+)
 
 starling_library(name = "scratch", deps = ["//core:buffer"])
 

@@ -113,7 +113,6 @@ starling_test(
 
 starling_library(
     name = "testing",
-    testonly = True,
     srcs = [],
     visibility = ["//visibility:public"],
     deps = ["//third_party/hwy"],
