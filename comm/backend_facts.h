@@ -38,6 +38,9 @@ struct BackendFacts {
 
   // Time and links are simulated, so runs do not depend on timing and can play faults.slow_link.
   bool simulated = false;
+
+  // How a user of this GPU backend trains on the CPU, if not by gpu_field or another backend.
+  absl::string_view way_to_cpu = {};
 };
 
 // Returns the facts of a configured backend. They are the defaults if it declares none, or if its

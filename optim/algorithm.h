@@ -144,6 +144,11 @@ struct AlgorithmFacts {
   // If it cannot run on buffers without values (Place::kVirtual), set this. Simulations with mode
   // TIME_ONLY then refuse it.
   bool needs_numbers = false;
+
+  // Whether it also works on a shard of the model, as FSDP leaves one to each process. It does if
+  // it computes neither norms nor matrix products. Set it if needs_same_layout has another reason.
+  std::optional<bool> takes_shards = {};
+  bool TakesShards() const { return takes_shards.value_or(needs_same_layout.empty()); }
 };
 
 class Algorithm {

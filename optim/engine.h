@@ -71,7 +71,14 @@ class Engine {
   absl::Status BucketReady(int bucket);
   absl::Status EndStep();
 
-  // The same three calls around `compute_gradient`, which hands over the buckets.
+  // Replaces the learning rates of the step that has begun, for its remaining calls. A training
+  // loop may set them after its forward pass.
+  void SetLr(double lr, double lr_max) {
+    step_.lr = lr;
+    step_.lr_max = lr_max;
+  }
+
+  // BeginStep and EndStep around `compute_gradient`, which hands over the buckets.
   absl::Status Step(const StepInfo& info,
                     absl::FunctionRef<absl::Status(HandOverBucket)> compute_gradient);
 

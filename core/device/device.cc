@@ -14,9 +14,12 @@ absl::StatusOr<Device*> (*make_device)() = nullptr;
 thread_local Queue* current_queue = nullptr;
 
 const absl::StatusOr<Device*>& TheDevice() {
-  static const auto* const device = new absl::StatusOr<Device*>(
-      HasDeviceLibrary() ? make_device()
-                         : absl::FailedPreconditionError("this program links no device"));
+  if (!HasDeviceLibrary()) {  // not final: the Python package links its device on first use
+    static const auto* const none =
+        new absl::StatusOr<Device*>(absl::FailedPreconditionError("this program links no device"));
+    return *none;
+  }
+  static const auto* const device = new absl::StatusOr<Device*>(make_device());
   return *device;
 }
 

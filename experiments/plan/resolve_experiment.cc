@@ -1,5 +1,8 @@
 #include "experiments/plan/resolve_experiment.h"
 
+#include <algorithm>
+#include <utility>
+
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
@@ -153,10 +156,8 @@ void DropGradientSettings(Experiment* config, std::vector<std::string>* notes) {
       absl::StrJoin(dropped, ", "), dropped.size() == 1 ? " is dropped" : " are dropped"));
 }
 
-}  // namespace
-
-absl::Status ResolveExperiment(const TextLocations& locations, Experiment* config,
-                               std::vector<std::string>* notes) {
+// Fills in and checks each field by itself.
+std::vector<Problem> ResolveFields(Experiment* config, std::vector<std::string>* notes) {
   std::vector<Problem> problems;
   MoveDeprecatedFields(config, notes);
   ResolveDefaults(config);
@@ -170,13 +171,12 @@ absl::Status ResolveExperiment(const TextLocations& locations, Experiment* confi
     }
   }
   ResolvePlugins(config, "", &problems);
-  for (const char* kind : {"model", "dataset"}) {
-    const auto* field = Experiment::descriptor()->FindFieldByName(kind);
-    if (!config->GetReflection()->HasField(*config, field)) {
-      problems.push_back(
-          {kind, absl::StrCat(kind, " is missing; `starling list ", kind, "` prints the choice")});
-    }
-  }
+  return problems;
+}
+
+// Checks that the fields fit together, unless there are `problems` already.
+absl::Status ResolveWhole(std::vector<Problem> problems, const TextLocations& locations,
+                          Experiment* config, std::vector<std::string>* notes) {
   // The record of the run then says where the files were, whoever reads it.
   VisitPaths(config, [](const std::string&, std::string* path) {
     if (absl::StartsWith(*path, "~")) *path = UserPath(*path);
@@ -197,6 +197,31 @@ absl::Status ResolveExperiment(const TextLocations& locations, Experiment* confi
     NoteLocalSteps(facts, *config, notes);
   }
   return ProblemsStatus(problems, locations);
+}
+
+}  // namespace
+
+absl::Status ResolveExperiment(const TextLocations& locations, Experiment* config,
+                               std::vector<std::string>* notes) {
+  std::vector<Problem> problems = ResolveFields(config, notes);
+  for (const char* kind : {"model", "dataset"}) {
+    const auto* field = Experiment::descriptor()->FindFieldByName(kind);
+    if (!config->GetReflection()->HasField(*config, field)) {
+      problems.push_back(
+          {kind, absl::StrCat(kind, " is missing; `starling list ", kind, "` prints the choice")});
+    }
+  }
+  return ResolveWhole(std::move(problems), locations, config, notes);
+}
+
+absl::Status ResolveMethod(const TextLocations& locations, Experiment* config,
+                           std::vector<std::string>* notes) {
+  std::vector<Problem> problems = ResolveFields(config, notes);
+  const auto is_the_callers = [](const Problem& problem) {
+    return absl::StartsWith(problem.path, "backend") || absl::StartsWith(problem.path, "partition");
+  };
+  problems.erase(std::remove_if(problems.begin(), problems.end(), is_the_callers), problems.end());
+  return ResolveWhole(std::move(problems), locations, config, notes);
 }
 
 }  // namespace starling

@@ -18,6 +18,12 @@ namespace starling {
 absl::Status ResolveExperiment(const TextLocations& locations, Experiment* config,
                                std::vector<std::string>* notes);
 
+// The same for a caller that brings its own model, data and communicator. The config needs no model
+// and no dataset, and its backend need not be a plug-in: its declared facts count
+// (backend_facts.h).
+absl::Status ResolveMethod(const TextLocations& locations, Experiment* config,
+                           std::vector<std::string>* notes);
+
 }  // namespace starling
 
 #endif  // EXPERIMENTS_PLAN_RESOLVE_EXPERIMENT_H_

@@ -35,7 +35,7 @@ embedded_texts(
 starling_library(
     name = "recipes",
     srcs = ["library.cc", "library.h", "recipes.cc"],
-    visibility = ["//experiments:__subpackages__"],
+    visibility = ["//experiments:__subpackages__", "//python:__subpackages__"],
     deps = [
         "//core:status",
         "//core/config:nearest",

@@ -29,6 +29,7 @@ std::string WithStages(S s) { return absl::StrCat(" with pipeline.stages ", Stag
 
 // Says how to train on the CPU instead.
 std::string WayToCpu(S s) {
+  if (!s.backend.way_to_cpu.empty()) return std::string(s.backend.way_to_cpu);
   return s.backend.gpu_field.empty()
              ? "use \"threads\", \"mpi\" or \"tcp\""
              : absl::StrCat("leave out the backend's field \"", s.backend.gpu_field, "\"");

@@ -2,7 +2,7 @@ load("//core:library.bzl", "starling_library", "starling_test")
 load("//optim:plugins.bzl", "ALGORITHM_PLUGINS")
 load("//topology:plugins.bzl", "TOPOLOGY_PLUGINS")
 
-package(default_visibility = ["//experiments:__subpackages__", "//tests:__subpackages__"])
+package(default_visibility = ["//experiments:__subpackages__", "//python:__subpackages__", "//tests:__subpackages__"])
 
 starling_library(
     name = "agreement",

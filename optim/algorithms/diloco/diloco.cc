@@ -62,6 +62,7 @@ class Diloco final : public AlgorithmBase {
     facts.takes_membership = true;
     facts.own_pace = config_.delay() == 0;  // The delay counts steps of all workers.
     facts.state_is_shared = true;
+    facts.takes_shards = config_.outer_clip_norm() == 0 && !weighs();
     facts.usual_every_steps = config_.outer_momentum() > 0 ? "30 to 500" : "4 or more";
     if (config_.fragments() > 1 || config_.outer_clip_norm() > 0) {
       facts.needs_same_layout = "fragments and outer_clip_norm look at all layers of a worker";

@@ -87,6 +87,7 @@ class PushSum final : public AlgorithmBase {
     facts.takes_compressor = tau_ == 0;
     facts.takes_membership = true;
     facts.own_pace = true;
+    facts.takes_shards = true;
     if (tau_ > 0) facts.needs_same_layout = "it exchanges push-sum weights";
     return facts;
   }
