@@ -83,16 +83,16 @@ HWY_AFTER_NAMESPACE();
 // for the template starling::HWY_NAMESPACE::Rule. The file is compiled once for each vector unit,
 // and each time defines a function for that unit. The last time (HWY_ONCE) it also defines a table
 // of these functions and the function above, which picks one from the table.
-#define STARLING_FUSED_PASS_ON_UNIT(Name, Rule, Step)                           \
-  HWY_BEFORE_NAMESPACE();                                                       \
-  namespace starling {                                                          \
-  namespace HWY_NAMESPACE {                                                     \
-  void Name##OnUnit(const ::starling::ops::FusedPass& pass, const Step& step) { \
-    ::starling::ops::HWY_NAMESPACE::RunFusedPass<Rule>(pass, step);             \
-  }                                                                             \
-  }                                                                             \
-  }                                                                             \
-  HWY_AFTER_NAMESPACE()
+// HWY_ATTR stands in for Highway's pragmas, after which GCC 14 drops the rest of a macro.
+#define STARLING_FUSED_PASS_ON_UNIT(Name, Rule, Step)                                    \
+  namespace starling {                                                                   \
+  namespace HWY_NAMESPACE {                                                              \
+  HWY_ATTR void Name##OnUnit(const ::starling::ops::FusedPass& pass, const Step& step) { \
+    ::starling::ops::HWY_NAMESPACE::RunFusedPass<Rule>(pass, step);                      \
+  }                                                                                      \
+  }                                                                                      \
+  }                                                                                      \
+  static_assert(true, "For requiring trailing semicolon")
 
 #undef STARLING_FUSED_PASS
 #if HWY_ONCE

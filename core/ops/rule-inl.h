@@ -35,11 +35,12 @@
 
 #ifndef STARLING_RULE
 #define STARLING_RULE HWY_INLINE
-// The vector unit, and with it the namespace, changes from one inclusion to the next.
+// The vector unit, and with it the namespace, changes from one inclusion to the next. Highway's
+// pragmas come last, because GCC 14 drops whatever follows them in a macro.
 #define STARLING_RULES_BEGIN \
-  HWY_BEFORE_NAMESPACE();    \
   namespace starling {       \
-  namespace HWY_NAMESPACE {
+  namespace HWY_NAMESPACE {  \
+  HWY_BEFORE_NAMESPACE();
 #define STARLING_RULES_END \
   }                        \
   }                        \
