@@ -33,7 +33,7 @@ void CheckSpread(const google::protobuf::RepeatedPtrField<Spread>& spreads,
   for (int i = 0; i < figures.field_count(); ++i) {
     const FieldDescriptor& field = *figures.field(i);
     if (field.cpp_type() == FieldDescriptor::CPPTYPE_DOUBLE && !field.is_repeated()) {
-      names.push_back(field.name());
+      names.emplace_back(field.name());
     }
   }
   for (int i = 0; i < spreads.size(); ++i) {

@@ -24,10 +24,13 @@ starling_proto(
 
 starling_library(name = "nearest", visibility = ["//visibility:public"])
 
+starling_library(name = "error_collector", srcs = [], deps = ["//third_party/protobuf"])
+
 starling_library(
     name = "fields",
     visibility = ["//visibility:public"],
     deps = [
+        ":error_collector",
         ":nearest",
         ":options_cc_proto",
         ":plugin_ref_cc_proto",
@@ -64,7 +67,7 @@ starling_library(
     ],
 )
 
-starling_library(name = "text_tree", deps = ["//third_party/protobuf"])
+starling_library(name = "text_tree", deps = [":error_collector", "//third_party/protobuf"])
 
 starling_library(
     name = "text_builder",
@@ -144,6 +147,7 @@ starling_test(
 starling_test(
     name = "text_fuzz_test",
     deps = [
+        ":error_collector",
         ":test_config_cc_proto",
         ":test_plugins",
         ":text",

@@ -8,9 +8,9 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "core/config/error_collector.h"
 #include "core/config/nearest.h"
 #include "core/config/plugin_ref.pb.h"
-#include "google/protobuf/io/tokenizer.h"
 #include "google/protobuf/text_format.h"
 
 namespace starling {
@@ -23,10 +23,10 @@ using google::protobuf::Reflection;
 using google::protobuf::TextFormat;
 
 // Keeps the first error message, where protobuf would print all of them.
-class FirstError final : public google::protobuf::io::ErrorCollector {
+class FirstError final : public ErrorCollector {
  public:
-  void AddError(int /*line*/, int /*column*/, const std::string& message) override {
-    if (message_.empty()) message_ = message;
+  void OnError(int /*line*/, int /*column*/, absl::string_view message) override {
+    if (message_.empty()) message_ = std::string(message);
   }
   const std::string& message() const { return message_; }
 
@@ -50,7 +50,7 @@ std::string Expected(const FieldDescriptor& field) {
     case FieldDescriptor::CPPTYPE_ENUM: {
       std::vector<std::string> names;
       const EnumDescriptor& type = *field.enum_type();
-      for (int i = 0; i < type.value_count(); ++i) names.push_back(type.value(i)->name());
+      for (int i = 0; i < type.value_count(); ++i) names.emplace_back(type.value(i)->name());
       return absl::StrCat(names.size() > 1 ? "one of " : "", absl::StrJoin(names, ", "));
     }
     case FieldDescriptor::CPPTYPE_STRING:
@@ -174,7 +174,7 @@ std::string ParseScalar(const std::string& text, const FieldDescriptor& field, M
 
 std::string NoSuchField(const google::protobuf::Descriptor& type, absl::string_view name) {
   std::vector<std::string> names;
-  for (int i = 0; i < type.field_count(); ++i) names.push_back(type.field(i)->name());
+  for (int i = 0; i < type.field_count(); ++i) names.emplace_back(type.field(i)->name());
   std::string text =
       absl::StrCat(type.name(), " has no field \"", name, "\"", DidYouMean(name, names),
                    " Fields: ", names.empty() ? "none" : absl::StrJoin(names, ", "));

@@ -66,7 +66,7 @@ bool VisitIn(Message* message, const std::string& prefix, const PathVisitor& vis
   reflection.ListFields(*message, &fields);
   bool changed = false;
   for (const FieldDescriptor* field : fields) {
-    const std::string place = prefix + field->name();
+    const std::string place = prefix + std::string(field->name());
     if (!field->is_repeated()) {
       changed |= VisitValue(*field, -1, place, visit, message);
       continue;

@@ -73,7 +73,7 @@ class Assignment {
     RETURN_IF_ERROR(CheckIndex(step, *field, path, *message));
     if (steps.size() == 1) return Assign(step, *field, plugin, path, message);
 
-    const std::string place = path + field->name();
+    const std::string place = path + std::string(field->name());
     if (field->cpp_type() != FieldDescriptor::CPPTYPE_MESSAGE) {
       return Error(
           absl::StrCat(place, " is a single value, it has no field \"", steps[1].name, "\""));

@@ -105,7 +105,7 @@ void TextBuilder::FillFields(const TextValue& block, const std::string& path, Me
 
 void TextBuilder::FillField(const TextField& text, const FieldDescriptor& field,
                             const std::string& path, Message* message) {
-  const std::string place = path + field.name();
+  const std::string place = path + std::string(field.name());
   if (!field.is_repeated()) {
     if (text.is_list) {
       Report(text.value_position, absl::StrCat(place, ": expected one value, got a list"));

@@ -5,6 +5,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
+#include "core/config/error_collector.h"
 #include "core/config/test_config.pb.h"
 #include "core/config/text.h"
 #include "core/random/random.h"
@@ -97,8 +98,8 @@ TEST(TextFuzzTest, WhatParsesInBothFormsAgrees) {
   EXPECT_GT(parsed, 500);  // otherwise this test would prove little
 }
 
-class Silence final : public google::protobuf::io::ErrorCollector {
-  void AddError(int, int, const std::string&) override {}
+class Silence final : public ErrorCollector {
+  void OnError(int, int, absl::string_view) override {}
 };
 
 TEST(TextFuzzTest, ProtobufAgreesAboutTheLongForm) {

@@ -5,6 +5,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
+#include "core/config/error_collector.h"
 #include "google/protobuf/io/tokenizer.h"
 #include "google/protobuf/io/zero_copy_stream_impl_lite.h"
 
@@ -12,7 +13,6 @@ namespace starling {
 namespace {
 
 using google::protobuf::io::ArrayInputStream;
-using google::protobuf::io::ErrorCollector;
 using google::protobuf::io::Tokenizer;
 
 constexpr int kMaxDepth = 100;
@@ -54,12 +54,14 @@ class PositionMap {
 
 class FirstError final : public ErrorCollector {
  public:
-  void AddError(int line, int column, const std::string& message) override {
+  void OnError(int line, int column, absl::string_view message) override {
     if (found_) return;
     found_ = true;
     line_ = line;
     column_ = column;
-    message_ = message;
+    // Versions of protobuf word this one differently.
+    const bool is_unclosed = absl::StartsWith(message, "Multiline strings are not allowed");
+    message_ = is_unclosed ? "String literals cannot cross line boundaries." : std::string(message);
   }
   bool found() const { return found_; }
   TextProblem Get(PositionMap* positions) const {

@@ -29,7 +29,7 @@ std::vector<std::string> AxisNames() {
   const auto& figures = *ClusterSpec::descriptor();
   for (int i = 0; i < figures.field_count(); ++i) {
     const FieldDescriptor& field = *figures.field(i);
-    if (field.cpp_type() == FieldDescriptor::CPPTYPE_DOUBLE) names.push_back(field.name());
+    if (field.cpp_type() == FieldDescriptor::CPPTYPE_DOUBLE) names.emplace_back(field.name());
   }
   return names;
 }

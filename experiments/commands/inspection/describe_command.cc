@@ -124,15 +124,15 @@ void ListKind(const std::string& kind) {
 
 // Prints the name, type, default, range and meaning of each field of a config message.
 void PrintFields(const google::protobuf::Descriptor& config) {
-  std::printf("config (%s):\n", config.full_name().c_str());
+  std::printf("config (%s):\n", std::string(config.full_name()).c_str());
   if (config.field_count() == 0) std::printf("  nothing to configure\n");
   for (int i = 0; i < config.field_count(); ++i) {
     const auto& field = *config.field(i);
     const FieldRules& rules = RulesOf(field);
-    std::string type = field.enum_type() != nullptr ? "" : field.cpp_type_name();
+    std::string type(field.enum_type() != nullptr ? "" : field.cpp_type_name());
     if (const auto* values = field.enum_type()) {
       std::vector<std::string> names;
-      for (int v = 0; v < values->value_count(); ++v) names.push_back(values->value(v)->name());
+      for (int v = 0; v < values->value_count(); ++v) names.emplace_back(values->value(v)->name());
       type = absl::StrJoin(names, "|");
     }
     if (const auto* message = field.message_type()) type = message->name();
@@ -140,7 +140,7 @@ void PrintFields(const google::protobuf::Descriptor& config) {
     if (!rules.default_().empty()) absl::StrAppend(&type, ", default ", rules.default_());
     if (!rules.unit().empty()) absl::StrAppend(&type, " ", rules.unit());
     if (rules.has_min() || rules.has_max()) absl::StrAppend(&type, ", ", RangeText(rules));
-    Row(field.name(), type, 24);
+    Row(std::string(field.name()), type, 24);
     if (!rules.help().empty()) Row("", rules.help(), 24);
   }
 }
