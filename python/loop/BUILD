@@ -1,0 +1,91 @@
+# The C++ half of starling.Optimizer. //python:optimizer_test tests it, through Python.
+load("//core:library.bzl", "starling_library")
+load("//third_party/pybind11:python_only.bzl", "PYTHON_ONLY")
+
+package(default_visibility = ["//python:__subpackages__"])
+
+starling_library(
+    name = "method",
+    deps = [
+        "//comm:backend_facts",
+        "//core:buffer",
+        "//core:status",
+        "//core/config:problem",
+        "//core/config:resolve",
+        "//core/config:text",
+        "//core/config:text_builder",
+        "//core/config:text_tree",
+        "//core/files:file_io",
+        "//experiments/plan:check_experiment",
+        "//experiments/plan:experiment_cc_proto",
+        "//experiments/plan:resolve_experiment",
+        "//experiments/plan/identity",
+        "//experiments/plan/migration:format",
+        "//experiments/plan/migration:upgrade",
+        "//experiments/recipes",
+    ],
+)
+
+starling_library(
+    name = "loop_plan",
+    deps = [
+        ":method",
+        "//core:layout",
+        "//core:status",
+        "//experiments/plan:bucket_size",
+        "//experiments/plan:make_plugin",
+        "//experiments/plan:mixing_plan",
+        "//experiments/plan/compatibility",
+        "//experiments/training/rehearsal",
+        "//topology/analysis",
+    ],
+)
+
+starling_library(
+    name = "loop_optimizer",
+    deps = [":loop_plan", "//core:buffer", "//core:status", "//core/ops", "//optim:optimizer"],
+)
+
+starling_library(
+    name = "wire_communicator",
+    deps = [
+        ":loop_plan",
+        "//comm:communicator",
+        "//core:buffer",
+        "//core:clock",
+        "//core:status",
+        "//core/ops",
+    ],
+)
+
+starling_library(
+    name = "loop_worker",
+    deps = [
+        ":loop_optimizer",
+        ":loop_plan",
+        ":wire_communicator",
+        "//core:buffer",
+        "//core:state",
+        "//core:status",
+        "//optim:engine",
+    ],
+)
+
+starling_library(name = "torch_device", deps = ["//core:buffer", "//core/device"])
+
+starling_library(
+    name = "bindings",
+    hdrs = [],
+    target_compatible_with = PYTHON_ONLY,
+    deps = [
+        ":loop_plan",
+        ":loop_worker",
+        ":method",
+        ":torch_device",
+        ":wire_communicator",
+        "//core:status",
+        "//python/engine:bindings",
+        "//third_party/pybind11",
+    ],
+    alwayslink = True,
+)

@@ -1,0 +1,263 @@
+// LoopPlan and LoopWorker, which starling.Optimizer is made of. A buffer crosses into Python as
+// (address, count, type), so that nothing here needs LibTorch.
+#include <pybind11/stl.h>
+
+#include <cstdint>
+#include <exception>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <tuple>
+#include <utility>
+#include <vector>
+
+#include "core/status.h"
+#include "python/engine/bindings.h"
+#include "python/loop/loop_plan.h"
+#include "python/loop/loop_worker.h"
+#include "python/loop/method.h"
+#include "python/loop/torch_device.h"
+#include "python/loop/wire_communicator.h"
+
+namespace starling {
+namespace {
+
+namespace py = pybind11;
+
+// What Python has raised below the engine's current call. Its caller gets it as it was, be it a
+// KeyboardInterrupt or torch's OutOfMemoryError.
+thread_local std::exception_ptr raised;
+
+absl::Status InPython(const std::function<void()>& body) {
+  if (raised == nullptr) {
+    const py::gil_scoped_acquire gil;
+    try {
+      body();
+      return absl::OkStatus();
+    } catch (const std::exception&) {
+      raised = std::current_exception();
+    }
+  }
+  return absl::AbortedError("Python has raised an exception");
+}
+
+// Frees the GIL, because the engine may wait for threads that run a part written in Python.
+void InEngine(const std::function<absl::Status()>& body) {
+  absl::Status status;
+  {
+    const py::gil_scoped_release unlocked;
+    status = body();
+  }
+  if (raised != nullptr) std::rethrow_exception(std::exchange(raised, nullptr));
+  RaiseIfError(status);
+}
+
+uintptr_t AddressOf(const void* memory) { return reinterpret_cast<uintptr_t>(memory); }
+void* MemoryAt(uintptr_t address) {
+  return reinterpret_cast<void*>(address);  // NOLINT(performance-no-int-to-ptr)
+}
+
+py::tuple ToPython(Buffer buffer) {
+  return py::make_tuple(AddressOf(buffer.data), buffer.count, std::string(DTypeName(buffer.type)));
+}
+
+py::list ToPython(const Wire::Messages& messages) {
+  py::list list;
+  for (const auto& [worker, buffer] : messages) list.append(py::make_tuple(worker, ToPython(buffer)));
+  return list;
+}
+
+class PythonWire final : public Wire {
+ public:
+  explicit PythonWire(py::handle wire) : wire_(wire) {}
+
+  absl::StatusOr<int64_t> Exchange(const Messages& sends, const Messages& receives) override {
+    int64_t ticket = 0;
+    RETURN_IF_ERROR(InPython([&] {
+      ticket = wire_.attr("exchange")(ToPython(sends), ToPython(receives)).cast<int64_t>();
+    }));
+    return ticket;
+  }
+
+  absl::StatusOr<std::optional<int64_t>> AllReduce(absl::Span<const int> group,
+                                                   Buffer values) override {
+    std::optional<int64_t> ticket;
+    RETURN_IF_ERROR(InPython([&] {
+      ticket = wire_.attr("all_reduce")(std::vector<int>(group.begin(), group.end()), ToPython(values))
+                   .cast<std::optional<int64_t>>();
+    }));
+    return ticket;
+  }
+
+  absl::Status Wait(int64_t ticket) override {
+    return InPython([&] { wire_.attr("wait")(ticket); });
+  }
+
+ private:
+  const py::handle wire_;
+};
+
+// Calls visit(name, buffer), or visit(name, bytes), whose result replaces the bytes.
+class PythonVisitor final : public StateVisitor {
+ public:
+  explicit PythonVisitor(py::handle visit) : visit_(visit) {}
+
+  absl::Status Visit(absl::string_view name, Buffer state) override {
+    return InPython([&] { visit_(std::string(name), ToPython(state)); });
+  }
+  absl::Status VisitBytes(absl::string_view name, std::string* state) override {
+    return InPython(
+        [&] { *state = visit_(std::string(name), py::bytes(*state)).cast<std::string>(); });
+  }
+
+ private:
+  const py::handle visit_;
+};
+
+py::object DeviceFunction(const char* name) {
+  return py::module_::import("starling._device").attr(name);
+}
+
+absl::StatusOr<void*> Allocate(int64_t bytes) {
+  uintptr_t address = 0;
+  RETURN_IF_ERROR(InPython([&] { address = DeviceFunction("allocate")(bytes).cast<uintptr_t>(); }));
+  return MemoryAt(address);
+}
+
+void Free(void* memory) {
+  if (Py_IsInitialized() == 0) return;
+  const py::gil_scoped_acquire gil;
+  const py::error_scope pending;
+  try {
+    DeviceFunction("free")(AddressOf(memory));
+  } catch (py::error_already_set& error) {
+    error.discard_as_unraisable("freeing GPU memory");
+  }
+}
+
+double Run(const char* name, const std::vector<double>& numbers,
+           const std::vector<Buffer>& buffers) {
+  double result = 0;
+  InPython([&] {
+    py::list list;
+    for (const Buffer& buffer : buffers) list.append(ToPython(buffer));
+    result = DeviceFunction("run")(name, numbers, list).cast<double>();
+  }).IgnoreError();  // InEngine raises it.
+  return result;
+}
+
+using Tensor = std::tuple<std::string, std::vector<int64_t>, int>;        // name, shape, group
+using Group = std::pair<std::optional<double>, std::optional<double>>;  // lr, weight_decay
+
+std::shared_ptr<LoopPlan> MakePlan(const py::kwargs& given) {
+  LoopRequest request;
+  MethodRequest& method = request.method;
+  method.text = given["text"].cast<std::optional<std::string>>();
+  method.file_or_recipe = given["file_or_recipe"].cast<std::string>();
+  method.set = given["set"].cast<std::vector<std::string>>();
+  method.workers = given["workers"].cast<int>();
+  method.workers_per_node = given["workers_per_node"].cast<int>();
+  method.dtype = given["float64"].cast<bool>() ? DType::kF64 : DType::kF32;
+  method.on_gpu = given["on_gpu"].cast<bool>();
+  method.has_inner = given["has_inner"].cast<bool>();
+  request.sharded = given["sharded"].cast<bool>();
+  request.one_update = given["one_update"].cast<bool>();
+  request.may_defer = given["may_defer"].cast<bool>();
+  for (const auto& [name, shape, group] : given["tensors"].cast<std::vector<Tensor>>()) {
+    request.tensors.emplace_back().name = name;
+    request.tensors.back().shape = shape;
+    request.group_of.push_back(group);
+  }
+  for (const auto& [lr, weight_decay] : given["groups"].cast<std::vector<Group>>()) {
+    request.groups.push_back({lr, weight_decay});
+  }
+  if (method.on_gpu) RaiseIfError(UseTorchDevice({Allocate, Free, Run}));
+  std::shared_ptr<LoopPlan> plan;
+  InEngine([&]() -> absl::Status {
+    ASSIGN_OR_RETURN(plan, MakeLoopPlan(request));
+    return absl::OkStatus();
+  });
+  return plan;
+}
+
+py::dict FactsOf(const LoopPlan& plan) {
+  std::vector<int64_t> offsets, bucket_ends;
+  for (const TensorInfo& tensor : plan.layout.tensors) offsets.push_back(tensor.offset);
+  for (const Range& bucket : plan.layout.buckets) bucket_ends.push_back(bucket.offset + bucket.count);
+  py::dict facts;
+  facts["method"] = MethodText(plan.config);
+  facts["notes"] = plan.notes;
+  facts["offsets"] = offsets;
+  facts["bucket_ends"] = bucket_ends;
+  facts["lrs"] = plan.lrs;
+  facts["subgroups"] = plan.subgroups;
+  facts["timeout"] = plan.config.mixing().timeout_seconds();
+  facts["clip_norm"] = plan.config.train().grad_clip_norm();
+  facts["replicated"] = plan.replicated;
+  facts["defers_update"] = plan.defers_update;
+  facts["workers_are_equal"] = plan.facts.equals_mean_gradient;
+  facts["sends_early"] =
+      plan.facts.needs_topology || plan.facts.exchange.starts == Moment::kStepBegin;
+  facts["in_python"] = plan.config.algorithm().name() == "python";
+  return facts;
+}
+
+std::unique_ptr<LoopWorker> StartWorker(const std::shared_ptr<LoopPlan>& plan, int rank, uintptr_t x,
+                                        uintptr_t g, py::handle wire, py::handle inner_step) {
+  const auto inner = [inner_step](int64_t offset, Buffer values, Buffer gradient) {
+    return InPython([&] { inner_step(offset, ToPython(values), ToPython(gradient)); });
+  };
+  std::unique_ptr<LoopWorker> worker;
+  InEngine([&]() -> absl::Status {
+    ASSIGN_OR_RETURN(worker, LoopWorker::Start(plan, rank, MemoryAt(x), MemoryAt(g),
+                                               std::make_unique<PythonWire>(wire), inner));
+    return absl::OkStatus();
+  });
+  return worker;
+}
+
+template <typename... Args>
+auto Unlocked(absl::Status (LoopWorker::*call)(Args...)) {
+  return [call](LoopWorker& worker, Args... args) {
+    InEngine([&] { return (worker.*call)(std::move(args)...); });
+  };
+}
+
+}  // namespace
+
+STARLING_BINDINGS(module) {
+  py::class_<LoopPlan, std::shared_ptr<LoopPlan>>(module, "LoopPlan")
+      .def(py::init(&MakePlan))
+      .def("facts", &FactsOf)
+      .def("check_same_method", [](const LoopPlan& plan, const std::string& saved) {
+        InEngine([&] { return CheckSameMethod(saved, plan.config); });
+      });
+
+  // A worker keeps its wire and its callback alive.
+  py::class_<LoopWorker>(module, "LoopWorker")
+      .def(py::init(&StartWorker), py::keep_alive<1, 6>(), py::keep_alive<1, 7>())
+      .def("set_lrs", Unlocked(&LoopWorker::SetLrs))
+      .def("begin_step", Unlocked(&LoopWorker::BeginStep))
+      .def("bucket_ready", Unlocked(&LoopWorker::BucketReady))
+      .def("end_step", Unlocked(&LoopWorker::EndStep))
+      .def("deferred_update", Unlocked(&LoopWorker::DeferredUpdate))
+      .def("quiesce", Unlocked(&LoopWorker::Quiesce))
+      .def("visit_state",
+           [](LoopWorker& worker, py::handle visit) {
+             PythonVisitor visitor(visit);
+             InEngine([&] { return worker.VisitState(&visitor); });
+           })
+      .def("estimate_in_place",
+           [](LoopWorker& worker) {
+             double weight = 1;
+             InEngine([&]() -> absl::Status {
+               ASSIGN_OR_RETURN(weight, worker.EstimateInPlace());
+               return absl::OkStatus();
+             });
+             return weight;
+           })
+      .def("bytes_sent", &LoopWorker::bytes_sent);
+}
+
+}  // namespace starling

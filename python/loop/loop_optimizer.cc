@@ -1,0 +1,75 @@
+#include "python/loop/loop_optimizer.h"
+
+#include <algorithm>
+
+#include "core/ops/ops.h"
+#include "core/status.h"
+
+namespace starling {
+
+absl::Status LoopOptimizer::SetGroups(absl::Span<const ParamGroup> groups) {
+  // Apply gives each group its rate, so that schedulers need not keep their ratios.
+  std::vector<ParamGroup> without_rates(groups.begin(), groups.end());
+  for (ParamGroup& group : without_rates) group.lr_factor.reset();
+  return own_->SetGroups(without_rates);
+}
+
+absl::Status LoopOptimizer::Start(const Layout& layout, DType type, Place place) {
+  if (plan_.has_inner) return absl::OkStatus();
+  runs_.clear();
+  for (const TensorInfo& tensor : layout.tensors) {
+    const int group = plan_.group_of[tensor.number];
+    if (!runs_.empty() && runs_.back().group == group) continue;
+    if (!runs_.empty()) runs_.back().end = tensor.offset;
+    runs_.push_back({tensor.offset, layout.size, group});
+  }
+  return own_->Start(layout, type, place);
+}
+
+void LoopOptimizer::CountStep() {
+  if (std::exchange(uncounted_, false) && !plan_.has_inner) own_->BeginStep();
+}
+
+absl::Status LoopOptimizer::Update(const UpdateArgs& args) {
+  return plan_.defers_update ? absl::OkStatus() : Apply(args);
+}
+
+absl::Status LoopOptimizer::ApplyInner(const UpdateArgs& args) {
+  if (args.lr != lrs_[plan_.reference]) {
+    return absl::InvalidArgumentError(
+        "the algorithm changes the learning rate, which it cannot do to a torch optimizer");
+  }
+  if (!args.mix.empty()) ops::WeightedSum(args.mix, args.x);
+  RETURN_IF_ERROR(inner_(args.offset, args.x, args.gradient));
+  if (args.copy_to.count > 0) ops::Convert(args.x, args.copy_to);
+  return absl::OkStatus();
+}
+
+absl::Status LoopOptimizer::Apply(const UpdateArgs& args) {
+  if (plan_.has_inner) return ApplyInner(args);
+  CountStep();
+  // An algorithm may scale the rate that it is told, as qg_dsgdm does.
+  const double told = lrs_[plan_.reference];
+  const double factor = args.lr == told || told == 0 ? 1 : args.lr / told;
+  const int64_t begin = args.offset, end = begin + args.x.count;
+  auto run = std::partition_point(runs_.begin(), runs_.end(),
+                                  [begin](const Run& one) { return one.end <= begin; });
+  for (; run != runs_.end() && run->begin < end; ++run) {
+    const int64_t from = std::max(begin, run->begin), to = std::min(end, run->end);
+    const auto cut = [&](Buffer all) {
+      return all.count == 0 ? all : all.Slice(from - begin, to - from);
+    };
+    mix_.clear();
+    for (const Source& source : args.mix) mix_.push_back({source.weight, cut(source.values)});
+    const double lr = run->group == plan_.reference ? args.lr : factor * lrs_[run->group];
+    RETURN_IF_ERROR(
+        own_->Update({from, cut(args.x), cut(args.gradient), mix_, cut(args.copy_to), lr}));
+  }
+  return absl::OkStatus();
+}
+
+absl::Status LoopOptimizer::VisitState(StateVisitor* visitor) {
+  return plan_.has_inner ? absl::OkStatus() : own_->VisitState(visitor);
+}
+
+}  // namespace starling

@@ -1,0 +1,156 @@
+#include "python/loop/loop_plan.h"
+
+#include <algorithm>
+#include <cstdint>
+#include <set>
+#include <string>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_replace.h"
+#include "core/status.h"
+#include "experiments/plan/bucket_size.h"
+#include "experiments/plan/compatibility/compatibility.h"
+#include "experiments/plan/make_plugin.h"
+#include "experiments/training/rehearsal/rehearsal.h"
+#include "topology/analysis/analysis.h"
+
+namespace starling {
+namespace {
+
+// Each process group costs its members threads and sockets, or NCCL's buffers.
+constexpr int kMostGroupsOfAWorker = 16;
+
+std::string Named(absl::string_view kind, const PluginRef& plugin) {
+  return absl::StrCat(kind, " \"", plugin.name(), "\"");
+}
+
+void CheckOptimizer(const LoopPlan& plan, const Optimizer& optimizer,
+                    std::vector<Problem>* problems) {
+  const Experiment& config = plan.config;
+  if (plan.facts.own_local_rule && (plan.has_inner || plan.on_gpu)) {
+    problems->push_back(
+        {"algorithm", absl::StrCat(Named("algorithm", config.algorithm()),
+                                   " has its own update rule, so it takes no torch optimizer and "
+                                   "runs on the CPU only: give params= instead")});
+  } else if (plan.on_gpu && !plan.has_inner) {
+    problems->push_back(
+        {"optimizer", absl::StrCat(Named("optimizer", config.optimizer()),
+                                   " updates parameters on the CPU only; for a model on a GPU give "
+                                   "starling.Optimizer a torch optimizer")});
+  } else {
+    RunSetup setup(config, plan.facts);
+    setup.plain_optimizer = optimizer.is_plain();
+    CheckCompatibility(setup, problems);
+  }
+}
+
+void CheckShards(const LoopPlan& plan, const Optimizer& optimizer, std::vector<Problem>* problems) {
+  const Experiment& config = plan.config;
+  const auto refuse = [&](const char* path, const std::string& what) {
+    problems->push_back({path, absl::StrCat(what, " needs whole matrices, and each process has a "
+                                                  "shard; use DDP inside the group, or another "
+                                                  "method")});
+  };
+  if (!plan.facts.TakesShards()) {
+    refuse("algorithm", Named("algorithm", config.algorithm()) + " as configured");
+  }
+  if (plan.compressor != nullptr) {
+    refuse("mixing.compressor", Named("compressor", config.mixing().compressor()));
+  }
+  // What keeps an optimizer off GPUs is that it does not treat each element by itself.
+  if (optimizer.host_only()) refuse("optimizer", Named("optimizer", config.optimizer()));
+  if (config.train().grad_clip_norm() > 0) refuse("train.grad_clip_norm", "train.grad_clip_norm");
+}
+
+void LayOut(const LoopRequest& request, LoopPlan* plan) {
+  std::vector<TensorInfo> tensors = request.tensors;
+  for (size_t t = 0; t < tensors.size(); ++t) {
+    tensors[t].number = static_cast<int>(t);
+    tensors[t].decay = DecaysByDefault(tensors[t].shape);
+  }
+  plan->layout = MakeLayout(std::move(tensors), INT64_MAX, SizeOf(plan->dtype));
+  if (request.one_update && !plan->defers_update) return;
+  plan->layout = InBuckets(plan->config.train(), plan->layout, plan->dtype);
+}
+
+absl::Status PlanGroups(const LoopRequest& request, double default_lr, LoopPlan* plan) {
+  plan->group_of = request.group_of;
+  for (const LoopRequest::Group& group : request.groups) {
+    plan->lrs.push_back(group.lr.value_or(default_lr));
+  }
+  const auto largest = std::max_element(plan->lrs.begin(), plan->lrs.end());
+  plan->reference = static_cast<int>(largest - plan->lrs.begin());
+  if (plan->has_inner || (request.groups.size() == 1 && !request.groups[0].weight_decay)) {
+    return absl::OkStatus();
+  }
+  for (size_t k = 0; k < request.groups.size(); ++k) {
+    ParamGroup group;
+    for (const TensorInfo& tensor : plan->layout.tensors) {
+      if (plan->group_of[tensor.number] != static_cast<int>(k)) continue;
+      group.match.push_back(absl::StrReplaceAll(
+          tensor.name, {{"\\", "\\\\"}, {"*", "\\*"}, {"?", "\\?"}, {"[", "\\["}}));
+    }
+    group.lr_factor = *largest > 0 ? plan->lrs[k] / *largest : 1;
+    group.weight_decay = request.groups[k].weight_decay;
+    if (!group.match.empty()) plan->param_groups.push_back(std::move(group));
+  }
+  return CheckGroupValues(plan->param_groups, default_lr);
+}
+
+std::vector<std::vector<int>> SubgroupsOf(const Topology* topology) {
+  if (topology == nullptr || topology->facts().period == 0) return {};
+  std::set<std::vector<int>> groups;
+  std::vector<int> memberships(topology->size());
+  for (const MixingRound& round : PeriodOf(*topology)) {
+    for (const std::vector<int>& group : round.groups()) {
+      const int size = static_cast<int>(group.size());
+      if (size == 1 || size == topology->size() || !groups.insert(group).second) continue;
+      for (const int worker : group) {
+        if (++memberships[worker] > kMostGroupsOfAWorker) return {};
+      }
+    }
+  }
+  return {groups.begin(), groups.end()};
+}
+
+absl::Status Fill(const LoopRequest& request, LoopPlan* plan) {
+  ASSIGN_OR_RETURN(const Method method, ReadMethod(request.method));
+  const Experiment& config = method.config;
+  plan->notes = method.notes;
+  plan->has_inner = request.method.has_inner;
+  plan->on_gpu = request.method.on_gpu;
+  RETURN_IF_ERROR(PlanExchanges(config, method.locations, plan));
+  ASSIGN_OR_RETURN(const auto optimizer,
+                   MakePlugin<Optimizer>(config.optimizer(), {}, method.locations));
+  std::vector<Problem> problems;
+  CheckOptimizer(*plan, *optimizer, &problems);
+  if (request.sharded) CheckShards(*plan, *optimizer, &problems);
+  RETURN_IF_ERROR(ProblemsStatus(problems, method.locations));
+
+  const int64_t steps = config.train().max_steps();
+  RETURN_IF_ERROR(PlanSteps(steps, {steps, steps}, optimizer->lr(), method.locations, plan));
+  RETURN_IF_ERROR(VerifyMixing(plan, method.locations).status());
+
+  plan->replicated = config.algorithm().name() == "allreduce" && plan->compressor == nullptr;
+  // The engine would clip gradients that GradScaler has not unscaled yet.
+  plan->defers_update =
+      request.may_defer && plan->replicated && config.train().grad_clip_norm() == 0;
+  plan->subgroups = SubgroupsOf(plan->topology.get());
+  LayOut(request, plan);
+  if (std::string note = optimizer->Note(plan->layout); !note.empty()) {
+    plan->notes.push_back(std::move(note));
+  }
+  return PlanGroups(request, optimizer->lr(), plan);
+}
+
+}  // namespace
+
+absl::StatusOr<std::shared_ptr<LoopPlan>> MakeLoopPlan(const LoopRequest& request) {
+  auto plan = std::make_shared<LoopPlan>();
+  const absl::Status status = Fill(request, plan.get());
+  if (!status.ok()) return absl::InvalidArgumentError(status.message());
+  return plan;
+}
+
+}  // namespace starling

@@ -1,0 +1,56 @@
+// The plan of a method in a user's training loop: checked and rehearsed as for `starling train`,
+// and laid out for the tensors of the user's model.
+#ifndef PYTHON_LOOP_LOOP_PLAN_H_
+#define PYTHON_LOOP_LOOP_PLAN_H_
+
+#include <memory>
+#include <optional>
+#include <vector>
+
+#include "absl/status/statusor.h"
+#include "core/layout.h"
+#include "experiments/plan/mixing_plan.h"
+#include "python/loop/method.h"
+
+namespace starling {
+
+struct LoopRequest {
+  // One of torch's param_groups. What it leaves open is the config's.
+  struct Group {
+    std::optional<double> lr, weight_decay;
+  };
+
+  MethodRequest method;
+  std::vector<TensorInfo> tensors;  // in backward order, with name and shape
+  std::vector<int> group_of;        // by tensor
+  std::vector<Group> groups;
+
+  bool sharded = false;     // the tensors are this process's shards of the model's
+  bool one_update = false;  // the torch optimizer cannot update one bucket at a time
+  bool may_defer = false;   // the loop could average in backward and update in step(), as with DDP
+};
+
+struct LoopPlan : MixingPlan {
+  Layout layout;
+  std::vector<int> group_of;  // by tensor
+  std::vector<double> lrs;    // by group, at the start
+  int reference = 0;          // the group whose learning rate the algorithm is told
+  bool has_inner = false;
+  bool on_gpu = false;
+
+  // All workers have the same state, so any of them can resume from that of any other.
+  bool replicated = false;
+
+  // A step of the engine only averages the gradient, and the update is a call of its own.
+  bool defers_update = false;
+
+  // The subgroups that all-reduce and deserve a process group of their own.
+  std::vector<std::vector<int>> subgroups;
+};
+
+// All errors are INVALID_ARGUMENT.
+absl::StatusOr<std::shared_ptr<LoopPlan>> MakeLoopPlan(const LoopRequest& request);
+
+}  // namespace starling
+
+#endif  // PYTHON_LOOP_LOOP_PLAN_H_

@@ -1,0 +1,109 @@
+#include "python/loop/loop_worker.h"
+
+#include <algorithm>
+#include <cmath>
+#include <utility>
+
+#include "absl/memory/memory.h"
+#include "absl/strings/str_cat.h"
+#include "core/status.h"
+
+namespace starling {
+namespace {
+
+// An algorithm with its own update rule knows one learning rate, and each group's factor on it.
+absl::Status CheckRatios(const LoopPlan& plan, const std::vector<double>& lrs) {
+  constexpr double kTolerance = 1e-6;  // schedulers round each group's rate by itself
+  const double first = plan.lrs[plan.reference], now = lrs[plan.reference];
+  for (size_t k = 0; k < lrs.size(); ++k) {
+    const double expected = first > 0 ? now * plan.lrs[k] / first : now;
+    if (std::abs(lrs[k] - expected) <= kTolerance * first) continue;
+    return absl::InvalidArgumentError(absl::StrCat(
+        "algorithm \"", plan.config.algorithm().name(),
+        "\" needs the groups' learning rates to keep their ratios: that of group ", k, " is ",
+        lrs[k], " and should be ", expected));
+  }
+  return absl::OkStatus();
+}
+
+}  // namespace
+
+LoopWorker::LoopWorker(std::shared_ptr<const LoopPlan> plan, int rank, std::unique_ptr<Wire> wire)
+    : plan_(std::move(plan)), wire_(std::move(wire)), comm_(rank, *plan_, wire_.get()) {}
+
+absl::StatusOr<std::unique_ptr<LoopWorker>> LoopWorker::Start(std::shared_ptr<const LoopPlan> plan,
+                                                              int rank, void* x, void* g,
+                                                              std::unique_ptr<Wire> wire,
+                                                              InnerStep inner) {
+  auto worker = absl::WrapUnique(new LoopWorker(plan, rank, std::move(wire)));
+  ASSIGN_OR_RETURN(Engine::Parts parts, EnginePartsOf(*plan, &worker->comm_, &plan->layout));
+  parts.x = {x, plan->layout.size, plan->dtype, worker->comm_.place()};
+  parts.g = {g, plan->layout.size, plan->dtype, worker->comm_.place()};
+  auto optimizer =
+      std::make_unique<LoopOptimizer>(plan.get(), std::move(parts.optimizer), std::move(inner));
+  optimizer->set_lrs(plan->lrs);
+  worker->optimizer_ = optimizer.get();
+  parts.optimizer = std::move(optimizer);
+  ASSIGN_OR_RETURN(worker->engine_, Engine::Start(std::move(parts)));
+  return worker;
+}
+
+double LoopWorker::lr_max() const { return std::max(earlier_lr_max_, lr_); }
+
+absl::Status LoopWorker::SetLrs(std::vector<double> lrs) {
+  if (lrs.size() != plan_->lrs.size()) {
+    return absl::InvalidArgumentError(
+        absl::StrCat("the optimizer had ", plan_->lrs.size(), " parameter groups and has ",
+                     lrs.size(), " now; make a new starling.Optimizer"));
+  }
+  for (size_t k = 0; k < lrs.size(); ++k) {
+    // Recursive schedulers can end a rounding error below 0.
+    if (std::isfinite(lrs[k]) && lrs[k] >= -1e-9 * plan_->lrs[plan_->reference]) continue;
+    return absl::InvalidArgumentError(absl::StrCat("the learning rate of group ", k, " is ", lrs[k],
+                                                   "; it must be finite and at least 0"));
+  }
+  if (plan_->facts.own_local_rule) RETURN_IF_ERROR(CheckRatios(*plan_, lrs));
+  for (double& lr : lrs) lr = std::max(lr, 0.0);
+  lr_ = lrs[plan_->reference];
+  engine_->SetLr(lr_, lr_max());
+  optimizer_->set_lrs(std::move(lrs));
+  return absl::OkStatus();
+}
+
+absl::Status LoopWorker::BeginStep() {
+  StepInfo info = StepInfoOf(*plan_, steps_, /*steps=*/steps_ + 1, lr_);
+  info.lr_max = lr_max();
+  return engine_->BeginStep(info);
+}
+
+absl::Status LoopWorker::EndStep() {
+  RETURN_IF_ERROR(engine_->EndStep());
+  if (plan_->defers_update) return absl::OkStatus();
+  optimizer_->CountStep();
+  earlier_lr_max_ = lr_max();
+  ++steps_;
+  return absl::OkStatus();
+}
+
+absl::Status LoopWorker::DeferredUpdate() {
+  ++steps_;
+  return optimizer_->Apply({0, engine_->x(), engine_->g(), {}, {}, lr_});
+}
+
+absl::Status LoopWorker::VisitState(StateVisitor* visitor) {
+  RETURN_IF_ERROR(visitor->Visit("steps", AsBuffer(absl::MakeSpan(&steps_, 1))));
+  RETURN_IF_ERROR(visitor->Visit("lr_max", AsBuffer(absl::MakeSpan(&earlier_lr_max_, 1))));
+  PrefixVisitor of_optimizer("optimizer/", visitor), of_algorithm("algorithm/", visitor);
+  RETURN_IF_ERROR(optimizer_->VisitState(&of_optimizer));
+  RETURN_IF_ERROR(engine_->algorithm()->VisitState(&of_algorithm));
+  if (steps_ >= 0 && steps_ < plan_->steps) return absl::OkStatus();
+  return absl::InvalidArgumentError(absl::StrCat("the state is damaged: it has ", steps_, " steps"));
+}
+
+absl::StatusOr<double> LoopWorker::EstimateInPlace() {
+  double weight = 1;
+  RETURN_IF_ERROR(engine_->algorithm()->Estimate(engine_->x(), &weight));
+  return weight;
+}
+
+}  // namespace starling

@@ -1,0 +1,70 @@
+// One worker's engine, as a training loop in Python steps it (starling/_optimizer.py).
+//
+// No step is told of a next one. So parameters are sent when a step begins, and the user may change
+// them until then.
+#ifndef PYTHON_LOOP_LOOP_WORKER_H_
+#define PYTHON_LOOP_LOOP_WORKER_H_
+
+#include <cstdint>
+#include <memory>
+#include <vector>
+
+#include "absl/status/status.h"
+#include "absl/status/statusor.h"
+#include "core/buffer.h"
+#include "core/state.h"
+#include "optim/engine.h"
+#include "python/loop/loop_optimizer.h"
+#include "python/loop/loop_plan.h"
+#include "python/loop/wire_communicator.h"
+
+namespace starling {
+
+class LoopWorker {
+ public:
+  // `x` and `g` are the caller's, and have the plan's layout, type and place.
+  static absl::StatusOr<std::unique_ptr<LoopWorker>> Start(std::shared_ptr<const LoopPlan> plan,
+                                                           int rank, void* x, void* g,
+                                                           std::unique_ptr<Wire> wire,
+                                                           InnerStep inner);
+
+  // Takes the learning rates by group, for the step that has begun or else the next one.
+  // INVALID_ARGUMENT changes nothing.
+  absl::Status SetLrs(std::vector<double> lrs);
+
+  absl::Status BeginStep();
+  absl::Status BucketReady(int bucket) { return engine_->BucketReady(bucket); }
+  absl::Status EndStep();
+
+  // Updates x by g, if the plan defers that. Until then the step may be made again.
+  absl::Status DeferredUpdate();
+
+  // These may also be called after BeginStep, before the first bucket. What that has started is in
+  // the state in which `starling train` leaves an exchange that it starts a step ahead.
+  absl::Status Quiesce() { return engine_->algorithm()->Quiesce(); }
+  absl::Status VisitState(StateVisitor* visitor);  // all but x
+
+  // Replaces x by this worker's numerator of the average, and returns its weight.
+  absl::StatusOr<double> EstimateInPlace();
+
+  int64_t bytes_sent() const { return comm_.bytes_sent(Traffic::kTraining); }
+
+ private:
+  LoopWorker(std::shared_ptr<const LoopPlan> plan, int rank, std::unique_ptr<Wire> wire);
+
+  double lr_max() const;
+
+  const std::shared_ptr<const LoopPlan> plan_;
+  const std::unique_ptr<Wire> wire_;
+  WireCommunicator comm_;
+  std::unique_ptr<Engine> engine_;
+  LoopOptimizer* optimizer_ = nullptr;  // the engine's
+
+  int64_t steps_ = 0;
+  double lr_ = 0;
+  double earlier_lr_max_ = 0;  // of the steps that have ended
+};
+
+}  // namespace starling
+
+#endif  // PYTHON_LOOP_LOOP_WORKER_H_

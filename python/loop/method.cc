@@ -1,0 +1,251 @@
+#include "python/loop/method.h"
+
+#include <algorithm>
+#include <cstdint>
+#include <utility>
+
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
+#include "comm/backend_facts.h"
+#include "core/config/resolve.h"
+#include "core/config/text.h"
+#include "core/config/text_builder.h"
+#include "core/config/text_tree.h"
+#include "core/files/file_io.h"
+#include "core/status.h"
+#include "experiments/plan/check_experiment.h"
+#include "experiments/plan/identity/identity.h"
+#include "experiments/plan/migration/format.h"
+#include "experiments/plan/migration/upgrade.h"
+#include "experiments/plan/resolve_experiment.h"
+#include "experiments/recipes/recipes.h"
+
+namespace starling {
+namespace {
+
+constexpr char kOnCpu[] = "torch.distributed (CPU)", kOnGpu[] = "torch.distributed";
+
+[[maybe_unused]] const bool declared = [] {
+  BackendFacts facts;
+  facts.ordered = true;  // Messages carry no tags, because NCCL ignores them.
+  DeclareBackend(kOnCpu, facts);
+  facts.on_gpu = true;
+  facts.way_to_cpu = "keep the model on the CPU";
+  return DeclareBackend(kOnGpu, facts);
+}();
+
+// As torch's for NCCL. Scripts often let all others wait while rank 0 evaluates or saves.
+constexpr double kTimeoutSeconds = 600;
+
+// More steps than any loop takes.
+constexpr int64_t kEndless = int64_t{1} << 50;
+
+// The fields of `train` that belong to the method.
+constexpr absl::string_view kOfMethod[] = {"bucket_mb", "grad_clip_norm", "grad_clip_per",
+                                           "sync_seconds", "continue_from_average"};
+
+bool IsOfMethod(absl::string_view train_field) {
+  return std::find(std::begin(kOfMethod), std::end(kOfMethod), train_field) != std::end(kOfMethod);
+}
+
+// Returns what takes the place of a top-level field in a loop, or nothing if it applies there.
+absl::string_view Substitute(absl::string_view field, const MethodRequest& request) {
+  if (field == "backend") return "torch.distributed carries the messages";
+  if (field == "schedule") return "use a scheduler of torch.optim.lr_scheduler";
+  if (field == "model") return "the model is its first argument";
+  if (field == "dataset" || field == "partition") return "your loop reads the data";
+  if (field == "checkpoint") return "save optimizer.state_dict()";
+  if (field == "name" || field == "metric_sink") return "it writes no run directory";
+  if (field == "optimizer" && request.has_inner) return "the torch optimizer updates the model";
+  return "";
+}
+
+Problem NoEffect(absl::string_view path, absl::string_view substitute) {
+  return {std::string(path),
+          absl::StrCat(path, " has no effect on starling.Optimizer: ", substitute)};
+}
+
+// Parses the fields that apply. Those of other plug-ins could not be parsed without LibTorch.
+absl::Status Parse(absl::string_view text, const std::string& origin, const MethodRequest& request,
+                   Method* method) {
+  TextValue root, kept;
+  TextProblem syntax;
+  if (!ParseTextTree(text, &root, &syntax)) return ParseText(text, origin, &method->config);
+  const bool whole_run = !request.text.has_value();
+  const auto place = [&](TextPosition at) {
+    return whole_run ? absl::StrCat(origin, ":", at.line, ":", at.column) : origin;
+  };
+  std::vector<Problem> problems;
+  kept.is_block = true;
+  for (TextField& field : root.fields) {
+    const absl::string_view substitute = Substitute(field.name, request);
+    if (whole_run && (field.name == "workers" || field.name == "workers_per_node")) continue;
+    if (substitute.empty()) {
+      kept.fields.push_back(std::move(field));
+    } else if (!whole_run) {
+      problems.push_back(NoEffect(field.name, substitute));
+    }
+  }
+  TextBuilder builder(
+      [&](const std::string& path, TextPosition at) { method->locations.Record(path, place(at)); });
+  builder.FillMessage(kept, "", &method->config);
+  for (const TextProblem& problem : builder.problems()) {
+    problems.push_back({"", absl::StrCat(place(problem.position), ": ", problem.message)});
+  }
+  return ProblemsStatus(problems);
+}
+
+// Returns the fields that are set in `train` and are about the run, not the method.
+std::vector<std::string> FieldsOfTheRun(const Train& train) {
+  std::vector<const google::protobuf::FieldDescriptor*> fields;
+  train.GetReflection()->ListFields(train, &fields);
+  std::vector<std::string> paths;
+  for (const auto* field : fields) {
+    if (!IsOfMethod(field->name())) paths.push_back(absl::StrCat("train.", field->name()));
+  }
+  return paths;
+}
+
+absl::Status Load(const MethodRequest& request, Method* method) {
+  if (request.text) return Parse(*request.text, "method", request, method);
+  const std::string& name = request.file_or_recipe;
+  if (IsRecipe(name)) {
+    const auto recipe = std::find_if(Recipes().begin(), Recipes().end(),
+                                     [&](const Recipe& one) { return one.name == name; });
+    RETURN_IF_ERROR(Parse(recipe->text, absl::StrCat("recipe ", name), request, method));
+  } else {
+    const std::string path = UserPath(name);
+    const absl::StatusOr<std::string> text = ReadFile(path);
+    if (!text.ok()) {  // LoadExperiment suggests a recipe.
+      const absl::Status suggestion = LoadExperiment(name, &method->config, &method->locations);
+      return suggestion.ok() ? text.status() : suggestion;
+    }
+    ASSIGN_OR_RETURN(const int format, FormatOfText(*text, path));
+    RETURN_IF_ERROR(Parse(*text, path, request, method));
+    UpgradeConfig(format, &method->config);
+  }
+  for (const std::string& path : FieldsOfTheRun(method->config.train())) {
+    ClearField(path, &method->config);
+  }
+  return absl::OkStatus();
+}
+
+absl::Status ApplySets(const MethodRequest& request, Method* method) {
+  for (const std::string& assignment : request.set) {
+    const std::string path = assignment.substr(0, assignment.find('='));
+    const absl::string_view substitute =
+        Substitute(path.substr(0, path.find_first_of(".[")), request);
+    if (!substitute.empty()) return ProblemsStatus({NoEffect(path, substitute)});
+    RETURN_IF_ERROR(
+        WithContext(SetExperimentField(&method->config, assignment, &method->notes), "set"));
+    method->locations.Record(path, absl::StrCat("set ", assignment));
+  }
+  return absl::OkStatus();
+}
+
+// Returns the settings that need more control over the loop than an optimizer has.
+std::vector<Problem> Unsupported(const Experiment& config, const MethodRequest& request) {
+  std::vector<Problem> problems;
+  const auto refuse = [&](const std::string& path, absl::string_view instead) {
+    problems.push_back(
+        {path, absl::StrCat(path, " is not supported by starling.Optimizer; ", instead)});
+  };
+  constexpr absl::string_view kTrain = "starling.train supports it";
+  const Train& train = config.train();
+  for (const std::string& path : FieldsOfTheRun(train)) {
+    problems.push_back(NoEffect(path, "your loop decides that"));
+  }
+  if (config.has_workers() && config.workers() != request.workers) {
+    problems.push_back({"workers", absl::StrCat("workers is ", config.workers(), ", but the ",
+                                                "processes form ", request.workers)});
+  }
+  if (config.faults().ByteSizeLong() > 0) refuse("faults", kTrain);
+  if (config.has_min_workers()) refuse("min_workers", kTrain);
+  if (config.pipeline().stages() > 1) refuse("pipeline.stages", kTrain);
+  if (train.has_sync_seconds()) refuse("train.sync_seconds", kTrain);
+  if (train.continue_from_average()) refuse("train.continue_from_average", kTrain);
+  if (config.arm_size() > 0) refuse("arm", "give one variant, and change it with set=");
+  if (config.param_group_size() > 0) refuse("param_group", "give groups as torch takes them");
+  if (config.mixing().qsr_alpha() != 0) {
+    refuse("mixing.qsr_alpha", "it needs all learning rates in advance, as starling.train has them");
+  }
+  if (train.grad_clip_norm() > 0 && train.grad_clip_per() != Train::MEAN) {
+    refuse("train.grad_clip_norm",
+           "set it to 0 and call clip_grad_norm_ before step(), or use train.grad_clip_per MEAN");
+  }
+  return problems;
+}
+
+// An algorithm that cannot be made is left to ResolveMethod, which says why.
+absl::Status CheckFitsALoop(const Method& method) {
+  const PluginRef& algorithm = method.config.algorithm();
+  const absl::StatusOr<AlgorithmFacts> facts = FactsOf(algorithm);
+  if (!facts.ok()) return absl::OkStatus();
+  const absl::string_view why =
+      facts->never_waits     ? "takes messages in any order, which torch.distributed cannot"
+      : facts->deals_units   ? "trains subnetworks, and starling.Optimizer cannot cut your model"
+      : facts->solves_layers ? "takes no gradients, so it does not fit a training loop"
+                             : "";
+  if (why.empty()) return absl::OkStatus();
+  return ProblemsStatus({{"algorithm", absl::StrCat("algorithm \"", algorithm.name(), "\" ", why,
+                                                    "; starling.train supports it")}},
+                        method.locations);
+}
+
+Experiment WhatStateDependsOn(const Experiment& config) {
+  Experiment part;
+  part.set_seed(config.seed());
+  *part.mutable_algorithm() = config.algorithm();
+  *part.mutable_optimizer() = config.optimizer();
+  *part.mutable_mixing() = config.mixing();
+  if (config.has_topology()) {
+    *part.mutable_topology() = config.topology();
+    part.set_workers_per_node(config.workers_per_node());
+  }
+  part.mutable_mixing()->clear_timeout_seconds();
+  part.mutable_mixing()->clear_overlap();
+  return part;
+}
+
+}  // namespace
+
+absl::StatusOr<Method> ReadMethod(const MethodRequest& request) {
+  Method method;
+  RETURN_IF_ERROR(Load(request, &method));
+  RETURN_IF_ERROR(ApplySets(request, &method));
+  RETURN_IF_ERROR(CheckFitsALoop(method));
+  Experiment& config = method.config;
+  RETURN_IF_ERROR(ProblemsStatus(Unsupported(config, request), method.locations));
+  config.set_workers(request.workers);
+  if (!config.has_workers_per_node()) config.set_workers_per_node(request.workers_per_node);
+  if (!config.mixing().has_timeout_seconds()) {
+    config.mutable_mixing()->set_timeout_seconds(kTimeoutSeconds);
+  }
+  config.mutable_backend()->set_name(request.on_gpu ? kOnGpu : kOnCpu);
+  config.mutable_train()->set_dtype(request.dtype == DType::kF64 ? Train::F64 : Train::F32);
+  config.mutable_train()->set_max_steps(kEndless);
+  config.mutable_train()->set_local_batch_size(1);
+  RETURN_IF_ERROR(ResolveMethod(method.locations, &config, &method.notes));
+  return method;
+}
+
+std::string MethodText(const Experiment& config) { return PrintText(WhatStateDependsOn(config)); }
+
+absl::Status CheckSameMethod(absl::string_view saved, const Experiment& config) {
+  Experiment before;
+  RETURN_IF_ERROR(ParseText(saved, "the saved method", &before));
+  Resolve(&before);  // A later release may have more fields.
+  std::vector<std::string> changes;
+  for (const ConfigDifference& change :
+       Differences(WhatStateDependsOn(before), WhatStateDependsOn(config))) {
+    // The parameter groups hold the learning rates, and a part's source file may have moved.
+    if (change.path == "optimizer.config.lr" || absl::EndsWith(change.path, ".file")) continue;
+    changes.push_back(change.text());
+  }
+  if (changes.empty()) return absl::OkStatus();
+  return absl::InvalidArgumentError(
+      absl::StrCat("the state is that of another method: ", absl::StrJoin(changes, "; ")));
+}
+
+}  // namespace starling

@@ -1,0 +1,50 @@
+// Reads the config of a method for a training loop that its user writes. Such a loop has its own
+// model, data, schedule and processes, so only the fields about mixing and updating apply.
+#ifndef PYTHON_LOOP_METHOD_H_
+#define PYTHON_LOOP_METHOD_H_
+
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "absl/status/status.h"
+#include "absl/status/statusor.h"
+#include "absl/strings/string_view.h"
+#include "core/buffer.h"
+#include "core/config/problem.h"
+#include "experiments/plan/experiment.pb.h"
+
+namespace starling {
+
+struct MethodRequest {
+  std::optional<std::string> text;  // of a dict; if absent, `file_or_recipe` is read
+  std::string file_or_recipe;
+  std::vector<std::string> set;  // "path=value"
+
+  int workers = 1;
+  int workers_per_node = 1;  // unless the dict or `set` has it
+  DType dtype = DType::kF32;
+  bool on_gpu = false;
+  bool has_inner = false;  // a torch optimizer takes the place of the config's
+};
+
+struct Method {
+  Experiment config;  // resolved
+  TextLocations locations;
+  std::vector<std::string> notes;
+};
+
+// A file or recipe describes a whole run, and what it says about model, data, schedule, processes
+// and records is left out. In a dict or in `set` these fields are errors. So is, anywhere, a field
+// that changes the method and that a loop cannot honour.
+absl::StatusOr<Method> ReadMethod(const MethodRequest& request);
+
+// Returns the fields of a resolved config on which the meaning of saved state depends.
+std::string MethodText(const Experiment& config);
+
+// Returns INVALID_ARGUMENT unless state that was saved with the MethodText `saved` fits `config`.
+absl::Status CheckSameMethod(absl::string_view saved, const Experiment& config);
+
+}  // namespace starling
+
+#endif  // PYTHON_LOOP_METHOD_H_

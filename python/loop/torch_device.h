@@ -1,0 +1,30 @@
+// A Device whose memory and operations are torch's (starling/_device.py), so that algorithms run on
+// GPUs without CUDA code of ours. All work goes to torch's current stream.
+#ifndef PYTHON_LOOP_TORCH_DEVICE_H_
+#define PYTHON_LOOP_TORCH_DEVICE_H_
+
+#include <cstdint>
+#include <vector>
+
+#include "absl/status/status.h"
+#include "absl/status/statusor.h"
+#include "core/buffer.h"
+
+namespace starling {
+
+struct TorchOperations {
+  absl::StatusOr<void*> (*allocate)(int64_t bytes);
+  void (*free)(void* memory);
+
+  // Runs the operation `name`, and returns its result or 0. Device has no way to report an error of
+  // an operation, so `run` keeps it for the engine's caller.
+  double (*run)(const char* name, const std::vector<double>& numbers,
+                const std::vector<Buffer>& buffers);
+};
+
+// Makes it this process's device. FAILED_PRECONDITION if the process has another one.
+absl::Status UseTorchDevice(const TorchOperations& operations);
+
+}  // namespace starling
+
+#endif  // PYTHON_LOOP_TORCH_DEVICE_H_
