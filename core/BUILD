@@ -98,6 +98,8 @@ starling_test(name = "registry_test", deps = [":registry", "//core/config:test_c
 
 starling_library(name = "cpu_level", visibility = ["//visibility:public"])
 
+starling_library(name = "installed", srcs = [], visibility = ["//:__subpackages__"])
+
 starling_library(name = "allocation_counter", testonly = True)
 
 starling_library(name = "take_turns", testonly = True, srcs = [])

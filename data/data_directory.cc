@@ -40,6 +40,9 @@ absl::StatusOr<std::string> FindDataDirectory(absl::string_view dataset,
   for (const std::string& candidate : candidates) {
     if (Exists(candidate)) return candidate;
   }
+  for (const std::string& name : places.names) {
+    if (Exists(FetchedPath(name))) return FetchedPath(name);
+  }
   return absl::NotFoundError(absl::StrCat("dataset \"", dataset,
                                           "\": its files were not found; looked for the directory ",
                                           absl::StrJoin(candidates, ", "), "; ", places.instead,
@@ -50,6 +53,13 @@ std::vector<std::string> PlacesOf(const std::string& path) {
   std::vector<std::string> places = {UserPath(path)};
   if (path[0] != '/') places.push_back(InPublicData(path));
   return places;
+}
+
+std::string FetchedPath(const std::string& path) {
+  const char *cache = std::getenv("XDG_CACHE_HOME"), *home = std::getenv("HOME");
+  if (cache != nullptr && *cache == '/') return absl::StrCat(cache, "/starling/datasets/", path);
+  if (home == nullptr || *home == '\0') return "";
+  return absl::StrCat(home, "/.cache/starling/datasets/", path);
 }
 
 }  // namespace starling

@@ -11,7 +11,7 @@
 namespace starling {
 
 struct UsualPlaces {
-  std::vector<std::string> names;  // of directories below $STARLING_DATA
+  std::vector<std::string> names;  // of directories below $STARLING_DATA, and for FetchedPath
   std::string elsewhere;           // one more directory; may be empty
   std::string instead;             // how to get the files, "install them with ..."
 };
@@ -26,6 +26,10 @@ absl::StatusOr<std::string> FindDataDirectory(absl::string_view dataset,
 // Returns where a file or directory of the user's may be: relative to where the user stands, and in
 // $STARLING_DATA.
 std::vector<std::string> PlacesOf(const std::string& path);
+
+// Returns `path` below the folder in the user's cache that `starling fetch` fills when it has no
+// $STARLING_DATA to write to. The result is empty without a home directory.
+std::string FetchedPath(const std::string& path);
 
 }  // namespace starling
 

@@ -5,7 +5,7 @@ package(default_visibility = ["//:__subpackages__"])
 starling_library(
     name = "device",
     visibility = ["//visibility:public"],
-    deps = ["//core:buffer", "//core:status", "//third_party/glog"],
+    deps = ["//core:buffer", "//core:installed", "//core:status", "//third_party/glog"],
 )
 
 starling_library(

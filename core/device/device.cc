@@ -3,6 +3,7 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
+#include "core/installed.h"
 #include "core/status.h"
 #include "glog/logging.h"
 
@@ -42,8 +43,9 @@ absl::StatusOr<std::optional<int>> CardNamed(absl::string_view device) {
         absl::StrCat("device \"", device, "\" is neither cpu nor a GPU: cuda:0, cuda:1, ..."));
   }
   if (!HasDeviceLibrary()) {
-    return absl::FailedPreconditionError(absl::StrCat(
-        "device \"", device, "\": this program was built without CUDA; build with --config=cuda"));
+    return absl::FailedPreconditionError(
+        absl::StrCat("device \"", device, "\": this program was built without CUDA; ",
+                     Remedy("build with --config=cuda", kInstallWithCuda)));
   }
   if (LinkedDevice() == nullptr) {
     return absl::FailedPreconditionError(

@@ -32,7 +32,7 @@ starling_test(name = "numbers_test", deps = [":numbers", "//core:buffer"])
 starling_library(
     name = "sentencepiece",
     visibility = ["//visibility:public"],
-    deps = ["//core:status"],
+    deps = ["//core:installed", "//core:status"],
 )
 
 starling_test(

@@ -17,6 +17,7 @@
 #include "absl/strings/str_split.h"
 #include "absl/strings/string_view.h"
 #include "absl/strings/strip.h"
+#include "core/installed.h"
 #include "core/status.h"
 
 extern char** environ;
@@ -36,10 +37,36 @@ std::string Complaint(absl::string_view printed) {
   return complaint;
 }
 
-// Runs a program from the PATH to its end, with an empty standard input. Returns its standard
-// output. Its error output becomes part of the status.
-absl::StatusOr<std::string> RunProgram(const std::vector<std::string>& arguments) {
-  const std::string& program = arguments[0];
+// Stands in for the three programs where there is only pip's module, which comes without them.
+constexpr int kNoModule = 127;
+constexpr char kWithModule[] = R"(
+import sys
+try:
+    import sentencepiece
+except ImportError:
+    sys.exit(127)
+program, flags = sys.argv[1], dict(flag[2:].split("=", 1) for flag in sys.argv[2:])
+out = sys.stdout.buffer
+try:
+    if program == "spm_train":
+        sentencepiece.SentencePieceTrainer.train(**flags)
+        sys.exit()
+    model = sentencepiece.SentencePieceProcessor(model_file=flags["model"])
+    if program == "spm_export_vocab":
+        for i in range(len(model)):
+            out.write(f"{model.id_to_piece(i)}\t0\n".encode())
+    else:
+        for line in open(flags["input"], "rb"):
+            ids = model.encode(line.rstrip(b"\n"), add_eos=True)
+            out.write(" ".join(map(str, ids)).encode() + b"\n")
+except Exception as error:
+    sys.exit(str(error))
+)";
+
+// Runs a command from the PATH to its end, with an empty standard input. Returns its standard
+// output. Its error output becomes part of the status, in the name of `program`.
+absl::StatusOr<std::string> RunCommand(const std::string& program,
+                                       const std::vector<std::string>& arguments) {
   int out[2], err[2];
   if (pipe2(out, O_CLOEXEC) != 0) return absl::ErrnoToStatus(errno, "pipe");
   if (pipe2(err, O_CLOEXEC) != 0) {
@@ -57,7 +84,7 @@ absl::StatusOr<std::string> RunProgram(const std::vector<std::string>& arguments
   argv.push_back(nullptr);
   pid_t pid = 0;
   const int spawned =
-      posix_spawnp(&pid, program.c_str(), &actions, /*attributes=*/nullptr, argv.data(), environ);
+      posix_spawnp(&pid, argv[0], &actions, /*attributes=*/nullptr, argv.data(), environ);
   posix_spawn_file_actions_destroy(&actions);
   close(out[1]), close(err[1]);
 
@@ -79,17 +106,25 @@ absl::StatusOr<std::string> RunProgram(const std::vector<std::string>& arguments
     }
   }
   close(out[0]), close(err[0]);
-  if (spawned == ENOENT) {
-    return absl::NotFoundError(absl::StrCat("the program ", program,
-                                            " was not found; `apt-get install sentencepiece` "
-                                            "installs it"));
-  }
+  absl::Status absent = absl::NotFoundError(
+      absl::StrCat("the program ", program, " was not found; `", Remedy("apt-get", "pip"),
+                   " install sentencepiece` ", Remedy("installs it", "provides what it does")));
+  if (spawned == ENOENT) return absent;
   if (spawned != 0) return absl::ErrnoToStatus(spawned, absl::StrCat("cannot start ", program));
   int status = 0;
   while (waitpid(pid, &status, 0) < 0 && errno == EINTR) {
   }
   if (WIFEXITED(status) && WEXITSTATUS(status) == 0) return std::move(printed[0]);
+  if (WIFEXITED(status) && WEXITSTATUS(status) == kNoModule) return absent;
   return absl::InvalidArgumentError(absl::StrCat(program, " failed: ", Complaint(printed[1])));
+}
+
+absl::StatusOr<std::string> RunProgram(std::vector<std::string> arguments) {
+  const std::string program = arguments[0];
+  auto output = RunCommand(program, arguments);
+  if (!absl::IsNotFound(output.status())) return output;
+  arguments.insert(arguments.begin(), {ScriptPython(), "-c", kWithModule});
+  return RunCommand(program, arguments);
 }
 
 }  // namespace

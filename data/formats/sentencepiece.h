@@ -1,7 +1,7 @@
 // Calls SentencePiece, which cuts text into pieces of words (Kudo, Richardson, "SentencePiece: A
 // simple and language independent subword tokenizer and detokenizer for Neural Text Processing",
-// EMNLP 2018). It starts the programs of Debian's package sentencepiece. Use it to prepare data,
-// not to read batches.
+// EMNLP 2018). It starts the programs of Debian's package sentencepiece, or else pip's module. Use
+// it to prepare data, not to read batches.
 #ifndef DATA_FORMATS_SENTENCEPIECE_H_
 #define DATA_FORMATS_SENTENCEPIECE_H_
 

@@ -78,7 +78,7 @@ absl::StatusOr<SweepSource> LoadSource(const ConfigOptions& options,
   if (options.config.empty()) {
     if (!built_in.is_sweep) {
       return absl::InvalidArgumentError(
-          "--config=FILE is missing; experiments/configs/ablation.textproto is a sweep");
+          "--config=FILE is missing; `starling describe sweep` prints its fields");
     }
     return SweepSource{built_in.text, built_in.file, options.set};
   }

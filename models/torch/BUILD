@@ -108,7 +108,7 @@ starling_library(
     name = "torch_device",
     tags = ["torch"],
     visibility = ["//visibility:public"],
-    deps = ["//core/device", "//third_party/torch"],
+    deps = ["//core:installed", "//core/device", "//third_party/torch"],
 )
 
 starling_library(

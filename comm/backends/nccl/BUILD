@@ -35,7 +35,7 @@ plugin_library(
     interface = "//comm:backend",
     tags = ["mpi"],  # which starts it
     test_deps = ["//comm/backends/tcp", "//core/device"],
-    deps = [":facts"] + with_cuda([
+    deps = [":facts", "//core:installed"] + with_cuda([
         ":lanes",
         "//comm:communicator",
         "//comm:stage_streams",

@@ -35,6 +35,7 @@ constexpr int64_t kPlane = kSide * kSide, kPixels = kColours * kPlane, kRecord =
 constexpr double kMean[] = {0.4914, 0.4822, 0.4465}, kDeviation[] = {0.2470, 0.2435, 0.2616};
 
 constexpr char kDownload[] =
+    "run `starling fetch cifar10`, or "
     "download and unpack https://www.cs.toronto.edu/~kriz/cifar-10-binary.tar.gz (170 MB)";
 
 // Appends the images and labels of a file.

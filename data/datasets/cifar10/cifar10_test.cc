@@ -167,7 +167,7 @@ TEST(Cifar10Test, NamesWhatIsMissingOrBroken) {
   EXPECT_EQ(MakeDataset("cifar10", config).status(),
             absl::NotFoundError(
                 "dataset \"cifar10\": the directory /nowhere/cifar (dataset.config.dir) does not "
-                "exist; download and unpack "
+                "exist; run `starling fetch cifar10`, or download and unpack "
                 "https://www.cs.toronto.edu/~kriz/cifar-10-binary.tar.gz (170 MB)"));
   config = Small("broken");
   const std::string file = config.dir() + "/data_batch_3.bin";

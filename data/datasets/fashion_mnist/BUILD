@@ -9,5 +9,11 @@ plugin_library(
         "//data/testing:idx_testutil",
         "//third_party/gtest",
     ],
-    deps = ["//core:state", "//core:status", "//data:data_directory", "//data/formats:idx"],
+    deps = [
+        "//core:installed",
+        "//core:state",
+        "//core:status",
+        "//data:data_directory",
+        "//data/formats:idx",
+    ],
 )

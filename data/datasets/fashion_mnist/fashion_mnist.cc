@@ -14,6 +14,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "core/installed.h"
 #include "core/registry.h"
 #include "core/state.h"
 #include "core/status.h"
@@ -29,7 +30,11 @@ constexpr int64_t kClasses = 10;
 // The mean and deviation of the 60,000 x 784 training pixels divided by 255. A test measures them.
 constexpr double kMean = 0.2860, kStandardDeviation = 0.3530;
 constexpr char kDebianDirectory[] = "/usr/share/datasets/fashion-mnist";
-constexpr char kInstall[] = "`apt-get install dataset-fashion-mnist`";
+
+std::string HowToGet() {
+  return absl::StrCat("get its files with `starling fetch fashion_mnist`",
+                      Remedy(" or `apt-get install dataset-fashion-mnist`", ""));
+}
 
 // Kaggle's archive of MNIST also has directories that are called like the files.
 bool IsFile(const std::string& path) {
@@ -39,9 +44,7 @@ bool IsFile(const std::string& path) {
 
 absl::StatusOr<std::string> FindDirectory(const std::string& configured) {
   return FindDataDirectory("fashion_mnist", configured,
-                           {{"fashion_mnist", "fashion-mnist"},
-                            kDebianDirectory,
-                            absl::StrCat("install Debian's with ", kInstall)});
+                           {{"fashion_mnist", "fashion-mnist"}, kDebianDirectory, HowToGet()});
 }
 
 // Returns the path of a file such as train-images-idx3-ubyte in one of its usual spellings.
@@ -54,9 +57,9 @@ absl::StatusOr<std::string> FindFile(const std::string& directory, absl::string_
     const std::string path = absl::StrCat(directory, "/", name);
     if (IsFile(path)) return path;
   }
-  return absl::NotFoundError(absl::StrCat(
-      "dataset \"fashion_mnist\": no ", dashed, " in ", directory, ", with or without .gz, nor ",
-      dotted, "; ", kInstall, " puts all four files into ", kDebianDirectory));
+  return absl::NotFoundError(absl::StrCat("dataset \"fashion_mnist\": no ", dashed, " in ",
+                                          directory, ", with or without .gz, nor ", dotted, "; ",
+                                          HowToGet()));
 }
 
 // The images and labels of a pair of files, for training or for the test.

@@ -50,9 +50,11 @@ class Imagefolder final : public Dataset {
                        "; it must be at most eval_resize, which is ", config.eval_resize()));
     }
     auto data = std::make_unique<Imagefolder>(config);
+    const std::string instead = absl::StrCat(
+        "put train/CLASS/* and val/CLASS/* there",
+        config.dir().empty() ? " (`starling fetch tiny_imagenet` does so for Tiny ImageNet)" : "");
     const auto directory = FindDataDirectory(
-        "imagefolder", config.dir(),
-        {{"imagefolder", "imagenet"}, /*elsewhere=*/"", "put train/CLASS/* and val/CLASS/* there"});
+        "imagefolder", config.dir(), {{"imagefolder", "imagenet"}, /*elsewhere=*/"", instead});
     const bool is_declared = config.expected_classes() > 1 && config.expected_train_images() > 0 &&
                              config.expected_val_images() > 0;
     ImageTree tree;

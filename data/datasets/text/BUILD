@@ -18,6 +18,7 @@ plugin_library(
         "//core:status",
         "//core/files:file_io",
         "//core/files:json",
+        "//data:data_directory",
         "//data:prepared",
         "//data:token_windows",
         "//data/formats:sentencepiece",

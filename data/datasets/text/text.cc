@@ -23,6 +23,7 @@
 #include "core/registry.h"
 #include "core/state.h"
 #include "core/status.h"
+#include "data/data_directory.h"
 #include "data/dataset.h"
 #include "data/datasets/text/text.pb.h"
 #include "data/datasets/text/tokenize.h"
@@ -48,10 +49,12 @@ absl::StatusOr<std::string> ReadText(const std::string& configured) {
     constexpr char kDefault[] = "/tinyshakespeare/input.txt";
     const char* data = std::getenv("STARLING_DATA");
     path = absl::StrCat(data == nullptr ? "" : data, kDefault);
-    if (data == nullptr || !fs::exists(path, error)) {
+    if (data == nullptr || !fs::exists(path, error)) path = FetchedPath(kDefault + 1);
+    if (!fs::exists(path, error)) {
       return absl::NotFoundError(absl::StrCat(
           "its files were not found; looked for ", data == nullptr ? "$STARLING_DATA" : data,
-          kDefault, ". Name a file, or a directory of .txt files, with dataset.config.path"));
+          kDefault, ". Name a file, or a directory of .txt files, with dataset.config.path",
+          ", or run `starling fetch tinyshakespeare`"));
     }
   }
   if (!fs::is_directory(path, error)) return ReadFile(path);

@@ -171,7 +171,7 @@ TEST(TextTest, SaysWhatIsWrongWithTheText) {
   EXPECT_EQ(ErrorOf(config, absl::StatusCode::kNotFound),
             "dataset \"text\": its files were not found; looked for "
             "$STARLING_DATA/tinyshakespeare/input.txt. Name a file, or a directory of .txt files, "
-            "with dataset.config.path");
+            "with dataset.config.path, or run `starling fetch tinyshakespeare`");
   setenv("STARLING_DATA", "/nowhere", 1);
   EXPECT_THAT(ErrorOf(config, absl::StatusCode::kNotFound),
               HasSubstr("looked for /nowhere/tinyshakespeare/input.txt. Name a file"));

@@ -146,10 +146,12 @@ absl::Status Make(const TranslationConfig& config, const TranslationFiles& files
 }  // namespace
 
 absl::StatusOr<TranslationFiles> FindTranslationFiles(const TranslationConfig& config) {
+  const char* instead = config.corpus() == "multi30k" && config.dir().empty()
+                            ? "run `starling fetch multi30k`"
+                            : "docs/data.md says where to get text";
   ASSIGN_OR_RETURN(
       const std::string directory,
-      FindDataDirectory("translation", config.dir(),
-                        {{config.corpus()}, "", "docs/data.md says where to get text"}));
+      FindDataDirectory("translation", config.dir(), {{config.corpus()}, "", instead}));
   TranslationFiles files;
   files[0].name = config.train();
   files[1].name = config.validation();

@@ -39,10 +39,12 @@ starling_library(
     deps = [
         ":gpu_report",
         "//core:cpu_level",
+        "//core:installed",
         "//core:plugin_table",
         "//core:status",
         "//core/ops:cpu",
         "//core/python:find_python",
+        "//data:data_directory",
         "//experiments/commands",
         "//experiments/launch",
         "//experiments/launch:options",
@@ -57,7 +59,7 @@ starling_library(
     name = "gpu_report",
     visibility = ["//visibility:private"],
     linkopts = ["-ldl"],
-    deps = ["//core/device", "//models:versions"],
+    deps = ["//core:installed", "//core/device", "//models:versions"],
 )
 
 starling_test(name = "gpu_report_test", deps = [":gpu_report"])

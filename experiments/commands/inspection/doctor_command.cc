@@ -15,10 +15,12 @@
 #include "absl/strings/str_split.h"
 #include "absl/strings/string_view.h"
 #include "core/cpu_level.h"
+#include "core/installed.h"
 #include "core/ops/cpu.h"
 #include "core/plugin_table.h"
 #include "core/python/find_python.h"
 #include "core/status.h"
+#include "data/data_directory.h"
 #include "experiments/commands/commands.h"
 #include "experiments/commands/inspection/gpu_report.h"
 #include "experiments/launch/launch.h"
@@ -72,8 +74,11 @@ absl::StatusOr<int> Doctor(const CpuOption& cpu, const Call& call) {
                     : absl::StrCat(BuildCommit(), BuildIsDirty() ? ", dirty" : ""));
   for (const auto& [name, version] : ModelLibraryVersions()) Row(name, version);
   const std::string blas = LoadedLibrary("cblas_sgemm");
-  Row("BLAS", blas.empty()                               ? "not loaded: no model needs it"
-              : blas.find("openmp") != std::string::npos ? blas
+  // pip's torch brings its own, MKL.
+  const bool is_fine = IsInstalled() || blas.find("openmp") != std::string::npos ||
+                       blas.find("libtorch") != std::string::npos;
+  Row("BLAS", blas.empty() ? "not loaded: no model needs it"
+              : is_fine    ? blas
               : blas.find("openblas") != std::string::npos
                   ? blas + " (the openmp variant of OpenBLAS is better: libopenblas0-openmp)"
                   : blas + " (slow; install libopenblas0-openmp)");
@@ -103,7 +108,9 @@ absl::StatusOr<int> Doctor(const CpuOption& cpu, const Call& call) {
   for (const auto& [what, said] : GpuReport(FindGpus())) Row(what, said);
   std::printf("launching\n");
   const std::string mpirun = InPath(MpirunProgram()), srun = InPath("srun");
-  Row("mpirun", mpirun.empty() ? "not found; --np needs it: apt-get install openmpi-bin" : mpirun);
+  Row("mpirun", mpirun.empty() ? "not found; --np needs it unless the backend is tcp: " +
+                                     Remedy("apt-get install openmpi-bin", kInstallMpi)
+                               : mpirun);
   Row("srun", srun.empty() ? "not found" : srun + " (srun --mpi=pmix starts workers)");
   const auto& launch = Launch();
   Row("started by", !launch.ok() ? std::string(launch.status().message())
@@ -113,11 +120,17 @@ absl::StatusOr<int> Doctor(const CpuOption& cpu, const Call& call) {
   std::printf("data\n");
   const char* data = std::getenv("STARLING_DATA");
   Row("STARLING_DATA", data == nullptr ? "not set" : data);
-  const char* fashion = "/usr/share/datasets/fashion-mnist";
-  Row("fashion_mnist",
-      access(fashion, R_OK) == 0 ? fashion : "missing; apt-get install dataset-fashion-mnist");
+  if (!FetchedPath("").empty()) Row("cached datasets", FetchedPath(""));
+  const auto fashion = FindDataDirectory(
+      "fashion_mnist", "",
+      {{"fashion_mnist", "fashion-mnist"}, "/usr/share/datasets/fashion-mnist", ""});
+  Row("fashion_mnist", fashion.value_or("missing; starling fetch fashion_mnist"));
   const std::string pieces = InPath("spm_train");
-  Row("sentencepiece", pieces.empty() ? "missing; apt-get install sentencepiece" : pieces);
+  Row("sentencepiece",
+      !pieces.empty()
+          ? pieces
+          : Remedy("missing; apt-get install sentencepiece",
+                   "no spm_train; the module of `pip install sentencepiece` is used in its place"));
   return 0;
 }
 

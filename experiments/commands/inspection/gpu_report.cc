@@ -10,6 +10,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
+#include "core/installed.h"
 #include "models/versions.h"
 
 namespace starling {
@@ -75,7 +76,8 @@ std::string LinksText(const std::vector<CardLink>& links) {
 std::string NcclText(const GpuFindings& found) {
   if (!found.nccl.path.empty()) return absl::StrCat(found.nccl.version, ", ", found.nccl.path);
   if (found.built_with.empty()) {
-    return "not in this program, which was built without CUDA; --config=cuda brings backend nccl";
+    return "not in this program, which was built without CUDA; " +
+           Remedy("--config=cuda brings backend nccl", kInstallWithCuda);
   }
   return "not in this program, so a run has one process and one card; link backend nccl";
 }
@@ -84,8 +86,10 @@ std::string TorchText(const GpuFindings& found) {
   if (found.libtorch.path.empty()) return "not loaded: no model of this program needs it";
   const std::string which = absl::StrCat(found.libtorch.version, ", ", found.libtorch.path);
   if (found.libtorch_cuda.path.empty()) {
-    return absl::StrCat(which, ", has no CUDA, so its models compute on the processor; build with ",
-                        "--config=cuda and LIBTORCH_HOME naming one that has, e.g. pip's torch");
+    return absl::StrCat(which, ", has no CUDA, so its models compute on the processor; ",
+                        Remedy("build with --config=cuda and LIBTORCH_HOME naming one that has, "
+                               "e.g. pip's torch",
+                               kInstallWithCuda));
   }
   return absl::StrCat(which, ", with CUDA");
 }
@@ -110,7 +114,9 @@ GpuFindings FindGpus() {
 
 std::vector<std::pair<std::string, std::string>> GpuReport(const GpuFindings& found) {
   std::vector<std::pair<std::string, std::string>> rows;
-  if (found.built_with.empty()) {
+  if (found.built_with.empty() && IsInstalled()) {
+    rows.emplace_back("CUDA", absl::StrCat("not in this program; ", kInstallWithCuda));
+  } else if (found.built_with.empty()) {
     rows.emplace_back("CUDA",
                       absl::StrCat("not in this program; build it with --config=cuda",
                                    found.toolkit_here.empty()
