@@ -12,6 +12,26 @@ namespace starling {
 namespace {
 
 constexpr char kMarker[] = "STARLING_CPU_LEVEL";  // set in the process that was executed again
+// The MKL_CBWR that we have set, which child processes must not take for the user's.
+constexpr char kMklMarker[] = "STARLING_MKL_CBWR";
+
+struct KeptBranch {
+  std::string level, branch;
+};
+
+KeptBranch& Kept() {
+  static auto* const kept = new KeptBranch;
+  return *kept;
+}
+
+std::string MklBranchFor(const std::string& level) {
+  const bool is_kept = Kept().level == level;
+  if (is_kept && !Kept().branch.empty()) return Kept().branch;
+  const char* ours = std::getenv(kMklMarker);
+  if (!MklBranch().empty() && (ours == nullptr || MklBranch() != ours)) return MklBranch();
+  if (is_kept || level == "baseline") return "";
+  return level == "avx512" ? "AVX512" : "AVX2";
+}
 
 bool HasAvx2() { return __builtin_cpu_supports("avx2") && __builtin_cpu_supports("fma"); }
 
@@ -36,7 +56,14 @@ absl::Status FixCpuLevel(absl::string_view level, char** argv) {
                      avx512 ? "AVX-512; use avx2 or native" : "AVX2; use native"));
   }
   const char* fixed = std::getenv(kMarker);
-  if (fixed != nullptr && chosen == fixed) return absl::OkStatus();
+  const std::string branch = MklBranchFor(chosen);
+  if (fixed != nullptr && chosen == fixed && branch == MklBranch()) return absl::OkStatus();
+  if (branch.empty()) {
+    unsetenv("MKL_CBWR");
+  } else if (branch != MklBranch()) {
+    setenv("MKL_CBWR", branch.c_str(), 1);
+    setenv(kMklMarker, branch.c_str(), 1);
+  }
   setenv(kMarker, chosen.c_str(), 1);
   setenv("OPENBLAS_NUM_THREADS", "1", 1);
   setenv("OMP_NUM_THREADS", "1", 1);
@@ -48,6 +75,15 @@ absl::Status FixCpuLevel(absl::string_view level, char** argv) {
   execv(OwnProgram(), argv);
   return absl::InternalError(
       absl::StrCat("cannot execute this program again to fix --cpu: ", std::strerror(errno)));
+}
+
+void KeepMklBranch(absl::string_view level, absl::string_view branch) {
+  Kept() = {std::string(level), std::string(branch)};
+}
+
+std::string MklBranch() {
+  const char* branch = std::getenv("MKL_CBWR");
+  return branch == nullptr ? "" : branch;
 }
 
 const char* OwnProgram() {

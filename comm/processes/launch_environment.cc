@@ -33,6 +33,8 @@ struct Launcher {
 // Of launchers that seem to have come at the same time the first one counts. Slurm and PMIx come
 // last, because mpirun may use them to start its processes.
 constexpr Launcher kLaunchers[] = {
+    {"starling --np", "STARLING_RANK", "STARLING_WORLD_SIZE", "STARLING_RANK",
+     "STARLING_WORLD_SIZE"},
     {"torchrun", "RANK", "WORLD_SIZE", "LOCAL_RANK", "LOCAL_WORLD_SIZE"},
     {"Open MPI", "OMPI_COMM_WORLD_RANK", "OMPI_COMM_WORLD_SIZE", "OMPI_COMM_WORLD_LOCAL_RANK",
      "OMPI_COMM_WORLD_LOCAL_SIZE"},

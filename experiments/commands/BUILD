@@ -1,4 +1,4 @@
-load("//core:library.bzl", "starling_library")
+load("//core:library.bzl", "embedded_texts", "starling_library")
 
 # starling_experiment links verbs in any workspace.
 package(default_visibility = ["//visibility:public"])
@@ -26,6 +26,22 @@ starling_library(
     ],
 )
 
+embedded_texts(
+    name = "fetch_script",
+    srcs = ["//python:starling/fetch.py"],
+    below = "python/starling",
+    function = "FetchScript",
+    header = "experiments/commands/fetch_script.h",
+)
+
+starling_library(
+    name = "fetch_command",
+    srcs = ["fetch_command.cc", "fetch_script.cc", "fetch_script.h"],
+    hdrs = [],
+    alwayslink = True,
+    deps = [":commands", "//core:installed"],
+)
+
 starling_library(
     name = "replay_command",
     hdrs = [],
@@ -39,6 +55,7 @@ starling_library(
         "//experiments/launch:interrupt",
         "//experiments/launch:jobs",
         "//experiments/launch:options",
+        "//experiments/launch:recorded_cpu",
         "//experiments/record:run_directory",
         "//experiments/record/origin:build_stamp",
         "//experiments/replay:recorded_run",
@@ -108,8 +125,10 @@ starling_library(
         "//experiments/launch",
         "//experiments/launch:interrupt",
         "//experiments/launch:jobs",
+        "//experiments/launch:local_workers",
         "//experiments/launch:memory_check",
         "//experiments/launch:options",
+        "//experiments/launch:recorded_cpu",
         "//experiments/launch:recovery",
         "//experiments/launch:run_place",
         "//experiments/output:result_table",

@@ -19,6 +19,7 @@
 #include "experiments/launch/jobs.h"
 #include "experiments/launch/launch.h"
 #include "experiments/launch/options.h"
+#include "experiments/launch/recorded_cpu.h"
 #include "experiments/record/origin/build_stamp.h"
 #include "experiments/record/run_directory.h"
 #include "experiments/replay/recorded_run.h"
@@ -108,6 +109,7 @@ absl::Status Check(const ReplayFlags& flags, size_t runs) {
 // Has this process use the vector level that the run had. Returns why a replay cannot reproduce the
 // run's bits on this machine. The text is empty if it can.
 absl::StatusOr<std::string> FixLevelOf(const RecordedRun& run, char** argv) {
+  KeepMklBranchOf(run.path);
   const bool fixable = !run.cpu.empty() && run.cpu != "baseline";
   if (fixable && CpuOption{run.cpu}.Fix(argv).ok()) return "";
   RETURN_IF_ERROR(CpuOption().Fix(argv));

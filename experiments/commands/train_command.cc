@@ -30,8 +30,10 @@
 #include "experiments/launch/interrupt.h"
 #include "experiments/launch/jobs.h"
 #include "experiments/launch/launch.h"
+#include "experiments/launch/local_workers.h"
 #include "experiments/launch/memory_check.h"
 #include "experiments/launch/options.h"
+#include "experiments/launch/recorded_cpu.h"
 #include "experiments/launch/recovery.h"
 #include "experiments/launch/run_place.h"
 #include "experiments/output/result_table.h"
@@ -331,6 +333,7 @@ absl::Status NoteMemory(const TrainOptions& options, int processes_here, Jobs* j
 // Returns 0 if all is done, 1 if a run has failed or diverged, kResumableExitCode if a scheduler
 // has stopped it, and kCtrlCExitCode if the user has.
 absl::StatusOr<int> TrainOrPrint(const TrainOptions& options, const Call& call) {
+  KeepMklBranchOf(options.place.ResumedRun());
   RETURN_IF_ERROR(options.cpu.Fix(call.argv));
   RETURN_IF_ERROR(options.workers.Check());
   ASSIGN_OR_RETURN(ConfigOptions config, ConfigOf(options));
@@ -344,11 +347,15 @@ absl::StatusOr<int> TrainOrPrint(const TrainOptions& options, const Call& call) 
     }
     if (options.dry_run) return DryRun(jobs);
     RETURN_IF_ERROR(CheckData(jobs));
-    if (BackendFactsOf(jobs.config.backend()).fault_tolerant && options.place.run_dir.empty()) {
+    const bool meet_in_directory = BackendFactsOf(jobs.config.backend()).fault_tolerant;
+    if (meet_in_directory && options.place.run_dir.empty()) {
       ASSIGN_OR_RETURN(const RunPlace place, FindPlace(options.place, jobs.list[0].config));
       start.command.push_back("--run_dir=" + place.directory);
     }
-    return RunProcesses(start.command);
+    if (!meet_in_directory || !options.workers.hosts.empty()) return RunProcesses(start.command);
+    // What mpirun would start begins with this program.
+    const auto program = std::find(start.command.begin(), start.command.end(), ProgramFile());
+    return RunLocalWorkers(options.workers.np, {program, start.command.end()});
   }
 
   RETURN_IF_ERROR(Launch().status());

@@ -64,11 +64,21 @@ starling_library(
         "//comm/processes:launch_environment",
         "//comm/processes:lost_lead",
         "//core:cpu_level",
+        "//core:installed",
         "//core:status",
     ],
 )
 
 starling_test(name = "launch_test", deps = [":launch"])
+
+starling_library(name = "local_workers", deps = [":interrupt", ":launch"])
+
+starling_test(name = "local_workers_test", deps = [":launch", ":local_workers"])
+
+starling_library(
+    name = "recorded_cpu",
+    deps = ["//core:cpu_level", "//core/files:file_io", "//core/files:json"],
+)
 
 starling_library(
     name = "memory_check",

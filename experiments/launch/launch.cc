@@ -22,6 +22,7 @@
 #include "absl/strings/str_split.h"
 #include "comm/processes/lost_lead.h"
 #include "core/cpu_level.h"
+#include "core/installed.h"
 #include "core/status.h"
 #include "experiments/launch/interrupt.h"
 
@@ -166,6 +167,9 @@ absl::StatusOr<ProcessEnd> RunProcess(const std::vector<std::string>& command) {
   sigset_t signals = RunSignals(), before;
   sigaddset(&signals, SIGCHLD);
   pthread_sigmask(SIG_BLOCK, &signals, &before);
+  const std::string remedy =
+      Remedy("; it comes with Open MPI (Debian: openmpi-bin)", absl::StrCat("; ", kInstallMpi)) +
+      ". Backend tcp needs no MPI: --set backend.name=tcp";
   const pid_t child = fork();
   if (child == 0) {
     setpgid(0, 0);                     // so that Ctrl-C reaches this program alone
@@ -173,7 +177,7 @@ absl::StatusOr<ProcessEnd> RunProcess(const std::vector<std::string>& command) {
     pthread_sigmask(SIG_UNBLOCK, &signals, nullptr);
     execvp(arguments[0], arguments.data());
     std::fprintf(stderr, "starling: cannot start %s: %s%s\n", arguments[0], strerror(errno),
-                 errno == ENOENT ? "; it comes with Open MPI (Debian: openmpi-bin)" : "");
+                 errno == ENOENT ? remedy.c_str() : "");
     _exit(1);
   }
   if (child < 0) {

@@ -17,9 +17,9 @@ void ConfigOptions::AddTo(Flags* flags) {
 
 void WorkerOptions::AddTo(Flags* flags) {
   flags->Add("cores", &cores, "workers computing at once; default: one per core");
-  flags->Add(
-      "np", &np,
-      "start this many worker processes with mpirun, on backend mpi (the default), tcp or nccl");
+  flags->Add("np", &np,
+             "start this many worker processes, on backend mpi (the default), nccl, or tcp (no MPI "
+             "needed)");
   flags->Add("hosts", &hosts, "hosts for --np: host:slots,...; default: this one");
 }
 

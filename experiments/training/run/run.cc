@@ -60,7 +60,8 @@ absl::Status WriteManifest(const Plan& plan, const Output& output, const RunOpti
       inputs.plugins[kind].push_back(info->facts.name);
     }
   }
-  inputs.run = {{"cpu", CpuLevel()}, {"cores", absl::StrCat(options.cores)}};
+  inputs.run = {
+      {"cpu", CpuLevel()}, {"mkl_cbwr", MklBranch()}, {"cores", absl::StrCat(options.cores)}};
   inputs.fingerprints = plan.fingerprints;
   if (output.resume) inputs.changes = output.resume->manifest.changes;
   return output.directory->Write("manifest.json", ManifestJson(inputs));
