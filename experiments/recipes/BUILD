@@ -24,9 +24,17 @@ filegroup(
     visibility = ["//tests:__subpackages__"],
 )
 
+# An installed program has no experiments/configs, so the quickstart is a recipe too.
+genrule(
+    name = "quickstart_copy",
+    srcs = ["//experiments/configs:quickstart.textproto"],
+    outs = ["quickstart.textproto"],
+    cmd = "cp $< $@",
+)
+
 embedded_texts(
     name = "library",
-    srcs = glob(["**/*.textproto"], exclude = ["**/*.sweep.textproto"]),
+    srcs = glob(["**/*.textproto"], exclude = ["**/*.sweep.textproto"]) + ["quickstart.textproto"],
     below = "experiments/recipes",
     function = "RecipeLibrary",
     header = "experiments/recipes/library.h",

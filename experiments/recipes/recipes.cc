@@ -37,6 +37,8 @@ const std::vector<Recipe>& Recipes() {
   static const auto* const recipes = [] {
     auto* made = new std::vector<Recipe>();
     for (const auto& [name, text] : RecipeLibrary()) made->push_back({name, text, SummaryOf(text)});
+    std::sort(made->begin(), made->end(),
+              [](const Recipe& a, const Recipe& b) { return a.name < b.name; });
     return made;
   }();
   return *recipes;
