@@ -10,10 +10,33 @@ starling_library(
     alwayslink = True,
 )
 
+starling_library(
+    name = "runs",
+    hdrs = [],
+    target_compatible_with = PYTHON_ONLY,
+    deps = [
+        ":bindings",
+        "//core:registry",
+        "//core:status",
+        "//core/config:resolve",
+        "//core/config:text",
+        "//experiments/plan:experiment_cc_proto",
+        "//experiments/report:analysis",
+        "//experiments/report:figures",
+        "//experiments/report:run_input",
+        "//experiments/report:sweep_input",
+        "//third_party/pybind11",
+        "//topology",
+        "//topology/analysis",
+    ],
+    alwayslink = True,
+)
+
 # All of starling._engine.
 cc_library(
     name = "engine",
     deps = [
         ":bindings",
+        ":runs",
     ],
 )

@@ -7,7 +7,16 @@ from starling._errors import ConfigError, Error, RunError
 
 # Public names and their modules, which are imported on first use because torch and pandas take
 # seconds. Type checkers read __init__.pyi.
-_MODULES: dict[str, str] = {}
+_MODULES: dict[str, str] = {
+    "Arms": "results",
+    "Figure": "results",
+    "Run": "results",
+    "Sweep": "results",
+    "load": "results",
+    "sweep": "runs",
+    "topology": "topologies",
+    "train": "runs",
+}
 
 __all__ = ["ConfigError", "Error", "RunError", *_MODULES]
 

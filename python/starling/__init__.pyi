@@ -1,3 +1,11 @@
 from starling._errors import ConfigError as ConfigError
 from starling._errors import Error as Error
 from starling._errors import RunError as RunError
+from starling.results import Arms as Arms
+from starling.results import Figure as Figure
+from starling.results import Run as Run
+from starling.results import Sweep as Sweep
+from starling.results import load as load
+from starling.runs import sweep as sweep
+from starling.runs import train as train
+from starling.topologies import topology as topology

@@ -1,0 +1,174 @@
+"""Runs the program `starling` as a child, relays its output and passes interrupts on.
+
+A run is never part of the caller's process, because it replaces its process, takes signals and
+exits by itself.
+"""
+
+import collections
+import os
+import re
+import selectors
+import shutil
+import signal
+import subprocess
+import sys
+from pathlib import Path
+from typing import NamedTuple
+
+from starling import _launcher
+from starling._errors import ConfigError, Error, RunError
+
+# In a process group of its own, the child gets a terminal's or Jupyter's interrupt only from us: a
+# second one would end it without a checkpoint. It stops in order if we die, as in a kernel restart.
+_DETACH = """
+import ctypes, os, signal, sys
+os.setpgid(0, 0)
+ctypes.CDLL(None).prctl(1, signal.SIGTERM)  # PR_SET_PDEATHSIG
+if os.getppid() == int(sys.argv[1]):
+    try:
+        os.execvp(sys.argv[2], sys.argv[2:])
+    except OSError as error:
+        sys.exit(f"starling: cannot start {sys.argv[2]}: {error.strerror}")
+"""
+_STEP = re.compile(r"(\d+)/(\d+) .* ms/step ")
+_RESULTS = re.compile(r"results: (.*?)(?:/report\.html)?|(.*): finished, nothing to do")
+_USAGE_EXIT_CODE = 2
+
+
+class Outcome(NamedTuple):
+    """How the program has ended."""
+
+    code: int  # negative for a signal
+    directory: Path | None  # of the results that it has reported
+    output: str  # its last lines
+
+    def error(self) -> Error:
+        """Returns the exception for a failure, with the program's own message."""
+        complaint = re.search(r"^starling: (.*)", self.output, re.MULTILINE | re.DOTALL)
+        text = complaint[1] if complaint else "\n".join(self.output.splitlines()[-20:])
+        if self.code < 0:
+            text = f"ended by signal {-self.code} ({signal.strsignal(-self.code)})\n{text}"
+        kind = ConfigError if self.code == _USAGE_EXIT_CODE else RunError
+        return kind(text.strip() or f"starling ended with exit code {self.code}")
+
+
+class _Output:
+    """Collects the program's lines, and shows them unless `quiet`."""
+
+    def __init__(self, quiet: bool) -> None:
+        self.directory: Path | None = None
+        self.last_lines: collections.deque[str] = collections.deque(maxlen=200)
+        self._quiet = quiet
+        # A notebook's cell can redraw a line, although it is no terminal.
+        self._live = not quiet and (
+            sys.stdout.isatty() or type(sys.stdout).__module__.startswith("ipykernel")
+        )
+        self._open_width = 0  # of a progress line that the next one replaces
+
+    def add(self, line: str, is_stdout: bool) -> None:
+        if is_stdout and (results := _RESULTS.fullmatch(line)):
+            self.directory = Path(results[1] or results[2]).absolute()
+        step = _STEP.match(line)
+        if not step:
+            self.last_lines.append(line)
+        if self._quiet:
+            return
+        if step and self._live:
+            filled = 10 * min(int(step[1]), int(step[2])) // max(int(step[2]), 1)
+            text = f"[{'#' * filled:.<10}] {line}"
+            if sys.stdout.isatty():
+                text = text[: shutil.get_terminal_size().columns - 1]
+            print("\r" + text.ljust(self._open_width), end="", flush=True)
+            self._open_width = len(text)
+        else:
+            self.end_line()
+            shown = line.encode(errors="surrogateescape").decode(errors="replace")
+            encoding = getattr(sys.stdout, "encoding", None) or "utf-8"
+            print(shown.encode(encoding, "replace").decode(encoding), flush=True)
+
+    def end_line(self) -> None:
+        if self._open_width:
+            print(flush=True)
+        self._open_width = 0
+
+
+def _environment() -> dict[str, str]:
+    variables = dict(os.environ)
+    variables.pop("BUILD_WORKING_DIRECTORY", None)  # Paths are relative to os.getcwd().
+    variables.setdefault("PYTHONUNBUFFERED", "1")
+    # The user's files run in this Python, also if its environment was never activated.
+    python_folder, path = os.path.dirname(sys.executable), os.environ.get("PATH", os.defpath)
+    if shutil.which("python3", path=path) != os.path.join(python_folder, "python3"):
+        variables["PATH"] = python_folder + os.pathsep + path
+    home = Path(__file__).absolute().parents[1]
+    if not home.name.endswith("-packages"):
+        known = filter(None, [os.environ.get("PYTHONPATH"), str(home)])
+        variables["PYTHONPATH"] = os.pathsep.join(known)
+    return variables
+
+
+class _Child:
+    def __init__(self, words: list[str], output: _Output) -> None:
+        self.process = subprocess.Popen(
+            [sys.executable, "-ISc", _DETACH, str(os.getpid()), *_launcher.command(), *words],
+            env=_environment(),
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.PIPE,
+        )
+        self._output = output
+        self._selector = selectors.PollSelector()
+        self._unfinished: dict[int, bytes] = {}
+        for stream in filter(None, [self.process.stderr, self.process.stdout]):
+            self._selector.register(stream, selectors.EVENT_READ, stream is self.process.stdout)
+
+    def relay(self) -> int:
+        """Passes lines on until the program ends. It may be interrupted and called again."""
+        while self._selector.get_map():
+            # A process that the user's code has left behind may keep the pipes open.
+            has_ended = self.process.poll() is not None
+            ready = self._selector.select(0 if has_ended else 0.2)
+            if has_ended and not ready:
+                break
+            for key, _ in ready:
+                chunk = os.read(key.fd, 1 << 16)
+                *lines, rest = (self._unfinished.pop(key.fd, b"") + chunk).split(b"\n")
+                if chunk:
+                    self._unfinished[key.fd] = rest
+                else:
+                    self._selector.unregister(key.fileobj)
+                    lines += [rest] if rest else []
+                for line in lines:
+                    self._output.add(os.fsdecode(line), key.data)
+        return self.process.wait()
+
+
+def call(words: list[str], quiet: bool = True) -> Outcome:
+    """Runs the program to its end.
+
+    The first KeyboardInterrupt lets it write a checkpoint, the second ends it at once, and the
+    third kills it. The exception is raised when it has ended.
+    """
+    output = _Output(quiet)
+    try:
+        child = _Child(words, output)
+    except (OSError, ValueError) as error:
+        raise ConfigError(f"cannot start starling with these arguments: {error}") from None
+    interrupts = 0
+    with child.process:
+        try:
+            while True:
+                try:
+                    code = child.relay()
+                    break
+                except KeyboardInterrupt:
+                    interrupts += 1
+                    child.process.send_signal(signal.SIGINT if interrupts < 3 else signal.SIGKILL)
+        except BaseException:
+            child.process.terminate()
+            raise
+    output.end_line()
+    if interrupts:
+        where = f"starling.load({str(output.directory)!r}) has the results so far"
+        raise KeyboardInterrupt(*([where] if output.directory else []))
+    return Outcome(code, output.directory, "\n".join(output.last_lines))

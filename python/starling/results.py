@@ -1,0 +1,343 @@
+"""Opens what runs and sweeps have stored. Every attribute is read from the files when asked for."""
+
+import base64
+import html
+import io
+import json
+import os
+import tempfile
+from collections.abc import Iterator, Mapping
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Literal
+
+from starling import _program
+from starling._errors import ConfigError, Error, RunError
+
+if TYPE_CHECKING:
+    import pandas
+    import torch
+
+StrPath = str | os.PathLike[str]
+
+_ALL_WORKERS = -1
+_SHOWN_CURVES = ("train/loss", "validation/loss", "validation/accuracy", "consensus/distance")
+_SHOWN_NUMBERS = (
+    "steps train_loss eval_loss eval_accuracy eval_perplexity eval_bleu eval_mrr "
+    "consensus_distance bytes_sent_per_worker sim_seconds wall_seconds"
+).split()
+
+
+def load(path: StrPath) -> "Run | Arms | Sweep":
+    """Opens the directory of a run or a sweep, finished or not, of this or an earlier release.
+
+    Raises:
+        ConfigError: The directory holds neither.
+    """
+    folder = Path(path).expanduser()
+    if (folder / "sweep.textproto").is_file():
+        return Sweep(folder)
+    return Arms(folder) if _run_folders(folder) else Run(folder)
+
+
+class Figure:
+    """A figure of the report, which a notebook displays.
+
+    Attributes:
+        svg: Its text.
+    """
+
+    def __init__(self, svg: str) -> None:
+        self.svg = svg
+
+    def save(self, path: StrPath) -> None:
+        """Writes the figure to an SVG file."""
+        if Path(path).suffix.lower() != ".svg":
+            raise ConfigError(f"{os.fspath(path)}: a figure is saved as .svg")
+        Path(path).write_text(self.svg, encoding="utf-8")
+
+    def _repr_svg_(self) -> str:
+        return self.svg
+
+
+class _Results:
+    _MARK = "config.textproto"  # the file that every such directory has
+
+    def __init__(self, path: StrPath) -> None:
+        self.path = Path(path).expanduser().absolute()
+        if not (self.path / self._MARK).is_file():
+            reason = f"it has no {self._MARK}" if self.path.is_dir() else "it is no directory"
+            raise ConfigError(f"{self.path} holds no results: {reason}")
+
+    def plot(
+        self, metric: str = "train/loss", over: Literal["steps", "seconds", "megabytes"] = "steps"
+    ) -> Figure:
+        """Returns the curves of a metric; for a sweep those of its best eight combinations.
+
+        Args:
+            metric: A name such as `validation/loss`, which needs at least two values.
+            over: The x axis. Seconds are simulated on backend `sim`, and megabytes are sent per
+                worker.
+        """
+        figures = self._figures()
+        name = f"{metric.replace('/', '_')}_over_{over}.svg"
+        if name not in figures:
+            ending = "_over_steps.svg"
+            known = [n.removesuffix(ending).replace("_", "/", 1) for n in figures if ending in n]
+            raise ConfigError(
+                f'{self.path} has no curve "{metric}" over "{over}"; it has '
+                f"{', '.join(known) or 'none'}, over steps, seconds or megabytes"
+            )
+        return Figure(figures[name])
+
+    def _figures(self) -> dict[str, str]:
+        from starling import _engine
+
+        return _engine.figures(os.fsencode(self.path), isinstance(self, Sweep))
+
+    def _table_html(self) -> str:
+        raise NotImplementedError
+
+    def _repr_html_(self) -> str:
+        parts = [f"<p><code>{html.escape(repr(self))}</code></p>"]
+        try:
+            parts.append(self._table_html())
+            figures = self._figures()
+        except Error as error:
+            return "".join(parts) + f"<p>{html.escape(str(error))}</p>"
+        for metric in _SHOWN_CURVES:
+            if svg := figures.get(f"{metric.replace('/', '_')}_over_steps.svg"):
+                data = base64.b64encode(svg.encode()).decode()
+                parts.append(
+                    f'<img alt="{metric}" width="440" src="data:image/svg+xml;base64,{data}">'
+                )
+        return "".join(parts)
+
+    def __repr__(self) -> str:
+        return f"starling.{type(self).__name__}({str(self.path)!r})"
+
+
+class _Training(_Results):
+    @property
+    def status(self) -> str:
+        """`running`, `done`, `diverged`, `failed` or `interrupted`."""
+        return _text(self.path / "STATUS").strip()
+
+
+class Run(_Training):
+    """A run directory. A notebook displays its results and curves.
+
+    Attributes:
+        path: The directory.
+    """
+
+    @property
+    def summary(self) -> dict[str, Any]:
+        """The contents of `summary.json`; empty until the run has ended."""
+        file = self.path / "summary.json"
+        return _json_object(_text(file), str(file)) if file.exists() else {}
+
+    @property
+    def metrics(self) -> "pandas.DataFrame":
+        """The metrics of the whole run: a row per logged step, and NaN where one has no value."""
+        return self._records(of_workers=False).drop(columns="worker").groupby("step").last()
+
+    @property
+    def worker_metrics(self) -> "pandas.DataFrame":
+        """The metrics of single workers, indexed by step and worker."""
+        return self._records(of_workers=True).groupby(["step", "worker"]).last()
+
+    def state_dict(self, worker: int | None = None) -> "dict[str, torch.Tensor]":
+        """Returns the model of the latest checkpoint, for `torch.nn.Module.load_state_dict`.
+
+        Args:
+            worker: Whose model; by default the average of all.
+        """
+        from starling import _safetensors
+
+        if worker is not None and worker < 0:
+            raise ConfigError(f"worker is {worker}; ranks count from 0")
+        with tempfile.TemporaryDirectory() as folder:
+            file = Path(folder, "model.safetensors")
+            words = ["export", f"--run_dir={self.path}", f"--out={file}"]
+            outcome = _program.call(words + ([] if worker is None else [f"--worker={worker}"]))
+            if outcome.code != 0:
+                raise outcome.error()
+            return _safetensors.read(file)
+
+    def replay(self, *, quiet: bool = True) -> bool:
+        """Repeats the run, and returns whether it is reproduced.
+
+        Args:
+            quiet: `False` prints the progress and the first difference.
+
+        Raises:
+            RunError: The run cannot be repeated, for example without its data.
+        """
+        outcome = _program.call(["replay", str(self.path)], quiet)
+        if outcome.code not in (0, 1):
+            raise RunError(str(outcome.error()))
+        return outcome.code == 0
+
+    def _records(self, of_workers: bool) -> "pandas.DataFrame":
+        import pandas
+
+        jsonl, csv = self.path / "metrics.jsonl", self.path / "metrics.csv"
+        keys = ["step", "worker", "epoch", "wall_s"]
+        if jsonl.exists():
+            lines = _whole_lines(jsonl).splitlines()
+            rows = [_json_object(line, f"{jsonl}:{i + 1}") for i, line in enumerate(lines)]
+        elif csv.exists() and (text := _whole_lines(csv)):
+            table = _read_csv(text, csv, keys + ["name", "value"])
+            rows = table[keys].to_dict("records")
+            for row, name, value in zip(rows, table["name"], table["value"], strict=True):
+                row[name] = value
+        elif self.status == "running":
+            rows = []
+        else:
+            raise RunError(f"{self.path} has neither metrics.jsonl nor metrics.csv")
+        records = pandas.DataFrame(
+            [row for row in rows if (row.get("worker") != _ALL_WORKERS) == of_workers]
+        )
+        columns = keys + [name for name in records if name not in keys]
+        try:
+            numbers = records.reindex(columns=columns).astype(float)
+            return numbers.astype({"step": "int64", "worker": "int64"})
+        except (TypeError, ValueError) as error:
+            raise RunError(f"the metrics of {self.path} are damaged: {error}") from None
+
+    def _table_html(self) -> str:
+        return _numbers_html({self.path.name: self})
+
+
+class Arms(_Training, Mapping[str, Run]):
+    """A run with arms: a mapping from each arm's name to its `Run`.
+
+    Attributes:
+        path: The directory.
+    """
+
+    def __getitem__(self, name: str) -> Run:
+        return Run({folder.name: folder for folder in _run_folders(self.path)}[name])
+
+    def __iter__(self) -> Iterator[str]:
+        return (folder.name for folder in _run_folders(self.path))
+
+    def __len__(self) -> int:
+        return len(_run_folders(self.path))
+
+    @property
+    def summary(self) -> "pandas.DataFrame":
+        """The summaries, with a row per arm."""
+        import pandas
+
+        rows = [{**run.summary, "status": run.status} for run in self.values()]
+        return pandas.DataFrame(rows, index=pandas.Index(list(self), name="arm"))
+
+    def _table_html(self) -> str:
+        return _numbers_html(self)
+
+
+class Sweep(_Results):
+    """A sweep directory. `sweep[run_id]` is a `Run`, and iteration yields the started runs' ids.
+
+    Attributes:
+        path: The directory.
+    """
+
+    _MARK = "sweep.textproto"
+
+    @property
+    def runs(self) -> "pandas.DataFrame":
+        """A row per run: its id, status, seed, varied fields and results."""
+        return self._table("runs.csv")
+
+    @property
+    def summary(self) -> "pandas.DataFrame":
+        """A row per combination: means over the seeds, with 95 % intervals."""
+        return self._table("summary.csv")
+
+    @property
+    def differences(self) -> "pandas.DataFrame":
+        """Paired comparisons of each combination with the first."""
+        return self._table("differences.csv")
+
+    def __getitem__(self, run_id: str) -> Run:
+        if run_id not in list(self):
+            raise KeyError(f"{self.path} has started no run {run_id!r}")
+        return Run(self.path / "runs" / run_id)
+
+    def __iter__(self) -> Iterator[str]:
+        return (folder.name for folder in _run_folders(self.path / "runs"))
+
+    def _table(self, name: str) -> "pandas.DataFrame":
+        file = self.path / name
+        if not file.exists():
+            raise RunError(f"{file} does not exist yet; a sweep writes it when it ends or stops")
+        return _read_csv(_text(file), file, [])
+
+    def _table_html(self) -> str:
+        table = self.summary
+        # The varied fields come first, then two counts, then the sweep's metric.
+        return str(table.iloc[:, : list(table).index("failed") + 4].to_html(index=False))
+
+
+def _run_folders(folder: Path) -> list[Path]:
+    return sorted(config.parent for config in folder.glob("*/config.textproto"))
+
+
+def _text(file: Path) -> str:
+    try:
+        return file.read_text(encoding="utf-8-sig", errors="replace")
+    except OSError as error:
+        raise RunError(f"cannot read {file}: {error.strerror}") from None
+
+
+def _whole_lines(file: Path) -> str:
+    """Leaves out a last line that is being written, or that a kill has cut off."""
+    text = _text(file)
+    return text[: text.rfind("\n") + 1]
+
+
+def _json_object(text: str, place: str) -> dict[str, Any]:
+    try:
+        value = json.loads(text)
+    except ValueError as error:
+        raise RunError(f"{place} is damaged: {error}") from None
+    if not isinstance(value, dict):
+        raise RunError(f"{place} is damaged: expected a JSON object")
+    return value
+
+
+def _read_csv(text: str, file: Path, needed: list[str]) -> "pandas.DataFrame":
+    import pandas
+
+    try:
+        return pandas.read_csv(
+            io.StringIO(text),
+            usecols=needed or None,
+            float_precision="round_trip",
+            # An id such as 12e45 is no number, and an arm called "None" is not missing.
+            dtype=dict.fromkeys(["run_id", "state_digest", "arm"], str),
+            keep_default_na=False,
+            na_values=["", "nan"],
+        )
+    except ValueError as error:
+        raise RunError(f"{file} is damaged: {error}") from None
+
+
+def _numbers_html(runs: Mapping[str, Run]) -> str:
+    summaries = {name: {**run.summary, "status": run.status} for name, run in runs.items()}
+    keys = [
+        key
+        for key in ["status", *_SHOWN_NUMBERS]
+        if any(summary.get(key) is not None for summary in summaries.values())
+    ]
+
+    def cell(value: Any) -> str:
+        text = f"{value:.5g}" if isinstance(value, float) else "" if value is None else str(value)
+        return f"<td>{html.escape(text)}</td>"
+
+    rows = ["<th></th>" + "".join(f"<th>{key}</th>" for key in keys)]
+    for name, summary in summaries.items():
+        rows.append(cell(name) + "".join(cell(summary.get(key)) for key in keys))
+    return "<table>" + "".join(f"<tr>{row}</tr>" for row in rows) + "</table>"
