@@ -5,6 +5,11 @@ package(default_visibility = ["//:__subpackages__"])
 
 starling_library(name = "find_python", deps = ["//core:status"])
 
+starling_library(
+    name = "part_names",
+    deps = ["//core:plugin_table", "//core/config:plugin_ref_cc_proto", "//core/config:resolve"],
+)
+
 embedded_texts(
     name = "sources",
     srcs = ["generators.py"],

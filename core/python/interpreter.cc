@@ -14,6 +14,7 @@
 #include <utility>
 
 #include "absl/strings/string_view.h"
+#include "absl/strings/strip.h"
 #include "core/files/file_io.h"
 #include "core/python/find_python.h"
 #include "core/python/sources.h"
@@ -39,18 +40,28 @@ def place(path):
         return None
     if path.startswith(tuple(f + os.sep for f in getattr(sys.modules.get("starling"), "__path__", ()))):
         return None
-    return next((path[len(f) + 1:] for f in folders if path.startswith(f + os.sep)), None)
+    # A guest may be given classes of any file, or of a notebook's cell.
+    other = os.path.basename(path) if is_guest and path != "<string>" else None
+    return next((path[len(f) + 1:] for f in folders if path.startswith(f + os.sep)), other)
 
-def describe(error, trace):
-    """Returns one line about an exception, with the innermost line of the user's own code."""
-    where, text = "", str(error)
+def line_of(trace):
+    """Returns the innermost line of the user's own code, as "net.py:12: ", or ""."""
+    where = ""
     while trace is not None:
         path = trace.tb_frame.f_code.co_filename
-        if place(path):
-            where = f"{place(path)}:{trace.tb_lineno}: "
-        elif path.startswith("<expression> "):
+        if path.startswith("<expression> "):
             where = path[len("<expression> "):] + ": "
+        elif place(path):
+            where = f"{place(path)}:{trace.tb_lineno}: "
         trace = trace.tb_next
+    return where
+
+def describe(error, trace):
+    """Returns one line about an exception, with its place."""
+    where, text = line_of(trace), str(error)
+    code = vars(error).get("blamed_code")  # of a function that has returned something wrong
+    if code and place(code.co_filename):
+        where = f"{place(code.co_filename)}:{code.co_firstlineno}: "
     if isinstance(error, SyntaxError):
         path = error.filename or ""
         where = f"{place(path) or path.replace('<expression> ', '')}:{error.lineno}: "
@@ -104,8 +115,9 @@ def run_file(path, name, seed):
 
 def import_as_guest(path, name):
     """Returns the module of the user's file, which may be the running script."""
-    for module in map(sys.modules.get, ("__main__", name)):
-        if os.path.realpath(getattr(module, "__file__", None) or os.sep) == path:
+    for module in list(sys.modules.values()):
+        file = getattr(module, "__dict__", {}).get("__file__")
+        if isinstance(file, str) and file.endswith(name + ".py") and os.path.realpath(file) == path:
             return module
     sys.path.insert(0, os.path.dirname(path))
     try:
@@ -271,14 +283,16 @@ absl::Status Catch(const std::function<void()>& body) {
     return absl::OkStatus();
   } catch (py::error_already_set& error) {
     if (!Helpers().contains("describe")) return absl::InvalidArgumentError(error.what());
+    const py::object trace = error.trace() ? error.trace() : py::none();
     if (py::isinstance(error.value(), Helpers()["EngineError"])) {
-      return *static_cast<absl::Status*>(error.value().attr("status").cast<py::capsule>());
+      const absl::Status* const status = error.value().attr("status").cast<py::capsule>();
+      const auto line = Helpers()["line_of"](trace).cast<std::string>();
+      return line.empty() ? *status : WithContext(*status, absl::StripSuffix(line, ": "));
     }
     if (is_guest && error.matches(PyExc_KeyboardInterrupt)) {
       PyErr_SetInterrupt();  // The user's loop gets it again once the engine has returned.
       return absl::CancelledError("interrupted");
     }
-    const py::object trace = error.trace() ? error.trace() : py::none();
     return absl::InvalidArgumentError(
         Helpers()["describe"](error.value(), trace).cast<std::string>());
   } catch (const std::exception& error) {

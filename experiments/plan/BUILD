@@ -49,6 +49,7 @@ starling_library(
     name = "check_experiment",
     deps = [
         ":experiment_cc_proto",
+        "//core/python:part_names",
         "//core:registry",
         "//core:status",
         "//core/config:plugin_ref_cc_proto",
@@ -79,6 +80,7 @@ starling_library(
         ":bucket_size",
         ":check_experiment",
         ":experiment_cc_proto",
+        "//core/python:part_names",
         "//core:plugin_table",
         "//core:status",
         "//core/config:paths",
@@ -161,6 +163,7 @@ starling_library(
         "//models:model",
         "//models:starting_weights",
         "//optim:algorithm",
+        "//optim:bucket_messages",
         "//optim:optimizer",
     ],
 )
@@ -226,7 +229,13 @@ starling_test(
 
 starling_library(
     name = "plan_text",
-    deps = [":plan", "//data:graph_parts", "//data:partition", "//experiments/plan/faults"],
+    deps = [
+        ":plan",
+        "//core/python:part_names",
+        "//data:graph_parts",
+        "//data:partition",
+        "//experiments/plan/faults",
+    ],
 )
 
 starling_test(

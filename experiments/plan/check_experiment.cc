@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "core/python/part_names.h"
 #include "core/registry.h"
 #include "core/status.h"
 #include "experiments/plan/batches/batches.h"
@@ -89,17 +90,18 @@ void CheckExperiment(const Experiment& config, const AlgorithmFacts& facts,
   CheckFaults(config, problems);
   if (!facts.needs_topology || config.has_topology()) return;
   problems->push_back(
-      {"topology", absl::StrCat("topology is missing, and algorithm \"", config.algorithm().name(),
-                                "\" needs one; `starling list topology` prints the choice")});
+      {"topology",
+       absl::StrCat("topology is missing, and algorithm \"", ShownName(config.algorithm()),
+                    "\" needs one; `starling list topology` prints the choice")});
 }
 
 std::vector<Misfit> MisfitsOf(const AlgorithmFacts& needs, const Topology& topology,
                               const Experiment& config) {
   const TopologyFacts facts = topology.facts();
   const Mixing& mixing = config.mixing();
-  const std::string name = absl::StrCat("\"", config.topology().name(), "\"");
+  const std::string name = absl::StrCat("\"", ShownName(config.topology()), "\"");
   const std::string algorithm =
-      absl::StrCat("algorithm \"", config.algorithm().name(), "\" needs weights ");
+      absl::StrCat("algorithm \"", ShownName(config.algorithm()), "\" needs weights ");
   std::vector<Misfit> misfits;
   const auto refuse = [&](const std::string& needed, absl::string_view found_and_instead) {
     misfits.push_back({{"topology", absl::StrCat("topology: ", algorithm, needed, "; those of ",

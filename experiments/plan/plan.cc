@@ -22,6 +22,7 @@
 #include "experiments/plan/simulated_parts.h"
 #include "models/fixed_state.h"
 #include "models/starting_weights.h"
+#include "optim/bucket_messages.h"
 
 namespace starling {
 namespace {
@@ -312,6 +313,10 @@ absl::StatusOr<std::unique_ptr<Plan>> MakePlan(const Experiment& config,
   RETURN_IF_ERROR(TryParamGroups(parts.optimizer.get(), locations, plan.get()));
   if (std::string note = parts.optimizer->Note(plan->layout); !note.empty()) {
     plan->notes.push_back(std::move(note));
+  }
+  if (plan->compressor != nullptr) {
+    const absl::Status fits = CheckTensors(*plan->compressor, plan->layout, plan->dtype);
+    if (!fits.ok()) return WithField<std::unique_ptr<Plan>>(locations, "mixing.compressor", fits);
   }
   AddNoteOnCopies(plan.get());
   if (std::string note = NoteOnEvaluationTraffic(*plan, plan->layout, plan->eval_every_steps);

@@ -4,6 +4,7 @@
 #include <string>
 
 #include "absl/strings/str_cat.h"
+#include "core/python/part_names.h"
 #include "data/graph_parts.h"
 #include "data/partition.h"
 #include "experiments/plan/faults/faults.h"
@@ -41,12 +42,12 @@ std::string PlanText(const Plan& plan) {
   const std::string data =
       absl::StrCat(" on ", config.dataset().name(), ", partition ", config.partition().name());
   absl::StrAppend(&text, model, model.size() + data.size() > 80 ? "\n " : "", data, "\n  ",
-                  config.algorithm().name());
+                  ShownName(config.algorithm()));
   const bool by_layers = plan.facts.solves_layers;
   if (!by_layers) absl::StrAppend(&text, " + ", config.optimizer().name());
   if (plan.topology != nullptr) {
     const TopologyFacts facts = plan.topology->facts();
-    absl::StrAppend(&text, " over ", config.topology().name(), " (",
+    absl::StrAppend(&text, " over ", ShownName(config.topology()), " (",
                     facts.period > 0 ? absl::StrCat("period ", facts.period) : "no period",
                     facts.exact_after > 0 ? absl::StrCat(", exact after ", facts.exact_after) : "",
                     ")");

@@ -10,6 +10,7 @@
 #include "core/config/resolve.h"
 #include "core/files/file_io.h"
 #include "core/plugin_table.h"
+#include "core/python/part_names.h"
 #include "core/status.h"
 #include "experiments/plan/bucket_size.h"
 #include "experiments/plan/check_experiment.h"
@@ -35,10 +36,10 @@ void DropUnused(const AlgorithmFacts& facts, Experiment* config, std::vector<std
     mixing->set_memory(1);
   }
   if (facts.needs_topology) return;
-  const std::string algorithm = absl::StrCat("algorithm \"", config->algorithm().name(), "\"");
+  const std::string algorithm = absl::StrCat("algorithm \"", ShownName(config->algorithm()), "\"");
   if (config->has_topology()) {
-    notes->push_back(absl::StrCat(algorithm, " takes no topology: \"", config->topology().name(),
-                                  "\" is dropped"));
+    notes->push_back(absl::StrCat(algorithm, " takes no topology: \"",
+                                  ShownName(config->topology()), "\" is dropped"));
     config->clear_topology();
   }
   const auto drop = [&](absl::string_view field, double value) {
@@ -107,7 +108,7 @@ void NoteLocalSteps(const AlgorithmFacts& facts, const Experiment& config,
   if (mixing.every_steps() != 1 || mixing.qsr_alpha() != 0) return;
   if (config.train().has_sync_seconds()) return;
   notes->push_back(
-      absl::StrCat("algorithm \"", config.algorithm().name(),
+      absl::StrCat("algorithm \"", ShownName(config.algorithm()),
                    "\" averages in every step, but is made for local steps in between: "
                    "mixing.every_steps is usually ",
                    facts.usual_every_steps));
@@ -152,7 +153,7 @@ void DropGradientSettings(Experiment* config, std::vector<std::string>* notes) {
   train->set_log_every_steps(kEachLayer);
   if (dropped.empty()) return;
   notes->push_back(absl::StrCat(
-      "algorithm \"", config->algorithm().name(), "\" solves for layers and has no gradients: ",
+      "algorithm \"", ShownName(config->algorithm()), "\" solves for layers and has no gradients: ",
       absl::StrJoin(dropped, ", "), dropped.size() == 1 ? " is dropped" : " are dropped"));
 }
 

@@ -11,6 +11,7 @@ starling_library(
         "//cluster:exchange_plan",
         "//cluster:runtime_model",
         "//comm:compressor",
+        "//core/python:part_names",
         "//core:buffer",
         "//core:layout",
         "//core:plugin_table",

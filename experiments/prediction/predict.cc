@@ -14,6 +14,7 @@
 #include "core/buffer.h"
 #include "core/config/resolve.h"
 #include "core/plugin_table.h"
+#include "core/python/part_names.h"
 #include "core/registry.h"
 #include "core/status.h"
 #include "experiments/plan/check_experiment.h"
@@ -64,6 +65,7 @@ std::vector<NamedTopology> MakeTopologies(const PredictionInput& input,
     PluginRef ref;
     ref.set_name(name);
     if (input.config.topology().name() == name) ref = input.config.topology();
+    if (name == kPythonPart && !ref.has_config()) continue;
     auto made = Registry<Topology>::Global().Create(
         ref, {input.workers, input.cluster.workers_per_node(), input.config.seed()});
     if (made.ok()) {
@@ -245,6 +247,7 @@ Candidates AllCandidates(const PredictionInput& input) {
   Candidates result;
   const std::vector<NamedTopology> topologies = MakeTopologies(input, &result.left_out);
   for (const std::string& name : Registry<Algorithm>::Global().Names()) {
+    if (name == kPythonPart && input.config.algorithm().name() != name) continue;
     AddCandidates(input, name, VariantsOf(name, input.config.algorithm()), topologies, &result);
   }
   return result;

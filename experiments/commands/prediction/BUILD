@@ -41,6 +41,7 @@ starling_library(
     deps = [
         "//cluster",
         "//cluster:runtime_model",
+        "//core/python:part_names",
         "//core:status",
         "//core/config:text",
         "//core/files:file_io",
@@ -111,6 +112,7 @@ starling_library(
         "//experiments/plan:resolve_experiment",
         "//experiments/prediction:predict",
         "//experiments/prediction:step_prediction",
+        "//optim:bucket_messages",
     ],
 )
 

@@ -20,6 +20,7 @@
 #include "core/config/text.h"
 #include "core/files/file_io.h"
 #include "core/files/json.h"
+#include "core/python/part_names.h"
 #include "core/status.h"
 #include "experiments/commands/commands.h"
 #include "experiments/launch/jobs.h"
@@ -144,8 +145,8 @@ absl::StatusOr<Compared> CompareJob(const Job& job, const std::string& root,
   ASSIGN_OR_RETURN(const ClusterSpec cluster, ClusterFor(plan, options, call.command_line));
   Compared row;
   row.arm = job.name.empty() ? job.config.name() : job.name;
-  row.topology = plan.topology == nullptr ? "none" : plan.config.topology().name();
-  row.algorithm = plan.config.algorithm().name();
+  row.topology = plan.topology == nullptr ? "none" : ShownName(plan.config.topology());
+  row.algorithm = ShownName(plan.config.algorithm());
   const std::string path = job.name.empty() ? root : absl::StrCat(root, "/", job.name);
   // The prediction is made before the run, so that the measured times cannot influence it.
   const auto open = [&]() -> absl::StatusOr<Output> {

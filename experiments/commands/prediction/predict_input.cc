@@ -21,6 +21,7 @@
 #include "experiments/plan/plan.h"
 #include "experiments/plan/resolve_experiment.h"
 #include "experiments/prediction/step_prediction.h"
+#include "optim/bucket_messages.h"
 
 namespace starling {
 namespace {
@@ -161,6 +162,9 @@ absl::Status TakeMixing(PredictionInput* input) {
   auto compressor = Registry<Compressor>::Global().Create(mixing.compressor(), {});
   if (!compressor.ok()) return WithContext(compressor.status(), "mixing.compressor");
   input->compressor = *std::move(compressor);
+  const Layout layout = input->layout.tensors.empty() ? LayoutOf(input->model) : input->layout;
+  const DType type = input->config.train().dtype() == Train::F64 ? DType::kF64 : DType::kF32;
+  RETURN_IF_ERROR(WithContext(CheckTensors(*input->compressor, layout, type), "mixing.compressor"));
   input->notes.push_back(
       absl::StrFormat("messages have %.3g %% of the parameters' bytes; compressing is taken to "
                       "cost no time, and All-Reduce, with which all are compared, sums whole "

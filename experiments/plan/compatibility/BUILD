@@ -13,7 +13,10 @@ starling_library(
     ],
 )
 
-starling_library(name = "compatibility", deps = [":features", "//core/config:problem"])
+starling_library(
+    name = "compatibility",
+    deps = [":features", "//core/config:problem", "//core/python:part_names"],
+)
 
 starling_library(
     name = "compatibility_text",

@@ -6,6 +6,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/string_view.h"
+#include "core/python/part_names.h"
 
 namespace starling {
 namespace {
@@ -20,7 +21,7 @@ Problem Of(const std::string& field, const Words&... words) {
 }
 
 std::string Named(absl::string_view kind, const PluginRef& plugin) {
-  return absl::StrCat(kind, " \"", plugin.name(), "\"");
+  return absl::StrCat(kind, " \"", ShownName(plugin), "\"");
 }
 std::string TheAlgorithm(S s) { return Named("algorithm", s.config.algorithm()); }
 std::string TheBackend(S s) { return Named("backend", s.config.backend()); }
@@ -36,7 +37,7 @@ std::string WayToCpu(S s) {
 }
 
 Problem CpuOnly(S s, const char* kind, const PluginRef& plugin) {
-  return Of(kind, " \"", plugin.name(), "\" runs on the CPU only, and ", TheBackend(s),
+  return Of(kind, " \"", ShownName(plugin), "\" runs on the CPU only, and ", TheBackend(s),
             " trains on a GPU; take another ", kind, ", or ", WayToCpu(s));
 }
 

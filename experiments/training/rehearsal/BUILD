@@ -7,6 +7,7 @@ package(default_visibility = ["//experiments:__subpackages__", "//python:__subpa
 starling_library(
     name = "agreement",
     deps = [
+        "//core/python:part_names",
         "//core:status",
         "//core/config:problem",
         "//core/config:text",
@@ -69,6 +70,7 @@ starling_library(
         "//comm:backend_facts",
         "//comm:communicator",
         "//comm/rehearsal",
+        "//core/python:part_names",
         "//core:status",
         "//core/config:problem",
         "//experiments/plan",

@@ -8,6 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "core/config/text.h"
+#include "core/python/part_names.h"
 #include "core/status.h"
 #include "optim/disagreement.h"
 
@@ -53,7 +54,7 @@ bool NeverAgree(double growth, const Mixing& mixing) {
 absl::StatusOr<std::string> CheckAgreement(MixingPlan* plan, const TextLocations& locations) {
   const Mixing& mixing = plan->config.mixing();
   const std::string algorithm =
-      absl::StrCat("algorithm \"", plan->config.algorithm().name(), "\": ");
+      absl::StrCat("algorithm \"", ShownName(plan->config.algorithm()), "\": ");
   const auto measured = GrowthWith(*plan, mixing.gamma());
   if (!measured.ok()) {
     return ProblemsStatus({{"algorithm", absl::StrCat(algorithm, "mixing without gradients fails: ",
@@ -67,7 +68,7 @@ absl::StatusOr<std::string> CheckAgreement(MixingPlan* plan, const TextLocations
   if (*growth == 0) return "    mixing makes all workers equal\n";
   const std::string found =
       absl::StrFormat("over \"%s\" each mixing multiplies the differences between workers by %.4f",
-                      plan->config.topology().name(), *growth);
+                      ShownName(plan->config.topology()), *growth);
   if (NeverAgree(*growth, mixing)) {
     const std::string never =
         absl::StrCat(algorithm, "without gradients, ", found, ", so they never come together");

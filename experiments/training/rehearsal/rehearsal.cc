@@ -13,6 +13,7 @@
 #include "comm/backend_facts.h"
 #include "comm/communicator.h"
 #include "comm/rehearsal/rehearsal.h"
+#include "core/python/part_names.h"
 #include "core/status.h"
 #include "experiments/plan/faults/faults.h"
 #include "experiments/training/collectives.h"
@@ -150,7 +151,7 @@ std::string Plural(int64_t count, absl::string_view what) {
 // Returns what was checked of the topology, in lines. Empty if there is no topology.
 absl::StatusOr<std::string> CheckTopology(const MixingPlan& plan) {
   if (plan.topology == nullptr) return "";
-  const std::string& name = plan.config.topology().name();
+  const std::string name = ShownName(plan.config.topology());
   RETURN_IF_ERROR(VerifyTopology(*plan.topology, name, ReplicasOf(plan.config)));
   for (const Era& era : plan.eras) {
     if (era.repaired == nullptr) continue;
@@ -170,7 +171,7 @@ absl::StatusOr<std::string> CheckTopology(const MixingPlan& plan) {
 
 absl::StatusOr<std::string> Rehearse(const MixingPlan& plan, bool waits_at_once = false) {
   const int workers = ReplicasOf(plan.config);
-  const std::string& name = plan.config.algorithm().name();
+  const std::string name = ShownName(plan.config.algorithm());
   if (workers > kLargestRehearsedWorld) {
     return absl::StrCat("  algorithm ", name, ": not rehearsed\n    ", workers,
                         " workers are more than the ", kLargestRehearsedWorld,
@@ -229,8 +230,8 @@ absl::StatusOr<std::string> VerifyMixing(MixingPlan* plan, const TextLocations& 
   }
   const auto problem = [&](absl::string_view where, const absl::Status& status) {
     return ProblemsStatus(
-        {{"algorithm", absl::StrCat("algorithm \"", plan->config.algorithm().name(), "\"", where,
-                                    ": ", status.message())}},
+        {{"algorithm", absl::StrCat("algorithm \"", ShownName(plan->config.algorithm()), "\"",
+                                    where, ": ", status.message())}},
         locations);
   };
   const auto rehearsed = Rehearse(*plan);
