@@ -55,3 +55,15 @@ py_library(
 )
 
 package_test(name = "import_test", program = False)
+
+package_test(name = "config_test", program = False)
+
+package_test(name = "fetch_test")
+
+package_test(name = "jupyter_test", size = "medium")
+
+package_test(
+    name = "runs_test",
+    size = "medium",
+    data = ["//tests/releases/stored:archives"],
+)

@@ -35,6 +35,8 @@ driver_test(name = "calibrate_test")
 
 driver_test(name = "fit_test")
 
+driver_test(name = "installed_test")
+
 driver_test(name = "measure_torch_test", data = ["//cluster/tools:measure_torch.py"])
 
 driver_test(name = "measuring_test", deps = [":safetensors"])

@@ -19,6 +19,7 @@
 #include "absl/strings/str_replace.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/string_view.h"
+#include "core/installed.h"
 
 namespace starling {
 namespace {
@@ -111,7 +112,7 @@ absl::StatusOr<FoundPython> FindPython() {
       return FoundPython{found[1], absl::StrJoin(unfit, ", ")};
     }
   }
-  const bool from_pip = absl::StrContains(torch, "-packages/");
+  const bool from_pip = IsInstalled() || absl::StrContains(torch, "-packages/");
   return absl::FailedPreconditionError(absl::StrCat(
       "no python3 in PATH fits this program, which needs Python ", version, " with the torch of ",
       torch.empty() ? "any LibTorch" : torch,

@@ -2,10 +2,9 @@ load("//core:library.bzl", "starling_test")
 load("//experiments:experiment.bzl", "DEFAULT_PLUGINS")
 load("//tests:driver.bzl", "driver_test")
 
-driver_test(
-    name = "stored_test",
-    data = glob(["*.tar.xz"]),
-)
+filegroup(name = "archives", srcs = glob(["*.tar.xz"]), visibility = ["//python:__pkg__"])
+
+driver_test(name = "stored_test", data = [":archives"])
 
 starling_test(
     name = "fields_test",
