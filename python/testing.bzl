@@ -16,6 +16,8 @@ def package_test(name, program = True, size = "small", deps = [], tags = [], **k
     native.py_test(
         name = name,
         srcs = [name + ".py"],
+        # The test's own folder may hold the package's sources, which lack the engine.
+        env = dict(kwargs.pop("env", {}), PYTHONSAFEPATH = "1"),
         # An __init__.py in the workspace's folder, which is called starling too, would hide the package.
         legacy_create_init = False,
         size = size,
