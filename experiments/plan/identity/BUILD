@@ -2,6 +2,7 @@ load("//core:library.bzl", "starling_library", "starling_test")
 
 package(default_visibility = [
     "//experiments:__subpackages__",
+    "//python:__subpackages__",
     "//tests:__subpackages__",
 ])
 
