@@ -1,7 +1,10 @@
 #include "core/buffer.h"
 
+#include <sys/mman.h>
+
 #include <cstdlib>
 #include <cstring>
+#include <memory>
 #include <new>
 
 #include "core/arena_meter.h"
@@ -53,6 +56,15 @@ bool IsNarrower(DType a, DType b) {
 
 namespace {
 constexpr int64_t kAlignment = 128;
+
+// Touching a model's worth of small pages for the first time takes longer than an update.
+void AskForHugePages(void* memory, int64_t bytes) {
+  constexpr size_t kHugePage = 2 << 20;
+  auto room = static_cast<size_t>(bytes);
+  if (std::align(kHugePage, 8 * kHugePage, memory, room) == nullptr) return;
+  madvise(memory, room / kHugePage * kHugePage, MADV_HUGEPAGE);
+}
+
 }  // namespace
 
 Arena::Arena(int64_t count, DType type, Place place) : count_(count), type_(type), place_(place) {
@@ -63,6 +75,7 @@ Arena::Arena(int64_t count, DType type, Place place) : count_(count), type_(type
   void* const memory = std::aligned_alloc(kAlignment, bytes);
   if (memory == nullptr) throw std::bad_alloc();  // as containers do; see core/memory/exhaustion.h
   data_ = {memory, ArenaMeter::Note(memory, bytes)};
+  AskForHugePages(memory, bytes);
   std::memset(data_.get(), 0, bytes);
 }
 

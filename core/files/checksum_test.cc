@@ -35,14 +35,14 @@ std::string Bytes(int count) {
 TEST(Crc64Test, CheckValue) { EXPECT_EQ(Crc64Of("123456789"), 0x995dc9bbdf1939fa); }
 
 TEST(Crc64Test, EveryLengthAsDefined) {
-  for (int count = 0; count < 70; ++count) {
+  for (int count = 0; count < 400; ++count) {
     EXPECT_EQ(Crc64Of(Bytes(count)), SlowCrc64(Bytes(count))) << count;
   }
 }
 
 TEST(Crc64Test, PiecesDoNotMatter) {
-  const std::string bytes = Bytes(100);
-  for (int cut = 0; cut <= 100; ++cut) {
+  const std::string bytes = Bytes(400);
+  for (int cut = 0; cut <= 400; ++cut) {
     Crc64 crc;
     crc.Add(bytes.substr(0, cut));
     crc.Add(bytes.substr(cut));

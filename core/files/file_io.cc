@@ -120,6 +120,8 @@ AtomicFile::~AtomicFile() {
 
 absl::Status AtomicFile::Append(absl::string_view bytes) {
   const int error = WriteFully(descriptor_, bytes);
+  // The disk works while the rest is appended, so that Commit waits less.
+  if (bytes.size() >= 1 << 20) sync_file_range(descriptor_, 0, 0, SYNC_FILE_RANGE_WRITE);
   return error == 0 ? absl::OkStatus() : FileError(error, "write", path_);
 }
 
