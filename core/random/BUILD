@@ -24,3 +24,7 @@ starling_library(
 )
 
 starling_test(name = "random_words_test", deps = [":random", ":random_words", "//core/ops:testing"])
+
+starling_library(name = "normal_values", deps = [":random_words", "//third_party/hwy"])
+
+starling_test(name = "normal_values_test", deps = [":normal_values", ":random", "//core/ops:testing"])
