@@ -1,11 +1,13 @@
 """tests/peers compares like with like: Starling's nets have as many parameters as PyTorch's."""
 
 import importlib.util
+import pathlib
 import re
+import tempfile
 import unittest
 
 from tests import starling
-from tests.peers import compare
+from tests.peers import compare, whole_job
 
 HAS_TORCH = importlib.util.find_spec("torch") is not None
 
@@ -29,6 +31,17 @@ class PeersTest(unittest.TestCase):
         self.assertEqual({net: parameters(config) for net, config in configs.items()},
                          {net: sum(parameter.numel() for parameter in make().parameters())
                           for net, make in nets.items()})
+
+    def test_the_whole_job_is_the_same_on_both_sides(self):
+        from tests.peers import whole_job_torch as job
+        with tempfile.TemporaryDirectory() as folder:
+            result = starling.run("train", "--dry_run", *whole_job.prepare(pathlib.Path(folder)))
+        count = sum(parameter.numel() for parameter in job.make_net().parameters())
+        for text in ("(%d parameters" % count, "(%d per worker)" % job.BATCH,
+                     "%d validation, %d test" % (job.HELD_OUT, job.HELD_OUT),
+                     "context: %d" % job.TOKENS, " eval_every_steps: %d" % job.EVERY_STEPS,
+                     " every_steps: %d" % job.EVERY_STEPS):
+            self.assertIn(text, result.out + result.err)
 
 
 if __name__ == "__main__":

@@ -13,7 +13,6 @@ import argparse
 import dataclasses
 import json
 import random
-import shutil
 import subprocess
 import sys
 import tempfile
@@ -28,7 +27,7 @@ PAIRS = {
     "gossip": ("Decent-DP", []),
     "diloco": ("DiLoCo", ["--set=mixing.every_steps=3"]),
 }
-TEXT_BYTES = 11000  # Its last two twentieths are four examples each.
+TEXT_BYTES = 11500  # Its last two twentieths are four examples each.
 
 
 @dataclasses.dataclass
@@ -38,11 +37,11 @@ class Cost:
     wire_bytes: float  # mean of the hosts
 
 
-def prepare(folder: Path) -> Path:
-    """Writes the job's config and its text into `folder`, and returns the config's path."""
-    text = random.Random(1).choices("abcdefghijklmnopqrstuvwxyz ", k=TEXT_BYTES)
+def prepare(folder: Path) -> list[str]:
+    """Writes the job's text into `folder`, and returns the flags that name the job."""
+    text = random.Random(1).choices("abcdefghij\n", k=TEXT_BYTES)
     (folder / "text.txt").write_text("".join(text))
-    return Path(shutil.copy(HERE / "whole_job.textproto", folder))
+    return [f"--config={HERE}/whole_job.textproto", f"--set=dataset.config.path={folder}/text.txt"]
 
 
 def measure(command: list[str], folder: Path, mbit: int) -> Cost:
@@ -65,7 +64,7 @@ def compare(algorithm: str, options: argparse.Namespace) -> None:
         script = [str(HERE / "whole_job_torch.py"), peer, folder, str(options.steps)]
         theirs = measure([options.python, *script], Path(folder), options.mbit)
     with tempfile.TemporaryDirectory() as folder:
-        train = ["train", f"--config={prepare(Path(folder))}", f"--run_dir={folder}/run", *fields]
+        train = ["train", *prepare(Path(folder)), f"--run_dir={folder}/run", *fields]
         train += [f"--set=algorithm.name={algorithm}", f"--set=train.max_steps={options.steps}"]
         ours = measure([options.starling, *train], Path(folder), options.mbit)
     for name, cost in (peer, theirs), (algorithm, ours):
