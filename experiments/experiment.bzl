@@ -40,7 +40,8 @@ DEFAULT_PLUGINS = [_starling(label) for label in (
     PARTITION_PLUGINS +
     PLACEMENT_PLUGINS +
     SCHEDULE_PLUGINS +
-    TOPOLOGY_PLUGINS
+    TOPOLOGY_PLUGINS +
+    ["//python:parts"]
 )]
 
 # All verbs of `starling` and the libraries that define them. The library of `describe` also defines

@@ -1,5 +1,6 @@
 # The Python package. In a checkout:  ./bazelw build //python:package; export PYTHONPATH=$PWD/bazel-bin/python
 load("//comm:plugins.bzl", "COMPRESSOR_PLUGINS")
+load("//core:library.bzl", "embedded_texts", "starling_library")
 load("//experiments:experiment.bzl", "DEFAULT_PLUGINS", "VERBS")
 load("//optim:plugins.bzl", "ALGORITHM_PLUGINS", "OPTIMIZER_PLUGINS", "SCHEDULE_PLUGINS")
 load("//third_party/pybind11:python_only.bzl", "PYTHON_ONLY")
@@ -34,6 +35,32 @@ starling_shared_library(
         "//experiments:main",
         "//experiments:starling_config",
     ],
+)
+
+embedded_texts(
+    name = "sources",
+    srcs = glob(["starling/*.py"]),
+    below = "starling",
+    function = "PackageInPython",
+    header = "python/embedded.h",
+)
+
+starling_library(
+    name = "embedded",
+    srcs = ["embedded.cc", "sources.cc"],
+    target_compatible_with = PYTHON_ONLY,
+    deps = ["//core/python:interpreter", "//python/engine"],
+    alwayslink = True,
+)
+
+# What a program needs to run algorithms, topologies and compressors in Python.
+alias(
+    name = "parts",
+    actual = select({
+        "//third_party/pybind11:is_there": ":embedded",
+        "//conditions:default": "//python/parts:absent",
+    }),
+    visibility = ["//visibility:public"],
 )
 
 package_files(

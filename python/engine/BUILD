@@ -38,5 +38,6 @@ cc_library(
     deps = [
         ":bindings",
         ":runs",
+        "//python/parts",
     ],
 )

@@ -1,0 +1,39 @@
+# The algorithm, the topology and the compressor "python". They are in no plugins.bzl, because the
+# tests that try every plug-in have no Python file to give them.
+load("//core:library.bzl", "starling_library", "starling_proto")
+load("//third_party/pybind11:python_only.bzl", "PYTHON_ONLY")
+
+package(default_visibility = ["//python:__subpackages__"])
+
+starling_proto(name = "part", deps = ["//core/config:options_proto", "//core/config:path_proto"])
+
+starling_library(
+    name = "parts",
+    srcs = ["algorithm.cc", "compressor.cc", "part.cc", "part.h", "topology.cc"],
+    hdrs = [],
+    target_compatible_with = PYTHON_ONLY,
+    deps = [
+        ":part_cc_proto",
+        "//comm:compressor",
+        "//comm:streams",
+        "//comm/compressors:messages",
+        "//core:buffer",
+        "//core:registry",
+        "//core:status",
+        "//core/ops",
+        "//core/python:interpreter",
+        "//core/python:part_names",
+        "//core/random",
+        "//optim:algorithm",
+        "//optim:algorithm_base",
+        "//optim:exact_average",
+        "//optim:mixer",
+        "//third_party/pybind11",
+        "//topology",
+        "//topology:world",
+        "//topology/analysis",
+    ],
+    alwayslink = True,
+)
+
+starling_library(name = "absent", hdrs = [], deps = ["//core:plugin_table"], alwayslink = True)

@@ -1,0 +1,261 @@
+// Algorithm "python": a starling.Algorithm. It sees whole vectors, and this class cuts what it asks
+// of mixers and of the optimizer into buckets.
+#include <pybind11/stl.h>
+
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <string>
+#include <tuple>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "comm/streams.h"
+#include "core/ops/ops.h"
+#include "core/registry.h"
+#include "optim/algorithm_base.h"
+#include "optim/exact_average.h"
+#include "optim/mixer.h"
+#include "python/parts/part.h"
+
+namespace starling {
+namespace {
+
+namespace py = pybind11;
+
+// So many steps of a dry run are watched for draws from the global generators. In training, models
+// draw from them too.
+constexpr int64_t kWatchedSteps = 8;
+
+class PythonAlgorithm final : public AlgorithmBase {
+ public:
+  static absl::StatusOr<std::unique_ptr<Algorithm>> Create(const PythonPartConfig& config,
+                                                           const Context&) {
+    auto made = std::make_unique<PythonAlgorithm>();
+    ASSIGN_OR_RETURN(made->part_, PythonPart::Make(config, kKind));
+    RETURN_IF_ERROR(made->ReadFacts());
+    return made;
+  }
+
+  AlgorithmFacts facts() const override { return facts_; }
+
+  absl::Status Start(const Worker& worker, Buffer x, Buffer g) override {
+    if (x.place != Place::kHost) {
+      return absl::FailedPreconditionError(
+          absl::StrCat(part_.name, " is written in Python and needs parameters in CPU memory"));
+    }
+    RETURN_IF_ERROR(AlgorithmBase::Start(worker, x, g));
+    x_ = x;
+    g_ = g;
+    const absl::Status started =
+        Hook("start", /*step=*/-1, [&](const py::object& adapter, const py::tuple& streams) {
+          py::list tensors;
+          for (const TensorInfo& tensor : worker.layout->tensors) {
+            tensors.append(py::make_tuple(tensor.name, tensor.shape, tensor.offset));
+          }
+          const py::object states =
+              adapter.attr("start")(worker.id, worker.count, worker.dry_run, LendToPython(x),
+                                    LendToPython(g), tensors, Services(), streams);
+          for (const py::handle state : states) {
+            const auto [name, address, count] =
+                state.cast<std::tuple<std::string, uintptr_t, int64_t>>();
+            states_.emplace_back(name, VectorAt(address).Slice(0, count));
+          }
+        });
+    ZeroPaddingOfState();
+    return started;
+  }
+
+  absl::Status OnStepBegin(const StepInfo& info) override {
+    RETURN_IF_ERROR(AlgorithmBase::OnStepBegin(info));
+    updated_ = false;
+    return has_begin_ ? StepHook("begin", info) : absl::OkStatus();
+  }
+
+  absl::Status OnBucketReady(const StepInfo&, int) override { return absl::OkStatus(); }
+
+  absl::Status OnStepEnd(const StepInfo& info) override {
+    RETURN_IF_ERROR(StepHook("step", info));
+    ZeroPaddingOfState();
+    if (updated_) return absl::OkStatus();
+    // The algorithm has changed x itself, which leaves only weight decay to plain SGD.
+    ops::Zero(g_);
+    return Update(g_);
+  }
+
+  absl::Status VisitState(StateVisitor* visitor) override {
+    for (const auto& [name, state] : states_) {
+      RETURN_IF_ERROR(visitor->Visit(absl::StrCat("state_", name), state));
+    }
+    for (size_t i = 0; i < channels_.size(); ++i) {
+      PrefixVisitor own(absl::StrCat("channel_", i, "/"), visitor);
+      const Channel& channel = channels_[i];
+      RETURN_IF_ERROR(channel.mixer ? channel.mixer->VisitState(&own, "mixer")
+                                    : channel.average->VisitState(&own));
+    }
+    return absl::OkStatus();
+  }
+
+ private:
+  // Exactly one is not null.
+  struct Channel {
+    std::unique_ptr<Mixer> mixer;
+    std::unique_ptr<ExactAverage> average;
+  };
+
+  absl::Status ReadFacts() {
+    facts_.host_only = facts_.needs_numbers = true;
+    facts_.takes_rounds = true;
+    facts_.needs_same_layout = "it sees all tensors of a worker as one vector";
+    return part_.Call("__init__", [&](const py::object& adapter) {
+      const py::dict facts = adapter.attr("facts")();
+      has_begin_ = facts["has_begin"].cast<bool>();
+      facts_.exchange.vectors = facts["vectors"].cast<double>();
+      if (facts_.exchange.vectors > 0) {
+        facts_.exchange.starts = has_begin_ ? Moment::kStepBegin : Moment::kStepEnd;
+        facts_.exchange.needed = Moment::kStepEnd;
+      }
+      facts_.needs_topology = facts["needs_topology"].cast<bool>();
+      facts_.needs_symmetric = facts["needs_symmetric"].cast<bool>();
+      facts_.needs_static = facts["needs_static"].cast<bool>();
+      facts_.takes_compressor = facts["takes_compressor"].cast<bool>();
+      facts_.own_local_rule = facts["own_local_rule"].cast<bool>();
+    });
+  }
+
+  // Returns what the adapter may ask for. Vectors are named by their addresses.
+  py::dict Services() {
+    py::dict services;
+    services["open"] = py::cpp_function([this](bool mixes) { Serve([&] { return Open(mixes); }); });
+    services["begin"] = py::cpp_function([this](int channel, uintptr_t vector) {
+      Serve([&] { return Begin(channels_[channel], VectorAt(vector)); });
+    });
+    services["end"] = py::cpp_function([this](int channel, uintptr_t vector) {
+      Serve([&] { return End(channels_[channel], VectorAt(vector)); });
+    });
+    services["update"] = py::cpp_function(
+        [this](uintptr_t vector) { Serve([&] { return Update(VectorAt(vector)); }); });
+    services["needs_update"] = py::cpp_function(
+        [this] { return !worker().optimizer->is_plain() || !worker().param_groups.empty(); });
+    return services;
+  }
+
+  // After an error the engine cannot go on, even if the user's code catches the exception.
+  void Serve(const std::function<absl::Status()>& service) {
+    CallEngine([&] {
+      if (failure_.ok()) failure_ = service();
+      return failure_;
+    });
+  }
+
+  absl::Status Open(bool mixes) {
+    if (channels_.size() == kLastAlgorithmStream) {
+      return absl::InvalidArgumentError(
+          absl::StrCat("an algorithm has at most ", kLastAlgorithmStream, " mixers and averagers"));
+    }
+    const auto stream = static_cast<uint16_t>(channels_.size() + 1);
+    Channel channel;
+    if (mixes) {
+      ASSIGN_OR_RETURN(channel.mixer, Mixer::Create(worker(), x_.type, stream));
+    } else {
+      ASSIGN_OR_RETURN(channel.average, ExactAverage::Create(worker(), x_.type, stream));
+    }
+    channels_.push_back(std::move(channel));
+    return absl::OkStatus();
+  }
+
+  absl::Status Begin(const Channel& channel, Buffer vector) {
+    ZeroPadding(vector);
+    for (int b = 0; b < buckets(); ++b) {
+      RETURN_IF_ERROR(channel.mixer ? channel.mixer->Begin(info_.round, b, {Part(vector, b)})
+                                    : channel.average->Begin(info_.round, b, Part(vector, b)));
+    }
+    return absl::OkStatus();
+  }
+
+  absl::Status End(const Channel& channel, Buffer vector) {
+    for (int b = 0; b < buckets(); ++b) {
+      RETURN_IF_ERROR(channel.mixer ? channel.mixer->Mix(b, Part(vector, b))
+                                    : channel.average->End(b));
+    }
+    return absl::OkStatus();
+  }
+
+  absl::Status Update(Buffer gradient) {
+    updated_ = true;
+    ZeroPadding(gradient);
+    for (int b = 0; b < buckets(); ++b) {
+      UpdateArgs update = UpdateOf(info_, b);
+      update.gradient = Part(gradient, b);
+      RETURN_IF_ERROR(worker().optimizer->Update(update));
+    }
+    return absl::OkStatus();
+  }
+
+  absl::Status StepHook(const char* method, const StepInfo& info) {
+    info_ = info;
+    return Hook(method, info.step, [&](const py::object& adapter, const py::tuple& streams) {
+      adapter.attr(method)(info.step, info.lr, info.mixes, streams);
+    });
+  }
+
+  // Runs `call`, which calls the user's `method`. `streams` are this worker's and everybody's.
+  absl::Status Hook(
+      const char* method, int64_t step,
+      const std::function<void(const py::object& adapter, const py::tuple& streams)>& call) {
+    const absl::Status status = part_.Call(method, [&](const py::object& adapter) {
+      const py::tuple streams =
+          py::make_tuple(worker().stream(Purpose::kAlgorithm, step),
+                         StreamKey(worker().seed, Purpose::kAlgorithm, /*worker=*/-1, step));
+      if (!worker().dry_run || step >= kWatchedSteps) return call(adapter, streams);
+      if (DrawsWithoutTurn([&] { call(adapter, streams); })) {
+        adapter.attr("refuse_global_generators")(method);
+      }
+    });
+    if (!status.ok()) {
+      if (!worker().dry_run || !failure_.ok()) return status;
+      return WithContext(status, "in a dry run on made-up tensors");
+    }
+    return WithContext(failure_, part_.name);
+  }
+
+  // Checkpoints do not hold the padding, so a resumed run has zeros there.
+  void ZeroPaddingOfState() const {
+    ZeroPadding(x_);
+    for (const auto& [name, state] : states_) {
+      if (state.count == x_.count) ZeroPadding(state);
+    }
+  }
+
+  Buffer VectorAt(uintptr_t address) const {
+    // NOLINTNEXTLINE(performance-no-int-to-ptr): it is torch's data_ptr()
+    return {reinterpret_cast<void*>(address), x_.count, x_.type, Place::kHost};
+  }
+
+  void ZeroPadding(Buffer vector) const {
+    const std::vector<TensorInfo>& tensors = worker().layout->tensors;
+    for (size_t i = 0; i < tensors.size(); ++i) {
+      const int64_t begin = tensors[i].offset + tensors[i].count;
+      const int64_t end = i + 1 < tensors.size() ? tensors[i + 1].offset : vector.count;
+      if (begin < end) ops::Zero(vector.Slice(begin, end - begin));
+    }
+  }
+
+  PythonPart part_;  // It owns vectors that the channels use, and so outlives them.
+  AlgorithmFacts facts_;
+  bool has_begin_ = false;
+  Buffer x_, g_;
+  std::vector<std::pair<std::string, Buffer>> states_;
+  std::vector<Channel> channels_;
+
+  StepInfo info_;
+  bool updated_ = false;  // in this step
+  absl::Status failure_;
+};
+
+STARLING_REGISTER_PLUGIN(Algorithm, PythonAlgorithm, PythonPartConfig,
+                         Yielding({"python", "a starling.Algorithm of yours (file, make)"}));
+
+}  // namespace
+}  // namespace starling

@@ -1,0 +1,284 @@
+"""Calls users' parts for the plug-ins "python" (python/parts), and checks what they return."""
+
+import inspect
+import math
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from typing import Any, NoReturn
+
+import numpy
+import torch
+
+from starling import _parts
+from starling._worker import Generators, Worker
+
+Memory = tuple[memoryview, str]  # of the engine, and the name of its type
+Streams = tuple[int, int]  # the seeds of this worker and of all workers
+
+_TYPES = {"F32": torch.float32, "F64": torch.float64, "U8": torch.uint8}
+_LONGEST_PERIOD = 65536  # A generator of matrices may never end.
+
+
+def made_here(make: str) -> Any:
+    """Returns the value of `make` if its class has no file and lives in this process, else None."""
+    known = make.partition("(")[0] in _parts.without_file
+    return eval(make, dict(_parts.without_file)) if known else None
+
+
+def adapt(part: Any, make: str) -> "AlgorithmAdapter | TopologyAdapter | CompressorAdapter":
+    if isinstance(part, _parts.Algorithm):
+        return AlgorithmAdapter(part)
+    if isinstance(part, _parts.Topology):
+        return TopologyAdapter(part)
+    if isinstance(part, _parts.Compressor):
+        return CompressorAdapter(part)
+    if isinstance(part, type) and issubclass(part, _parts.Part):
+        raise TypeError(f"{make} is a class; write {make}()")
+    raise TypeError(f"{make} is no starling.Algorithm, Topology or Compressor")
+
+
+def _refuse(method: Callable[..., Any], problem: str) -> NoReturn:
+    """Raises an error that the engine reports at the first line of the user's `method`."""
+    error = ValueError(problem)
+    vars(error)["blamed_code"] = getattr(inspect.unwrap(method), "__code__", None)
+    raise error
+
+
+def _view(memory: Memory) -> torch.Tensor:
+    return torch.frombuffer(memory[0], dtype=_TYPES[memory[1]])
+
+
+class AlgorithmAdapter:
+    kind = "algorithm"
+
+    def __init__(self, algorithm: _parts.Algorithm) -> None:
+        self._algorithm = algorithm
+
+    def facts(self) -> dict[str, float]:
+        algorithm = self._algorithm
+        names = "needs_topology needs_symmetric needs_static takes_compressor own_local_rule"
+        facts = {name: getattr(algorithm, name) for name in names.split()}
+        for name, value in facts.items():
+            if not isinstance(value, bool):
+                raise TypeError(f"{name} is {value!r}; it must be True or False")
+        vectors = algorithm.vectors
+        if not isinstance(vectors, int | float) or not 0 <= vectors < math.inf:
+            raise TypeError(f"vectors is {vectors!r}; it must be a number of at least 0")
+        has_begin = type(algorithm).begin is not _parts.Algorithm.begin
+        return {**facts, "vectors": vectors, "has_begin": has_begin}
+
+    def start(
+        self,
+        rank: int,
+        workers: int,
+        dry_run: bool,
+        x: Memory,
+        g: Memory,
+        layout: Sequence[tuple[str, Sequence[int], int]],
+        services: Mapping[str, Callable[..., Any]],
+        streams: Streams,
+    ) -> list[tuple[str, int, int]]:
+        """Returns the name, address and number of elements of each state."""
+        own = vars(self._algorithm)
+        if "_starling_started" in own:
+            raise ValueError("every worker needs its own object, so `make` must call the class")
+        own["_starling_started"] = True
+        w = self._worker = Worker(
+            rank=rank,
+            workers=workers,
+            dry_run=dry_run,
+            x=_view(x),
+            g=_view(g),
+            _layout=layout,
+            _services=services,
+            _needs_topology=self._algorithm.needs_topology,
+        )
+        self._memory = [(n, t, t.data_ptr(), t.shape) for n, t in (("w.x", w.x), ("w.g", w.g))]
+        self._call("start", -1, math.nan, False, streams)
+        for name, state in w._states.items():
+            if state.dtype != w.x.dtype or state.shape not in ((), w.x.shape):
+                _refuse(self._algorithm.start, f"state {name!r} has changed its type or shape")
+            self._memory.append((f"state {name!r}", state, state.data_ptr(), state.shape))
+        own["_starling_frozen"] = (
+            "and no checkpoint would hold it; make it with w.state() in start() and change it in "
+            "place"
+        )
+        return [(name, state.data_ptr(), state.numel()) for name, state in w._states.items()]
+
+    def begin(self, step: int, lr: float, mixes: bool, streams: Streams) -> None:
+        self._call("begin", step, lr, mixes, streams)
+
+    def step(self, step: int, lr: float, mixes: bool, streams: Streams) -> None:
+        self._call("step", step, lr, mixes, streams)
+        w = self._worker
+        if any(mixer._vector is not None for mixer in w._mixers):
+            _refuse(self._algorithm.step, "an exchange has begun, and step() does not end() it")
+        if w._updated_in != step and w._services["needs_update"]():
+            _refuse(
+                self._algorithm.step,
+                "w.update() is not called, so the optimizer would be ignored; only plain sgd "
+                "without parameter groups allows that",
+            )
+
+    def refuse_global_generators(self, method: str) -> NoReturn:
+        _refuse(
+            getattr(self._algorithm, method),
+            "it draws from a global random generator, so the run would not be reproducible; pass "
+            "generator=w.random or w.shared_random",
+        )
+
+    def _call(self, method: str, step: int, lr: float, mixes: bool, streams: Streams) -> None:
+        w = vars(self._worker)
+        if w.get("step") != step:  # begin() and step() share the generators.
+            w["_generators"] = Generators(shared=streams[1], own=streams[0])
+        w.update(step=step, lr=lr, mixes=mixes, _method=method)
+        function = getattr(self._algorithm, method)
+        try:
+            with torch.no_grad():
+                function(self._worker)
+        finally:
+            w["_method"] = None
+        for name, tensor, address, shape in self._memory:
+            if tensor.data_ptr() != address or tensor.shape != shape:
+                _refuse(function, f"{name} has got other memory; change it in place, as by copy_()")
+
+
+class TopologyAdapter:
+    kind = "topology"
+
+    def __init__(self, topology: _parts.Topology) -> None:
+        self._topology = topology
+
+    def serves(self, workers: int, workers_per_node: int) -> bool:
+        return bool(self._topology.serves(workers, workers_per_node))
+
+    def edges(
+        self, workers: int, workers_per_node: int, seed: int
+    ) -> Iterator[list[tuple[int, int, float]]]:
+        """Yields each matrix as its entries (to, from, weight) that are not zero."""
+        matrices = self._topology.matrices(workers, workers_per_node, seed)
+        if getattr(matrices, "ndim", None) == 2:  # a static topology
+            matrices = [matrices]
+        if not hasattr(matrices, "__iter__"):
+            self.refuse(f"expected a list of matrices, not {type(matrices).__name__}")
+        number = -1
+        for number, matrix in enumerate(matrices):
+            if number == _LONGEST_PERIOD:
+                self.refuse(f"expected one period, of at most {_LONGEST_PERIOD} matrices")
+            try:
+                weights = numpy.asarray(matrix, dtype=float)
+            except (TypeError, ValueError):
+                self.refuse(f"matrix {number} is no array of numbers")
+            if weights.shape != (workers, workers):
+                self.refuse(
+                    f"matrix {number} has shape {list(weights.shape)}, not {[workers, workers]}"
+                )
+            if not (numpy.isfinite(weights) & (weights >= 0)).all():
+                self.refuse(f"matrix {number} has a weight that is negative or not finite")
+            yield [(int(i), int(j), float(weights[i, j])) for i, j in numpy.argwhere(weights)]
+        if number < 0:
+            self.refuse("expected at least one matrix")
+
+    def refuse(self, problem: str) -> NoReturn:
+        _refuse(self._topology.matrices, problem)
+
+
+class CompressorAdapter:
+    """A message is the bytes of the tensors that `encode` returns, one after the other."""
+
+    kind = "compressor"
+
+    def __init__(self, compressor: _parts.Compressor) -> None:
+        self._compressor = compressor
+        # By the type and shape of a tensor, those of its message's parts.
+        self._forms: dict[tuple[Any, ...], list[tuple[torch.dtype, list[int], int]]] = {}
+        vars(compressor)["_starling_frozen"] = "but a compressor serves all workers and keeps no state"
+
+    def try_encode(self, shape: list[int], type_name: str) -> int:
+        """Learns the form of messages for such a tensor, and returns their length in bytes."""
+        parts, again = (self._trial(shape, type_name) for _ in range(2))
+        if not sum(part.numel() for part in parts):
+            _refuse(self._compressor.encode, f"the message for shape {shape} is empty")
+        if not torch.equal(_packed(parts), _packed(again)):
+            _refuse(self._compressor.encode, _NOT_REPEATABLE + "random.own or random.shared")
+        self._forms[type_name, *shape] = _form_of(parts)
+        return len(_packed(parts))
+
+    def try_decode(self, shape: list[int], type_name: str) -> None:
+        message = _packed(self._trial(shape, type_name))
+        first, second = (self._decode(shape, type_name, message, 0) for _ in range(2))
+        if not torch.equal(_packed([first]), _packed([second])):
+            _refuse(self._compressor.decode, _NOT_REPEATABLE + "random.shared")
+
+    def encode(
+        self, shape: list[int], values: Memory, shared: int, own: int, message: Memory
+    ) -> None:
+        # A copy, because the engine still needs the values.
+        parts = self._encode(_view(values).view(shape).clone(), Generators(shared, own))
+        found, expected = _form_of(parts), self._forms[values[1], *shape]
+        if found != expected:
+            _refuse(
+                self._compressor.encode,
+                f"it returns {_text(found)} now and {_text(expected)} for other values of shape "
+                f"{shape}; the size of a message must not depend on the values",
+            )
+        _view(message).copy_(_packed(parts))
+
+    def add(
+        self, shape: list[int], message: Memory, weight: float, shared: int, out: Memory
+    ) -> None:
+        _view(out).add_(self._decode(shape, out[1], _view(message), shared) * weight)
+
+    def _trial(self, shape: list[int], type_name: str) -> list[torch.Tensor]:
+        generator = torch.Generator().manual_seed(0)
+        values = torch.randn(shape, dtype=_TYPES[type_name], generator=generator, device="cpu")
+        return self._encode(values, Generators(shared=0, own=1))
+
+    def _encode(self, values: torch.Tensor, random: Generators) -> list[torch.Tensor]:
+        with torch.no_grad():
+            result = self._compressor.encode(values, random)
+        parts = list(result) if isinstance(result, tuple | list) else [result]
+        for part in parts:
+            if not isinstance(part, torch.Tensor) or part.layout != torch.strided:
+                _refuse(
+                    self._compressor.encode,
+                    f"it must return dense tensors, not a {type(part).__name__}",
+                )
+        return parts
+
+    def _decode(
+        self, shape: list[int], type_name: str, message: torch.Tensor, shared: int
+    ) -> torch.Tensor:
+        """Returns the flat tensor that `message` stands for."""
+        form = self._forms[type_name, *shape]
+        pieces = message.split([size for _, _, size in form])
+        # The copies are aligned, and the user's to change.
+        parts = [
+            piece.clone().view(dtype).view(extent) if size else piece.new_empty(extent, dtype=dtype)
+            for piece, (dtype, extent, size) in zip(pieces, form, strict=True)
+        ]
+        with torch.no_grad():
+            values = self._compressor.decode(parts, torch.Size(shape), Generators(shared))
+        if not isinstance(values, torch.Tensor) or list(values.shape) != shape:
+            found = list(values.shape) if torch.is_tensor(values) else type(values).__name__
+            _refuse(self._compressor.decode, f"it must return a tensor of shape {shape}, not {found}")
+        return values.detach().to("cpu", _TYPES[type_name]).reshape(-1)
+
+
+_NOT_REPEATABLE = (
+    "two calls with equal arguments differ, so workers would disagree; draw random numbers with "
+    "generator="
+)
+
+
+def _form_of(parts: list[torch.Tensor]) -> list[tuple[torch.dtype, list[int], int]]:
+    return [(part.dtype, list(part.shape), part.numel() * part.element_size()) for part in parts]
+
+
+def _text(form: list[tuple[torch.dtype, list[int], int]]) -> str:
+    return ", ".join(f"{dtype} {shape}" for dtype, shape, _ in form)
+
+
+def _packed(parts: list[torch.Tensor]) -> torch.Tensor:
+    # Not reshape(), which keeps the stride of a single element, and view() refuses that.
+    flat = (part.new_empty(part.numel(), device="cpu").copy_(part.flatten()) for part in parts)
+    return torch.cat([part.detach().view(torch.uint8) for part in flat if part.numel()])

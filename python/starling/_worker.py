@@ -1,0 +1,204 @@
+"""What the engine hands to algorithms and compressors in Python."""
+
+from __future__ import annotations
+
+import functools
+import math
+import re
+import weakref
+from collections.abc import Callable, Mapping, Sequence
+from typing import Any
+
+import torch
+
+
+class Generators:
+    """The random numbers of one message."""
+
+    def __init__(self, shared: int, own: int | None = None) -> None:
+        self._shared, self._own = shared, own
+
+    @functools.cached_property
+    def shared(self) -> torch.Generator:
+        """Gives the same numbers in `encode` and `decode`, on all workers."""
+        return torch.Generator().manual_seed(self._shared)
+
+    @functools.cached_property
+    def own(self) -> torch.Generator:
+        """Is the sender's alone, and exists in `encode` only."""
+        if self._own is None:
+            raise ValueError("random.own is the sender's; decode() has random.shared only")
+        return torch.Generator().manual_seed(self._own)
+
+
+class Mixer:
+    """Mixes or averages one vector per step, in place. In steps that do not mix it does nothing."""
+
+    def __init__(self, worker: Worker, index: int, averages: bool) -> None:
+        # Weak, so that the state is freed as soon as the engine drops the algorithm.
+        self._worker: Worker = weakref.proxy(worker)
+        self._index, self._averages = index, averages
+        self._vector: torch.Tensor | None = None  # between begin() and end()
+        self._version = 0
+        self._last_step = -1
+
+    def __call__(self, vector: torch.Tensor) -> torch.Tensor:
+        """Replaces `vector` by its weighted sum over the workers, and returns it."""
+        self._begin(vector)
+        return self.end()
+
+    def begin(self, vector: torch.Tensor) -> None:
+        """Starts the exchange. `vector` must stay as it is until `end`."""
+        w = self._worker
+        if self._averages and w._method == "begin" and w._address(vector) == w.x.data_ptr():
+            raise ValueError(
+                "an averager works in place, and the forward pass reads w.x; average a copy"
+            )
+        self._begin(vector)
+
+    def end(self) -> torch.Tensor:
+        """Waits for the exchange, writes the result into the vector of `begin`, and returns it."""
+        w, vector = self._worker, self._vector
+        w._only_in("end()", "begin", "step")
+        if vector is None:
+            raise ValueError("end() needs a begin() before it")
+        if vector._version != self._version:
+            raise ValueError("the vector has changed between begin() and end()")
+        if w.mixes:
+            w._services["end"](self._index, vector.data_ptr())
+        self._vector = None
+        return vector
+
+    def _begin(self, vector: torch.Tensor) -> None:
+        w = self._worker
+        w._only_in("mixing", "begin", "step")
+        if self._last_step == w.step:
+            raise ValueError("a mixer carries one vector per step; make another one in start()")
+        address = w._address(vector)
+        if w._method == "begin" and address == w.g.data_ptr():
+            raise ValueError("w.g is not computed yet in begin()")
+        self._last_step, self._vector, self._version = w.step, vector, vector._version
+        if w.mixes:
+            w._services["begin"](self._index, address)
+
+
+class Worker:
+    """One worker, as its algorithm sees it.
+
+    Vectors are flat tensors of all parameters. Each parameter is padded with zeros to a multiple of
+    32 elements; `tensors` gives views without the padding.
+    """
+
+    x: torch.Tensor
+    """The parameters, in the model's own memory."""
+    g: torch.Tensor
+    """This step's gradient, valid in `step`. It may be overwritten."""
+    rank: int
+    workers: int
+    step: int
+    """How many steps came before this one; -1 in `start`."""
+    lr: float
+    """This step's learning rate."""
+    mixes: bool
+    """Whether workers mix in this step, as `mixing.every_steps` says."""
+    dry_run: bool
+    """Whether this is one of the checks before training, whose tensors are made up."""
+
+    _method: str | None  # of the algorithm, while it runs
+    _generators: Generators
+    _needs_topology: bool
+    _layout: Sequence[tuple[str, Sequence[int], int]]
+    _services: Mapping[str, Callable[..., Any]]
+    _states: dict[str, torch.Tensor]
+    _mixers: list[Mixer]
+    _updated_in: int
+
+    def __init__(self, **attributes: Any) -> None:
+        vars(self).update(attributes, _states={}, _mixers=[], _updated_in=-1, _method=None)
+
+    def __setattr__(self, name: str, value: Any) -> None:
+        if getattr(self, name, self) is not value:  # `w.x -= d` assigns the same tensor again.
+            hint = f"; change it in place, as with w.{name}.copy_(...)" * (name in ("x", "g"))
+            raise AttributeError(f"w.{name} cannot be assigned{hint}")
+
+    @property
+    def random(self) -> torch.Generator:
+        """This worker's generator for this step."""
+        return self._generators.own
+
+    @property
+    def shared_random(self) -> torch.Generator:
+        """A generator for this step that gives all workers the same numbers."""
+        return self._generators.shared
+
+    def state(self, name: str, scalar: bool = False) -> torch.Tensor:
+        """Returns zeros like `x`, or a single one, which checkpoints hold. Change them in place."""
+        self._only_in("w.state()", "start")
+        if not isinstance(name, str) or not re.fullmatch(r"\w+", name, re.ASCII):
+            raise ValueError(f"a state's name has letters, digits and '_' only, unlike {name!r}")
+        if name in self._states:
+            raise ValueError(f"there is a state {name!r} already")
+        self._states[name] = self.x.new_zeros(() if scalar else self.x.shape)
+        return self._states[name]
+
+    def mixer(self) -> Mixer:
+        """Returns a mixer over the topology, which applies the config's `mixing` block."""
+        if not self._needs_topology:
+            raise ValueError("w.mixer() needs a topology, but needs_topology is False")
+        return self._open(averages=False)
+
+    def averager(self) -> Mixer:
+        """Returns a mixer that takes the mean over all workers.
+
+        With a compressor it applies error feedback, so average updates then, not parameters.
+        """
+        return self._open(averages=True)
+
+    def update(self, gradient: torch.Tensor | None = None) -> None:
+        """Lets the config's optimizer update `x` by `gradient`, or by `g`. Once per step."""
+        self._only_in("w.update()", "step")
+        if self._updated_in == self.step:
+            raise ValueError("w.update() comes once per step")
+        self._address(self.x)
+        address = self._address(self.g if gradient is None else gradient)
+        if address == self.x.data_ptr():
+            raise ValueError("w.update() takes a gradient, not w.x")
+        vars(self)["_updated_in"] = self.step
+        self._services["update"](address)
+
+    def tensors(self, vector: torch.Tensor) -> dict[str, torch.Tensor]:
+        """Returns views of `vector`, by the names and in the shapes of the parameters."""
+        if vector.shape != self.x.shape:
+            raise ValueError(f"expected a vector like w.x, not one of shape {list(vector.shape)}")
+        return {
+            name: vector[offset : offset + math.prod(shape)].view(shape)
+            for name, shape, offset in self._layout
+        }
+
+    def _only_in(self, what: str, *methods: str) -> None:
+        if self._method not in methods:
+            raise ValueError(f"{what} belongs in {' or '.join(m + '()' for m in methods)}")
+
+    def _open(self, averages: bool) -> Mixer:
+        self._only_in("making a mixer or averager", "start")
+        self._services["open"](not averages)
+        self._mixers.append(Mixer(self, len(self._mixers), averages))
+        return self._mixers[-1]
+
+    def _address(self, vector: torch.Tensor) -> int:
+        """Returns the address of a vector that the engine may read and write."""
+        x = self.x
+        if not isinstance(vector, torch.Tensor):
+            raise TypeError(f"expected a tensor like w.x, not a {type(vector).__name__}")
+        if (vector.shape, vector.dtype, vector.device) != (x.shape, x.dtype, x.device):
+            raise ValueError(
+                f"expected a vector like w.x ({x.dtype} {list(x.shape)} on {x.device}), "
+                f"not {vector.dtype} {list(vector.shape)} on {vector.device}"
+            )
+        if vector.layout != torch.strided or not vector.is_contiguous():
+            raise ValueError("the vector must be dense and contiguous")
+        address = vector.data_ptr()
+        if any(m._vector is not None and m._vector.data_ptr() == address for m in self._mixers):
+            name = "w.x" if address == x.data_ptr() else "the vector"
+            raise ValueError(f"{name} is being mixed; call end() first")
+        return address
