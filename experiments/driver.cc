@@ -21,8 +21,8 @@ namespace {
 // been built without some of them.
 const std::vector<std::string>& Verbs() {
   static const auto* const verbs = new std::vector<std::string>{
-      "train", "sweep",  "verify", "predict", "advise", "calibrate", "compare",
-      "fit",   "report", "export", "replay",  "list",   "describe",  "doctor"};
+      "train",  "sweep",  "verify", "predict", "advise", "calibrate", "compare", "fit",
+      "report", "export", "replay", "check",   "list",   "describe",  "doctor"};
   return *verbs;
 }
 

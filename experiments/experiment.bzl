@@ -49,6 +49,7 @@ DEFAULT_PLUGINS = [_starling(label) for label in (
 VERBS = {
     "advise": "//experiments/commands/prediction:advise_command",
     "calibrate": "//experiments/commands/prediction:calibrate_command",
+    "check": "//experiments/commands/checking:check_command",
     "compare": "//experiments/commands/prediction:compare_command",
     "describe": "//experiments/commands/inspection:describe_command",
     "doctor": "//experiments/commands/inspection:doctor_command",

@@ -60,6 +60,26 @@ starling_library(
     ],
 )
 
+# The same for `starling check`, compiled as the program is.
+starling_library(
+    name = "compressor_suite",
+    srcs = ["compressor_conformance.cc"],
+    hdrs = ["compressor_conformance.h"],
+    copts = ["-O1", "-DSTARLING_SUITE_IN_PROGRAM"],
+    visibility = ["//experiments/commands/checking:__pkg__"],
+    deps = [
+        "//comm:compressor",
+        "//core:buffer",
+        "//core:create_from_text",
+        "//core:layout",
+        "//core:status",
+        "//core/ops:testing",
+        "//core/random",
+        "//third_party/gtest",
+    ],
+    alwayslink = True,
+)
+
 starling_test(
     name = "all_compressors_test",
     deps = COMPRESSOR_PLUGINS + [

@@ -10,13 +10,16 @@
 #include "absl/strings/str_cat.h"
 #include "absl/types/span.h"
 #include "comm/compressor.h"
-#include "core/allocation_counter.h"
 #include "core/buffer.h"
 #include "core/create_from_text.h"
 #include "core/layout.h"
 #include "core/ops/testing.h"
 #include "core/random/random.h"
 #include "core/status.h"
+
+#ifndef STARLING_SUITE_IN_PROGRAM
+#include "core/allocation_counter.h"
+#endif
 
 namespace starling {
 namespace {
@@ -69,7 +72,8 @@ template <typename T>
 Message Encoded(const Compressor& compressor, const TensorInfo& tensor, std::vector<T> values,
                 uint64_t draw = 0) {
   Message message(compressor.Bytes(tensor, DTypeOf<T>::value));
-  compressor.Encode(tensor, BufferOf(values), Streams(draw), message.buffer());
+  EXPECT_EQ(compressor.TryEncode(tensor, BufferOf(values), Streams(draw), message.buffer()),
+            absl::OkStatus());
   EXPECT_TRUE(message.guarded());
   return message;
 }
@@ -79,8 +83,9 @@ template <typename T>
 std::vector<T> Added(const Compressor& compressor, const TensorInfo& tensor, Message message,
                      double weight, std::vector<T> sum, uint64_t draw = 0) {
   const Source source{weight, message.buffer()};
-  CHECK_OK(compressor.AddDecoded(tensor, absl::MakeConstSpan(&source, 1), Streams(draw).shared,
-                                 BufferOf(sum)));
+  EXPECT_EQ(compressor.AddDecoded(tensor, absl::MakeConstSpan(&source, 1), Streams(draw).shared,
+                                  BufferOf(sum)),
+            absl::OkStatus());
   return sum;
 }
 
@@ -123,7 +128,8 @@ TEST_P(CompressorConformanceTest, WritesEveryByteOfAMessage) {
     auto values = RandomValues<decltype(zero)>(tensor);
     Message message = Encoded(*compressor, tensor, values), again = message;
     for (int64_t i = 0; i < again.buffer().count; ++i) again[i] = static_cast<char>(~again[i]);
-    compressor->Encode(tensor, BufferOf(values), Streams(0), again.buffer());
+    EXPECT_EQ(compressor->TryEncode(tensor, BufferOf(values), Streams(0), again.buffer()),
+              absl::OkStatus());
     EXPECT_TRUE(again == message);
   });
 }
@@ -207,7 +213,8 @@ TEST_P(CompressorConformanceTest, AddsMessagesUp) {
     }
     for (int j = 0; j < 3; ++j) sources.push_back({weights[j], messages[j].buffer()});
     std::vector<T> sum(tensor.count, 1);
-    CHECK_OK(compressor->AddDecoded(tensor, sources, Streams(0).shared, BufferOf(sum)));
+    ASSERT_EQ(compressor->AddDecoded(tensor, sources, Streams(0).shared, BufferOf(sum)),
+              absl::OkStatus());
     // Messages may be added up before they are decoded, which rounds in other places.
     const double rounding = 32 * largest * std::numeric_limits<T>::epsilon();
     for (int64_t i = 0; i < tensor.count; ++i) ASSERT_NEAR(sum[i], expected[i], rounding) << i;
@@ -287,7 +294,7 @@ TEST_P(CompressorConformanceTest, TakesNoHarmFromDamagedMessages) {
       std::vector<decltype(zero)> out(tensor.count);
       const absl::Status status = compressor->AddDecoded(tensor, absl::MakeConstSpan(&source, 1),
                                                          Streams(0).shared, BufferOf(out));
-      if (!status.ok()) {
+      if (!status.ok() && !GetParam().own_errors) {
         EXPECT_EQ(status.code(), absl::StatusCode::kDataLoss);
         EXPECT_EQ(status.message(),
                   absl::StrCat("compressor \"", GetParam().plugin, "\": a message for tensor \"",
@@ -326,6 +333,8 @@ TEST_P(CompressorConformanceTest, ServesSeveralThreadsAtOnce) {
   EXPECT_EQ(together, alone);
 }
 
+// The counter replaces operator new, which the program's own copy of this suite must not do.
+#ifndef STARLING_SUITE_IN_PROGRAM
 TEST_P(CompressorConformanceTest, AllocatesNothingForATensorItHasSeen) {
   const auto compressor = Create(GetParam());
   ForEachTensor([&](const TensorInfo& tensor, auto zero) {
@@ -343,6 +352,7 @@ TEST_P(CompressorConformanceTest, AllocatesNothingForATensorItHasSeen) {
     EXPECT_EQ(AllocationsOfThisThread(), before);
   });
 }
+#endif
 
 }  // namespace
 

@@ -33,6 +33,7 @@ struct CompressorCase {
   std::function<double(const std::vector<double>& v)> error_bound = nullptr;
   bool unbiased = false;        // whether E C(v) = v
   bool counts_senders = false;  // whether a sum depends on who has sent an entry
+  bool own_errors = false;      // whether it refuses damaged messages in words of its own
 };
 
 inline std::string CompressorCaseName(const testing::TestParamInfo<CompressorCase>& info) {

@@ -75,17 +75,24 @@ starling_library(
 starling_library(
     name = "algorithm_testing",
     testonly = True,
+    srcs = [],
+    visibility = ["//visibility:public"],
+    deps = [":algorithm_harness", "//comm/backends/threads"],
+)
+
+# It links no plug-in, so that a program with `starling check` has only those that it asks for.
+starling_library(
+    name = "algorithm_harness",
     srcs = [
         "algorithm_testing.cc",
         "algorithm_testing_train.cc",
         "dense_mixing.cc",
     ],
-    visibility = ["//visibility:public"],
+    hdrs = ["algorithm_testing.h"],
     deps = [
         "//comm:backend",
         "//comm:communicator",
         "//comm:compressor",
-        "//comm/backends/threads",
         "//core:buffer",
         "//core:create_from_text",
         "//core:dealt_units",
@@ -129,6 +136,25 @@ starling_library(
         "//third_party/gtest",
         "//topology/analysis:traffic",
     ],
+)
+
+# The same for `starling check`, compiled as the program is.
+starling_library(
+    name = "algorithm_suite",
+    srcs = ["algorithm_conformance.cc"],
+    hdrs = ["algorithm_conformance.h"],
+    copts = ["-O1"],
+    visibility = ["//experiments/commands/checking:__pkg__"],
+    deps = [
+        ":algorithm_harness",
+        "//core:create_from_text",
+        "//core:registry",
+        "//core:status",
+        "//optim:membership",
+        "//third_party/gtest",
+        "//topology/analysis:traffic",
+    ],
+    alwayslink = True,
 )
 
 starling_test(

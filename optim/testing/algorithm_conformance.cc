@@ -71,11 +71,14 @@ int Every(const AlgorithmCase& algorithm, int every_steps) {
   return FactsOf(algorithm).needs_static ? 1 : every_steps;
 }
 
-// A run that fails gives NaN, which equals nothing.
+// A run that fails gives NaN, which equals nothing. So do the test's later runs, without a try:
+// each of them might wait for its timeout.
 TestRunResult Trained(const TestRun& run) {
-  auto result = Train(run);
-  EXPECT_EQ(result.status(), absl::OkStatus());
-  if (result.ok()) return *std::move(result);
+  if (!testing::Test::HasFatalFailure()) {
+    auto result = Train(run);
+    if (result.ok()) return *std::move(result);
+    [&] { FAIL() << result.status(); }();
+  }
   TestRunResult failed;
   failed.average.assign(kTestParameters, NAN);
   failed.x.assign(run.workers(), failed.average);

@@ -7,7 +7,6 @@ package(default_visibility = ["//:__subpackages__"])
 
 starling_library(
     name = "make_topology",
-    testonly = True,
     visibility = ["//visibility:public"],
     deps = [
         "//core:registry",
@@ -25,6 +24,17 @@ starling_library(
     alwayslink = True,
     visibility = ["//visibility:public"],
     deps = [":make_topology", "//third_party/gtest", "//topology", "//topology/analysis"],
+)
+
+# The same for `starling check`, compiled as the program is.
+starling_library(
+    name = "suite",
+    srcs = ["conformance.cc"],
+    hdrs = ["conformance.h"],
+    copts = ["-O1"],
+    visibility = ["//experiments/commands/checking:__pkg__"],
+    deps = [":make_topology", "//third_party/gtest", "//topology", "//topology/analysis"],
+    alwayslink = True,
 )
 
 starling_test(

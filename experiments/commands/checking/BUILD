@@ -1,0 +1,39 @@
+load("//core:library.bzl", "starling_library")
+
+# Only programs with the verb link this, and none of those has GoogleTest's main.
+starling_library(
+    name = "suites",
+    copts = ["-O1"],
+    deps = [
+        "//comm/testing:compressor_suite",
+        "//core:status",
+        "//core/config:plugin_ref_cc_proto",
+        "//core/python:part_names",
+        "//optim:disagreement",
+        "//optim/testing:algorithm_suite",
+        "//third_party/gtest",
+        "//topology/testing:make_topology",
+        "//topology/testing:suite",
+    ],
+)
+
+starling_library(
+    name = "check_command",
+    hdrs = [],
+    visibility = ["//visibility:public"],
+    deps = [
+        ":suites",
+        "//comm:compressor",
+        "//core:registry",
+        "//core:status",
+        "//core/config:text",
+        "//core/files:file_io",
+        "//core/files:json",
+        "//core/python:part_names",
+        "//experiments/commands",
+        "//optim:algorithm",
+        "//third_party/protobuf",
+        "//topology",
+    ],
+    alwayslink = True,
+)
