@@ -21,8 +21,8 @@ namespace {
 // been built without some of them.
 const std::vector<std::string>& Verbs() {
   static const auto* const verbs = new std::vector<std::string>{
-      "train",  "sweep",  "verify", "predict", "advise", "calibrate", "compare", "fit",
-      "report", "export", "replay", "check",   "list",   "describe",  "doctor"};
+      "train", "fetch",  "sweep",  "verify", "predict", "advise", "calibrate", "compare",
+      "fit",   "report", "export", "replay", "check",   "list",   "describe",  "doctor"};
   return *verbs;
 }
 
@@ -35,7 +35,7 @@ int Usage(FILE* out) {
   }
   std::fprintf(out,
                "\n`starling VERB --help` prints its flags; `starling --version` the build.\n"
-               "Start with: starling train --config=experiments/configs/quickstart.textproto\n");
+               "Start with: starling train --config=quickstart_synthetic\n");
   return out == stdout ? 0 : 2;
 }
 

@@ -54,6 +54,7 @@ VERBS = {
     "describe": "//experiments/commands/inspection:describe_command",
     "doctor": "//experiments/commands/inspection:doctor_command",
     "export": "//experiments/commands:export_command",
+    "fetch": "//experiments/commands:fetch_command",
     "fit": "//experiments/commands/prediction:fit_command",
     "predict": "//experiments/commands/prediction:predict_command",
     "replay": "//experiments/commands:replay_command",
