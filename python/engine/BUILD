@@ -38,6 +38,7 @@ cc_library(
     deps = [
         ":bindings",
         ":runs",
+        "//python/loop:bindings",
         "//python/parts",
     ],
 )

@@ -1,0 +1,300 @@
+"""A torch model's trained parameters and their gradients, as the engine's flat vectors x and g."""
+
+import bisect
+import contextlib
+import sys
+from collections.abc import Iterator, Sequence
+from typing import Any
+
+import torch
+from torch.nn.parallel import DistributedDataParallel
+from torch.utils import dlpack
+
+from starling import _device
+from starling._errors import ConfigError, RunError
+from starling._team import ranks_of
+
+Groups = list[dict[str, Any]]
+
+
+def _is_sharded(tensor: torch.Tensor) -> bool:
+    return hasattr(tensor, "to_local")  # a DTensor
+
+
+def local(tensor: torch.Tensor) -> torch.Tensor:
+    """Returns the values of a tensor that this process has, outside autograd."""
+    with torch.no_grad():
+        return tensor.to_local().detach() if _is_sharded(tensor) else tensor.data
+
+
+def _reshard(model: torch.nn.Module) -> None:
+    # After a forward pass FSDP2 keeps whole parameters, which do not follow the shards.
+    kind = getattr(sys.modules.get("torch.distributed.fsdp"), "FSDPModule", ())
+    for module in model.modules():
+        if isinstance(module, kind):
+            module.reshard()
+
+
+def _is_channels_last(tensor: torch.Tensor) -> bool:
+    form = {4: torch.channels_last, 5: torch.channels_last_3d}.get(tensor.dim())
+    return (
+        form is not None and not tensor.is_contiguous() and tensor.is_contiguous(memory_format=form)
+    )
+
+
+def _check_wrappers(model: torch.nn.Module, group: Sequence[int] | None) -> bool:
+    """Checks what synchronizes the model beside Starling, and returns whether it is sharded."""
+    wrappers = [module for module in model.modules() if isinstance(module, DistributedDataParallel)]
+    shards = [parameter for parameter in model.parameters() if _is_sharded(parameter)]
+    if any(type(module).__name__ == "FullyShardedDataParallel" for module in model.modules()):
+        raise ConfigError("FullyShardedDataParallel is not supported; use fully_shard (FSDP2)")
+    if group is None:
+        if wrappers:
+            raise ConfigError(
+                "starling.Optimizer takes the place of DistributedDataParallel: give it the model "
+                "itself, or give group= if DDP runs inside each worker"
+            )
+        if shards:
+            raise ConfigError("the model is sharded: give group=, the processes that share it")
+        return False
+    for wrapper in wrappers:
+        if (ranks := sorted(ranks_of(wrapper.process_group))) != sorted(group):
+            raise ConfigError(
+                f"DistributedDataParallel runs over the ranks {ranks}, but group has {list(group)}"
+            )
+    for mesh in {id(shard.device_mesh): shard.device_mesh for shard in shards}.values():
+        if not set(ranks := ranks_of(mesh)) <= set(group):
+            raise ConfigError(
+                f"the model is sharded over the ranks {ranks}, but group has {list(group)}"
+            )
+    if len(group) > 1 and not wrappers and not shards:
+        raise ConfigError(
+            "nothing keeps the processes of a group equal: with group=, give the model in "
+            "DistributedDataParallel(process_group=group), or after fully_shard"
+        )
+    return bool(shards)
+
+
+def of_model(model: torch.nn.Module, groups: Groups, group: Sequence[int] | None) -> "Parameters":
+    """Returns the trained ones among the parameters of `groups`. `group` has a worker's ranks."""
+    _reshard(model)
+    return (Shards if _check_wrappers(model, group) else Parameters)(model, groups)
+
+
+class Parameters:
+    """Parameters and gradients that live in x and g, so that nothing is held twice."""
+
+    sharded = False
+
+    def __init__(self, model: torch.nn.Module, groups: Groups) -> None:
+        self.model = model
+        group_of = {p: k for k, group in enumerate(groups) for p in group["params"]}
+        names = {p: name.replace("_orig_mod.", "") for name, p in model.named_parameters()}
+        if any(p not in names for p in group_of):
+            raise ConfigError("the optimizer has parameters that are not the model's")
+        if any(torch.nn.parameter.is_lazy(p) or p.is_meta for p in names):
+            raise ConfigError("the model has parameters without values; initialize them first")
+        self._trains = [(p, names[p], p.requires_grad) for p in group_of]
+        # In reverse, which is roughly the order in which backward completes their gradients.
+        self.params = [
+            p for p in reversed(names) if p in group_of and p.requires_grad and local(p).numel()
+        ]
+        if not self.params:
+            raise ConfigError("the optimizer has no parameter that requires a gradient")
+        self.names = [names[p] for p in self.params]
+        self.group_of = [group_of[p] for p in self.params]
+        values = [local(p) for p in self.params]
+        self.dtype, self.device = values[0].dtype, values[0].device
+        for name, value in zip(self.names, values, strict=True):
+            self._check(name, value)
+        self._shapes = [tuple(value.shape) for value in values]
+        self._channels_last = [_is_channels_last(value) for value in values]
+        self._strides = [
+            value.stride()
+            if last or value.is_contiguous()
+            else torch.empty(value.shape, device="meta").stride()
+            for value, last in zip(values, self._channels_last, strict=True)
+        ]
+
+    def _check(self, name: str, value: torch.Tensor) -> None:
+        if type(value) is not torch.Tensor or value.layout != torch.strided:
+            raise ConfigError(f"{name} is trained, so it must be a plain dense tensor")
+        if value.dtype != self.dtype or value.dtype not in (torch.float32, torch.float64):
+            raise ConfigError(
+                f"{name} is {value.dtype}; trained parameters must be all float32 or all float64: "
+                "use model.float() and torch.autocast"
+            )
+        if value.device != self.device:
+            raise ConfigError(
+                f"{name} is on {value.device} and {self.names[0]} on {self.device}; trained "
+                "parameters must be on one device"
+            )
+
+    def for_engine(self) -> list[tuple[str, tuple[int, ...], int]]:
+        """Returns each tensor's name, shape in the order of memory, and group."""
+        return [
+            (name, (shape[0], *shape[2:], shape[1]) if last else shape, group)
+            for name, shape, last, group in zip(
+                self.names, self._shapes, self._channels_last, self.group_of, strict=True
+            )
+        ]
+
+    def describe(self) -> list[str]:
+        """Returns a line for each tensor. Vectors mean the same where all lines are equal."""
+        return [
+            f"{name} {list(shape)} of {self.dtype}{' channels_last' * last} in group {group}"
+            for name, shape, last, group in zip(
+                self.names, self._shapes, self._channels_last, self.group_of, strict=True
+            )
+        ]
+
+    def others(self) -> list[torch.Tensor]:
+        """Returns the model's dense tensors that are not in x: other parameters, and buffers."""
+        own = set(self.params)
+        tensors = [p for p in self.model.parameters() if p not in own] + list(self.model.buffers())
+        return [local(t) for t in tensors if t.layout == torch.strided and local(t).numel()]
+
+    def buffers(self) -> dict[str, torch.Tensor]:
+        """Returns the dense buffers that are state. Caches may differ in size between workers."""
+        return {
+            f"{prefix}.{name}".replace("_orig_mod.", "").lstrip("."): local(buffer)
+            for prefix, module in self.model.named_modules()
+            for name, buffer in module.named_buffers(recurse=False)
+            if name not in module._non_persistent_buffers_set and buffer.layout == torch.strided
+        }
+
+    def allocate(self, offsets: list[int], size: int) -> None:
+        self._offsets = offsets
+        self.x = torch.zeros(size, dtype=self.dtype, device=self.device)
+        # Each with a storage of its own, or saving one tensor would save all, and safetensors would
+        # take them for tied weights.
+        self._xs = self._cut(self.x, self.between(0, size), own_storage=True)
+        self.read()
+        self.g = torch.zeros_like(self.x)
+        self._gs = self._cut(self.g, self.between(0, size))
+
+    def between(self, begin: int, end: int) -> range:
+        """Returns the indices of the tensors in this part of a vector."""
+        return range(*(bisect.bisect_left(self._offsets, at) for at in (begin, end)))
+
+    def _cut(
+        self, flat: torch.Tensor, indices: range, own_storage: bool = False
+    ) -> list[torch.Tensor]:
+        views = []
+        for i in indices:
+            at = self._offsets[i] - self._offsets[indices[0]]
+            part = flat[at : at + torch.Size(self._shapes[i]).numel()]
+            if own_storage:
+                part = dlpack.from_dlpack(dlpack.to_dlpack(part))
+            views.append(part.as_strided(self._shapes[i], self._strides[i]))
+        return views
+
+    def check_trained(self) -> None:
+        for parameter, name, trained in self._trains:
+            if parameter.requires_grad != trained:
+                raise ConfigError(
+                    f"{name} was {'frozen' if trained else 'unfrozen'} after starling.Optimizer was "
+                    "made; make a new one"
+                )
+
+    def read(self) -> None:
+        """Makes x hold the model's parameters."""
+        for name, parameter, own in zip(self.names, self.params, self._xs, strict=True):
+            if parameter.data_ptr() == own.data_ptr():
+                continue
+            # Somebody has assigned to `data`, as vector_to_parameters does.
+            if (parameter.shape, parameter.dtype, parameter.device) != (
+                own.shape,
+                own.dtype,
+                own.device,
+            ):
+                raise RunError(
+                    f"{name} has changed its device, type or shape; call model.to() before "
+                    "starling.Optimizer"
+                )
+            parameter.data = own.copy_(parameter.data)
+
+    def write(self) -> None:
+        """Makes the model's parameters those in x, after `read`."""
+
+    def collect(self, index: int) -> None:
+        """Makes g hold a parameter's gradient, which is zero if it has none."""
+        parameter, own = self.params[index], self._gs[index]
+        gradient = parameter.grad
+        if gradient is own:
+            return
+        if gradient is None:
+            own.zero_()
+        else:
+            own.copy_((gradient.to_dense() if gradient.is_sparse else gradient).detach())
+        parameter.grad = own
+
+    def drop_gradients(self) -> None:
+        """Cuts the model's ties to g."""
+        for parameter in self.params:
+            parameter.grad = None
+
+    def _vectors(
+        self, offset: int, x: _device.Buffer, g: _device.Buffer
+    ) -> tuple[range, list[torch.Tensor] | None, list[torch.Tensor] | None]:
+        # Push-sum updates another vector than x, and gradient tracking by another one than g. That
+        # one is copied, because some of torch's optimizers overwrite gradients.
+        indices, skipped = self.between(offset, offset + x[1]), offset * self.x.element_size()
+        is_x, is_g = x[0] == self.x.data_ptr() + skipped, g[0] == self.g.data_ptr() + skipped
+        return (
+            indices,
+            None if is_x else self._cut(_device.view(x), indices),
+            None if is_g else self._cut(_device.view(g).clone(), indices),
+        )
+
+    @contextlib.contextmanager
+    def exposing(self, offset: int, x: _device.Buffer, g: _device.Buffer) -> Iterator[range]:
+        """Inside, the parameters with the yielded indices are `x`, and their gradients `g`."""
+        indices, xs, gs = self._vectors(offset, x, g)
+        try:
+            for i, values in enumerate(xs or (), indices.start):
+                self.params[i].data = values
+            for i, values in enumerate(gs or (), indices.start):
+                self.params[i].grad = values
+            yield indices
+        finally:
+            for i in indices if xs or gs else ():
+                self.params[i].data, self.params[i].grad = self._xs[i], self._gs[i]
+
+
+class Shards(Parameters):
+    """This process's shards. FSDP2 owns their memory, so values are copied in and out."""
+
+    sharded = True
+
+    def read(self) -> None:
+        for parameter, own in zip(self.params, self._xs, strict=True):
+            own.copy_(local(parameter))
+
+    def write(self) -> None:
+        _reshard(self.model)
+        for parameter, own in zip(self.params, self._xs, strict=True):
+            local(parameter).copy_(own)
+
+    def collect(self, index: int) -> None:
+        parameter = self.params[index]
+        if parameter.grad is None:
+            parameter.grad = torch.zeros_like(parameter)
+        elif _is_sharded(parameter) and parameter.grad.placements != parameter.placements:
+            parameter.grad = parameter.grad.redistribute(placements=parameter.placements)
+        self._gs[index].copy_(local(parameter.grad))
+
+    def drop_gradients(self) -> None:
+        pass
+
+    @contextlib.contextmanager
+    def exposing(self, offset: int, x: _device.Buffer, g: _device.Buffer) -> Iterator[range]:
+        indices, xs, gs = self._vectors(offset, x, g)
+        part = slice(indices.start, indices.stop)
+        params, xs, gs = self.params[part], xs or self._xs[part], gs or self._gs[part]
+        for parameter, values, gradient in zip(params, xs, gs, strict=True):
+            local(parameter).copy_(values)
+            local(parameter.grad).copy_(gradient)
+        yield indices
+        for parameter, values in zip(params, xs, strict=True):
+            values.copy_(local(parameter))

@@ -1,0 +1,232 @@
+"""The engine's messages over torch.distributed (python/loop/wire_communicator.h)."""
+
+import contextlib
+import dataclasses
+import datetime
+import itertools
+import time
+from collections.abc import Iterable, Sequence
+from typing import Any, NoReturn
+
+import torch
+import torch.distributed as dist
+
+from starling import _device, _roll_call
+from starling._errors import RunError
+from starling._team import Team
+
+# Tags of gloo's messages beside the engine's, which have tag 0.
+_FAREWELL, _NEVER_SENT = 1, 2
+_FAREWELL_SECONDS = 10.0
+# Our own timeout must come first: NCCL's watchdog ends the process.
+_BACKEND_MARGIN_SECONDS = 30.0
+
+
+def _duration(seconds: float) -> datetime.timedelta:
+    # For torch 0 means no limit, and gloo counts milliseconds in 32 bits.
+    return datetime.timedelta(seconds=min(max(seconds, 1e-3), 2e6))
+
+
+@dataclasses.dataclass
+class _Exchange:
+    works: list[tuple[Any, Sequence[int]]]  # each with the workers that it waits for
+    tensors: list[torch.Tensor]  # in use until then
+    landings: list[tuple[torch.Tensor, torch.Tensor]]  # where values belong, and where they arrive
+
+
+class Wire:
+    """This process's connection to its lane. All processes of the job make theirs together."""
+
+    def __init__(
+        self,
+        team: Team,
+        subgroups: Iterable[Sequence[int]],
+        device: torch.device,
+        timeout: float,
+        deterministic: bool,
+    ) -> None:
+        self._team, self._timeout, self._deterministic = team, timeout, deterministic
+        default = str(dist.get_backend())
+        backend = "gloo" if device.type == "cpu" and "nccl" in default else None
+        self._is_gloo = default == "gloo" or (device.type == "cpu" and default != "mpi")
+        # Values that lie elsewhere are copied: gloo sends from CPU memory only, NCCL from a GPU's.
+        self._device = torch.device("cpu") if self._is_gloo else device
+        self._others = [worker for worker in range(team.workers) if worker != team.worker]
+        self._pending: dict[int, _Exchange] = {}
+        self._tickets = itertools.count()
+        self._peers: set[int] = set()  # with whom anything was exchanged
+
+        def connect(members: Sequence[int]) -> Any:
+            limit = _duration(timeout + _BACKEND_MARGIN_SECONDS)
+            groups = [
+                dist.new_group([lane[worker] for worker in members], limit, backend)
+                for lane in team.lanes
+            ]
+            return groups[team.position]
+
+        # Groups of our own keep the user's collectives out of the order of our messages.
+        everyone = tuple(range(team.workers))
+        self._groups: dict[tuple[int, ...], Any] = {}
+        try:
+            self._side = connect(everyone)  # for what happens between steps
+            for members in [everyone, *map(tuple, subgroups)]:
+                group = connect(members)
+                if team.worker in members:
+                    self._groups[members] = group
+            self._main = self._groups[everyone]
+            if not self._is_gloo:  # NCCL wants all members in a group's first call.
+                self._main.allreduce([torch.zeros(1, device=device)]).wait()
+        except RuntimeError as error:
+            raise RunError(f"the workers could not connect: {error}") from error
+
+    def exchange(
+        self,
+        sends: list[tuple[int, _device.Buffer]],
+        receives: list[tuple[int, _device.Buffer]],
+    ) -> int:
+        """Starts to send and receive, and returns a ticket for `wait`."""
+        exchange, operations = _Exchange([], [], []), []
+        for function, messages in (dist.irecv, receives), (dist.isend, sends):
+            for worker, buffer in messages:
+                values = _device.view(buffer).view(torch.uint8)
+                moved = self._staged(values, exchange, lands=function is dist.irecv)
+                operations.append(dist.P2POp(function, moved, self._team.lane[worker], self._main))
+        peers = [worker for worker, _ in receives + sends]
+        self._peers.update(peers)
+        try:
+            works = dist.batch_isend_irecv(operations) if operations else []
+        except RuntimeError as error:
+            self._fail(sorted(set(peers)), error)
+        one_each = len(works) == len(peers)
+        exchange.works = [
+            (work, [peers[i]] if one_each else sorted(set(peers))) for i, work in enumerate(works)
+        ]
+        return self._ticket(exchange)
+
+    def all_reduce(self, members: list[int], buffer: _device.Buffer) -> int | None:
+        """Starts a sum and returns a ticket for `wait`, or returns None to leave it to the engine."""
+        group = self._groups.get(tuple(members))
+        if group is None or (self._deterministic and len(members) > 2):
+            return None
+        if buffer[2] == "BF16" and self._is_gloo and torch.__version__ < "2.1":
+            return None
+        others = [worker for worker in members if worker != self._team.worker]
+        return self._collective(group.allreduce, _device.view(buffer), others)
+
+    def wait(self, ticket: int) -> None:
+        exchange = self._pending[ticket]
+        start = time.monotonic()
+        while exchange.works:
+            work, awaited = exchange.works[0]
+            try:
+                work.wait(_duration(start + self._timeout - time.monotonic()))
+            except RuntimeError as error:
+                self._fail(awaited, error, time.monotonic() - start)
+            del exchange.works[0]  # gloo would wait for a second message.
+        for values, moved in exchange.landings:
+            values.copy_(moved)
+        del self._pending[ticket]
+
+    def sum(self, values: torch.Tensor) -> torch.Tensor:
+        """Replaces a flat tensor by its sum over the workers, outside the engine's messages."""
+        self.wait(self._collective(self._side.allreduce, values, self._others))
+        return values
+
+    def gather(self, number: int) -> list[int]:
+        """Returns each worker's number."""
+        numbers = torch.zeros(self._team.workers, dtype=torch.int64, device="cpu")
+        numbers[self._team.worker] = number
+        return list(self.sum(numbers).tolist())
+
+    def broadcast(self, tensor: torch.Tensor) -> None:
+        """Replaces a tensor of any type by that of worker 0."""
+        options = dist.BroadcastOptions()
+        options.rootRank = sorted(self._team.lane).index(self._team.lane[0])
+        flat = tensor.reshape(-1).contiguous()
+        self.wait(
+            self._collective(
+                lambda tensors: self._side.broadcast(tensors, options),
+                flat.view(torch.uint8),
+                self._others,
+            )
+        )
+        # An expanded tensor cannot be written to, and is a constant that all have.
+        if flat.data_ptr() != tensor.data_ptr() and not torch.equal(flat, tensor.reshape(-1)):
+            tensor.copy_(flat.view(tensor.shape))
+
+    def hang_up(self) -> None:
+        """Ends what is in flight, so that peers fail at once and nothing writes to buffers later."""
+        if not self._is_gloo:
+            return
+        # gloo has no call for this, but closes a group's connections when a receive times out.
+        for members, group in self._all_groups():
+            own = sorted(self._team.lane[worker] for worker in members).index(self._team.rank)
+            for peer in set(range(len(members))) - {own}:
+                with contextlib.suppress(RuntimeError):
+                    group.recv([self._byte()], peer, _NEVER_SENT).wait(_duration(0))
+        for exchange in self._pending.values():
+            for work, _ in exchange.works:
+                with contextlib.suppress(RuntimeError):
+                    work.wait(_duration(1))
+        self._pending.clear()
+
+    def close(self, wait: bool) -> None:
+        """Frees the process groups. With `wait`, the peers get some seconds to finish."""
+        if wait and self._is_gloo:
+            self._say_farewell()
+        if self._pending:
+            self.hang_up()
+        for _, group in self._all_groups():
+            # The user may have destroyed all groups.
+            with contextlib.suppress(RuntimeError, ValueError, AssertionError):
+                dist.destroy_process_group(group)
+        self._groups, self._main, self._side = {}, None, None
+
+    def _say_farewell(self) -> None:
+        # gloo resets a connection when it closes it, which loses what the peer has not received.
+        ranks = sorted(self._team.lane)
+        works = []
+        for worker, post in itertools.product(self._peers, (self._main.recv, self._main.send)):
+            with contextlib.suppress(RuntimeError):
+                works.append(post([self._byte()], ranks.index(self._team.lane[worker]), _FAREWELL))
+        end = time.monotonic() + _FAREWELL_SECONDS
+        for work in works:
+            with contextlib.suppress(RuntimeError):
+                work.wait(_duration(end - time.monotonic()))
+
+    def _all_groups(self) -> list[tuple[Sequence[int], Any]]:
+        return [*self._groups.items(), (range(self._team.workers), self._side)]
+
+    @staticmethod
+    def _byte() -> torch.Tensor:
+        return torch.zeros(1, dtype=torch.uint8, device="cpu")
+
+    def _staged(self, values: torch.Tensor, exchange: _Exchange, lands: bool) -> torch.Tensor:
+        moved = values.to(self._device)
+        exchange.tensors.append(moved)
+        if lands and moved is not values:
+            exchange.landings.append((values, moved))
+        return moved
+
+    def _collective(self, start: Any, values: torch.Tensor, others: Sequence[int]) -> int:
+        exchange = _Exchange([], [], [])
+        moved = self._staged(values, exchange, lands=True)
+        self._peers.update(others)
+        try:
+            exchange.works.append((start([moved]), others))
+        except RuntimeError as error:
+            self._fail(others, error)
+        return self._ticket(exchange)
+
+    def _ticket(self, exchange: _Exchange) -> int:
+        ticket = next(self._tickets)
+        self._pending[ticket] = exchange
+        return ticket
+
+    def _fail(self, awaited: Sequence[int], error: Exception, waited: float = 0) -> NoReturn:
+        self.hang_up()
+        what = "lost a connection"
+        if waited >= 0.99 * self._timeout:
+            what = f"has waited for {self._timeout:g} s (mixing.timeout_seconds)"
+        own = self._team.name(self._team.worker)
+        raise RunError(f"{own} {what}: {_roll_call.blame(self._team, awaited)}") from error
