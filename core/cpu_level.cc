@@ -28,7 +28,8 @@ std::string MklBranchFor(const std::string& level) {
   const bool is_kept = Kept().level == level;
   if (is_kept && !Kept().branch.empty()) return Kept().branch;
   const char* ours = std::getenv(kMklMarker);
-  if (!MklBranch().empty() && (ours == nullptr || MklBranch() != ours)) return MklBranch();
+  const bool is_set = std::getenv("MKL_CBWR") != nullptr;  // MKL takes an empty one for none
+  if (is_set && (ours == nullptr || MklBranch() != ours)) return MklBranch();
   if (is_kept || level == "baseline") return "";
   return level == "avx512" ? "AVX512" : "AVX2";
 }
@@ -58,9 +59,7 @@ absl::Status FixCpuLevel(absl::string_view level, char** argv) {
   const char* fixed = std::getenv(kMarker);
   const std::string branch = MklBranchFor(chosen);
   if (fixed != nullptr && chosen == fixed && branch == MklBranch()) return absl::OkStatus();
-  if (branch.empty()) {
-    unsetenv("MKL_CBWR");
-  } else if (branch != MklBranch()) {
+  if (branch != MklBranch()) {
     setenv("MKL_CBWR", branch.c_str(), 1);
     setenv(kMklMarker, branch.c_str(), 1);
   }

@@ -108,6 +108,7 @@ class MklTest(unittest.TestCase):
         self.assertEqual(self.branch(self.train()), "AVX2")
 
     def test_the_users_choice_is_kept(self):
+        self.assertEqual(self.branch(self.train(MKL_CBWR="")), "")
         directory = self.train(MKL_CBWR="COMPATIBLE")
         self.assertEqual(self.later_branches(directory), ("COMPATIBLE", "COMPATIBLE"))
 
