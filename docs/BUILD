@@ -17,6 +17,12 @@ filegroup(
     visibility = ["//tests:__pkg__"],
 )
 
+filegroup(
+    name = "python_runs",
+    srcs = ["python_runs.md", "python_runs/new_method.ipynb"],
+    visibility = ["//python:__pkg__"],
+)
+
 # What `./bazelw run //experiments:papers` writes.
 filegroup(
     name = "papers",

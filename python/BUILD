@@ -89,6 +89,8 @@ package_test(name = "fetch_test")
 
 package_test(name = "jupyter_test", size = "medium")
 
+package_test(name = "notebook_test", size = "medium", data = ["//docs:python_runs"])
+
 package_test(
     name = "runs_test",
     size = "medium",

@@ -19,6 +19,7 @@ import numpy
 import torch
 
 import starling
+from starling import _config
 
 STORED = pathlib.Path("tests/releases/stored").absolute()
 TASK = """
@@ -37,6 +38,7 @@ BOWL = {
     "topology": "ring",
     "model": "quadratic",
     "dataset": "no_data",
+    "partition": "iid",
     "train": {"local_batch_size": 1, "max_steps": 6, "log_every_steps": 1},
 }
 
@@ -131,7 +133,7 @@ class TrainTest(unittest.TestCase):
         resumed = starling.train(BOWL, set=longer, resume="long", quiet=True)
         whole = starling.train(BOWL, set=longer, quiet=True)
         self.assertEqual(resumed.summary["state_digest"], whole.summary["state_digest"])
-        self.assertEqual(starling.train(BOWL, set=longer, resume="long").path, stopped.path)
+        self.assertEqual(starling.train(BOWL, set=longer, resume="long", quiet=True).path, stopped.path)
 
     def test_a_run_stops_when_its_caller_is_killed(self):
         call = f"starling.train({BOWL}, set={{'train.max_steps': 10**7}}, run_dir='orphan')"
@@ -160,7 +162,7 @@ class SweepTest(unittest.TestCase):
         self.assertEqual(list(again.runs.wall_seconds), list(table.wall_seconds))
 
     def test_the_file_of_a_sweep_with_arms(self):
-        pathlib.Path("bowl.sweep").write_text("base { " + starling._config.text(BOWL) + "}")
+        pathlib.Path("bowl.sweep").write_text("base { " + _config.text(BOWL) + "}")
         arms = {"None": {"algorithm": "allreduce"}, "recipe": "methods/local_sgd"}
         sweep = starling.sweep("bowl.sweep", arms=arms, quiet=True)
         self.assertEqual(list(sweep.runs.arm), ["None", "recipe"])
@@ -188,7 +190,7 @@ class StoredTest(unittest.TestCase):
                     self.assertEqual(run.status, run.summary["status"])
                     self.assertLessEqual(run.metrics.index[-1], run.summary["steps"])
                     self.assertIn(f"<td>{run.status}</td>", run._repr_html_())
-        self.assertEqual(starling.load("stored/4f9cbba/gossip").state_dict().keys(), {"x"})
+        self.assertEqual(starling.load("stored/4f9cbba/gossip").state_dict().keys(), {"x0", "x1"})
 
     def test_sweeps_of_every_release_open(self):
         folders = list(pathlib.Path("stored").glob("*/sweeps/*"))

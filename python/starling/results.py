@@ -55,6 +55,9 @@ class Figure:
             raise ConfigError(f"{os.fspath(path)}: a figure is saved as .svg")
         Path(path).write_text(self.svg, encoding="utf-8")
 
+    def __repr__(self) -> str:
+        return "<starling.Figure; save() writes it as SVG>"
+
     def _repr_svg_(self) -> str:
         return self.svg
 
@@ -277,8 +280,9 @@ class Sweep(_Results):
 
     def _table_html(self) -> str:
         table = self.summary
-        # The varied fields come first, then two counts, then the sweep's metric.
-        return str(table.iloc[:, : list(table).index("failed") + 4].to_html(index=False))
+        # The varied fields and the counts come first, then the sweep's metric with its interval.
+        last = next((name for name in table if name.endswith("_high")), None)
+        return str(table.loc[:, :last].to_html(index=False, na_rep=""))
 
 
 def _run_folders(folder: Path) -> list[Path]:

@@ -1,6 +1,6 @@
 py_library(
     name = "library",
-    srcs = ["check.py", "fields.py", "pages.py", "reference.py"],
+    srcs = ["check.py", "fields.py", "pages.py", "python_api.py", "reference.py"],
 )
 
 # Builds the manual as a website. It reads the source tree.
@@ -19,4 +19,11 @@ py_test(
     srcs = ["manual.py", "manual_test.py"],
     data = glob(["theme/**"]) + ["mkdocs.yml", "//core/config:options.proto"],
     deps = [":library", "//tools:debian_python"],
+)
+
+py_test(
+    name = "python_api_test",
+    size = "small",
+    srcs = ["python_api_test.py"],
+    deps = [":library"],
 )

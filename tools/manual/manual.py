@@ -19,7 +19,7 @@ import tempfile
 from pathlib import Path
 
 from tools import debian_python
-from tools.manual import check, pages, reference
+from tools.manual import check, pages, python_api, reference
 from tools.manual.pages import ManualError
 
 HERE = Path(__file__).resolve().parent  # in the source tree, also under Bazel
@@ -93,7 +93,9 @@ def main(arguments: list[str]) -> None:
     if not has_packages():
         raise ManualError("the packages of third_party/debian-packages-docs.txt are missing")
     check_replaceable(out)
-    count = build(ROOT, reference.generate(ROOT, flags.starling.absolute()), out)
+    generated = reference.generate(ROOT, flags.starling.absolute())
+    generated["docs/python_reference.md"] = python_api.reference(ROOT)
+    count = build(ROOT, generated, out)
     print(f"{count} pages: {out / 'index.html'}", flush=True)
     if flags.serve is not None:
         with server(out, flags.serve) as running:
