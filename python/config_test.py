@@ -4,7 +4,6 @@ import pathlib
 import unittest
 
 import numpy
-
 import starling
 from starling import _config
 

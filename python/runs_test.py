@@ -16,9 +16,8 @@ import unittest
 import xml.etree.ElementTree
 
 import numpy
-import torch
-
 import starling
+import torch
 from starling import _config
 
 STORED = pathlib.Path("tests/releases/stored").absolute()
@@ -133,7 +132,9 @@ class TrainTest(unittest.TestCase):
         resumed = starling.train(BOWL, set=longer, resume="long", quiet=True)
         whole = starling.train(BOWL, set=longer, quiet=True)
         self.assertEqual(resumed.summary["state_digest"], whole.summary["state_digest"])
-        self.assertEqual(starling.train(BOWL, set=longer, resume="long", quiet=True).path, stopped.path)
+        self.assertEqual(
+            starling.train(BOWL, set=longer, resume="long", quiet=True).path, stopped.path
+        )
 
     def test_a_run_stops_when_its_caller_is_killed(self):
         call = f"starling.train({BOWL}, set={{'train.max_steps': 10**7}}, run_dir='orphan')"

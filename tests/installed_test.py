@@ -14,7 +14,9 @@ LONG = ("--set=train.max_steps=10000000", "--set=train.log_every_steps=10")
 
 
 def children(process):
-    return list(map(int, pathlib.Path(f"/proc/{process}/task/{process}/children").read_text().split()))
+    return list(
+        map(int, pathlib.Path(f"/proc/{process}/task/{process}/children").read_text().split())
+    )
 
 
 class FirstRunTest(unittest.TestCase):
@@ -22,7 +24,9 @@ class FirstRunTest(unittest.TestCase):
         empty = {"BUILD_WORKING_DIRECTORY": starling.scratch(), "STARLING_DATA": ""}
         result = starling.run("train", "--config=quickstart_synthetic", env=empty)
         self.assertEqual(result.code, 0, result.err)
-        self.assertRegex(result.out, r"\ngossip +done +0\.(8[5-9]|9).*\nallreduce +done +0\.(8[5-9]|9)")
+        self.assertRegex(
+            result.out, r"\ngossip +done +0\.(8[5-9]|9).*\nallreduce +done +0\.(8[5-9]|9)"
+        )
         recipe = starling.run("describe", "recipe", "quickstart", binary=LIGHT, env=empty)
         self.assertIn('dataset   { name: "fashion_mnist" }', recipe.out)
 
@@ -55,7 +59,9 @@ class WithoutMpiTest(unittest.TestCase):
         return starling.summary(directory)["state_digest"]
 
     def test_equals_threads(self):
-        self.assertEqual(self.digest(*TCP, env={"PATH": "/nowhere"}), self.digest("--set=workers=3"))
+        self.assertEqual(
+            self.digest(*TCP, env={"PATH": "/nowhere"}), self.digest("--set=workers=3")
+        )
 
     def test_signals_stop_all_with_a_checkpoint(self):
         for sent, code in ((signal.SIGINT, 130), (signal.SIGTERM, 75)):
@@ -76,7 +82,9 @@ class WithoutMpiTest(unittest.TestCase):
 
     def test_a_killed_worker_is_restarted_with_min_workers(self):
         pause = "--set=faults={pause {worker: 0 at_step: 10 seconds: 1}}"
-        process, directory = self.start("--set=min_workers=2", "--set=train.log_every_steps=1", pause)
+        process, directory = self.start(
+            "--set=min_workers=2", "--set=train.log_every_steps=1", pause
+        )
         os.kill(children(children(process.pid)[2])[0], signal.SIGKILL)
         errors = process.communicate(timeout=120)[1]
         self.assertEqual(process.returncode, 0, errors)
