@@ -100,10 +100,6 @@ def _environment() -> dict[str, str]:
     python_folder, path = os.path.dirname(sys.executable), os.environ.get("PATH", os.defpath)
     if shutil.which("python3", path=path) != os.path.join(python_folder, "python3"):
         variables["PATH"] = python_folder + os.pathsep + path
-    home = Path(__file__).absolute().parents[1]
-    if not home.name.endswith("-packages"):
-        known = filter(None, [os.environ.get("PYTHONPATH"), str(home)])
-        variables["PYTHONPATH"] = os.pathsep.join(known)
     return variables
 
 
