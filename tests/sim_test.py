@@ -235,6 +235,7 @@ class SimTest(unittest.TestCase):
         algorithms = re.findall(r"^  (\S+)", listed, re.MULTILINE)
         self.assertIn("gossip", algorithms)
         algorithms.remove("dssfn")  # It solves for layers, which takes numbers.
+        algorithms.remove("python")  # It needs a file, and numbers.
         algorithms.remove("ist")  # It deals hidden units, which this model does not have.
         cluster = "workers_per_node: 8 node_gbps: 64"
         for algorithm in algorithms:

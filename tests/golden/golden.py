@@ -34,10 +34,11 @@ class TooOld(Exception):
 
 
 def algorithms(binary):
-    """The names of all that the binary has."""
+    """The names of all that the binary has, except "python", which is whatever a user writes."""
     listed = subprocess.run([binary, "list", "algorithm"], check=True, text=True,
                             stdout=subprocess.PIPE).stdout.splitlines()
-    return [line.split()[0] for line in listed[1:] if line.startswith("  ") and line[2] != " "]
+    names = [line.split()[0] for line in listed[1:] if line.startswith("  ") and line[2] != " "]
+    return [name for name in names if name != "python"]
 
 
 def read(path):

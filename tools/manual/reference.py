@@ -42,7 +42,7 @@ def command_line(starling: Path) -> str:
 
 
 def sources(root: Path, pattern: str) -> list[Path]:
-    return [path for package in ("core", *PACKAGES) if package != "tests"
+    return [path for package in ("core", "python", *PACKAGES) if package != "tests"
             for path in sorted((root / package).rglob(pattern)) if "test" not in path.name]
 
 
