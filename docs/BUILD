@@ -3,6 +3,7 @@ exports_files(
         "clusters.md",
         "compatibility.md",
         "gpus.md",
+        "methods/tracking.py",
         "own.md",
         "results.md",
         "starling.sbatch",

@@ -94,7 +94,9 @@ class Worker:
     g: torch.Tensor
     """This step's gradient, valid in `step`. It may be overwritten."""
     rank: int
+    """This worker's number."""
     workers: int
+    """The world size."""
     step: int
     """How many steps came before this one; -1 in `start`."""
     lr: float
