@@ -1,6 +1,7 @@
 #include "comm/rehearsal/rehearsal.h"
 
 #include <algorithm>
+#include <new>
 #include <string>
 #include <thread>
 #include <vector>
@@ -89,7 +90,13 @@ absl::Status Rehearsal::Run(const std::function<absl::Status(Communicator*)>& wo
       world_->Begin(rank);
       Ticks clock;
       RehearsalCommunicator comm(rank, workers_per_node_, waits_at_once_, world_.get(), &clock);
-      world_->Finish(rank, worker(&comm));
+      absl::Status status;
+      try {
+        status = worker(&comm);
+      } catch (const std::bad_alloc&) {  // Uncaught, it would end the process of a library's user.
+        status = absl::ResourceExhaustedError("as configured it needs more memory than there is");
+      }
+      world_->Finish(rank, status);
     });
   }
   for (std::thread& thread : threads) thread.join();

@@ -1,5 +1,7 @@
 // LoopPlan and LoopWorker, which starling.Optimizer is made of. A buffer crosses into Python as
 // (address, count, type), so that nothing here needs LibTorch.
+#include "python/engine/bindings.h"
+
 #include <pybind11/stl.h>
 
 #include <cstdint>
@@ -13,7 +15,6 @@
 #include <vector>
 
 #include "core/status.h"
-#include "python/engine/bindings.h"
 #include "python/loop/loop_plan.h"
 #include "python/loop/loop_worker.h"
 #include "python/loop/method.h"
@@ -64,7 +65,8 @@ py::tuple ToPython(Buffer buffer) {
 
 py::list ToPython(const Wire::Messages& messages) {
   py::list list;
-  for (const auto& [worker, buffer] : messages) list.append(py::make_tuple(worker, ToPython(buffer)));
+  for (const auto& [worker, buffer] : messages)
+    list.append(py::make_tuple(worker, ToPython(buffer)));
   return list;
 }
 
@@ -84,8 +86,9 @@ class PythonWire final : public Wire {
                                                    Buffer values) override {
     std::optional<int64_t> ticket;
     RETURN_IF_ERROR(InPython([&] {
-      ticket = wire_.attr("all_reduce")(std::vector<int>(group.begin(), group.end()), ToPython(values))
-                   .cast<std::optional<int64_t>>();
+      ticket =
+          wire_.attr("all_reduce")(std::vector<int>(group.begin(), group.end()), ToPython(values))
+              .cast<std::optional<int64_t>>();
     }));
     return ticket;
   }
@@ -147,7 +150,7 @@ double Run(const char* name, const std::vector<double>& numbers,
   return result;
 }
 
-using Tensor = std::tuple<std::string, std::vector<int64_t>, int>;        // name, shape, group
+using Tensor = std::tuple<std::string, std::vector<int64_t>, int>;      // name, shape, group
 using Group = std::pair<std::optional<double>, std::optional<double>>;  // lr, weight_decay
 
 std::shared_ptr<LoopPlan> MakePlan(const py::kwargs& given) {
@@ -163,6 +166,7 @@ std::shared_ptr<LoopPlan> MakePlan(const py::kwargs& given) {
   method.has_inner = given["has_inner"].cast<bool>();
   request.sharded = given["sharded"].cast<bool>();
   request.one_update = given["one_update"].cast<bool>();
+  request.rehearse = given["rehearse"].cast<bool>();
   request.may_defer = given["may_defer"].cast<bool>();
   for (const auto& [name, shape, group] : given["tensors"].cast<std::vector<Tensor>>()) {
     request.tensors.emplace_back().name = name;
@@ -184,7 +188,8 @@ std::shared_ptr<LoopPlan> MakePlan(const py::kwargs& given) {
 py::dict FactsOf(const LoopPlan& plan) {
   std::vector<int64_t> offsets, bucket_ends;
   for (const TensorInfo& tensor : plan.layout.tensors) offsets.push_back(tensor.offset);
-  for (const Range& bucket : plan.layout.buckets) bucket_ends.push_back(bucket.offset + bucket.count);
+  for (const Range& bucket : plan.layout.buckets)
+    bucket_ends.push_back(bucket.offset + bucket.count);
   py::dict facts;
   facts["method"] = MethodText(plan.config);
   facts["notes"] = plan.notes;
@@ -203,8 +208,9 @@ py::dict FactsOf(const LoopPlan& plan) {
   return facts;
 }
 
-std::unique_ptr<LoopWorker> StartWorker(const std::shared_ptr<LoopPlan>& plan, int rank, uintptr_t x,
-                                        uintptr_t g, py::handle wire, py::handle inner_step) {
+std::unique_ptr<LoopWorker> StartWorker(const std::shared_ptr<LoopPlan>& plan, int rank,
+                                        uintptr_t x, uintptr_t g, py::handle wire,
+                                        py::handle inner_step) {
   const auto inner = [inner_step](int64_t offset, Buffer values, Buffer gradient) {
     return InPython([&] { inner_step(offset, ToPython(values), ToPython(gradient)); });
   };

@@ -21,6 +21,9 @@ namespace {
 // Each process group costs its members threads and sockets, or NCCL's buffers.
 constexpr int kMostGroupsOfAWorker = 16;
 
+// As DDP's first one: each bucket costs calls of Python and of torch.distributed.
+constexpr int64_t kSmallestBucketBytes = 1 << 20;
+
 std::string Named(absl::string_view kind, const PluginRef& plugin) {
   return absl::StrCat(kind, " \"", plugin.name(), "\"");
 }
@@ -48,9 +51,10 @@ void CheckOptimizer(const LoopPlan& plan, const Optimizer& optimizer,
 void CheckShards(const LoopPlan& plan, const Optimizer& optimizer, std::vector<Problem>* problems) {
   const Experiment& config = plan.config;
   const auto refuse = [&](const char* path, const std::string& what) {
-    problems->push_back({path, absl::StrCat(what, " needs whole matrices, and each process has a "
-                                                  "shard; use DDP inside the group, or another "
-                                                  "method")});
+    problems->push_back({path, absl::StrCat(what,
+                                            " needs whole matrices, and each process has a "
+                                            "shard; use DDP inside the group, or another "
+                                            "method")});
   };
   if (!plan.facts.TakesShards()) {
     refuse("algorithm", Named("algorithm", config.algorithm()) + " as configured");
@@ -71,7 +75,10 @@ void LayOut(const LoopRequest& request, LoopPlan* plan) {
   }
   plan->layout = MakeLayout(std::move(tensors), INT64_MAX, SizeOf(plan->dtype));
   if (request.one_update && !plan->defers_update) return;
-  plan->layout = InBuckets(plan->config.train(), plan->layout, plan->dtype);
+  const Train& train = plan->config.train();
+  int64_t bytes = BucketBytes(train, plan->layout, plan->dtype);
+  if (!train.has_bucket_mb()) bytes = std::max(bytes, kSmallestBucketBytes);
+  plan->layout = MakeLayout(plan->layout.tensors, bytes, SizeOf(plan->dtype));
 }
 
 absl::Status PlanGroups(const LoopRequest& request, double default_lr, LoopPlan* plan) {
@@ -130,7 +137,7 @@ absl::Status Fill(const LoopRequest& request, LoopPlan* plan) {
 
   const int64_t steps = config.train().max_steps();
   RETURN_IF_ERROR(PlanSteps(steps, {steps, steps}, optimizer->lr(), method.locations, plan));
-  RETURN_IF_ERROR(VerifyMixing(plan, method.locations).status());
+  if (request.rehearse) RETURN_IF_ERROR(VerifyMixing(plan, method.locations).status());
 
   plan->replicated = config.algorithm().name() == "allreduce" && plan->compressor == nullptr;
   // The engine would clip gradients that GradScaler has not unscaled yet.

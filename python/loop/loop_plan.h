@@ -28,6 +28,7 @@ struct LoopRequest {
   bool sharded = false;     // the tensors are this process's shards of the model's
   bool one_update = false;  // the torch optimizer cannot update one bucket at a time
   bool may_defer = false;   // the loop could average in backward and update in step(), as with DDP
+  bool rehearse = true;     // false if another process rehearses the same plan
 };
 
 struct LoopPlan : MixingPlan {

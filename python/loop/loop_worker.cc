@@ -18,10 +18,10 @@ absl::Status CheckRatios(const LoopPlan& plan, const std::vector<double>& lrs) {
   for (size_t k = 0; k < lrs.size(); ++k) {
     const double expected = first > 0 ? now * plan.lrs[k] / first : now;
     if (std::abs(lrs[k] - expected) <= kTolerance * first) continue;
-    return absl::InvalidArgumentError(absl::StrCat(
-        "algorithm \"", plan.config.algorithm().name(),
-        "\" needs the groups' learning rates to keep their ratios: that of group ", k, " is ",
-        lrs[k], " and should be ", expected));
+    return absl::InvalidArgumentError(
+        absl::StrCat("algorithm \"", plan.config.algorithm().name(),
+                     "\" needs the groups' learning rates to keep their ratios: that of group ", k,
+                     " is ", lrs[k], " and should be ", expected));
   }
   return absl::OkStatus();
 }
@@ -52,9 +52,9 @@ double LoopWorker::lr_max() const { return std::max(earlier_lr_max_, lr_); }
 
 absl::Status LoopWorker::SetLrs(std::vector<double> lrs) {
   if (lrs.size() != plan_->lrs.size()) {
-    return absl::InvalidArgumentError(
-        absl::StrCat("the optimizer had ", plan_->lrs.size(), " parameter groups and has ",
-                     lrs.size(), " now; make a new starling.Optimizer"));
+    return absl::InvalidArgumentError(absl::StrCat("the optimizer had ", plan_->lrs.size(),
+                                                   " parameter groups and has ", lrs.size(),
+                                                   " now; make a new starling.Optimizer"));
   }
   for (size_t k = 0; k < lrs.size(); ++k) {
     // Recursive schedulers can end a rounding error below 0.
@@ -97,7 +97,8 @@ absl::Status LoopWorker::VisitState(StateVisitor* visitor) {
   RETURN_IF_ERROR(optimizer_->VisitState(&of_optimizer));
   RETURN_IF_ERROR(engine_->algorithm()->VisitState(&of_algorithm));
   if (steps_ >= 0 && steps_ < plan_->steps) return absl::OkStatus();
-  return absl::InvalidArgumentError(absl::StrCat("the state is damaged: it has ", steps_, " steps"));
+  return absl::InvalidArgumentError(
+      absl::StrCat("the state is damaged: it has ", steps_, " steps"));
 }
 
 absl::StatusOr<double> LoopWorker::EstimateInPlace() {

@@ -168,7 +168,8 @@ std::vector<Problem> Unsupported(const Experiment& config, const MethodRequest& 
   if (config.arm_size() > 0) refuse("arm", "give one variant, and change it with set=");
   if (config.param_group_size() > 0) refuse("param_group", "give groups as torch takes them");
   if (config.mixing().qsr_alpha() != 0) {
-    refuse("mixing.qsr_alpha", "it needs all learning rates in advance, as starling.train has them");
+    refuse("mixing.qsr_alpha",
+           "it needs all learning rates in advance, as starling.train has them");
   }
   if (train.grad_clip_norm() > 0 && train.grad_clip_per() != Train::MEAN) {
     refuse("train.grad_clip_norm",

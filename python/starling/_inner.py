@@ -17,8 +17,8 @@ class Inner:
     def __init__(self, optimizer: torch.optim.Optimizer, parameters: Parameters) -> None:
         if isinstance(optimizer, torch.optim.LBFGS | torch.optim.SparseAdam):
             raise ConfigError(
-                f"{type(optimizer).__name__} is not supported: the torch optimizer must make a step "
-                "from one dense gradient"
+                f"{type(optimizer).__name__} is not supported: the torch optimizer must make a "
+                "step from one dense gradient"
             )
         self._optimizer, self._parameters = optimizer, parameters
         # torch's own optimizers treat each tensor by itself, so one bucket can be updated while the

@@ -89,8 +89,8 @@ def save(stepper: Stepper, own: OwnModel | None) -> dict[str, Any]:
     parameters = stepper.parameters
     if stepper.begun and stepper.facts["in_python"]:
         raise RunError(
-            "a forward pass has begun the algorithm's next step; save after step(), and evaluate in "
-            "torch.no_grad()"
+            "a forward pass has begun the algorithm's next step; save after step(), and evaluate "
+            "in torch.no_grad()"
         )
     stepper.quiesce()
     if own is None:
@@ -128,7 +128,7 @@ def _fits(saved: Any, tensor: torch.Tensor) -> bool:
 
 
 def check(stepper: Stepper, state: Any) -> Mapping[str, Any]:
-    """Returns Starling's part of a state_dict, unless it is another worker's, model's or method's."""
+    """Returns Starling's part of a state_dict, if it fits this worker, model and method."""
     stepper.check_usable()
     saved = state.get("starling") if isinstance(state, Mapping) else None
     if not isinstance(saved, Mapping):
@@ -137,7 +137,9 @@ def check(stepper: Stepper, state: Any) -> Mapping[str, Any]:
             "into the torch optimizer"
         )
     if saved.get("format") != _FORMAT:
-        raise ConfigError(f"the state has format {saved.get('format')}; this release reads {_FORMAT}")
+        raise ConfigError(
+            f"the state has format {saved.get('format')}; this release reads {_FORMAT}"
+        )
     parameters, place = stepper.parameters, _place(stepper)
     needed = {*place, *"method tensors weight_decays parameters buffers engine bytes_sent".split()}
     if missing := needed - saved.keys():

@@ -30,10 +30,12 @@ def _close_all() -> None:
 
 def _of_inner(name: str) -> Any:
     # Looked up each time, because load_state_dict replaces these attributes.
-    def owner(self: "Optimizer") -> dict[str, Any]:
+    def owner(self: Any) -> Any:
         return vars(self._inner or self)
 
-    return property(lambda self: owner(self)[name], lambda self, new: owner(self).update({name: new}))
+    return property(
+        lambda self: owner(self)[name], lambda self, new: owner(self).update({name: new})
+    )
 
 
 class Optimizer(torch.optim.Optimizer):
@@ -68,6 +70,7 @@ class Optimizer(torch.optim.Optimizer):
     # GradScaler then calls step() after an overflow too, and leaves unscaling to it.
     _step_supports_amp_scaling = True
 
+    _stepper: Stepper
     _inner: torch.optim.Optimizer | None = None
     param_groups = _of_inner("param_groups")
     defaults = _of_inner("defaults")
@@ -101,6 +104,7 @@ class Optimizer(torch.optim.Optimizer):
                 earlier.close()
         stepper.start()
         self._stepper = stepper
+        self.defaults.setdefault("lr", self.param_groups[0]["lr"])  # Some schedulers read it.
         self._own_model: _loop_state.OwnModel | None = None  # inside averaged()
         _open[self] = os.getpid()
 

@@ -193,8 +193,8 @@ class Parameters:
         for parameter, name, trained in self._trains:
             if parameter.requires_grad != trained:
                 raise ConfigError(
-                    f"{name} was {'frozen' if trained else 'unfrozen'} after starling.Optimizer was "
-                    "made; make a new one"
+                    f"{name} was {'frozen' if trained else 'unfrozen'} after starling.Optimizer "
+                    "was made; make a new one"
                 )
 
     def read(self) -> None:

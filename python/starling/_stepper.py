@@ -119,6 +119,7 @@ class Stepper:
             sharded=parameters.sharded,
             one_update=one_update,
             may_defer=not (in_backward or two_levels),
+            rehearse=team.rank == 0,
             tensors=parameters.for_engine(),
             groups=[
                 (float(group["lr"]) if "lr" in group else None, decay)
@@ -221,7 +222,7 @@ class Stepper:
     def read(self) -> None:
         """Takes over what the user has done to the parameters."""
         self.parameters.read()
-        # Weights that are loaded before the first step are the starting point, of DiLoCo's anchor too.
+        # Weights loaded before the first step are the starting point, of DiLoCo's anchor too.
         if self.first_step == 0 and not self.begun and not self._defers:
             self.restart()
 
@@ -240,8 +241,8 @@ class Stepper:
         if wrapper is not None and not self._two_levels:
             if any(p is self.parameters.params[0] for p in wrapper.parameters()):
                 raise RunError(
-                    "the model was put into DistributedDataParallel, which averages every gradient; "
-                    "leave that out, or with Hugging Face use starling.hf.Trainer"
+                    "the model was put into DistributedDataParallel, which averages every "
+                    "gradient; leave that out, or with Hugging Face use starling.hf.Trainer"
                 )
         if self.facts["sends_early"] and not self.paused and self._unusable is None:
             self.begin()
@@ -268,8 +269,8 @@ class Stepper:
         if index in self._seen:
             with self.failing():
                 raise RunError(
-                    f"{self.parameters.names[index]} got a second gradient before its backward pass "
-                    "had ended; if it is checkpointed, pass use_reentrant=False"
+                    f"{self.parameters.names[index]} got a second gradient before its backward "
+                    "pass had ended; if it is checkpointed, pass use_reentrant=False"
                 )
         self._seen.add(index)
         bucket = self._bucket_of[index]
@@ -364,8 +365,8 @@ class Stepper:
         for worker, theirs in enumerate(steps):
             if theirs != steps[0]:
                 raise RunError(
-                    f"worker {worker} starts at step {theirs} and worker 0 at step {steps[0]}; each "
-                    "worker loads its own state of the same step"
+                    f"worker {worker} starts at step {theirs} and worker 0 at step {steps[0]}; "
+                    "each worker loads its own state of the same step"
                 )
 
     def holds_gradients(self) -> bool:

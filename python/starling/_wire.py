@@ -47,8 +47,8 @@ class Wire:
     ) -> None:
         self._team, self._timeout, self._deterministic = team, timeout, deterministic
         default = str(dist.get_backend())
-        backend = "gloo" if device.type == "cpu" and "nccl" in default else None
         self._is_gloo = default == "gloo" or (device.type == "cpu" and default != "mpi")
+        backend = "gloo" if self._is_gloo else None
         # Values that lie elsewhere are copied: gloo sends from CPU memory only, NCCL from a GPU's.
         self._device = torch.device("cpu") if self._is_gloo else device
         self._others = [worker for worker in range(team.workers) if worker != team.worker]
@@ -104,7 +104,7 @@ class Wire:
         return self._ticket(exchange)
 
     def all_reduce(self, members: list[int], buffer: _device.Buffer) -> int | None:
-        """Starts a sum and returns a ticket for `wait`, or returns None to leave it to the engine."""
+        """Starts a sum and returns a ticket for `wait`, or None to leave it to the engine."""
         group = self._groups.get(tuple(members))
         if group is None or (self._deterministic and len(members) > 2):
             return None
@@ -155,7 +155,7 @@ class Wire:
             tensor.copy_(flat.view(tensor.shape))
 
     def hang_up(self) -> None:
-        """Ends what is in flight, so that peers fail at once and nothing writes to buffers later."""
+        """Ends what is in flight, so that peers fail at once and no buffer is written later."""
         if not self._is_gloo:
             return
         # gloo has no call for this, but closes a group's connections when a receive times out.

@@ -26,6 +26,8 @@ class Trainer(transformers.Trainer):
         starling: The `starling.Optimizer`, once training has begun.
     """
 
+    optimizer: Any
+
     def __init__(
         self,
         *arguments: Any,
@@ -106,7 +108,7 @@ class Trainer(transformers.Trainer):
         # All workers have this model now. Push-sum would still average its own numerators.
         if self.starling is not None:
             self.starling.close()
-            self.starling, self.optimizer = None, self.starling._inner
+            self.optimizer, self.starling = self.starling._inner, None
 
     def _own_file(self, folder: str) -> str:
         return os.path.join(folder, f"starling_{self.args.process_index}.pt")
@@ -126,8 +128,8 @@ class Trainer(transformers.Trainer):
             return
         if not os.path.exists(file := self._own_file(checkpoint)):
             raise ConfigError(
-                f"{file} is missing: resuming needs a checkpoint of starling.hf.Trainer with as many "
-                "workers; to start from its weights, load the model with from_pretrained"
+                f"{file} is missing: resuming needs a checkpoint of starling.hf.Trainer with as "
+                "many workers; to start from its weights, load the model with from_pretrained"
             )
         state = torch.load(file, map_location="cpu", weights_only=True)
         self._optimizer().load_state_dict(state["optimizer"])
