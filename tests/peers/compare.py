@@ -8,7 +8,8 @@
           and Decent-DP over gloo beside Starling's allreduce and gossip over mpi. `bound` is what no
           overlap can beat. It is the larger of two times: what gossip's bytes take at this rate,
           and a step without messages, with what a step of PyTorch takes longer while bare sockets
-          carry the parameters
+          carry the parameters. A second table has starling.Optimizer in PyTorch's own loop, with
+          torch's Adam and over gloo, from the same processes as DDP and Decent-DP
   alone   one worker without anybody to talk to: PyTorch and Starling
   many    8 and 64 small workers on this machine: a process for each, as EXO Gym and decentralizepy
           start them, beside the threads of one Starling
@@ -140,9 +141,10 @@ class Table:
 
 def hosts(options):
     table = Table("DDP", "allreduce", "ratio", "Decent-DP", "gossip", "ratio", "bound", "ratio")
+    loops = {}  # by row: the times of all turns
     for mbit in options.mbit:
         for _ in range(options.turns):
-            times = pytorch(on_hosts(mbit, options.python) + [WORKER, "hosts"])
+            times = pytorch(on_hosts(mbit, options.python) + [WORKER, "hosts", options.package])
             for net, model in MODELS.items():
                 config = "workers: 2 workers_per_node: 1" + COMMON + GOSSIP + NO_MESSAGES + model
                 ours = starling(config, on_hosts(mbit, options.starling))
@@ -151,6 +153,7 @@ def hosts(options):
                 bits = 8 * gossip["bytes_sent_per_worker"] / gossip["steps"]
                 carrying = times[net + " sockets"] - times[net + " plain"]
                 times[net + " bound"] = max(times[net + " computing"] + carrying, bits / mbit / 1e3)
+                loops.setdefault((net, mbit), []).append(times)
             table.add({"%d %s" % (mbit, name): ms for name, ms in times.items()})
         for net in MODELS:
             ddp, allreduce, decent, gossip, bound = (
@@ -158,6 +161,18 @@ def hosts(options):
                 for name in ("DDP", "allreduce", "Decent-DP", "gossip", "bound"))
             table.show("%s, %d Mbit/s" % (net, mbit), ddp, allreduce, (allreduce, ddp), decent,
                        gossip, (gossip, decent), bound, (gossip, bound))
+    print()
+    table = Table("own loop: allreduce", "ratio to DDP", "own loop: gossip", "ratio to Decent-DP",
+                  "ratio to DDP")
+    for (net, mbit), turns in loops.items():
+        for times in turns:
+            table.add({"%d %s" % (mbit, name): ms for name, ms in times.items()
+                       if name.startswith(net)})
+        ddp, decent, allreduce, gossip = (
+            "%d %s %s" % (mbit, net, name)
+            for name in ("DDP", "Decent-DP", "loop-allreduce", "loop-gossip"))
+        table.show("%s, %d Mbit/s" % (net, mbit), allreduce, (allreduce, ddp), gossip,
+                   (gossip, decent), (gossip, ddp))
 
 
 def alone(options):
@@ -196,6 +211,9 @@ def main():
     parser.add_argument("--turns", type=int, default=3, help="how often all are measured")
     parser.add_argument("--python", default=sys.executable, help="the Python that has PyTorch")
     parser.add_argument("--starling", default=os.path.join(ROOT, "bazel-bin/experiments/starling"))
+    parser.add_argument("--package", type=os.path.abspath,
+                        default=os.path.join(ROOT, "bazel-bin/python"),
+                        help="where --python finds `import starling`, unless it is installed")
     options = parser.parse_args()
     unknown = set(options.part) - set(parts)
     if unknown:

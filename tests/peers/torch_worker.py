@@ -1,7 +1,8 @@
 """What compare.py measures of PyTorch. Prints a line of JSON for each loop: its name and ms per step.
 
     torch_worker.py alone                one process, without a library
-    torch_worker.py hosts                one of the processes that mpirun starts on emulated hosts
+    torch_worker.py hosts PACKAGE        one of the processes that mpirun starts on emulated hosts;
+                                         PACKAGE is the folder of `starling`, unless it is installed
     torch_worker.py many WORKERS         so many processes on this machine, each a worker
 """
 
@@ -27,6 +28,11 @@ from ddp_benchmark import HAS_DECENT_DP, Gpt, ResNet, steps_of  # noqa: E402
 NETS = {
     "gpt": lambda: Gpt(vocabulary=256, context=128, width=128, heads=4, layers=8, batch=4),
     "resnet": lambda: ResNet(stages=(1, 1, 1), width=48, classes=10, side=64, batch=8),
+}
+# starling.Optimizer around the same torch optimizer as the others have.
+OWN_LOOPS = {
+    "loop-allreduce": {"algorithm": "allreduce"},
+    "loop-gossip": {"algorithm": "gossip", "topology": "complete"},
 }
 WARM_UP, COUNTED = 4, 16  # steps
 MANY_COUNTED = 20
@@ -86,6 +92,14 @@ def beside_sockets(step, parameters, link):
     return both
 
 
+def adam(kind, net):
+    """Returns what makes the optimizer of this kind of loop."""
+    if kind not in OWN_LOOPS:
+        return torch.optim.Adam
+    import starling
+    return lambda parameters: starling.Optimizer(net, OWN_LOOPS[kind], torch.optim.Adam(parameters))
+
+
 def train_nets(kinds):
     """Trains every net with Adam in each of these ways."""
     link = connect() if "sockets" in kinds else None
@@ -93,13 +107,14 @@ def train_nets(kinds):
         for kind in kinds:
             torch.manual_seed(1)
             net = make()
-            step = steps_of(kind, net, "cpu", torch.optim.Adam, autocast=False)
+            step = steps_of(kind, net, "cpu", adam(kind, net), autocast=False)
             if kind == "sockets":
                 step = beside_sockets(step, list(net.parameters()), link)
             report("%s %s" % (name, kind), milliseconds(lambda: step().item()))
 
 
-def on_hosts():
+def on_hosts(package):
+    sys.path.append(package)
     if HAS_DECENT_DP:
         from loguru import logger
         logger.remove()
@@ -108,7 +123,7 @@ def on_hosts():
         LOCAL_RANK="0", LOCAL_WORLD_SIZE="1", MASTER_ADDR="host0", MASTER_PORT="29500",
         GLOO_SOCKET_IFNAME="eth0")
     dist.init_process_group("gloo")
-    train_nets(["plain", "sockets", "DDP"] + ["Decent-DP"] * HAS_DECENT_DP)
+    train_nets(["plain", "sockets", "DDP", *OWN_LOOPS] + ["Decent-DP"] * HAS_DECENT_DP)
     dist.barrier()
     os._exit(0)  # Decent-DP's groups are not made to be taken down
 
@@ -171,7 +186,7 @@ def main():
     if sys.argv[1] == "many":
         many(int(sys.argv[2]))
     elif sys.argv[1] == "hosts":
-        on_hosts()
+        on_hosts(sys.argv[2])
     else:
         train_nets(["plain"])
 
