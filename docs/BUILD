@@ -24,6 +24,12 @@ filegroup(
     visibility = ["//python:__pkg__"],
 )
 
+filegroup(
+    name = "own_loop",
+    srcs = glob(["own_loop/*.py"]) + ["own_loop.md"],
+    visibility = ["//python/loop:__pkg__"],
+)
+
 # What `./bazelw run //experiments:papers` writes.
 filegroup(
     name = "papers",

@@ -1,5 +1,6 @@
-# The C++ half of starling.Optimizer. //python:optimizer_test tests it, through Python.
+# The C++ half of starling.Optimizer. Its tests go through Python.
 load("//core:library.bzl", "starling_library")
+load("//python:testing.bzl", "package_test")
 load("//third_party/pybind11:python_only.bzl", "PYTHON_ONLY")
 
 package(default_visibility = ["//python:__subpackages__"])
@@ -89,3 +90,20 @@ starling_library(
     ],
     alwayslink = True,
 )
+
+py_library(name = "workers", testonly = True, srcs = ["workers.py"], imports = ["."])
+
+package_test(name = "optimizer_test", size = "medium", program = False, deps = [":workers"])
+
+package_test(name = "failure_test", size = "medium", program = False, deps = [":workers"])
+
+package_test(name = "copies_test", size = "medium", deps = [":workers"])
+
+package_test(
+    name = "recipes_test",
+    size = "medium",
+    data = ["recipes_net.py", "//experiments/recipes:files"],
+    deps = [":workers"],
+)
+
+package_test(name = "example_test", size = "medium", data = ["//docs:own_loop"], program = False)

@@ -1,0 +1,95 @@
+"""One's own loop holds no more copies of the model than `starling train`, by the kernel's count."""
+
+import ctypes
+import functools
+import gc
+import io
+import pathlib
+import re
+import subprocess
+import unittest
+
+import starling
+import torch
+import workers
+from starling import _config, _launcher
+from torch import nn
+
+WIDTH, LAYERS = 256, 64
+MODEL_KB = LAYERS * WIDTH * WIDTH * 4 / 1024
+# What does not grow with the model: temporaries of single tensors, and gloo's staging buffers.
+OTHER_KB = 3 * 1024
+
+METHODS = [
+    {"algorithm": "gossip", "topology": "ring"},
+    {"algorithm": "gossip", "topology": "one_peer_exp"},
+    {"algorithm": "allreduce"},
+    {"algorithm": "diloco", "mixing": {"every_steps": 2}},
+]
+
+
+def copies_in_the_program():
+    """Returns for each method the copies that `starling verify` counts for processes."""
+    config = {
+        "workers": 4,
+        "backend": "tcp",
+        "optimizer": "adam",
+        "model": {"name": "mlp", "config": {"hidden": [WIDTH] * LAYERS}},
+        "dataset": {"name": "synthetic_classification", "config": {"shape": [WIDTH]}},
+        "train": {"local_batch_size": 1, "max_steps": 8},
+        "arm": [{"name": f"a{k}", "set": _config.assignments(m)} for k, m in enumerate(METHODS)],
+    }
+    command = [*_launcher.command(), "verify", "--config=/dev/stdin"]
+    done = subprocess.run(command, input=_config.text(config), capture_output=True, text=True)
+    found = re.findall(r"([\d.]+) copies of the model", done.stdout + done.stderr)
+    assert len(found) == len(METHODS), done.stdout + done.stderr
+    return [float(copies) for copies in found]
+
+
+def status_kb(key):
+    return int(re.search(key + r":\s*(\d+)", pathlib.Path("/proc/self/status").read_text())[1])
+
+
+class Discard(io.RawIOBase):
+    def write(self, data):
+        return len(data)
+
+
+def train(method, with_inner, width):
+    model = nn.Sequential(*(nn.Linear(width, width, bias=False) for _ in range(LAYERS)))
+    if with_inner:
+        optimizer = starling.Optimizer(model, method, torch.optim.Adam(model.parameters()))
+    else:
+        optimizer = starling.Optimizer(model, {**method, "optimizer": "adam"})
+    for _ in range(2):
+        optimizer.zero_grad(set_to_none=True)
+        model(torch.ones(1, width)).sum().backward()
+        optimizer.step()
+    optimizer.zero_grad(set_to_none=False)
+    with optimizer.averaged():
+        pass
+    torch.save(optimizer.state_dict(), Discard())
+    optimizer.close()
+
+
+class CopiesTest(unittest.TestCase):
+    def measure(self, method, with_inner, limit):
+        libc = ctypes.CDLL(None)
+        libc.mallopt(-3, 1 << 16)  # M_MMAP_THRESHOLD: tensors that are freed leave the count.
+        train(method, with_inner, width=2)  # loads the code
+        gc.collect()
+        libc.malloc_trim(0)
+        before = status_kb("VmRSS")
+        train(method, with_inner, WIDTH)
+        peak = status_kb("VmHWM") - before
+        self.assertGreater(peak, 4 * MODEL_KB - OTHER_KB)  # x, g and Adam's moments
+        self.assertLess((peak - OTHER_KB) / MODEL_KB, limit, (method, with_inner))
+
+    def test_training_averaging_and_saving(self):
+        for k, (method, limit) in enumerate(zip(METHODS, copies_in_the_program(), strict=True)):
+            for with_inner in (True, False) if k == 0 else (True,):
+                workers.run(4, functools.partial(self.measure, method, with_inner, limit))
+
+
+if __name__ == "__main__":
+    unittest.main()

@@ -1,0 +1,140 @@
+"""starling.hf.Trainer against Hugging Face's own, and docs/own_loop under torchrun."""
+
+import os
+import pathlib
+import re
+import subprocess
+import sys
+import tempfile
+import unittest
+
+import torch
+import torch.distributed as dist
+import transformers
+from transformers import GPT2Config, GPT2LMHeadModel
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+sys.path.insert(0, str(ROOT / "python/loop"))
+
+import starling.hf  # noqa: E402
+from workers import assert_same, flat, mean, on  # noqa: E402
+
+TOKENS = torch.randint(30, (96, 6), generator=torch.Generator().manual_seed(0))
+DATA = [{"input_ids": tokens, "labels": tokens} for tokens in TOKENS]
+
+
+def trainer(kind, folder, settings=None, **options):
+    rank = str(dist.get_rank())
+    os.environ.update(RANK=rank, LOCAL_RANK=rank, WORLD_SIZE="2", MASTER_ADDR="127.0.0.1")
+    os.environ["OMP_NUM_THREADS"] = "1"
+    torch.manual_seed(0)
+    sizes = {"n_positions": 6, "n_embd": 8, "n_layer": 1, "n_head": 2}
+    model = GPT2LMHeadModel(GPT2Config(vocab_size=30, bos_token_id=0, eos_token_id=0, **sizes))
+    arguments = transformers.TrainingArguments(
+        folder,
+        max_steps=8,
+        save_steps=4,
+        learning_rate=0.02,
+        adam_epsilon=1e-4,
+        per_device_train_batch_size=2,
+        gradient_accumulation_steps=2,
+        use_cpu=True,
+        ddp_backend="gloo",
+        report_to=[],
+        disable_tqdm=True,
+        **(settings or {}),
+    )
+    made = kind(model, arguments, train_dataset=DATA, eval_dataset=DATA[:8], **options)
+    made.remove_callback(transformers.PrinterCallback)
+    return made
+
+
+def trained(*arguments, checkpoint=None, **options):
+    made = trainer(*arguments, **options)
+    made.train(checkpoint)
+    dist.barrier()
+    return made
+
+
+class TrainerTest(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        transformers.logging.set_verbosity_error()
+        transformers.logging.disable_progress_bar()
+
+    @on(2)
+    def test_allreduce_is_the_trainers_ddp(self):
+        wanted = trained(transformers.Trainer, "ddp").model
+        assert_same(
+            trained(starling.hf.Trainer, "a", method="methods/allreduce").model, wanted, 1e-5
+        )
+
+    @on(2)
+    def test_gossip_saves_and_evaluates_the_average_and_resumes(self):
+        method = {"method": "methods/gossip"}
+        first = trained(
+            starling.hf.Trainer, "a", {"eval_strategy": "steps", "eval_steps": 3}, **method
+        )
+        own, average = flat(first.model), mean(flat(first.model))
+        self.assertGreater((own - average).abs().max(), 1e-4)
+        saved = GPT2LMHeadModel.from_pretrained("a/checkpoint-8")
+        assert_same(saved, average, 1e-7)
+        plain = trainer(transformers.Trainer, "plain")
+        plain.model.load_state_dict(saved.state_dict())
+        self.assertAlmostEqual(first.evaluate()["eval_loss"], plain.evaluate()["eval_loss"], 5)
+        logits = saved(TOKENS[:8]).logits.detach()
+        assert_same(torch.tensor(first.predict(DATA[:8]).predictions), logits, 1e-5)
+        resumed = trained(starling.hf.Trainer, "b", checkpoint="a/checkpoint-4", **method)
+        assert_same(resumed.model, own, 0)
+
+    @on(2)
+    def test_the_best_model_is_loaded_at_the_end_and_training_can_go_on(self):
+        settings = {"eval_strategy": "steps", "eval_steps": 4, "load_best_model_at_end": True}
+        made = trained(starling.hf.Trainer, "a", settings, method="methods/sgp")
+        self.assertAlmostEqual(made.evaluate()["eval_loss"], made.state.best_metric, 6)
+        before = flat(made.model)
+        made.train()
+        self.assertFalse(torch.equal(flat(made.model), before))
+
+    @on(2)
+    def test_refusals(self):
+        with self.assertRaisesRegex(starling.ConfigError, "auto_find_batch_size"):
+            trainer(
+                starling.hf.Trainer, "a", {"auto_find_batch_size": True}, method="methods/gossip"
+            )
+        trained(transformers.Trainer, "ddp")
+        with self.assertRaisesRegex(starling.ConfigError, "starling_..pt is missing"):
+            trained(
+                starling.hf.Trainer, "a", checkpoint="ddp/checkpoint-4", method="methods/gossip"
+            )
+
+
+class ExamplesTest(unittest.TestCase):
+    def assert_learns(self, script, processes):
+        torchrun = [sys.executable, "-m", "torch.distributed.run", f"--nproc_per_node={processes}"]
+        local = ["--rdzv_backend=c10d", "--rdzv_endpoint=127.0.0.1:0", "--local_addr=127.0.0.1"]
+        with tempfile.TemporaryDirectory() as folder:
+            done = subprocess.run(
+                [*torchrun, *local, ROOT / "docs/own_loop" / script, "--steps=32"],
+                cwd=folder,
+                env={**os.environ, "GLOO_SOCKET_IFNAME": "lo", "HF_HUB_OFFLINE": "1"},
+                capture_output=True,
+                text=True,
+                timeout=600,
+            )
+        self.assertEqual(done.returncode, 0, done.stderr)
+        loss = float(re.search(r"validation loss ([\d.]+)", done.stdout)[1])
+        self.assertLess(loss, 4.5)  # Guessing has ln 256 = 5.5.
+
+    def test_gpt(self):
+        self.assert_learns("gpt.py", 2)
+
+    def test_hugging_face(self):
+        self.assert_learns("hugging_face.py", 2)
+
+    def test_diloco_over_fsdp2(self):
+        self.assert_learns("diloco_fsdp.py", 4)
+
+
+if __name__ == "__main__":
+    unittest.main()
