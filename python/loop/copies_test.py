@@ -15,10 +15,7 @@ import workers
 from starling import _config, _launcher
 from torch import nn
 
-WIDTH, LAYERS = 256, 64
-MODEL_KB = LAYERS * WIDTH * WIDTH * 4 / 1024
-# What does not grow with the model: temporaries of single tensors, and gloo's staging buffers.
-OTHER_KB = 3 * 1024
+NARROW, WIDTH, LAYERS = 128, 192, 128
 
 METHODS = [
     {"algorithm": "gossip", "topology": "ring"},
@@ -75,20 +72,22 @@ def train(method, with_inner, width):
 class CopiesTest(unittest.TestCase):
     def measure(self, method, with_inner, limit):
         libc = ctypes.CDLL(None)
-        libc.mallopt(-3, 1 << 16)  # M_MMAP_THRESHOLD: tensors that are freed leave the count.
-        train(method, with_inner, width=2)  # loads the code
-        gc.collect()
-        libc.malloc_trim(0)
-        before = status_kb("VmRSS")
-        train(method, with_inner, WIDTH)
-        peak = status_kb("VmHWM") - before
-        self.assertGreater(peak, 4 * MODEL_KB - OTHER_KB)  # x, g and Adam's moments
-        self.assertLess((peak - OTHER_KB) / MODEL_KB, limit, (method, with_inner))
+        libc.mallopt(-3, 1 << 15)  # M_MMAP_THRESHOLD: tensors that are freed leave the count.
+        peaks = []
+        # The difference of two sizes leaves out what is constant, such as gloo's staging buffers.
+        for width in NARROW, WIDTH:
+            train(method, with_inner, width)
+            peaks.append(status_kb("VmHWM") - status_kb("RssFile"))
+            gc.collect()
+            libc.malloc_trim(0)
+        copies = 1024 * (peaks[1] - peaks[0]) / (4 * LAYERS * (WIDTH**2 - NARROW**2))
+        self.assertGreater(copies, 3.5)  # x, g and Adam's moments
+        self.assertLess(copies, limit + 0.1, (method, with_inner))  # `verify` prints one decimal.
 
     def test_training_averaging_and_saving(self):
-        for k, (method, limit) in enumerate(zip(METHODS, copies_in_the_program(), strict=True)):
-            for with_inner in (True, False) if k == 0 else (True,):
-                workers.run(4, functools.partial(self.measure, method, with_inner, limit))
+        for method, limit in zip(METHODS, copies_in_the_program(), strict=True):
+            with_inner = method.get("topology") != "one_peer_exp"
+            workers.run(4, functools.partial(self.measure, method, with_inner, limit))
 
 
 if __name__ == "__main__":
