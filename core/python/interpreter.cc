@@ -156,6 +156,9 @@ class Embedded:
 
     def exec_module(self, module):
         name = module.__name__
+        # Modules that look for files beside themselves find none there.
+        file = name.replace(".", "/") + ("/__init__.py" if name in self.packages else ".py")
+        module.__file__ = "/<embedded>/" + file
         exec(compile(self.texts[name], f"<{name}>", "exec"), vars(module))
 
 def embed(package, files):

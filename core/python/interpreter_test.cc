@@ -87,6 +87,16 @@ def fails_in_torch():
               HasSubstr("must have a name that ends in .py"));
 }
 
+TEST(InterpreterTest, AnErrorOfTheEngineKeepsItsCodeAndPayloadAndGetsALine) {
+  const std::string file = UserFile("calls_back.py", "def call(engine):\n    engine()\n");
+  absl::Status lost = absl::UnavailableError("worker 2 is gone");
+  lost.SetPayload("who", absl::Cord("2"));
+  const absl::Status status = RunPython(std::nullopt, [&] {
+    Evaluate(file, "call")(py::cpp_function([&] { CallEngine([&] { return lost; }); }));
+  });
+  EXPECT_EQ(status, WithContext(lost, "calls_back.py:2"));
+}
+
 TEST(InterpreterTest, StreamsGiveTheSameNumbersOnAnyThread) {
   const std::string file = UserFile("draws.py", R"(
 import random
