@@ -7,9 +7,8 @@ import dataclasses
 from collections.abc import Sequence
 
 import numpy
-import torch
-
 import starling
+import torch
 
 
 @dataclasses.dataclass

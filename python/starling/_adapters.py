@@ -191,7 +191,9 @@ class CompressorAdapter:
         self._compressor = compressor
         # By the type and shape of a tensor, those of its message's parts.
         self._forms: dict[tuple[Any, ...], list[tuple[torch.dtype, list[int], int]]] = {}
-        vars(compressor)["_starling_frozen"] = "but a compressor serves all workers and keeps no state"
+        vars(compressor)["_starling_frozen"] = (
+            "but a compressor serves all workers and keeps no state"
+        )
 
     def try_encode(self, shape: list[int], type_name: str) -> int:
         """Learns the form of messages for such a tensor, and returns their length in bytes."""
@@ -260,7 +262,9 @@ class CompressorAdapter:
             values = self._compressor.decode(parts, torch.Size(shape), Generators(shared))
         if not isinstance(values, torch.Tensor) or list(values.shape) != shape:
             found = list(values.shape) if torch.is_tensor(values) else type(values).__name__
-            _refuse(self._compressor.decode, f"it must return a tensor of shape {shape}, not {found}")
+            _refuse(
+                self._compressor.decode, f"it must return a tensor of shape {shape}, not {found}"
+            )
         return values.detach().to("cpu", _TYPES[type_name]).reshape(-1)
 
 

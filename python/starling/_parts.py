@@ -46,8 +46,8 @@ class Part(metaclass=_RecordsCall):
         kind, own = type(self), vars(self)
         if "_starling_changed" in own:
             raise ConfigError(
-                f"{kind.__name__}.{own['_starling_changed']} was assigned after construction, but workers "
-                "build their own objects from the constructor's arguments; pass it there"
+                f"{kind.__name__}.{own['_starling_changed']} was assigned after construction, but "
+                "workers build their own objects from the constructor's arguments; pass it there"
             )
         arguments, options = own["_starling_call"]
         words = [_literal(value, kind) for value in arguments]
@@ -98,7 +98,7 @@ class Topology(Part):
 
         Weights are not negative, and each column sums to one in float64.
         """
-        raise NotImplementedError("a topology defines matrices(self, workers, workers_per_node, seed)")
+        raise NotImplementedError("define matrices(self, workers, workers_per_node, seed)")
 
     def serves(self, workers: int, workers_per_node: int) -> bool:
         """Returns whether the topology exists for so many workers."""
