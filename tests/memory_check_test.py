@@ -50,6 +50,13 @@ class MemoryCheckTest(unittest.TestCase):
                 estimate = float(re.search(r"about ([\d.]+) MB for 4 workers", output)[1]) * 1e6
                 self.assertAlmostEqual(estimate / peak, 1, delta=0.2)
 
+    def test_continuing_from_the_average_takes_one_more_copy(self):
+        copies = []
+        for flags in [], ["--set=train.continue_from_average=true"]:
+            output = train(3000000, "--dry_run", "--set=backend.name=tcp", *flags)[1]
+            copies.append(float(re.search(r"\(([\d.]+) copies", output)[1]))
+        self.assertAlmostEqual(copies[1] - copies[0], 1, delta=0.11)
+
     def test_verify_refuses_what_no_machine_holds(self):
         refused = starling.run("verify", "--config=" + starling.write(CONFIG % 16e9),
                                "--set=workers=64", binary=starling.LIGHT_BINARY)

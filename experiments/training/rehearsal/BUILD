@@ -58,6 +58,7 @@ starling_library(
         "//core:buffer",
         "//core:registry",
         "//core:status",
+        "//core/ops",
         "//experiments/plan",
     ],
 )

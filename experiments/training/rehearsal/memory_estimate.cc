@@ -11,6 +11,7 @@
 #include "comm/backend.h"
 #include "comm/rehearsal/rehearsal.h"
 #include "core/arena_meter.h"
+#include "core/ops/ops.h"
 #include "core/registry.h"
 #include "core/status.h"
 #include "experiments/training/rehearsal/dry_engine.h"
@@ -90,7 +91,14 @@ absl::Status DryTrain(const MixingPlan& plan, const Layout& layout, Communicator
   for (int64_t step = 0; step < steps; ++step) {
     RETURN_IF_ERROR(dry->Step(StepInfoOf(plan, step, steps, engine->lr())));
   }
-  return engine->Quiesce();
+  RETURN_IF_ERROR(engine->Quiesce());
+  // The average takes the gradient's memory. A worker's own model needs a place beside it if it is
+  // not x, as in push-sum, or if training continues from the average (AverageModel::OwnModel).
+  double weight = 1;
+  RETURN_IF_ERROR(engine->algorithm()->Estimate(engine->g(), &weight));
+  const bool is_x = weight == 1 && ops::SquaredDistance(engine->g(), engine->x()) == 0;
+  if (is_x && !plan.config.train().continue_from_average()) return absl::OkStatus();
+  return comm->Allocate(layout.size, plan.dtype, engine->x().place).status();
 }
 
 }  // namespace
