@@ -38,7 +38,9 @@ class FirstRunTest(unittest.TestCase):
             (["train", "--config=quickstart", "--set=dataset.config.dir=/no"], "starling fetch"),
             (["train", bowl, "--set=backend.name=nccl"], "`pip install` a torch with CUDA"),
         ]:
-            result = starling.run(*arguments, env=installed)
+            # The warm binary was loaded, and its absent plug-ins noted, without the variable.
+            binary = starling.BINARY if "--config=quickstart" in arguments else LIGHT
+            result = starling.run(*arguments, binary=binary, env=installed)
             self.assertIn(remedy, " ".join((result.out + result.err).split()))
             self.assertNotRegex(result.out + result.err, "apt-get|bazelw|--config=cuda")
         result = starling.run("train", bowl, "--np=4", binary=LIGHT, env=installed)
@@ -81,7 +83,7 @@ class WithoutMpiTest(unittest.TestCase):
         self.assertEqual([pid for pid in workers if os.path.exists(f"/proc/{pid}")], [])
 
     def test_a_killed_worker_is_restarted_with_min_workers(self):
-        pause = "--set=faults={pause {worker: 0 at_step: 10 seconds: 1}}"
+        pause = "--set=faults={pause {worker: 0 at_step: 10 seconds: 3}}"
         process, directory = self.start(
             "--set=min_workers=2", "--set=train.log_every_steps=1", pause
         )
