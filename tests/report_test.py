@@ -203,6 +203,19 @@ class BrowserTest(unittest.TestCase):
         for name, count in zip(names, colours):
             self.assertGreater(count, 20, name)  # text, lines and bands, all with soft edges
 
+    def test_charts_are_drawn_without_chart_js(self):
+        with open(os.path.join(self.sweep, "report.html")) as file:
+            before, _, rest = file.read().partition("<!-- Chart.js")
+        plain = os.path.join(self.sweep, "plain.html")
+        with open(plain, "w") as file:
+            file.write(before + rest.partition("</script>")[2])
+        self.driver.get("file://" + plain)
+        self.assertTrue(self.script("return Chart === PlainChart"))
+        self.script("for (const part of document.querySelectorAll('details')) part.open = true")
+        self.driver.execute_async_script("requestAnimationFrame(() => setTimeout(arguments[0]))")
+        self.test_no_chart_is_blank()
+        self.test_nothing_fails_and_nothing_is_fetched()
+
     def test_sections_are_there_and_say_what_happened(self):
         shown = [part.get_attribute("id") for part in self.find("section") if part.is_displayed()]
         self.assertEqual(shown, ["overview", "curves", "consensus", "network", "time",

@@ -32,6 +32,7 @@ starling_library(
 # In the order in which the browser runs them.
 PAGE_SCRIPTS = [
     "base.js",
+    "plain_chart.js",
     "curves.js",
     "network.js",
     "tables.js",

@@ -119,6 +119,7 @@ Chart.defaults.maintainAspectRatio = false;
 
 // Left and right move from point to point, as hovering does; what is under way is said aloud.
 function enableKeys(canvas, chart, spoken) {
+  if (!chart.tooltip) return;  // a PlainChart
   let index = -1;
   canvas.addEventListener('keydown', (event) => {
     const step = {ArrowRight: 1, ArrowLeft: -1, ArrowDown: 1, ArrowUp: -1}[event.key];
@@ -146,7 +147,8 @@ function enableKeys(canvas, chart, spoken) {
 
 // A chart's box: heading, canvas and what screen readers hear.
 function chartBox(title, label, tool) {
-  const canvas = h('canvas', {role: 'img', tabindex: 0, 'aria-label': label});
+  const canvas = h('canvas', Chart === PlainChart ? {role: 'img', 'aria-label': label} :
+    {role: 'img', tabindex: 0, 'aria-label': label + '; arrow keys read values'});
   const spoken = h('div', {class: 'hidden', 'aria-live': 'polite'});
   const box = h('figure', {class: 'chart'}, h('h3', {}, h('span', {}, title), tool),
       h('div', {class: 'plot'}, canvas), spoken);
@@ -160,7 +162,7 @@ function curveChart(metric, parent) {
     refresh();
   }});
   const {box, canvas, spoken} = chartBox(metric,
-      metric + ' over the run, one line per combination; arrow keys read values', toggle);
+      metric + ' over the run, one line per combination', toggle);
   parent.append(box);
   const chart = new Chart(canvas, {
     type: 'line', data: {datasets: []},

@@ -219,7 +219,7 @@ function timeSection() {
   }
   const drawn = timed.slice(0, 16);
   const {box, canvas, spoken} = chartBox('Where a step’s milliseconds go',
-      'Milliseconds per step by phase, one bar per combination; arrow keys read values');
+      'Milliseconds per step by phase, one bar per combination');
   box.querySelector('.plot').style.height = 76 + 34 * drawn.length + 'px';
   parent.append(box);
   const short = (label, most) => label.length > most ? label.slice(0, most - 1) + '…' : label;
