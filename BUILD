@@ -1,5 +1,5 @@
 # The packages live in the folders; here stands only what a user names.
-exports_files(["LICENSE"])
+exports_files(["LICENSE", "bazelw"])
 
 # One archive that runs on any x86-64 Linux:  ./bazelw run //:bundle
 alias(

@@ -18,7 +18,10 @@ starling_library(
     srcs = [],
     hdrs = ["convert-inl.h", "vector-inl.h"],
     # Vectors of unknown length cannot be members, so Lanes cannot hold them.
-    defines = ["HWY_DISABLED_TARGETS=(HWY_SVE|HWY_SVE2|HWY_SVE_256|HWY_SVE2_128|HWY_RVV)"],
+    defines = select({
+        "//third_party/hwy:units_are_chosen": [],
+        "//conditions:default": ["HWY_DISABLED_TARGETS=(HWY_SVE|HWY_SVE2|HWY_SVE_256|HWY_SVE2_128|HWY_RVV)"],
+    }),
     deps = [":number", "//core:buffer", "//third_party/hwy"],
 )
 

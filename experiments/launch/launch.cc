@@ -108,6 +108,8 @@ bool IsFlag(const std::string& arg, const std::string& name, bool* value_follows
 }  // namespace
 
 std::string MpirunProgram() {
+  // Set by whoever has chosen the MPI library: the installed command, or ./bazelw off Debian.
+  if (const char* chosen = getenv("STARLING_MPIRUN")) return chosen;
   const bool is_bundle = getenv("STARLING_BUNDLE") != nullptr;  // which brings its own
   const bool has_debians = access("/usr/bin/mpirun.openmpi", X_OK) == 0;
   return has_debians && !is_bundle ? "mpirun.openmpi" : "mpirun";
