@@ -9,6 +9,7 @@ in .tar is not compressed), holds
     lib/                 every shared library that they need, libc and the dynamic loader included
     etc/, share/         Open MPI's settings and messages
     licences/            of every Debian package that a file comes from; PACKAGES has the versions
+    licences/common/     the texts that these refer to, the GPL's among them; see licences/README
 
 Nothing of the machine's own libraries is used. The data sets are not in it. Nor is Python: a bundle
 refuses the plug-ins that need it (core/python/find_python.h), because the modules of a machine's
@@ -30,6 +31,7 @@ LOADER = "/lib64/ld-linux-x86-64.so.2"
 PLUGIN_FOLDERS = [LIBRARIES + "/openmpi/lib/openmpi3", LIBRARIES + "/pmix2/lib/pmix"]
 DATA_FOLDERS = {"/etc/openmpi": "etc/openmpi", "/usr/share/openmpi": "share/openmpi",
                 LIBRARIES + "/pmix2/share": "lib/x86_64-linux-gnu/pmix2/share"}
+COMMON_LICENCES = "/usr/share/common-licenses"
 MPI_PROGRAMS = ["mpirun", "orted"]
 
 _SCRIPT = """#!/bin/sh
@@ -53,6 +55,15 @@ export OPAL_PREFIX OPAL_SYSCONFDIR PMIX_MCA_mca_base_component_path PMIX_PKGDATA
 export HWLOC_PLUGINS_PATH STARLING_LAUNCHER STARLING_BUNDLE PATH
 exec "$root/lib/ld-linux-x86-64.so.2" --inhibit-cache --library-path "$root/lib" \\
   --argv0 "$root/{path}" "$root/libexec/{program}" "$@"
+"""
+
+
+_LICENCES_README = """This bundle holds unchanged files of the Debian 12 packages that PACKAGES lists. Each package's folder
+has its copyright file, and common/ has the texts that these refer to as /usr/share/common-licenses.
+`apt-get source PACKAGE=VERSION` gets a package's source.
+
+Some of the libraries are under the GPL, among them ns-3 (GPL-2) and GSL (GPL-3), which Debian's SimGrid
+is linked with. Whoever passes the bundle on must meet their terms. Starling's wheel has neither.
 """
 
 
@@ -154,6 +165,9 @@ def write(output, program, licence):
         path = "bin/" + name
         archive.add_text(path, _SCRIPT.format(program=name, path=path, up="/.."), 0o755)
     archive.add_file("licences/starling/LICENSE", licence)
+    archive.add_text("licences/README", _LICENCES_README)
+    for path in files_below(COMMON_LICENCES):
+        archive.add_file("licences/common/" + os.path.basename(path), path)
     archive.add_text("PACKAGES", "".join("%s %s\n" % owner for owner in sorted(owners.items())))
     for package in sorted(owners):
         copyright_file = "/usr/share/doc/%s/copyright" % package

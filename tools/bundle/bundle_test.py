@@ -126,6 +126,9 @@ class Bundle(unittest.TestCase):
         for package in packages + ["starling"]:
             folder = os.path.join(self.bundle, "licences", package)
             self.assertTrue(os.listdir(folder), package)
+        # Debian's copyright files only refer to these texts.
+        self.assertLess({"GPL-2", "GPL-3", "LGPL-2.1"},
+                        set(os.listdir(os.path.join(self.bundle, "licences", "common"))))
 
 
 if __name__ == "__main__":
