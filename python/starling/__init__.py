@@ -13,10 +13,17 @@ if _installation.is_installed():
 # Public names and their modules, which are imported on first use because torch and pandas take
 # seconds. Type checkers read __init__.pyi.
 _MODULES: dict[str, str] = {
+    "Algorithm": "_parts",
     "Arms": "results",
+    "Compressor": "_parts",
     "Figure": "results",
+    "Generators": "_worker",
+    "Mixer": "_worker",
     "Run": "results",
     "Sweep": "results",
+    "Topology": "_parts",
+    "Worker": "_worker",
+    "check": "_check",
     "load": "results",
     "sweep": "runs",
     "topology": "topologies",

@@ -1,6 +1,13 @@
+from starling._check import check as check
 from starling._errors import ConfigError as ConfigError
 from starling._errors import Error as Error
 from starling._errors import RunError as RunError
+from starling._parts import Algorithm as Algorithm
+from starling._parts import Compressor as Compressor
+from starling._parts import Topology as Topology
+from starling._worker import Generators as Generators
+from starling._worker import Mixer as Mixer
+from starling._worker import Worker as Worker
 from starling.results import Arms as Arms
 from starling.results import Figure as Figure
 from starling.results import Run as Run
