@@ -19,18 +19,21 @@ _MODULES: dict[str, str] = {
     "Figure": "results",
     "Generators": "_worker",
     "Mixer": "_worker",
+    "Optimizer": "_optimizer",
     "Run": "results",
     "Sweep": "results",
     "Topology": "_parts",
     "Worker": "_worker",
     "check": "_check",
+    "hf": "hf",
     "load": "results",
     "sweep": "runs",
     "topology": "topologies",
     "train": "runs",
 }
 
-__all__ = ["ConfigError", "Error", "RunError", *_MODULES]
+# Without hf, so that help() and `import *` work where transformers is not installed.
+__all__ = ["ConfigError", "Error", "RunError", *(name for name in _MODULES if name != "hf")]
 
 
 def __getattr__(name: str) -> Any:

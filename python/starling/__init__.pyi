@@ -1,7 +1,9 @@
+from starling import hf as hf
 from starling._check import check as check
 from starling._errors import ConfigError as ConfigError
 from starling._errors import Error as Error
 from starling._errors import RunError as RunError
+from starling._optimizer import Optimizer as Optimizer
 from starling._parts import Algorithm as Algorithm
 from starling._parts import Compressor as Compressor
 from starling._parts import Topology as Topology
