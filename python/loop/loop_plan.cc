@@ -122,7 +122,7 @@ std::vector<std::vector<int>> SubgroupsOf(const Topology* topology) {
 }
 
 absl::Status Fill(const LoopRequest& request, LoopPlan* plan) {
-  ASSIGN_OR_RETURN(const Method method, ReadMethod(request.method));
+  ASSIGN_OR_RETURN(const LoopMethod method, ReadMethod(request.method));
   const Experiment& config = method.config;
   plan->notes = method.notes;
   plan->has_inner = request.method.has_inner;

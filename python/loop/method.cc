@@ -68,7 +68,7 @@ Problem NoEffect(absl::string_view path, absl::string_view substitute) {
 
 // Parses the fields that apply. Those of other plug-ins could not be parsed without LibTorch.
 absl::Status Parse(absl::string_view text, const std::string& origin, const MethodRequest& request,
-                   Method* method) {
+                   LoopMethod* method) {
   TextValue root, kept;
   TextProblem syntax;
   if (!ParseTextTree(text, &root, &syntax)) return ParseText(text, origin, &method->config);
@@ -107,7 +107,7 @@ std::vector<std::string> FieldsOfTheRun(const Train& train) {
   return paths;
 }
 
-absl::Status Load(const MethodRequest& request, Method* method) {
+absl::Status Load(const MethodRequest& request, LoopMethod* method) {
   if (request.text) return Parse(*request.text, "method", request, method);
   const std::string& name = request.file_or_recipe;
   if (IsRecipe(name)) {
@@ -131,7 +131,7 @@ absl::Status Load(const MethodRequest& request, Method* method) {
   return absl::OkStatus();
 }
 
-absl::Status ApplySets(const MethodRequest& request, Method* method) {
+absl::Status ApplySets(const MethodRequest& request, LoopMethod* method) {
   for (const std::string& assignment : request.set) {
     const std::string path = assignment.substr(0, assignment.find('='));
     const absl::string_view substitute =
@@ -179,7 +179,7 @@ std::vector<Problem> Unsupported(const Experiment& config, const MethodRequest& 
 }
 
 // An algorithm that cannot be made is left to ResolveMethod, which says why.
-absl::Status CheckFitsALoop(const Method& method) {
+absl::Status CheckFitsALoop(const LoopMethod& method) {
   const PluginRef& algorithm = method.config.algorithm();
   const absl::StatusOr<AlgorithmFacts> facts = FactsOf(algorithm);
   if (!facts.ok()) return absl::OkStatus();
@@ -211,8 +211,8 @@ Experiment WhatStateDependsOn(const Experiment& config) {
 
 }  // namespace
 
-absl::StatusOr<Method> ReadMethod(const MethodRequest& request) {
-  Method method;
+absl::StatusOr<LoopMethod> ReadMethod(const MethodRequest& request) {
+  LoopMethod method;
   RETURN_IF_ERROR(Load(request, &method));
   RETURN_IF_ERROR(ApplySets(request, &method));
   RETURN_IF_ERROR(CheckFitsALoop(method));

@@ -28,7 +28,7 @@ struct MethodRequest {
   bool has_inner = false;  // a torch optimizer takes the place of the config's
 };
 
-struct Method {
+struct LoopMethod {
   Experiment config;  // resolved
   TextLocations locations;
   std::vector<std::string> notes;
@@ -37,7 +37,7 @@ struct Method {
 // A file or recipe describes a whole run, and what it says about model, data, schedule, processes
 // and records is left out. In a dict or in `set` these fields are errors. So is, anywhere, a field
 // that changes the method and that a loop cannot honour.
-absl::StatusOr<Method> ReadMethod(const MethodRequest& request);
+absl::StatusOr<LoopMethod> ReadMethod(const MethodRequest& request);
 
 // Returns the fields of a resolved config on which the meaning of saved state depends.
 std::string MethodText(const Experiment& config);
