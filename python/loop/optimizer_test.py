@@ -289,10 +289,12 @@ class MethodsTest(unittest.TestCase):
     @on(4)
     def test_torchs_device_gives_the_bits_of_the_cpu(self):
         clip = {"train.grad_clip_norm": 0.5, "train.grad_clip_per": "MEAN"}
-        names = "gossip d_adam sgp mc_dsgt streaming_diloco eager_diloco noloco gossip_pga".split()
+        two_buckets = {"train.bucket_mb": 5e-4}
+        names = "gossip d_adam sgp streaming_diloco eager_diloco noloco gossip_pga".split()
         cases = [(name, {}, 0) for name in names] + [
             ("gossip", {"mixing.precision": "BF16"}, 0),
             ("gossip", {"mixing.staleness": 1, "mixing.gamma": 0.5}, 0),
+            ("mc_dsgt", {"mixing.rounds": 2}, 0),
             ("edit", {}, 1e-6),  # Norms are added in another order.
             ("consensus_control", {}, 1e-6),
             ("allreduce", clip, 1e-6),
@@ -304,7 +306,7 @@ class MethodsTest(unittest.TestCase):
                 inner = torch.optim.SGD(model.parameters(), 0.02, 0.5)
                 with mock.patch.object(_device, "is_gpu", return_value=on_gpu):
                     optimizer = starling.Optimizer(
-                        model, "methods/" + name, inner, set={**BUCKETS, **overrides}
+                        model, "methods/" + name, inner, set={**two_buckets, **overrides}
                     )
                 train(model, optimizer, range(9))
                 optimizer.load_state_dict(saved(optimizer))

@@ -22,8 +22,6 @@ _SECONDS = 240
 def _work(rank: int, count: int, folder: str, function: Callable[[], None]) -> None:
     os.environ.update(GLOO_SOCKET_IFNAME="lo", LOCAL_WORLD_SIZE=str(count))
     os.chdir(folder)
-    # A thread of gloo spins while one that a wake-up has preempted holds its lock.
-    os.sched_setscheduler(0, os.SCHED_BATCH, os.sched_param(0))
     torch.set_num_threads(1)
     try:
         limit = datetime.timedelta(seconds=_SECONDS)

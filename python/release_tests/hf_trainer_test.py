@@ -71,10 +71,12 @@ class TrainerTest(unittest.TestCase):
 
     @on(2)
     def test_gossip_saves_and_evaluates_the_average_and_resumes(self):
-        method = {"method": "methods/gossip"}
-        first = trained(
-            starling.hf.Trainer, "a", {"eval_strategy": "steps", "eval_steps": 3}, **method
-        )
+        # Evaluating draws from the generator of dropout, so both runs do.
+        method = {
+            "method": "methods/gossip",
+            "settings": {"eval_strategy": "steps", "eval_steps": 3},
+        }
+        first = trained(starling.hf.Trainer, "a", **method)
         own, average = flat(first.model), mean(flat(first.model))
         self.assertGreater((own - average).abs().max(), 1e-4)
         saved = GPT2LMHeadModel.from_pretrained("a/checkpoint-8")
