@@ -149,7 +149,7 @@ starling_library(
 starling_library(
     name = "starting_values",
     visibility = ["//models:__subpackages__"],
-    deps = ["//core:buffer", "//core:layout", "//core/random", "//third_party/glog"],
+    deps = ["//core:buffer", "//core:layout", "//core/random", "//core/random:normal_values", "//third_party/glog"],
 )
 
 starling_test(name = "starting_values_test", deps = [":starting_values"])

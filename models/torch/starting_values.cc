@@ -5,10 +5,12 @@
 #include <cstring>
 #include <map>
 #include <string>
+#include <type_traits>
 
 #include "absl/status/status.h"
 #include "absl/strings/str_cat.h"
 #include "absl/types/span.h"
+#include "core/random/normal_values.h"
 #include "core/random/random.h"
 #include "glog/logging.h"
 
@@ -27,6 +29,12 @@ void Draw(const StartingDistribution& distribution, int64_t rows, uint64_t strea
       out[row * columns + rows + row] = -1;
     }
     return;
+  }
+  if constexpr (std::is_same_v<T, float>) {
+    if (distribution.deviation != 0) {
+      FillNormalValues(stream, distribution.constant, distribution.deviation, out);
+      return;
+    }
   }
   Random random(stream);
   const auto draw = [&] {
