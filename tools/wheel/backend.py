@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import fcntl
 import os
 import shlex
 import subprocess
@@ -16,7 +15,7 @@ import contents
 import licences
 import pytorch
 import simgrid
-from environment import BuildError, locked_prefix, say
+from environment import BuildError, exclusively, locked_prefix, say
 
 ROOT = Path(__file__).resolve().parents[2]
 
@@ -73,8 +72,7 @@ def _build(wheel_directory: Path) -> str:
     ]
     command += ["--config=cuda"] if bazel.wants_cuda(torch) else []
     command += shlex.split(os.environ.get("STARLING_BAZEL_FLAGS", ""))
-    with open(prefix / "share/wheel.lock", "w") as lock, tempfile.TemporaryDirectory() as scratch:
-        fcntl.lockf(lock, fcntl.LOCK_EX)
+    with exclusively(prefix / "share/wheel"), tempfile.TemporaryDirectory() as scratch:
         say(f"compiling for torch {torch.version} and Python {python.version}")
         targets = ["//python:libstarling_core.so", "//python:libstarling_program.so"]
         if subprocess.run(command + targets, cwd=ROOT, env=variables, check=False).returncode != 0:
