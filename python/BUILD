@@ -65,7 +65,7 @@ alias(
 
 package_files(
     name = "files",
-    srcs = glob(["starling/**"], exclude = ["**/__pycache__/**"]),
+    srcs = glob(["starling/**/*.py", "starling/**/*.pyi"]) + ["starling/py.typed"],
     engine = ":libstarling_core.so",
     tags = ["torch"],
 )

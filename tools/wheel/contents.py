@@ -96,7 +96,12 @@ def lay_out(
     torch_version: str,
 ) -> set[Path]:
     """Fills the folder `package`, and returns the files of `prefix` that went into it."""
-    shutil.copytree(sources, package, ignore=shutil.ignore_patterns("__pycache__", "_engine.so"))
+    # Only sources: whatever else lies in the checkout may be private.
+    for pattern in ("[!.]*.py", "[!.]*.pyi", "py.typed"):
+        for file in sources.rglob(pattern):
+            copy = package / file.relative_to(sources)
+            copy.parent.mkdir(parents=True, exist_ok=True)
+            shutil.copy2(file, copy)
     native = package / "_native"
     (native / "bin").mkdir(parents=True)
     vendor = _Vendor(prefix, tools, native)
