@@ -14,6 +14,14 @@ _ROOT = Path(__file__).resolve().parents[2]
 _HEADERS_ONLY = ["cppzmq", "libboost-headers", "nlohmann_json", "python"]
 
 
+def _collect_gccs(folder: Path, prefix: Path) -> None:
+    """GCC's packages hold only the exception to the GPL. The GPL's text comes with the linker."""
+    shutil.copytree(prefix / "share/licenses/libstdc++", folder)
+    (record,) = prefix.glob("conda-meta/ld_impl_linux-64-*.json")
+    linker = Path(json.loads(record.read_text())["extracted_package_dir"])
+    shutil.copy(linker / "info/licenses/COPYING3", folder)
+
+
 def collect(folder: Path, vendored: set[Path], prefix: Path, of_simgrid: Path, torch: Path) -> None:
     """Fills `folder` with PACKAGES and a folder for each. A file without a licence is an error."""
     (folder / "starling").mkdir(parents=True)
@@ -34,13 +42,15 @@ def collect(folder: Path, vendored: set[Path], prefix: Path, of_simgrid: Path, t
             continue
         unknown -= set(package["files"])
         info = Path(package["extracted_package_dir"], "info")
-        texts = [info / "licenses", prefix / "share/licenses" / package["name"]]
-        text = next((path for path in texts if path.is_dir()), None)
-        if text is None:
+        if package["name"] == "libstdcxx":
+            _collect_gccs(folder / "libstdcxx", prefix)
+        elif (info / "licenses").is_dir():
+            shutil.copytree(info / "licenses", folder / package["name"])
+        else:
             raise BuildError(
-                f"{texts[0]} is missing, and a wheel must carry it; delete {prefix} and build again"
+                f"{info}/licenses is missing, and a wheel must carry it; "
+                f"delete {prefix} and build again"
             )
-        shutil.copytree(text, folder / package["name"])
         about = json.loads((info / "about.json").read_text())
         source = about.get("dev_url") or about.get("home")
         lines.append(
