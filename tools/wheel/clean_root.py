@@ -33,6 +33,7 @@ def _make_root(root: Path, base: Path) -> None:
     for pattern in ["libstdc++.so.6*", "libgcc_s.so.1"]:
         for library in (root / "old/lib").glob(pattern):
             shutil.copy(library, root / "lib64")
+    shutil.copy(base / "lib/libz.so.1", root / "lib64")  # Wheels on PyPI may count on it.
     for library in (base / "lib").glob("libstdc++.*"):  # Python would find this newer one first.
         library.unlink()
     (base / "bin/sh").unlink(missing_ok=True)

@@ -94,6 +94,9 @@ class InstalledCases(unittest.TestCase):
         )
         self.assertEqual((self.folder / "own/prefix").read_text(), str(self.venv))
 
+    def test_doctor_names_this_python(self) -> None:
+        self.assertRegex(self.call("starling", "doctor"), rf"python3\s+{self.venv}/bin/python")
+
     def test_a_sweep_ends_in_a_report(self) -> None:
         (self.folder / "two.sweep.textproto").write_text(
             'name: "two" base_file: "small.textproto" seeds: 2'

@@ -5,7 +5,7 @@
     release_test.py REPOSITORY WORK [PACKAGES]
 
 It leaves WORK/pip, a virtual environment with the wheel. PACKAGES is a site-packages folder with
-torch and pandas, which saves their download.
+torch and pandas, which saves their download. A wheel in WORK/dist saves the build.
 """
 
 import os
@@ -51,7 +51,8 @@ def setUpModule():
             "torch",
             "pandas",
         )
-    run(new_venv("build") / "bin/pip", "wheel", "-v", "--no-deps", "--wheel-dir=dist", URL)
+    if not (WORK / "dist").exists():
+        run(new_venv("build") / "bin/pip", "wheel", "-v", "--no-deps", "--wheel-dir=dist", URL)
 
 
 class WheelTest(installed_cases.InstalledCases):

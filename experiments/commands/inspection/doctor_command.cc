@@ -51,6 +51,9 @@ std::string LoadedLibrary(const char* symbol) {
 
 // Returns the path at which a shell would find `program`. It is empty if there is none.
 std::string InPath(absl::string_view program) {
+  if (const std::string file(program); file.find('/') != std::string::npos) {
+    return access(file.c_str(), X_OK) == 0 ? file : "";
+  }
   const char* path = std::getenv("PATH");
   for (const absl::string_view folder : absl::StrSplit(path == nullptr ? "" : path, ':')) {
     const std::string candidate = absl::StrCat(folder, "/", program);
@@ -82,7 +85,10 @@ absl::StatusOr<int> Doctor(const CpuOption& cpu, const Call& call) {
               : blas.find("openblas") != std::string::npos
                   ? blas + " (the openmp variant of OpenBLAS is better: libopenblas0-openmp)"
                   : blas + " (slow; install libopenblas0-openmp)");
-  const auto python = FindPython();
+  // The installed command runs in a Python already, and says in which.
+  const char* const own = IsInstalled() ? std::getenv("STARLING_PYTHON") : nullptr;
+  const auto python =
+      own != nullptr ? absl::StatusOr<FoundPython>(FoundPython{own, ""}) : FindPython();
   if (python.ok()) {
     Row("python3", absl::StrCat(python->path, " (for your own modules and data",
                                 python->passed_over.empty() ? "" : "; ", python->passed_over, ")"));
