@@ -186,7 +186,8 @@ TEST(Cifar10Test, NamesWhatIsMissingOrBroken) {
   std::filesystem::rename(config.dir() + "/data_batch_1.bin", config.dir() + "/data_batch_1");
   EXPECT_EQ(MakeDataset("cifar10", config).status(),
             absl::NotFoundError("dataset \"cifar10\": " + config.dir() +
-                                " holds the version for Python, which is not read; download and "
+                                " holds the version for Python, which is not read; run "
+                                "`starling fetch cifar10`, or download and "
                                 "unpack https://www.cs.toronto.edu/~kriz/cifar-10-binary.tar.gz "
                                 "(170 MB)"));
 }
