@@ -95,7 +95,7 @@ class GitUrlTest(unittest.TestCase):
         run(
             venv / "bin/starling", "train", "--config=quickstart_synthetic", f"--run_dir={venv}/run"
         )
-        self.assertTrue((venv / "run/report.html").exists())
+        self.assertIn('"status": "done"', (venv / "run/gossip/summary.json").read_text())
 
     def test_pip(self):
         venv = new_venv("pip-git")
