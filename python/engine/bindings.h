@@ -31,7 +31,7 @@ bool AddBindings(void (*define)(pybind11::module_& module));
 #define STARLING_BINDINGS(module)                                     \
   static void DefineBindings(pybind11::module_&);                     \
   static const bool kBound = ::starling::AddBindings(DefineBindings); \
-  static void DefineBindings(pybind11::module_& module)
+  static void DefineBindings(pybind11::module_& module) /* NOLINT(bugprone-macro-parentheses) */
 
 }  // namespace starling
 

@@ -31,10 +31,9 @@ absl::Status CheckRatios(const LoopPlan& plan, const std::vector<double>& lrs) {
 LoopWorker::LoopWorker(std::shared_ptr<const LoopPlan> plan, int rank, std::unique_ptr<Wire> wire)
     : plan_(std::move(plan)), wire_(std::move(wire)), comm_(rank, *plan_, wire_.get()) {}
 
-absl::StatusOr<std::unique_ptr<LoopWorker>> LoopWorker::Start(std::shared_ptr<const LoopPlan> plan,
-                                                              int rank, void* x, void* g,
-                                                              std::unique_ptr<Wire> wire,
-                                                              InnerStep inner) {
+absl::StatusOr<std::unique_ptr<LoopWorker>> LoopWorker::Start(
+    const std::shared_ptr<const LoopPlan>& plan, int rank, void* x, void* g,
+    std::unique_ptr<Wire> wire, InnerStep inner) {
   auto worker = absl::WrapUnique(new LoopWorker(plan, rank, std::move(wire)));
   ASSIGN_OR_RETURN(Engine::Parts parts, EnginePartsOf(*plan, &worker->comm_, &plan->layout));
   parts.x = {x, plan->layout.size, plan->dtype, worker->comm_.place()};

@@ -23,10 +23,9 @@ namespace starling {
 class LoopWorker {
  public:
   // `x` and `g` are the caller's, and have the plan's layout, type and place.
-  static absl::StatusOr<std::unique_ptr<LoopWorker>> Start(std::shared_ptr<const LoopPlan> plan,
-                                                           int rank, void* x, void* g,
-                                                           std::unique_ptr<Wire> wire,
-                                                           InnerStep inner);
+  static absl::StatusOr<std::unique_ptr<LoopWorker>> Start(
+      const std::shared_ptr<const LoopPlan>& plan, int rank, void* x, void* g,
+      std::unique_ptr<Wire> wire, InnerStep inner);
 
   // Takes the learning rates by group, for the step that has begun or else the next one.
   // INVALID_ARGUMENT changes nothing.

@@ -53,7 +53,9 @@ class Ddp:
 
     def state(self) -> Any:
         """The workers are equal, so rank 0 alone saves."""
-        return [self.net.state_dict(), self.optimizer.state_dict()] if dist.get_rank() == 0 else None
+        if dist.get_rank() != 0:
+            return None
+        return [self.net.state_dict(), self.optimizer.state_dict()]
 
 
 class DecentDp:
