@@ -207,6 +207,14 @@ class PieceTest(Case):
                    for path in ours.runs.glob(f"*/ad_psgd-*/{part}/configs/*")]
         self.assertEqual(len({re.search(r"eval_every_steps: \d+", text)[0] for text in configs}), 1)
 
+    def test_waiting_at_evaluations_counts_towards_the_rivals_seconds(self):
+        rival = Row("local_sgd", set=("mixing.every_steps=32",))
+        row = Row("swarm_sgd", network="slow", rival="local_sgd")
+        ours = self.league(rival, row, steps=256, trials=1, seeds=1)
+        result = piece.Piece(STARLING, self.division, row, ours.runs).train()
+        self.assertAlmostEqual(result["seeds"][0]["seconds"] / result["terms"]["seconds"], 1,
+                               delta=gates.TIME_TOLERANCE)
+
     def test_a_method_in_python_enters(self):
         (self.folder / "mine.py").write_text(METHOD)
         (self.folder / "mine.textproto").write_text(RECIPE % (self.folder / "mine.py"))

@@ -88,6 +88,19 @@ class Piece:
             return []
         return [f"train.sync_seconds={seconds / self.task.validations:.4g}"]
 
+    def _pace(self, seconds: float) -> float:
+        """Returns how long the division's steps take a row that is to train for `seconds`."""
+        mode, more = "TIME_ONLY", ["train.eval_every_steps=0"]
+        if self._asynchronous:
+            # Each evaluation waits for the exchanges in flight, and TIME_ONLY does not evaluate.
+            # The rate has no effect on times, and this one cannot diverge.
+            mode = "NUMERIC"
+            more = [*self._lap(seconds), *measuring(1, False), f"{self.row.rate}=1e-9"]
+        arm = definition.arm(self.row.name, [
+            *self.settings(), *more, self._backend(self.row.network, mode, self.row.accumulate)])
+        run, = collect.runs(self._sweep("pace", f'metric: "sim_seconds"\n{arm}'))
+        return float(collect.load(run)["sim_seconds"])
+
     def _fit(self) -> dict[str, Any]:
         """Finds how many steps the row makes in its rival's seconds."""
         rival = self.division.row(self.row.rival)
@@ -95,10 +108,7 @@ class Piece:
             *self.settings(rival), *self.task.shapes,
             self._backend(self.row.network, "TIME_ONLY", rival.accumulate)]})
         seconds = collect.load(run)["sim_seconds"]
-        run, = self._time("pace", {self.row.name: [
-            *self.settings(), *self._lap(seconds),
-            self._backend(self.row.network, "TIME_ONLY", self.row.accumulate)]})
-        steps = self.steps * seconds / collect.load(run)["sim_seconds"]
+        steps = self.steps * seconds / self._pace(seconds)
         unit = self.task.validations
         return {"seconds": collect.rounded(seconds), "steps": unit * max(1, round(steps / unit))}
 
