@@ -131,8 +131,10 @@ def real_size(divisions: Sequence[Division], results: store.Store) -> str:
     if missing:
         return f"**Not run yet:** {names(missing)}."
     order = scores.ranking(tuned.task, large)
+    versions = sorted({result["software"]["libtorch"] for result in large.values()})
     return "\n\n".join((finetune.verdict(source, small, tuned, large),
-                        quality(tuned, large, order), tuning(tuned, large, order)))
+                        quality(tuned, large, order), tuning(tuned, large, order),
+                        f"These digests are those of torch {', '.join(versions)}."))
 
 
 def methods(divisions: Sequence[Division]) -> str:

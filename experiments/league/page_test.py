@@ -165,6 +165,7 @@ class FinetuneTest(Case):
             self.keep({row.name: result(row.name, loss, division=tuned)
                        for row, loss in zip(tuned.rows, losses, strict=True)}, tuned)
             self.assertIn(said, page.markdown([TEXT], self.store))
+        self.assertIn("digests are those of torch 1.13.", page.markdown([TEXT], self.store))
 
 
 if __name__ == "__main__":
