@@ -60,8 +60,10 @@ int Complain(const std::string& what, int worker, const std::string& output) {
   return 1;
 }
 
+// In GoogleTest's format, from which CI reads the reason.
 int Skip() {
-  std::printf("[  SKIPPED ] this machine has no GPU that CUDA can use\n");
+  std::printf("%s:%d: Skipped\nthis machine has no GPU that CUDA can use\n", __FILE__, __LINE__);
+  std::printf("[  SKIPPED ] every world\n");
   return 0;
 }
 

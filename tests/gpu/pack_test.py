@@ -34,6 +34,8 @@ class PackTest(unittest.TestCase):
             pack.Step("good", 20, "tests/true"),
             pack.Step("figures_benchmark", 20, "tests/echo", "launch/echo 42 GB/s"),
             pack.Step("no_card", 20, "tests/echo", "launch/echo 'not run: there is no GPU'"),
+            pack.Step("gtest", 20, "tests/echo", r"launch/echo -e 'a.cc:7: Skipped\nno card here\n"
+                      r"[  SKIPPED ] A.First\n[ RUN      ] A.Second'"),
             pack.Step("unlinked", 20, "tests/lost"),
             pack.Step("bad", 20, "tests/false", "launch/echo reason; launch/false", asked=False),
             pack.Step("hangs", 1, "tests/sleep", "launch/sleep 600 & launch/sleep 600", asked=False),
@@ -49,10 +51,12 @@ class PackTest(unittest.TestCase):
     def test_answers_the_question(self):
         code, said, table = self.run_there()
         self.assertEqual(table, {"good": "passed", "figures_benchmark": "passed",
-                                 "no_card": "skipped", "unlinked": "skipped"}, said)
+                                 "no_card": "skipped", "gtest": "skipped",
+                                 "unlinked": "skipped"}, said)
         self.assertEqual(code, 0)
         self.assertIn("    42 GB/s\n", said)
         self.assertIn("not run: there is no GPU", said)
+        self.assertIn("    no card here\n", said)
         self.assertIn("built with LibTorch 2.11, and here the program lacks:", said)
         self.assertIn("libnowhere.so", said)
         with open(os.path.join(self.folder, "results", "table.txt"), encoding="utf-8") as file:

@@ -99,7 +99,8 @@ while IFS='|' read -r name limit asked program command; do
   # Figures, or what went wrong.
   case $result/$name in
     passed/*benchmark | passed/doctor) say '%s\n' "$(sed 's/^/    /' "$output")" ;;
-    skipped/*) say '    %s\n' "$(grep -m 1 -E -A 1 'SKIPPED|^not run: ' "$output" | tail -n 1)" ;;
+    # GoogleTest prints the reason in the line after "Skipped".
+    skipped/*) say '    %s\n' "$(sed -nE '/: Skipped$/{n;p;q}; /SKIPPED|^not run: /{p;q}' "$output")" ;;
     FAILED/* | TOO*) say '%s\n' "$(tail -n 15 "$output" | sed 's/^/    /')"
                      failed=1 ;;
   esac
