@@ -79,7 +79,7 @@ def rare_exchanges(task: Task) -> tuple[Row, ...]:
         *controls(task),
         Row("local_sgd", "", h, (BETA1,), every),
         Row("diloco", "", h, OUTER, every),
-        Row("sparseloco", "", h + ", 1/64 in 2 bits",
+        Row("sparseloco", "", h + ", top 64 per tile in 2 bits",
             (OUTER_LR, Knob("mixing.memory", 0.85, 0.99)), every),
         Row("allreduce.muon", optimizer=muon, lr=7 * task.lr,
             knobs=(Knob("optimizer.config.momentum", 0.5, 0.95),)),
