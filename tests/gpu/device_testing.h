@@ -72,6 +72,7 @@ inline Twins RandomTwins(int64_t count, DType type, int which, bool positive = f
 // Expects that the host and the device hold the same bits. `what` is the message if they do not.
 inline void ExpectSameBits(const Twins& twins, const std::string& what) {
   const Arena device = twins.Downloaded();
+  if (device.buffer().bytes() == 0) return;  // memcmp takes no null pointer.
   EXPECT_EQ(std::memcmp(device.buffer().data, twins.host.buffer().data, device.buffer().bytes()), 0)
       << what;
 }
