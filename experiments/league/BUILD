@@ -42,6 +42,6 @@ py_test(
     srcs = ["league_test.py", "league.py"],
     args = ["$(location //experiments:starling)"],
     data = ["//experiments:starling"],
-    tags = ["external", "local", "no-sandbox"],
+    tags = ["external", "local", "no-sandbox", "torch"],
     deps = [":pages", "//tools:debian_python"],
 )

@@ -52,6 +52,8 @@ none 'in comm/ only comm/backends/sim may depend on cluster' \
   "somepath($(targets comm) - $(targets comm/backends/sim), $(targets cluster))"
 none 'no plug-in depends on another' \
   'attr(tags, starling_plugin, deps(labels(deps, attr(tags, starling_plugin, //...))))'
+none 'a test that uses LibTorch needs the tag torch, by which sanitizers leave it out' \
+  'somepath(tests(//...) - attr(tags, "\b(torch|mpi|manual)\b", //...), //third_party/torch)'
 
 [ "$failures" -eq 0 ] && echo 'layering: every dependency points downwards'
 exit $((failures > 0))
