@@ -9,8 +9,8 @@ from experiments.league.definition import Division, Task
 
 NAME, SOURCE = "finetune", "rare_exchanges"
 METHODS = 3
-# A worker's step takes 0.2 s on an AMD EPYC, so five rows of eight to twelve runs fit into two hours
-# on two cores. That leaves fewer outer steps than the divisions have.
+# A worker's step takes 0.2 s on an AMD EPYC, so five rows of eight to twelve runs fit into two
+# hours on two cores. That leaves fewer outer steps than the divisions have.
 TASK = Task(NAME, "tasks/finetune.textproto", steps=320, batch=1, metric="loss",
             optimizer=divisions.ADAM, lr=0.002, spread=4, interval=4, trials=4, seeds=4,
             validations=8)
