@@ -6,6 +6,22 @@ filegroup(name = "archives", srcs = glob(["*.tar.xz"]), visibility = ["//python:
 
 driver_test(name = "stored_test", data = [":archives"])
 
+# Makes namespaces, so no sandbox.
+driver_test(
+    name = "sites_test",
+    size = "large",
+    data = [":archives"],
+    tags = ["local", "no-sandbox"],
+    deps = [":site_disks", "//tests/netcluster:sites"],
+)
+
+py_library(
+    name = "site_disks",
+    testonly = True,
+    srcs = ["site_disks.py"],
+    deps = ["//tests/netcluster:sites", "//tests/sites:site_run"],
+)
+
 starling_test(
     name = "fields_test",
     data = glob(["*.fields.txt"]),
