@@ -1,5 +1,6 @@
 load("//core:library.bzl", "starling_library")
 load("//experiments:experiment.bzl", "DEFAULT_PLUGINS")
+load("//python:testing.bzl", "package_test")
 load("//tests:driver.bzl", "driver_test")
 
 starling_library(
@@ -30,3 +31,5 @@ driver_test(
     binary = ":print_config_names",
     data = ["interface.txt"],
 )
+
+package_test(name = "python_interface_test", data = ["interface.txt"], program = False)
