@@ -94,7 +94,13 @@ starling_library(
     alwayslink = True,
 )
 
-py_library(name = "workers", testonly = True, srcs = ["workers.py"], imports = ["."])
+py_library(
+    name = "workers",
+    testonly = True,
+    srcs = ["workers.py"],
+    imports = ["."],
+    visibility = ["//python:__subpackages__", "//tests/releases/stored:__pkg__"],
+)
 
 package_test(name = "optimizer_test", size = "medium", program = False, deps = [":workers"])
 

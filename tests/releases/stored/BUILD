@@ -1,10 +1,11 @@
 load("//core:library.bzl", "starling_test")
 load("//experiments:experiment.bzl", "DEFAULT_PLUGINS")
+load("//python:testing.bzl", "package_test")
 load("//tests:driver.bzl", "driver_test")
 
 filegroup(name = "archives", srcs = glob(["*.tar.xz"]), visibility = ["//python:__pkg__"])
 
-driver_test(name = "stored_test", data = [":archives"])
+driver_test(name = "stored_test", size = "large", data = [":archives"])
 
 # Makes namespaces, so no sandbox.
 driver_test(
@@ -21,6 +22,16 @@ py_library(
     srcs = ["site_disks.py"],
     deps = ["//tests/netcluster:sites", "//tests/sites:site_run"],
 )
+
+package_test(
+    name = "loops_test",
+    size = "medium",
+    data = [":archives"],
+    program = False,
+    deps = [":without_fsdp2", "//python/loop:workers"],
+)
+
+py_library(name = "without_fsdp2", testonly = True, srcs = ["without_fsdp2.py"], imports = ["."])
 
 starling_test(
     name = "fields_test",
