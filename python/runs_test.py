@@ -216,6 +216,9 @@ class StoredTest(unittest.TestCase):
         folders = list(pathlib.Path("stored").glob("*/sweeps/*"))
         self.assertGreater(len(folders), 5)
         for sweep in map(starling.load, folders):
+            if sweep.path.name.startswith("half_tuned"):  # It has only trials so far.
+                self.assertEqual(sweep[sweep.trials.run_id[0]].status, "done")
+                continue
             first = sweep.runs.iloc[0]
             self.assertEqual(sweep[first.run_id].summary["eval_loss"], first.eval_loss)
             self.assertIn("eval_loss_mean", sweep._repr_html_())

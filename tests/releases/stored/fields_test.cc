@@ -34,7 +34,8 @@ using ::testing::IsEmpty;
 // The default of each field by its name. Messages are in it too, with no value.
 using Fields = std::map<std::string, std::string>;
 
-constexpr std::pair<int, const char*> kReleases[] = {{1, "4f9cbba"}, {2, "09275f9"}};
+constexpr std::pair<int, const char*> kReleases[] = {
+    {1, "4f9cbba"}, {2, "09275f9"}, {3, "0f58983e"}};
 
 Fields FieldsOf(const std::string& release) {
   const std::string text = ReadFile("tests/releases/stored/" + release + ".fields.txt").value();
@@ -117,8 +118,8 @@ TEST(FieldsTest, EveryChangeSinceAReleaseIsInTheTable) {
 }
 
 // Users of a release may have given their own plug-ins any name that it did not have.
-TEST(FieldsTest, PluginsAddedSinceTheLastReleaseYield) {
-  const Fields release = FieldsOf(std::rbegin(kReleases)->second);
+TEST(FieldsTest, PluginsAddedSince09275f9Yield) {
+  const Fields release = FieldsOf("09275f9");
   for (const std::string& kind : PluginTable::Global().Kinds()) {
     for (const PluginInfo* info : PluginTable::Global().List(kind)) {
       const Descriptor& type = *info->default_config->GetDescriptor();

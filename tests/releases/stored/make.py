@@ -1,13 +1,15 @@
-"""Makes <release>.tar.xz: runs and sweeps as a released binary stores them.
+"""Makes the archives of a release: what its own program and Python package store.
 
-    git worktree add ../release 09275f9
-    (cd ../release && ./bazelw build //experiments:starling)
-    unshare --map-root-user --uts python3 tests/releases/stored/make.py \\
-        09275f9 ../release/bazel-bin/experiments/starling
+    git worktree add ../release 0f58983e
+    (cd ../release && ./bazelw build //python:package //tests:starling)
+    for part in runs sites loops; do
+      unshare --uts python3 tests/releases/stored/make.py 0f58983e ../release $part
+    done
 
-The UTS namespace lets the script hide the host name, which is in sealed checkpoint manifests.
-cases.json in the archive has the flags of each case, and the results that the release itself
-reached when it resumed a copy. Archives of past releases are never made again.
+`sites` needs root and etcd, and `loops` a Python 3.11 whose torch has FSDP2. The UTS namespace lets
+the script hide the host name, which is in sealed checkpoint manifests. Each archive also has the
+results that the release itself reached when it went on. Archives of past releases are never made
+again.
 """
 
 import json
@@ -19,7 +21,6 @@ import socket
 import struct
 import subprocess
 import sys
-import tarfile
 import tempfile
 import time
 import zlib
@@ -51,6 +52,15 @@ PYTHON = """model { name: "python" config { file: "net.py" net: "Net()" } }
 dataset { name: "python" config {
   file: "net.py" train: "points(80, 0)" test: "points(16, 80)" validation_share: 0.2 } }
 """
+GROUPS = """dataset { name: "tensor_file" config { group_by: "clinics.csv:clinic"
+  field { name: "x" train: "clinics.csv:a,b,c" } field { name: "y" train: "clinics.csv:ill" } } }
+partition { name: "natural" }
+"""
+METHOD = """algorithm { name: "python" config { file: "method.py" make: "Smoothed(beta=0.5)" } }
+topology { name: "python" config { file: "method.py" make: "Pairs()" } }
+mixing { compressor { name: "python" config { file: "method.py" make: "Halves()" } } gamma: 0.5 }
+"""
+SIM = 'backend { name: "sim" config { cluster: "laptop" compute_ms: 10 } }\n'
 
 
 def train(more: str = "", steps: int = 10) -> str:
@@ -95,6 +105,14 @@ RUNS_OF = {
         + train("micro_batches: 2")
         + "pipeline { stages: 2 }",
     },
+    "0f58983e": {
+        "local_sgd": BOWL + TRAIL + algorithm("local_sgd") + "mixing { every_steps: 3 }",
+        "diloco": BOWL + TRAIL + algorithm("diloco", "delay: 2") + "mixing { every_steps: 3 }",
+        "choco": BOWL + RING + TRAIL + 'mixing { compressor { name: "sign" } gamma: 0.2 }',
+        "ad_psgd": BOWL + RING + SIM + train() + algorithm("ad_psgd"),
+        "python": PYTHON + METHOD + train("eval_every_steps: 4"),
+        "groups": MLP + GROUPS + RING + train("eval_every_steps: 4"),
+    },
 }
 ARMS = (
     BOWL
@@ -115,6 +133,12 @@ SMALL = [
 ]
 RATES = 'axis { path: "optimizer.config.lr" values: ["0.01", "0.03"] }'
 SWEEPS = {"grid": f"base {{ {BOWL}{RING}{train()} }} {RATES} seeds: 2"}
+# The range ends below the best rate, so the search is extended.
+TUNED = f"""base {{ {BOWL}{RING}{train()} optimizer {{ name: "sgd" config {{ lr: 0.01 }} }} }}
+seeds: 1 tune_metric: "eval_loss" tune_trials: 3 tune_extensions: 1 tune_extension_trials: 1
+tune {{ path: "optimizer.config.lr" min: 0.005 max: 0.04 log: true }}
+arm {{ name: "gossip" tune {{ path: "algorithm.config.order" values: ["AWC", "ATC"] }} }}
+arm {{ name: "local" set: "algorithm.name=local_sgd" set: "mixing.every_steps=2" }}"""
 SWEEPS_OF = {
     "4f9cbba": {
         "intervals": f"base {{ {BOWL}{algorithm('local_sgd')}{train()} }}"
@@ -130,6 +154,7 @@ SWEEPS_OF = {
         arm { name: "sparta" base_file: "methods/sparta" }
         arm { name: "slowmo" base_file: "methods/slowmo" set: "mixing.every_steps=5" }""",
     },
+    "0f58983e": {"tuned": TUNED, "half_tuned": TUNED},
 }
 HALF = f"base {{ {PACED}{RING}{train(steps=40)} }} seeds: 3"
 LOST = (
@@ -165,10 +190,14 @@ def npy(code: str, shape: tuple[int, ...], values: Sequence[float]) -> bytes:
 
 
 def write_inputs() -> None:
-    shutil.copy(HERE / "inputs/net.py", ".")
+    for name in "net.py", "method.py":
+        shutil.copy(HERE / "inputs" / name, ".")
     rows = [(i % 7 - 3, i % 5 - 2, i % 3 - 1) for i in range(80)]
     lines = [f"{a / 4},{b / 4},{c / 4},{int(a + b + c > 0)}\n" for a, b, c in rows]
     Path("table.csv").write_text("a,b,c,label\n" + "".join(lines))
+    clinics = ["Oslo", "Lima", "Pune", "Oslo", "Kobe", "Graz", "Oslo", "Lima", "Cork"]
+    lines = [f"{clinics[i % 9]},{line}" for i, line in enumerate(lines)]
+    Path("clinics.csv").write_text("clinic,a,b,c,ill\n" + "".join(lines))
     Path("x.npy").write_bytes(npy("f", (80, 3), [value / 4 for row in rows for value in row]))
     Path("y.npy").write_bytes(npy("q", (80,), [1 + (sum(row) > 0) for row in rows]))
     for split, count in (("train", 8), ("val", 2), ("test", 3)):
@@ -260,6 +289,8 @@ class Maker:
         self.call(*words, "--sweep_dir=copy", "--resume")
         results = {run.name: result_of(run) for run in sorted(Path("copy/runs").iterdir())}
         self.cases["sweeps"][name] = {"directory": str(directory), "resumed": results}
+        if Path("copy/trials.csv").exists():
+            self.cases["sweeps"][name]["trials"] = Path("copy/trials.csv").read_text()
         shutil.rmtree("copy")
 
 
@@ -280,19 +311,14 @@ def anonymize(binary: str) -> None:
         before = path.read_bytes()
         after = before.replace(binary.encode(), b"starling").replace(os.getcwdb(), b".")
         after = re.sub(rb'"kernel": "[^"]*"', b'"kernel": "Linux"', after)
-        if after != before and "checkpoints" in path.parts:
+        if after == before:
+            continue
+        if {"checkpoints", "etcd-data"} & set(path.parts) or path.suffix == ".pt":
             raise RuntimeError(f"{path} names this machine")
         path.write_bytes(after)
 
 
-def without_owner(entry: tarfile.TarInfo) -> tarfile.TarInfo:
-    entry.uid = entry.gid = entry.mtime = 0
-    entry.uname = entry.gname = ""
-    return entry
-
-
-def main(release: str, binary: str) -> None:
-    socket.sethostname("localhost")
+def make_runs(release: str, binary: str) -> None:
     maker = Maker(binary)
     write_inputs()
     for name, text in {**RUNS, **RUNS_OF[release], "arms": ARMS}.items():
@@ -303,16 +329,45 @@ def main(release: str, binary: str) -> None:
         maker.run("recipe", ["--config=methods/diloco", *SMALL])
         maker.run_with_lost_worker("lost_worker", config("lost_worker", LOST))
     for name, text in {**SWEEPS, **SWEEPS_OF[release]}.items():
-        maker.sweep(name, text)
+        maker.sweep(name, text, stop=name.startswith("half"))
     maker.sweep("half", HALF, stop=True)
     Path("cases.json").write_text(json.dumps(maker.cases, indent=2) + "\n")
+
+
+def make_sites(checkout: Path, binary: str) -> None:
+    with tempfile.TemporaryDirectory() as scratch:
+        # The tests' helpers look for their programs where Bazel would put them.
+        bazel = {"TEST_SRCDIR": str(checkout), "TEST_WORKSPACE": "bazel-bin"}
+        env = dict(os.environ, PYTHONPATH=str(checkout), TEST_TMPDIR=scratch, **bazel)
+        subprocess.run([sys.executable, HERE / "site_disks.py", binary], env=env, check=True)
+
+
+def make_loops(checkout: Path) -> None:
+    shutil.copy(HERE / "inputs/loop.py", ".")
+    script = f"import loop, workers; workers.run(4, lambda: loop.store({os.getcwd()!r}))"
+    env = dict(os.environ, PYTHONPATH=f"{checkout}/bazel-bin/python:{checkout}/python/loop")
+    subprocess.run([sys.executable, "-c", script], env=env, check=True)
+
+
+def main(release: str, checkout: Path, part: str) -> None:
+    socket.sethostname("localhost")
+    os.environ["PYTHONDONTWRITEBYTECODE"] = "1"
+    binary = os.path.realpath(checkout / "bazel-bin/experiments/starling")
+    name = release if part == "runs" else f"{release}.{part}"
+    os.mkdir(name)
+    os.chdir(name)
+    {
+        "runs": lambda: make_runs(release, binary),
+        "sites": lambda: make_sites(checkout, binary),
+        "loops": lambda: make_loops(checkout),
+    }[part]()
     anonymize(binary)
-    with tarfile.open(HERE / f"{release}.tar.xz", "w:xz") as archive:
-        archive.add(".", arcname=release, filter=without_owner)
+    tar = "tar --create --xz --sparse --sort=name --mtime=@0 --owner=0 --group=0 --numeric-owner"
+    subprocess.run([*tar.split(), f"--file={HERE}/{name}.tar.xz", "-C", "..", name], check=True)
 
 
 if __name__ == "__main__":
-    program = os.path.realpath(sys.argv[2])
-    with tempfile.TemporaryDirectory() as scratch:
-        os.chdir(scratch)
-        main(sys.argv[1], program)
+    source = Path(sys.argv[2]).resolve()
+    with tempfile.TemporaryDirectory() as folder:
+        os.chdir(folder)
+        main(sys.argv[1], source, sys.argv[3])

@@ -1,5 +1,6 @@
 """Runs and sweeps that earlier releases stored still report, export, replay and resume."""
 
+import csv
 import json
 import os
 import re
@@ -11,10 +12,12 @@ from pathlib import Path
 from tests import starling
 
 HERE = Path(__file__).absolute().parent
-RELEASES = {"4f9cbba": 1, "09275f9": 2}
+RELEASES = {"4f9cbba": 1, "09275f9": 2, "0f58983e": 3}
 CPU = "--cpu=avx2"
 # These need LibTorch, as do recipes. The others take the binary that starts faster.
-WITH_TORCH = set("images labels_from_1 micro_batches python table stages recipe recipes".split())
+WITH_TORCH = set(
+    "groups images labels_from_1 micro_batches python table stages recipe recipes".split()
+)
 # Runs whose results a later format has corrected, and words of the correction.
 CORRECTED = {
     ("4f9cbba", "micro_batches"): "train.micro_batches no longer changes",
@@ -75,6 +78,15 @@ class StoredTest(unittest.TestCase):
         )
         if self.bitwise:
             self.assertEqual(summary["state_digest"], expected["state_digest"])
+
+    def check_trials(self, directory, case):
+        """The search has tried and chosen what the release did."""
+        self.assertEqual(sorted(os.listdir(directory / "runs")), sorted(case["resumed"]))
+        rows = csv.DictReader((directory / "trials.csv").read_text().splitlines())
+        for row, expected in zip(rows, csv.DictReader(case["trials"].splitlines()), strict=True):
+            for column, value in expected.items():
+                if self.bitwise or not re.fullmatch(r"\d+\.\d+", value):
+                    self.assertEqual(row[column], value, column)
 
     def each(self, kind):
         for release in RELEASES:
@@ -143,6 +155,18 @@ class StoredTest(unittest.TestCase):
         result = self.call("replay", name, case=name, code=1)
         self.assertIn("was begun in format 1, before the correction in format 2", result.out)
 
+    def test_a_lost_worker_returns_when_the_run_resumes(self):
+        case = unpack("0f58983e")["runs"]["lost_worker"]
+        eras = Path("lost_worker/eras.jsonl").read_text()
+        self.assertEqual(read_json("lost_worker/summary.json")["lost_workers"], [3])
+        words = ["train", *case["resume_flags"], CPU]
+        own = ["--config=lost_worker.textproto", "--run_dir=lost_worker"]
+        self.call(*words, *own, "--resume", "--np=4")
+        self.assertEqual(Path("lost_worker/eras.jsonl").read_text()[: len(eras)], eras)
+        # The step of its return depends on timing, and the recorded config has it.
+        self.call(*words, *case["flags"], "--run_dir=again")
+        self.check_result("lost_worker", read_json("again/summary.json"))
+
     def test_runs_start_others(self):
         for release in RELEASES:
             unpack(release)
@@ -161,10 +185,11 @@ class StoredTest(unittest.TestCase):
         for release, name, case in self.each("sweeps"):
             with self.subTest(release=release, sweep=name):
                 directory = Path(case["directory"])
-                self.call("report", f"--sweep={directory}")
+                if name != "half_tuned":  # A report needs the runs that follow the tuning.
+                    self.call("report", f"--sweep={directory}")
                 finished = [directory / "runs" / path.stem for path in directory.glob("outcomes/*")]
                 before = [contents(run) for run in finished]
-                self.assertEqual(len(finished) < len(case["resumed"]), name == "half")
+                self.assertEqual(len(finished) < len(case["resumed"]), name.startswith("half"))
                 # By the user's file, which finds its directory, and then by the recorded one.
                 for flags in (
                     [f"--config={name}.sweep", "--accept_build"],
@@ -175,6 +200,9 @@ class StoredTest(unittest.TestCase):
                     self.assertEqual(list(Path("sweeps").glob(f"{name}-*")), [directory])
                     self.assertEqual([contents(run) for run in finished], before)
                     table = (directory / "runs.csv").read_text()
+                    if "trials" in case:
+                        table += (directory / "tuning.csv").read_text()
+                        self.check_trials(directory, case)
                     ids = re.findall(r"^(\w{16}),done,", table, re.M)
                     self.assertEqual(len(ids), len(case["resumed"]))
                     self.assertEqual(sorted(ids), sorted(os.listdir(directory / "runs")))
@@ -185,8 +213,10 @@ class StoredTest(unittest.TestCase):
                     for run, result in zip(runs, expected, strict=True):
                         self.check_result(run, result)
 
-    def test_a_new_sweep_has_the_run_ids_of_09275f9(self):
-        for name, case in unpack("09275f9")["sweeps"].items():
+    def test_a_new_sweep_has_the_run_ids_since_09275f9(self):
+        for release, name, case in self.each("sweeps"):
+            if release == "4f9cbba" or "trials" in case:  # A search is planned as it goes.
+                continue
             words = [f"--config={case['directory']}/sweep.textproto", "--sweep_dir=new"]
             planned = self.call("sweep", *words, "--dry_run", case=name).out
             ids = re.findall(r"^  (\w{16})  seed", planned, re.M)
