@@ -96,7 +96,11 @@ starling_library(
 
 starling_test(name = "registry_test", deps = [":registry", "//core/config:test_config_cc_proto"])
 
-starling_library(name = "cpu_level", visibility = ["//visibility:public"])
+starling_library(name = "events")
+
+starling_test(name = "events_test", deps = [":events"])
+
+starling_library(name = "cpu_level", visibility = ["//visibility:public"], deps = [":events"])
 
 starling_library(name = "installed", srcs = [], visibility = ["//:__subpackages__"])
 

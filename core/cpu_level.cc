@@ -7,6 +7,7 @@
 #include <cstring>
 
 #include "absl/strings/str_cat.h"
+#include "core/events.h"
 
 namespace starling {
 namespace {
@@ -71,6 +72,7 @@ absl::Status FixCpuLevel(absl::string_view level, char** argv) {
     setenv("ATEN_CPU_CAPABILITY", avx512 ? "avx512" : "avx2", 1);
     setenv("DNNL_MAX_CPU_ISA", avx512 ? "AVX512_CORE" : "AVX2", 1);
   }
+  KeepEventsAcrossExec();
   execv(OwnProgram(), argv);
   return absl::InternalError(
       absl::StrCat("cannot execute this program again to fix --cpu: ", std::strerror(errno)));

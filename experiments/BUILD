@@ -46,6 +46,7 @@ alias(
 starling_library(
     name = "driver",
     deps = [
+        "//core:events",
         "//core/config:nearest",
         "//core/memory:exhaustion",
         "//experiments/commands",

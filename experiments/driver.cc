@@ -9,6 +9,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "core/config/nearest.h"
+#include "core/events.h"
 #include "core/memory/exhaustion.h"
 #include "experiments/commands/commands.h"
 #include "experiments/launch/launch.h"
@@ -74,6 +75,7 @@ int RunDriver(char** argv, const BuiltInConfig& built_in) {
   } else {
     return Usage(name == "--help" || name == "-h" ? stdout : stderr);
   }
+  OpenEvents(/*may_be_worker=*/name == "train");
   if (name == "help") return Usage(stdout);
   const auto found = LinkedCommands().find(name);
   if (found == LinkedCommands().end()) return Complain(UnknownVerb(name));

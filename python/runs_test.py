@@ -18,7 +18,7 @@ import xml.etree.ElementTree
 import numpy
 import starling
 import torch
-from starling import _config
+from starling import _config, _program
 
 STORED = pathlib.Path("tests/releases/stored").absolute()
 TASK = """
@@ -108,6 +108,30 @@ class TrainTest(unittest.TestCase):
             starling.train("quickstart", set={"dataset.config.dir": "/nowhere"}, quiet=True)
         with self.assertRaisesRegex(starling.ConfigError, "holds no results"):
             starling.load(".")
+
+    def test_worker_processes_report_progress_results_and_errors(self):
+        class Terminal(io.StringIO):
+            def isatty(self):
+                return True
+
+        for backend in ("mpi", "tcp"):
+            with self.subTest(backend), contextlib.redirect_stdout(Terminal()) as printed:
+                run = starling.train({**BOWL, "workers": 2, "backend": backend}, np=2)
+                self.assertEqual(run.summary["steps"], 6)
+                self.assertIn("\r[##########] 6/6 loss", printed.getvalue())
+                self.assertNotIn('"event"', printed.getvalue())
+        with self.assertRaisesRegex(starling.ConfigError, r"^run directory .*not empty.*\Z"):
+            starling.train({**BOWL, "workers": 2}, np=2, run_dir=run.path, quiet=True)
+
+    def test_text_is_not_taken_for_events(self):
+        output = _program._Output(quiet=True)
+        for line in ("results: elsewhere", "starling: no error", "1/2 loss 1.0 ms/step wait"):
+            output.add(line)
+        self.assertEqual((output.directory, output.errors, len(output.last_lines)), (None, [], 3))
+        rest = output.take_events(b'half a line\x1e{"event":"results","directory":"a\\u000a\xff')
+        self.assertEqual(output.take_events(rest + b'"}\n, the rest'), b"half a line, the rest")
+        self.assertEqual(os.fsencode(output.directory.name), b"a\n\xff")
+        self.assertEqual(output.take_events(b'\x1e{"event":"err\n'), b'{"event":"err\n')
 
     def test_arms_and_divergence_are_results(self):
         wild = {"name": "wild", "set": ["optimizer.config.lr=1e9"]}

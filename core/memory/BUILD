@@ -8,7 +8,7 @@ starling_test(name = "limits_test", deps = [":limits"])
 
 starling_library(name = "fit", deps = [":limits"])
 
-starling_library(name = "exhaustion", deps = [":limits"])
+starling_library(name = "exhaustion", deps = [":limits", "//core:events"])
 
 starling_test(
     name = "exhaustion_test",

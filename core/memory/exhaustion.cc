@@ -17,6 +17,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/string_view.h"
 #include "absl/time/time.h"
+#include "core/events.h"
 #include "core/memory/limits.h"
 
 namespace starling {
@@ -49,7 +50,7 @@ std::string Advice(const std::string& root = "") {
   if (reserve != MAP_FAILED) munmap(reserve, kReserveBytes);
   try {
     const std::string text = sentence();
-    std::fprintf(stderr, "starling: %s\n", text.c_str());
+    PrintAndSendError(text);
     if (recorder != nullptr) (*recorder)(absl::ResourceExhaustedError(text));
   } catch (const std::bad_alloc&) {
     std::fputs("starling: out of memory\n", stderr);

@@ -102,6 +102,7 @@ starling_library(
     alwayslink = True,
     deps = [
         ":commands",
+        "//core:events",
         "//core:registry",
         "//core:status",
         "//core/files:checksum",
@@ -135,6 +136,7 @@ starling_library(
         ":commands",
         ":stopper",
         "//comm:backend_facts",
+        "//core:events",
         "//core:status",
         "//core/config:text",
         "//core/files:file_io",

@@ -14,6 +14,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "core/events.h"
 #include "core/files/checksum.h"
 #include "core/files/file_io.h"
 #include "core/registry.h"
@@ -183,6 +184,7 @@ absl::StatusOr<std::optional<int>> RunSweep(const SweepOptions& options,
     RETURN_IF_ERROR(WriteReport(report, directory.path()));
   }
   std::printf("results: %s%s\n", directory.path().c_str(), final == nullptr ? "" : "/report.html");
+  SendResultsEvent(directory.path());
   if (end == QueueEnd::kStopped) return std::nullopt;
   return end == QueueEnd::kFinished ? 0 : 1;
 }

@@ -23,6 +23,7 @@
 #include "absl/strings/str_replace.h"
 #include "comm/backend_facts.h"
 #include "core/config/text.h"
+#include "core/events.h"
 #include "core/files/file_io.h"
 #include "core/memory/exhaustion.h"
 #include "core/status.h"
@@ -324,6 +325,7 @@ class Training {
 
   int End(int code) const {
     std::printf("results: %s\n", place_.directory.c_str());
+    SendResultsEvent(place_.directory);
     return code;
   }
 
@@ -362,8 +364,7 @@ absl::Status NoteMemory(const TrainOptions& options, int processes_here, Jobs* j
     const auto note = CheckMemory(job, {options.memory.skip || options.dry_run}, processes_here);
     if (!note.ok() && !IsLead() && Launch()->local_rank == 0) {
       // The lead's machine may be larger, and then it has nothing to say.
-      std::fprintf(stderr, "starling: worker %d: %s\n", Launch()->rank,
-                   std::string(note.status().message()).c_str());
+      PrintAndSendError(absl::StrCat("worker ", Launch()->rank, ": ", note.status().message()));
     }
     RETURN_IF_ERROR(note.status());
     if (!note->empty()) job.notes.push_back(*note);
@@ -394,6 +395,7 @@ absl::StatusOr<int> TrainOrPrint(const TrainOptions& options, const Call& call) 
       ASSIGN_OR_RETURN(const RunPlace place, FindPlace(options.place, jobs.list[0].config));
       start.command.push_back("--run_dir=" + place.directory);
     }
+    RequestEventsOfWorkers();
     if (!meet_in_directory || !options.workers.hosts.empty()) return RunProcesses(start.command);
     // What mpirun would start begins with this program.
     const auto program = std::find(start.command.begin(), start.command.end(), ProgramFile());
@@ -441,7 +443,9 @@ absl::StatusOr<int> TrainOrPrint(const TrainOptions& options, const Call& call) 
   if (std::all_of(jobs.list.begin(), jobs.list.end(), [&](const Job& job) {
         return IsFinished(has_arms ? place.Arm(job.name) : place, job);
       })) {
-    if (IsLead()) std::printf("%s: finished, nothing to do\n", place.directory.c_str());
+    if (!IsLead()) return 0;
+    std::printf("%s: finished, nothing to do\n", place.directory.c_str());
+    SendResultsEvent(place.directory);
     return 0;
   }
   Recovery recovery;

@@ -22,6 +22,7 @@
 #include "absl/strings/str_split.h"
 #include "comm/processes/lost_lead.h"
 #include "core/cpu_level.h"
+#include "core/events.h"
 #include "core/installed.h"
 #include "core/status.h"
 #include "experiments/launch/interrupt.h"
@@ -73,7 +74,7 @@ int Complain(const absl::Status& status) {
   std::lock_guard<std::mutex> lock(mutex);
   if (*said != status.message()) {
     *said = std::string(status.message());
-    std::fprintf(stderr, "starling: %s\n", said->c_str());
+    PrintAndSendError(*said);
   }
   return ExitCode(status);
 }

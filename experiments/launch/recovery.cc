@@ -9,6 +9,7 @@
 #include "absl/time/clock.h"
 #include "absl/time/time.h"
 #include "comm/processes/left_out.h"
+#include "core/events.h"
 #include "core/status.h"
 #include "experiments/launch/keep_worker.h"
 #include "experiments/launch/launch.h"
@@ -57,6 +58,7 @@ absl::StatusOr<std::optional<int>> SuperviseIfNeeded(const ConfigOptions& config
   RETURN_IF_ERROR(CheckCanMeet(place, found, job.config, arms));
   command_line[0] = ProgramFile();
   command_line.insert(command_line.end(), {"--run_dir=" + found.directory, "--resume=auto"});
+  RequestEventsOfWorkers();
   if (OwnSite() != nullptr) return KeepSite(*OwnSite(), found.directory, std::move(command_line));
   return KeepWorker(Launch()->rank, found.directory, std::move(command_line));
 }

@@ -80,7 +80,7 @@ starling_library(name = "socket_bytes")
 
 starling_library(
     name = "progress",
-    deps = ["//core:clock", "//data:dataset", "//experiments/record:run_result"],
+    deps = ["//core:clock", "//core:events", "//data:dataset", "//experiments/record:run_result"],
 )
 
 starling_test(name = "progress_test", deps = [":progress", "//experiments/record:run_result"])

@@ -5,6 +5,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "core/clock.h"
+#include "core/events.h"
 #include "experiments/record/run_result.h"
 
 namespace starling {
@@ -71,12 +72,11 @@ void Progress::Step(const ProgressLine& line) {
   const bool last = line.step == line.steps;
   if (!last && now - last_shown_seconds_ < (live_ ? 0.1 : 2.0)) return;
   last_shown_seconds_ = now;
-  if (live_) {
-    std::fprintf(out_, "\r\033[K%s", StepText(line, /*with_bar=*/true).c_str());
-    line_open_ = true;
-  } else {
-    std::fprintf(out_, "%s\n", StepText(line, /*with_bar=*/false).c_str());
-  }
+  const std::string text = StepText(line, /*with_bar=*/live_);
+  // The steps of a trial, whose output is discarded, are no progress.
+  if (out_ == stderr) SendProgressEvent(line.step, line.steps, text);
+  std::fprintf(out_, live_ ? "\r\033[K%s" : "%s\n", text.c_str());
+  line_open_ = live_;
   std::fflush(out_);
 }
 

@@ -1,10 +1,12 @@
 """Runs the program `starling` as a child, relays its output and passes interrupts on.
 
 A run is never part of the caller's process, because it replaces its process, takes signals and
-exits by itself.
+exits by itself. Its text is only shown. Progress, the directory and errors come as JSON events
+(docs/environment.md).
 """
 
 import collections
+import json
 import os
 import re
 import selectors
@@ -30,8 +32,7 @@ if os.getppid() == int(sys.argv[1]):
     except OSError as error:
         sys.exit(f"starling: cannot start {sys.argv[2]}: {error.strerror}")
 """
-_STEP = re.compile(r"(\d+)/(\d+) .* ms/step ")
-_RESULTS = re.compile(r"results: (.*?)(?:/report\.html)?|(.*): finished, nothing to do")
+_EVENT = re.compile(rb'\x1e(\{"event":[^\x1e\n]*)\n')
 _USAGE_EXIT_CODE = 2
 
 
@@ -41,11 +42,11 @@ class Outcome(NamedTuple):
     code: int  # negative for a signal
     directory: Path | None  # of the results that it has reported
     output: str  # its last lines
+    errors: list[str]  # the messages that it has reported
 
     def error(self) -> Error:
         """Returns the exception for a failure, with the program's own message."""
-        complaint = re.search(r"^starling: (.*)", self.output, re.MULTILINE | re.DOTALL)
-        text = complaint[1] if complaint else "\n".join(self.output.splitlines()[-20:])
+        text = "\n".join(self.errors or self.output.splitlines()[-20:])
         if self.code < 0:
             text = f"ended by signal {-self.code} ({signal.strsignal(-self.code)})\n{text}"
         kind = ConfigError if self.code == _USAGE_EXIT_CODE else RunError
@@ -53,10 +54,11 @@ class Outcome(NamedTuple):
 
 
 class _Output:
-    """Collects the program's lines, and shows them unless `quiet`."""
+    """Collects the program's events and lines, and shows the lines unless `quiet`."""
 
     def __init__(self, quiet: bool) -> None:
         self.directory: Path | None = None
+        self.errors: list[str] = []
         self.last_lines: collections.deque[str] = collections.deque(maxlen=200)
         self._quiet = quiet
         # A notebook's cell can redraw a line, although it is no terminal.
@@ -64,17 +66,34 @@ class _Output:
             sys.stdout.isatty() or type(sys.stdout).__module__.startswith("ipykernel")
         )
         self._open_width = 0  # of a progress line that the next one replaces
+        # Progress is shown when its line arrives, which keeps it in order with the other lines.
+        self._announced: dict[str, tuple[int, int]] = {}
 
-    def add(self, line: str, is_stdout: bool) -> None:
-        if is_stdout and (results := _RESULTS.fullmatch(line)):
-            self.directory = Path(results[1] or results[2]).absolute()
-        step = _STEP.match(line)
+    def take_events(self, data: bytes) -> bytes:
+        """Records the complete events in `data`, and returns the rest."""
+        return _EVENT.sub(self._take_event, data)
+
+    def _take_event(self, match: re.Match[bytes]) -> bytes:
+        try:
+            event = json.loads(os.fsdecode(match[1]))
+            if event["event"] == "progress":
+                self._announced[event["text"]] = event["step"], event["steps"]
+            elif event["event"] == "results":
+                self.directory = Path(event["directory"]).absolute()
+            elif event["event"] == "error" and event["message"] not in self.errors:
+                self.errors.append(event["message"])
+        except (ValueError, KeyError):  # mixed with the output of another process
+            return match[0][1:]
+        return b""
+
+    def add(self, line: str) -> None:
+        step = self._announced.pop(line, None)
         if not step:
             self.last_lines.append(line)
         if self._quiet:
             return
         if step and self._live:
-            filled = 10 * min(int(step[1]), int(step[2])) // max(int(step[2]), 1)
+            filled = 10 * min(step) // max(step[1], 1)
             text = f"[{'#' * filled:.<10}] {line}"
             if sys.stdout.isatty():
                 text = text[: shutil.get_terminal_size().columns - 1]
@@ -92,8 +111,8 @@ class _Output:
         self._open_width = 0
 
 
-def _environment() -> dict[str, str]:
-    variables = dict(os.environ)
+def _environment(events: int) -> dict[str, str]:
+    variables = dict(os.environ, STARLING_EVENTS_FD=str(events))
     variables.pop("BUILD_WORKING_DIRECTORY", None)  # Paths are relative to os.getcwd().
     variables.setdefault("PYTHONUNBUFFERED", "1")
     # The user's files run in this Python, also if its environment was never activated.
@@ -105,18 +124,34 @@ def _environment() -> dict[str, str]:
 
 class _Child:
     def __init__(self, words: list[str], output: _Output) -> None:
-        self.process = subprocess.Popen(
-            [sys.executable, "-ISc", _DETACH, str(os.getpid()), *_launcher.command(), *words],
-            env=_environment(),
-            stdin=subprocess.DEVNULL,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.PIPE,
-        )
+        command = [*_launcher.command(), *words]
+        reading, writing = os.pipe()
+        self.events = open(reading, "rb", buffering=0)
+        try:
+            os.set_blocking(reading, False)
+            self.process = subprocess.Popen(
+                [sys.executable, "-ISc", _DETACH, str(os.getpid()), *command],
+                env=_environment(writing),
+                stdin=subprocess.DEVNULL,
+                stdout=subprocess.PIPE,
+                stderr=subprocess.PIPE,
+                pass_fds=[writing],
+            )
+        except BaseException:
+            self.events.close()
+            raise
+        finally:
+            os.close(writing)
         self._output = output
         self._selector = selectors.PollSelector()
         self._unfinished: dict[int, bytes] = {}
+        self._unfinished_event = b""
         for stream in filter(None, [self.process.stderr, self.process.stdout]):
-            self._selector.register(stream, selectors.EVENT_READ, stream is self.process.stdout)
+            self._selector.register(stream, selectors.EVENT_READ)
+
+    def _read_events(self) -> None:
+        data = self._unfinished_event + (self.events.read() or b"")
+        self._unfinished_event = self._output.take_events(data)
 
     def relay(self) -> int:
         """Passes lines on until the program ends. It may be interrupted and called again."""
@@ -128,15 +163,20 @@ class _Child:
                 break
             for key, _ in ready:
                 chunk = os.read(key.fd, 1 << 16)
-                *lines, rest = (self._unfinished.pop(key.fd, b"") + chunk).split(b"\n")
+                self._read_events()  # which the program sends before the lines that they announce
+                # The events of worker processes come among their text.
+                text = self._output.take_events(self._unfinished.pop(key.fd, b"") + chunk)
+                *lines, rest = text.split(b"\n")
                 if chunk:
                     self._unfinished[key.fd] = rest
                 else:
                     self._selector.unregister(key.fileobj)
                     lines += [rest] if rest else []
                 for line in lines:
-                    self._output.add(os.fsdecode(line), key.data)
-        return self.process.wait()
+                    self._output.add(os.fsdecode(line))
+        code = self.process.wait()
+        self._read_events()
+        return code
 
 
 def call(words: list[str], quiet: bool = True) -> Outcome:
@@ -151,7 +191,7 @@ def call(words: list[str], quiet: bool = True) -> Outcome:
     except (OSError, ValueError) as error:
         raise ConfigError(f"cannot start starling with these arguments: {error}") from None
     interrupts = 0
-    with child.process:
+    with child.events, child.process:
         try:
             while True:
                 try:
@@ -167,4 +207,4 @@ def call(words: list[str], quiet: bool = True) -> Outcome:
     if interrupts:
         where = f"starling.load({str(output.directory)!r}) has the results so far"
         raise KeyboardInterrupt(*([where] if output.directory else []))
-    return Outcome(code, output.directory, "\n".join(output.last_lines))
+    return Outcome(code, output.directory, "\n".join(output.last_lines), output.errors)
