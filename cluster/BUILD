@@ -51,7 +51,7 @@ starling_test(name = "compute_times_test", deps = [":compute_times"])
 starling_library(
     name = "message_times",
     visibility = ["//visibility:public"],
-    deps = ["//third_party/glog"],
+    deps = ["//core:quantiles", "//third_party/glog"],
 )
 
 starling_test(name = "message_times_test", deps = [":message_times"])
@@ -78,7 +78,13 @@ starling_test(
 starling_library(
     name = "recursion",
     visibility = ["//visibility:public"],
-    deps = [":compute_times", ":exchange_costs", ":exchange_plan", "//third_party/glog"],
+    deps = [
+        ":compute_times",
+        ":exchange_costs",
+        ":exchange_plan",
+        "//core:quantiles",
+        "//third_party/glog",
+    ],
 )
 
 starling_test(name = "recursion_test", deps = [":closed_forms", ":exchange_plan", ":recursion"])
@@ -126,7 +132,7 @@ starling_test(
 starling_library(
     name = "nccl_tests",
     visibility = ["//visibility:public"],
-    deps = [":cluster_cc_proto", "//core:status", "//core/files:file_io"],
+    deps = [":cluster_cc_proto", "//core:quantiles", "//core:status", "//core/files:file_io"],
 )
 
 starling_test(name = "nccl_tests_test", deps = [":nccl_tests", "//core:status", "//core/random"])

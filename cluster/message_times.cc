@@ -1,6 +1,5 @@
 #include "cluster/message_times.h"
 
-#include <algorithm>
 #include <cmath>
 
 #include "glog/logging.h"
@@ -50,14 +49,6 @@ LatencyAndRate FitMessageTimes(const MessageTimes& times) {
   }
   const Line line = Fit(times.bytes, medians);
   return {1e6 * line.seconds, RelativeSpread(latencies), Gbps(line), RelativeSpread(rates)};
-}
-
-double Median(std::vector<double> values) {
-  CHECK(!values.empty());
-  const auto upper = values.begin() + values.size() / 2;
-  std::nth_element(values.begin(), upper, values.end());
-  if (values.size() % 2 == 1) return *upper;
-  return (*std::max_element(values.begin(), upper) + *upper) / 2;
 }
 
 double RelativeSpread(const std::vector<double>& values) {

@@ -5,6 +5,8 @@
 #include <cstdint>
 #include <vector>
 
+#include "core/quantiles.h"  // IWYU pragma: export
+
 namespace starling {
 
 // The times of messages of several sizes, each sent several times.
@@ -24,10 +26,6 @@ struct LatencyAndRate {
 // errors. A latency below zero becomes zero. There must be at least two sizes and one repetition,
 // and all times must be positive.
 LatencyAndRate FitMessageTimes(const MessageTimes& times);
-
-// Returns the median of `values`, of which there is at least one. For an even number it is the mean
-// of the two in the middle.
-double Median(std::vector<double> values);
 
 // Returns the standard deviation of `values` divided by their median. It is estimated as 1.4826
 // times the median distance from the median, so a few values that are far off do not matter.

@@ -55,6 +55,15 @@ TEST(FitMessageTimes, SpreadIsOfTheRepetitions) {
   EXPECT_NEAR(FitMessageTimes(times).gbps_spread, 0.14826, 1e-9);
 }
 
+TEST(Percentile, HasTwoRanks) {
+  const std::vector<float> values = {4, 1, 3, 2};
+  EXPECT_EQ(Percentile(values, 0.99), 4);
+  EXPECT_EQ(Percentile(values, 0.99, PercentileRank::kLower), 3);
+  EXPECT_EQ(Percentile(values, 0.5), 2);
+  EXPECT_EQ(Percentile(values, 0), 1);
+  EXPECT_EQ(Percentile(std::vector<float>(), 0.5), 0);
+}
+
 TEST(Median, OfEvenlyManyIsBetweenTheTwoInTheMiddle) {
   EXPECT_EQ(Median({3, 1, 2}), 2);
   EXPECT_EQ(Median({4, 1, 3, 2}), 2.5);

@@ -14,6 +14,7 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
 #include "core/files/file_io.h"
+#include "core/quantiles.h"
 #include "core/status.h"
 
 namespace starling {
@@ -250,7 +251,7 @@ Estimate MedianOf(std::vector<double> values) {
   double squares = 0;
   std::sort(values.begin(), values.end());
   const size_t n = values.size();
-  result.value = (values[(n - 1) / 2] + values[n / 2]) / 2;
+  result.value = Median(values);
   for (double value : values) squares += std::pow(value / result.value - 1, 2);
   if (n > 1) result.relative = std::sqrt(squares / static_cast<double>(n - 1));
   return result;

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <numeric>
 
+#include "core/quantiles.h"
 #include "glog/logging.h"
 
 namespace starling {
@@ -15,12 +16,6 @@ constexpr int kSampledWorkers = 64;
 
 double Sum(const std::vector<double>& values) {
   return std::accumulate(values.begin(), values.end(), 0.0);
-}
-
-double Percentile(double share, std::vector<double>* values) {
-  const auto at = values->begin() + static_cast<int64_t>(share * (values->size() - 1));
-  std::nth_element(values->begin(), at, values->end());
-  return *at;
 }
 
 class Recursion {
@@ -188,8 +183,8 @@ StepTimes RunRecursion(const StepWork& work, const ExchangePlan& plan,
   }
   StepTimes times;
   times.mean_ms = (recursion.latest() - begin) / static_cast<double>(steps);
-  times.p50_ms = Percentile(0.5, &durations);
-  times.p99_ms = Percentile(0.99, &durations);
+  times.p50_ms = Percentile(durations, 0.5, PercentileRank::kLower);
+  times.p99_ms = Percentile(durations, 0.99, PercentileRank::kLower);
   const double compute = work.compute_ms();
   double own = 0;  // passes of all workers
   if (passes.steps == 0) {

@@ -106,7 +106,9 @@ starling_library(name = "installed", srcs = [], visibility = ["//:__subpackages_
 
 starling_library(name = "allocation_counter", testonly = True)
 
-starling_library(name = "take_turns", testonly = True, srcs = [])
+starling_library(name = "quantiles", srcs = [], deps = ["//third_party/glog"])
+
+starling_library(name = "take_turns", testonly = True, srcs = [], deps = [":quantiles"])
 
 starling_library(
     name = "create_from_text",

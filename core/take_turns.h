@@ -2,10 +2,11 @@
 #ifndef CORE_TAKE_TURNS_H_
 #define CORE_TAKE_TURNS_H_
 
-#include <algorithm>
 #include <chrono>
 #include <functional>
 #include <vector>
+
+#include "core/quantiles.h"  // IWYU pragma: export
 
 namespace starling {
 
@@ -24,11 +25,6 @@ inline std::vector<std::vector<double>> TakeTurns(
     }
   }
   return seconds;
-}
-
-inline double Median(std::vector<double> values) {
-  std::nth_element(values.begin(), values.begin() + values.size() / 2, values.end());
-  return values[values.size() / 2];
 }
 
 }  // namespace starling

@@ -123,6 +123,7 @@ starling_library(
     name = "time_ledger",
     deps = [
         "//comm:communicator",
+        "//core:quantiles",
         "//core:state",
         "//core:status",
         "//experiments/record:run_result",

@@ -1,23 +1,14 @@
 #include "experiments/monitor/time_ledger.h"
 
 #include <algorithm>
-#include <cmath>
 #include <numeric>
 #include <utility>
 
+#include "core/quantiles.h"
 #include "core/status.h"
 
 namespace starling {
 namespace {
-
-// Returns the value that `share` of all values do not exceed (the nearest-rank percentile).
-double Percentile(std::vector<float> values, double share) {
-  if (values.empty()) return 0;
-  const auto rank = static_cast<int64_t>(std::ceil(share * static_cast<double>(values.size())));
-  const auto nth = values.begin() + std::max<int64_t>(0, rank - 1);
-  std::nth_element(values.begin(), nth, values.end());
-  return *nth;
-}
 
 double WaitOf(const PhaseSeconds& phases) { return phases[static_cast<int>(Phase::kWait)]; }
 

@@ -62,6 +62,7 @@ cc_binary(
         "//comm/processes:launch_environment",
         "//comm/processes:mpi_world",
         "//core:buffer",
+        "//core:quantiles",
         "//core:registry",
         "//core:status",
         "//third_party/absl",

@@ -26,6 +26,7 @@
 #include "comm/processes/launch_environment.h"
 #include "comm/processes/mpi_world.h"
 #include "core/buffer.h"
+#include "core/quantiles.h"
 #include "core/registry.h"
 #include "core/status.h"
 #include "mpi.h"
@@ -37,11 +38,6 @@ constexpr int kRepetitions = 31;
 constexpr int64_t kSizes[] = {8, 1 << 10, 8 << 10, 64 << 10, 1 << 20, 8 << 20, 25 << 20};
 constexpr int64_t kBytesPerTurn = 32 << 20;
 constexpr int64_t kMostPerTurn = 200;
-
-double Median(std::vector<double> values) {
-  std::nth_element(values.begin(), values.begin() + values.size() / 2, values.end());
-  return values[values.size() / 2];
-}
 
 class Benchmark {
  public:
