@@ -6,7 +6,7 @@ package(default_visibility = ["//:__subpackages__"])
 starling_library(
     name = "find_python",
     linkopts = ["-ldl"],
-    deps = ["//core:installed", "//core:status"],
+    deps = [":sources", "//core:installed", "//core:status"],
 )
 
 starling_library(
@@ -16,13 +16,13 @@ starling_library(
 
 embedded_texts(
     name = "sources",
-    srcs = ["generators.py"],
+    srcs = ["generators.py", "helpers.py", "probe.py"],
     below = "python",
     function = "InterpreterInPython",
     header = "core/python/sources.h",
 )
 
-starling_library(name = "sources")
+starling_library(name = "sources", deps = ["//third_party/glog"])
 
 # The tag is for the sanitizers, which do not know Python's memory.
 starling_library(

@@ -20,22 +20,12 @@
 #include "absl/strings/str_split.h"
 #include "absl/strings/string_view.h"
 #include "core/installed.h"
+#include "core/python/sources.h"
 
 namespace starling {
 namespace {
 
 namespace fs = std::filesystem;
-
-// Prints three lines: Python's version, its path, and the LibTorch of its module `torch`. The
-// current folder, where `python3 -c` looks for modules first, does not count.
-constexpr char kProbe[] = R"(
-import importlib.util, os, sys
-sys.path = [folder for folder in sys.path if folder]
-torch = importlib.util.find_spec("torch")
-print(*sys.version_info[:2], sep=".")
-print(sys.executable)
-print(os.path.realpath(os.path.dirname(torch.origin) + "/lib/libtorch_cpu.so") if torch else "")
-)";
 
 // Returns the version of the libpython in this process, "3.11". It is empty without one.
 std::string LinkedPython() {
@@ -99,7 +89,9 @@ absl::StatusOr<FoundPython> FindPython() {
       return absl::StrCat("'", absl::StrReplaceAll(text, {{"'", "'\\''"}}), "'");
     };
     const std::vector<std::string> found = absl::StrSplit(
-        OutputOf(absl::StrCat(quoted(candidate), " -c ", quoted(kProbe), " 2> /dev/null")), '\n');
+        OutputOf(absl::StrCat(quoted(candidate), " -c ", quoted(InterpreterSource("probe.py")),
+                              " 2> /dev/null")),
+        '\n');
     if (found.size() < 3) {
       unfit.push_back(absl::StrCat(candidate, " does not run"));
     } else if (found[0] != version) {

@@ -1,0 +1,252 @@
+"""Imports the user's files, and describes their exceptions, for interpreter.cc.
+
+interpreter.cc executes this text in a dict of its own, so tracebacks call it "<string>".
+"""
+
+import contextlib
+import importlib
+import importlib.machinery
+import importlib.util
+import os
+import sys
+from collections.abc import Callable, Iterator
+from types import ModuleType, TracebackType
+from typing import Any
+
+Files = list[tuple[str, str]]  # names and texts
+
+# interpreter.cc has put these into the dict.
+is_guest: bool = globals()["is_guest"]  # whether the process is the user's own
+passed_over: str = globals()["passed_over"]  # why earlier Pythons in PATH do not fit
+offered: list[tuple[str, Files, str]] = globals()["offered"]  # package, files, extension module
+own_files: Files = globals()["own_files"]
+take_turn: Callable[[], None] = globals()["take_turn"]
+end_turn: Callable[[], None] = globals()["end_turn"]
+claim: Callable[[], None] = globals()["claim"]
+
+folders: list[str] = []  # of the files that Evaluate was given
+
+
+class EngineError(RuntimeError):
+    """An error of the engine on its way through the user's code. `status` is a capsule."""
+
+
+def place(path: str) -> str | None:
+    """Returns the path of a user's source file relative to its folder; None for other files."""
+    if "-packages" + os.sep in path or path.startswith(os.path.dirname(os.__file__) + os.sep):
+        return None
+    package = getattr(sys.modules.get("starling"), "__path__", ())
+    if path.startswith(tuple(f + os.sep for f in package)):
+        return None
+    # A guest may be given classes of any file, or of a notebook's cell.
+    other = os.path.basename(path) if is_guest and path != "<string>" else None
+    return next((path[len(f) + 1:] for f in folders if path.startswith(f + os.sep)), other)
+
+
+def line_of(trace: TracebackType | None) -> str:
+    """Returns the innermost line of the user's own code, as "net.py:12: ", or ""."""
+    where = ""
+    while trace is not None:
+        path = trace.tb_frame.f_code.co_filename
+        if path.startswith("<expression> "):
+            where = path[len("<expression> "):] + ": "
+        elif place(path):
+            where = f"{place(path)}:{trace.tb_lineno}: "
+        trace = trace.tb_next
+    return where
+
+
+def describe(error: BaseException, trace: TracebackType | None) -> str:
+    """Returns one line about an exception, with its place."""
+    where, text = line_of(trace), str(error)
+    code = vars(error).get("blamed_code")  # of a function that has returned something wrong
+    if code and place(code.co_filename):
+        where = f"{place(code.co_filename)}:{code.co_firstlineno}: "
+    if isinstance(error, SyntaxError):
+        path = error.filename or ""
+        where = f"{place(path) or path.replace('<expression> ', '')}:{error.lineno}: "
+        text = error.msg
+    if isinstance(error, ModuleNotFoundError):
+        text += f" for {sys.executable}"
+        if passed_over:
+            text += f", which is used because {passed_over}"
+    text = " ".join(text.split())
+    if len(text) > 500:
+        text = text[:500] + " ..."
+    return f"{where}{type(error).__name__}: {text}" if text else where + type(error).__name__
+
+
+def users_modules() -> dict[str, ModuleType]:
+    # Not getattr, with which lazy modules import what they stand for.
+    return {name: module for name, module in list(sys.modules.items())
+            if place(getattr(module, "__dict__", {}).get("__file__") or "")}
+
+
+class Imports:
+    """Keeps the user's modules once for each seed, if importing them draws random numbers."""
+
+    seed: int | None = None
+    drew = False
+    parked: dict[int | None, dict[str, ModuleType]] = {}
+    current: dict[str, ModuleType] = {}
+
+    def switch_to(self, seed: int) -> None:
+        if self.drew and seed != self.seed:
+            self.parked[self.seed] = {name: sys.modules.pop(name) for name in users_modules()}
+            self.current = self.parked.pop(seed, {})
+            sys.modules.update(self.current)
+        self.seed = seed
+
+
+imports = Imports()
+
+
+def run_file(path: str, name: str, seed: int) -> ModuleType:
+    """Runs the user's file as the module `name`, unless that has been done."""
+    imports.switch_to(seed)
+    known = getattr(sys.modules.get(name), "__file__", None)
+    if known and place(known) and os.path.realpath(known) != path:
+        # Another version of the same program, such as the copy that a run has kept.
+        for other in users_modules():
+            del sys.modules[other]
+    if name in sys.modules:
+        return sys.modules[name]
+    sys.path.remove(os.path.dirname(path))
+    sys.path.insert(0, os.path.dirname(path))
+    # The file's random numbers must not depend on who needs it first.
+    with generators.forked(seed):
+        before = generators.position()
+        module = importlib.import_module(name)
+        imports.drew = imports.drew or generators.position() != before
+    imports.current = users_modules()
+    return module
+
+
+def import_as_guest(path: str, name: str) -> ModuleType:
+    """Returns the module of the user's file, which may be the running script."""
+    for module in list(sys.modules.values()):
+        file = getattr(module, "__dict__", {}).get("__file__")
+        if isinstance(file, str) and file.endswith(name + ".py") and os.path.realpath(file) == path:
+            return module
+    sys.path.insert(0, os.path.dirname(path))
+    try:
+        return importlib.import_module(name)
+    finally:
+        sys.path.remove(os.path.dirname(path))
+
+
+def evaluate(path: str, expression: str, seed: int) -> Any:
+    folder, file = os.path.split(path)
+    name, ending = os.path.splitext(file)
+    if ending != ".py":
+        raise ImportError(f"{path} must have a name that ends in .py")
+    if folder not in folders:
+        folders.append(folder)
+        if not is_guest:
+            sys.path.insert(0, folder)
+    module = import_as_guest(path, name) if is_guest else run_file(path, name, seed)
+    found = getattr(module, "__file__", None) or "a built-in one"
+    if os.path.realpath(found) != path:
+        raise ImportError(f"{path} needs another name, because Python has a module {name} already "
+                          f"({found})")
+    return eval(compile(expression, "<expression> " + expression, "eval"), module.__dict__)
+
+
+class Embedded:
+    """Finds and loads the Python files that are part of the program."""
+
+    # By the names of modules.
+    texts: dict[str, str] = {}
+    packages: set[str] = set()
+    extensions: set[str] = set()
+
+    def find_spec(
+        self, name: str, path: object = None, target: object = None
+    ) -> importlib.machinery.ModuleSpec | None:
+        if name in self.extensions:
+            return importlib.machinery.BuiltinImporter.find_spec(name)
+        if name in self.texts:
+            loader: Any = self  # Deriving from importlib.abc.Loader would import much more.
+            return importlib.util.spec_from_loader(name, loader, is_package=name in self.packages)
+        return None
+
+    def create_module(self, spec: importlib.machinery.ModuleSpec) -> None:
+        return None
+
+    def exec_module(self, module: ModuleType) -> None:
+        name = module.__name__
+        # Modules that look for files beside themselves find none there.
+        file = name.replace(".", "/") + ("/__init__.py" if name in self.packages else ".py")
+        module.__file__ = "/<embedded>/" + file
+        exec(compile(self.texts[name], f"<{name}>", "exec"), vars(module))
+
+
+def embed(package: str, files: Files) -> None:
+    texts = {f"{package}.{file.removesuffix('.py')}": text for file, text in files}
+    Embedded.packages.add(package)
+    Embedded.texts[package] = texts.pop(package + ".__init__", "")
+    Embedded.texts.update(texts)
+
+
+def import_embedded(package: str, files: Files, name: str) -> ModuleType:
+    embed(package, files)
+    return importlib.import_module(f"{package}.{name}")
+
+
+if not is_guest:
+    # Children must be forked: only then are the signals that a run blocks unblocked for them.
+    import subprocess
+
+    vars(subprocess).update(_USE_VFORK=False, _USE_POSIX_SPAWN=False)
+    sys.dont_write_bytecode = True  # The user's folder stays as it is.
+    for stream in sys.stdout, sys.stderr:  # The program ends without flushing them.
+        if hasattr(stream, "reconfigure"):
+            stream.reconfigure(line_buffering=True)
+
+import torch  # noqa: E402 (after the settings above)
+
+sys.meta_path.insert(0, Embedded())
+for package, files, extension in offered:
+    embed(package, files)
+    Embedded.extensions.add(extension)
+generators = import_embedded("starling_interpreter", own_files, "generators")
+begin = generators.begin
+
+
+def in_fork(stream: int, body: Callable[[], None]) -> None:
+    with generators.forked(stream, gpus=False):
+        body()
+
+
+def generators_of_files() -> Any:
+    return generators.Own(*(value for _, module in sorted(imports.current.items())
+                            for name, value in vars(module).items()
+                            if not name.startswith("__") and is_users(value)))
+
+
+def is_users(value: Any) -> bool:
+    """Returns false for the classes and functions that a file has imported from libraries."""
+    if not isinstance(value, (type, type(is_users))):
+        return True
+    return bool(place(getattr(sys.modules.get(value.__module__), "__file__", None) or ""))
+
+
+def announce_draws() -> None:
+    generators.announce_draws(claim, imports.current.values())
+
+
+def in_turn(fork_rng: Callable[..., Any]) -> Callable[..., Any]:
+    @contextlib.contextmanager
+    def forked(*arguments: Any, **options: Any) -> Iterator[None]:
+        take_turn()
+        try:
+            with fork_rng(*arguments, **options):
+                yield
+        finally:
+            end_turn()
+    return forked
+
+
+if not is_guest:
+    torch.random.fork_rng = in_turn(torch.random.fork_rng)
+    generators.seed_unseeded()
