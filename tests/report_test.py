@@ -213,18 +213,30 @@ class BrowserTest(unittest.TestCase):
         for name, count in zip(names, colours):
             self.assertGreater(count, 20, name)  # text, lines and bands, all with soft edges
 
-    def test_charts_are_drawn_without_chart_js(self):
-        with open(os.path.join(self.sweep, "report.html")) as file:
-            before, _, rest = file.read().partition("<!-- Chart.js")
-        plain = os.path.join(self.sweep, "plain.html")
-        with open(plain, "w") as file:
-            file.write(before + rest.partition("</script>")[2])
-        self.driver.get("file://" + plain)
-        self.assertTrue(self.script("return Chart === PlainChart"))
-        self.script("for (const part of document.querySelectorAll('details')) part.open = true")
-        self.driver.execute_async_script("requestAnimationFrame(() => setTimeout(arguments[0]))")
-        self.test_no_chart_is_blank()
-        self.test_nothing_fails_and_nothing_is_fetched()
+    def test_the_pointer_shows_values(self):
+        self.click(self.find("#curves canvas")[0])
+        title, *rows = self.find("#curves .tooltip")[0].text.splitlines()
+        step = int(title.removeprefix("steps "))
+        self.assertAlmostEqual(step, 30, delta=10)  # in the middle of 60
+        label, mean = self.script("""
+            const curve = view.charts[0].chart.content.curves[0];
+            return [curve.label, curve.mean[curve.x.indexOf(arguments[0])]];""", step)
+        shown, _ = rows[0].removeprefix(label + ": ").split(" ± ")
+        self.assertEqual(float(shown), mean)
+        self.click(self.find("#time .legend button")[0])
+        self.assertEqual(self.find("#curves .tooltip"), [])
+        self.click(self.find("#time canvas")[0])
+        rows = self.find("#time .tooltip")[0].text.splitlines()[1:]
+        self.assertEqual([row.split(":")[0] for row in rows], self.script("return data.phases")[1:])
+
+    def test_axes_have_round_marks(self):
+        for scale, marks in (("linearScale(0.13, 0.92, 6, true)", "0.0 0.2 0.4 0.6 0.8 1.0"),
+                             ("linearScale(0, 65, 7)", "0 10 20 30 40 50 60"),
+                             ("logarithmicScale(0.008, 30, 6)", "0.01 0.1 1 10"),
+                             ("logarithmicScale(0.4, 12, 6)", "0.5 1 2 5 10"),
+                             ("logarithmicScale(2.1, 2.55, 6)", "2.1 2.2 2.3 2.4 2.5")):
+            self.assertEqual(self.script("return %s.marks.map((mark) => mark.text)" % scale),
+                             marks.split())
 
     def test_sections_are_there_and_say_what_happened(self):
         shown = [part.get_attribute("id") for part in self.find("section") if part.is_displayed()]
@@ -283,16 +295,16 @@ class BrowserTest(unittest.TestCase):
             self.assertLessEqual(part.rect["x"] + part.rect["width"], 390)
 
     def test_axes_curves_and_scales_can_be_chosen(self):
-        chart = "const chart = Chart.getChart(document.querySelector('#curves canvas')); "
+        def shown():
+            return self.script("return view.charts[0].chart.content")
+
+        before = shown()
         self.click(self.find("#curves .choice button:nth-child(2)")[0])
-        self.assertEqual(self.script(chart + "return chart.options.scales.x.title.text"),
-                         "simulated seconds")
-        before = self.script(chart + "return chart.data.datasets.length")
+        self.assertEqual(shown()["axis"], "simulated seconds")
         self.click(self.find("#curves .legend button")[0])
-        self.assertLess(self.script(chart + "return chart.data.datasets.length"), before)
-        scale = self.script(chart + "return chart.options.scales.y.type")
+        self.assertEqual(len(shown()["curves"]), len(before["curves"]) - 1)
         self.click(self.find("#curves .chart h3 button")[0])
-        self.assertNotEqual(self.script(chart + "return chart.options.scales.y.type"), scale)
+        self.assertNotEqual(shown()["logarithmic"], before["logarithmic"])
 
     def test_keys_read_values(self):
         chart = self.find("#curves canvas")[0]

@@ -55,9 +55,6 @@ TEST(PageTest, HoldsTheDataAndNothingThatEndsItEarly) {
   EXPECT_EQ(json["combinations"][0]["links"]["bytes"], ParseJson("[[0, 1000], [3000, 0]]"));
   const std::string page = PageHtml(input, analysis);
   EXPECT_THAT(page, HasSubstr("<title>a &lt;/script&gt; title</title>"));
-  // Chart.js comes with its licence. The locked environment has neither.
-  EXPECT_EQ(page.find("The above copyright notice and this permission notice") != page.npos,
-            page.find("Chart.js v") != page.npos);
   EXPECT_THAT(page, Not(HasSubstr("{{")));
   EXPECT_THAT(page, Not(HasSubstr("src=")));  // nothing is fetched
 }

@@ -32,7 +32,7 @@ starling_library(
 # In the order in which the browser runs them.
 PAGE_SCRIPTS = [
     "base.js",
-    "plain_chart.js",
+    "drawing.js",
     "curves.js",
     "network.js",
     "tables.js",
@@ -43,12 +43,7 @@ PAGE_SCRIPTS = [
 # Each file of the page as a string of C++.
 genrule(
     name = "page_parts_cc",
-    srcs = PAGE_SCRIPTS + [
-        "page.css",
-        "page.html",
-        "//third_party/chartjs:chart.min.js",
-        "//third_party/chartjs:copyright",
-    ],
+    srcs = PAGE_SCRIPTS + ["page.css", "page.html"],
     outs = ["page_parts.cc"],
     cmd = "\n".join([
         "part() {",
@@ -61,8 +56,6 @@ genrule(
         "  part kPageHtml $(location page.html)",
         "  part kPageStyle $(location page.css)",
         "  part kPageScript %s" % " ".join(["$(location %s)" % script for script in PAGE_SCRIPTS]),
-        "  part kChartScript $(location //third_party/chartjs:chart.min.js)",
-        "  part kChartLicence $(location //third_party/chartjs:copyright)",
         "  echo '}  // namespace starling'",
         "} > $@",
     ]),

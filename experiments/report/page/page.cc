@@ -206,8 +206,6 @@ std::string PageHtml(const ReportInput& input, const Analysis& analysis) {
   return absl::StrReplaceAll(kPageHtml, {{"{{title}}", XmlEscaped(input.title)},
                                          {"{{style}}", kPageStyle},
                                          {"{{data}}", PageJson(input, analysis)},
-                                         {"{{chart_licence}}", kChartLicence},
-                                         {"{{chart_script}}", kChartScript},
                                          {"{{script}}", kPageScript}});
 }
 

@@ -1,5 +1,5 @@
-// The HTML page of a report. It is made of the template, style and scripts in this folder, of
-// Chart.js, and of the data as one JSON element.
+// The HTML page of a report. It is made of the template, style and scripts in this folder, and of
+// the data as one JSON element.
 #ifndef EXPERIMENTS_REPORT_PAGE_PAGE_H_
 #define EXPERIMENTS_REPORT_PAGE_PAGE_H_
 

@@ -7,8 +7,6 @@ namespace starling {
 extern const char kPageHtml[];  // the template, in which {{title}}, {{style}}, ... are filled in
 extern const char kPageStyle[];
 extern const char kPageScript[];
-extern const char kChartScript[];   // Chart.js
-extern const char kChartLicence[];  // the licence of Chart.js
 
 }  // namespace starling
 

@@ -218,39 +218,21 @@ function timeSection() {
     return;
   }
   const drawn = timed.slice(0, 16);
-  const {box, canvas, spoken} = chartBox('Where a step’s milliseconds go',
+  const chart = new BarChart(parent, 'Where a step’s milliseconds go',
       'Milliseconds per step by phase, one bar per combination');
-  box.querySelector('.plot').style.height = 76 + 34 * drawn.length + 'px';
-  parent.append(box);
-  const short = (label, most) => label.length > most ? label.slice(0, most - 1) + '…' : label;
-  const chart = new Chart(canvas, {type: 'bar', data: {}, options: {indexAxis: 'y',
-    interaction: {mode: 'index', axis: 'y', intersect: false}}});
+  chart.plot.style.height = 52 + 34 * drawn.length + 'px';
+  const shown = new Set(data.phases.keys());
+  chart.plot.before(h('div', {class: 'legend', role: 'group', 'aria-label': 'Shown phases'},
+      ...data.phases.map((phase, p) => legendButton(shown, p,
+          h('span', {class: 'swatch', style: `background: var(--p${p}); margin: 0`}), phase))));
   function refresh() {
-    chart.data = {
-      labels: drawn.map((i) => short(data.combinations[i].label, innerWidth < 700 ? 16 : 36)),
-      datasets: data.phases.map((phase, p) => ({
-        label: phase, backgroundColor: styleValue('--p' + p), barPercentage: 0.72,
-        data: drawn.map((i) => data.combinations[i].numbers['phase_ms/' + phase]),
-      })),
-    };
-    chart.options.scales = {
-      x: scaleOptions({stacked: true, title: {display: true, text: 'ms per step',
-        color: styleValue('--soft')}}),
-      y: scaleOptions({stacked: true, grid: {display: false}, ticks: {
-        color: styleValue('--ink'), autoSkip: false, mirror: false,
-        callback: (value, index) => chart.data.labels[index]}}),
-    };
-    chart.options.plugins = {
-      legend: {position: 'top', align: 'start', labels: {color: styleValue('--ink'), boxWidth: 12,
-        boxHeight: 12}},
-      tooltip: tooltipOptions({
-        label: (item) => ' ' + item.dataset.label + ': ' + number(item.parsed.x, 4) + ' ms'}),
-    };
-    chart.update();
+    chart.show({axis: 'ms per step', unit: 'ms', labels: drawn.map((i) => data.combinations[i].label),
+      parts: data.phases.map((phase, p) => ({label: phase, colour: styleValue('--p' + p),
+        values: drawn.map((i) => data.combinations[i].numbers['phase_ms/' + phase]),
+      })).filter((part, p) => shown.has(p))});
   }
-  enableKeys(canvas, chart, spoken);
   refresh();
-  view.charts.push({refresh});
+  view.charts.push({chart, refresh});
   const several = data.combinations.length > 1;
   const columns = [...(several ? [{text: 'combination'}] : []), {text: 'step ms', number: true},
     {text: 'p50', number: true}, {text: 'p99', number: true}, {text: 'waiting ms', number: true},
