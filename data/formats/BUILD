@@ -1,4 +1,4 @@
-load("//core:library.bzl", "starling_library", "starling_test")
+load("//core:library.bzl", "embedded_texts", "starling_library", "starling_test")
 
 package(default_visibility = ["//:__subpackages__"])
 
@@ -32,10 +32,20 @@ starling_library(name = "numbers", deps = ["//core:buffer", "//core/ops", "//thi
 
 starling_test(name = "numbers_test", deps = [":numbers", "//core:buffer"])
 
+embedded_texts(
+    name = "spm_tools",
+    srcs = ["spm_tools.py"],
+    below = "formats",
+    function = "SpmToolsInPython",
+    header = "data/formats/spm_tools.h",
+)
+
+starling_library(name = "spm_tools", visibility = ["//visibility:private"])
+
 starling_library(
     name = "sentencepiece",
     visibility = ["//visibility:public"],
-    deps = ["//core:installed", "//core:status"],
+    deps = [":spm_tools", "//core:installed", "//core:status"],
 )
 
 starling_test(

@@ -19,6 +19,7 @@
 #include "absl/strings/strip.h"
 #include "core/installed.h"
 #include "core/status.h"
+#include "data/formats/spm_tools.h"
 
 extern char** environ;
 
@@ -37,31 +38,8 @@ std::string Complaint(absl::string_view printed) {
   return complaint;
 }
 
-// Stands in for the three programs where there is only pip's module, which comes without them.
+// The exit code of spm_tools.py if Python has no module sentencepiece.
 constexpr int kNoModule = 127;
-constexpr char kWithModule[] = R"(
-import sys
-try:
-    import sentencepiece
-except ImportError:
-    sys.exit(127)
-program, flags = sys.argv[1], dict(flag[2:].split("=", 1) for flag in sys.argv[2:])
-out = sys.stdout.buffer
-try:
-    if program == "spm_train":
-        sentencepiece.SentencePieceTrainer.train(**flags)
-        sys.exit()
-    model = sentencepiece.SentencePieceProcessor(model_file=flags["model"])
-    if program == "spm_export_vocab":
-        for i in range(len(model)):
-            out.write(f"{model.id_to_piece(i)}\t0\n".encode())
-    else:
-        for line in open(flags["input"], "rb"):
-            ids = model.encode(line.rstrip(b"\n"), add_eos=True)
-            out.write(" ".join(map(str, ids)).encode() + b"\n")
-except Exception as error:
-    sys.exit(str(error))
-)";
 
 // Runs a command from the PATH to its end, with an empty standard input. Returns its standard
 // output. Its error output becomes part of the status, in the name of `program`.
@@ -123,7 +101,7 @@ absl::StatusOr<std::string> RunProgram(std::vector<std::string> arguments) {
   const std::string program = arguments[0];
   auto output = RunCommand(program, arguments);
   if (!absl::IsNotFound(output.status())) return output;
-  arguments.insert(arguments.begin(), {ScriptPython(), "-c", kWithModule});
+  arguments.insert(arguments.begin(), {ScriptPython(), "-c", SpmToolsInPython()[0].second});
   return RunCommand(program, arguments);
 }
 
