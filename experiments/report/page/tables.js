@@ -75,15 +75,6 @@ function verdictText() {
       'are not distinguishable') + ' from it.';
 }
 
-// Round numbers between low and high.
-function ticks(low, high, count) {
-  let step = 10 ** Math.floor(Math.log10((high - low) / count));
-  for (const factor of [2, 2.5, 2]) if ((high - low) / step > count) step *= factor;
-  const marks = [];
-  for (let i = Math.ceil(low / step); i * step <= high + 1e-9 * step; ++i) marks.push(i * step);
-  return marks;
-}
-
 function ranking() {
   const scored = data.combinations.filter((combination) => combination.score.count > 0);
   if (scored.length === 0 || (data.combinations.length === 1 && scored[0].score.count === 1)) {
@@ -96,7 +87,7 @@ function ranking() {
   low -= margin;
   high += margin;
   const at = (value) => (100 * (value - low) / (high - low)).toFixed(2) + '%';
-  const marks = ticks(low, high, 6);
+  const marks = linearScale(low, high, 6).marks.map((mark) => mark.value);
   const grid = h('div', {class: 'ranking'});
   const most = 12;
   function row(combination, i) {
