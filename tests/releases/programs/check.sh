@@ -9,7 +9,7 @@ set -euo pipefail
 
 here=$(cd -- "$(dirname -- "$0")" && pwd)
 starling=$(cd -- "$here/../../.." && pwd)
-releases=(4f9cbba 09275f9)
+releases=(4f9cbba 09275f9) # 0f58983e has the example of 09275f9.
 example=docs/example/late_gossip # The examples include their message by this path.
 export PYTHONDONTWRITEBYTECODE=1
 
@@ -75,12 +75,14 @@ PYTHONPATH=$starling python3 "$starling/tools/new_plugin/new_plugin.py" \
   algorithm late_gossip --dir="$own/late_gossip"
 compile late_gossip
 [ -z "$train" ] || test_and_train late_gossip
-for release in "${releases[@]}"; do
-  python3 "$here/use_exports.py" "$here/$release/exports.txt" "exports_$release"
+# The labels of 4f9cbba stand alone, so that those that replace them cannot make up for a gap.
+python3 "$here/use_exports.py" exports_4f9cbba "$here/4f9cbba/exports.txt"
+python3 "$here/use_exports.py" exports_later "$here"/{09275f9,0f58983e}/exports.txt
+for package in exports_4f9cbba exports_later; do
   # Every deprecated label warns, so the log is shown only after a failure.
   {
-    bazel build --keep_going --output_groups=compilation_outputs "//exports_$release:headers" &&
-      bazel build --keep_going --nobuild "//exports_$release:labels"
+    bazel build --keep_going --output_groups=compilation_outputs "//$package:headers" &&
+      bazel build --keep_going --nobuild "//$package:labels"
   } > "$scratch/log" 2>&1 || { grep -v 'deprecated target' "$scratch/log" && exit 1; }
 done
 

@@ -1,6 +1,6 @@
-"""Writes a package that uses every label and header of an exports.txt.
+"""Writes a package that uses every label and header of some exports.txt.
 
-    use_exports.py EXPORTS PACKAGE
+    use_exports.py PACKAGE EXPORTS...
 
 The plug-in `headers` includes the headers and imports the messages. The plug-in `labels` depends on
 all labels and is only analysed.
@@ -63,9 +63,12 @@ def external(labels: list[str]) -> list[str]:
     return ["@starling" + label for label in labels if label not in IMPLIED]
 
 
-def main(exports: str, folder: str) -> None:
-    lines = pathlib.Path(exports).read_text(encoding="utf-8").splitlines()
-    headers = {label: rest for label, *rest in map(str.split, lines)}
+def main(folder: str, *exports: str) -> None:
+    headers: dict[str, list[str]] = {}
+    for file in exports:
+        for line in pathlib.Path(file).read_text(encoding="utf-8").splitlines():
+            label, *rest = line.split()
+            headers[label] = sorted({*headers.get(label, ()), *rest})
     protos = [label for label in headers if is_proto(label)]
     libraries = [label for label in headers if not is_proto(label)]
     compiled = [
