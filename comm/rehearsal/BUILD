@@ -4,9 +4,14 @@ package(default_visibility = ["//:__subpackages__"])
 
 starling_library(
     name = "rehearsal",
-    srcs = ["rehearsal.cc", "rehearsal_world.cc", "rehearsal_world.h"],
+    srcs = [],
+    deps = [":rehearsed_workers", "//comm:backend", "//comm:communicator"],
+)
+
+starling_library(
+    name = "rehearsed_workers",
+    srcs = ["rehearsal_world.cc", "rehearsal_world.h", "rehearsed_workers.cc"],
     deps = [
-        "//comm:backend",
         "//comm:communicator",
         "//comm:exchanging",
         "//core:buffer",

@@ -69,6 +69,11 @@ starling_library(
 )
 
 starling_library(
+    name = "worker_placeholder",
+    deps = [":plugin_ref_cc_proto", ":resolve", "//core:plugin_table", "//third_party/protobuf"],
+)
+
+starling_library(
     name = "text_tree",
     deps = [":error_collector", "//core/files:plain_text", "//third_party/protobuf"],
 )

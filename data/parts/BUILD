@@ -5,17 +5,6 @@ package(default_visibility = ["//:__subpackages__"])
 starling_proto(name = "parts")
 
 starling_library(
-    name = "placeholder",
-    deps = [
-        "//core:plugin_table",
-        "//core/config:plugin_ref_cc_proto",
-        "//core/config:resolve",
-        "//data:dataset",
-        "//third_party/protobuf",
-    ],
-)
-
-starling_library(
     name = "description",
     deps = [":parts_cc_proto", "//core:buffer", "//core:state", "//core:status", "//data:dataset"],
 )
@@ -40,10 +29,10 @@ starling_library(
         ":description",
         ":joined",
         ":parts_cc_proto",
-        ":placeholder",
         "//core:registry",
         "//core:status",
         "//core/config:plugin_ref_cc_proto",
+        "//core/config:worker_placeholder",
         "//data:dataset",
     ],
 )
@@ -64,13 +53,13 @@ starling_test(
     deps = [
         ":joined",
         ":open",
-        ":placeholder",
         ":record",
         "//core:plugin_table",
         "//core:status",
         "//core/config:plugin_ref_cc_proto",
         "//core/config:resolve",
         "//core/config:text",
+        "//core/config:worker_placeholder",
         "//core/files:file_io",
         "//data:dataset",
         "//data/datasets/libsvm",

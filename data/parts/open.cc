@@ -8,10 +8,10 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "core/config/worker_placeholder.h"
 #include "core/registry.h"
 #include "core/status.h"
 #include "data/parts/description.h"
-#include "data/parts/placeholder.h"
 
 namespace starling {
 namespace {

@@ -104,7 +104,7 @@ starling_test(
 
 starling_library(
     name = "step_report",
-    deps = [":run_message_cc_proto", "//comm:communicator", "//experiments/record:digest_trail"],
+    deps = [":run_message_cc_proto", "//experiments/record:reported_step"],
 )
 
 starling_test(name = "step_report_test", deps = [":step_report"])

@@ -1,22 +1,6 @@
 #include "experiments/monitor/step_report.h"
 
-#include <cmath>
-
 namespace starling {
-
-void StepReport::Add(const StepReport& next) {
-  targets += next.targets;
-  // A loss that is not finite stays as it is.
-  if (next.targets > 0 && std::isfinite(loss)) {
-    loss += (next.loss - loss) * static_cast<double>(next.targets) / static_cast<double>(targets);
-  }
-  lr = next.lr;
-  seconds += next.seconds;
-  bytes_sent = next.bytes_sent;
-  for (int phase = 0; phase < kPhases; ++phase) phase_seconds[phase] += next.phase_seconds[phase];
-  digests = next.digests;
-  steps += next.steps;
-}
 
 RunMessage::Step Encode(int worker, int64_t step, const StepReport& report) {
   RunMessage::Step encoded;

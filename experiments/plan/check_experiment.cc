@@ -6,7 +6,7 @@
 #include "core/python/part_names.h"
 #include "core/registry.h"
 #include "core/status.h"
-#include "experiments/plan/batches/batches.h"
+#include "experiments/plan/batches/check_batches.h"
 #include "experiments/plan/compatibility/compatibility.h"
 #include "experiments/plan/faults/faults.h"
 #include "experiments/plan/pipeline/stages.h"

@@ -72,6 +72,8 @@ starling_test(
     ],
 )
 
+starling_library(name = "reported_step", deps = [":digest_trail", "//comm:communicator"])
+
 starling_library(
     name = "trace_file",
     visibility = ["//:__subpackages__"],

@@ -6,6 +6,7 @@
 #include <utility>
 #include <vector>
 
+#include "absl/functional/bind_front.h"
 #include "absl/strings/str_cat.h"
 #include "absl/time/time.h"
 #include "core/status.h"
@@ -27,11 +28,14 @@ namespace {
 
 std::unique_ptr<Pace> MakePace(const Plan* plan, Collectives* all, Monitor* monitor) {
   const int rank = all->comm()->rank();
+  const PaceCalls calls = {absl::bind_front(&Monitor::Report, monitor),
+                           absl::bind_front(&Monitor::EndLap, monitor),
+                           absl::bind_front(&Monitor::LapEnds, monitor)};
   if (!plan->config.train().has_sync_seconds()) {
-    return std::make_unique<Lockstep>(plan, rank, monitor, WorkOf(plan->config).steps);
+    return std::make_unique<Lockstep>(plan, rank, calls, WorkOf(plan->config).steps);
   }
   const Laps& laps = plan->recorded_laps;
-  return std::make_unique<OwnPace>(plan, all, monitor,
+  return std::make_unique<OwnPace>(plan, all, calls,
                                    laps.empty() ? LapScript() : RecordedLaps(&laps, rank));
 }
 

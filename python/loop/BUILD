@@ -37,7 +37,7 @@ starling_library(
         "//experiments/plan:make_plugin",
         "//experiments/plan:mixing_plan",
         "//experiments/plan/compatibility",
-        "//experiments/training/rehearsal",
+        "//experiments/training/rehearsal:verify_mixing",
         "//topology/analysis",
     ],
 )

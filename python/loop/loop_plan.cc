@@ -12,7 +12,7 @@
 #include "experiments/plan/bucket_size.h"
 #include "experiments/plan/compatibility/compatibility.h"
 #include "experiments/plan/make_plugin.h"
-#include "experiments/training/rehearsal/rehearsal.h"
+#include "experiments/training/rehearsal/verify_mixing.h"
 #include "topology/analysis/analysis.h"
 
 namespace starling {

@@ -1,7 +1,9 @@
 # Who may include whom; see rules.py, and query.sh for the same on Bazel's graph.
 py_library(name = "rules", srcs = ["rules.py"])
 
-py_test(name = "rules_test", size = "small", srcs = ["rules_test.py"], deps = [":rules"])
+py_library(name = "engine", srcs = ["engine.py"], deps = [":rules"])
+
+py_test(name = "rules_test", size = "small", srcs = ["rules_test.py"], deps = [":engine", ":rules"])
 
 py_library(name = "public", srcs = ["public.py"], deps = [":rules"])
 
@@ -22,5 +24,5 @@ py_test(
     size = "small",
     srcs = ["layering_test.py"],
     tags = ["external", "local", "no-sandbox"],
-    deps = [":public", ":rules", ":type_names"],
+    deps = [":engine", ":public", ":rules", ":type_names"],
 )

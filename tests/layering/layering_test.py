@@ -5,7 +5,7 @@ import shutil
 import subprocess
 import unittest
 
-from tests.layering import public, rules, type_names
+from tests.layering import engine, public, rules, type_names
 
 # The source tree itself, not the copy of declared files that Bazel makes: what is undeclared is
 # checked too.
@@ -30,6 +30,9 @@ class LayeringTest(unittest.TestCase):
 
     def test_room_directions(self):
         self.check(rules.room_directions(self.tree))
+
+    def test_the_engine_stands_alone(self):
+        self.check(engine.stands_alone(self.tree))
 
     def test_torch_only_in_models(self):
         self.check(rules.torch_only_in_models(self.tree))

@@ -4,7 +4,7 @@ import os
 import tempfile
 import unittest
 
-from tests.layering import rules
+from tests.layering import engine, rules
 
 
 class RulesTest(unittest.TestCase):
@@ -53,6 +53,24 @@ class RulesTest(unittest.TestCase):
             "experiments/attic/a.cc:1: experiments/attic is no room of rules.py (ROOMS)",
             "experiments/plan/a.cc:1: experiments/plan may not include experiments/record/r.h; it may "
             "include output, plan")
+
+    def test_the_engine_reaches_no_monitor_by_any_path(self):
+        files = {
+            "python/engine/BUILD": 'f(name = "engine", deps = [":a"])\n'
+                                   'f(name = "a", deps = ["//experiments/plan:mixing_plan", "//comm/r"])',
+            "comm/r/BUILD": 'f(name = "r")\nf(name = "r_test", deps = ["//data:dataset"])',
+            "optim/p/BUILD": 'plugin_library(name = "p", test_deps = ["//models:model"])',
+        }
+        self.expect(engine.stands_alone, files)
+        files["comm/r/BUILD"] = 'f(name = "r", deps = ["//experiments/monitor"])'
+        files["optim/p/BUILD"] = 'plugin_library(name = "p", deps = ["//data/parts:open"])'
+        self.expect(
+            engine.stands_alone, files,
+            "optim/p/BUILD:1: the engine may not link //data/parts:open: //optim/p:p -> "
+            "//data/parts:open",
+            "comm/r/BUILD:1: the engine may not link //experiments/monitor:monitor: "
+            "//python/engine:engine -> //python/engine:a -> //comm/r:r -> //experiments/monitor:monitor")
+        self.expect(engine.stands_alone, {}, "python/engine/BUILD:1: there is no //python/engine:engine")
 
     def test_the_tour_leads_from_file_to_file(self):
         files = {

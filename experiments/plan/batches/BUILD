@@ -9,12 +9,21 @@ starling_library(
         "//core:status",
         "//core/config:problem",
         "//core/config:text",
+        "//core/config:worker_placeholder",
         "//data:dataset",
         "//data:partition",
         "//data:token_sampler",
         "//data/parts:joined",
         "//data/parts:open",
-        "//data/parts:placeholder",
+        "//experiments/plan:experiment_cc_proto",
+        "//experiments/plan/pipeline:stages",
+    ],
+)
+
+starling_library(
+    name = "check_batches",
+    deps = [
+        "//core/config:problem",
         "//experiments/plan:experiment_cc_proto",
         "//experiments/plan/pipeline:stages",
     ],

@@ -8,7 +8,7 @@ starling_library(
         "//cluster:simulation_facts",
         "//comm:backend_facts",
         "//core:layout",
-        "//data/parts:placeholder",
+        "//core/config:worker_placeholder",
         "//experiments/plan:experiment_cc_proto",
         "//optim:algorithm",
     ],

@@ -4,7 +4,7 @@
 #include <iterator>
 
 #include "cluster/simulation_facts.h"
-#include "data/parts/placeholder.h"
+#include "core/config/worker_placeholder.h"
 
 namespace starling {
 namespace {

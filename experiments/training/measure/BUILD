@@ -4,9 +4,14 @@ package(default_visibility = ["//experiments:__subpackages__", "//tests:__subpac
 
 starling_library(
     name = "average_model",
+    srcs = [],
+    deps = [":average_parameters", ":mean_statistics", "//models:model"],
+)
+
+starling_library(
+    name = "average_parameters",
     deps = [
         ":consensus_sketch",
-        ":mean_statistics",
         ":on_host",
         "//core:buffer",
         "//core:layout",
@@ -14,7 +19,6 @@ starling_library(
         "//core:status",
         "//core/ops",
         "//experiments/training:collectives",
-        "//models:model",
         "//optim:algorithm",
     ],
 )

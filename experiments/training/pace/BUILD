@@ -4,14 +4,18 @@ package(default_visibility = ["//experiments:__subpackages__"])
 
 starling_library(
     name = "pace",
-    deps = ["//core:state", "//core:status", "//experiments/monitor:step_report", "//optim:worker"],
+    deps = [
+        "//core:state",
+        "//core:status",
+        "//experiments/record:reported_step",
+        "//optim:worker",
+    ],
 )
 
 starling_library(
     name = "lockstep",
     deps = [
         ":pace",
-        "//experiments/monitor",
         "//experiments/plan:mixing_plan",
         "//experiments/plan/pace:position",
     ],
@@ -26,11 +30,10 @@ starling_library(
         "//core:buffer",
         "//core:state",
         "//core:status",
-        "//experiments/monitor",
-        "//experiments/monitor:step_report",
         "//experiments/plan:mixing_plan",
         "//experiments/plan/pace:position",
         "//experiments/record:lap_log",
+        "//experiments/record:reported_step",
         "//experiments/training:collectives",
         "//optim:worker",
     ],

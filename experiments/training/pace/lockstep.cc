@@ -17,7 +17,7 @@ StepInfo Lockstep::Next(double lr) {
 }
 
 absl::Status Lockstep::Report(const StepInfo& info, const StepReport& report) {
-  return monitor_->Report(rank_, info.step, report);
+  return monitor_.report(rank_, info.step, report);
 }
 
 bool Lockstep::IsDueAfter(const StepInfo& info, int64_t every) const {

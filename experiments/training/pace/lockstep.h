@@ -3,10 +3,10 @@
 #define EXPERIMENTS_TRAINING_PACE_LOCKSTEP_H_
 
 #include <cstdint>
+#include <utility>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
-#include "experiments/monitor/monitor.h"
 #include "experiments/plan/mixing_plan.h"
 #include "experiments/training/pace/pace.h"
 
@@ -14,10 +14,10 @@ namespace starling {
 
 class Lockstep final : public Pace {
  public:
-  // Nothing is owned. `monitor` may be null if no step is reported. Laps end at the multiples of
+  // Nothing is owned. `monitor` may be empty if no step is reported. Laps end at the multiples of
   // `lap_steps`, wherever the run was resumed.
-  Lockstep(const MixingPlan* plan, int rank, Monitor* monitor, int64_t lap_steps)
-      : plan_(plan), rank_(rank), monitor_(monitor), lap_steps_(lap_steps) {}
+  Lockstep(const MixingPlan* plan, int rank, PaceCalls monitor, int64_t lap_steps)
+      : plan_(plan), rank_(rank), monitor_(std::move(monitor)), lap_steps_(lap_steps) {}
 
   absl::Status Report(const StepInfo& info, const StepReport& report) override;
   bool reports_laps() const override { return false; }
@@ -32,7 +32,7 @@ class Lockstep final : public Pace {
 
   const MixingPlan* const plan_;
   const int rank_;
-  Monitor* const monitor_;
+  const PaceCalls monitor_;
   const int64_t lap_steps_;
   int64_t next_ = 0, end_ = 0;
 };

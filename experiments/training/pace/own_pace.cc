@@ -70,8 +70,8 @@ absl::Status OwnPace::AgreeAfterChange() {
 
 bool OwnPace::IsLast() {
   if (recorded_) return made_ + 1 >= *recorded_;
-  if (made_ + 1 >= most_) monitor_->EndLap(begin_);
-  if (monitor_->LapEnds(begin_)) return true;
+  if (made_ + 1 >= most_) monitor_.end_lap(begin_);
+  if (monitor_.lap_ends(begin_)) return true;
   const double end = comm_->clock().NowSeconds() + step_seconds_;
   return end >= began_seconds_ + plan_->config.train().sync_seconds() - kRounding;
 }
@@ -99,7 +99,7 @@ StepInfo OwnPace::Next(double lr) {
 
 absl::Status OwnPace::Report(const StepInfo& info, const StepReport& report) {
   step_seconds_ = report.seconds - report.phase_seconds[static_cast<int>(Phase::kWait)];
-  if (!std::isfinite(report.loss)) monitor_->EndLap(begin_);
+  if (!std::isfinite(report.loss)) monitor_.end_lap(begin_);
   if (!report_ || std::isfinite(report_->loss)) reported_step_ = info.step;
   if (report_) {
     report_->Add(report);
@@ -111,7 +111,7 @@ absl::Status OwnPace::Report(const StepInfo& info, const StepReport& report) {
   const double seconds = comm_->clock().NowSeconds() - began_seconds_ + waited_;
   whole.phase_seconds[static_cast<int>(Phase::kWait)] += seconds - whole.seconds;
   whole.seconds = seconds;
-  return monitor_->Report(comm_->rank(), reported_step_, whole);
+  return monitor_.report(comm_->rank(), reported_step_, whole);
 }
 
 absl::StatusOr<int64_t> OwnPace::EndLap() {

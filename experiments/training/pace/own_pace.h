@@ -23,10 +23,9 @@
 #include "absl/status/statusor.h"
 #include "comm/communicator.h"
 #include "core/state.h"
-#include "experiments/monitor/monitor.h"
-#include "experiments/monitor/step_report.h"
 #include "experiments/plan/mixing_plan.h"
 #include "experiments/plan/pace/position.h"
+#include "experiments/record/reported_step.h"
 #include "experiments/training/collectives.h"
 #include "experiments/training/pace/pace.h"
 #include "optim/worker.h"
@@ -43,12 +42,12 @@ LapScript RecordedLaps(const Laps* laps, int rank);
 
 class OwnPace final : public Pace {
  public:
-  // Nothing is owned. Without a script the clock decides. With one, `monitor` may be null if no
+  // Nothing is owned. Without a script the clock decides. With one, `monitor` may be empty if no
   // step is reported.
-  OwnPace(const MixingPlan* plan, Collectives* collectives, Monitor* monitor, LapScript script)
+  OwnPace(const MixingPlan* plan, Collectives* collectives, PaceCalls monitor, LapScript script)
       : plan_(plan),
         comm_(collectives->comm()),
-        monitor_(monitor),
+        monitor_(std::move(monitor)),
         collectives_(collectives),
         script_(std::move(script)) {}
 
@@ -76,7 +75,7 @@ class OwnPace final : public Pace {
 
   const MixingPlan* const plan_;
   Communicator* const comm_;
-  Monitor* const monitor_;
+  const PaceCalls monitor_;
   Collectives* const collectives_;
   const LapScript script_;
 

@@ -5,15 +5,24 @@
 #define EXPERIMENTS_TRAINING_PACE_PACE_H_
 
 #include <cstdint>
+#include <functional>
 
 #include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "core/state.h"
-#include "experiments/monitor/step_report.h"
+#include "experiments/record/reported_step.h"
 #include "optim/worker.h"
 
 namespace starling {
+
+// The methods of the same names of the run's monitor (experiments/monitor/monitor.h). A rehearsal
+// has no monitor, and leaves them empty.
+struct PaceCalls {
+  std::function<absl::Status(int worker, int64_t step, const StepReport&)> report;
+  std::function<void(int64_t step)> end_lap;
+  std::function<bool(int64_t step)> lap_ends;
+};
 
 class Pace {
  public:

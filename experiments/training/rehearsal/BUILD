@@ -65,19 +65,25 @@ starling_library(
 
 starling_library(
     name = "rehearsal",
+    deps = [":verify_mixing", "//core:status", "//core/config:problem", "//experiments/plan"],
+)
+
+starling_library(
+    name = "verify_mixing",
     deps = [
         ":agreement",
         ":dry_engine",
         "//comm:backend_facts",
         "//comm:communicator",
-        "//comm/rehearsal",
+        "//comm/rehearsal:rehearsed_workers",
         "//core/python:part_names",
         "//core:status",
         "//core/config:problem",
-        "//experiments/plan",
+        "//experiments/plan:mixing_plan",
         "//experiments/plan/faults",
+        "//experiments/plan/pipeline:stages",
         "//experiments/training:collectives",
-        "//experiments/training/measure:average_model",
+        "//experiments/training/measure:average_parameters",
         "//experiments/training/pace:lockstep",
         "//experiments/training/pace:own_pace",
         "//topology",
@@ -91,6 +97,7 @@ starling_test(
     name = "rehearsal_test",
     deps = [
         ":rehearsal",
+        ":verify_mixing",
         "//comm/backends/nccl:facts",
         "//core:registry",
         "//core:status",

@@ -13,6 +13,7 @@
 #include "core/registry.h"
 #include "core/status.h"
 #include "experiments/plan/resolve_experiment.h"
+#include "experiments/training/rehearsal/verify_mixing.h"
 #include "gmock/gmock.h"
 #include "google/protobuf/empty.pb.h"
 #include "gtest/gtest.h"

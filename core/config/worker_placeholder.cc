@@ -1,4 +1,4 @@
-#include "data/parts/placeholder.h"
+#include "core/config/worker_placeholder.h"
 
 #include <string>
 #include <utility>
@@ -9,7 +9,6 @@
 #include "absl/strings/str_replace.h"
 #include "core/config/resolve.h"
 #include "core/plugin_table.h"
-#include "data/dataset.h"
 #include "google/protobuf/descriptor.h"
 #include "google/protobuf/message.h"
 
@@ -62,7 +61,7 @@ bool ReplaceAt(const FieldDescriptor* field, int index, const std::string& numbe
 }
 
 bool FillIn(int worker, PluginRef* dataset) {
-  const PluginInfo* info = PluginTable::Global().Find(Dataset::kKind, dataset->name());
+  const PluginInfo* info = PluginTable::Global().Find("dataset", dataset->name());
   if (info == nullptr) return false;
   const auto config = UnpackedConfig(*info, *dataset);
   if (!config.ok() || !ReplaceIn(absl::StrCat(worker), config->get())) return false;

@@ -1,6 +1,6 @@
 // `{worker}` in a data set's config, which gives each worker data of its own.
-#ifndef DATA_PARTS_PLACEHOLDER_H_
-#define DATA_PARTS_PLACEHOLDER_H_
+#ifndef CORE_CONFIG_WORKER_PLACEHOLDER_H_
+#define CORE_CONFIG_WORKER_PLACEHOLDER_H_
 
 #include "core/config/plugin_ref.pb.h"
 
@@ -15,4 +15,4 @@ PluginRef ForWorker(PluginRef dataset, int worker);
 
 }  // namespace starling
 
-#endif  // DATA_PARTS_PLACEHOLDER_H_
+#endif  // CORE_CONFIG_WORKER_PLACEHOLDER_H_

@@ -1,4 +1,4 @@
-#include "experiments/training/measure/average_model.h"
+#include "experiments/training/measure/average_parameters.h"
 
 #include <algorithm>
 #include <cmath>
@@ -10,7 +10,6 @@
 #include "core/state.h"
 #include "core/status.h"
 #include "experiments/training/measure/consensus_sketch.h"
-#include "experiments/training/measure/mean_statistics.h"
 #include "experiments/training/measure/on_host.h"
 
 namespace starling {
@@ -23,14 +22,14 @@ Buffer Number(double* value) { return AsBuffer(absl::MakeSpan(value, 1)); }
 
 }  // namespace
 
-absl::Status AverageModel::Provide(Buffer* memory) {
+absl::Status AverageParameters::Provide(Buffer* memory) {
   const Buffer& x = parts_.x;
   if (memory->count == x.count) return absl::OkStatus();
   ASSIGN_OR_RETURN(*memory, all()->comm()->Allocate(x.count, x.type, x.place));
   return absl::OkStatus();
 }
 
-absl::StatusOr<AverageModel::Share> AverageModel::OwnShare() {
+absl::StatusOr<AverageParameters::Share> AverageParameters::OwnShare() {
   RETURN_IF_ERROR(Provide(&memory_));
   is_used_ = true;
   is_current_ = false;
@@ -40,7 +39,7 @@ absl::StatusOr<AverageModel::Share> AverageModel::OwnShare() {
   return share;
 }
 
-absl::StatusOr<Buffer> AverageModel::OwnModel(bool keep_average) {
+absl::StatusOr<Buffer> AverageParameters::OwnModel(bool keep_average) {
   Buffer* const own = keep_average ? &own_ : &memory_;
   RETURN_IF_ERROR(Provide(own));
   is_used_ = true;
@@ -51,13 +50,13 @@ absl::StatusOr<Buffer> AverageModel::OwnModel(bool keep_average) {
   return *own;
 }
 
-void AverageModel::Release() {
+void AverageParameters::Release() {
   // A model need not write the gradients that are always zero.
   if (is_used_ && parts_.spare.count > 0) ops::Zero(parts_.spare);
   is_used_ = is_current_ = false;
 }
 
-absl::StatusOr<bool> AverageModel::AreEqual(const Share& own) {
+absl::StatusOr<bool> AverageParameters::AreEqual(const Share& own) {
   if (parts_.exact || !parts_.same_layout) return false;
   if (replicas()->members().size() == 1) return true;
   ASSIGN_OR_RETURN(const uint64_t digest, DigestOnHost(own.numerator));
@@ -69,12 +68,12 @@ absl::StatusOr<bool> AverageModel::AreEqual(const Share& own) {
   return unequal == 0;
 }
 
-absl::StatusOr<bool> AverageModel::WorkersAreEqual() {
+absl::StatusOr<bool> AverageParameters::WorkersAreEqual() {
   ASSIGN_OR_RETURN(const Share own, OwnShare());
   return AreEqual(own);
 }
 
-absl::Status AverageModel::Update() {
+absl::Status AverageParameters::Update() {
   if (is_current_) return absl::OkStatus();
   ASSIGN_OR_RETURN(const Share own, OwnShare());
   ASSIGN_OR_RETURN(const bool equal, AreEqual(own));
@@ -95,17 +94,17 @@ absl::Status AverageModel::Update() {
   return absl::OkStatus();
 }
 
-absl::Status AverageModel::ContinueFromAverage() {
+absl::Status AverageParameters::ContinueFromAverage() {
   ops::Copy(memory_, parts_.x);
   return parts_.algorithm->OnNewParameters();
 }
 
-absl::StatusOr<double> AverageModel::RootOfMean(double squares) {
+absl::StatusOr<double> AverageParameters::RootOfMean(double squares) {
   RETURN_IF_ERROR(all()->Sum(Number(&squares)));
   return std::sqrt(squares / static_cast<double>(replicas()->members().size()));
 }
 
-absl::StatusOr<double> AverageModel::ConsensusDistance() {
+absl::StatusOr<double> AverageParameters::ConsensusDistance() {
   RETURN_IF_ERROR(Update());
   Buffer own = parts_.x;
   if (!own_is_x_) {
@@ -123,7 +122,7 @@ absl::StatusOr<double> AverageModel::ConsensusDistance() {
   return RootOfMean(squares);
 }
 
-absl::StatusOr<double> AverageModel::EstimateConsensusDistance() {
+absl::StatusOr<double> AverageParameters::EstimateConsensusDistance() {
   // Replicas that are cut in different ways can exchange nothing but whole tensors.
   if (parts_.exact || !parts_.same_layout ||
       (in_stages() ? parts_.layout->whole_size : parts_.layout->size) <= kSmallModel) {
@@ -143,10 +142,6 @@ absl::StatusOr<double> AverageModel::EstimateConsensusDistance() {
     squares += difference * difference;
   }
   return RootOfMean(squares);
-}
-
-absl::Status AverageModel::WithMeanStatistics(Model* model, absl::FunctionRef<absl::Status()> use) {
-  return starling::WithMeanStatistics(replicas(), /*skip_equal=*/!parts_.exact, model, use);
 }
 
 }  // namespace starling

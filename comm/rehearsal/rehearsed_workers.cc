@@ -1,4 +1,4 @@
-#include "comm/rehearsal/rehearsal.h"
+#include "comm/rehearsal/rehearsed_workers.h"
 
 #include <algorithm>
 #include <new>
@@ -73,16 +73,16 @@ class Ticks final : public Clock {
 
 }  // namespace
 
-Rehearsal::Rehearsal(int workers, int workers_per_node, bool waits_at_once)
+RehearsedWorkers::RehearsedWorkers(int workers, int workers_per_node, bool waits_at_once)
     : workers_per_node_(workers_per_node),
       waits_at_once_(waits_at_once),
       world_(std::make_unique<RehearsalWorld>(workers)) {}
 
-Rehearsal::~Rehearsal() = default;
+RehearsedWorkers::~RehearsedWorkers() = default;
 
-int64_t Rehearsal::messages() const { return world_->messages(); }
+int64_t RehearsedWorkers::messages() const { return world_->messages(); }
 
-absl::Status Rehearsal::Run(const std::function<absl::Status(Communicator*)>& worker) {
+absl::Status RehearsedWorkers::Run(const std::function<absl::Status(Communicator*)>& worker) {
   std::vector<std::thread> threads;
   threads.reserve(world_->size());
   for (int rank = 0; rank < world_->size(); ++rank) {
