@@ -104,6 +104,57 @@ class TablesTest(InFolder):
         )
 
 
+class ReplayedCodeTest(InFolder):
+    PART = '{ name: "python" config { file: "part.py" make: "Part()" } }'
+    BEGUN = "import os\nos.write(2, b'BEGUN')\n"
+
+    def setUp(self):
+        super().setUp()
+        self.write("part.py", self.BEGUN)
+        self.write("c", starling.QUADRATIC)
+        self.assertEqual(light("train", "--config=c", "--run_dir=run").code, 0)
+
+    def listed(self, *words):
+        result = starling.run("replay", "run", "--list_code", *words)
+        self.assertEqual((result.code, result.err), (0, ""))
+        return result.out
+
+    def test_code_is_found_wherever_a_config_has_it(self):
+        self.assertEqual(self.listed(), "")
+        stored = re.match(r"(#.*\n)*", self.read("run/config.textproto"))[0]
+        for text in (
+            f"algorithm {self.PART}",
+            f"topology {self.PART}",
+            f"mixing {{ compressor {self.PART} }}",
+            f'mixing {{ compressor {{ name: "top_k" config {{ values {self.PART} }} }} }}',
+            f'topology {{ name: "sequence" config {{ part {{ topology {self.PART} }} }} }}',
+            f"arm {{ name: 'a' set: 'algorithm={self.PART}' }}",
+            'dataset { name: "python" config { file: "part.py" } }',
+        ):
+            with self.subTest(text):
+                self.write("run/config.textproto", stored + text)
+                self.assertRegex(self.listed(), r"^note: replay executes Python .*part\.py\n$")
+        self.write("run/config.textproto", stored + 'model { name: "torchscript" }')
+        self.assertRegex(self.listed("--set=model.config.file=m.pt"), "executes TorchScript .*m.pt")
+
+    def test_an_algorithm_is_named_before_the_config_is_resolved(self):
+        said = starling.run("replay", "run", f"--set=algorithm={self.PART}").err
+        self.assertRegex(said, r"(?s)executes Python.* --set, and part\.py\n.*BEGUN")
+
+    def test_an_algorithm_that_only_a_checkpoint_has_is_named(self):
+        self.write(
+            "part.py",
+            self.BEGUN + "import starling\nclass Part(starling.Algorithm):\n"
+            "    def start(self, w):\n        self.mix = w.mixer()\n"
+            "    def step(self, w):\n        w.update()\n        self.mix(w.x)\n",
+        )
+        result, theirs = starling.train(starling.QUADRATIC + f"algorithm {self.PART}")
+        self.assertEqual(result.code, 0, result.err)
+        shutil.rmtree("run/checkpoints")
+        shutil.move(theirs + "/checkpoints", "run")
+        self.assertRegex(self.listed(), r"executes Python .*manifest\.json, and part\.py\n")
+
+
 class NamesTest(InFolder):
     def test_the_recorded_command_can_be_pasted(self):
         self.write("my config", starling.QUADRATIC)

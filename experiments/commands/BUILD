@@ -50,10 +50,7 @@ starling_library(
         ":commands",
         "//core:cpu_level",
         "//core:status",
-        "//core/config:paths",
         "//core/files:file_io",
-        "//core/files:names",
-        "//core/files:python_sources",
         "//experiments/launch",
         "//experiments/launch:interrupt",
         "//experiments/launch:jobs",
@@ -65,6 +62,7 @@ starling_library(
         "//experiments/replay:replay_one",
         "//experiments/replay:replay_two",
         "//experiments/replay:replayer",
+        "//experiments/replay:user_code",
     ],
 )
 

@@ -6,18 +6,13 @@
 #include <cstdlib>
 #include <filesystem>
 #include <optional>
-#include <set>
 #include <system_error>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/strings/str_cat.h"
-#include "absl/strings/str_join.h"
-#include "core/config/paths.h"
 #include "core/cpu_level.h"
 #include "core/files/file_io.h"
-#include "core/files/names.h"
-#include "core/files/python_sources.h"
 #include "core/status.h"
 #include "experiments/commands/commands.h"
 #include "experiments/launch/interrupt.h"
@@ -31,6 +26,7 @@
 #include "experiments/replay/replay_one.h"
 #include "experiments/replay/replay_two.h"
 #include "experiments/replay/replayer.h"
+#include "experiments/replay/user_code.h"
 
 namespace starling {
 namespace {
@@ -41,6 +37,7 @@ struct ReplayFlags {
   std::string run_dir;
   int64_t from_step = 0, until_step = INT64_MAX;
   double tolerance = 0.01;
+  bool list_code = false;
 
   void AddTo(Flags* flags) {
     flags->Add("from_step", &from_step,
@@ -50,6 +47,8 @@ struct ReplayFlags {
     flags->Add("run_dir", &run_dir, "directory of the replay; default: a temporary one");
     flags->Add("tolerance", &tolerance,
                "relative tolerance of metrics, if this CPU lacks the run's SIMD instruction set");
+    flags->Add("list_code", &list_code,
+               "name the Python and TorchScript of the run; execute nothing");
     workers.AddTo(flags);
   }
 };
@@ -123,27 +122,6 @@ absl::StatusOr<std::string> FixLevelOf(const RecordedRun& run, char** argv) {
                       ", which this processor does not offer; here it is ", CpuLevel());
 }
 
-// A run from somebody else is a program, so say what is executed before any of it is.
-void NamePython(const RecordedRun& run) {
-  Experiment config = run.experiment;
-  std::set<std::string> files;
-  VisitPaths(&config, [&](const std::string& place, const std::string* path) {
-    const std::filesystem::path file = UserPath(*path);
-    const bool is_code = (place == "model.config.file" && config.model().name() == "python") ||
-                         (place == "dataset.config.file" && config.dataset().name() == "python");
-    if (is_code && !path->empty()) files.insert(ShellWord(file.string()));
-    for (const auto& [name, text] : PythonSources(file.string())) {
-      files.insert(ShellWord((file.parent_path() / name).string()));
-    }
-  });
-  if (!IsLead() || (config.model().name() != "python" && config.dataset().name() != "python"))
-    return;
-  std::fprintf(stderr,
-               "note: replay executes Python with your permissions: the expressions in %s%s%s\n",
-               ShellWord(run.File("config.textproto")).c_str(), files.empty() ? "" : ", and ",
-               absl::StrJoin(files, ", ").c_str());
-}
-
 void PrintNotes(const RecordedRun& run) {
   if (!IsLead()) return;
   if (run.commit != BuildCommit()) {
@@ -178,9 +156,19 @@ absl::StatusOr<int> Replay(const ReplayFlags& flags, const Call& call) {
   if (call.words.size() == 2) {
     ASSIGN_OR_RETURN(other, ReadRecordedRun(UserPath(call.words[1])));
   }
+  const auto name_code = [&](std::FILE* stream) {
+    const auto notes = [&](const RecordedRun& one) {
+      return UserCodeNotes(one, ConfigOptionsOf(one, flags.set, flags.workers));
+    };
+    std::fputs((notes(run) + (other ? notes(*other) : "")).c_str(), stream);
+  };
+  if (flags.list_code) {
+    name_code(stdout);
+    return 0;
+  }
   ASSIGN_OR_RETURN(const std::string obstacle, FixLevelOf(run, call.argv));
-  NamePython(run);
-  if (other) NamePython(*other);
+  // Every process says it, because none waits for the lead before it imports.
+  name_code(stderr);
   if (flags.workers.StartsProcesses()) {
     ASSIGN_OR_RETURN(const ProcessStart start, flags.workers.StartOf(call.command_line));
     ConfigOptions config = ConfigOptionsOf(run, flags.set, flags.workers);

@@ -84,6 +84,26 @@ starling_library(
 )
 
 starling_library(
+    name = "user_code",
+    deps = [
+        ":recorded_run",
+        ":replayer",
+        "//core:plugin_table",
+        "//core/config:fields",
+        "//core/config:path_cc_proto",
+        "//core/config:resolve",
+        "//core/config:text",
+        "//core/files:file_io",
+        "//core/files:names",
+        "//core/files:python_sources",
+        "//experiments/launch:jobs",
+        "//experiments/launch:options",
+        "//experiments/record/checkpoints:checkpoint_directory",
+        "//third_party/protobuf",
+    ],
+)
+
+starling_library(
     name = "metric_comparison",
     deps = ["//core:status", "//experiments/record:run_record"],
 )

@@ -5,6 +5,7 @@ import html
 import io
 import json
 import os
+import sys
 import tempfile
 from collections.abc import Iterator, Mapping
 from pathlib import Path
@@ -170,12 +171,20 @@ class Run(_Training):
     def replay(self, *, quiet: bool = True) -> bool:
         """Repeats the run, and returns whether it is reproduced.
 
+        It executes the run's Python files, and names them first, also if `quiet`.
+
         Args:
             quiet: `False` prints the progress and the first difference.
 
         Raises:
             RunError: The run cannot be repeated, for example without its data.
         """
+        if quiet:
+            listed = _program.call(["replay", str(self.path), "--list_code"])
+            if listed.code != 0:
+                raise RunError(str(listed.error()))
+            if listed.output:
+                print(listed.output, file=sys.stderr, flush=True)
         outcome = _program.call(["replay", str(self.path)], quiet)
         if outcome.code not in (0, 1):
             raise RunError(str(outcome.error()))

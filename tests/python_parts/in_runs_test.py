@@ -1,5 +1,7 @@
 """Parts in Python inside the program: runs, sweeps and `starling check`."""
 
+import contextlib
+import io
 import os
 import pathlib
 import re
@@ -85,7 +87,9 @@ class RunsTest(unittest.TestCase):
         resumed = train(noisy, run_dir="stopped", resume=True)
         self.assertEqual(resumed.summary["state_digest"], whole.summary["state_digest"])
         pathlib.Path("mine.py").write_text("raise SystemExit")
-        self.assertTrue(whole.replay())
+        with contextlib.redirect_stderr(io.StringIO()) as said:
+            self.assertTrue(whole.replay())
+        self.assertRegex(said.getvalue(), "executes Python.*/python/mine.py")
 
     def test_by_hand_without_pythonpath_and_without_numbers(self):
         config = {**tracking.TASK, "algorithm": "gossip", "topology": samples.LikeRing()}
