@@ -47,6 +47,19 @@ class FitTest(unittest.TestCase):
                   if (row["algorithm"], row["topology"]) == ("gossip", "alternating_exp_ring")]
         self.assertAlmostEqual(gossip[0] / answer["holdout"][1]["predicted_ms"], 1, delta=0.01)
 
+    def test_replaces_only_clusters(self):
+        config = starling.write(starling.QUADRATIC, "ours.textproto")
+        fit = ["fit", "--measurements=" + self.file, "--out=" + os.path.dirname(config)]
+        result = run(*fit)
+        self.assertEqual(result.code, 2, result.err)
+        self.assertIn("ours.textproto is no cluster, and would be overwritten", result.err)
+        with open(config, "r+", encoding="utf-8") as file:
+            self.assertEqual(file.read(), starling.QUADRATIC)
+            file.seek(0)
+            file.truncate()
+            file.write('name: "ours" nic_gbps: 1')
+        self.assertEqual(run(*fit).code, 0)
+
     def test_table_fits_a_terminal(self):
         result = run("fit", "--measurements=" + self.file, "--buckets_mb=20,20",
                      "--model_bytes=40e6", "--backward_shares=0.6,0.4")

@@ -89,10 +89,15 @@ class TablesTest(InFolder):
         save("stars.npy", "<f4", (100, 1), struct.pack("<f", 1) * 100)
         os.mkdir("code")
         self.write("code/helper.py", "import os\nos.write(2, b'BEGUN')\n")
-        self.write("code/net.py", "import torch\nimport helper\n")
+        self.write(
+            "code/net.py",
+            "import torch\nimport helper\nclass Net(torch.nn.Embedding):\n"
+            "    name_or_path = 'base'\n"
+            "    def save_pretrained(self, folder): open(folder + '/weights', 'w').close()\n",
+        )
         _, run = self.train(
             'name: "python" config { file: "code/net.py" '
-            'net: "torch.nn.Embedding(7, 1)" loss: "torch.nn.MSELoss()" }',
+            'net: "Net(7, 1)" loss: "torch.nn.MSELoss()" }',
             fields(user="user.npy", stars="stars.npy"),
         )
         self.assertLess(starling.summary(run)["eval_loss"], 0.01)
@@ -102,6 +107,11 @@ class TablesTest(InFolder):
         self.assertRegex(
             replayed.err, r"(?s)executes Python.*python/helper.py, \S*python/net.py.*BEGUN"
         )
+        # An export leaves the pretrained model that the run began with.
+        os.mkdir("base")
+        exported = starling.run("export", "--run_dir=" + run, "--format=transformers", "--out=base")
+        self.assertIn("base holds the weights that the run began with", exported.err)
+        self.assertEqual(os.listdir("base"), [])
 
 
 class ReplayedCodeTest(InFolder):

@@ -153,6 +153,61 @@ class ResumeTest(unittest.TestCase):
         self.train("--resume")
         self.assertEqual(self.digest(), self.whole())
 
+    def test_a_record_that_resuming_replaces_is_kept(self):
+        def record(folder):
+            names = ("config.textproto", "summary.json", "metrics.jsonl")
+            return [contents(self.directory)[os.path.join(self.directory, folder, name)]
+                    for name in names]
+
+        self.train("--set=train.max_steps=10")
+        self.train("--resume")
+        self.assertNotIn("earlier", os.listdir(self.directory))  # A longer run loses nothing.
+        slower = "--set=optimizer.config.lr=0.01"
+        for number, flags in enumerate((
+            ["--resume", slower, "--accept_changes", "--set=train.max_steps=25"],
+            ["--resume=" + self.checkpoint(20), slower, "--accept_changes"],
+            ["--resume", "--set=seed=5"],  # from here on without a checkpoint
+            ["--resume", '--set=arm=[{name: "one"}]'],
+        ), 1):
+            if number > 2:
+                shutil.rmtree(os.path.join(self.directory, "checkpoints"))
+            before = record("")
+            self.assertIn(f"is kept in {self.directory}/earlier/{number}\n", self.train(*flags))
+            self.assertEqual(record(f"earlier/{number}"), before)
+
+    def test_refused_arms_write_nothing(self):
+        arms = '--set=arm=[{name: "one"}, {name: "two" set: "seed=2"}]'
+        self.train(arms)
+        before = contents(self.directory)
+        self.train(arms, "--resume", "--set=optimizer.config.lr=0.01", code=2)
+        self.assertEqual(contents(self.directory), before)
+
+    def test_no_output_replaces_a_record_or_an_input(self):
+        self.train()
+        pipe = os.path.join(starling.scratch(), "pipe")
+        os.mkfifo(pipe)
+        export = ["export", "--run_dir=" + self.directory]
+        predict = ["predict", "--cluster=laptop", "--sweep=nodes=2,4"]
+        before = contents(self.directory), contents(os.path.dirname(self.config))
+        for words, reason in (
+            (export + ["--out=" + self.checkpoint(20, "worker_0.safetensors")], "part of the record"),
+            (export + [f"--out={self.directory}/checkpoints/../summary.json"], "part of the record"),
+            (export + ["--out=" + pipe], "no regular file"),
+            (predict + [f"--csv={self.directory}/metrics.csv"], "part of the record"),
+            (predict + ["--config=" + self.config, "--svg=" + self.config], "an input"),
+            (["calibrate", "--config=" + self.config, "--out=" + self.config], "an input"),
+            (["calibrate", "--import_nccl_tests=" + self.config, "--out=" + self.config], "an input"),
+            (["check", self.config, "Mine()", "--outcomes=" + self.config], "an input"),
+        ):
+            result = starling.run(*words, binary=starling.LIGHT_BINARY)
+            self.assertEqual(result.code, 2, result.err)
+            self.assertIn(" is " + reason, result.err)
+        self.assertEqual((contents(self.directory), contents(os.path.dirname(self.config))), before)
+        for _ in range(2):
+            result = starling.run(*export, f"--out={self.directory}/model.safetensors",
+                                  binary=starling.LIGHT_BINARY)
+            self.assertEqual(result.code, 0, result.err)
+
     def test_keeps_the_newest_checkpoints(self):
         self.train()
         self.assertEqual(self.steps(), ["step_000010", "step_000015", "step_000020"])

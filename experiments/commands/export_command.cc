@@ -15,6 +15,7 @@
 #include "experiments/record/checkpoints/checkpoint_directory.h"
 #include "experiments/record/checkpoints/find_weights.h"
 #include "experiments/record/checkpoints/stored_model.h"
+#include "experiments/record/record_files.h"
 #include "experiments/replay/recorded_run.h"
 #include "models/exported_types.h"
 #include "models/plain_module.h"
@@ -77,6 +78,7 @@ absl::StatusOr<int> Export(const ExportOptions& options, const Call&) {
     return absl::InvalidArgumentError(absl::StrCat(
         "--format=", options.format, ": it must be safetensors, peft or transformers"));
   }
+  RETURN_IF_ERROR(CheckMayReplace("--out", options.out));
   std::vector<std::string> notes;
   auto model = ReadRunModel(UserPath(options.run_dir), options.worker, &notes);
   for (const std::string& note : notes) std::fprintf(stderr, "note: %s\n", note.c_str());

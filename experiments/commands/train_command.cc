@@ -45,8 +45,10 @@
 #include "experiments/prediction/step_prediction.h"
 #include "experiments/record/checkpoints/checkpoint_directory.h"
 #include "experiments/record/checkpoints/find_weights.h"
+#include "experiments/record/record_files.h"
 #include "experiments/record/run_record.h"
 #include "experiments/record/target.h"
+#include "experiments/training/run/earlier_record.h"
 #include "experiments/training/run/resume.h"
 #include "experiments/training/run/run.h"
 
@@ -165,6 +167,11 @@ absl::StatusOr<Output> OpenOutput(const Job& job, const RunPlace& place, DiskLea
     if (output.directory == nullptr) {
       ASSIGN_OR_RETURN(output.directory, MakeDirectory(place));
     }
+    if (place.Continues() && news.empty()) {
+      RETURN_IF_ERROR(KeepEarlierRecord(job.plan->config, *output.directory,
+                                        output.resume ? &*output.resume : nullptr,
+                                        place.resume->accept, &notes));
+    }
     RETURN_IF_ERROR(WritePrediction(*job.plan, *output.directory));
     if (!news.empty()) {
       std::fprintf(stderr, "%s", news.c_str());
@@ -249,6 +256,19 @@ class Training {
   absl::StatusOr<int> RunArms(const Jobs& arms) {
     // The directory of all arms. The lead makes it before the first arm begins.
     std::unique_ptr<RunDirectory> root;
+    bool has_begun = false;
+    const auto begin_record = [&]() -> absl::Status {
+      if (root == nullptr || has_begun) return absl::OkStatus();
+      // Only a single run has a manifest.
+      if (ReadFile(root->File("manifest.json")).ok()) {
+        ASSIGN_OR_RETURN(const std::string copy, CopyRecord(root->path()));
+        std::fprintf(stderr, "note: the record that this replaces is kept in %s\n", copy.c_str());
+      }
+      RETURN_IF_ERROR(
+          root->Write("config.textproto", WithFormat(PrintText(arms.config), arms.list[0].format)));
+      has_begun = true;
+      return root->SetStatus(RunStatus::kRunning);
+    };
     int code = 0;
     RunStatus status = RunStatus::kDone;
     for (const Job& job : arms.list) {
@@ -261,13 +281,13 @@ class Training {
       }
       const auto open = [&](DiskLead* disks) -> absl::StatusOr<Output> {
         if (IsLead() && root == nullptr) {
-          ASSIGN_OR_RETURN(auto made, MakeDirectory(place_));
-          RETURN_IF_ERROR(
-              made->Write("config.textproto", WithFormat(PrintText(arms.config), job.format)));
-          RETURN_IF_ERROR(made->SetStatus(RunStatus::kRunning));
-          root = std::move(made);
+          ASSIGN_OR_RETURN(root, MakeDirectory(place_));
         }
-        return OpenOutput(job, place, disks);
+        // An arm that is refused leaves the record of an earlier comparison as it is.
+        if (!place_.Continues()) RETURN_IF_ERROR(begin_record());
+        ASSIGN_OR_RETURN(Output output, OpenOutput(job, place, disks));
+        RETURN_IF_ERROR(begin_record());
+        return output;
       };
       const absl::StatusOr<RunResult> result = Run(job, place, open);
       if (!result.ok()) {
@@ -282,7 +302,7 @@ class Training {
         status = result->status;
       }
     }
-    if (root == nullptr) return code;
+    if (!has_begun) return code;
     const std::string table = ComparisonText(arms, place_);
     std::printf("\n%s", table.c_str());
     absl::Status written = root->Write("comparison.txt", table);

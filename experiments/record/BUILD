@@ -72,6 +72,8 @@ starling_test(
     ],
 )
 
+starling_library(name = "record_files", deps = ["//core:status", "//core/files:file_io"])
+
 starling_library(name = "reported_step", deps = [":digest_trail", "//comm:communicator"])
 
 starling_library(

@@ -17,6 +17,9 @@ namespace starling {
 // run. Copies of an earlier part of the run are removed.
 absl::Status KeepPython(const Experiment& config, const RunDirectory& directory);
 
+// Returns whether KeepPython would change or remove a file that the directory holds.
+bool ChangesKeptPython(const Experiment& config, const RunDirectory& directory);
+
 // Compares the Python files that `config` names with the `fingerprints` that they had in the run at
 // `directory`. If one has changed or is gone, `config` gets the paths of the run's copies. Returns
 // whether it does.

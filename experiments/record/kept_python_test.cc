@@ -70,7 +70,9 @@ TEST_F(KeptPythonTest, ReplacesFilesThatHaveChanged) {
 }
 
 TEST_F(KeptPythonTest, HoldsTheLatestPartOfARun) {
+  EXPECT_FALSE(ChangesKeptPython(Config(), *run_));
   Write("/net.py", "b = 1\n");
+  EXPECT_TRUE(ChangesKeptPython(Config(), *run_));
   CHECK_OK(KeepPython(Config(), *run_));
   EXPECT_EQ(ReadFile(run_->File("python/net.py")).value(), "b = 1\n");
   EXPECT_FALSE(std::filesystem::exists(run_->File("python/layers")));

@@ -46,6 +46,7 @@ starling_library(
         "//experiments/plan/identity",
         "//experiments/plan/migration:format",
         "//experiments/plan/migration:upgrade",
+        "//experiments/record:record_files",
         "//experiments/record:run_directory",
     ],
 )

@@ -13,6 +13,7 @@
 #include "experiments/plan/identity/identity.h"
 #include "experiments/plan/migration/format.h"
 #include "experiments/plan/migration/upgrade.h"
+#include "experiments/record/record_files.h"
 #include "experiments/record/run_directory.h"
 
 namespace starling {
@@ -46,6 +47,16 @@ std::string BuildOf(const std::string& description) {
   const Json json = Json::parse(description, nullptr, /*allow_exceptions=*/false);
   const bool has = json.is_object() && json.contains("build") && json["build"].is_string();
   return has ? json["build"].get<std::string>() : "";
+}
+
+bool HasLostFinishedRuns(const SweepDirectory& sweep) {
+  std::error_code error, absent;
+  for (fs::directory_iterator outcome(sweep.File("outcomes"), error), end; !error && outcome != end;
+       outcome.increment(error)) {
+    const std::string id = outcome->path().stem().string();
+    if (!fs::exists(sweep.RunPath(id), absent) && IsFinished(sweep.StateOf(id))) return true;
+  }
+  return false;
 }
 
 }  // namespace
@@ -109,9 +120,7 @@ absl::Status SweepDirectory::Begin(const Sweep& sweep, const std::string& build,
           "--sweep_dir=", path_, " holds something that is no sweep; name another directory"));
     }
   }
-  for (const char* folder : {"claims", "configs", "logs", "outcomes", "runs"}) {
-    RETURN_IF_ERROR(MakeDirectory(File(folder)));
-  }
+  const std::string text = WithFormat(PrintText(sweep), origin.format);
   if (fs::exists(definition, error)) {
     Sweep before;
     RETURN_IF_ERROR(LoadText(definition, &before));
@@ -137,11 +146,18 @@ absl::Status SweepDirectory::Begin(const Sweep& sweep, const std::string& build,
           "--sweep_dir=", path_, " was begun by build ", begun, ", and this is ", build,
           "; their results may differ. --accept_build continues the sweep anyway"));
     }
+    // The tables are made again, from this definition and the runs that are there now.
+    if (ReadFile(definition).value_or("") != text || HasLostFinishedRuns(*this)) {
+      RETURN_IF_ERROR(CopyRecord(path_).status());
+    }
+  }
+  for (const char* folder : {"claims", "configs", "logs", "outcomes", "runs"}) {
+    RETURN_IF_ERROR(MakeDirectory(File(folder)));
   }
   // The description is written first, so whoever finds a definition finds a description too.
   RETURN_IF_ERROR(
       WriteFileAtomically(File("sweep.json"), DescriptionJson(sweep, path_, build, origin)));
-  return WriteFileAtomically(definition, WithFormat(PrintText(sweep), origin.format));
+  return WriteFileAtomically(definition, text);
 }
 
 RunState SweepDirectory::StateOf(absl::string_view id) const {

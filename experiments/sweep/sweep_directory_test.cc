@@ -70,6 +70,27 @@ TEST_F(SweepDirectoryTest, IsJoinedByTheSameBaseAndBuildOnly) {
               HasSubstr("another base; name another directory:\n  workers was 4 and is 5 now"));
 }
 
+TEST_F(SweepDirectoryTest, KeepsTablesThatCannotBeMadeAgain) {
+  ASSERT_EQ(WriteFileAtomically(directory_.File("runs.csv"), "first"), absl::OkStatus());
+  ASSERT_EQ(directory_.Begin(sweep_, "build1", false), absl::OkStatus());
+  EXPECT_FALSE(std::filesystem::exists(directory_.File("earlier")));
+  const std::string definition = ReadFile(directory_.File("sweep.textproto")).value();
+  sweep_.set_seeds(9);
+  ASSERT_EQ(directory_.Begin(sweep_, "build1", false), absl::OkStatus());
+  EXPECT_EQ(ReadFile(directory_.File("earlier/1/sweep.textproto")).value_or(""), definition);
+  EXPECT_EQ(ReadFile(directory_.File("earlier/1/runs.csv")).value_or(""), "first");
+  // A finished run whose directory the user has removed.
+  ASSERT_EQ(directory_.WriteOutcome("a", {RunState::kDone, "", 1}), absl::OkStatus());
+  ASSERT_EQ(directory_.Begin(sweep_, "build1", false), absl::OkStatus());
+  EXPECT_EQ(ReadFile(directory_.File("earlier/2/runs.csv")).value_or(""), "first");
+}
+
+TEST_F(SweepDirectoryTest, ARefusedSweepMakesNoFolder) {
+  std::filesystem::remove(directory_.File("logs"));
+  EXPECT_FALSE(directory_.Begin(sweep_, "build2", false).ok());
+  EXPECT_FALSE(std::filesystem::exists(directory_.File("logs")));
+}
+
 TEST_F(SweepDirectoryTest, LeavesForeignDirectoriesAlone) {
   const std::string path = NewDirectory();
   ASSERT_EQ(WriteFileAtomically(path + "/thesis.tex", "x"), absl::OkStatus());

@@ -43,6 +43,10 @@ def save(
     has_adapter = hasattr(model, "merge_and_unload")
     if adapter and not has_adapter:
         raise TypeError("the module is no PeftModel; --format=transformers saves all of it")
+    base = str(getattr(model, "name_or_path", ""))
+    if os.path.isdir(base) and os.path.isdir(folder) and os.path.samefile(base, folder):
+        if not adapter:  # An adapter's files have other names.
+            raise FileExistsError(f"{folder} holds the weights that the run began with")
     _load(net, weights)
     if adapter:
         _check_adapter_is_all(model)

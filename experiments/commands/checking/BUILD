@@ -31,6 +31,7 @@ starling_library(
         "//core/files:json",
         "//core/python:part_names",
         "//experiments/commands",
+        "//experiments/record:record_files",
         "//optim:algorithm",
         "//third_party/protobuf",
         "//topology",

@@ -19,6 +19,7 @@
 #include "core/status.h"
 #include "experiments/commands/checking/suites.h"
 #include "experiments/commands/commands.h"
+#include "experiments/record/record_files.h"
 #include "google/protobuf/text_format.h"
 #include "optim/algorithm.h"
 #include "topology/topology.h"
@@ -105,6 +106,7 @@ void Print(const TestVerdict& verdict) {
 
 // The exit code is 1 if a test fails.
 absl::StatusOr<int> Check(const CheckOptions& options, const Call& call) {
+  RETURN_IF_ERROR(CheckMayReplace("--outcomes", options.outcomes, call.words));
   ASSIGN_OR_RETURN(CheckedPlugin plugin, PluginOf(call.words, options.set));
   RETURN_IF_ERROR(TryToMake(plugin));
   if (options.unbiased && plugin.kind != Compressor::kKind) {

@@ -30,6 +30,7 @@ starling_library(
         "//experiments/launch:jobs",
         "//experiments/launch:options",
         "//experiments/prediction/calibration",
+        "//experiments/record:record_files",
         "//experiments/record:run_directory",
     ],
 )
@@ -88,6 +89,7 @@ starling_library(
         "//experiments/prediction:crossover_map",
         "//experiments/prediction:predict",
         "//experiments/prediction:predict_text",
+        "//experiments/record:record_files",
         "//experiments/record:run_directory",
     ],
 )

@@ -18,6 +18,7 @@
 #include "experiments/launch/launch.h"
 #include "experiments/launch/options.h"
 #include "experiments/prediction/calibration/calibration.h"
+#include "experiments/record/record_files.h"
 #include "experiments/record/run_directory.h"
 
 namespace starling {
@@ -49,9 +50,9 @@ BuiltInConfig NetworkAlone(int workers) {
 }
 
 absl::StatusOr<int> Write(const ClusterSpec& cluster, const std::string& out) {
-  const std::string path = UserPath(out);
-  RETURN_IF_ERROR(WriteFileAtomically(path, PrintText(cluster), Until::kVisible));
-  RETURN_IF_ERROR(LoadCluster(path).status());  // checks that other verbs can read the file
+  ClusterSpec completed = cluster;
+  RETURN_IF_ERROR(CompleteCluster(&completed));  // Other verbs must be able to read the file.
+  RETURN_IF_ERROR(WriteFileAtomically(UserPath(out), PrintText(cluster)));
   std::printf("cluster: %s\n", out.c_str());
   return 0;
 }
@@ -75,6 +76,9 @@ absl::StatusOr<int> MeasureOrImport(const CalibrateOptions& options, const Call&
     return absl::InvalidArgumentError(
         "--out=FILE is missing: where calibrate writes the cluster, a text proto");
   }
+  std::vector<std::string> inputs = absl::StrSplit(options.import_nccl_tests, ',');
+  inputs.push_back(options.config.config);
+  RETURN_IF_ERROR(CheckMayReplace("--out", options.out, inputs));
   if (!options.import_nccl_tests.empty()) return Import(options);
   const bool with_model = !options.config.config.empty() || !call.built_in.text.empty();
   const int launched = Launch().ok() ? Launch()->size : 1;

@@ -211,12 +211,10 @@ std::string Text(bool holds_out, const std::vector<FittedCluster>& clusters) {
 // Makes the folder that --out names, and writes a file for each cluster into it.
 absl::Status Write(const std::string& out, const std::vector<FittedCluster>& clusters) {
   const std::string folder = UserPath(out);
-  if (mkdir(folder.c_str(), 0777) != 0 && errno != EEXIST) {
-    return FileError(errno, "make", folder);
-  }
   const auto readable = [](const FittedCluster& cluster) {
     return absl::StrReplaceAll(ReadableFileName(cluster.fit.cluster().name()), {{".", "_"}});
   };
+  std::vector<std::string> paths;
   for (const FittedCluster& cluster : clusters) {
     std::string name = readable(cluster);
     const auto is_alike = [&](const FittedCluster& other) { return readable(other) == name; };
@@ -224,7 +222,20 @@ absl::Status Write(const std::string& out, const std::vector<FittedCluster>& clu
       name = AsFileName(cluster.fit.cluster().name());
     }
     const std::string path = absl::StrCat(folder, "/", name, ".textproto");
-    RETURN_IF_ERROR(WriteFileAtomically(path, PrintText(cluster.fit.cluster())));
+    // The user has not chosen this name, which a config may have, too.
+    ClusterSpec earlier;
+    if (const auto text = ReadFile(path); text.ok() && !ParseText(*text, path, &earlier).ok()) {
+      return Wrong(absl::StrCat("--out: ", path,
+                                " is no cluster, and would be overwritten; choose another folder"));
+    }
+    paths.push_back(path);
+  }
+  if (mkdir(folder.c_str(), 0777) != 0 && errno != EEXIST) {
+    return FileError(errno, "make", folder);
+  }
+  for (size_t i = 0; i < paths.size(); ++i) {
+    const std::string& path = paths[i];
+    RETURN_IF_ERROR(WriteFileAtomically(path, PrintText(clusters[i].fit.cluster())));
     std::fprintf(stderr, "%s: for `starling predict --cluster=%s`\n", path.c_str(),
                  ShellWord(path).c_str());
   }

@@ -14,6 +14,7 @@
 #include "experiments/prediction/crossover_map.h"
 #include "experiments/prediction/predict.h"
 #include "experiments/prediction/predict_text.h"
+#include "experiments/record/record_files.h"
 #include "experiments/record/run_directory.h"
 
 namespace starling {
@@ -56,6 +57,10 @@ absl::StatusOr<int> PrintPrediction(const PredictOptions& options, const Call& c
   if (options.sweep.empty() && !(options.csv.empty() && options.svg.empty())) {
     return absl::InvalidArgumentError("--csv and --svg write the map of a --sweep");
   }
+  const std::vector<std::string> inputs = {options.input.config.config, options.input.cluster,
+                                           options.input.model.model};
+  RETURN_IF_ERROR(CheckMayReplace("--csv", options.csv, inputs));
+  RETURN_IF_ERROR(CheckMayReplace("--svg", options.svg, inputs));
   ASSIGN_OR_RETURN(const PredictionInput input, ReadPredictionInput(options.input, call.built_in));
   if (input.config.pipeline().stages() > 1) {
     return absl::InvalidArgumentError(

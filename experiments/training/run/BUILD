@@ -3,6 +3,22 @@ load("//core:library.bzl", "starling_library", "starling_test")
 package(default_visibility = ["//experiments:__subpackages__", "//tests:__subpackages__"])
 
 starling_library(
+    name = "earlier_record",
+    deps = [
+        ":resume",
+        "//core:status",
+        "//core/files:file_io",
+        "//experiments/plan:experiment_cc_proto",
+        "//experiments/plan/migration:upgrade",
+        "//experiments/record:kept_python",
+        "//experiments/record:record_files",
+        "//experiments/record:run_directory",
+        "//experiments/record:run_record",
+        "//experiments/record/origin:build_stamp",
+    ],
+)
+
+starling_library(
     name = "state_fit",
     deps = [
         "//comm:communicator",
