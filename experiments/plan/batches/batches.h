@@ -33,9 +33,6 @@ absl::StatusOr<std::shared_ptr<const Dataset>> SharedDataset(const Experiment& c
 // Returns who reads which training examples of `dataset`, as the config's partition says.
 absl::StatusOr<Assignment> AssignExamples(const Experiment& config, const Dataset& dataset);
 
-// Appends what a resolved config says wrongly about batches and can be told without the data.
-void CheckBatches(const Experiment& config, std::vector<Problem>* problems);
-
 // Plans the batches that a resolved and checked config asks for. `assignment` says which worker
 // owns which training example of `dataset`. INVALID_ARGUMENT if the data cannot fill one batch for
 // every worker, or if an example is longer than a batch.
