@@ -1,0 +1,19 @@
+# What happens where a package of third_party/debian-packages-test.txt is missing.
+package(default_visibility = ["//:__subpackages__"])
+
+exports_files(["needs.py"])
+
+py_library(
+    name = "needs",
+    testonly = True,
+    srcs = ["needs.py"],
+    data = ["//third_party:debian-packages-test.txt"],
+)
+
+py_test(
+    name = "bazelw_test",
+    size = "small",
+    srcs = ["bazelw_test.py"],
+    data = ["report_missing.py", "//:bazelw", "//third_party:installer"],
+    deps = [":needs"],
+)

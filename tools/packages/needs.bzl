@@ -1,0 +1,24 @@
+"""python_test: a py_test that skips where a package is missing."""
+
+_LAUNCHER = "//tools/packages:needs.py"
+
+def python_test(name, srcs, needs = [], args = [], deps = [], **kwargs):
+    """Declares a py_test.
+
+    Args:
+      name: of the target.
+      srcs: as for py_test. The first is the test's main.
+      needs: packages of third_party/debian-packages-test.txt. Without one of them the test does not
+        start, and says that it is skipped.
+      args: as for py_test.
+      deps: as for py_test.
+      **kwargs: passed on to py_test.
+    """
+    native.py_test(
+        name = name,
+        srcs = srcs + ([_LAUNCHER] if needs else []),
+        main = _LAUNCHER if needs else srcs[0],
+        args = ([",".join(needs), "$(rootpath %s)" % srcs[0]] if needs else []) + args,
+        deps = deps + (["//tools/packages:needs"] if needs else []),
+        **kwargs
+    )
