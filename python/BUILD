@@ -81,18 +81,24 @@ py_library(
     deps = [":library"],
 )
 
-package_test(name = "import_test", program = False)
+package_test(name = "import_test", program = False, needs = [])
 
-package_test(name = "config_test", program = False)
+package_test(name = "config_test", program = False, needs = ["python3-numpy"])
 
-package_test(name = "fetch_test")
+package_test(name = "fetch_test", needs = [])
 
 package_test(name = "jupyter_test", size = "medium")
 
-package_test(name = "notebook_test", size = "medium", data = ["//docs:python_runs"])
+package_test(
+    name = "notebook_test",
+    size = "medium",
+    data = ["//docs:python_runs"],
+    needs = ["python3-ipykernel", "python3-pandas", "python3-torch"],
+)
 
 package_test(
     name = "runs_test",
     size = "medium",
     data = ["//tests/releases/stored:archives"],
+    needs = ["python3-pandas", "python3-torch"],
 )

@@ -4,12 +4,14 @@
 
     driver_test(name = "sweep_test")                    # a medium test from sweep_test.py
     driver_test(name = "resume_test", mpirun = True)    # one that starts mpirun
+    driver_test(name = "state_test", needs = ["python3-torch"])    # one that skips without a package
 
 These tests can import the module `starling` from `tests`. It starts binaries that link LibTorch, so
 the tests have the tag "torch".
 """
 
 load("//experiments:experiment.bzl", "DEFAULT_PLUGINS", "starling_experiment")
+load("//tools/packages:needs.bzl", "python_test")
 
 def driver_test(name, size = "medium", srcs = None, binary = None, alone = False, mpirun = False, tags = [], deps = [], **kwargs):
     """Declares a py_test from <name>.py.
@@ -23,14 +25,13 @@ def driver_test(name, size = "medium", srcs = None, binary = None, alone = False
       mpirun: whether the test starts mpirun.
       tags: what to add to those that follow from the above.
       deps: what the test imports besides tests.starling.
-      **kwargs: passed on to py_test.
+      **kwargs: passed on to python_test, which explains `needs`.
     """
     srcs = srcs or [name + ".py"]
-    native.py_test(
+    python_test(
         name = name,
         size = size,
         srcs = srcs,
-        main = srcs[0],
         args = (["$(location %s)" % binary] if binary else []) + kwargs.pop("args", []),
         data = ([binary] if binary else []) + kwargs.pop("data", []),
         tags = ["torch"] + (["exclusive"] if alone else []) + (["mpi"] if mpirun else []) + tags,

@@ -126,4 +126,4 @@ class MeasureTorchTest(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    unittest.main(verbosity=2)

@@ -201,4 +201,4 @@ print(torch.nn.functional.cross_entropy(logits, torch.tensor(data["label"])).ite
 
 
 if __name__ == "__main__":
-    unittest.main()
+    unittest.main(verbosity=2)

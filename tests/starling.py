@@ -9,6 +9,9 @@ import subprocess
 import sys
 import tempfile
 import time
+import unittest
+
+from tools.packages import needs
 
 _RUNFILES = os.path.join(os.environ["TEST_SRCDIR"], os.environ["TEST_WORKSPACE"])
 BINARY = os.path.join(_RUNFILES, "experiments", "starling")
@@ -110,7 +113,18 @@ _idle = {}
 
 
 def run(*args, binary=BINARY, env=None, timeout=120):
-    """Runs `starling ARGS`; returns its exit code, output and errors."""
+    """Runs `starling ARGS`; returns its exit code, output and errors.
+
+    The case is skipped if the program needs Python's torch and this machine has none.
+    """
+    result = _run(args, binary, env, timeout)
+    if "has no module torch" in result.out + result.err:
+        if reason := needs.reason_to_skip("python3-torch"):
+            raise unittest.SkipTest(reason)
+    return result
+
+
+def _run(args, binary, env, timeout):
     environment = dict(os.environ, **(env or {}))
     if binary != LIGHT_BINARY:
         idle = _idle.setdefault(binary, [])

@@ -54,4 +54,4 @@ class UsersPythonTest(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    unittest.main(verbosity=2)

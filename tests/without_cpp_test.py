@@ -220,4 +220,4 @@ torch.jit.trace(Loss(), example).save("net.pt")
 
 
 if __name__ == "__main__":
-    unittest.main()
+    unittest.main(verbosity=2)

@@ -39,12 +39,21 @@ starling_library(
     ],
 )
 
+starling_library(
+    name = "skip_without_torch",
+    testonly = True,
+    hdrs = [],
+    alwayslink = True,
+    deps = [":find_python", "//third_party/gtest"],
+)
+
 starling_test(
     name = "interpreter_test",
     tags = ["torch"],
     target_compatible_with = PYTHON_ONLY,
     deps = [
         ":interpreter",
+        ":skip_without_torch",
         "//core:status",
         "//core/files:file_io",
         "//core/files:test_files",

@@ -14,6 +14,7 @@ from unittest import mock
 from experiments.league import arrays, definition, divisions, gates, league, piece, store
 from experiments.league.definition import Division, Knob, Row, Task
 from experiments.league.program import Program
+from tools.packages import needs
 
 STARLING = Program(pathlib.Path(sys.argv.pop(1)).absolute())  # The tests do not know this argument.
 
@@ -215,6 +216,7 @@ class PieceTest(Case):
         self.assertAlmostEqual(result["seeds"][0]["seconds"] / result["terms"]["seconds"], 1,
                                delta=gates.TIME_TOLERANCE)
 
+    @needs.packages("python3-torch")
     def test_a_method_in_python_enters(self):
         (self.folder / "mine.py").write_text(METHOD)
         (self.folder / "mine.textproto").write_text(RECIPE % (self.folder / "mine.py"))
@@ -234,6 +236,7 @@ class PieceTest(Case):
 
 class ArraysTest(Case):
 
+    @needs.packages("python3-numpy")
     def test_one_worker_has_wrong_labels_and_the_skew_is_fixed(self):
         import numpy
 

@@ -36,6 +36,7 @@ plugin_library(
         "//core/files:file_io",
         "//core/files:test_files",
         "//core/python:interpreter",  # without which there is nothing to test
+        "//core/python:skip_without_torch",
         "//data:dataset",
         "//models:model",
         "//models/testing:model_conformance",

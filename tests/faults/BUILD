@@ -26,7 +26,13 @@ plugin_library(
 
 light_driver(name = "starling_with_faults", plugins = [":faulty", "//models/quadratic"])
 
-driver_test(name = "faults_test", size = "large", binary = ":starling_with_faults", mpirun = True)
+driver_test(
+    name = "faults_test",
+    size = "large",
+    binary = ":starling_with_faults",
+    mpirun = True,
+    needs = ["procps"],
+)
 
 # Runs that lose workers and go on; the proofs lose 100 of them, and whole machines.
 

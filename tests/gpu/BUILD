@@ -1,6 +1,7 @@
 load("//core:library.bzl", "starling_library", "starling_test")
 load("//experiments:experiment.bzl", "DEFAULT_PLUGINS", "starling_experiment")
 load("//third_party/cuda:cuda_library.bzl", "CUDA_ONLY", "WITHOUT_CUDA", "cuda_ptx")
+load("//tools/packages:needs.bzl", "python_test")
 
 # PyTorch's loops, which //tests/peers measures too.
 exports_files(
@@ -444,11 +445,12 @@ py_test(
     deps = ["//tests:starling"],
 )
 
-py_test(
+python_test(
     name = "methods_test",
     size = "medium",
     srcs = ["methods_test.py"],
     data = [":starling_on_host_card", "//experiments/recipes:files"],
+    needs = ["python3-torch"],
     tags = ["torch"],
     target_compatible_with = WITHOUT_CUDA,
     deps = ["//tests:starling"],

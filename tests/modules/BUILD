@@ -8,8 +8,8 @@ py_library(
     deps = ["//tests:starling"],
 )
 
-driver_test(name = "habits_test", deps = [":plain_loop"])
+driver_test(name = "habits_test", deps = [":plain_loop"], needs = ["python3-torch"])
 
-driver_test(name = "state_test", deps = [":plain_loop"])
+driver_test(name = "state_test", deps = [":plain_loop"], needs = ["python3-torch"])
 
-driver_test(name = "data_test", mpirun = True, deps = [":plain_loop"])
+driver_test(name = "data_test", mpirun = True, deps = [":plain_loop"], needs = ["python3-torch"])

@@ -1,6 +1,6 @@
 load("//tests:driver.bzl", "driver_proof", "driver_test")
 
-driver_test(name = "private_data_test", mpirun = True)
+driver_test(name = "private_data_test", mpirun = True, needs = ["python3-numpy"])
 
 # It makes namespaces, so no sandbox.
 driver_proof(

@@ -16,6 +16,7 @@ import zlib
 import numpy
 
 from tests import starling
+from tools.packages import needs
 
 SIZES = (100, 300, 800)
 NAMES = ("bird", "cat", "dog")
@@ -320,12 +321,14 @@ class OtherDataTest(Case):
             + f"test: \"Animals('data/{{worker}}/test.csv'{extra})\" }} }}"
         )
 
+    @needs.packages("python3-torch")
     def test_python_classes_are_matched_by_name(self):
         summary = Sites(self, self.python("Animals")).summary()
         numbered_alike = self.python("Animals", f", {list(NAMES)}")
         self.assertSameRun(summary, starling.trained_summary(numbered_alike))
         self.assertGreater(summary["eval_accuracy"], 0.8)
 
+    @needs.packages("python3-torch")
     def test_each_worker_reads_its_own_stream(self):
         config = self.python("stream", "").replace("Animals(", "(lambda p: list(stream(p)))(")
         summary = Sites(self, config).summary()
@@ -333,6 +336,7 @@ class OtherDataTest(Case):
         self.assertEqual(summary["steps"], 80)
         self.assertGreater(summary["eval_accuracy"], 0.8)
 
+    @needs.packages("python3-torch")
     def test_an_error_that_quotes_an_example_stays_at_its_site(self):
         sites = Sites(self, self.python("Fragile"))
         self.assertNotIn(0, sites.train())

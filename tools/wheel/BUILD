@@ -1,5 +1,6 @@
 # The build backend that pyproject.toml names. pip runs it, not Bazel.
 load("//third_party/pybind11:python_only.bzl", "PYTHON_ONLY")
+load("//tools/packages:needs.bzl", "python_test")
 
 py_library(
     name = "backend",
@@ -17,11 +18,12 @@ py_test(
     deps = [":backend"],
 )
 
-py_test(
+python_test(
     name = "wheel_test",
-    srcs = ["installed_cases.py", "wheel_test.py"],
+    srcs = ["wheel_test.py", "installed_cases.py"],
     data = ["//python:files", "//python:libstarling_program.so"],
     legacy_create_init = False,
+    needs = ["patchelf", "python3-pip", "python3-torch"],
     tags = ["torch"],
     target_compatible_with = PYTHON_ONLY,
     deps = [":backend"],

@@ -32,6 +32,7 @@ plugin_library(
         "//core/files:file_io",
         "//core/files:test_files",
         "//core/python:interpreter",  # without which there is nothing to test
+        "//core/python:skip_without_torch",
         "//data/testing:dataset_conformance",
         "//third_party/gtest",
     ],
