@@ -343,12 +343,15 @@ class ResumeTest(unittest.TestCase):
         elsewhere = self.directory + "-branch"
         self.train("--resume=" + self.checkpoint(10), directory=elsewhere)
         self.assertEqual(self.digest(elsewhere), self.whole())
-        # Back in time: what came later is gone.
+        # Back in time: what came later is set aside.
+        later = starling.summary(self.directory)
         result = starling.run("train", "--config=" + self.config, "--set=train.max_steps=12",
                               "--resume=" + self.checkpoint(5), binary=starling.LIGHT_BINARY)
         self.assertEqual(result.code, 0, result.err)
         self.assertEqual(self.steps(), ["step_000005", "step_000010", "step_000012"])
         self.assertEqual(self.digest(), self.whole("--set=train.max_steps=12"))
+        self.assertIn("goes back from step 15 to step 5; what it had is kept in ", result.err)
+        self.assertEqual(starling.summary(self.directory + "/set_aside/1"), later)
 
     def test_more_steps_change_a_schedule_that_ends_with_the_run(self):
         cosine = '--set=schedule={name: "cosine" config {final_factor: 0.1}}'

@@ -93,10 +93,9 @@ After WaitForOthers(Lookout* run, int more) {
 
 // Makes sure that only one process keeps this worker. The result is null where files have no locks.
 absl::StatusOr<std::unique_ptr<FileLock>> LockWorker(int worker, const std::string& run_directory) {
-  const std::string workers = WorkersDirectory(run_directory);
   std::error_code error;
-  std::filesystem::create_directories(workers, error);
-  auto lock = FileLock::Try(absl::StrCat(workers, "/", worker, ".lock"));
+  std::filesystem::create_directories(WorkersDirectory(run_directory), error);
+  auto lock = FileLock::Try(WorkerLockFile(run_directory, worker));
   if (absl::IsFailedPrecondition(lock.status())) return nullptr;
   if (!lock.ok() || *lock != nullptr) return lock;
   return absl::FailedPreconditionError(
@@ -105,6 +104,10 @@ absl::StatusOr<std::unique_ptr<FileLock>> LockWorker(int worker, const std::stri
 }
 
 }  // namespace
+
+std::string WorkerLockFile(const std::string& run_directory, int worker) {
+  return absl::StrCat(WorkersDirectory(run_directory), "/", worker, ".lock");
+}
 
 absl::StatusOr<int> KeepWorker(int worker, const std::string& run_directory,
                                std::vector<std::string> command, RunStore* store) {

@@ -24,6 +24,9 @@ inline constexpr int kLeftOutExitCode = 69;
 // The environment variable that holds a worker's number. Its parent does not have it.
 inline constexpr char kWorkerVariable[] = "STARLING_WORKER";
 
+// Returns the file whose lock KeepWorker holds, so that only one process keeps a worker.
+std::string WorkerLockFile(const std::string& run_directory, int worker);
+
 // Runs `command` as `worker` until it ends for good, and returns its exit code. The worker is
 // started again at once when it was lost or when it asks for that.
 //

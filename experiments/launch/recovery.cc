@@ -2,6 +2,8 @@
 
 #include <cstdio>
 #include <cstdlib>
+#include <filesystem>
+#include <system_error>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
@@ -14,8 +16,10 @@
 #include "experiments/launch/launch.h"
 #include "experiments/launch/own_site.h"
 #include "experiments/plan/resolve_experiment.h"
+#include "experiments/record/checkpoints/go_back.h"
 #include "experiments/record/era_log.h"
 #include "experiments/record/run_directory.h"
+#include "experiments/sites/founding.h"
 #include "experiments/sites/member_starter.h"
 #include "experiments/sites/presence.h"
 #include "experiments/sites/site_store.h"
@@ -23,17 +27,41 @@
 namespace starling {
 namespace {
 
+// Returns the worker's lock and the folders above it, innermost first, as far as they are missing.
+std::vector<std::filesystem::path> MissingForLock(const std::string& run_directory, int worker) {
+  std::vector<std::filesystem::path> missing;
+  std::error_code error;
+  for (std::filesystem::path path = WorkerLockFile(run_directory, worker);
+       path.has_relative_path() && !std::filesystem::exists(path, error);
+       path = path.parent_path()) {
+    missing.push_back(path);
+  }
+  return missing;
+}
+
 absl::StatusOr<int> KeepSite(const SiteFolder& site, const std::string& run_directory,
                              std::vector<std::string> command) {
   ASSIGN_OR_RETURN(const auto store, SiteStore::Open(site, run_directory, absl::ZeroDuration()));
+  RETURN_IF_ERROR(RecallClusterFromRun(site, run_directory));
+  const std::vector<std::filesystem::path> made = MissingForLock(run_directory, site.worker);
   ASSIGN_OR_RETURN(const auto starter, MemberStarter::Open(site, ProgramFile()));
   ASSIGN_OR_RETURN(const auto presence, Presence::Announce(site));
   ASSIGN_OR_RETURN(const int code,
                    KeepWorker(site.worker, run_directory, std::move(command), store.get()));
-  if (code != 0 || RunDirectory::StatusAt(run_directory) == RunStatusName(RunStatus::kDone))
+  if (code != 0) {
+    std::error_code not_empty;  // A site that was refused leaves nothing behind.
+    for (const std::filesystem::path& path : made) std::filesystem::remove(path, not_empty);
     return code;
+  }
+  const absl::StatusOr<RunHead> read = store->Read();
+  if (RunDirectory::StatusAt(run_directory) == RunStatusName(RunStatus::kDone)) {
+    // A directory that was finished before has not been compared with the store.
+    const absl::Status fits = read.ok() ? store->CheckHistory(*read) : absl::OkStatus();
+    if (absl::IsFailedPrecondition(fits)) return fits;
+    return 0;
+  }
   // The run has ended while this site was away.
-  ASSIGN_OR_RETURN(const RunHead head, store->Read());
+  ASSIGN_OR_RETURN(const RunHead head, read);
   RETURN_IF_ERROR(store->CatchUp(head));
   if (head.status == RunStatus::kRunning || head.status == RunStatus::kDone) return 0;
   return absl::AbortedError(absl::StrCat("the run has ", RunStatusName(head.status),
@@ -68,7 +96,8 @@ absl::StatusOr<std::optional<int>> Recovery::Rendezvous(const RunPlaceOptions& o
   RETURN_IF_ERROR(CheckCanMeet(options, *place, job.config, arms));
   directory_ = place->directory;
   waiting(true);
-  auto met = TcpWorkers::Meet(*job.plan, Launch()->rank, directory_);
+  auto met = TcpWorkers::Meet(*job.plan, Launch()->rank, directory_,
+                              options.accept_changes ? Accept::kAll : Accept::kNothing);
   waiting(false);
   if (absl::IsCancelled(met.status())) {
     if (OwnSite() != nullptr) {
@@ -139,7 +168,7 @@ absl::Status Recovery::PassOver(const absl::Status& damage, ResumeRequest reques
   std::vector<std::string> notes;
   ASSIGN_OR_RETURN(const std::optional<ResumePoint> point, FindResumePoint(request, plan, &notes));
   if (!point) return damage;
-  RETURN_IF_ERROR(CheckpointDirectory(directory_).RemoveAfter(point->manifest.step));
+  RETURN_IF_ERROR(GoBackTo(directory_, point->manifest.step));
   return absl::UnavailableError(absl::StrCat("the checkpoint after step ", damaged, " is damaged"));
 }
 

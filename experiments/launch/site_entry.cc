@@ -13,6 +13,7 @@
 #include "absl/time/time.h"
 #include "core/status.h"
 #include "experiments/launch/restart_point.h"
+#include "experiments/sites/founding.h"
 
 namespace starling {
 namespace {
@@ -48,13 +49,29 @@ absl::StatusOr<std::unique_ptr<SiteEntry>> SiteEntry::Open(const SiteFolder& sit
   // Only after a failure in training. Sites that are started together may have no member yet.
   if (own != ends.end() && own->second.after_step > 0) RETURN_IF_ERROR(self->ProbeSites());
   ASSIGN_OR_RETURN(RunHead head, AwaitHead(self->watched_.get()));
-  RETURN_IF_ERROR(self->store_->CatchUp(head));
-  if (own != ends.end() && self->watched_->NoteEnd(site.worker, own->second).ok()) {
-    ForgetEnd(run_directory, site.worker);
-  }
+  RETURN_IF_ERROR(NoteClusterHasRun(site));
+  RETURN_IF_ERROR(self->store_->CheckHistory(head));
   self->latest_ = std::make_shared<const RunHead>(std::move(head));
   self->thread_ = std::thread([entry = self.get()] { entry->Watch(); });
   return self;
+}
+
+void SiteEntry::HandInNote() {
+  const std::map<int, WorkerEnd> ends = ReadEnds(run_directory_);
+  const auto own = ends.find(site_->worker);
+  if (own != ends.end() && store_->NoteEnd(site_->worker, own->second).ok()) {
+    ForgetEnd(run_directory_, site_->worker);
+  }
+}
+
+absl::Status SiteEntry::CatchUp() {
+  RunHead head = *Latest();
+  // The lead may just have filled an empty store, with a history that is not this site's.
+  if (head.version == 0 && !head.checkpoints.empty()) {
+    ASSIGN_OR_RETURN(head, store_->Read());
+  }
+  RETURN_IF_ERROR(store_->CatchUp(head));
+  return NoteClusterInRun(*site_, run_directory_);
 }
 
 absl::Status SiteEntry::ProbeSites() {

@@ -1,5 +1,6 @@
-// What a site of a run with min_workers does before the rendezvous: it reaches etcd, brings its run
-// directory up to date, and checks its own checkpoint file.
+// What a site of a run with min_workers does before the rendezvous: it reaches etcd, compares its
+// history with the store's, and checks its own checkpoint file. Its run directory changes only once
+// it has been admitted, or the run has ended.
 #ifndef EXPERIMENTS_LAUNCH_SITE_ENTRY_H_
 #define EXPERIMENTS_LAUNCH_SITE_ENTRY_H_
 
@@ -25,7 +26,7 @@ namespace starling {
 class SiteEntry {
  public:
   // Returns UNAVAILABLE if etcd has no quorum for ten minutes, and the errors of
-  // SiteStore::CatchUp. `site` must outlive the result.
+  // SiteStore::CheckHistory. `site` must outlive the result.
   static absl::StatusOr<std::unique_ptr<SiteEntry>> Open(const SiteFolder& site,
                                                          const std::string& run_directory);
   ~SiteEntry() { StopWatching(); }
@@ -33,6 +34,9 @@ class SiteEntry {
   // Returns the head as a thread has last read it, since the rendezvous must not wait for etcd.
   std::shared_ptr<const RunHead> Latest();
   void StopWatching();
+
+  // Tells the others why this site's last process has ended.
+  void HandInNote();
 
   // Returns once this site can take part. If it has lost its file, it tells the others, and waits
   // until they have made a checkpoint without it. Returns DATA_LOSS if they cannot, CANCELLED if
@@ -42,6 +46,10 @@ class SiteEntry {
   // Returns whether the machine of `worker` has answered, since the last era failed, that its
   // member of etcd does not run. That outlives a worker which restarts, so the whole site is down.
   bool IsGone(int worker) const;
+
+  // Brings the run directory up to date after the rendezvous, with the errors of
+  // SiteStore::CatchUp.
+  absl::Status CatchUp();
 
   SiteStore* store() { return store_.get(); }
 

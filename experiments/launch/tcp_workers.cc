@@ -17,6 +17,7 @@
 #include "experiments/monitor/socket_bytes.h"
 #include "experiments/plan/faults/take_part.h"
 #include "experiments/record/era_log.h"
+#include "experiments/sites/founding.h"
 #include "experiments/training/run/resume.h"
 
 namespace starling {
@@ -66,12 +67,23 @@ void AddRunName(const std::string& name, Meeting::Options* options) {
 }  // namespace
 
 absl::StatusOr<std::unique_ptr<TcpWorkers>> TcpWorkers::Meet(const Plan& plan, int worker,
-                                                             const std::string& run_directory) {
+                                                             const std::string& run_directory,
+                                                             Accept accept) {
   std::unique_ptr<TcpWorkers> self(new TcpWorkers(worker, run_directory));
   self->survives_ = plan.config.has_min_workers();
-  if (self->survives_) RETURN_IF_ERROR(self->Enter(plan));
-  RETURN_IF_ERROR(self->Gather(plan));
-  if (self->site_ != nullptr) self->site_->StopWatching();
+  absl::Status met = self->survives_ ? self->Enter(plan, accept) : absl::OkStatus();
+  if (met.ok()) met = self->Gather(plan);
+  if (self->site_ != nullptr && (met.ok() || absl::IsCancelled(met))) {
+    self->site_->StopWatching();
+    // The run that has ended may have begun, with another config, while this site waited.
+    if (!met.ok()) RETURN_IF_ERROR(self->CheckExperiment(*self->Latest(), plan, accept));
+    const absl::Status caught_up = met.ok() && self->leads()
+                                       ? NoteClusterInRun(*OwnSite(), run_directory)
+                                       : self->site_->CatchUp();
+    if (absl::IsUnavailable(caught_up)) return absl::AbortedError(caught_up.message());
+    RETURN_IF_ERROR(caught_up);
+  }
+  RETURN_IF_ERROR(met);
   RETURN_IF_ERROR(ParseText(self->gathering_.text, "the lead's faults", &self->faults_));
   return self;
 }
@@ -96,7 +108,18 @@ bool TcpWorkers::IsOver() {
   return !end.empty() && end != earlier_end_;
 }
 
-absl::Status TcpWorkers::Enter(const Plan& plan) {
+absl::Status TcpWorkers::CheckExperiment(const RunHead& head, const Plan& plan,
+                                         Accept accept) const {
+  if (head.checkpoints.empty()) return absl::OkStatus();
+  absl::Status fits =
+      CheckBeforeMeeting(run_directory_, head.checkpoints[0].manifest, plan, accept);
+  if (site_ == nullptr || !CheckpointDirectory(run_directory_).Steps().empty()) return fits;
+  return WithContext(fits,
+                     absl::StrCat("the sites already know a run \"", RunNameOf(run_directory_),
+                                  "\", and a new run needs another last part of --run_dir"));
+}
+
+absl::Status TcpWorkers::Enter(const Plan& plan, Accept accept) {
   const Experiment& config = plan.config;
   if (OwnSite() != nullptr) {
     ASSIGN_OR_RETURN(site_, SiteEntry::Open(*OwnSite(), run_directory_));
@@ -110,12 +133,15 @@ absl::Status TcpWorkers::Enter(const Plan& plan) {
         "faults.leave: a run with min_workers writes down itself who leaves; to repeat one, use "
         "--set backend.name=threads");
   }
+  RETURN_IF_ERROR(CheckExperiment(*head, plan, accept));
   const bool missed_end =
       head->latest_step() >= plan.steps && !head->checkpoints[0].HasFileOf(worker_);
-  if (missed_end || (site_ != nullptr && IsFinished(run_directory_, plan))) {
-    return absl::CancelledError("the run has ended");
-  }
+  const bool is_done = site_ != nullptr && head->status == RunStatus::kDone &&
+                       !head->checkpoints.empty() &&
+                       HasSameCourse(head->checkpoints[0].manifest, plan);
+  if (missed_end || is_done) return absl::CancelledError("the run has ended");
   if (site_ == nullptr) return absl::OkStatus();
+  site_->HandInNote();
   return site_->AwaitTurn(config.min_workers(), [this] { return IsOver(); });
 }
 

@@ -25,6 +25,7 @@
 #include "experiments/plan/plan.h"
 #include "experiments/record/directory_store.h"
 #include "experiments/record/run_store.h"
+#include "experiments/training/run/resume.h"
 
 namespace starling {
 
@@ -34,10 +35,12 @@ class TcpWorkers {
   //   UNAVAILABLE           too few workers come
   //   CANCELLED             the run ends without this one
   //   ABORTED               the era could not be recorded, so the workers must meet again
-  //   FAILED_PRECONDITION   this worker does not fit the others
+  //   FAILED_PRECONDITION   this worker does not fit the others, or the run's checkpoint or
+  //                         history; nothing has been written then
   // All others are those of the run's files.
   static absl::StatusOr<std::unique_ptr<TcpWorkers>> Meet(const Plan& plan, int worker,
-                                                          const std::string& run_directory);
+                                                          const std::string& run_directory,
+                                                          Accept accept);
 
   // Who takes part, for the backend.
   Gathering* gathering() { return &gathering_; }
@@ -71,7 +74,8 @@ class TcpWorkers {
   // Returns the head without waiting for a network, and an empty one without min_workers.
   std::shared_ptr<const RunHead> Latest();
 
-  absl::Status Enter(const Plan& plan);
+  absl::Status Enter(const Plan& plan, Accept accept);
+  absl::Status CheckExperiment(const RunHead& head, const Plan& plan, Accept accept) const;
   absl::Status Gather(const Plan& plan);
   bool IsOver();
 

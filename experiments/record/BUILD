@@ -117,7 +117,12 @@ starling_library(
 
 starling_library(
     name = "directory_store",
-    deps = [":run_store", "//core:status", "//core/files:file_io"],
+    deps = [
+        ":run_store",
+        "//core:status",
+        "//core/files:file_io",
+        "//experiments/record/checkpoints:go_back",
+    ],
 )
 
 starling_test(

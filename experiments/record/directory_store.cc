@@ -6,6 +6,7 @@
 #include "absl/strings/str_cat.h"
 #include "core/files/file_io.h"
 #include "core/status.h"
+#include "experiments/record/checkpoints/go_back.h"
 
 namespace starling {
 namespace {
@@ -55,7 +56,7 @@ absl::Status DirectoryStore::BeginEra(const EraRecord& era, RunHead* head) {
   }
   RETURN_IF_ERROR(AppendEra(path_, era));
   if (now.latest_step() > era.step) {
-    RETURN_IF_ERROR(CheckpointDirectory(path_).RemoveAfter(era.step));
+    RETURN_IF_ERROR(GoBackTo(path_, era.step));
   }
   for (const auto& [worker, end] : now.ends) ForgetEnd(path_, worker);
   ASSIGN_OR_RETURN(*head, Read());

@@ -38,7 +38,29 @@ starling_library(
 
 starling_library(
     name = "etcd_member",
-    deps = [":etcd_client", ":site", "//core:status", "//core/files:file_io", "//core/files:json"],
+    deps = [
+        ":etcd_client",
+        ":founding",
+        ":repeater",
+        ":site",
+        "//core:status",
+        "//core/files:file_io",
+        "//core/files:json",
+    ],
+)
+
+starling_library(
+    name = "founding",
+    deps = [
+        ":site",
+        "//comm/processes:network",
+        "//comm/processes:sockets",
+        "//core:status",
+        "//core/files:checksum",
+        "//core/files:file_io",
+        "//experiments/record:era_log",
+        "//third_party/zeromq",
+    ],
 )
 
 starling_library(name = "repeater", srcs = [])
@@ -83,17 +105,28 @@ starling_library(
         "//core:status",
         "//core/files:json",
         "//experiments/record:run_store",
+        "//experiments/record/checkpoints:checkpoint_marks",
     ],
 )
+
+starling_library(
+    name = "history",
+    deps = ["//experiments/record:era_log", "//experiments/record/checkpoints:checkpoint_marks"],
+)
+
+starling_test(name = "history_test", deps = [":history"])
 
 starling_library(
     name = "site_store",
     deps = [
         ":etcd_store",
+        ":history",
         ":site",
         "//core:status",
         "//experiments/record:directory_store",
         "//experiments/record:run_store",
+        "//experiments/record/checkpoints:checkpoint_marks",
+        "//experiments/record/checkpoints:go_back",
     ],
 )
 
@@ -108,6 +141,7 @@ starling_test(
     deps = [
         ":etcd_member",
         ":etcd_store",
+        ":founding",
         ":site_folders",
         ":site_store",
         "//core/files:test_files",

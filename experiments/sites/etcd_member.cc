@@ -1,5 +1,7 @@
 #include "experiments/sites/etcd_member.h"
 
+#include <atomic>
+#include <cstdio>
 #include <filesystem>
 #include <optional>
 #include <system_error>
@@ -15,6 +17,8 @@
 #include "core/files/json.h"
 #include "core/status.h"
 #include "experiments/sites/etcd_client.h"
+#include "experiments/sites/founding.h"
+#include "experiments/sites/repeater.h"
 
 namespace starling {
 namespace {
@@ -115,6 +119,64 @@ absl::Status Replace(EtcdClient* others, const std::string& peer_url) {
   return last;
 }
 
+// etcd bootstraps unless it finds a file of its write-ahead log, so an empty folder is no data.
+bool HasRaftLog(const SiteFolder& site) {
+  std::error_code error;
+  for (fs::directory_iterator entry(site.File(kEtcdDataFolder) + "/member/wal", error), end;
+       !error && entry != end; entry.increment(error)) {
+    if (entry->path().extension() == ".wal") return true;
+  }
+  return false;
+}
+
+// A member lists the others from its own copy, however stale. Reading a key takes a quorum.
+absl::Status AskQuorum(EtcdClient* others, absl::Duration patience) {
+  return others->Call("/v3/kv/range", {{"key", "AA=="}}, patience).status();
+}
+
+// Returns true if this member may bootstrap the cluster, and false if the others have a quorum.
+absl::StatusOr<bool> AwaitFoundersOrQuorum(const SiteFolder& site,
+                                           const std::function<bool()>& is_needed) {
+  ASSIGN_OR_RETURN(const auto others, EtcdClient::Open(site, EtcdClient::Members::kOthers));
+  // A refusal, as for the keys of other sites, also ends the wait. The next call reports it.
+  std::atomic<bool> answered{false};
+  const Repeater asker([&answered, client = others.get()] {
+    if (!absl::IsUnavailable(AskQuorum(client, absl::ZeroDuration()))) answered = true;
+    return absl::Milliseconds(200);
+  });
+  bool needed = true;
+  absl::Time tells = absl::Now() + absl::Seconds(10);
+  absl::StatusOr<bool> bootstraps = AwaitFounders(site, [&] {
+    if (absl::Now() > tells) {
+      tells = absl::InfiniteFuture();
+      std::fprintf(stderr,
+                   "site %d has no data of etcd, and waits until most sites have started for the "
+                   "first time, or until the other members have a quorum and admit it; if most "
+                   "have lost their data, make new folders with `starling sites`\n",
+                   site.worker);
+    }
+    needed = !is_needed || is_needed();
+    return answered || !needed;
+  });
+  others->Cancel();
+  if (!needed) return absl::CancelledError("no site needs this member any more");
+  return bootstraps;
+}
+
+// Earlier data that were set aside stay, since nobody knows which of them will be wanted.
+absl::Status SetMemberDataAside(const std::string& data) {
+  std::error_code error;
+  if (!fs::exists(data, error) || fs::is_empty(data, error)) return absl::OkStatus();
+  std::string aside = data + ".old";
+  for (int number = 2; fs::exists(aside, error); ++number) {
+    aside = absl::StrCat(data, ".old", number);
+  }
+  fs::rename(data, aside, error);
+  if (error) return FileError(error.value(), "set aside", data);
+  std::fprintf(stderr, "etcd's earlier data are kept in %s\n", aside.c_str());
+  return absl::OkStatus();
+}
+
 }  // namespace
 
 std::string EtcdConfig(const SiteFolder& site, const std::string& cluster_token) {
@@ -131,7 +193,8 @@ std::string EtcdConfig(const SiteFolder& site, const std::string& cluster_token)
                           kNew, kSecurity);
 }
 
-absl::StatusOr<MemberStart> PrepareMember(const SiteFolder& site, bool replace) {
+absl::StatusOr<MemberStart> PrepareMember(const SiteFolder& site, bool replace,
+                                          const std::function<bool()>& is_needed) {
   if (site.worker >= site.store_members) {
     return absl::InvalidArgumentError(absl::StrCat(
         "site ", site.worker, " needs no etcd: the first ", site.store_members, " sites run it"));
@@ -139,22 +202,28 @@ absl::StatusOr<MemberStart> PrepareMember(const SiteFolder& site, bool replace) 
   ASSIGN_OR_RETURN(const std::string config, ReadFile(site.File(kEtcdConfigFile)));
   const std::string data = site.File(kEtcdDataFolder);
   std::error_code error;
-  if (!replace && fs::exists(data + "/member/wal", error)) return MemberStart{kEtcdConfigFile};
+  if (!replace && HasRaftLog(site)) return MemberStart{kEtcdConfigFile};
+  // Folders in which no note was made may still show that their member has run.
+  if (fs::exists(site.File(kJoinConfigFile), error) || fs::exists(data + ".old", error)) {
+    RETURN_IF_ERROR(NoteClusterHasRun(site));
+  }
+  if (!replace) {
+    ASSIGN_OR_RETURN(const bool bootstraps, AwaitFoundersOrQuorum(site, is_needed));
+    if (bootstraps) {
+      if (ClusterHasRun(site)) RETURN_IF_ERROR(SetMemberDataAside(data));
+      return MemberStart{kEtcdConfigFile};
+    }
+  }
   ASSIGN_OR_RETURN(const auto others, EtcdClient::Open(site, EtcdClient::Members::kOthers));
   const std::string peer_url = Url(site.network.sites[site.worker], kStorePeerPort);
-  const auto member = FindMember(others.get(), peer_url, absl::Seconds(replace ? 20 : 4));
-  // Members serve nobody before they first have a quorum, so the cluster is taken to be new.
-  if (absl::IsUnavailable(member.status()) && !replace) return MemberStart{kEtcdConfigFile};
-  RETURN_IF_ERROR(member.status());
-  MemberStart start{kJoinConfigFile, !*member || (*member)->has_run};
+  // The client stays with the member that has answered, whose list is then up to date.
+  RETURN_IF_ERROR(AskQuorum(others.get(), absl::Seconds(20)));
+  ASSIGN_OR_RETURN(const auto member, FindMember(others.get(), peer_url, absl::Seconds(20)));
+  MemberStart start{kJoinConfigFile, !member || member->has_run};
   if (start.replaced) {
     RETURN_IF_ERROR(WithContext(Replace(others.get(), peer_url), "cannot replace this member"));
   }
-  if (fs::exists(data, error)) {
-    fs::remove_all(data + ".old", error);
-    fs::rename(data, data + ".old", error);
-    if (error) return FileError(error.value(), "set aside", data);
-  }
+  RETURN_IF_ERROR(SetMemberDataAside(data));
   RETURN_IF_ERROR(WriteFileAtomically(site.File(kJoinConfigFile),
                                       absl::StrReplaceAll(config, {{kNew, kExisting}})));
   return start;

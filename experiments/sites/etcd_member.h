@@ -2,6 +2,7 @@
 #ifndef EXPERIMENTS_SITES_ETCD_MEMBER_H_
 #define EXPERIMENTS_SITES_ETCD_MEMBER_H_
 
+#include <functional>
 #include <string>
 
 #include "absl/status/statusor.h"
@@ -19,8 +20,11 @@ struct MemberStart {
 
 // Returns how to start the site's member. Raft forbids a member to forget its votes, so one without
 // data that the cluster has seen before is removed and added anew, for which the other members need
-// a quorum. `replace` sets existing data aside first, and fails if there is no such quorum.
-absl::StatusOr<MemberStart> PrepareMember(const SiteFolder& site, bool replace);
+// a quorum. It waits for that quorum, or for enough others without data to bootstrap the cluster
+// (founding.h), and returns CANCELLED once `is_needed`, which may be null, returns false.
+// `replace` sets existing data aside first, and fails if there is no such quorum.
+absl::StatusOr<MemberStart> PrepareMember(const SiteFolder& site, bool replace,
+                                          const std::function<bool()>& is_needed = nullptr);
 
 }  // namespace starling
 

@@ -10,6 +10,7 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
 #include "comm/processes/names.h"
 #include "core/status.h"
@@ -18,7 +19,7 @@ namespace starling {
 namespace {
 
 constexpr char kHead[] = "head", kEras[] = "eras", kManifest[] = "manifest/", kRecord[] = "record/";
-constexpr char kEnd[] = "end/", kMissing[] = "missing/";
+constexpr char kEnd[] = "end/", kMissing[] = "missing/", kPassed[] = "passed/";
 
 // Every Read fetches them all, and older ones are needed only if all of these are damaged.
 constexpr int kMostCheckpoints = 8;
@@ -144,6 +145,29 @@ absl::StatusOr<RunHead> EtcdStore::Read() {
   }
 }
 
+absl::StatusOr<std::vector<CheckpointMark>> EtcdStore::ReadPassedOver() {
+  const std::string prefix = prefix_ + kPassed;
+  const Json range = {{"key", absl::Base64Escape(prefix)},
+                      {"range_end", absl::Base64Escape(After(prefix))}};
+  ASSIGN_OR_RETURN(const Json answer, client_->Call("/v3/kv/range", range, patience_));
+  std::vector<CheckpointMark> marks;
+  try {
+    for (const Json& entry : answer.value("kvs", Json::array())) {
+      const std::string key = Bytes(entry, "key");
+      const std::pair<std::string, std::string> parts =
+          absl::StrSplit(absl::StripPrefix(key, prefix), '/');
+      CheckpointMark mark;
+      if (absl::SimpleAtoi(parts.first, &mark.step) &&
+          absl::SimpleAtoi(parts.second, &mark.state)) {
+        marks.push_back(mark);
+      }
+    }
+  } catch (const Json::exception& error) {
+    return Malformed(error);
+  }
+  return marks;
+}
+
 absl::Status EtcdStore::Swap(Json operations, RunStatus status, const std::string& summary,
                              RunHead* head) {
   // A swap whose answer is lost is repeated, and then fails against itself. The word tells that
@@ -182,6 +206,11 @@ absl::Status EtcdStore::BeginEra(const EraRecord& era, RunHead* head) {
   operations.push_back(Delete(kEnd, After(kEnd)));
   for (const char* kind : {kManifest, kRecord}) {
     operations.push_back(Delete(StepKey(kind, era.step + 1), After(kind)));
+  }
+  for (const SavedStep& saved : head->checkpoints) {
+    const CheckpointMark mark = MarkOf(saved.manifest);
+    if (mark.step <= era.step) break;
+    operations.push_back(Put(absl::StrCat(kPassed, mark.step, "/", mark.state), ""));
   }
   if (head->version == 0) {
     for (const SavedStep& saved : next.checkpoints) AddPuts(saved, &operations);

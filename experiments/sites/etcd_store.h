@@ -3,6 +3,7 @@
 //   head                        rewritten by BeginEra, Commit and End, each one compare-and-swap
 //   eras                        the text of eras.jsonl
 //   manifest/STEP, record/STEP  of the latest checkpoints
+//   passed/STEP/STATE           the marks of the checkpoints that an era has gone back behind
 //   end/WORKER, missing/WORKER  notes, which only that worker writes
 //
 // Only current values are read, so etcd may compact its history at any time.
@@ -13,11 +14,13 @@
 #include <memory>
 #include <set>
 #include <string>
+#include <vector>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
 #include "core/files/json.h"
+#include "experiments/record/checkpoints/checkpoint_marks.h"
 #include "experiments/record/run_store.h"
 #include "experiments/sites/etcd_client.h"
 
@@ -38,6 +41,9 @@ class EtcdStore final : public RunStore {
 
   // Replaces RunHead::missing of `worker`.
   absl::Status NoteMissing(int worker, const std::set<uint64_t>& checksums);
+
+  // Returns the checkpoints that BeginEra has dropped. A site that was away may still hold them.
+  absl::StatusOr<std::vector<CheckpointMark>> ReadPassedOver();
 
   EtcdClient* client() { return client_.get(); }
 

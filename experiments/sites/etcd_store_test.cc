@@ -10,6 +10,7 @@
 
 #include <cstdlib>
 #include <filesystem>
+#include <future>
 #include <memory>
 #include <string>
 #include <utility>
@@ -21,6 +22,7 @@
 #include "experiments/record/directory_store.h"
 #include "experiments/record/run_store_conformance.h"
 #include "experiments/sites/etcd_member.h"
+#include "experiments/sites/founding.h"
 #include "experiments/sites/site_folders.h"
 #include "experiments/sites/site_store.h"
 #include "gmock/gmock.h"
@@ -46,17 +48,23 @@ bool IsFree(int port) {
   return free;
 }
 
+std::vector<std::string> FreeAddresses() {
+  // Below the ephemeral ports, so that no outgoing connection takes one meanwhile.
+  static int port = 20000 + getpid() % 300 * 40;
+  std::vector<std::string> addresses;
+  for (; addresses.size() < kMembers; port += kAllSitePorts) {
+    if (IsFree(port + kStoreClientPort) && IsFree(port + kStorePeerPort)) {
+      addresses.push_back(absl::StrCat("127.0.0.1:", port));
+    }
+  }
+  return addresses;
+}
+
 class Cluster : public ::testing::Environment {
  public:
   void SetUp() override {
     if (std::system("command -v etcd > /dev/null") != 0) GTEST_SKIP() << "etcd is not installed";
-    // Below the ephemeral ports, so that no outgoing connection takes one meanwhile.
-    for (int port = 20000 + getpid() % 500 * 20; addresses.size() < kMembers;
-         port += kAllSitePorts) {
-      if (IsFree(port + kStoreClientPort) && IsFree(port + kStorePeerPort)) {
-        addresses.push_back(absl::StrCat("127.0.0.1:", port));
-      }
-    }
+    addresses = FreeAddresses();
     sites = WriteSiteFolders(folder_, addresses).value();
     for (int i = 0; i < kMembers; ++i) Start(i, kEtcdConfigFile);
     for (int i = 0; i < kMembers; ++i) AwaitMember(i);
@@ -223,6 +231,78 @@ TEST(SiteStore, ARunThatEtcdDoesNotKnowIsTakenFromTheDirectory) {
 
   ASSERT_TRUE(WriteEras(empty, {SampleEra(0, {0, 1, 2})}).ok());
   EXPECT_THAT(std::string(late->CatchUp(head).message()), HasSubstr("holds another run"));
+}
+
+// A site with the checkpoints after steps 10 and 20, and a store that has only the first.
+class SiteAheadTest : public EtcdStoreTest {
+ protected:
+  void SetUp() override {
+    EtcdStoreTest::SetUp();
+    ASSERT_EQ(Commit(10), absl::OkStatus());
+    ASSERT_EQ(site_->CatchUp(head_), absl::OkStatus());
+    ASSERT_TRUE(DirectoryStore(directory_).Commit(SampleStep(20, {0, 1, 2}), 2, nullptr).ok());
+  }
+
+  const std::unique_ptr<SiteStore> site_ =
+      SiteStore::Open(cluster.sites[1], directory_, kPatience).value();
+};
+
+TEST_F(SiteAheadTest, ItStopsAndChangesNothing) {
+  ASSERT_EQ(store_.BeginEra(SampleEra(10, {0, 2}), &head_), absl::OkStatus());
+  ASSERT_EQ(store_.Commit(SampleStep(15, {0, 2}), 2, &head_), absl::OkStatus());
+  ASSERT_EQ(store_.End(RunStatus::kDone, "{}", &head_), absl::OkStatus());
+  const absl::Status status = site_->CatchUp(head_);
+  EXPECT_TRUE(absl::IsFailedPrecondition(status));
+  EXPECT_THAT(std::string(status.message()), HasSubstr("has a checkpoint after step 20"));
+  EXPECT_THAT(std::string(status.message()), HasSubstr("from step 10 and is at step 15"));
+  EXPECT_THAT(CheckpointDirectory(directory_).Steps(), ElementsAre(20, 10));
+  EXPECT_EQ(ReadEras(directory_).value().size(), 1);
+  EXPECT_EQ(RunDirectory::StatusAt(directory_), "running");
+}
+
+TEST_F(SiteAheadTest, ItSetsAsideWhatTheStoreHasPassedOver) {
+  ASSERT_EQ(Commit(20), absl::OkStatus());
+  ASSERT_EQ(store_.BeginEra(SampleEra(10, {0, 2}), &head_), absl::OkStatus());
+  ASSERT_EQ(store_.Commit(SampleStep(20, {0, 2}), 2, &head_), absl::OkStatus());
+  ASSERT_EQ(site_->CatchUp(head_), absl::OkStatus());
+  EXPECT_FALSE(DirectoryStore(directory_).Read().value().checkpoints.at(0).HasFileOf(1));
+  const RunHead aside = DirectoryStore(directory_ + "/set_aside/1").Read().value();
+  EXPECT_EQ(aside.checkpoints.at(0).text, SampleStep(20, {0, 1, 2}).text);
+}
+
+TEST(Founding, AMajorityBootstrapsOnlyIfNoneKnowsThatTheClusterHasRun) {
+  EXPECT_FALSE(MayBootstrap({{0, false}}, 3));
+  EXPECT_FALSE(MayBootstrap({{0, false}, {1, false}}, 4));
+  EXPECT_TRUE(MayBootstrap({{0, false}, {2, false}}, 3));
+  EXPECT_FALSE(MayBootstrap({{0, false}, {2, true}}, 3));
+  EXPECT_TRUE(MayBootstrap({{0, true}, {1, true}, {2, true}}, 3));
+}
+
+TEST(Founding, AMemberWithoutDataDoesNotBootstrapAlone) {
+  const auto sites = WriteSiteFolders(NewDirectory(), FreeAddresses()).value();
+  std::filesystem::create_directories(sites[0].File("etcd-data/member/wal"));
+  int beats = 0;
+  EXPECT_TRUE(absl::IsCancelled(
+      PrepareMember(sites[0], /*replace=*/false, [&] { return ++beats < 3; }).status()));
+
+  std::vector<std::future<absl::StatusOr<MemberStart>>> starts;
+  for (const SiteFolder& site : sites) {
+    starts.push_back(
+        std::async(std::launch::async, [&site] { return PrepareMember(site, false); }));
+  }
+  for (auto& start : starts) EXPECT_EQ(start.get().value().config, kEtcdConfigFile);
+}
+
+TEST(Founding, ARunDirectoryRemindsARestoredFolderButNotANewOne) {
+  const std::string run = NewDirectory();
+  const SiteFolder restored = WriteSiteFolders(NewDirectory(), cluster.addresses).value()[0];
+  const SiteFolder fresh = WriteSiteFolders(NewDirectory(), cluster.addresses).value()[0];
+  ASSERT_EQ(NoteClusterInRun(restored, run), absl::OkStatus());
+  for (const SiteFolder& site : {restored, fresh}) {
+    ASSERT_EQ(RecallClusterFromRun(site, run), absl::OkStatus());
+  }
+  EXPECT_TRUE(ClusterHasRun(restored));
+  EXPECT_FALSE(ClusterHasRun(fresh));
 }
 
 }  // namespace

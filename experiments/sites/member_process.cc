@@ -130,12 +130,15 @@ absl::Status RunMember(const SiteFolder& site, const MemberOptions& options) {
   ASSIGN_OR_RETURN(const auto lock,
                    LockMember(site, /*waits=*/options.replace || !options.while_needed));
   if (lock == nullptr) return absl::OkStatus();
-  ASSIGN_OR_RETURN(const MemberStart start, PrepareMember(site, options.replace));
   ASSIGN_OR_RETURN(const auto own, EtcdClient::Open(site, EtcdClient::Members::kOwn));
+  Demand demand(site, own.get());
+  const auto is_needed = [&] { return !options.while_needed || demand.Lasts(); };
+  const absl::StatusOr<MemberStart> prepared = PrepareMember(site, options.replace, is_needed);
+  if (absl::IsCancelled(prepared.status())) return absl::OkStatus();
+  ASSIGN_OR_RETURN(const MemberStart start, prepared);
   std::fprintf(stderr, "site %d runs etcd%s; it %s\n", site.worker,
                start.replaced ? " as a new member, in place of the one whose data are gone" : "",
                options.while_needed ? "ends when no site trains any more" : "prints only errors");
-  Demand demand(site, own.get());
   bool lags = start.replaced;
   if (lags) std::fprintf(stderr, "until it has caught up, etcd counts this site as failed\n");
   return RunEtcd(site, start.config, [&] {
@@ -144,7 +147,7 @@ absl::Status RunMember(const SiteFolder& site, const MemberOptions& options) {
       lags = false;
       std::fprintf(stderr, "site %d's new member of etcd has caught up\n", site.worker);
     }
-    return !options.while_needed || demand.Lasts();
+    return is_needed();
   });
 }
 

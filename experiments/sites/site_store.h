@@ -3,7 +3,9 @@
 #ifndef EXPERIMENTS_SITES_SITE_STORE_H_
 #define EXPERIMENTS_SITES_SITE_STORE_H_
 
+#include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 #include <utility>
 
@@ -35,18 +37,26 @@ class SiteStore final : public RunStore {
   absl::Status End(RunStatus status, const std::string& summary, RunHead* head) override;
   absl::Status NoteEnd(int worker, const WorkerEnd& end) override;
 
-  // Copies `head` into the directory, which nobody may have open. Returns FAILED_PRECONDITION and
-  // changes nothing if the directory holds another run.
+  // Returns FAILED_PRECONDITION if the directory holds another run, or a checkpoint that is not in
+  // the history of `head` (history.h) and that the store has not passed over. Writes nothing.
+  absl::Status CheckHistory(const RunHead& head) { return StepToKeep(head).status(); }
+
+  // Copies `head` into the directory, which nobody may have open, and sets aside what the store has
+  // passed over. Has the errors of CheckHistory, and then changes nothing.
   absl::Status CatchUp(const RunHead& head);
 
   EtcdStore* etcd() { return etcd_.get(); }
 
  private:
-  SiteStore(std::unique_ptr<EtcdStore> etcd, const std::string& run_directory)
-      : etcd_(std::move(etcd)), path_(run_directory), own_(run_directory) {}
+  SiteStore(std::unique_ptr<EtcdStore> etcd, const std::string& run_directory, int worker)
+      : etcd_(std::move(etcd)), path_(run_directory), worker_(worker), own_(run_directory) {}
+
+  // Returns the step that the directory must go back to, if it must.
+  absl::StatusOr<std::optional<int64_t>> StepToKeep(const RunHead& head);
 
   const std::unique_ptr<EtcdStore> etcd_;
   const std::string path_;
+  const int worker_;
   DirectoryStore own_;
 };
 

@@ -37,6 +37,10 @@ def damage(path):
     os.truncate(path, 100)
 
 
+def contents(folder):
+    return {path: path.read_bytes() for path in folder.rglob("*") if path.is_file()}
+
+
 class SitesTest(unittest.TestCase):
     def sites(self, config, link=None, ports=site_run.PORTS):
         net = self.enterContext(sites.Sites(3, link or sites.Link(), open_ports=ports))
@@ -78,6 +82,13 @@ class SitesTest(unittest.TestCase):
         run.check_record()
         self.assertIn("runs etcd as a new member", run.net.log(0))
         self.assertIn("new member of etcd has caught up", run.net.log(0))
+
+        # Another experiment under the same name is refused, and gets no directory.
+        other = ["--run_dir=other/run", "--set=optimizer.config.lr=0.1"]
+        self.assertEqual(run.train(*other), [2] * 3, run.logs())
+        for site in range(3):
+            self.assertIn("optimizer.config.lr was 0.01 and is 0.1 now", run.net.log(site))
+            self.assertFalse(run.path(site).with_name("other").exists())
         run.await_no_processes()
 
     def test_a_member_that_lags_is_not_sent_the_history(self):
@@ -112,10 +123,20 @@ class SitesTest(unittest.TestCase):
         damage(run.path(1, "checkpoints/step_000030/worker_1.safetensors"))
         self.assertEqual(run.train(steps(50)), [0] * 3, run.logs())
         self.assertIn("step_000030 is passed over: worker 1:", run.net.log(0))
+        aside = run.path(2, "set_aside/1/checkpoints/step_000030/worker_2.safetensors")
+        self.assertTrue(aside.exists())
         run.check_record()
         kept = [path.name for path in sorted(run.path(2, "checkpoints").glob("step_*"))]
         self.assertEqual(kept, ["step_000040", "step_000050"])
         self.assertIn("--worker=", self.export_without_average(run).stderr)
+
+        # A first site whose directory is older than the others' stops all, and nothing changes.
+        shutil.rmtree(run.path(0, "checkpoints/step_000050"))
+        run.path(0, "summary.json").unlink()
+        before = [contents(run.path(site)) for site in range(3)]
+        self.assertEqual(run.train(steps(60)), [2] * 3, run.logs())
+        self.assertIn("after step 50, but worker 0, which is at step 40,", run.net.log(2))
+        self.assertEqual([contents(run.path(site)) for site in range(3)], before)
 
         # A first site without its directory must not make the others start anew.
         shutil.rmtree(run.path(0))
@@ -161,6 +182,7 @@ class SharedDirectoryTest(unittest.TestCase):
         result = train(steps(30), *on_tcp)
         self.assertEqual(result.code, 0, result.err)
         self.assertIn("all workers go on from step 10", result.err)
+        self.assertTrue(os.path.exists(directory + "/set_aside/1/checkpoints/step_000020"))
         _, whole = starling.train(
             site_run.CONFIG + SETTINGS, steps(30), binary=starling.LIGHT_BINARY
         )

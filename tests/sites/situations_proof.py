@@ -155,7 +155,7 @@ class SituationsTest(unittest.TestCase):
     def test_a_site_that_stops_before_the_others_come_leaves_nothing_behind(self) -> None:
         run = self.sites(site_run.CONFIG + "min_workers: 2")
         run.start(0)
-        run.wait("etcd", lambda: etcd_of(run, 0))
+        run.wait("its member", lambda: "site 0 has no data of etcd" in run.net.log(0))
         run.processes[0].terminate()
         self.assertEqual(run.codes(), [75], run.logs())
         run.await_no_processes()

@@ -26,6 +26,7 @@ starling_test(
     name = "checkpoint_directory_test",
     deps = [
         ":checkpoint_directory",
+        ":go_back",
         "//core:status",
         "//core/files:checksum",
         "//core/files:file_io",
@@ -78,4 +79,20 @@ starling_test(
 starling_library(
     name = "saved_step",
     deps = [":checkpoint_directory", "//core:status", "//core/files:file_io", "//third_party/glog"],
+)
+
+starling_library(
+    name = "checkpoint_marks",
+    deps = [":checkpoint_directory", "//core/files:checksum"],
+)
+
+starling_library(
+    name = "go_back",
+    deps = [
+        ":checkpoint_directory",
+        "//core:status",
+        "//core/files:file_io",
+        "//core/files:json",
+        "//experiments/plan/migration:format",
+    ],
 )

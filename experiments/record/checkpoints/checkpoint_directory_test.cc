@@ -14,6 +14,7 @@
 #include "core/files/file_io.h"
 #include "core/files/test_files.h"
 #include "core/status.h"
+#include "experiments/record/checkpoints/go_back.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 
@@ -188,6 +189,44 @@ TEST(CheckpointDirectoryTest, RemovesWhatIsNewerAndWhatNeverCounted) {
   EXPECT_THAT(directory.Steps(), ElementsAre(10, 5));
   EXPECT_FALSE(fs::exists(directory.Path(7)));
   EXPECT_FALSE(fs::exists(directory.Path(15)));
+}
+
+TEST(GoBackTest, SetsAsideWhatWasCommittedWithItsRecord) {
+  const std::string run = NewDirectory();
+  const CheckpointDirectory directory(run), aside(run + "/set_aside/1");
+  for (int64_t step : {5, 10, 15}) Save(directory, step);
+  fs::remove(directory.Path(15, kCheckpointManifestFile));
+  Save(directory, 20, /*commit=*/false);
+  for (const char* name : {"/metrics.jsonl", "/checkpoints/frozen.safetensors"}) {
+    CHECK_OK(WriteFileAtomically(run + name, name));
+  }
+  ASSERT_EQ(GoBackTo(run, 5), absl::OkStatus());
+  EXPECT_THAT(directory.Steps(), ElementsAre(5));
+  EXPECT_EQ(ReadFile(run + "/checkpoints/last_checkpoint").value(), "step_000005\n");
+  EXPECT_EQ(Check(aside, 10), absl::OkStatus());
+  EXPECT_TRUE(fs::exists(aside.Path(15, WorkerFile(1))));
+  EXPECT_FALSE(fs::exists(aside.Path(20)) || fs::exists(directory.Path(20)));
+  for (const char* name : {"/metrics.jsonl", "/checkpoints/frozen.safetensors"}) {
+    EXPECT_EQ(ReadFile(run + name).value(), name);
+    EXPECT_EQ(ReadFile(aside.run_directory() + name).value(), name);
+  }
+
+  Save(directory, 10, /*commit=*/false);
+  ASSERT_EQ(GoBackTo(run, 5), absl::OkStatus());
+  EXPECT_FALSE(fs::exists(run + "/set_aside/2"));
+  Save(directory, 10);
+  ASSERT_EQ(GoBackTo(run, 5), absl::OkStatus());
+  EXPECT_THAT(CheckpointDirectory(run + "/set_aside/2").Steps(), ElementsAre(10));
+  EXPECT_THAT(aside.Steps(), ElementsAre(10));
+}
+
+TEST(GoBackTest, KeepsTheResultOfAFinishedRunThatHasNoCheckpoint) {
+  const std::string run = NewDirectory(), summary = R"({"status": "done", "steps": 20})";
+  CHECK_OK(WriteFileAtomically(run + "/summary.json", summary));
+  ASSERT_EQ(GoBackTo(run, 20), absl::OkStatus());
+  EXPECT_FALSE(fs::exists(run + "/set_aside"));
+  ASSERT_EQ(GoBackTo(run, -1), absl::OkStatus());
+  EXPECT_EQ(ReadFile(run + "/set_aside/1/summary.json").value(), summary);
 }
 
 class DamageTest : public testing::Test {

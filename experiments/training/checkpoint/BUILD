@@ -26,6 +26,7 @@ starling_library(
         "//experiments/plan",
         "//experiments/record/checkpoints:average_of_files",
         "//experiments/record/checkpoints:checkpoint_directory",
+        "//experiments/record/checkpoints:go_back",
         "//experiments/record/checkpoints:saved_step",
         "//experiments/training:collectives",
         "//experiments/training/measure:average_model",

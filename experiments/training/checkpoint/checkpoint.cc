@@ -23,6 +23,7 @@
 #include "core/status.h"
 #include "data/parts/record.h"
 #include "experiments/record/checkpoints/average_of_files.h"
+#include "experiments/record/checkpoints/go_back.h"
 #include "experiments/training/checkpoint/frozen_weights.h"
 #include "experiments/training/checkpoint/worker_file.h"
 #include "experiments/training/measure/on_host.h"
@@ -109,7 +110,7 @@ absl::Status Checkpointer::Restore(bool was_there) {
   }
   // If the run goes back to an earlier checkpoint, its later ones are no longer valid.
   if (collectives_->leads() && !start_.run_directory().empty()) {
-    RETURN_IF_ERROR(directory_.RemoveAfter(saved_step_));
+    RETURN_IF_ERROR(GoBackTo(start_.run_directory(), saved_step_));
   }
   first_step_ = start_.step();
   first_seconds_ = comm_->clock().NowSeconds();

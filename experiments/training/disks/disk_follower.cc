@@ -9,6 +9,8 @@
 #include "absl/strings/str_cat.h"
 #include "comm/processes/lost_lead.h"
 #include "core/status.h"
+#include "experiments/record/checkpoints/checkpoint_marks.h"
+#include "experiments/record/checkpoints/go_back.h"
 #include "experiments/record/checkpoints/saved_step.h"
 #include "experiments/record/directory_store.h"
 #include "glog/logging.h"
@@ -119,6 +121,8 @@ absl::Status DiskFollower::Handle(const DiskRequest& request, DiskReply* reply) 
     case DiskRequest::kCheck:
       return DiskFiles(own_place() || place_.source.empty() ? place_.directory : place_.source)
           .Check(request.check().file(), request.check().checksum());
+    case DiskRequest::kPropose:
+      return Consider(request.propose());
     case DiskRequest::kOpen:
       return Open(request.open());
     case DiskRequest::kDescribeLogs:
@@ -144,6 +148,32 @@ absl::Status DiskFollower::Handle(const DiskRequest& request, DiskReply* reply) 
   }
 }
 
+absl::Status DiskFollower::Consider(const DiskRequest::Propose& proposal) const {
+  if (place_.source != place_.directory) return absl::OkStatus();  // Open refuses a used one.
+  std::vector<CheckpointMark> known;
+  int64_t newest = -1;
+  for (const auto& entry : proposal.known()) {
+    known.push_back({entry.first, entry.second});
+    newest = std::max<int64_t>(newest, entry.first);
+  }
+  const CheckpointDirectory checkpoints(place_.directory);
+  for (const CheckpointMark& own : MarksIn(checkpoints)) {
+    if (own.step < proposal.step() || HasMark(known, own)) continue;
+    const std::string found = absl::StrCat(place_.directory, " has a checkpoint after step ",
+                                           own.step, ", but worker ", group_->workers()[0]);
+    if (proposal.step() < 0) {
+      return absl::FailedPreconditionError(
+          absl::StrCat(found, " has none and would start anew; give it its run directory back, ",
+                       "or name a new one on all machines"));
+    }
+    return absl::FailedPreconditionError(absl::StrCat(
+        found, ", which is at step ", newest, ", does not know it and would go on from step ",
+        proposal.step(), "; nothing was changed. Give that worker its latest run directory back, ",
+        "or move ", checkpoints.Path(own.step), " away to go on without it"));
+  }
+  return absl::OkStatus();
+}
+
 absl::Status DiskFollower::Open(const DiskRequest::Open& open) {
   mark_.reset();
   const bool may_continue = place_.source == place_.directory;
@@ -154,12 +184,10 @@ absl::Status DiskFollower::Open(const DiskRequest::Open& open) {
   std::unique_ptr<RunDirectory> kept;
   if (open.keeps()) {
     const CheckpointDirectory checkpoints(place_.directory);
-    const std::vector<int64_t> steps = checkpoints.Steps();
-    if (may_continue && !open.has_resumed() && !steps.empty()) {
-      return absl::FailedPreconditionError(absl::StrCat(
-          place_.directory, " has a checkpoint after step ", steps[0], ", but worker ",
-          group_->workers()[0], " has none and would start anew; give it its run directory back, ",
-          "or name a new one on all machines"));
+    if (!open.has_resumed()) {  // A lead without --resume has proposed nothing.
+      DiskRequest::Propose anew;
+      anew.set_step(-1);
+      RETURN_IF_ERROR(Consider(anew));
     }
     ASSIGN_OR_RETURN(kept, may_continue ? RunDirectory::Open(place_.directory)
                                         : RunDirectory::Create(place_.directory));
@@ -171,7 +199,7 @@ absl::Status DiskFollower::Open(const DiskRequest::Open& open) {
       RETURN_IF_ERROR(Install(saved, checkpoints));
       step = saved.manifest.step;
     }
-    RETURN_IF_ERROR(checkpoints.RemoveAfter(step));
+    RETURN_IF_ERROR(GoBackTo(place_.directory, step));
   }
   const std::lock_guard<std::mutex> lock(mutex_);
   own_place_ = place_;

@@ -41,6 +41,7 @@ class DiskFollower {
  private:
   void Serve();
   absl::Status Handle(const DiskRequest& request, DiskReply* reply);
+  absl::Status Consider(const DiskRequest::Propose& proposal) const;
   absl::Status Open(const DiskRequest::Open& open);
   absl::Status Change(const DiskRequest& request);
 

@@ -5,6 +5,7 @@
 #include "absl/algorithm/container.h"
 #include "comm/processes/names.h"
 #include "core/status.h"
+#include "experiments/record/checkpoints/checkpoint_marks.h"
 #include "experiments/record/era_log.h"
 #include "experiments/training/disks/disk_files.h"
 #include "glog/logging.h"
@@ -99,6 +100,16 @@ absl::Status DiskLead::Check(const CheckpointManifest& manifest) {
     }
   }
   return absl::OkStatus();
+}
+
+absl::Status DiskLead::Propose(const CheckpointManifest* resumed) {
+  if (place_.source != place_.directory) return absl::OkStatus();
+  DiskRequest request;
+  request.mutable_propose()->set_step(resumed == nullptr ? -1 : resumed->step);
+  for (const CheckpointMark& mark : MarksIn(CheckpointDirectory(place_.directory))) {
+    (*request.mutable_propose()->mutable_known())[mark.step] = mark.state;
+  }
+  return link_.Ask(ToEach(link_.keepers(), request)).status();
 }
 
 absl::Status DiskLead::Open(const CheckpointManifest* resumed) {

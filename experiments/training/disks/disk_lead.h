@@ -37,6 +37,11 @@ class DiskLead {
   // Has each process check its own file. DATA_LOSS names one that is missing or damaged.
   absl::Status Check(const CheckpointManifest& manifest);
 
+  // Returns FAILED_PRECONDITION if the run continues in its own directory from `resumed`, which may
+  // be null, and another disk has a checkpoint from there on that the lead does not know. The lead
+  // commits first, so its directory is then stale or of another history. Nothing is written.
+  absl::Status Propose(const CheckpointManifest* resumed);
+
   // Opens the other run directories at the checkpoint `resumed`, which may be null. Fetches the
   // logs if the lead was away, and brings frozen weights to the disks that lack them.
   absl::Status Open(const CheckpointManifest* resumed);

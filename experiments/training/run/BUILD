@@ -98,6 +98,7 @@ starling_library(
         "//experiments/record:target",
         "//experiments/record:trace_file",
         "//experiments/record/checkpoints:checkpoint_directory",
+        "//experiments/record/checkpoints:go_back",
         "//experiments/record/origin:build_stamp",
         "//experiments/record/origin:host",
         "//experiments/record/origin:manifest",

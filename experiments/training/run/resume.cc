@@ -73,9 +73,14 @@ struct Changes {
   bool of_meaning = false;       // see GivesStateItsMeaning
 };
 
-absl::StatusOr<Changes> ChangesSince(const CheckpointManifest& manifest, const Plan& plan) {
+absl::StatusOr<Changes> ChangesSince(const CheckpointManifest& manifest, const Plan& plan,
+                                     bool before_meeting = false) {
   ASSIGN_OR_RETURN(Experiment before, ConfigOf(manifest));
   Experiment after = plan.config;
+  if (before_meeting) {
+    before.clear_faults();
+    after.clear_faults();
+  }
   // From the checkpoint on others may take part, because workers have been lost or have come back.
   KeepFaultsBefore(manifest.step, &before);
   KeepFaultsBefore(manifest.step, &after);
@@ -129,10 +134,11 @@ absl::Status CheckStateFits(const CheckpointDirectory& directory,
 
 // Adds the changes since the checkpoint was made to its manifest, if the user accepts them.
 absl::Status AcceptChanges(const CheckpointDirectory& directory, const Plan& plan,
-                           const ResumeRequest& request, CheckpointManifest* manifest) {
+                           const ResumeRequest& request, CheckpointManifest* manifest,
+                           bool before_meeting = false) {
   const Accept accept = request.accept;
   const std::string path = directory.Path(manifest->step);
-  const auto changes = ChangesSince(*manifest, plan);
+  const auto changes = ChangesSince(*manifest, plan, before_meeting);
   const auto foreign = [&](const auto&... what) {
     return absl::FailedPreconditionError(
         absl::StrCat("checkpoint ", path, " is of another experiment: ", what...));
@@ -150,8 +156,11 @@ absl::Status AcceptChanges(const CheckpointDirectory& directory, const Plan& pla
   if (changes->of_meaning) {
     return foreign(all, "\n  its state cannot be used after such a change; ", anew);
   }
-  const absl::Status fits =
-      CheckStateFits(directory, *manifest, plan, request.check_files != nullptr);
+  // A plan for private data may be complete only after the meeting.
+  const absl::Status fits = before_meeting && plan.dataset == nullptr
+                                ? absl::OkStatus()
+                                : CheckStateFits(directory, *manifest, plan,
+                                                 before_meeting || request.check_files != nullptr);
   if (absl::IsFailedPrecondition(fits)) {
     return foreign(all, "\n  its state does not fit: ", fits.message(), "; ", anew);
   }
@@ -258,6 +267,14 @@ absl::StatusOr<std::optional<ResumePoint>> FindResumePoint(const ResumeRequest& 
   return NoCheckpointIn(source, "resume from");
 }
 
+absl::Status CheckBeforeMeeting(const std::string& run_directory, CheckpointManifest manifest,
+                                const Plan& plan, Accept accept) {
+  absl::Status status =
+      AcceptChanges(CheckpointDirectory(run_directory), plan, {run_directory, -1, true, accept},
+                    &manifest, /*before_meeting=*/true);
+  return absl::IsDataLoss(status) ? absl::OkStatus() : status;  // Damage is passed over later.
+}
+
 void KeepStartingWeights(const ResumePoint& point, Plan* plan) {
   const auto config = ConfigOf(point.manifest);
   if (!config.ok() || !config->train().has_init_from() || plan->config.train().has_init_from()) {
@@ -274,10 +291,14 @@ bool IsFinished(const std::string& run_directory, const Plan& plan) {
   const std::vector<int64_t> steps = directory.Steps();
   if (steps.empty()) return false;
   const auto manifest = directory.ReadManifest(steps[0]);
-  if (!manifest.ok() || manifest->step > plan.steps) return false;
-  const auto changes = ChangesSince(*manifest, plan);
+  return manifest.ok() && HasSameCourse(*manifest, plan);
+}
+
+bool HasSameCourse(const CheckpointManifest& manifest, const Plan& plan) {
+  if (manifest.step > plan.steps) return false;
+  const auto changes = ChangesSince(manifest, plan);
   if (!changes.ok() || !changes->all.empty()) return false;
-  const auto config = ConfigOf(*manifest);
+  const auto config = ConfigOf(manifest);
   const auto length = [](const Train& train) {
     Train length;
     if (train.stop_at_target()) length.set_stop_at_target(true);

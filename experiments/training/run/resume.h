@@ -56,12 +56,21 @@ absl::StatusOr<std::optional<ResumePoint>> FindResumePoint(const ResumeRequest& 
                                                            const Plan& plan,
                                                            std::vector<std::string>* notes);
 
+// Returns the FAILED_PRECONDITION with which FindResumePoint would refuse this checkpoint of a run
+// with min_workers, so that a worker knows before it writes anything. Faults are not compared,
+// since the rendezvous sets them, and the checkpoint's files need not be in `run_directory`.
+absl::Status CheckBeforeMeeting(const std::string& run_directory, CheckpointManifest manifest,
+                                const Plan& plan, Accept accept);
+
 // Returns the differences between the configs that affect the bits of a step. Paths are none.
 std::vector<ConfigDifference> FindConfigDifferences(Experiment before, Experiment now);
 
 // Makes the record of a run that goes on say from which weights it began, also if the user has not
 // named them again.
 void KeepStartingWeights(const ResumePoint& point, Plan* plan);
+
+// Returns whether the run that has made the checkpoint has the settings and the end of `plan`.
+bool HasSameCourse(const CheckpointManifest& manifest, const Plan& plan);
 
 // Returns whether the run at `run_directory` has trained this plan to its end.
 bool IsFinished(const std::string& run_directory, const Plan& plan);

@@ -24,6 +24,7 @@
 #include "core/status.h"
 #include "experiments/plan/migration/format.h"
 #include "experiments/record/checkpoints/checkpoint_directory.h"
+#include "experiments/record/checkpoints/go_back.h"
 #include "experiments/record/digest_trail.h"
 #include "experiments/record/directory_store.h"
 #include "experiments/record/era_log.h"
@@ -315,6 +316,10 @@ absl::StatusOr<std::unique_ptr<Monitor>> MakeMonitor(const Plan& plan, const Out
                                                      ProcessGroup* group, MonitorFiles* files) {
   std::vector<std::unique_ptr<MetricSink>> sinks;
   if (output.directory != nullptr) {
+    // The status comes first, so that an earlier checkpoint never passes for the end of the run.
+    RETURN_IF_ERROR(output.directory->SetStatus(RunStatus::kRunning));
+    const ResumePoint* const own = OwnResumePoint(output);
+    RETURN_IF_ERROR(GoBackTo(output.directory->path(), own == nullptr ? -1 : own->manifest.step));
     RETURN_IF_ERROR(BeginRecord(plan, *output.directory, output.resume, options, start));
     ASSIGN_OR_RETURN(sinks, MakeSinks(plan, output));
   }
@@ -426,6 +431,9 @@ absl::StatusOr<RunResult> RunTraining(const Plan& plan,
   if (!connected.ok()) return EndAll(backend.get(), options, connected);
   const absl::StatusOr<Output> output = open();
   if (!output.ok()) return EndAll(backend.get(), options, output.status());
+  if (const absl::Status agreed = disks.Propose(output->resume); !agreed.ok()) {
+    return EndAll(backend.get(), options, agreed);
+  }
   const absl::Time start = absl::Now();
   RunResult result;
   const OnOutOfMemory record([&](const absl::Status& reason) {

@@ -34,6 +34,10 @@ absl::Status RunDisks::Survey(const std::function<void(DiskLead*)>& found) {
   return absl::OkStatus();
 }
 
+absl::Status RunDisks::Propose(const std::optional<ResumePoint>& resume) {
+  return lead_ ? lead_->Propose(resume ? &resume->manifest : nullptr) : absl::OkStatus();
+}
+
 absl::Status RunDisks::Open(const std::optional<ResumePoint>& resume) {
   return lead_ ? lead_->Open(resume ? &resume->manifest : nullptr) : absl::OkStatus();
 }

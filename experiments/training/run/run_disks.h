@@ -28,6 +28,7 @@ class RunDisks {
   // In the lead, as in DiskLead. `found` is called if there are other disks, and may be null.
   absl::Status Survey(const std::function<void(DiskLead*)>& found);
   bool are_several() const { return lead_ && lead_->has_other_disks(); }
+  absl::Status Propose(const std::optional<ResumePoint>& resume);
   absl::Status Open(const std::optional<ResumePoint>& resume);
   absl::Status SendLogs();
   void End(RunStatus status, const std::string& summary);
