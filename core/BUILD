@@ -96,6 +96,10 @@ starling_library(
 
 starling_test(name = "registry_test", deps = [":registry", "//core/config:test_config_cc_proto"])
 
+starling_library(name = "subprocess", deps = [":status", "//core/files:file_io"])
+
+starling_test(name = "subprocess_test", deps = [":subprocess"])
+
 starling_library(name = "cpu_level", visibility = ["//visibility:public"])
 
 starling_library(name = "installed", srcs = [], visibility = ["//:__subpackages__"])

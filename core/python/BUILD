@@ -6,7 +6,7 @@ package(default_visibility = ["//:__subpackages__"])
 starling_library(
     name = "find_python",
     linkopts = ["-ldl"],
-    deps = ["//core:installed", "//core:status"],
+    deps = ["//core:installed", "//core:status", "//core:subprocess"],
 )
 
 starling_library(

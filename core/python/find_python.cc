@@ -4,8 +4,6 @@
 #include <link.h>
 #include <unistd.h>
 
-#include <array>
-#include <cstdio>
 #include <cstdlib>
 #include <filesystem>
 #include <set>
@@ -16,10 +14,10 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
-#include "absl/strings/str_replace.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/string_view.h"
 #include "core/installed.h"
+#include "core/subprocess.h"
 
 namespace starling {
 namespace {
@@ -61,18 +59,6 @@ std::string LinkedTorch() {
   return path;
 }
 
-std::string OutputOf(const std::string& command) {
-  std::string output;
-  FILE* const pipe = popen(command.c_str(), "r");
-  if (pipe == nullptr) return output;
-  std::array<char, 4096> part;
-  while (const size_t count = std::fread(part.data(), 1, part.size(), pipe)) {
-    output.append(part.data(), count);
-  }
-  pclose(pipe);
-  return output;
-}
-
 }  // namespace
 
 absl::StatusOr<FoundPython> FindPython() {
@@ -95,11 +81,8 @@ absl::StatusOr<FoundPython> FindPython() {
         !seen.insert(fs::canonical(fs::path(std::string(folder)), absent)).second) {
       continue;
     }
-    const auto quoted = [](absl::string_view text) {
-      return absl::StrCat("'", absl::StrReplaceAll(text, {{"'", "'\\''"}}), "'");
-    };
-    const std::vector<std::string> found = absl::StrSplit(
-        OutputOf(absl::StrCat(quoted(candidate), " -c ", quoted(kProbe), " 2> /dev/null")), '\n');
+    const auto probe = Subprocess::Run({candidate, "-c", kProbe});
+    const std::vector<std::string> found = absl::StrSplit(probe.ok() ? probe->output : "", '\n');
     if (found.size() < 3) {
       unfit.push_back(absl::StrCat(candidate, " does not run"));
     } else if (found[0] != version) {

@@ -35,7 +35,7 @@ starling_test(name = "numbers_test", deps = [":numbers", "//core:buffer"])
 starling_library(
     name = "sentencepiece",
     visibility = ["//visibility:public"],
-    deps = ["//core:installed", "//core:status"],
+    deps = ["//core:installed", "//core:status", "//core:subprocess"],
 )
 
 starling_test(

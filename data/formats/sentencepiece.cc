@@ -1,12 +1,7 @@
 #include "data/formats/sentencepiece.h"
 
-#include <fcntl.h>
-#include <poll.h>
-#include <spawn.h>
 #include <sys/wait.h>
-#include <unistd.h>
 
-#include <cerrno>
 #include <utility>
 
 #include "absl/strings/match.h"
@@ -19,8 +14,7 @@
 #include "absl/strings/strip.h"
 #include "core/installed.h"
 #include "core/status.h"
-
-extern char** environ;
+#include "core/subprocess.h"
 
 namespace starling {
 namespace {
@@ -67,56 +61,17 @@ except Exception as error:
 // output. Its error output becomes part of the status, in the name of `program`.
 absl::StatusOr<std::string> RunCommand(const std::string& program,
                                        const std::vector<std::string>& arguments) {
-  int out[2], err[2];
-  if (pipe2(out, O_CLOEXEC) != 0) return absl::ErrnoToStatus(errno, "pipe");
-  if (pipe2(err, O_CLOEXEC) != 0) {
-    const int error = errno;
-    close(out[0]), close(out[1]);
-    return absl::ErrnoToStatus(error, "pipe");
+  SubprocessOptions options;
+  options.empty_input = true;
+  absl::StatusOr<Subprocess::Result> run = Subprocess::Run(arguments, options);
+  if (run.ok() ? WEXITSTATUS(run->status) == kNoModule : absl::IsNotFound(run.status())) {
+    return absl::NotFoundError(absl::StrCat("the program ", program, " was not found; `",
+                                            Remedy("apt-get", "pip"), " install sentencepiece` ",
+                                            Remedy("installs it", "provides what it does")));
   }
-  posix_spawn_file_actions_t actions;
-  posix_spawn_file_actions_init(&actions);
-  posix_spawn_file_actions_addopen(&actions, STDIN_FILENO, "/dev/null", O_RDONLY, 0);
-  posix_spawn_file_actions_adddup2(&actions, out[1], STDOUT_FILENO);
-  posix_spawn_file_actions_adddup2(&actions, err[1], STDERR_FILENO);
-  std::vector<char*> argv;
-  for (const std::string& argument : arguments) argv.push_back(const_cast<char*>(argument.c_str()));
-  argv.push_back(nullptr);
-  pid_t pid = 0;
-  const int spawned =
-      posix_spawnp(&pid, argv[0], &actions, /*attributes=*/nullptr, argv.data(), environ);
-  posix_spawn_file_actions_destroy(&actions);
-  close(out[1]), close(err[1]);
-
-  std::string printed[2];
-  pollfd streams[2] = {{out[0], POLLIN, 0}, {err[0], POLLIN, 0}};
-  int open = 2;
-  while (spawned == 0 && open > 0) {
-    if (poll(streams, 2, /*timeout=*/-1) < 0) continue;  // interrupted
-    for (int i = 0; i < 2; ++i) {
-      if (streams[i].fd < 0 || streams[i].revents == 0) continue;
-      char buffer[1 << 16];
-      const ssize_t count = read(streams[i].fd, buffer, sizeof buffer);
-      if (count > 0) {
-        printed[i].append(buffer, count);
-      } else if (count == 0 || errno != EINTR) {
-        streams[i].fd = -1;  // poll ignores it
-        --open;
-      }
-    }
-  }
-  close(out[0]), close(err[0]);
-  absl::Status absent = absl::NotFoundError(
-      absl::StrCat("the program ", program, " was not found; `", Remedy("apt-get", "pip"),
-                   " install sentencepiece` ", Remedy("installs it", "provides what it does")));
-  if (spawned == ENOENT) return absent;
-  if (spawned != 0) return absl::ErrnoToStatus(spawned, absl::StrCat("cannot start ", program));
-  int status = 0;
-  while (waitpid(pid, &status, 0) < 0 && errno == EINTR) {
-  }
-  if (WIFEXITED(status) && WEXITSTATUS(status) == 0) return std::move(printed[0]);
-  if (WIFEXITED(status) && WEXITSTATUS(status) == kNoModule) return absent;
-  return absl::InvalidArgumentError(absl::StrCat(program, " failed: ", Complaint(printed[1])));
+  RETURN_IF_ERROR(run.status());
+  if (run->status == 0) return std::move(run->output);
+  return absl::InvalidArgumentError(absl::StrCat(program, " failed: ", Complaint(run->errors)));
 }
 
 absl::StatusOr<std::string> RunProgram(std::vector<std::string> arguments) {

@@ -66,12 +66,13 @@ starling_library(
         "//core:cpu_level",
         "//core:installed",
         "//core:status",
+        "//core:subprocess",
     ],
 )
 
 starling_test(name = "launch_test", deps = [":launch"])
 
-starling_library(name = "local_workers", deps = [":interrupt", ":launch"])
+starling_library(name = "local_workers", deps = [":interrupt", ":launch", "//core:subprocess"])
 
 starling_test(name = "local_workers_test", deps = [":launch", ":local_workers"])
 

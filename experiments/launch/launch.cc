@@ -1,10 +1,7 @@
 #include "experiments/launch/launch.h"
 
-#include <errno.h>
 #include <pthread.h>
 #include <signal.h>
-#include <string.h>
-#include <sys/prctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -13,6 +10,7 @@
 #include <cstdlib>
 #include <filesystem>
 #include <mutex>
+#include <optional>
 #include <system_error>
 #include <utility>
 
@@ -24,6 +22,7 @@
 #include "core/cpu_level.h"
 #include "core/installed.h"
 #include "core/status.h"
+#include "core/subprocess.h"
 #include "experiments/launch/interrupt.h"
 
 namespace starling {
@@ -178,42 +177,39 @@ absl::StatusOr<ProcessStart> MpirunCommand(int np, const std::string& hosts,
 }
 
 absl::StatusOr<ProcessEnd> RunProcess(const std::vector<std::string>& command) {
-  std::vector<char*> arguments;
-  for (const std::string& word : command) arguments.push_back(const_cast<char*>(word.c_str()));
-  arguments.push_back(nullptr);
   sigset_t signals = RunSignals(), before;
   sigaddset(&signals, SIGCHLD);
   pthread_sigmask(SIG_BLOCK, &signals, &before);
-  const std::string remedy =
-      Remedy("; it comes with Open MPI (Debian: openmpi-bin)", absl::StrCat("; ", kInstallMpi)) +
-      ". Backend tcp needs no MPI: --set backend.name=tcp";
-  const pid_t child = fork();
-  if (child == 0) {
-    setpgid(0, 0);                    // so that Ctrl-C reaches this program alone
-    signal(SIGINT, SIG_DFL);          // which a shell's background jobs ignore
-    prctl(PR_SET_PDEATHSIG, SIGINT);  // so that no process outlives this program
-    // SIGTERM stays blocked: a scheduler sends it to mpirun too, which would kill the workers in
-    // the middle of their checkpoint.
-    sigdelset(&signals, SIGTERM);
-    pthread_sigmask(SIG_UNBLOCK, &signals, nullptr);
-    execvp(arguments[0], arguments.data());
-    std::fprintf(stderr, "starling: cannot start %s: %s%s\n", arguments[0], strerror(errno),
-                 errno == ENOENT ? remedy.c_str() : "");
-    _exit(1);
+  SubprocessOptions options;
+  options.group = SubprocessOptions::Group::kOwn;
+  options.death_signal = SIGINT;
+  options.default_sigint = true;
+  // SIGTERM stays blocked: a scheduler sends it to mpirun too, which would kill the workers in the
+  // middle of their checkpoint.
+  options.unblocked = signals;
+  sigdelset(&options.unblocked, SIGTERM);
+  absl::StatusOr<Subprocess> child = Subprocess::Start(command, options);
+  if (!child.ok()) {
+    pthread_sigmask(SIG_SETMASK, &before, nullptr);
+    if (absl::IsUnavailable(child.status())) return child.status();
+    const std::string remedy =
+        Remedy("; it comes with Open MPI (Debian: openmpi-bin)", absl::StrCat("; ", kInstallMpi)) +
+        ". Backend tcp needs no MPI: --set backend.name=tcp";
+    std::fprintf(stderr, "starling: %s%s\n", std::string(child.status().message()).c_str(),
+                 absl::IsNotFound(child.status()) ? remedy.c_str() : "");
+    return ProcessEnd{1};
   }
-  if (child < 0) {
-    return absl::UnavailableError(absl::StrCat("cannot start a process: ", strerror(errno)));
-  }
-  int first_stop = 0, status = 0;
+  int first_stop = 0;
   while (true) {
     int received = 0;
     sigwait(&signals, &received);
     if (received == SIGCHLD) {
-      if (waitpid(child, &status, WNOHANG) != child) continue;
+      const std::optional<int> status = child->Poll();
+      if (!status) continue;
       pthread_sigmask(SIG_SETMASK, &before, nullptr);
-      ProcessEnd end{WEXITSTATUS(status), 0, first_stop != 0};
-      if (WIFSIGNALED(status)) {
-        end.signal = WTERMSIG(status);
+      ProcessEnd end{WEXITSTATUS(*status), 0, first_stop != 0};
+      if (WIFSIGNALED(*status)) {
+        end.signal = WTERMSIG(*status);
         end.code = 128 + end.signal;
       }
       // The processes got SIGUSR1 instead of Ctrl-C, so they cannot return its exit code
@@ -222,12 +218,12 @@ absl::StatusOr<ProcessEnd> RunProcess(const std::vector<std::string>& command) {
       return end;
     }
     if (received == SIGUSR2) {
-      kill(child, SIGUSR2);
+      child->Signal(SIGUSR2);
     } else if (first_stop == 0) {
       first_stop = received;
-      kill(child, SIGUSR1);
+      child->Signal(SIGUSR1);
     } else if (received == SIGINT) {
-      kill(child, SIGINT);
+      child->Signal(SIGINT);
     }
   }
 }

@@ -1,69 +1,31 @@
 #include "experiments/launch/local_workers.h"
 
-#include <fcntl.h>
 #include <pthread.h>
-#include <sys/prctl.h>
 #include <sys/wait.h>
-#include <unistd.h>
 
 #include <algorithm>
-#include <cerrno>
 #include <csignal>
 #include <cstdio>
 #include <cstring>
+#include <iterator>
 #include <map>
+#include <optional>
+#include <utility>
 
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
+#include "core/subprocess.h"
 #include "experiments/launch/interrupt.h"
 #include "experiments/launch/launch.h"
 
 namespace starling {
 namespace {
 
-std::vector<char*> Pointers(const std::vector<std::string>& words) {
-  std::vector<char*> pointers;
-  pointers.reserve(words.size() + 1);
-  for (const std::string& word : words) pointers.push_back(const_cast<char*>(word.c_str()));
-  pointers.push_back(nullptr);
-  return pointers;
-}
-
-std::vector<std::string> EnvironmentOf(int rank, int workers) {
-  std::vector<std::string> variables = {absl::StrCat("STARLING_RANK=", rank),
-                                        absl::StrCat("STARLING_WORLD_SIZE=", workers)};
-  for (char** variable = environ; *variable != nullptr; ++variable) {
-    if (!absl::StartsWith(*variable, "STARLING_RANK=") &&
-        !absl::StartsWith(*variable, "STARLING_WORLD_SIZE=")) {
-      variables.emplace_back(*variable);
-    }
-  }
-  return variables;
-}
-
-// Returns the id of the new process, or -1 with errno.
-pid_t StartWorker(const std::vector<std::string>& command,
-                  const std::vector<std::string>& variables, const sigset_t& blocked) {
-  const std::vector<char*> arguments = Pointers(command), environment = Pointers(variables);
-  const pid_t parent = getpid(), child = fork();
-  if (child != 0) return child;
-  setpgid(0, 0);  // so that Ctrl-C reaches the parent alone
-  prctl(PR_SET_PDEATHSIG, SIGTERM);
-  if (getppid() != parent) _exit(1);
-  // Reading the terminal would suspend a process of another group.
-  dup2(open("/dev/null", O_RDONLY | O_CLOEXEC), STDIN_FILENO);
-  pthread_sigmask(SIG_UNBLOCK, &blocked, nullptr);
-  execvpe(arguments[0], arguments.data(), environment.data());
-  std::fprintf(stderr, "starling: cannot start %s: %s\n", arguments[0], std::strerror(errno));
-  _exit(1);
-}
-
 class LocalWorkers {
  public:
   explicit LocalWorkers(absl::Duration patience) : patience_(patience) {}
 
-  void Add(pid_t process, int rank) { ranks_[process] = rank; }
+  void Add(int rank, Subprocess process) { running_.emplace(rank, std::move(process)); }
 
   void KillSoon(absl::Duration within) {
     Send(SIGTERM);
@@ -74,7 +36,7 @@ class LocalWorkers {
 
   // Returns the exit code when all have ended. `signals` must be blocked.
   int Wait(const sigset_t& signals) {
-    while (!ranks_.empty()) {
+    while (!running_.empty()) {
       // Another thread may take a SIGCHLD, so this also polls.
       const timespec tenth = {0, 100'000'000};
       const int signal = sigtimedwait(&signals, nullptr, &tenth);
@@ -89,7 +51,7 @@ class LocalWorkers {
 
  private:
   void Send(int signal) const {
-    for (const auto& [process, rank] : ranks_) kill(process, signal);
+    for (const auto& [rank, process] : running_) process.Signal(signal);
   }
 
   void PassOn(int signal) {
@@ -105,14 +67,10 @@ class LocalWorkers {
   }
 
   void Reap() {
-    for (auto worker = ranks_.begin(); worker != ranks_.end();) {
-      int status = 0;
-      if (waitpid(worker->first, &status, WNOHANG) == 0) {
-        ++worker;
-        continue;
-      }
-      Ended(worker->second, status);
-      worker = ranks_.erase(worker);
+    for (auto worker = running_.begin(); worker != running_.end();) {
+      const std::optional<int> status = worker->second.Poll();
+      if (status) Ended(worker->first, *status);
+      worker = status ? running_.erase(worker) : std::next(worker);
     }
   }
 
@@ -135,7 +93,7 @@ class LocalWorkers {
   }
 
   const absl::Duration patience_;
-  std::map<pid_t, int> ranks_;  // of those that have not ended
+  std::map<int, Subprocess> running_;  // by rank
   int code_ = 0, first_stop_ = 0;
   bool ending_ = false;
   absl::Time terminate_at_ = absl::InfiniteFuture(), kill_at_ = absl::InfiniteFuture();
@@ -148,18 +106,23 @@ absl::StatusOr<int> RunLocalWorkers(int workers, const std::vector<std::string>&
   sigset_t signals = RunSignals(), before;
   sigaddset(&signals, SIGCHLD);
   pthread_sigmask(SIG_BLOCK, &signals, &before);
-  std::signal(SIGCHLD, SIG_DFL);  // If it were inherited as ignored, exit codes would be lost.
+  SubprocessOptions options;
+  options.group = SubprocessOptions::Group::kOwn;
+  options.death_signal = SIGTERM;
+  options.unblocked = signals;
+  options.empty_input = true;  // Reading the terminal would suspend a process of another group.
   LocalWorkers processes(patience);
   absl::Status started;
   for (int rank = 0; rank < workers; ++rank) {
-    const pid_t process = StartWorker(command, EnvironmentOf(rank, workers), signals);
-    if (process < 0) {
-      started = absl::UnavailableError(
-          absl::StrCat("cannot start the process of worker ", rank, ": ", std::strerror(errno)));
+    options.variables = {absl::StrCat("STARLING_RANK=", rank),
+                         absl::StrCat("STARLING_WORLD_SIZE=", workers)};
+    absl::StatusOr<Subprocess> process = Subprocess::Start(command, options);
+    if (!process.ok()) {
+      started = absl::UnavailableError(process.status().message());
       processes.KillSoon(patience);
       break;
     }
-    processes.Add(process, rank);
+    processes.Add(rank, *std::move(process));
   }
   const int code = processes.Wait(signals);
   // A signal that came late must not replace the workers' exit code.

@@ -25,6 +25,11 @@ TEST(LocalWorkersTest, AFailureEndsEvenThoseThatIgnoreSigterm) {
   EXPECT_EQ(CodeOf(3, "[ $STARLING_RANK = 1 ] && exit 2; trap '' TERM; exec sleep 1000"), 2);
 }
 
+TEST(LocalWorkersTest, NamesAProgramThatIsMissing) {
+  EXPECT_EQ(RunLocalWorkers(2, {"/nowhere"}).status(),
+            absl::UnavailableError("cannot start /nowhere: No such file or directory"));
+}
+
 TEST(LocalWorkersTest, NamesAWorkerThatWasKilled) {
   testing::internal::CaptureStderr();
   EXPECT_EQ(CodeOf(2, "[ $STARLING_RANK = 1 ] && kill -9 $$; exec sleep 1000"), 128 + SIGKILL);

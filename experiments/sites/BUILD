@@ -80,7 +80,7 @@ starling_library(
         ":presence",
         ":site",
         "//core:status",
-        "//core/files:file_io",
+        "//core:subprocess",
         "//core/files:file_lock",
     ],
 )
@@ -92,6 +92,7 @@ starling_library(
         ":repeater",
         ":site",
         "//core:status",
+        "//core:subprocess",
         "//core/files:file_io",
         "//core/files:file_lock",
     ],

@@ -1,11 +1,9 @@
 #include "experiments/sites/member_process.h"
 
 #include <signal.h>
-#include <sys/prctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include <cerrno>
 #include <cstdio>
 #include <cstdlib>
 #include <functional>
@@ -16,9 +14,9 @@
 #include "absl/strings/str_split.h"
 #include "absl/time/clock.h"
 #include "absl/time/time.h"
-#include "core/files/file_io.h"
 #include "core/files/file_lock.h"
 #include "core/status.h"
+#include "core/subprocess.h"
 #include "experiments/sites/etcd_client.h"
 #include "experiments/sites/etcd_member.h"
 #include "experiments/sites/presence.h"
@@ -67,44 +65,37 @@ absl::StatusOr<std::unique_ptr<FileLock>> LockMember(const SiteFolder& site, boo
 
 // On SIGTERM etcd hands its leadership over, which spares the others an election. If they end too,
 // it would wait for them in vain.
-void Stop(pid_t etcd, absl::Duration patience) {
-  kill(etcd, SIGTERM);
-  for (const absl::Time end = absl::Now() + patience; absl::Now() < end;) {
-    if (waitpid(etcd, nullptr, WNOHANG) != 0) return;
+void Stop(Subprocess* etcd, absl::Duration patience) {
+  etcd->Signal(SIGTERM);
+  for (const absl::Time end = absl::Now() + patience; !etcd->Poll() && absl::Now() < end;) {
     absl::SleepFor(absl::Milliseconds(50));
   }
-  kill(etcd, SIGKILL);
-  waitpid(etcd, nullptr, 0);
+  etcd->Signal(SIGKILL);
+  etcd->Wait();
 }
 
 absl::Status RunEtcd(const SiteFolder& site, const std::string& config,
                      const std::function<bool()>& is_needed) {
-  sigset_t signals, before;
+  sigset_t signals;
   sigemptyset(&signals);
   for (const int signal : {SIGINT, SIGTERM, SIGCHLD}) sigaddset(&signals, signal);
-  pthread_sigmask(SIG_BLOCK, &signals, &before);
-  const pid_t parent = getpid(), etcd = fork();
-  if (etcd < 0) return FileError(errno, "start", "etcd");
-  if (etcd == 0) {
-    setpgid(0, 0);  // so that Ctrl-C reaches the parent alone
-    prctl(PR_SET_PDEATHSIG, SIGKILL);
-    pthread_sigmask(SIG_SETMASK, &before, nullptr);
-    if (getppid() == parent && chdir(site.folder.c_str()) == 0) {
-      execlp("etcd", "etcd", "--config-file", config.c_str(), nullptr);
-    }
-    std::perror("etcd");
-    _exit(1);
-  }
-  int status = 0;
+  pthread_sigmask(SIG_BLOCK, &signals, nullptr);
+  SubprocessOptions options;
+  options.group = SubprocessOptions::Group::kOwn;
+  options.death_signal = SIGKILL;
+  options.unblocked = signals;
+  options.directory = site.folder;
+  ASSIGN_OR_RETURN(Subprocess etcd, Subprocess::Start({"etcd", "--config-file", config}, options));
   for (const timespec second = {1, 0};;) {
     const int signal = sigtimedwait(&signals, nullptr, &second);
     const bool is_told = signal == SIGINT || signal == SIGTERM;
     if (is_told || !is_needed()) {
-      Stop(etcd, absl::Seconds(is_told ? 10 : 1));
+      Stop(&etcd, absl::Seconds(is_told ? 10 : 1));
       return absl::OkStatus();
     }
-    if (waitpid(etcd, &status, WNOHANG) != 0) break;
+    if (etcd.Poll()) break;
   }
+  const int status = etcd.Wait();
   if (WIFSIGNALED(status)) {
     return absl::AbortedError(absl::StrCat("etcd was ended by signal ", WTERMSIG(status)));
   }

@@ -3,7 +3,6 @@
 #include <fcntl.h>
 #include <signal.h>
 #include <sys/stat.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -12,6 +11,7 @@
 #include <filesystem>
 #include <fstream>
 #include <system_error>
+#include <utility>
 
 #include "absl/strings/match.h"
 #include "absl/time/clock.h"
@@ -23,7 +23,6 @@ namespace starling {
 namespace {
 
 constexpr char kLogFile[] = "etcd.log";
-constexpr int kMostDescriptors = 4096;
 
 // A member that keeps failing is started ever more rarely.
 constexpr absl::Duration kFirstPause = absl::Seconds(1), kLongestPause = absl::Minutes(2);
@@ -52,19 +51,23 @@ void MemberStarter::Look() {
     if (train_lock_ == nullptr) return;
   }
   const absl::Time now = absl::Now();
-  if (int status = -1; child_ != 0 && waitpid(child_, &status, WNOHANG) != 0) {
-    child_ = 0;
+  const auto longer_pause = [&] {
     pause_ = now - started_ > kLongestPause ? kFirstPause
                                             : std::clamp(2 * pause_, kFirstPause, kLongestPause);
+    return pause_;
+  };
+  if (child_ && child_->Poll()) {
+    const absl::Duration pause = longer_pause();
     // Success means that it was told to stop, probably because the machine shuts down.
-    next_start_ = now + (status == 0 ? kLongestPause : pause_);
+    next_start_ = now + (child_->Wait() == 0 ? kLongestPause : pause);
+    child_.reset();
   }
   ShowLog();
-  if (child_ != 0 || now < next_start_ || FileLock::IsHeld(site_.File(kMemberLockFile))) return;
+  if (child_ || now < next_start_ || FileLock::IsHeld(site_.File(kMemberLockFile))) return;
   started_ = now;
   if (const absl::Status started = Start(); !started.ok()) {
     std::fprintf(stderr, "starling: %s\n", std::string(started.message()).c_str());
-    next_start_ = now + kLongestPause;
+    next_start_ = now + longer_pause();
   }
 }
 
@@ -74,25 +77,15 @@ absl::Status MemberStarter::Start() {
       open(path.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_APPEND | O_CLOEXEC, S_IRUSR | S_IWUSR);
   if (log < 0) return FileError(errno, "write", path);
   shown_ = 0;
-  const pid_t child = fork();
-  if (child == 0) {
-    setsid();
-    // Whoever reads a pipe of `train` to its end must not wait for the member.
-    dup2(log, STDOUT_FILENO);
-    dup2(log, STDERR_FILENO);
-    dup2(open("/dev/null", O_RDONLY), STDIN_FILENO);
-    for (int other = STDERR_FILENO + 1; other < kMostDescriptors; ++other) close(other);
-    sigset_t none;
-    sigemptyset(&none);
-    sigprocmask(SIG_SETMASK, &none, nullptr);
-    execl(program_.c_str(), program_.c_str(), "store", flag.c_str(), "--while_needed", nullptr);
-    constexpr char kFailure[] = "starling: cannot start itself to run etcd\n";
-    _exit(write(STDERR_FILENO, kFailure, sizeof(kFailure) - 1) < 0 ? 2 : 1);
-  }
-  const int error = errno;
+  SubprocessOptions options;
+  // Whoever reads a pipe of `train` to its end must not wait for the member.
+  options.group = SubprocessOptions::Group::kDetached;
+  options.output = options.errors = log;
+  options.empty_input = true;
+  sigfillset(&options.unblocked);
+  auto child = Subprocess::Start({program_, "store", flag, "--while_needed"}, options);
   close(log);
-  if (child < 0) return FileError(error, "start", program_);
-  child_ = child;
+  ASSIGN_OR_RETURN(child_, std::move(child));
   return absl::OkStatus();
 }
 

@@ -2,8 +2,6 @@
 #ifndef EXPERIMENTS_SITES_MEMBER_STARTER_H_
 #define EXPERIMENTS_SITES_MEMBER_STARTER_H_
 
-#include <sys/types.h>
-
 #include <cstdint>
 #include <memory>
 #include <optional>
@@ -14,6 +12,7 @@
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
 #include "core/files/file_lock.h"
+#include "core/subprocess.h"
 #include "experiments/sites/repeater.h"
 #include "experiments/sites/site.h"
 
@@ -38,7 +37,7 @@ class MemberStarter {
   const SiteFolder site_;
   const std::string program_;
   std::unique_ptr<FileLock> train_lock_;
-  pid_t child_ = 0;
+  std::optional<Subprocess> child_;
   int64_t shown_ = 0;  // bytes of the log
   absl::Time started_ = absl::InfinitePast(), next_start_ = absl::InfinitePast();
   absl::Duration pause_;  // before the last start

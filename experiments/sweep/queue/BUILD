@@ -2,7 +2,10 @@ load("//core:library.bzl", "starling_library", "starling_test")
 
 package(default_visibility = ["//experiments:__subpackages__", "//tests:__subpackages__"])
 
-starling_library(name = "child_process", deps = ["//core/files:file_io"])
+starling_library(
+    name = "child_process",
+    deps = ["//core:status", "//core:subprocess", "//core/files:file_io"],
+)
 
 starling_library(name = "live_view")
 

@@ -2,14 +2,13 @@
 #ifndef EXPERIMENTS_SWEEP_QUEUE_CHILD_PROCESS_H_
 #define EXPERIMENTS_SWEEP_QUEUE_CHILD_PROCESS_H_
 
-#include <sys/types.h>
-
 #include <memory>
 #include <optional>
 #include <string>
 #include <vector>
 
 #include "absl/status/statusor.h"
+#include "core/subprocess.h"
 
 namespace starling {
 
@@ -18,7 +17,7 @@ class ChildProcess {
   // Starts `command` in a process group of its own. It runs on the processors `cores`, or on all if
   // that is empty, and its output is added to the file `log`. The system kills the child when the
   // thread that called this function ends, for whatever reason. So that thread must live as long as
-  // the child may.
+  // the child may. A program that cannot be executed ends with exit code 127, as in a shell.
   static absl::StatusOr<std::unique_ptr<ChildProcess>> Start(
       const std::vector<std::string>& command, const std::string& log,
       const std::vector<int>& cores);
@@ -34,10 +33,9 @@ class ChildProcess {
   void Signal(int signal) const;  // sends a signal to the child, but not to its own children
 
  private:
-  explicit ChildProcess(pid_t pid) : pid_(pid) {}
+  ChildProcess() = default;
 
-  pid_t pid_;
-  std::optional<int> ended_;
+  std::optional<Subprocess> process_;  // empty if the program could not be executed
 };
 
 // Returns what the shell line `command` prints, errors included. If it fails, returns UNAVAILABLE
