@@ -29,7 +29,28 @@ starling_library(
     ],
 )
 
-starling_library(name = "https", deps = [":site", "//core:status", "//third_party/openssl"])
+starling_library(
+    name = "https",
+    deps = [
+        ":site",
+        "//core:status",
+        "//core/files:file_io",
+        "//third_party/curl",
+        "//third_party/openssl",
+    ],
+)
+
+starling_test(
+    name = "https_test",
+    deps = [
+        ":certificates",
+        ":https",
+        ":site",
+        "//core/files:file_io",
+        "//core/files:test_files",
+        "//third_party/openssl",
+    ],
+)
 
 starling_library(
     name = "etcd_client",

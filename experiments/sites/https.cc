@@ -1,201 +1,177 @@
 #include "experiments/sites/https.h"
 
-#include <netdb.h>
-#include <netinet/in.h>
-#include <netinet/tcp.h>
-#include <poll.h>
 #include <sys/socket.h>
-#include <unistd.h>
 
-#include <array>
 #include <cerrno>
 #include <cstring>
 
-#include "absl/strings/match.h"
-#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
-#include "absl/strings/string_view.h"
 #include "absl/time/clock.h"
+#include "core/files/file_io.h"
 #include "core/status.h"
+#include "curl/curl.h"
 #include "openssl/err.h"
 #include "openssl/ssl.h"
 
 namespace starling {
 namespace {
 
-std::string TlsError() {
-  const char* reason = ERR_reason_error_string(ERR_get_error());
-  ERR_clear_error();
-  return reason == nullptr ? "it cannot be read" : reason;
-}
-
-absl::Status SystemError(int error) { return absl::UnavailableError(std::strerror(error)); }
-
-// A TLS connection with a deadline. OpenSSL works on memory and this class moves the bytes, because
-// OpenSSL's own writes to a socket raise SIGPIPE.
-class Connection {
+// One request, on a connection of its own.
+class CurlTransfer {
  public:
-  Connection(SSL_CTX* context, absl::Time deadline, const std::atomic<bool>* cancelled)
-      : socket_(socket(AF_INET, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0)),
-        tls_(SSL_new(context)),
-        deadline_(deadline),
-        cancelled_(cancelled) {
-    CHECK(tls_ != nullptr);
-    SSL_set_bio(tls_, BIO_new(BIO_s_mem()), BIO_new(BIO_s_mem()));
-  }
-  Connection(const Connection&) = delete;
-  Connection& operator=(const Connection&) = delete;
-  ~Connection() {
-    SSL_free(tls_);
-    if (socket_ >= 0) close(socket_);
-  }
-
-  absl::Status Connect(const SiteAddress& server) {
-    if (socket_ < 0) return absl::UnavailableError("no socket is left");
-    addrinfo hints{}, *found = nullptr;
-    hints.ai_family = AF_INET;
-    hints.ai_socktype = SOCK_STREAM;
-    const int unknown =
-        getaddrinfo(server.host.c_str(), absl::StrCat(server.port).c_str(), &hints, &found);
-    if (unknown != 0) return absl::UnavailableError(gai_strerror(unknown));
-    int error = connect(socket_, found->ai_addr, found->ai_addrlen) == 0 ? 0 : errno;
-    freeaddrinfo(found);
-    if (error == EINPROGRESS) {
-      RETURN_IF_ERROR(Await(POLLOUT));
-      socklen_t size = sizeof(error);
-      getsockopt(socket_, SOL_SOCKET, SO_ERROR, &error, &size);
-    }
-    is_refused_ = error == ECONNREFUSED;
-    return error == 0 ? absl::OkStatus() : SystemError(error);
+  explicit CurlTransfer(const std::string& url) {
+    static const CURLcode initialized = curl_global_init(CURL_GLOBAL_DEFAULT);
+    CHECK_EQ(initialized, CURLE_OK);
+    easy_ = CHECK_NOTNULL(curl_easy_init());
+    multi_ = CHECK_NOTNULL(curl_multi_init());
+    Set(CURLOPT_URL, url.c_str());
+    Set(CURLOPT_PROXY, "");  // which overrides the environment
+    Set(CURLOPT_NOSIGNAL, 1L);
+    Set(CURLOPT_IPRESOLVE, long{CURL_IPRESOLVE_V4});
+    Set(CURLOPT_ERRORBUFFER, &error_[0]);
+    // libcurl 7 would let child processes inherit the connection.
+    Set(
+        CURLOPT_OPENSOCKETFUNCTION, +[](void*, curlsocktype, curl_sockaddr* address) {
+          return socket(address->family, address->socktype | SOCK_CLOEXEC, address->protocol);
+        });
   }
 
-  bool is_refused() const { return is_refused_; }
+  CurlTransfer(const CurlTransfer&) = delete;
+  ~CurlTransfer() {
+    curl_multi_remove_handle(multi_, easy_);
+    curl_easy_cleanup(easy_);
+    curl_multi_cleanup(multi_);
+  }
 
-  absl::Status Handshake() {
-    const int on = 1;
-    setsockopt(socket_, IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on));
-    ERR_clear_error();
-    for (int result = SSL_connect(tls_); result != 1; result = SSL_connect(tls_)) {
-      if (const long verdict = SSL_get_verify_result(tls_); verdict != X509_V_OK) {
-        return absl::PermissionDeniedError(absl::StrCat(
-            "it has the keys of other sites (", X509_verify_cert_error_string(verdict), ")"));
+  template <typename Value>
+  void Set(CURLoption option, Value value) {
+    const CURLcode result = curl_easy_setopt(easy_, option, value);
+    if (result != CURLE_OK) result_ = result;
+  }
+
+  void SetPem(CURLoption option, const std::string& pem) {
+    curl_blob blob{const_cast<char*>(pem.data()), pem.size(), CURL_BLOB_COPY};
+    Set(option, &blob);
+  }
+
+  long Get(CURLINFO info) const {
+    long value = 0;
+    curl_easy_getinfo(easy_, info, &value);
+    return value;
+  }
+
+  // curl_easy_perform would notice `cancelled` only once a second.
+  absl::Status Perform(absl::Duration timeout, const std::atomic<bool>& cancelled) {
+    constexpr int kMilliseconds = 50;
+    if (result_ != CURLE_OK) return Outcome();
+    CURLMcode code = curl_multi_add_handle(multi_, easy_);
+    const absl::Time deadline = absl::Now() + timeout;
+    for (absl::Time heard = absl::Now(); code == CURLM_OK && !cancelled;) {
+      int count = 0;
+      code = curl_multi_perform(multi_, &count);
+      if (code != CURLM_OK) break;
+      if (const CURLMsg* done = curl_multi_info_read(multi_, &count)) {
+        result_ = done->data.result;
+        return Outcome();
       }
-      ASSIGN_OR_RETURN(const bool open, Continue(result));
-      if (!open) return absl::UnavailableError("it has closed the connection");
-    }
-    return absl::OkStatus();
-  }
-
-  // Returns all that the server sends before it closes the connection.
-  absl::StatusOr<std::string> Exchange(const std::string& request) {
-    size_t count = 0;
-    if (SSL_write_ex(tls_, request.data(), request.size(), &count) != 1) {
-      return absl::UnavailableError(TlsError());
-    }
-    std::string answer;
-    for (bool open = true; open;) {
-      const int result = SSL_read_ex(tls_, buffer_.data(), buffer_.size(), &count);
-      if (result == 1) {
-        answer.append(buffer_.data(), count);
-      } else {
-        ASSIGN_OR_RETURN(open, Continue(result));
+      code = curl_multi_poll(multi_, nullptr, 0, kMilliseconds, &count);
+      const absl::Time now = absl::Now();
+      if (count > 0) heard = now;
+      if (now > deadline && now - heard >= absl::Milliseconds(kMilliseconds)) {
+        return absl::UnavailableError("no answer");
       }
     }
-    return answer;
+    return cancelled ? absl::CancelledError("cancelled")
+                     : absl::UnavailableError(curl_multi_strerror(code));
+  }
+
+  int ConnectError() const {
+    return result_ == CURLE_COULDNT_CONNECT ? static_cast<int>(Get(CURLINFO_OS_ERRNO)) : 0;
   }
 
  private:
-  absl::Status Await(short events) const {
-    constexpr int kMilliseconds = 50;  // between looks at `cancelled_`
-    pollfd item{socket_, events, 0};
-    while (!*cancelled_) {
-      if (poll(&item, 1, kMilliseconds) > 0) return absl::OkStatus();
-      if (absl::Now() > deadline_) return absl::UnavailableError("no answer");
+  absl::Status Outcome() const {
+    if (result_ == CURLE_OK) return absl::OkStatus();
+    if (ConnectError() != 0) return absl::UnavailableError(std::strerror(ConnectError()));
+    const long verdict = Get(CURLINFO_SSL_VERIFYRESULT);
+    if (result_ != CURLE_PEER_FAILED_VERIFICATION || verdict <= X509_V_ERR_UNSPECIFIED) {
+      return absl::UnavailableError(error_[0] != '\0' ? error_ : curl_easy_strerror(result_));
     }
-    return absl::CancelledError("cancelled");
+    if (verdict == X509_V_ERR_CERT_NOT_YET_VALID || verdict == X509_V_ERR_CERT_HAS_EXPIRED) {
+      return absl::FailedPreconditionError(
+          absl::StrCat("etcd's certificate ",
+                       verdict == X509_V_ERR_CERT_HAS_EXPIRED ? "has expired" : "is not yet valid",
+                       " by this machine's clock, which says ",
+                       absl::FormatTime("%Y-%m-%d %H:%M UTC", absl::Now(), absl::UTCTimeZone()),
+                       "; correct this clock, or that of the machine that ran `starling sites` and "
+                       "run it again"));
+    }
+    return absl::PermissionDeniedError(absl::StrCat("it has the keys of other sites (",
+                                                    X509_verify_cert_error_string(verdict), ")"));
   }
 
-  // Sends what OpenSSL has written, and hands it what arrives next. `result` is that of its last
-  // call. Returns false at the end of the connection.
-  absl::StatusOr<bool> Continue(int result) {
-    const int need = SSL_get_error(tls_, result);
-    if (need == SSL_ERROR_ZERO_RETURN) return false;
-    if (need != SSL_ERROR_WANT_READ) return absl::UnavailableError(TlsError());
-    size_t count = 0;
-    while (BIO_read_ex(SSL_get_wbio(tls_), buffer_.data(), buffer_.size(), &count) == 1) {
-      for (absl::string_view rest(buffer_.data(), count); !rest.empty();) {
-        RETURN_IF_ERROR(Await(POLLOUT));
-        const ssize_t sent = send(socket_, rest.data(), rest.size(), MSG_NOSIGNAL);
-        if (sent < 0 && errno != EAGAIN && errno != EINTR) return SystemError(errno);
-        if (sent > 0) rest.remove_prefix(sent);
-      }
-    }
-    RETURN_IF_ERROR(Await(POLLIN));
-    const ssize_t received = recv(socket_, buffer_.data(), buffer_.size(), 0);
-    if (received < 0 && errno != EAGAIN && errno != EINTR) return SystemError(errno);
-    if (received > 0) BIO_write(SSL_get_rbio(tls_), buffer_.data(), static_cast<int>(received));
-    return received != 0;
-  }
-
-  const int socket_;
-  SSL* const tls_;
-  const absl::Time deadline_;
-  const std::atomic<bool>* const cancelled_;
-  bool is_refused_ = false;
-  std::array<char, 1 << 14> buffer_{};
+  char error_[CURL_ERROR_SIZE] = {};
+  CURLcode result_ = CURLE_OK;
+  CURL* easy_;
+  CURLM* multi_;
 };
 
 }  // namespace
 
 absl::StatusOr<std::unique_ptr<HttpsClient>> HttpsClient::Open(const SiteFolder& site) {
-  SSL_CTX* const context = SSL_CTX_new(TLS_client_method());
-  if (context == nullptr) return absl::InternalError(absl::StrCat("OpenSSL: ", TlsError()));
-  std::unique_ptr<HttpsClient> client(new HttpsClient(context));
-  SSL_CTX_set_min_proto_version(context, TLS1_2_VERSION);
-  SSL_CTX_set_verify(context, SSL_VERIFY_PEER, nullptr);
-  const auto unusable = [](const std::string& path) {
-    return absl::InvalidArgumentError(absl::StrCat(path, " is missing or damaged: ", TlsError()));
+  // libcurl would notice a damaged file only once a server answers.
+  const std::unique_ptr<SSL_CTX, decltype(&SSL_CTX_free)> trial(SSL_CTX_new(TLS_client_method()),
+                                                                SSL_CTX_free);
+  if (trial == nullptr) return absl::InternalError("OpenSSL cannot set up TLS");
+  const auto read = [&](const char* name, auto load,
+                        auto... format) -> absl::StatusOr<std::string> {
+    const std::string path = site.File(name);
+    ERR_clear_error();
+    if (load(trial.get(), path.c_str(), format...) == 1) return ReadFile(path);
+    const char* const reason = ERR_reason_error_string(ERR_get_error());
+    return absl::InvalidArgumentError(absl::StrCat(
+        path, " is missing or damaged: ", reason == nullptr ? "it cannot be read" : reason));
   };
-  const std::string authority = site.File(kAuthorityFile), key = site.File(kKeyFile);
-  const std::string certificate = site.File(kCertificateFile);
-  if (SSL_CTX_load_verify_file(context, authority.c_str()) != 1) return unusable(authority);
-  if (SSL_CTX_use_certificate_file(context, certificate.c_str(), SSL_FILETYPE_PEM) != 1) {
-    return unusable(certificate);
-  }
-  if (SSL_CTX_use_PrivateKey_file(context, key.c_str(), SSL_FILETYPE_PEM) != 1) {
-    return unusable(key);
-  }
+  std::unique_ptr<HttpsClient> client(new HttpsClient);
+  ASSIGN_OR_RETURN(client->authority_, read(kAuthorityFile, SSL_CTX_load_verify_file));
+  ASSIGN_OR_RETURN(client->certificate_,
+                   read(kCertificateFile, SSL_CTX_use_certificate_file, SSL_FILETYPE_PEM));
+  ASSIGN_OR_RETURN(client->key_, read(kKeyFile, SSL_CTX_use_PrivateKey_file, SSL_FILETYPE_PEM));
   return client;
 }
 
-HttpsClient::~HttpsClient() { SSL_CTX_free(context_); }
-
 bool HttpsClient::IsRefused(const SiteAddress& server, absl::Duration timeout) const {
-  Connection connection(context_, absl::Now() + timeout, &cancelled_);
-  return !connection.Connect(server).ok() && connection.is_refused();
+  CurlTransfer transfer(absl::StrCat("http://", server.host, ":", server.port));
+  transfer.Set(CURLOPT_CONNECT_ONLY, 1L);  // It sends nothing.
+  return !transfer.Perform(timeout, cancelled_).ok() && transfer.ConnectError() == ECONNREFUSED;
 }
 
 absl::StatusOr<HttpAnswer> HttpsClient::Post(const SiteAddress& server, const std::string& path,
                                              const std::string& json,
                                              absl::Duration timeout) const {
-  if (cancelled_) return absl::CancelledError("cancelled");
-  Connection connection(context_, absl::Now() + timeout, &cancelled_);
-  RETURN_IF_ERROR(connection.Connect(server));
-  RETURN_IF_ERROR(connection.Handshake());
-  // An answer to HTTP/1.0 has no chunks, and ends with the connection.
-  ASSIGN_OR_RETURN(const std::string text,
-                   connection.Exchange(absl::StrCat(
-                       "POST ", path, " HTTP/1.0\r\nHost: ", server.host,
-                       "\r\nContent-Type: application/json\r\nContent-Length: ", json.size(),
-                       "\r\n\r\n", json)));
-  constexpr absl::string_view kVersion = "HTTP/1.0 ", kEndOfHeader = "\r\n\r\n";
-  const size_t end = text.find(kEndOfHeader.data());
+  // "Expect:" saves a round trip before a large body.
+  static curl_slist* const headers =
+      curl_slist_append(curl_slist_append(nullptr, "Content-Type: application/json"), "Expect:");
   HttpAnswer answer;
-  if (!absl::StartsWith(text, "HTTP/1.") || end == std::string::npos ||
-      !absl::SimpleAtoi(text.substr(kVersion.size(), 3), &answer.code)) {
-    return absl::UnavailableError("its answer is not HTTP");
-  }
-  answer.body = text.substr(end + kEndOfHeader.size());
+  CurlTransfer transfer(absl::StrCat("https://", server.host, ":", server.port, path));
+  transfer.Set(CURLOPT_SSLVERSION, long{CURL_SSLVERSION_TLSv1_2});
+  transfer.Set(CURLOPT_SSL_ENABLE_ALPN, 0L);  // etcd serves gRPC over HTTP/2 at the same port.
+  transfer.Set(CURLOPT_SSL_VERIFYHOST, 0L);
+  transfer.Set(CURLOPT_CAINFO, nullptr);  // These two are the system's authorities.
+  transfer.Set(CURLOPT_CAPATH, nullptr);
+  transfer.SetPem(CURLOPT_CAINFO_BLOB, authority_);
+  transfer.SetPem(CURLOPT_SSLCERT_BLOB, certificate_);
+  transfer.SetPem(CURLOPT_SSLKEY_BLOB, key_);
+  transfer.Set(CURLOPT_HTTPHEADER, headers);
+  transfer.Set(CURLOPT_POSTFIELDS, json.c_str());
+  transfer.Set(CURLOPT_WRITEDATA, &answer.body);
+  transfer.Set(
+      CURLOPT_WRITEFUNCTION, +[](char* data, size_t, size_t size, void* body) {
+        static_cast<std::string*>(body)->append(data, size);
+        return size;
+      });
+  RETURN_IF_ERROR(transfer.Perform(timeout, cancelled_));
+  answer.code = static_cast<int>(transfer.Get(CURLINFO_RESPONSE_CODE));
   return answer;
 }
 

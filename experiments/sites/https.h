@@ -10,8 +10,6 @@
 #include "absl/time/time.h"
 #include "experiments/sites/site.h"
 
-struct ssl_ctx_st;
-
 namespace starling {
 
 struct HttpAnswer {
@@ -20,15 +18,15 @@ struct HttpAnswer {
 };
 
 // Trusts only the site's own authority. That signs nothing but the certificates of its sites, who
-// trust each other, so host names are not compared.
+// trust each other, so host names are not compared. It uses no proxy. Threads may share a client.
 class HttpsClient {
  public:
   // INVALID_ARGUMENT names the certificate or key that cannot be used.
   static absl::StatusOr<std::unique_ptr<HttpsClient>> Open(const SiteFolder& site);
-  ~HttpsClient();
 
-  // Returns PERMISSION_DENIED if the server's certificate is not trusted, CANCELLED after Cancel,
-  // and otherwise UNAVAILABLE.
+  // Returns PERMISSION_DENIED if the server's certificate is not trusted, FAILED_PRECONDITION if
+  // this machine's clock is outside its validity, CANCELLED after Cancel, and otherwise
+  // UNAVAILABLE. `timeout` does not end a transfer while its bytes keep flowing.
   absl::StatusOr<HttpAnswer> Post(const SiteAddress& server, const std::string& path,
                                   const std::string& json, absl::Duration timeout) const;
 
@@ -39,9 +37,9 @@ class HttpsClient {
   void Cancel() { cancelled_ = true; }
 
  private:
-  explicit HttpsClient(ssl_ctx_st* context) : context_(context) {}
+  HttpsClient() = default;
 
-  ssl_ctx_st* const context_;
+  std::string authority_, certificate_, key_;  // in PEM
   std::atomic<bool> cancelled_{false};
 };
 

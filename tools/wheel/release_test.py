@@ -85,7 +85,7 @@ class WheelTest(installed_cases.InstalledCases):
 
     def test_it_carries_licences_and_no_gpl_library(self):
         (packages,) = self.venv.glob("lib/*/site-packages/starling_train-*/licenses/PACKAGES")
-        for name in ["libprotobuf", "simgrid", "zeromq"]:
+        for name in ["libcurl", "libprotobuf", "simgrid", "zeromq"]:
             self.assertTrue(os.listdir(packages.parent / name))
         self.assertNotRegex(packages.read_text(), r"(?<!L)GPL(?![\w.-]* WITH GCC-exception)")
 
