@@ -89,10 +89,15 @@ class TablesTest(InFolder):
         save("stars.npy", "<f4", (100, 1), struct.pack("<f", 1) * 100)
         os.mkdir("code")
         self.write("code/helper.py", "import os\nos.write(2, b'BEGUN')\n")
-        self.write("code/net.py", "import torch\nimport helper\n")
+        self.write(
+            "code/net.py",
+            "import torch\nimport helper\nclass Net(torch.nn.Embedding):\n"
+            "    name_or_path = 'base'\n"
+            "    def save_pretrained(self, folder): open(folder + '/weights', 'w').close()\n",
+        )
         _, run = self.train(
             'name: "python" config { file: "code/net.py" '
-            'net: "torch.nn.Embedding(7, 1)" loss: "torch.nn.MSELoss()" }',
+            'net: "Net(7, 1)" loss: "torch.nn.MSELoss()" }',
             fields(user="user.npy", stars="stars.npy"),
         )
         self.assertLess(starling.summary(run)["eval_loss"], 0.01)
@@ -102,6 +107,62 @@ class TablesTest(InFolder):
         self.assertRegex(
             replayed.err, r"(?s)executes Python.*python/helper.py, \S*python/net.py.*BEGUN"
         )
+        # An export leaves the pretrained model that the run began with.
+        os.mkdir("base")
+        exported = starling.run("export", "--run_dir=" + run, "--format=transformers", "--out=base")
+        self.assertIn("base holds the weights that the run began with", exported.err)
+        self.assertEqual(os.listdir("base"), [])
+
+
+class ReplayedCodeTest(InFolder):
+    PART = '{ name: "python" config { file: "part.py" make: "Part()" } }'
+    BEGUN = "import os\nos.write(2, b'BEGUN')\n"
+
+    def setUp(self):
+        super().setUp()
+        self.write("part.py", self.BEGUN)
+        self.write("c", starling.QUADRATIC)
+        self.assertEqual(light("train", "--config=c", "--run_dir=run").code, 0)
+
+    def listed(self, *words):
+        result = starling.run("replay", "run", "--list_code", *words)
+        self.assertEqual((result.code, result.err), (0, ""))
+        return result.out
+
+    def test_code_is_found_wherever_a_config_has_it(self):
+        self.assertEqual(self.listed(), "")
+        stored = re.match(r"(#.*\n)*", self.read("run/config.textproto"))[0]
+        for text in (
+            f"algorithm {self.PART}",
+            f"topology {self.PART}",
+            f"mixing {{ compressor {self.PART} }}",
+            f'mixing {{ compressor {{ name: "top_k" config {{ values {self.PART} }} }} }}',
+            f'topology {{ name: "sequence" config {{ part {{ topology {self.PART} }} }} }}',
+            f"arm {{ name: 'a' set: 'algorithm={self.PART}' }}",
+            'dataset { name: "python" config { file: "part.py" } }',
+        ):
+            with self.subTest(text):
+                self.write("run/config.textproto", stored + text)
+                self.assertRegex(self.listed(), r"^note: replay executes Python .*part\.py\n$")
+        self.write("run/config.textproto", stored + 'model { name: "torchscript" }')
+        self.assertRegex(self.listed("--set=model.config.file=m.pt"), "executes TorchScript .*m.pt")
+
+    def test_an_algorithm_is_named_before_the_config_is_resolved(self):
+        said = starling.run("replay", "run", f"--set=algorithm={self.PART}").err
+        self.assertRegex(said, r"(?s)executes Python.* --set, and part\.py\n.*BEGUN")
+
+    def test_an_algorithm_that_only_a_checkpoint_has_is_named(self):
+        self.write(
+            "part.py",
+            self.BEGUN + "import starling\nclass Part(starling.Algorithm):\n"
+            "    def start(self, w):\n        self.mix = w.mixer()\n"
+            "    def step(self, w):\n        w.update()\n        self.mix(w.x)\n",
+        )
+        result, theirs = starling.train(starling.QUADRATIC + f"algorithm {self.PART}")
+        self.assertEqual(result.code, 0, result.err)
+        shutil.rmtree("run/checkpoints")
+        shutil.move(theirs + "/checkpoints", "run")
+        self.assertRegex(self.listed(), r"executes Python .*manifest\.json, and part\.py\n")
 
 
 class NamesTest(InFolder):

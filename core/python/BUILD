@@ -6,7 +6,7 @@ package(default_visibility = ["//:__subpackages__"])
 starling_library(
     name = "find_python",
     linkopts = ["-ldl"],
-    deps = [":sources", "//core:installed", "//core:status"],
+    deps = [":sources", "//core:installed", "//core:status", "//core:subprocess"],
 )
 
 starling_library(
@@ -39,12 +39,21 @@ starling_library(
     ],
 )
 
+starling_library(
+    name = "skip_without_torch",
+    testonly = True,
+    hdrs = [],
+    alwayslink = True,
+    deps = [":find_python", "//third_party/gtest"],
+)
+
 starling_test(
     name = "interpreter_test",
     tags = ["torch"],
     target_compatible_with = PYTHON_ONLY,
     deps = [
         ":interpreter",
+        ":skip_without_torch",
         "//core:status",
         "//core/files:file_io",
         "//core/files:test_files",

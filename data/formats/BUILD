@@ -45,7 +45,7 @@ starling_library(name = "spm_tools", visibility = ["//visibility:private"])
 starling_library(
     name = "sentencepiece",
     visibility = ["//visibility:public"],
-    deps = [":spm_tools", "//core:installed", "//core:status"],
+    deps = [":spm_tools", "//core:installed", "//core:status", "//core:subprocess"],
 )
 
 starling_test(

@@ -67,12 +67,16 @@ starling_library(
         "//core:events",
         "//core:installed",
         "//core:status",
+        "//core:subprocess",
     ],
 )
 
 starling_test(name = "launch_test", deps = [":launch"])
 
-starling_library(name = "local_workers", deps = [":interrupt", ":launch"])
+starling_library(
+    name = "local_workers",
+    deps = [":interrupt", ":launch", "//core:events", "//core:subprocess"],
+)
 
 starling_test(name = "local_workers_test", deps = [":launch", ":local_workers"])
 
@@ -152,6 +156,7 @@ starling_library(
         ":restart_point",
         "//core:status",
         "//experiments/record:run_store",
+        "//experiments/sites:founding",
         "//experiments/sites:https",
         "//experiments/sites:site",
         "//experiments/sites:site_store",
@@ -171,7 +176,7 @@ starling_library(
         "//comm/processes:meeting",
         "//core:status",
         "//core/config:text",
-        "//data/parts:placeholder",
+        "//core/config:worker_placeholder",
         "//experiments/monitor:socket_bytes",
         "//experiments/plan",
         "//experiments/plan:experiment_cc_proto",
@@ -180,6 +185,7 @@ starling_library(
         "//experiments/record:era_log",
         "//experiments/record:run_directory",
         "//experiments/record:run_store",
+        "//experiments/sites:founding",
         "//experiments/training/run:resume",
     ],
 )
@@ -201,6 +207,8 @@ starling_library(
         "//experiments/plan:resolve_experiment",
         "//experiments/record:era_log",
         "//experiments/record:run_directory",
+        "//experiments/record/checkpoints:go_back",
+        "//experiments/sites:founding",
         "//experiments/sites:member_starter",
         "//experiments/sites:presence",
         "//experiments/sites:site_store",
@@ -223,10 +231,10 @@ starling_library(
         "//comm:backend_facts",
         "//comm/processes:process_group",
         "//core:status",
+        "//core/config:worker_placeholder",
         "//data/parts:joined",
         "//data/parts:open",
         "//data/parts:parts_cc_proto",
-        "//data/parts:placeholder",
         "//data/parts:record",
         "//experiments/plan:make_plugin",
         "//experiments/plan/batches",

@@ -72,6 +72,10 @@ starling_test(
     ],
 )
 
+starling_library(name = "record_files", deps = ["//core:status", "//core/files:file_io"])
+
+starling_library(name = "reported_step", deps = [":digest_trail", "//comm:communicator"])
+
 starling_library(
     name = "trace_file",
     visibility = ["//:__subpackages__"],
@@ -113,7 +117,12 @@ starling_library(
 
 starling_library(
     name = "directory_store",
-    deps = [":run_store", "//core:status", "//core/files:file_io"],
+    deps = [
+        ":run_store",
+        "//core:status",
+        "//core/files:file_io",
+        "//experiments/record/checkpoints:go_back",
+    ],
 )
 
 starling_test(
