@@ -351,7 +351,7 @@ class ResumeTest(unittest.TestCase):
         self.assertEqual(self.steps(), ["step_000005", "step_000010", "step_000012"])
         self.assertEqual(self.digest(), self.whole("--set=train.max_steps=12"))
         self.assertIn("goes back from step 15 to step 5; what it had is kept in ", result.err)
-        self.assertEqual(starling.summary(self.directory + "/set_aside/1"), later)
+        self.assertEqual(starling.summary(self.directory + "/earlier/1"), later)
 
     def test_more_steps_change_a_schedule_that_ends_with_the_run(self):
         cosine = '--set=schedule={name: "cosine" config {final_factor: 0.1}}'

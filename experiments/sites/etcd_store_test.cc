@@ -266,7 +266,7 @@ TEST_F(SiteAheadTest, ItSetsAsideWhatTheStoreHasPassedOver) {
   ASSERT_EQ(store_.Commit(SampleStep(20, {0, 2}), 2, &head_), absl::OkStatus());
   ASSERT_EQ(site_->CatchUp(head_), absl::OkStatus());
   EXPECT_FALSE(DirectoryStore(directory_).Read().value().checkpoints.at(0).HasFileOf(1));
-  const RunHead aside = DirectoryStore(directory_ + "/set_aside/1").Read().value();
+  const RunHead aside = DirectoryStore(directory_ + "/earlier/1").Read().value();
   EXPECT_EQ(aside.checkpoints.at(0).text, SampleStep(20, {0, 1, 2}).text);
 }
 

@@ -123,7 +123,7 @@ class SitesTest(unittest.TestCase):
         damage(run.path(1, "checkpoints/step_000030/worker_1.safetensors"))
         self.assertEqual(run.train(steps(50)), [0] * 3, run.logs())
         self.assertIn("step_000030 is passed over: worker 1:", run.net.log(0))
-        aside = run.path(2, "set_aside/1/checkpoints/step_000030/worker_2.safetensors")
+        aside = run.path(2, "earlier/1/checkpoints/step_000030/worker_2.safetensors")
         self.assertTrue(aside.exists())
         run.check_record()
         kept = [path.name for path in sorted(run.path(2, "checkpoints").glob("step_*"))]
@@ -132,7 +132,6 @@ class SitesTest(unittest.TestCase):
 
         # A first site whose directory is older than the others' stops all, and nothing changes.
         shutil.rmtree(run.path(0, "checkpoints/step_000050"))
-        run.path(0, "summary.json").unlink()
         before = [contents(run.path(site)) for site in range(3)]
         self.assertEqual(run.train(steps(60)), [2] * 3, run.logs())
         self.assertIn("after step 50, but worker 0, which is at step 40,", run.net.log(2))
@@ -182,7 +181,7 @@ class SharedDirectoryTest(unittest.TestCase):
         result = train(steps(30), *on_tcp)
         self.assertEqual(result.code, 0, result.err)
         self.assertIn("all workers go on from step 10", result.err)
-        self.assertTrue(os.path.exists(directory + "/set_aside/1/checkpoints/step_000020"))
+        self.assertTrue(os.path.exists(directory + "/earlier/1/checkpoints/step_000020"))
         _, whole = starling.train(
             site_run.CONFIG + SETTINGS, steps(30), binary=starling.LIGHT_BINARY
         )

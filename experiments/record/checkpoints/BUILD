@@ -94,5 +94,6 @@ starling_library(
         "//core/files:file_io",
         "//core/files:json",
         "//experiments/plan/migration:format",
+        "//experiments/record:record_files",
     ],
 )

@@ -193,7 +193,7 @@ TEST(CheckpointDirectoryTest, RemovesWhatIsNewerAndWhatNeverCounted) {
 
 TEST(GoBackTest, SetsAsideWhatWasCommittedWithItsRecord) {
   const std::string run = NewDirectory();
-  const CheckpointDirectory directory(run), aside(run + "/set_aside/1");
+  const CheckpointDirectory directory(run), aside(run + "/earlier/1");
   for (int64_t step : {5, 10, 15}) Save(directory, step);
   fs::remove(directory.Path(15, kCheckpointManifestFile));
   Save(directory, 20, /*commit=*/false);
@@ -213,10 +213,10 @@ TEST(GoBackTest, SetsAsideWhatWasCommittedWithItsRecord) {
 
   Save(directory, 10, /*commit=*/false);
   ASSERT_EQ(GoBackTo(run, 5), absl::OkStatus());
-  EXPECT_FALSE(fs::exists(run + "/set_aside/2"));
+  EXPECT_FALSE(fs::exists(run + "/earlier/2"));
   Save(directory, 10);
   ASSERT_EQ(GoBackTo(run, 5), absl::OkStatus());
-  EXPECT_THAT(CheckpointDirectory(run + "/set_aside/2").Steps(), ElementsAre(10));
+  EXPECT_THAT(CheckpointDirectory(run + "/earlier/2").Steps(), ElementsAre(10));
   EXPECT_THAT(aside.Steps(), ElementsAre(10));
 }
 
@@ -224,9 +224,9 @@ TEST(GoBackTest, KeepsTheResultOfAFinishedRunThatHasNoCheckpoint) {
   const std::string run = NewDirectory(), summary = R"({"status": "done", "steps": 20})";
   CHECK_OK(WriteFileAtomically(run + "/summary.json", summary));
   ASSERT_EQ(GoBackTo(run, 20), absl::OkStatus());
-  EXPECT_FALSE(fs::exists(run + "/set_aside"));
+  EXPECT_FALSE(fs::exists(run + "/earlier"));
   ASSERT_EQ(GoBackTo(run, -1), absl::OkStatus());
-  EXPECT_EQ(ReadFile(run + "/set_aside/1/summary.json").value(), summary);
+  EXPECT_EQ(ReadFile(run + "/earlier/1/summary.json").value(), summary);
 }
 
 class DamageTest : public testing::Test {

@@ -14,6 +14,7 @@
 #include "core/status.h"
 #include "experiments/plan/migration/format.h"
 #include "experiments/record/checkpoints/checkpoint_directory.h"
+#include "experiments/record/record_files.h"
 
 namespace starling {
 namespace {
@@ -54,32 +55,14 @@ int64_t StepsWhenDone(const fs::path& summary_file) {
   return is_done ? summary["steps"].get<int64_t>() : -1;
 }
 
-absl::StatusOr<fs::path> NewAsideFolder(const fs::path& run) {
-  for (int number = 1;; ++number) {
-    const fs::path folder = run / "set_aside" / absl::StrCat(number);
-    std::error_code error;
-    if (fs::exists(folder, error)) continue;
-    fs::create_directories(folder / "checkpoints", error);
-    if (error) return FileError(error.value(), "make", folder.string());
-    return folder;
-  }
+// Returns the latest step of the committed work that going back to `step` would lose, or `step`.
+int64_t StepReached(const fs::path& run, int64_t step) {
+  const std::vector<int64_t> later = CommittedAfter(run, step);
+  return std::max(later.empty() ? step : later.back(), StepsWhenDone(run / "summary.json"));
 }
 
-// Whether resuming cuts or rewrites the file. Others, such as exported models, stay as they are.
-bool IsRewrittenOnResume(const std::string& name) {
-  for (const char* ending : {".jsonl", ".csv", ".json", ".textproto", ".patch", ".starling"}) {
-    if (absl::EndsWith(name, ending)) return name[0] != '.';
-  }
-  return name == "python";
-}
-
-absl::Status CopyRecordAside(const fs::path& run, const fs::path& aside) {
+absl::Status LinkFrozenWeights(const fs::path& run, const fs::path& aside) {
   std::error_code error;
-  for (const fs::path& file : EntriesOfFolder(run)) {
-    if (!IsRewrittenOnResume(file.filename().string())) continue;
-    fs::copy(file, aside / file.filename(), fs::copy_options::recursive, error);
-    if (error) return FileError(error.value(), "set aside", file.string());
-  }
   for (const fs::path& file : EntriesOfFolder(run / "checkpoints")) {
     if (!absl::StartsWith(file.filename().string(), "frozen")) continue;
     const fs::path link = aside / "checkpoints" / file.filename();
@@ -100,20 +83,25 @@ absl::Status MoveCheckpointAside(const std::string& from, const std::string& to)
 
 }  // namespace
 
+bool WouldSetAside(const std::string& run_directory, int64_t step) {
+  return StepReached(run_directory, step) > step;
+}
+
 absl::Status GoBackTo(const std::string& run_directory, int64_t step) {
   const fs::path run = run_directory, summary = run / "summary.json";
   const CheckpointDirectory directory(run_directory);
-  const std::vector<int64_t> later = CommittedAfter(run, step);
-  const int64_t reached = std::max(later.empty() ? -1 : later.back(), StepsWhenDone(summary));
-  if (reached > step) {
-    ASSIGN_OR_RETURN(const fs::path aside, NewAsideFolder(run));
-    RETURN_IF_ERROR(CopyRecordAside(run, aside));
-    for (const int64_t each : later) {
+  if (const int64_t reached = StepReached(run, step); reached > step) {
+    ASSIGN_OR_RETURN(const std::string copy, CopyRecord(run_directory));
+    const fs::path aside = copy;
+    std::error_code absent;
+    fs::remove(aside / "STATUS", absent);                 // It is that of the run which goes back.
+    fs::create_directory(aside / "checkpoints", absent);  // What follows says why it has failed.
+    RETURN_IF_ERROR(LinkFrozenWeights(run, aside));
+    for (const int64_t each : CommittedAfter(run, step)) {
       RETURN_IF_ERROR(MoveCheckpointAside(directory.Path(each),
                                           CheckpointDirectory(aside.string()).Path(each)));
     }
     // Both describe what has just been set aside.
-    std::error_code absent;
     fs::remove(summary, absent);
     const fs::path last = run / "checkpoints/last_checkpoint";
     fs::remove(last, absent);

@@ -14,6 +14,7 @@ starling_library(
         "//experiments/record:record_files",
         "//experiments/record:run_directory",
         "//experiments/record:run_record",
+        "//experiments/record/checkpoints:go_back",
         "//experiments/record/origin:build_stamp",
     ],
 )

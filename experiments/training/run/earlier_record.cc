@@ -1,12 +1,12 @@
 #include "experiments/training/run/earlier_record.h"
 
-#include <cstdint>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "core/files/file_io.h"
 #include "core/status.h"
 #include "experiments/plan/migration/upgrade.h"
+#include "experiments/record/checkpoints/go_back.h"
 #include "experiments/record/kept_python.h"
 #include "experiments/record/origin/build_stamp.h"
 #include "experiments/record/record_files.h"
@@ -15,14 +15,9 @@
 namespace starling {
 namespace {
 
-// Whether the recorded run has ended by itself, and steps of it are made again.
-bool RepeatsEndedRun(const RunDirectory& directory, const ResumePoint* point) {
-  auto summary = ReadRunSummary(directory.path());
-  if (!summary.ok()) return false;
-  if (summary->status == RunStatusName(RunStatus::kDiverged)) return true;
-  return summary->status == RunStatusName(RunStatus::kDone) &&
-         (point == nullptr ||
-          point->manifest.step < static_cast<int64_t>(summary->numbers["steps"]));
+bool RecordsDivergence(const RunDirectory& directory) {
+  const auto summary = ReadRunSummary(directory.path());
+  return summary.ok() && summary->status == RunStatusName(RunStatus::kDiverged);
 }
 
 bool RecordsOtherSettings(const RunDirectory& directory, Experiment config) {
@@ -42,9 +37,13 @@ bool RecordsOtherSettings(const RunDirectory& directory, Experiment config) {
 absl::Status KeepEarlierRecord(const Experiment& config, const RunDirectory& directory,
                                const ResumePoint* point, Accept accept,
                                std::vector<std::string>* notes) {
+  // A run that goes back keeps its record then, together with the later checkpoints.
+  if (WouldSetAside(directory.path(), point == nullptr ? -1 : point->manifest.step)) {
+    return absl::OkStatus();
+  }
   const auto patch = ReadFile(directory.File("source.patch"));
   const bool may_differ = point == nullptr || accept != Accept::kNothing;
-  const bool loses = RepeatsEndedRun(directory, point) ||
+  const bool loses = RecordsDivergence(directory) ||
                      (may_differ && RecordsOtherSettings(directory, config)) ||
                      ChangesKeptPython(config, directory) || (patch.ok() && *patch != BuildPatch());
   if (!loses) return absl::OkStatus();
