@@ -16,6 +16,14 @@ namespace {
 
 namespace fs = std::filesystem;
 
+// Whether Figures gives a file such a name. The user may keep other figures beside these.
+bool IsNamedLikeAFigure(const fs::path& file) {
+  if (file.extension() != ".svg" && file.extension() != ".csv") return false;
+  const std::string stem = file.stem().string();
+  return stem == "ranking" || absl::EndsWith(stem, "_over_steps") ||
+         absl::EndsWith(stem, "_over_seconds") || absl::EndsWith(stem, "_over_megabytes");
+}
+
 // Makes the directory for figures and removes those of an earlier report, which may show other
 // metrics.
 absl::Status Renew(const std::string& directory) {
@@ -23,8 +31,7 @@ absl::Status Renew(const std::string& directory) {
   fs::create_directories(directory, error);
   if (error) return FileError(error.value(), "create", directory);
   for (const fs::directory_entry& entry : fs::directory_iterator(directory, error)) {
-    const std::string extension = entry.path().extension().string();
-    if (extension == ".svg" || extension == ".csv") fs::remove(entry.path(), error);
+    if (IsNamedLikeAFigure(entry.path())) fs::remove(entry.path(), error);
     if (error) return FileError(error.value(), "replace", entry.path().string());
   }
   if (error) return FileError(error.value(), "list", directory);

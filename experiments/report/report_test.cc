@@ -115,11 +115,13 @@ TEST(TopologyJsonTest, IsThatOfTheReplicas) {
 TEST(WriteReportTest, ReplacesAnEarlierReport) {
   const std::string root = NewDirectory();
   const ReportInput input = TwoArms(root, 1);
-  WriteText(root + "/figures/of_another_metric.svg", "old");
+  WriteText(root + "/figures/other_over_steps.svg", "old");
+  WriteText(root + "/figures/for_my_paper.svg", "mine");
   CHECK_OK(WriteReport(input, root));
+  EXPECT_EQ(ReadFile(root + "/figures/for_my_paper.svg").value_or(""), "mine");
   EXPECT_TRUE(std::filesystem::exists(root + "/report.html"));
   EXPECT_TRUE(std::filesystem::exists(root + "/figures/results.tex"));
-  EXPECT_FALSE(std::filesystem::exists(root + "/figures/of_another_metric.svg"));
+  EXPECT_FALSE(std::filesystem::exists(root + "/figures/other_over_steps.svg"));
 }
 
 TEST(WriteReportTest, TwoHundredRunsFitIntoFiveMegabytes) {
