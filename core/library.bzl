@@ -17,11 +17,14 @@ that includes LibTorch's headers. It is compiled with the options that these nee
 sanitizers.
 
 In Starling's own workspace, Clang compiles tests and conformance suites if it is installed
-(third_party/clang). In other workspaces, everything is compiled by the usual toolchain.
+(third_party/clang), and tests link the program's libraries from unity batches (third_party/unity). In
+other workspaces, everything is compiled file by file by the usual toolchain.
 """
 
 load("//third_party/clang:objects.bzl", "CLANG_COMPILES_TESTS", "clang_objects")
 load("//third_party/torch:torch.bzl", "TORCH_COPTS")
+load("//third_party/unity:batches.bzl", "BATCHED")
+load("//third_party/unity:link.bzl", "from_batches")
 
 _ABSL = str(Label("//third_party/absl"))
 _GTEST_MAIN = str(Label("//third_party/gtest:gtest_main"))
@@ -39,6 +42,9 @@ _NOT_FOR_COMPILING = [
     "timeout",
     "visibility",
 ]
+
+# The attributes that a library in a unity batch may have.
+_FIT_FOR_BATCHES = ["alwayslink", "copts", "data", "linkopts", "target_compatible_with", "visibility"]
 
 def starling_library(name, srcs = None, hdrs = None, deps = [], tags = [], **kwargs):
     """Declares a cc_library from <name>.cc and <name>.h.
@@ -68,12 +74,13 @@ def starling_library(name, srcs = None, hdrs = None, deps = [], tags = [], **kwa
     # LibTorch's headers would bring its own CHECK into folders that do not link it.
     includes_torch = "torch" in tags and not native.package_name().startswith(("core/", "data/"))
     header = "torch" if includes_torch else "library"
+    batched = all([attribute in _FIT_FOR_BATCHES for attribute in kwargs])
     native.cc_library(
         name = name,
         srcs = srcs,
         hdrs = hdrs,
         copts = kwargs.pop("copts", []) + _copts(header, tags),
-        tags = tags,
+        tags = tags + ([BATCHED] if batched else []),
         deps = deps + _common_deps(header),
         **kwargs
     )
@@ -91,9 +98,11 @@ def starling_test(name, srcs = None, size = "small", main = _GTEST_MAIN, deps = 
       **kwargs: passed on to cc_test.
     """
     srcs = srcs or [name + ".cc"]
+    attributes = dict(kwargs, testonly = True)
     if _clang_compiles(srcs, kwargs):
         deps = deps + [_ABSL] + ([main] if main else [])
         objects = _clang_objects(name, srcs, deps, tags, kwargs)
+        deps = from_batches(name, deps, attributes)
         native.cc_test(name = name, size = size, srcs = objects, tags = tags, deps = deps, **kwargs)
         return
     header = None if "torch" in tags else "test"
@@ -104,7 +113,7 @@ def starling_test(name, srcs = None, size = "small", main = _GTEST_MAIN, deps = 
         # The test's own file is not optimized, which takes a third less time.
         copts = ["-O0"] + _copts(header, tags),
         tags = tags,
-        deps = deps + _common_deps(header) + ([main] if main else []),
+        deps = from_batches(name, deps + _common_deps(header) + ([main] if main else []), attributes),
         **kwargs
     )
 
@@ -124,6 +133,7 @@ def starling_proto(name, deps = [], **kwargs):
     )
     native.cc_proto_library(
         name = name + "_cc_proto",
+        tags = kwargs.pop("tags", []) + [BATCHED],
         deps = [":%s_proto" % name],
         **kwargs
     )

@@ -14,6 +14,7 @@ Labels of release 4f9cbba are translated, with a warning (tools/deprecated).
 """
 
 load("//third_party/cuda:cuda_library.bzl", "cuda_library", "with_cuda")
+load("//third_party/unity:batches.bzl", "BATCHED")
 load("//tools/deprecated:labels.bzl", "forwarding_headers", "translate")
 load(":library.bzl", "starling_library", "starling_test")
 
@@ -83,7 +84,7 @@ def plugin_library(
         )
         native.cc_proto_library(
             name = name + "_cc_proto",
-            tags = tags,
+            tags = tags + [BATCHED],
             visibility = ["//visibility:public"],
             deps = [":" + name + "_proto"],
         )

@@ -1,6 +1,7 @@
 load("//core:library.bzl", "starling_library", "starling_test")
-load("//experiments:experiment.bzl", "DEFAULT_PLUGINS", "starling_experiment", "starling_sweep")
+load("//experiments:experiment.bzl", "DEFAULT_PLUGINS", "VERBS", "starling_experiment", "starling_sweep")
 load("//third_party/cuda:cuda_library.bzl", "with_cuda")
+load("//third_party/unity:batches.bzl", "unity_batches")
 load("//tools/deprecated:labels.bzl", "deprecated_aliases")
 
 package(default_visibility = ["//experiments:__subpackages__", "//python:__subpackages__", "//tests:__subpackages__"])
@@ -8,23 +9,40 @@ package(default_visibility = ["//experiments:__subpackages__", "//python:__subpa
 # The one binary with everything.
 starling_experiment(name = "starling", visibility = ["//visibility:public"])
 
+# Only what the quickstart needs, so that a newcomer waits half as long for the first table; and all
+# algorithms, optimizers and topologies, to play with.
+QUICKSTART_PLUGINS = [
+    plugin
+    for plugin in DEFAULT_PLUGINS
+    if "//optim/" in plugin or "//topology/" in plugin or "/sinks/" in plugin
+] + [
+    "//comm/backends/threads",
+    "//data/datasets/fashion_mnist",
+    "//data/partitions/iid",
+    "//models/convnet",
+]
+
 starling_experiment(
     name = "quickstart",
     config = "//experiments/configs:quickstart.textproto",
-    # Only what it needs, so that a newcomer waits half as long for the first table; and all
-    # algorithms, optimizers and topologies, to play with.
-    plugins = [
-        plugin
-        for plugin in DEFAULT_PLUGINS
-        if "//optim/" in plugin or "//topology/" in plugin or "/sinks/" in plugin
-    ] + [
-        "//comm/backends/threads",
-        "//data/datasets/fashion_mnist",
-        "//data/partitions/iid",
-        "//models/convnet",
-    ],
+    plugins = QUICKSTART_PLUGINS,
     verbs = ["train"],
     visibility = ["//visibility:public"],
+)
+
+cc_library(name = "all_libraries", deps = [":main"] + DEFAULT_PLUGINS + VERBS.values())
+
+cc_library(name = "quickstart_libraries", deps = [":main", VERBS["train"]] + QUICKSTART_PLUGINS)
+
+# The quickstart and the Python engine are parts of the program, and compile no more than they hold.
+unity_batches(
+    name = "batches",
+    programs = [":all_libraries", ":quickstart_libraries"] + select({
+        "//third_party/pybind11:is_there": ["//python:libstarling_core.so_deps"],
+        "//conditions:default": [],
+    }),
+    tags = ["manual"],
+    visibility = ["//third_party/unity:__pkg__"],
 )
 
 starling_sweep(

@@ -20,6 +20,7 @@ load("//data:plugins.bzl", "DATASET_PLUGINS", "PARTITION_PLUGINS")
 load("//experiments/sweep:plugins.bzl", "LAUNCHER_PLUGINS")
 load("//models:plugins.bzl", "MODEL_PLUGINS")
 load("//optim:plugins.bzl", "ALGORITHM_PLUGINS", "OPTIMIZER_PLUGINS", "SCHEDULE_PLUGINS")
+load("//third_party/unity:link.bzl", "from_batches")
 load("//tools/deprecated:labels.bzl", "translate")
 load("//topology:plugins.bzl", "TOPOLOGY_PLUGINS")
 
@@ -118,12 +119,12 @@ def _starling_binary(name, plugins, verbs, config, is_sweep, kwargs):
     native.cc_binary(
         name = name,
         stamp = 1,  # so that runs can record the commit
-        deps = [
+        deps = from_batches(name, [
             ":" + name + "_config",
             _starling("//experiments:main"),
         ] + [
             _starling(VERBS[verb])
             for verb in verbs
-        ] + translate(plugins),
+        ] + translate(plugins), kwargs),
         **kwargs
     )

@@ -60,6 +60,7 @@ alias(
         "//third_party/pybind11:is_there": ":embedded",
         "//conditions:default": "//python/parts:absent",
     }),
+    tags = ["manual"],  # `test //...` would compile the library outside its unity batch.
     visibility = ["//visibility:public"],
 )
 

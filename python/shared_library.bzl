@@ -1,5 +1,7 @@
 """starling_shared_library: a part of Starling as a shared library that a Python process loads."""
 
+load("//third_party/unity:link.bzl", "from_batches")
+
 def _is_compiled_here(library):
     return library.static_library != None or library.pic_static_library != None
 
@@ -68,9 +70,10 @@ def starling_shared_library(name, deps, base = None, linkopts = [], **kwargs):
       **kwargs: passed on to cc_binary.
     """
     native.cc_library(name = name + "_deps", tags = kwargs.get("tags", []), deps = deps)
+    base_deps = [base + "_deps"] if base else []
     _linker_inputs(
         name = name + "_inputs",
-        base = [base + "_deps"] if base else [],
+        base = base_deps,
         tags = kwargs.get("tags", []),
         whole = not base,
         deps = [name + "_deps"],
@@ -80,6 +83,6 @@ def starling_shared_library(name, deps, base = None, linkopts = [], **kwargs):
         srcs = [base] if base else [],
         linkopts = ["-Wl,-soname," + name, "-Wl,-Bsymbolic-functions"] + linkopts,
         linkshared = True,
-        deps = [name + "_inputs"],
+        deps = from_batches(name, [name + "_inputs"], kwargs, base = base_deps, whole = not base),
         **kwargs
     )

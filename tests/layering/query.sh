@@ -11,7 +11,7 @@ failures=0
 # Prints the path that a query finds; there must be none.
 none() {
   local meaning=$1 query=$2 found
-  local flags=(--noshow_progress --ui_event_filters=-info --order_output=full)
+  local flags=(--noshow_progress --ui_event_filters=-info --order_output=full --noimplicit_deps)
   if ! found=$(./bazelw query "${flags[@]}" "$query" < /dev/null); then
     echo "layering: the query for \"$meaning\" failed: $query"
     failures=$((failures + 1))
@@ -36,7 +36,7 @@ forbid() {
   local from=$1 && shift
   none "$from/ must not depend on $*" \
     "let own = $(targets "$from") in somepath(
-      \$own - kind('_test|test_suite|clang_objects', \$own) - attr(tags, deprecated, \$own),
+      \$own - kind('_test|test_suite|clang_objects|unity_deps', \$own) - attr(tags, deprecated, \$own),
       $(targets "$@"))"
 }
 

@@ -2,6 +2,7 @@ load("//core:library.bzl", "starling_library")
 load("//experiments:experiment.bzl", "DEFAULT_PLUGINS")
 load("//python:testing.bzl", "package_test")
 load("//tests:driver.bzl", "driver_test")
+load("//third_party/unity:link.bzl", "from_batches")
 
 starling_library(
     name = "config_names",
@@ -23,7 +24,7 @@ cc_binary(
     name = "print_config_names",
     testonly = True,
     tags = ["torch"],
-    deps = [":config_names"] + DEFAULT_PLUGINS,
+    deps = from_batches("print_config_names", [":config_names"] + DEFAULT_PLUGINS, {"testonly": True}),
 )
 
 driver_test(
