@@ -27,8 +27,23 @@ is_chosen() { [ ${#chosen[@]} -eq 0 ] || [[ " ${chosen[*]} " == *" $1 "* ]]; }
 section() { printf '\n=== %s\n' "$*"; }
 tally() { /usr/bin/python3 -m tools.tally "$@"; }
 
-# Notes how long the part `$1` took, which began at second `$2`.
-took() { printf '%-26s %5d s\n' "$1" $((SECONDS - $2)) | tee -a "$scratch/times"; }
+# Prints the seconds and the processor seconds so far. Bazel's server is no child of this script, so
+# the latter are those of the whole container, or else of the machine.
+now() {
+  echo "$SECONDS" "$(
+    awk '/^usage_usec/ { printf "%d", $2 / 1e6 }' /sys/fs/cgroup/cpu.stat 2> /dev/null ||
+      awk '/^cpu / { printf "%d", ($2 + $3 + $4 + $7 + $8) / 100 }' /proc/stat
+  )"
+}
+begun=$(now)
+
+# Notes how long the part `$1` took, which began when `now` printed `$2`.
+took() {
+  local end
+  end=$(now)
+  printf '%-26s %5d s, %5d s of processor time\n' "$1" \
+    $((${end% *} - ${2% *})) $((${end#* } - ${2#* })) | tee -a "$scratch/times"
+}
 
 # Ends the run when there is nothing to count.
 give_up() {
@@ -36,18 +51,20 @@ give_up() {
   exit 1
 }
 
+# install_packages LIST...
 install_packages() {
-  local start=$SECONDS
+  local start
+  start=$(now)
   section packages
-  third_party/install-packages third_party/debian-packages*.txt ||
-    give_up 'the packages of third_party/debian-packages*.txt could not be installed'
+  third_party/install-packages "$@" || give_up "the packages of $* could not be installed"
   took packages "$start"
 }
 
 # run_tests NAME ARGUMENT... runs `bazelw test`.
 run_tests() {
-  local name=$1 start=$SECONDS && shift
+  local name=$1 start && shift
   is_chosen "$name" || return 0
+  start=$(now)
   section "$name: ./bazelw test $*"
   ./bazelw test "${flags[@]}" --build_event_json_file="$scratch/$name.json" "$@"
   echo "$?" > "$scratch/$name.exit"
@@ -57,8 +74,9 @@ run_tests() {
 
 # run_check NAME COMMAND... runs a command, whose output is read for cases like a test's log.
 run_check() {
-  local name=$1 start=$SECONDS && shift
+  local name=$1 start && shift
   is_chosen "$name" || return 0
+  start=$(now)
   section "$name: $*"
   "$@" 2>&1 | tee "$scratch/$name.log"
   echo "${PIPESTATUS[0]}" > "$scratch/$name.check"
@@ -69,7 +87,9 @@ run_check() {
 finish() {
   # On a machine that is thrown away, nobody comes back for the server.
   [ -z "${CI:-}" ] || ./bazelw shutdown
-  took total 0 > /dev/null
+  took total "$begun" > /dev/null
+  section 'slowest tests'
+  /usr/bin/python3 -m tools.slowest "$scratch"/*.json
   section result
   cat "$scratch/times"
   tally count "$scratch" .ci/allowed-skips.txt

@@ -21,6 +21,11 @@ py_test(
     deps = [":tally"],
 )
 
+# Names the slowest tests of .ci/run.
+py_library(name = "slowest", srcs = ["slowest.py"])
+
+py_test(name = "slowest_test", size = "small", srcs = ["slowest_test.py"], deps = [":slowest"])
+
 cc_binary(
     name = "tally_planted",
     testonly = True,
