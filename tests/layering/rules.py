@@ -39,6 +39,7 @@ LIBRARIES = {
     "boost/": "//third_party/boost",
     "c10/": "//third_party/torch",
     "cuda_runtime.h": "//third_party/cuda",
+    "curl/": "//third_party/curl",
     "gflags/": "//third_party/gflags",
     "glog/": "//third_party/glog",
     "gmock/": "//third_party/gtest",
