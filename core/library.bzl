@@ -46,7 +46,7 @@ _NOT_FOR_COMPILING = [
 # The attributes that a library in a unity batch may have.
 _FIT_FOR_BATCHES = ["alwayslink", "copts", "data", "linkopts", "target_compatible_with", "visibility"]
 
-def starling_library(name, srcs = None, hdrs = None, deps = [], tags = [], **kwargs):
+def starling_library(name, srcs = None, hdrs = None, deps = [], tags = [], batched = True, **kwargs):
     """Declares a cc_library from <name>.cc and <name>.h.
 
     Args:
@@ -55,6 +55,7 @@ def starling_library(name, srcs = None, hdrs = None, deps = [], tags = [], **kwa
       hdrs: replaces [<name>.h]. Use [] if nobody includes a header of it.
       deps: what the files include, apart from Abseil.
       tags: Bazel's tags. "torch" is explained above.
+      batched: whether a unity batch may hold it.
       **kwargs: passed on to cc_library.
     """
     srcs = [name + ".cc"] if srcs == None else srcs
@@ -74,7 +75,7 @@ def starling_library(name, srcs = None, hdrs = None, deps = [], tags = [], **kwa
     # LibTorch's headers would bring its own CHECK into folders that do not link it.
     includes_torch = "torch" in tags and not native.package_name().startswith(("core/", "data/"))
     header = "torch" if includes_torch else "library"
-    batched = all([attribute in _FIT_FOR_BATCHES for attribute in kwargs])
+    batched = batched and all([attribute in _FIT_FOR_BATCHES for attribute in kwargs])
     native.cc_library(
         name = name,
         srcs = srcs,

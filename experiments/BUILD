@@ -79,6 +79,7 @@ starling_test(name = "driver_test", deps = [":driver", "//experiments/commands"]
 starling_library(
     name = "main",
     hdrs = [],
+    batched = False,  # A test that links the batch would take this main for its own.
     visibility = ["//visibility:public"],
     deps = [
         "//experiments/launch:built_in_config",
