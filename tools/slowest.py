@@ -17,7 +17,8 @@ def seconds_by_target(events: str) -> dict[str, float]:
         except ValueError:
             continue  # Bazel was stopped while it wrote.
         result = event.get("testResult", {})
-        cached = result.get("cachedLocally") or result.get("executionInfo", {}).get("cachedRemotely")
+        execution = result.get("executionInfo", {})
+        cached = result.get("cachedLocally") or execution.get("cachedRemotely")
         if "testAttemptDurationMillis" in result and not cached:
             label = event["id"]["testResult"]["label"]
             seconds[label] += int(result["testAttemptDurationMillis"]) / 1000
@@ -25,10 +26,15 @@ def seconds_by_target(events: str) -> dict[str, float]:
 
 
 def table(events_by_part: dict[str, str]) -> list[str]:
-    rows = [(seconds, label, part) for part, events in events_by_part.items()
-            for label, seconds in seconds_by_target(events).items()]
-    return [f"{seconds:6.1f} s  {label} ({part})"
-            for seconds, label, part in sorted(rows, reverse=True)[:_SHOWN]]
+    rows = [
+        (seconds, label, part)
+        for part, events in events_by_part.items()
+        for label, seconds in seconds_by_target(events).items()
+    ]
+    return [
+        f"{seconds:6.1f} s  {label} ({part})"
+        for seconds, label, part in sorted(rows, reverse=True)[:_SHOWN]
+    ]
 
 
 if __name__ == "__main__":

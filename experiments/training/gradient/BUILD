@@ -48,6 +48,7 @@ starling_test(
 
 starling_library(
     name = "loss_scale",
+    batched = False,  # ASan runs its test, and would compile the batches of the whole trainer for it.
     visibility = ["//:__subpackages__"],
     deps = [
         "//comm:communicator",
