@@ -286,6 +286,7 @@ TEST(Founding, AMemberWithoutDataDoesNotBootstrapAlone) {
       PrepareMember(sites[0], /*replace=*/false, [&] { return ++beats < 3; }).status()));
 
   std::vector<std::future<absl::StatusOr<MemberStart>>> starts;
+  starts.reserve(sites.size());
   for (const SiteFolder& site : sites) {
     starts.push_back(
         std::async(std::launch::async, [&site] { return PrepareMember(site, false); }));
