@@ -9,6 +9,7 @@ import socket
 import struct
 import subprocess
 import unittest
+from pathlib import Path
 from xml.etree import ElementTree
 
 from tests import starling
@@ -277,27 +278,42 @@ class SameConfigTest(InFolder):
         output = "".join(worker.communicate(timeout=60)[0] for worker in workers)
         return workers[0].returncode, output
 
-    def assert_refused(self, code, output, at_meeting=False):
+    def assert_refused(self, code, output):
         self.assertNotEqual(code, 0, output)
         self.assertIn(
             "the config of worker 1 differs from that of worker 0: optimizer.config.lr "
             "is 0.001 and not 0.05;",
             output,
         )
-        if at_meeting:  # before the run has begun
-            self.assertFalse(os.path.exists("run/config.textproto"))
-            return
-        self.assertEqual(self.read("run/STATUS"), "failed\n")
-        self.assertEqual(starling.metrics("run"), [])
+        self.assertFalse(os.path.exists("run/config.textproto"))
 
     def test_tcp(self):
         self.assert_refused(*self.by_hand("--set=optimizer.config.lr=0.001"))
 
     def test_tcp_with_fault_tolerance(self):
         self.assert_refused(
-            *self.by_hand("--set=optimizer.config.lr=0.001", both=["--set=min_workers=2"]),
-            at_meeting=True,
+            *self.by_hand("--set=optimizer.config.lr=0.001", both=["--set=min_workers=2"])
         )
+
+    def test_a_refused_resume_changes_nothing(self):
+        def files():
+            return {path: path.read_bytes() for path in Path("run").rglob("*") if path.is_file()}
+
+        self.write("here.txt", "0 1\n")
+        self.write("there.txt", "1 0\n")
+        both = ["--set=topology={name: 'from_file' config { path: 'here.txt' }}"]
+        code, output = self.by_hand(both=both)
+        self.assertEqual(code, 0, output)
+        before = files()
+        both += ["--resume=auto", "--set=train.max_steps=40", "--accept_changes"]
+        for flag, said in {
+            "--set=optimizer.config.lr=0.001": "the config of worker 1 differs",
+            "--set=topology.config.path=there.txt": "are not those that worker 0 has",
+        }.items():
+            code, output = self.by_hand(flag, both=both)
+            self.assertNotEqual(code, 0, output)
+            self.assertIn(said, output)
+            self.assertEqual(files(), before)
 
     def test_mpi(self):
         result = subprocess.run(

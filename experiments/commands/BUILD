@@ -144,6 +144,7 @@ starling_library(
         "//experiments/launch:interrupt",
         "//experiments/launch:jobs",
         "//experiments/launch:local_workers",
+        "//experiments/launch:meeting_terms",
         "//experiments/launch:memory_check",
         "//experiments/launch:options",
         "//experiments/launch:own_site",

@@ -33,6 +33,7 @@
 #include "experiments/launch/jobs.h"
 #include "experiments/launch/launch.h"
 #include "experiments/launch/local_workers.h"
+#include "experiments/launch/meeting_terms.h"
 #include "experiments/launch/memory_check.h"
 #include "experiments/launch/options.h"
 #include "experiments/launch/own_site.h"
@@ -332,7 +333,11 @@ class Training {
       options.disk = place.OnOwnDisk();
     }
     options.found_disks = [&](DiskLead* found) { disks = found; };
-    options.connected = [&](ProcessGroup* group) { return private_data_->Complete(job, group); };
+    options.connected = [&](ProcessGroup* group) -> absl::Status {
+      const bool have_met = options.gathering != nullptr;
+      if (group != nullptr && !have_met) RETURN_IF_ERROR(CheckAllFit(*job.plan, group));
+      return private_data_->Complete(job, group);
+    };
     recovery_->Attach(&options);
     return RunTraining(
         *job.plan, [&] { return open(disks); }, options);

@@ -247,10 +247,13 @@ starling_library(
     name = "meeting_terms",
     deps = [
         ":launch",
+        ":roll_call",
         ":worker_identity_cc_proto",
         "//comm:backend_facts",
         "//comm/processes:meeting",
         "//comm/processes:network",
+        "//comm/processes:process_group",
+        "//core:status",
         "//experiments/plan",
         "//experiments/plan/identity:fingerprints",
         "//experiments/record:era_log",

@@ -9,7 +9,9 @@
 #include "absl/time/time.h"
 #include "comm/backend_facts.h"
 #include "comm/processes/network.h"
+#include "core/status.h"
 #include "experiments/launch/launch.h"
+#include "experiments/launch/roll_call.h"
 #include "experiments/launch/worker_identity.pb.h"
 #include "experiments/plan/identity/fingerprints.h"
 #include "experiments/record/origin/build_stamp.h"
@@ -58,11 +60,7 @@ std::string Misfit(const WorkerIdentity& own, int me, const std::string& bytes, 
   return "";
 }
 
-}  // namespace
-
-absl::Status SetMeetingTerms(const Plan& plan, const std::vector<EraRecord>& eras,
-                             Meeting::Options* options) {
-  options->network.silence = SilenceOf(plan.config, !options->network.sites.empty(), eras);
+WorkerIdentity IdentityOf(const Plan& plan) {
   WorkerIdentity own;
   own.set_commit(BuildCommit());
   // Who has no checkpoint yet cannot know whether the run has begun.
@@ -72,6 +70,15 @@ absl::Status SetMeetingTerms(const Plan& plan, const std::vector<EraRecord>& era
     fingerprint->set_name(name);
     fingerprint->set_value(value);
   }
+  return own;
+}
+
+}  // namespace
+
+absl::Status SetMeetingTerms(const Plan& plan, const std::vector<EraRecord>& eras,
+                             Meeting::Options* options) {
+  options->network.silence = SilenceOf(plan.config, !options->network.sites.empty(), eras);
+  const WorkerIdentity own = IdentityOf(plan);
   if (!own.SerializeToString(&options->identity)) {
     return absl::InvalidArgumentError("the config is too large to be compared");
   }
@@ -81,6 +88,27 @@ absl::Status SetMeetingTerms(const Plan& plan, const std::vector<EraRecord>& era
   options->notice = [](const std::string& news) {
     if (HasListener()) std::fprintf(stderr, "note: %s\n", news.c_str());
   };
+  return absl::OkStatus();
+}
+
+absl::Status CheckAllFit(const Plan& plan, ProcessGroup* group) {
+  // All are connected and answer at once. The group notices a lost process sooner.
+  constexpr absl::Duration kPatience = absl::Minutes(10);
+  RollCall roll_call(group);
+  ASSIGN_OR_RETURN(const std::vector<std::string> identities,
+                   roll_call.Gather(IdentityOf(plan).SerializeAsString(), kPatience));
+  WorkerIdentity leads;
+  if (!leads.ParseFromString(identities[0])) {
+    return absl::FailedPreconditionError("the first worker runs another version of Starling");
+  }
+  for (size_t process = 1; process < identities.size(); ++process) {
+    if (identities[process] == identities[0]) continue;
+    const std::string reason =
+        Misfit(leads, group->workers()[0], identities[process], group->workers()[process]);
+    if (reason.empty()) continue;
+    return absl::FailedPreconditionError(
+        absl::StrCat(reason, ". If these are two jobs, each needs its own MASTER_PORT"));
+  }
   return absl::OkStatus();
 }
 

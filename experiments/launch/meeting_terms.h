@@ -7,6 +7,7 @@
 
 #include "absl/status/status.h"
 #include "comm/processes/meeting.h"
+#include "comm/processes/process_group.h"
 #include "experiments/plan/plan.h"
 #include "experiments/record/era_log.h"
 
@@ -20,6 +21,10 @@ namespace starling {
 // times as long.
 absl::Status SetMeetingTerms(const Plan& plan, const std::vector<EraRecord>& eras,
                              Meeting::Options* options);
+
+// Compares the same among processes that a launcher has started, which hold no meeting. All of
+// `group` call it before they write anything, and all get FAILED_PRECONDITION if one does not fit.
+absl::Status CheckAllFit(const Plan& plan, ProcessGroup* group);
 
 }  // namespace starling
 
