@@ -102,4 +102,5 @@ package_test(
     size = "medium",
     data = ["//tests/releases/stored:archives"],
     needs = ["python3-pandas", "python3-torch"],
+    deps = ["//tools:quick_start"],
 )

@@ -18,7 +18,9 @@ import xml.etree.ElementTree
 import numpy
 import starling
 import torch
-from starling import _config, _program
+from starling import _config, _launcher, _program
+
+from tools import quick_start
 
 STORED = pathlib.Path("tests/releases/stored").absolute()
 TASK = """
@@ -55,6 +57,7 @@ def has_begun(directory):
 
 
 def setUpModule():
+    quick_start.prepare(*_launcher.command())
     os.chdir(tempfile.mkdtemp(prefix="a b ", dir=os.environ["TEST_TMPDIR"]))
 
 

@@ -16,7 +16,7 @@ py_library(
     srcs = ["starling.py"],
     data = [":starling_without_torch", ":warm_start.so", "//experiments:starling"],
     visibility = ["//tests:__subpackages__"],
-    deps = ["//tools/packages:needs"],
+    deps = ["//tools:quick_start", "//tools/packages:needs"],
 )
 
 cc_binary(

@@ -11,6 +11,7 @@ import tempfile
 import time
 import unittest
 
+from tools import quick_start
 from tools.packages import needs
 
 _RUNFILES = os.path.join(os.environ["TEST_SRCDIR"], os.environ["TEST_WORKSPACE"])
@@ -126,7 +127,8 @@ def run(*args, binary=BINARY, env=None, timeout=120):
 
 def _run(args, binary, env, timeout):
     environment = dict(os.environ, **(env or {}))
-    if binary != LIGHT_BINARY:
+    # A variable may be meant for the loader, which a warm start has left behind.
+    if binary != LIGHT_BINARY or not env:
         idle = _idle.setdefault(binary, [])
         try:
             warm = idle.pop()
@@ -151,21 +153,6 @@ def write(text, name="config.textproto"):
     with open(path, "w", encoding="utf-8") as file:
         file.write(text)
     return path
-
-
-def _cpu_level():
-    """Returns the environment in which the program need not execute itself once more.
-
-    It does that to fix its vector level (core/cpu_level.h), and so loads LibTorch twice. Tests start
-    hundreds of programs, which inherit the level as those of a sweep do.
-    """
-    launcher = write("#!%s\nimport json, os\nprint(json.dumps(dict(os.environ)))\n"
-                     % sys.executable, "launcher.py")
-    os.chmod(launcher, 0o755)
-    variables = json.loads(
-        run("train", binary=LIGHT_BINARY, env={"STARLING_LAUNCHER": launcher}).out)
-    del variables["STARLING_LAUNCHER"]
-    return variables
 
 
 def language_config(model):
@@ -216,4 +203,4 @@ def trained_summary(config, *flags):
     return summary(directory)
 
 
-os.environ.update(_cpu_level())
+quick_start.prepare(LIGHT_BINARY)

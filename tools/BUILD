@@ -49,3 +49,10 @@ py_library(
     srcs = ["debian_python.py"],
     visibility = ["//experiments:__subpackages__", "//tools:__subpackages__"],
 )
+
+py_library(
+    name = "quick_start",
+    testonly = True,
+    srcs = ["quick_start.py"],
+    visibility = ["//experiments:__subpackages__", "//python:__subpackages__", "//tests:__subpackages__"],
+)

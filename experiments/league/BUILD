@@ -43,5 +43,5 @@ py_test(
     args = ["$(location //experiments:starling)"],
     data = ["//experiments:starling"],
     tags = ["external", "local", "no-sandbox", "torch"],
-    deps = [":pages", "//tools:debian_python", "//tools/packages:needs"],
+    deps = [":pages", "//tools:debian_python", "//tools:quick_start", "//tools/packages:needs"],
 )

@@ -14,6 +14,7 @@ from unittest import mock
 from experiments.league import arrays, definition, divisions, gates, league, piece, store
 from experiments.league.definition import Division, Knob, Row, Task
 from experiments.league.program import Program
+from tools import quick_start
 from tools.packages import needs
 
 STARLING = Program(pathlib.Path(sys.argv.pop(1)).absolute())  # The tests do not know this argument.
@@ -43,6 +44,10 @@ class Mine(starling.Algorithm):
         w.update(self.scale * w.g)
         self.mix(w.x)
 """
+
+
+def setUpModule():
+    quick_start.prepare(str(STARLING.binary))
 
 
 class Case(unittest.TestCase):

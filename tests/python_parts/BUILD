@@ -11,4 +11,4 @@ py_library(
 
 package_test(name = "in_process_test", size = "medium", program = False, deps = [":support"])
 
-package_test(name = "in_runs_test", size = "large", tags = ["mpi"], deps = [":support"])
+package_test(name = "in_runs_test", size = "large", tags = ["mpi"], deps = [":support", "//tools:quick_start"])

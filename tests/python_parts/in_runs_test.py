@@ -17,6 +17,8 @@ import starling
 from starling import _config, _launcher
 from support import LR, STEPS, place_of, samples, signed, tracked, tracking
 
+from tools import quick_start
+
 DATA = {"train": "data", "test": "data", "validation": "data", "group_by": "[0, 1, 2, 3]"}
 TASK = {
     "workers": 4,
@@ -51,6 +53,7 @@ def weights(run):
 
 
 def setUpModule():
+    quick_start.prepare(*_launcher.command())
     os.chdir(tempfile.mkdtemp(dir=os.environ.get("TEST_TMPDIR")))
     # Open MPI's shared files would collide with those of other sandboxes.
     for name in "orte_tmpdir_base", "btl_vader_backing_directory":

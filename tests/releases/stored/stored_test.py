@@ -257,7 +257,7 @@ class StoredTest(unittest.TestCase):
         sweeps = {"arm": base + arm, "base": 'base_file: "methods/diloco"'}
         for name, text in sweeps.items():
             Path(f"{name}.sweep").write_text(text)
-            self.call("sweep", f"--config={name}.sweep", f"--sweep_dir={name}")
+            self.call("sweep", f"--config={name}.sweep", f"--sweep_dir={name}", case="recipe")
             # As 09275f9 stored it: what came from recipes, but not their names.
             edit(
                 f"{name}/sweep.json", '"first_format_version": ', '"first_format_version": 2, "_": '
