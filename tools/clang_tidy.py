@@ -2,30 +2,32 @@
 
 Most of its time goes into the headers of libraries, which a batch reads once. A batch can only
 acquit: a source that it complains about is checked again alone, and that result counts.
+
+In a batch of sources Clang skips the bodies of templates that nobody instantiates, which is a third
+of the time. So our own headers with templates are in a batch of headers, where it reads everything.
 """
 
 import json
+import os
 import re
 import subprocess
-from dataclasses import dataclass, field
+import sys
 from pathlib import Path
 
+sys.path.append(str(Path(__file__).resolve().parents[1] / "third_party/unity"))
+from units import Source, units
+
 _CLANG_TIDY = "/usr/bin/clang-tidy-14"
-_BATCH = 12
-# What starts in the first column is declared in a namespace, since namespaces are not indented.
-_DECLARED = re.compile(
-    r"^(?:(?:class|struct|enum class|enum) (\w+)|\w[^(=\n]*?[ *&](\w+)(?:\(| =|\[|\{|;))", re.M
-)
+_BATCH = 48
+# Walking a large syntax tree is a sixth faster in them.
+_HUGE_PAGES = {"GLIBC_TUNABLES": "glibc.malloc.hugetlb=1"}
 # Would change what the sources behind it mean, or needs the one check that a batch turns off.
 _ALONE = re.compile(r'^(#define|#undef|using namespace|#include [<"].*\.c(c|pp|xx)?[>"])', re.M)
+# Definitions whose collisions `units` does not see.
+_COLLIDES = re.compile(r"^(void Fuzz\(|\[\[maybe_unused\]\] )", re.M)
+_TEMPLATE = re.compile(r"\btemplate\s*<")
+_OWN_INCLUDE = re.compile(r'^#include "(.+)"', re.M)
 _SEARCH_PATH = ("-I", "-iquote", "-isystem")
-
-
-@dataclass
-class Batch:
-    kind: tuple[str, ...]  # the options that all its sources share
-    sources: list[str] = field(default_factory=list)
-    declared: set[str] = field(default_factory=set)
 
 
 class ClangTidy:
@@ -38,56 +40,68 @@ class ClangTidy:
         self._arguments: dict[str, list[str]] = {e["file"]: e["arguments"] for e in entries}
 
     def batches(self) -> list[list[str]]:
-        """Returns every source once, and every header that none of them includes."""
+        """Returns every source once, and the headers that have templates or are in no source."""
         sources = sorted(name for name in self._texts if name.endswith(".cc"))
         text = "".join(self._texts[name] for name in sources)
-        alone = [name for name in self._texts
-                 if name.endswith(".h") and f'#include "{name}"' not in text]
-        batches: list[Batch] = []
+        found = [[name for name, own in self._texts.items() if name.endswith(".h")
+                  and (f'#include "{name}"' not in text or _TEMPLATE.search(own))]]
+        kinds: dict[tuple[object, ...], list[Source]] = {}
         for name in sources:
-            # clang-tidy borrows the options of a neighbour for a file that the build lacks.
-            if name not in self._arguments or _ALONE.search(self._texts[name]):
-                alone.append(name)
-                continue
-            kind = (str(name.endswith("_test.cc")),
-                    *(word for word in self._arguments[name] if word.startswith("-std=")))
-            declared = {a or b for a, b in _DECLARED.findall(self._texts[name])}
-            for batch in batches:
-                fits = batch.kind == kind and len(batch.sources) < _BATCH
-                if fits and batch.declared.isdisjoint(declared):
-                    break
-            else:
-                batches.append(batch := Batch(kind))
-            batch.sources.append(name)
-            batch.declared |= declared
-        return [batch.sources for batch in batches] + [[name] for name in alone]
+            source = Source.read(name)
+            # Nothing is linked, so that fewer must be alone than in the build. clang-tidy borrows
+            # the options of a neighbour for a file that the build lacks.
+            source.alone = name not in self._arguments or any(
+                pattern.search(self._texts[name]) for pattern in (_ALONE, _COLLIDES))
+            standard = [word for word in self._arguments.get(name, []) if word.startswith("-std=")]
+            # These folders have the headers of LibTorch and pybind11, which take longest.
+            heavy = name.startswith(("models/", "python/"))
+            kinds.setdefault((name.endswith("_test.cc"), heavy, *standard), []).append(source)
+        for kind in kinds.values():
+            for unit in units(kind):
+                found += [[source.path for source in unit[first:first + _BATCH]]
+                          for first in range(0, len(unit), _BATCH)]
+        return sorted(filter(None, found), key=len, reverse=True)  # All cores then end together.
 
     def findings(self, batch: list[str]) -> str:
         """Returns what clang-tidy says about the files of a batch, or nothing if they are clean."""
         done = subprocess.run(self._command(batch), stdout=subprocess.PIPE,
-                              stderr=subprocess.STDOUT, text=True)
+                              stderr=subprocess.STDOUT, text=True, env=os.environ | _HUGE_PAGES)
         if done.returncode == 0:
             return ""
         if len(batch) == 1:
             return done.stdout + "lint: clang-tidy-14 failed\n"
         accused = [name for name in batch
                    if re.search(rf"(^|/){re.escape(name)}:\d+:\d+: error", done.stdout, re.M)]
-        accused = accused or batch
         # After an error of the compiler, what it has found in the rest is not complete.
         parts = [[name] for name in accused] + [[name for name in batch if name not in accused]]
-        return "".join(self.findings(part) for part in parts if part)
+        if not accused:
+            parts = [batch[:len(batch) // 2], batch[len(batch) // 2:]]
+        # Both halves may include the header that is at fault.
+        return "".join(dict.fromkeys(self.findings(part) for part in parts if part))
+
+    def _options_of(self, sources: list[str]) -> list[tuple[str, ...]]:
+        """Returns the search paths and macros with which they are compiled."""
+        options: list[tuple[str, ...]] = []
+        for name in sources:
+            words = self._arguments.get(name, [])
+            for word, following in zip(words, words[1:], strict=False):
+                if word in _SEARCH_PATH:
+                    options.append((word, following))
+                elif word.startswith(("-I", "-D")):
+                    options.append((word,))
+        return options
 
     def _command(self, batch: list[str]) -> list[str]:
         *others, last = batch
-        options: dict[tuple[str, ...], None] = {}
-        for name in others:
-            words = self._arguments[name]
-            for word, following in zip(words, words[1:], strict=False):
-                if word in _SEARCH_PATH:
-                    options[word, following] = None
-                elif word.startswith(("-I", "-D")):
-                    options[(word,)] = None
-            options["-include", name] = None
-        extra = ["--extra-arg=" + word for option in options for word in option]
+        if last.endswith(".h"):
+            options = self._options_of([name for name, text in self._texts.items()
+                                        if set(batch) & set(_OWN_INCLUDE.findall(text))])
+        else:
+            options = [*self._options_of(others), ("-fdelayed-template-parsing",)]
+            # Headers come first, where they see no source's own names.
+            options += [("-include", header) for name in batch if others
+                        for header in _OWN_INCLUDE.findall(self._texts[name])]
+        options += [("-include", name) for name in others]
+        extra = ["--extra-arg=" + word for option in dict.fromkeys(options) for word in option]
         extra += ["--checks=-bugprone-suspicious-include"] if others else []
         return [_CLANG_TIDY, "-p", ".", "--quiet", "--header-filter=" + self._filter, *extra, last]

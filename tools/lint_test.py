@@ -94,6 +94,13 @@ class LintTest(unittest.TestCase):
                            f"int {name.upper()}() {{ return 1; }}\n" for name in "abc"})
             self.expect_fault({}, faulty + ".cc:5.*use-after-move")
 
+    def test_clang_tidy_reads_templates(self):
+        template = USE_AFTER_MOVE.replace("inline", "template <class T>")
+        self.compiled({"core/a.cc": '#include "core/a.h"\n', "core/b.cc": "int B();\n"})
+        self.expect_fault({"core/a.h": template, "core/b.h": ""}, "a.h:5.*use-after-move")
+        self.expect_fault({"core/a.h": "", "core/a.cc": template + 'int a = Size<int>("a");\n'},
+                          "a.cc:5.*use-after-move")
+
     def test_sources_that_clash_in_a_batch_are_judged_alone(self):
         clash = "enum { kOne };\n"
         self.compiled({"core/a.cc": clash, "core/b.cc": clash, "core/c.cc": "int C();\n"})
