@@ -48,11 +48,12 @@ HWY_INLINE hn::Vec<hn::Rebind<typename Format<to>::Raw, D>> Narrowed(Lanes<D> x)
   constexpr U kInfinity = static_cast<U>(2 * To::kBias + 1) << To::kMantissa;
   constexpr U kQuiet = U{1} << (To::kMantissa - 1);
   const hn::Rebind<Raw, D> narrow;
-  const auto select = [=](auto mask, auto yes, auto no) HWY_ATTR {
+  // Both are always inlined: GCC 12 returns a vector from such a lambda by the wrong convention.
+  const auto select = [=](auto mask, auto yes, auto no) HWY_ATTR __attribute__((always_inline)) {
     return hn::BitCast(du, hn::IfThenElse(mask, hn::BitCast(d, yes), hn::BitCast(d, no)));
   };
   // Shifts `bits` to the right by kDropped, rounding.
-  const auto shift = [=](auto bits) HWY_ATTR {
+  const auto shift = [=](auto bits) HWY_ATTR __attribute__((always_inline)) {
     const auto odd = hn::And(hn::ShiftRight<kDropped>(bits), hn::Set(du, U{1}));
     const auto half = hn::Set(du, (U{1} << (kDropped - 1)) - 1);
     return hn::ShiftRight<kDropped>(hn::Add(bits, hn::Add(odd, half)));
