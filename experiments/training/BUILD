@@ -138,6 +138,7 @@ starling_library(
         ":training_batches",
         ":worker_model",
         "//comm:communicator",
+        "//comm:first_cause",
         "//core:state",
         "//core:status",
         "//data/parts:joined",

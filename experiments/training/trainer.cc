@@ -9,6 +9,7 @@
 #include "absl/functional/bind_front.h"
 #include "absl/strings/str_cat.h"
 #include "absl/time/time.h"
+#include "comm/first_cause.h"
 #include "core/status.h"
 #include "data/parts/joined.h"
 #include "experiments/plan/pace/position.h"
@@ -318,8 +319,11 @@ absl::StatusOr<TrainedState> Trainer::RunSteps() {
     if (step == plan_->steps) continue;  // the end comes below
     const absl::Status between = BetweenSteps(before, step);
     if (evaluator_->failed()) {
-      RETURN_IF_ERROR(Save(step, Checkpointer::When::kAtTheEnd));
-      RETURN_IF_ERROR(collectives_.Gather(0).status());  // the first one completes the checkpoint
+      absl::Status saved = Save(step, Checkpointer::When::kAtTheEnd);
+      // The first worker completes the checkpoint. Whoever leaves the gather first ends the run for
+      // those still in it, which must not hide their own error.
+      if (saved.ok()) saved = collectives_.Gather(0).status();
+      RETURN_IF_ERROR(FirstCause(saved, between));
     }
     RETURN_IF_ERROR(between);
     average_->Release();
