@@ -108,6 +108,8 @@ starling_library(name = "cpu_level", visibility = ["//visibility:public"], deps 
 
 starling_library(name = "installed", srcs = [], visibility = ["//:__subpackages__"])
 
+starling_library(name = "part_loader")
+
 starling_library(name = "allocation_counter", testonly = True)
 
 starling_library(name = "quantiles", srcs = [], deps = ["//third_party/glog"])

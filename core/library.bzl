@@ -181,7 +181,10 @@ def embedded_texts(name, srcs, header, function, below):
 # has changed.
 def _copts(header, tags):
     copts = ["-include", "third_party/precompiled/%s.h" % header, "-fpch-deps"] if header else []
-    return copts + TORCH_COPTS if "torch" in tags else copts
+
+    # Our libraries that only run Python are the same for every LibTorch.
+    is_independent = header == "library" and not Label("//third_party:BUILD").workspace_name
+    return copts + TORCH_COPTS if "torch" in tags and not is_independent else copts
 
 def _common_deps(header):
     return [_ABSL] + ([str(Label("//third_party/precompiled:" + header))] if header else [])

@@ -39,6 +39,10 @@ PluginTable& PluginTable::Global() {
 bool PluginTable::Add(PluginInfo info) {
   std::lock_guard<std::mutex> lock(mutex_);
   auto& plugins = kinds_[info.kind];
+  // A plug-in that is listed yet absent is in a part that is loading now (core/part_loader.h).
+  if (plugins.count(info.facts.name) > 0 && absent_.erase({info.kind, info.facts.name}) > 0) {
+    return true;
+  }
   for (auto other = plugins.begin(); other != plugins.end();) {
     PluginInfo& present = *other->second;
     if (info.facts.yields && !present.facts.yields && !GiveWay(present, &info)) return false;

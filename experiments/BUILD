@@ -65,6 +65,7 @@ starling_library(
     name = "driver",
     deps = [
         "//core:events",
+        "//core:installed",
         "//core/config:nearest",
         "//core/memory:exhaustion",
         "//experiments/commands",

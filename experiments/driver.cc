@@ -10,6 +10,7 @@
 #include "absl/strings/str_cat.h"
 #include "core/config/nearest.h"
 #include "core/events.h"
+#include "core/installed.h"
 #include "core/memory/exhaustion.h"
 #include "experiments/commands/commands.h"
 #include "experiments/launch/launch.h"
@@ -35,6 +36,8 @@ int Usage(FILE* out) {
     if (found == LinkedCommands().end()) continue;
     std::fprintf(out, "  %-10s %s\n", name.c_str(), found->second.verb.summary.c_str());
   }
+  // The installed command has this verb itself.
+  if (IsInstalled()) std::fprintf(out, "  %-10s compile optional parts beforehand\n", "build");
   std::fprintf(out,
                "\n`starling VERB --help` prints its flags; `starling --version` the build.\n"
                "Start with: starling train --config=quickstart_synthetic\n");

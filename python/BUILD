@@ -1,7 +1,6 @@
 # The Python package. In a checkout:  ./bazelw build //python:package; export PYTHONPATH=$PWD/bazel-bin/python
 load("//comm:plugins.bzl", "COMPRESSOR_PLUGINS")
 load("//core:library.bzl", "embedded_texts", "starling_library")
-load("//experiments:experiment.bzl", "DEFAULT_PLUGINS", "VERBS")
 load("//optim:plugins.bzl", "ALGORITHM_PLUGINS", "OPTIMIZER_PLUGINS", "SCHEDULE_PLUGINS")
 load("//third_party/pybind11:python_only.bzl", "PYTHON_ONLY")
 load("//topology:plugins.bzl", "TOPOLOGY_PLUGINS")
@@ -21,20 +20,6 @@ starling_shared_library(
     target_compatible_with = PYTHON_ONLY,
     deps = ALGORITHM_PLUGINS + COMPRESSOR_PLUGINS + OPTIMIZER_PLUGINS + SCHEDULE_PLUGINS +
            TOPOLOGY_PLUGINS + ["//python/engine"],
-)
-
-# The rest of the program, whose `main` the installed command calls.
-starling_shared_library(
-    name = "libstarling_program.so",
-    base = ":libstarling_core.so",
-    linkopts = ["-Wl,--undefined=main"],
-    stamp = 1,
-    tags = ["torch"],
-    target_compatible_with = PYTHON_ONLY,
-    deps = DEFAULT_PLUGINS + VERBS.values() + [
-        "//experiments:main",
-        "//experiments:starling_config",
-    ],
 )
 
 embedded_texts(

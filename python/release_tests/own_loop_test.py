@@ -1,6 +1,6 @@
 """starling.Optimizer with what only torch 2 has: FSDP2, GradScaler on CPUs, and torch.compile.
 
-The tests that CI runs with Debian's torch run here again.
+The tests that Bazel runs with Debian's torch run here again.
 """
 
 import io

@@ -1,14 +1,9 @@
 """Decentralized and low-communication training."""
 
 import importlib
-import sys
 from typing import Any
 
-from starling import _installation
 from starling._errors import ConfigError, Error, RunError
-
-if _installation.is_installed():
-    sys.meta_path.insert(0, _installation.EngineFinder())
 
 # Public names and their modules, which are imported on first use because torch and pandas take
 # seconds. Type checkers read __init__.pyi.

@@ -11,7 +11,7 @@ import sys
 from pathlib import Path
 from typing import NoReturn
 
-from starling import _installation
+from starling import _installation, _optional_parts
 from starling._errors import Error
 
 # What core/python/interpreter.cc sets in an interpreter of its own.
@@ -54,6 +54,7 @@ def _run_installed(arguments: list[str]) -> NoReturn:
     ):
         del sys.path[0]
     program = _installation.load_program()
+    _optional_parts.offer_to(program)
     # The program hides these from its children, but cannot reach the copy in os.environ.
     for name in ("STARLING_EVENTS_FD", "OMPI_STARLING_EVENTS_FD"):
         if name in os.environ:
@@ -77,6 +78,8 @@ def main() -> NoReturn:
 
         sys.exit(fetch.main(arguments[1:]))
     try:
+        if _installation.is_installed() and arguments[:1] == ["build"]:
+            sys.exit(_optional_parts.main(arguments[1:]))
         if _installation.is_installed():
             _run_installed(arguments)
         os.execv(command()[0], command() + arguments)

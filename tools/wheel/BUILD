@@ -4,8 +4,18 @@ load("//tools/packages:needs.bzl", "python_test")
 
 py_library(
     name = "backend",
-    srcs = ["backend.py", "contents.py", "licences.py"],
-    data = ["no_mpi.c", "//:LICENSE"],
+    srcs = [
+        "backend.py",
+        "contents.py",
+        "libraries.py",
+        "licences.py",
+        "parts.py",
+        "sources.py",
+        "symbol_versions.py",
+        "users_torch.py",
+        "vendor.py",
+    ],
+    data = ["no_mpi.c", "//:LICENSE", "//:README.md"],
     imports = ["."],
     deps = ["//third_party/conda"],
 )
@@ -18,15 +28,35 @@ py_test(
     deps = [":backend"],
 )
 
+py_library(
+    name = "debian_wheel",
+    srcs = ["debian_wheel.py"],
+    data = ["//python:files"] + [
+        "//python/native:libstarling_%s.so" % name
+        for name in ["core", "engine", "program", "python"]
+    ],
+    tags = ["torch"],
+    target_compatible_with = PYTHON_ONLY,
+    deps = [":backend"],
+)
+
 python_test(
     name = "wheel_test",
     srcs = ["wheel_test.py", "installed_cases.py"],
-    data = ["//python:files", "//python:libstarling_program.so"],
+    data = ["//python/native:libstarling_sim.so", "//python/native:libstarling_torch.so"],
     legacy_create_init = False,
     needs = ["patchelf", "python3-pip", "python3-torch"],
     tags = ["torch"],
     target_compatible_with = PYTHON_ONLY,
-    deps = [":backend"],
+    deps = [":debian_wheel"],
+)
+
+py_binary(
+    name = "current_torch",
+    srcs = ["current_torch.py"],
+    legacy_create_init = False,
+    tags = ["torch"],
+    deps = [":debian_wheel"],
 )
 
 # For .ci/release.

@@ -1,118 +1,133 @@
-"""The build backend (PEP 517): builds Starling for the torch of the user's environment."""
+"""The build backend (PEP 517). It takes two settings, as in `pip install -C parts=none`:
+
+parts    `all` that this environment can use, `none`, or some of torch,sim,cuda
+pythons  further versions of Python for the base, such as 3.10,3.11,3.12,3.13
+"""
 
 from __future__ import annotations
 
+import contextlib
 import os
-import shlex
-import subprocess
+import re
 import sys
-import tarfile
 import tempfile
+from collections.abc import Iterator, Mapping
 from pathlib import Path
+from typing import TYPE_CHECKING
 
-import bazel
 import contents
+import libraries
 import licences
+import parts
 import pytorch
 import simgrid
-from environment import BuildError, exclusively, locked_prefix, say
+import sources
+import users_torch
+from environment import BuildError, say
+from libraries import ROOT
+from vendor import Vendor
 
-ROOT = Path(__file__).resolve().parents[2]
+if TYPE_CHECKING:  # An older Python must get as far as being refused.
+    Settings = Mapping[str, str | list[str]] | None
 
 
-def _python_and_torch() -> tuple[pytorch.Python, pytorch.Torch]:
-    if sys.version_info < (3, 10) or sys.implementation.name != "cpython":  # noqa: UP036
-        raise BuildError("Starling needs CPython 3.10 or later")
-    python = pytorch.probe(Path(sys.executable))
-    if python is None:
-        raise BuildError(f"{sys.executable} does not start")
-    if python.torch is None and ("UV" in os.environ or "pip-build-env" in sys.prefix):
-        # This Python is a throwaway one. The user's is the next in PATH.
-        folders = [
-            Path(entry) for entry in os.get_exec_path() if Path(entry) != python.executable.parent
-        ]
-        users = next(filter(None, (pytorch.probe(folder / "python3") for folder in folders)), None)
-        python = users if users and users.version == python.version else python
-    folder = Path(os.environ["LIBTORCH_HOME"]) if os.environ.get("LIBTORCH_HOME") else python.torch
-    if folder is None:
-        install = (
-            "uv pip install torch"
-            if "UV" in os.environ
-            else f"{python.executable} -m pip install torch"
-        )
+@contextlib.contextmanager
+def _without_traceback() -> Iterator[None]:
+    try:
+        yield
+    except BuildError as error:
+        sys.exit(f"starling: {error}")
+
+
+def _setting(settings: Settings, name: str) -> list[str]:
+    """Returns the words of a setting, which may be given several times."""
+    value = (settings or {}).get(name, [])
+    return re.findall(r"[^,\s]+", value if isinstance(value, str) else ",".join(value))
+
+
+def _pythons(settings: Settings, python: pytorch.Python) -> list[str]:
+    versions = _setting(settings, "pythons")
+    if not all(re.fullmatch(r"3\.\d\d", version) for version in versions):
+        raise BuildError(f"pythons is {','.join(versions)}; it takes versions such as 3.10,3.11")
+    return list(dict.fromkeys([python.version, *versions]))
+
+
+def chosen_parts(settings: Settings, python: pytorch.Python) -> dict[str, pytorch.Torch | None]:
+    """Returns the parts to build, each with the torch that it needs."""
+    asked = _setting(settings, "parts") or ["all"]
+    if asked == ["none"]:
+        return {}
+    if asked != ["all"] and not set(asked) <= set(parts.NAMES):
         raise BuildError(
-            "Starling is compiled against your PyTorch, and this environment has none. First "
-            f"run\n  {install}\n"
-            "If it has one, activate the environment, or set LIBTORCH_HOME to the folder of the "
-            "package torch."
+            f"parts is {','.join(asked)}; it must be all, none, or some of {','.join(parts.NAMES)}"
         )
-    if not list(folder.glob(f"_C.cpython-{python.version.replace('.', '')}-*.so")):
-        raise BuildError(
-            f"{folder} holds no torch for Python {python.version}; correct or unset LIBTORCH_HOME"
-        )
-    return python, pytorch.inspect(folder.resolve(), str(python.executable))
+    folder = users_torch.find(python)
+    chosen = {}
+    for part in parts.NAMES:
+        if asked == ["all"] or part in asked or (part == "torch" and "cuda" in asked):
+            try:
+                chosen[part] = parts.torch_for(part, folder, python)
+            except BuildError as error:
+                if asked != ["all"] or (part == "torch" and os.environ.get("LIBTORCH_HOME")):
+                    raise BuildError(f"the part {part} cannot be built: {error}") from error
+                say(f"leaving out the part {part}, which is built on first need: {error}")
+    return chosen
 
 
-def _build(wheel_directory: Path) -> str:
-    python, torch = _python_and_torch()
-    prefix = locked_prefix()
-    headers = bazel.headers_of(python)
-    if headers is None:
-        raise BuildError(
-            f"{python.headers} has no Python.h; install the headers of Python {python.version}"
+def _fill(
+    tree: Path,
+    compiler: libraries.Compiler,
+    chosen: dict[str, pytorch.Torch | None],
+    pythons: list[str],
+) -> None:
+    package, native = tree / "starling", tree / "starling/_native"
+    torch = chosen.get("torch")
+    vendor = Vendor(compiler.prefix, compiler.tools, native)
+    on_host = [part for part in chosen if part != "cuda"]
+    built = compiler.compile(["core", "engine", "program", "python", *on_host], torch)
+    say("packing the libraries")
+    package_sources = ROOT / "python/starling"
+    contents.lay_out(
+        package, sources=package_sources, built=built, prefix=compiler.prefix, vendor=vendor
+    )
+    contents.add_python(package, pythons[0], built=built, vendor=vendor)
+    vendored = set()
+    for part in chosen:
+        if part == "cuda":  # It is the last, and needs another configuration.
+            built = compiler.compile([part], torch)
+        vendored |= parts.pack(
+            compiler, part, torch, built=built, base=native, folder=native / part
         )
-    variables = bazel.variables(prefix, torch, headers)
-    # One folder for all builds, because pip clones into a new one each time.
-    output = prefix / "share/bazel/wheel"
-    command = [*bazel.startup(prefix), "--batch", "--nohome_rc", f"--output_base={output}", "build"]
-    command += [
-        "--experimental_convenience_symlinks=ignore",
-        "--curses=no",
-        "--show_progress_rate_limit=15",
-    ]
-    command += ["--config=cuda"] if bazel.wants_cuda(torch) else []
-    command += shlex.split(os.environ.get("STARLING_BAZEL_FLAGS", ""))
-    with exclusively(prefix / "share/wheel"), tempfile.TemporaryDirectory() as scratch:
-        say(f"compiling for torch {torch.version} and Python {python.version}")
-        targets = ["//python:libstarling_core.so", "//python:libstarling_program.so"]
-        if subprocess.run(command + targets, cwd=ROOT, env=variables, check=False).returncode != 0:
-            raise BuildError(
-                "the build failed, for the reason above. Another attempt resumes where it stopped"
-            )
-        say("packing the wheel")
-        built = output / "execroot/starling/bazel-out/k8-opt/bin/python"
-        tree = Path(scratch)
-        vendored = contents.lay_out(
-            tree / "starling",
-            sources=ROOT / "python/starling",
-            engine=built / "libstarling_core.so",
-            program=built / "libstarling_program.so",
-            prefix=prefix,
-            tools=[prefix / "compiler", prefix / "bin"],
-            torch_version=torch.version,
-        )
-        info = contents.write_metadata(tree, torch.version, python.version)
-        licences.collect(info / "licenses", vendored, prefix, simgrid.install(prefix), torch.folder)
-        return contents.archive(tree, wheel_directory).name
+    for version in pythons[1:]:
+        built = compiler.compile(["engine", "python"], None, version)
+        contents.add_python(package, version, built=built, vendor=vendor)
+    sources.pack_for_parts(ROOT, native)
+    licences.collect(
+        contents.write_metadata(tree, pythons) / "licenses",
+        vendored | vendor.libraries,
+        compiler.prefix,
+        simgrid.install(compiler.prefix) if "sim" in chosen else None,
+        torch.folder if torch else None,
+    )
 
 
 def prepare_metadata_for_build_wheel(
-    metadata_directory: str, config_settings: object = None
+    metadata_directory: str, config_settings: Settings = None
 ) -> str:
-    try:
-        python, torch = _python_and_torch()
-    except BuildError as error:
-        sys.exit(f"starling: {error}")
-    return contents.write_metadata(Path(metadata_directory), torch.version, python.version).name
+    with _without_traceback():
+        pythons = _pythons(config_settings, libraries.this_python())
+        return contents.write_metadata(Path(metadata_directory), pythons).name
 
 
 def build_wheel(
-    wheel_directory: str, config_settings: object = None, metadata_directory: object = None
+    wheel_directory: str, config_settings: Settings = None, metadata_directory: object = None
 ) -> str:
-    try:
-        return _build(Path(wheel_directory))
-    except BuildError as error:
-        sys.exit(f"starling: {error}")
+    with _without_traceback(), tempfile.TemporaryDirectory() as tree:
+        python = libraries.this_python()
+        chosen, pythons = chosen_parts(config_settings, python), _pythons(config_settings, python)
+        with libraries.compiler(python) as compiler:
+            _fill(Path(tree), compiler, chosen, pythons)
+        return contents.archive(Path(tree), Path(wheel_directory)).name
 
 
 def build_editable(
@@ -126,20 +141,5 @@ def build_editable(
 
 
 def build_sdist(sdist_directory: str, config_settings: object = None) -> str:
-    """Packs the files that git tracks."""
-    name = f"{contents.NAME}-{contents.VERSION}"
-    listed = subprocess.run(
-        ["git", "ls-files", "-z"], cwd=ROOT, stdout=subprocess.PIPE, text=True, check=True
-    )
-    with (
-        tarfile.open(f"{sdist_directory}/{name}.tar.gz", "w:gz") as archive,
-        tempfile.TemporaryDirectory() as scratch,
-    ):
-        for path in filter(None, listed.stdout.split("\0")):
-            archive.add(ROOT / path, f"{name}/{path}")
-        summary = Path(scratch, "PKG-INFO")
-        summary.write_text(
-            f"Metadata-Version: 2.1\nName: starling-train\nVersion: {contents.VERSION}\n"
-        )
-        archive.add(summary, f"{name}/PKG-INFO")
-    return f"{name}.tar.gz"
+    with _without_traceback():
+        return sources.pack_sdist(ROOT, Path(sdist_directory))

@@ -1,6 +1,7 @@
 """What must hold for any installation. wheel_test.py and release_test.py each provide one."""
 
 import json
+import re
 import signal
 import subprocess
 import tempfile
@@ -13,6 +14,14 @@ workers: 2  topology { name: "ring" }  algorithm { name: "gossip" }  optimizer {
 model { name: "mlp" config { hidden: [8] } }  dataset { name: "synthetic_classification" }
 train { global_batch_size: 64  max_steps: 6 }
 """
+
+# Its model needs no part.
+_PLAIN = """
+workers: 2  topology { name: "ring" }  algorithm { name: "gossip" }  optimizer { name: "sgd" }
+model { name: "quadratic" }  dataset { name: "no_data" }  train { local_batch_size: 1 max_steps: 6 }
+"""
+
+SIMULATED = "--set=backend={name: 'sim' config {cluster: 't4_infiniband'}}"
 
 _PYTHON_MODEL = """
 import os, sys, torch
@@ -27,7 +36,9 @@ def data(count):
 """
 
 
-class InstalledCases(unittest.TestCase):
+class Installation(unittest.TestCase):
+    """Runs the programs of `venv` in an empty home folder."""
+
     venv: Path
     variables: dict[str, str] = {"PATH": "/usr/bin:/bin"}
 
@@ -36,6 +47,7 @@ class InstalledCases(unittest.TestCase):
         self.addCleanup(scratch.cleanup)
         self.folder = Path(scratch.name)
         (self.folder / "small.textproto").write_text(_SMALL)
+        (self.folder / "plain.textproto").write_text(_PLAIN)
 
     def start(self, program: str, *words: str, **variables: str) -> "subprocess.Popen[str]":
         return subprocess.Popen(
@@ -68,11 +80,33 @@ class InstalledCases(unittest.TestCase):
         self.assertEqual(summary["status"], "done")
         return summary["state_digest"]
 
+    def other_torch(self) -> str:
+        """Returns a PYTHONPATH in which torch has another version."""
+        (self.folder / "other/torch").mkdir(parents=True)
+        (self.folder / "other/torch/__init__.py").touch()
+        (self.folder / "other/torch/version.py").write_text("__version__ = '9.9.0'")
+        return "other"
+
+
+class InstalledCases(Installation):
+    """Needs the parts torch and sim."""
+
     def test_threads_processes_and_simulator_agree(self) -> None:
         threads = self.digest("threads")
         self.assertEqual(self.digest("tcp", "--set=backend.name=tcp", "--np=2"), threads)
-        simulated = "--set=backend={name: 'sim' config {cluster: 't4_infiniband'}}"
-        self.assertEqual(self.digest("sim", simulated), threads)
+        self.assertEqual(self.digest("sim", SIMULATED), threads)
+
+    def test_a_command_loads_only_the_parts_that_it_needs(self) -> None:
+        def loaded(*words: str) -> set[str]:
+            output = self.call("starling", *words, LD_DEBUG="files")
+            return set(
+                re.findall(r"calling init: \S*lib(?:starling_)?(c10|cuda|sim|torch)\.so", output)
+            )
+
+        self.assertEqual(loaded("list"), set())
+        self.assertEqual(loaded("describe", "model", "mlp"), set())
+        self.assertEqual(loaded("train", "--config=plain.textproto"), set())
+        self.assertEqual(loaded("train", "--config=plain.textproto", SIMULATED), {"sim"})
 
     def test_a_python_model_runs_in_this_environment(self) -> None:
         (self.folder / "numpy.py").write_text("raise SystemExit('the current folder was searched')")
@@ -119,13 +153,11 @@ print(torch.ones(3).sum().item())
             output = self.call("python", "-c", imports + use)
             self.assertRegex(output, r'(?s)"rnig".*"ring".*\n3\.0\n')
 
-    def test_another_torch_is_refused_with_the_remedy(self) -> None:
-        (self.folder / "other/torch").mkdir(parents=True)
-        (self.folder / "other/torch/__init__.py").touch()
-        (self.folder / "other/torch/version.py").write_text("__version__ = '9.9.0'")
-        output = self.call("starling", "list", code=2, PYTHONPATH="other")
-        self.assertRegex(output, r"has torch 9\.9\.0.*\n.*pip install .*torch==\d")
-        self.assertIn("fashion_mnist", self.call("starling", "fetch", "--help", PYTHONPATH="other"))
+    def test_the_base_works_beside_another_torch(self) -> None:
+        other = self.other_torch()
+        self.call("starling", "train", "--config=plain.textproto", PYTHONPATH=other)
+        doctor = self.call("starling", "doctor", PYTHONPATH=other)
+        self.assertRegex(doctor, r"torch +not built for torch 9\.9\.0")
 
     def test_ctrl_c_leaves_a_run_resumable(self) -> None:
         words = [

@@ -11,7 +11,7 @@ from environment import BuildError
 
 _ROOT = Path(__file__).resolve().parents[2]
 # Packages that are compiled in from their headers.
-_HEADERS_ONLY = ["cppzmq", "libboost-headers", "nlohmann_json", "python"]
+_HEADERS_ONLY = ["cppzmq", "libboost-headers", "nlohmann_json", "pybind11-global", "python"]
 
 
 def _collect_gccs(folder: Path, prefix: Path) -> None:
@@ -22,15 +22,30 @@ def _collect_gccs(folder: Path, prefix: Path) -> None:
     shutil.copy(linker / "info/licenses/COPYING3", folder)
 
 
-def collect(folder: Path, vendored: set[Path], prefix: Path, of_simgrid: Path, torch: Path) -> None:
+def _collect_torchs(folder: Path, torch: Path) -> None:
+    """Inline functions of LibTorch are compiled in."""
+    folder.mkdir()
+    for pattern in ["LICENSE*", "NOTICE*", "licenses/LICENSE*", "licenses/NOTICE*"]:
+        for path in torch.parent.glob(f"torch-*.dist-info/{pattern}"):
+            shutil.copy(path, folder)
+
+
+def collect(
+    folder: Path, vendored: set[Path], prefix: Path, of_simgrid: Path | None, torch: Path | None
+) -> None:
     """Fills `folder` with PACKAGES and a folder for each. A file without a licence is an error."""
     (folder / "starling").mkdir(parents=True)
     shutil.copy(_ROOT / "LICENSE", folder / "starling")
-    shutil.copytree(of_simgrid, folder / "simgrid", ignore=shutil.ignore_patterns(".*"))
-    lines = [
-        f"simgrid {simgrid.VERSION}: LGPL-2.1-only; source: the archive "
-        f"simgrid=={simgrid.VERSION} on PyPI"
-    ]
+    lines = []
+    if of_simgrid:
+        shutil.copytree(of_simgrid, folder / "simgrid", ignore=shutil.ignore_patterns(".*"))
+        lines.append(
+            f"simgrid {simgrid.VERSION}: LGPL-2.1-only; source: the archive "
+            f"simgrid=={simgrid.VERSION} on PyPI"
+        )
+    if torch:
+        _collect_torchs(folder / "torch", torch)
+        lines.append("torch: only code from its headers; see torch/")
     unknown = {
         str(path.relative_to(prefix))
         for path in vendored
@@ -42,8 +57,8 @@ def collect(folder: Path, vendored: set[Path], prefix: Path, of_simgrid: Path, t
             continue
         unknown -= set(package["files"])
         info = Path(package["extracted_package_dir"], "info")
-        if package["name"] == "libstdcxx":
-            _collect_gccs(folder / "libstdcxx", prefix)
+        if package["name"] in ["libgcc", "libstdcxx"]:
+            _collect_gccs(folder / package["name"], prefix)
         elif (info / "licenses").is_dir():
             shutil.copytree(info / "licenses", folder / package["name"])
         else:
@@ -61,25 +76,10 @@ def collect(folder: Path, vendored: set[Path], prefix: Path, of_simgrid: Path, t
             f"no package owns {', '.join(sorted(unknown))} in {prefix}, so the licence is not known"
         )
 
-    # Inline functions of LibTorch and of its pybind11 are compiled in.
-    (folder / "torch").mkdir()
-    for pattern in [
-        "LICENSE*",
-        "NOTICE*",
-        "licenses/LICENSE*",
-        "licenses/NOTICE*",
-        "licenses/*/pybind11/LICENSE",
-    ]:
-        for path in torch.parent.glob(f"torch-*.dist-info/{pattern}"):
-            shutil.copy(
-                path,
-                folder / "torch" / (path.name + (".pybind11" if "pybind11" in pattern else "")),
-            )
     heading = (
-        "What this wheel holds besides Starling. The libraries are shared ones that you can "
-        "replace; only their\n"
-        "names and search paths are changed. All but SimGrid are conda-forge's builds, whose "
-        "recipes name the exact\n"
-        "source archives. Of PyTorch and pybind11 there is only code from headers (see torch/).\n\n"
+        "What this wheel holds besides Starling. The libraries are shared ones that you can\n"
+        "replace; only their names, search paths and some symbols' names are changed, by\n"
+        "tools/wheel/vendor.py of starling/_native/sources.tar.gz. All but SimGrid are\n"
+        "conda-forge's builds, whose recipes name the exact source archives.\n\n"
     )
     (folder / "PACKAGES").write_text(heading + "\n".join(sorted(lines)) + "\n")

@@ -1,5 +1,5 @@
 // Stands in for Open MPI where there is none, so that the program loads. Every other function that the
-// program uses is generated (contents.py), and fails.
+// program uses is generated (contents.py), and fails. A real Open MPI is loaded first, and wins.
 #include <stdio.h>
 
 int MPI_Initialized(int* flag) { return *flag = 0; }

@@ -1,14 +1,16 @@
-"""Builds the wheel from the git URL, installs it in several ways, and uses it.
+"""Builds the wheel and the sdist for an index, installs Starling in several ways, and uses it.
 
 .ci/release runs this through clean_root.py, as an ordinary user on a system with glibc 2.28:
 
     release_test.py REPOSITORY WORK [PACKAGES]
 
 It leaves WORK/pip, a virtual environment with the wheel. PACKAGES is a site-packages folder with
-torch and pandas, which saves their download. A wheel in WORK/dist saves the build.
+torch and pandas, which saves their download. The wheel and the sdist go to $XDG_CACHE_HOME/dist,
+unless they are there already.
 """
 
 import os
+import re
 import subprocess
 import sys
 import time
@@ -20,6 +22,9 @@ import installed_cases
 REPOSITORY, WORK = map(Path, sys.argv[1:3])
 URL = f"git+file://{REPOSITORY}"
 SHARED = sys.argv[3:]
+CACHE = os.environ["XDG_CACHE_HOME"]
+DIST = Path(CACHE, "dist")
+TOOLS = WORK / "tools/bin"
 
 
 def run(*command, **variables):
@@ -30,7 +35,7 @@ def run(*command, **variables):
 
 def new_venv(name):
     """Makes a virtual environment that sees the one copy of torch."""
-    run(sys.executable, "-m", "venv", name)
+    run(sys.executable, "-m", "venv", "--clear", name)
     (packages,) = WORK.glob(f"{name}/lib/python3.*/site-packages")
     (packages / "torch.pth").write_text(SHARED[0])
     return WORK / name
@@ -40,26 +45,36 @@ def setUpModule():
     assert os.getuid() != 0
     if not SHARED:
         SHARED.append(str(WORK / "packages"))
-        run(
-            sys.executable,
-            "-m",
-            "pip",
-            "install",
-            "--quiet",
-            "--target",
-            SHARED[0],
-            "torch",
-            "pandas",
-        )
-    if not (WORK / "dist").exists():
-        run(new_venv("build") / "bin/pip", "wheel", "-v", "--no-deps", "--wheel-dir=dist", URL)
+        run(sys.executable, "-m", "pip", "install", "-q", "--target", SHARED[0], "torch", "pandas")
+    if not TOOLS.exists():
+        run(sys.executable, "-m", "venv", TOOLS.parent)
+        run(TOOLS / "pip", "install", "--quiet", "auditwheel", "build", "twine", "uv")
+    if not list(DIST.glob("*.whl")):  # The wheel is built from the sdist.
+        settings = ["-Cparts=none", "-Cpythons=3.10,3.11,3.12,3.13"]
+        run(TOOLS / "python", "-m", "build", *settings, f"--outdir={DIST}", REPOSITORY)
+
+
+class IndexTest(unittest.TestCase):
+    def test_auditwheel_agrees_with_the_tag(self):
+        (wheel,) = DIST.glob("*-cp310.cp311.cp312.cp313-*-manylinux_2_28_x86_64.whl")
+        report = subprocess.check_output([TOOLS / "auditwheel", "show", wheel], text=True)
+        tag = re.search(r'platform\s+tag:\s+"manylinux_2_(\d+)_x86_64"', report)
+        self.assertTrue(tag and int(tag[1]) <= 28, report)
+
+    def test_twine_accepts_both_files(self):
+        self.assertEqual(sorted(file.suffix for file in DIST.iterdir()), [".gz", ".whl"])
+        run(TOOLS / "twine", "check", "--strict", *DIST.iterdir())
 
 
 class WheelTest(installed_cases.InstalledCases):
+    """The parts are built on first need, apart from cuda, which only a GPU would need."""
+
+    variables = {**os.environ, "PATH": "/usr/bin:/bin"}
+
     @classmethod
     def setUpClass(cls):
         cls.venv = new_venv("pip")
-        run(cls.venv / "bin/pip", "install", "--quiet", *WORK.glob("dist/*.whl"))
+        run(cls.venv / "bin/pip", "install", "--quiet", *DIST.glob("*.whl"))
 
     def test_the_quickstart_ends_in_its_table(self):
         output = self.call("starling", "train", "--config=quickstart_synthetic")
@@ -80,35 +95,44 @@ class WheelTest(installed_cases.InstalledCases):
             self.digest("mpi", "--set=backend.name=mpi", "--np=2"), self.digest("threads")
         )
 
-    def test_cuda_and_nccl_are_built_in(self):
-        self.assertRegex(self.call("starling", "list"), r"\bnccl\b")
+    def test_the_part_cuda_builds_and_loads_without_a_gpu(self):
+        self.assertIn("cuda: built", self.call("starling", "build", "cuda"))
+        self.assertRegex(self.call("starling", "doctor"), r"NCCL +\d.*libnccl")
 
     def test_it_carries_licences_and_no_gpl_library(self):
         (packages,) = self.venv.glob("lib/*/site-packages/starling_train-*/licenses/PACKAGES")
-        for name in ["libcurl", "libprotobuf", "simgrid", "zeromq"]:
+        for name in ["libcurl", "libprotobuf", "zeromq"]:
             self.assertTrue(os.listdir(packages.parent / name))
         self.assertNotRegex(packages.read_text(), r"(?<!L)GPL(?![\w.-]* WITH GCC-exception)")
 
 
-class GitUrlTest(unittest.TestCase):
-    def train(self, venv):
+class FromSourceTest(unittest.TestCase):
+    def assert_complete(self, venv):
+        doctor = subprocess.check_output([venv / "bin/starling", "doctor"], text=True)
+        for part in ["torch", "sim", "cuda"]:
+            self.assertRegex(doctor, rf"{part} +built.* in {venv}/")
         run(
             venv / "bin/starling", "train", "--config=quickstart_synthetic", f"--run_dir={venv}/run"
         )
         self.assertIn('"status": "done"', (venv / "run/gossip/summary.json").read_text())
 
-    def test_pip(self):
+    def test_pip_from_a_git_url(self):
         venv = new_venv("pip-git")
         run(venv / "bin/pip", "install", URL)
-        self.train(venv)
+        self.assert_complete(venv)
+        self.assertTrue(list(venv.glob("lib/*/site-packages/*.dist-info/licenses/simgrid/*")))
 
-    def test_uv(self):
+    def test_pip_from_the_sdist(self):
+        venv = new_venv("pip-sdist")
+        from_sdist = [f"--find-links={DIST}", "--no-binary=starling-train", "--no-cache-dir"]
+        run(venv / "bin/pip", "install", *from_sdist, "starling-train")
+        self.assert_complete(venv)
+
+    def test_uv_into_an_environment_that_is_not_active(self):
         venv = new_venv("uv-git")
-        run(venv / "bin/pip", "install", "--quiet", "uv")
         # uv does not see what torch.pth adds, and would install a second torch.
-        activated = {"VIRTUAL_ENV": str(venv), "PATH": f"{venv}/bin:{os.environ['PATH']}"}
-        run(venv / "bin/uv", "pip", "install", "--native-tls", "--no-deps", URL, **activated)
-        self.train(venv)
+        run(TOOLS / "uv", "pip", "install", "--native-tls", "--no-deps", "-p", venv, URL)
+        self.assert_complete(venv)
 
 
 if __name__ == "__main__":

@@ -4,6 +4,7 @@ import json
 import os
 import shutil
 import subprocess
+import tarfile
 import tempfile
 import threading
 import unittest
@@ -11,9 +12,12 @@ from pathlib import Path
 from unittest import mock
 
 import backend
+import contents
 import environment
 import licences
 import pytorch
+import sources
+import users_torch
 from environment import BuildError
 
 
@@ -72,22 +76,66 @@ class SetupTest(unittest.TestCase):
         environment.made_once(self.folder / "env", lambda _: self.fail("installed twice"))
         self.assertEqual(os.waitpid(child, 0)[1], 0)
 
-    def test_the_wheel_is_named_after_its_torch_and_pins_it(self):
-        with mock.patch.dict(os.environ, LIBTORCH_HOME=str(self.torch())):
-            name = backend.prepare_metadata_for_build_wheel(str(self.folder))
-        self.assertRegex(name, r"^starling_train-[\d.]+\+torch2\.9\.1\.cu128\.dist-info$")
-        self.assertIn(
-            "Requires-Dist: torch==2.9.1\n", (self.folder / name / "METADATA").read_text()
-        )
+    def test_the_wheel_is_for_any_torch_and_the_named_pythons(self):
+        name = backend.prepare_metadata_for_build_wheel(str(self.folder), {"pythons": "3.10,3.13"})
+        self.assertRegex(name, r"^starling_train-[\d.]+\.dist-info$")
+        self.assertIn("Requires-Dist: torch>=2.7\n", (self.folder / name / "METADATA").read_text())
+        wheel = contents.archive(self.folder, self.folder)
+        self.assertRegex(wheel.name, r"-(cp310\.\S*cp313)-\1-manylinux_2_28_x86_64\.whl$")
+        with self.assertRaisesRegex(SystemExit, "pythons is 310; it takes versions such as 3.10"):
+            backend.prepare_metadata_for_build_wheel(str(self.folder), {"pythons": "310"})
 
-    def test_a_missing_torch_is_refused_with_the_remedy(self):
-        bare = pytorch.Python(Path("/venv/bin/python"), "3.11", self.folder, None, None)
-        with (
-            mock.patch.object(pytorch, "probe", return_value=bare),
-            mock.patch.dict(os.environ, clear=True),
-        ):
-            with self.assertRaisesRegex(SystemExit, "/venv/bin/python -m pip install torch"):
-                backend.build_wheel(str(self.folder))
+    def chosen(self, parts, torch, **variables):
+        python = pytorch.Python(Path("/venv/bin/python"), "3.11", self.folder, None, torch)
+        with mock.patch.dict(os.environ, variables, clear=True):
+            return list(backend.chosen_parts({"parts": parts} if parts else None, python))
+
+    def test_by_default_every_part_that_fits_is_built(self):
+        torch = self.torch()
+        self.assertEqual(self.chosen(None, torch), ["torch", "sim", "cuda"])
+        without_cuda = self.chosen(None, torch, STARLING_CUDA_ARCHITECTURES="none")
+        self.assertEqual(without_cuda, ["torch", "sim"])
+        self.assertEqual(self.chosen(None, None), ["sim"])
+
+    def test_named_parts_are_built_or_refused(self):
+        torch = self.torch()
+        self.assertEqual(self.chosen("none", torch), [])
+        self.assertEqual(self.chosen("cuda", torch), ["torch", "cuda"])
+        self.assertEqual(self.chosen(["sim", "torch"], torch), ["torch", "sim"])
+        with self.assertRaisesRegex(BuildError, "part torch cannot be built: .* has no torch"):
+            self.chosen("torch", None)
+        for wrong in ["simm", "none,sim"]:
+            with self.assertRaisesRegex(BuildError, "must be all, none, or some of torch,sim,cuda"):
+                self.chosen(wrong, torch)
+
+    def test_the_environment_that_uv_installs_into_is_read_from_its_command(self):
+        python = self.folder / "work/other/bin/python3"
+        write(python)
+        (self.folder / "cwd").symlink_to("work")
+        for words, expected in [
+            (["-p", "other"], python),
+            ([f"--python={python}"], python),
+            (["-p", "3.0"], None),
+            ([], None),
+        ]:
+            write(self.folder / "cmdline", "\0".join(["uv", "pip", "install", *words, ".", ""]))
+            with mock.patch.dict(os.environ, clear=True):
+                self.assertEqual(users_torch.python_named_to_uv(self.folder), expected, words)
+
+    def test_the_wheel_holds_only_the_sources_of_the_build(self):
+        for name in ["BUILD", "core/a.cc", "core/a_test.cc", "core/notes.txt", "runs/b.cc"]:
+            write(self.folder / "root" / name)
+
+        def digest():
+            sources.pack_for_parts(self.folder / "root", self.folder)
+            return (self.folder / "sources.id").read_text()
+
+        first = digest()
+        with tarfile.open(self.folder / "sources.tar.gz") as archive:
+            self.assertEqual(archive.getnames(), ["BUILD", "core/a.cc"])
+        self.assertEqual(digest(), first)
+        write(self.folder / "root/core/a.cc", "changed")
+        self.assertNotEqual(digest(), first)
 
     def test_unfit_torches_are_refused_with_the_remedy(self):
         folder = self.torch("_ZN3c105ErrorC1ESs")

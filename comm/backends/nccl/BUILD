@@ -2,6 +2,8 @@ load("//core:library.bzl", "starling_library")
 load("//core:plugin.bzl", "plugin_library")
 load("//third_party/cuda:cuda_library.bzl", "CUDA_ONLY", "WITHOUT_CUDA", "with_cuda")
 
+exports_files(["nccl.cc"], visibility = ["//python/native:__pkg__"])
+
 starling_library(
     name = "lanes",
     target_compatible_with = CUDA_ONLY,
@@ -47,6 +49,7 @@ plugin_library(
         "//core:status",
         "//core/device",
         "//core/device/cuda",
+        "//third_party/cuda:nccl",
     ]),
 )
 

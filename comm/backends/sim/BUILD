@@ -50,6 +50,17 @@ starling_library(
     ],
 )
 
+starling_library(
+    name = "facts",
+    deps = [
+        ":sim_cc_proto",
+        "//cluster",
+        "//cluster:simulation_facts",
+        "//comm:backend_facts",
+        "//core:status",
+    ],
+)
+
 plugin_library(
     name = "sim",
     interface = "//comm:backend",
@@ -66,13 +77,13 @@ plugin_library(
     deps = [
         ":computing",
         ":engine",
+        ":facts",
         ":network",
         ":sums",
         ":transfers",
         ":world",
         "//cluster",
         "//cluster:simulation_facts",
-        "//comm:backend_facts",
         "//comm:first_cause",
         "//core:status",
         "//third_party/glog",

@@ -9,9 +9,9 @@
 #include "cluster/cluster.h"
 #include "cluster/simulation_facts.h"
 #include "comm/backend.h"
-#include "comm/backend_facts.h"
 #include "comm/backends/sim/computing.h"
 #include "comm/backends/sim/engine.h"
+#include "comm/backends/sim/facts.h"
 #include "comm/backends/sim/network.h"
 #include "comm/backends/sim/sim.pb.h"
 #include "comm/backends/sim/sums.h"
@@ -108,37 +108,11 @@ class SimCommunicator final : public Communicator {
   std::unordered_map<int32_t, Repeated> repeated_;  // by bucket
 };
 
-// Returns the profile that the config names, or one of the times that it gives.
-absl::StatusOr<ModelProfile> ProfileOf(const SimConfig& config, const ClusterSpec& cluster) {
-  ModelProfile profile;
-  if (!config.has_model_profile()) {
-    profile.set_fixed_ms(config.compute_ms());
-    profile.set_forward_share(config.forward_share());
-    profile.set_update_ms(config.update_ms());
-    return profile;
-  }
-  auto named = ModelOf(cluster, config.model_profile());
-  if (named.ok()) return named;
-  auto loaded = LoadModelProfile(config.model_profile());
-  if (loaded.ok() || !absl::IsNotFound(loaded.status())) return loaded;
-  return named;
-}
-
-absl::StatusOr<SimulationFacts> FactsOf(const SimConfig& config) {
-  SimulationFacts facts;
-  ASSIGN_OR_RETURN(facts.cluster, LoadCluster(config.cluster()));
-  ASSIGN_OR_RETURN(facts.model, ProfileOf(config, facts.cluster));
-  facts.model_bytes = config.has_model_bytes() ? static_cast<double>(config.model_bytes())
-                                               : ModelMb(facts.model) * 1e6;
-  facts.time_only = config.mode() == SimConfig::TIME_ONLY;
-  return facts;
-}
-
 class Sim final : public Backend {
  public:
   static absl::StatusOr<std::unique_ptr<Backend>> Create(const SimConfig& config,
                                                          const Context& context) {
-    const auto facts = FactsOf(config);
+    const auto facts = FactsOfSim(config);
     absl::Status status = facts.status();
     if (facts.ok()) {
       status = CheckPlaces(facts->cluster, context.workers, context.workers_per_node);
@@ -191,13 +165,6 @@ class Sim final : public Backend {
 STARLING_REGISTER_PLUGIN(
     Backend, Sim, SimConfig,
     PluginFacts{"sim", "a simulated cluster in virtual time, with real training or timing only"});
-[[maybe_unused]] const bool declared = DeclareSimulation(&FactsOf);
-
-[[maybe_unused]] const bool declared_backend = [] {
-  BackendFacts facts;
-  facts.simulated = true;
-  return DeclareBackend("sim", facts);
-}();
 
 }  // namespace
 }  // namespace starling

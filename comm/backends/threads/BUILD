@@ -12,6 +12,7 @@ plugin_library(
         "//comm:mailbox",
         "//comm:message_pool",
         "//core:clock",
+        "//core:part_loader",
         "//core:status",
         "//core/device",
         "//third_party/glog",

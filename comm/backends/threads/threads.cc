@@ -9,6 +9,7 @@
 #include <utility>
 #include <vector>
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "comm/backend.h"
 #include "comm/backend_facts.h"
@@ -19,6 +20,7 @@
 #include "comm/message_pool.h"
 #include "core/clock.h"
 #include "core/device/device.h"
+#include "core/part_loader.h"
 #include "core/registry.h"
 #include "core/status.h"
 #include "glog/logging.h"
@@ -117,6 +119,7 @@ class Threads final : public Backend {
  public:
   static absl::StatusOr<std::unique_ptr<Backend>> Create(const ThreadsConfig& config,
                                                          const Context& context) {
+    if (absl::StartsWith(config.device(), "cuda:")) RETURN_IF_ERROR(LoadPart("cuda"));
     ASSIGN_OR_RETURN(const std::optional<int> card, CardNamed(config.device()));
     return std::make_unique<Threads>(context, card);
   }

@@ -41,6 +41,7 @@ starling_library(
         ":site_doctor",
         "//core:cpu_level",
         "//core:installed",
+        "//core:part_loader",
         "//core:plugin_table",
         "//core:status",
         "//core/files:file_io",

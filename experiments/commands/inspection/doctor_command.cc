@@ -18,6 +18,7 @@
 #include "core/files/file_io.h"
 #include "core/installed.h"
 #include "core/ops/cpu.h"
+#include "core/part_loader.h"
 #include "core/plugin_table.h"
 #include "core/python/find_python.h"
 #include "core/status.h"
@@ -64,6 +65,25 @@ std::string InPath(absl::string_view program) {
   return "";
 }
 
+void PrintBlas() {
+  const std::string blas = LoadedLibrary("cblas_sgemm");
+  const bool is_fine =
+      blas.find("openmp") != std::string::npos || blas.find("libtorch") != std::string::npos;
+  Row("BLAS", blas.empty() ? "not loaded: no model needs it"
+              : is_fine    ? blas
+              : blas.find("openblas") != std::string::npos
+                  ? blas + " (the openmp variant of OpenBLAS is better: libopenblas0-openmp)"
+                  : blas + " (slow; install libopenblas0-openmp)");
+}
+
+void PrintParts() {
+  if (DescribePart("torch").empty()) return;
+  std::printf("optional parts\n");
+  // Only the part cuda can look at the GPUs. Its row says why it does not load.
+  LoadPart("cuda", /*may_build=*/false).IgnoreError();
+  for (const char* part : {"torch", "sim", "cuda"}) Row(part, DescribePart(part));
+}
+
 struct DoctorOptions {
   CpuOption cpu;
   std::string site, out;
@@ -100,15 +120,7 @@ absl::StatusOr<int> Doctor(const DoctorOptions& options, const Call& call) {
                     ? "unknown (not built in a git repository)"
                     : absl::StrCat(BuildCommit(), BuildIsDirty() ? ", dirty" : ""));
   for (const auto& [name, version] : ModelLibraryVersions()) Row(name, version);
-  const std::string blas = LoadedLibrary("cblas_sgemm");
-  // pip's torch brings its own, MKL.
-  const bool is_fine = IsInstalled() || blas.find("openmp") != std::string::npos ||
-                       blas.find("libtorch") != std::string::npos;
-  Row("BLAS", blas.empty() ? "not loaded: no model needs it"
-              : is_fine    ? blas
-              : blas.find("openblas") != std::string::npos
-                  ? blas + " (the openmp variant of OpenBLAS is better: libopenblas0-openmp)"
-                  : blas + " (slow; install libopenblas0-openmp)");
+  if (!IsInstalled()) PrintBlas();  // pip's torch brings its own, MKL.
   // The installed command runs in a Python already, and says in which.
   const char* const own = IsInstalled() ? std::getenv("STARLING_PYTHON") : nullptr;
   const auto python =
@@ -134,6 +146,7 @@ absl::StatusOr<int> Doctor(const DoctorOptions& options, const Call& call) {
     const std::string why = PluginTable::Global().WhyAbsent("backend", backend);
     Row(absl::StrCat("backend ", backend), why.empty() ? "no such plug-in is linked" : why);
   }
+  PrintParts();
   std::printf("GPU\n");
   for (const auto& [what, said] : GpuReport(FindGpus())) Row(what, said);
   std::printf("launching\n");

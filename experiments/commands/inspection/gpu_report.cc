@@ -37,7 +37,10 @@ std::string LoadedFile(absl::string_view name) {
 
 std::string NcclVersion() {
   using GetVersion = int (*)(int*);
-  const auto get = reinterpret_cast<GetVersion>(dlsym(RTLD_DEFAULT, "ncclGetVersion"));
+  // By its handle, because a part keeps its libraries out of the global scope.
+  void* const nccl = dlopen("libnccl.so.2", RTLD_LAZY | RTLD_NOLOAD);
+  if (nccl == nullptr) return "";
+  const auto get = reinterpret_cast<GetVersion>(dlsym(nccl, "ncclGetVersion"));
   int version = 0;
   if (get == nullptr || get(&version) != 0) return "";
   return absl::StrCat(version / 10000, ".", version % 10000 / 100, ".", version % 100);
@@ -76,20 +79,23 @@ std::string LinksText(const std::vector<CardLink>& links) {
 std::string NcclText(const GpuFindings& found) {
   if (!found.nccl.path.empty()) return absl::StrCat(found.nccl.version, ", ", found.nccl.path);
   if (found.built_with.empty()) {
-    return "not in this program, which was built without CUDA; " +
-           Remedy("--config=cuda brings backend nccl", kInstallWithCuda);
+    return Remedy(
+        "not in this program, which was built without CUDA; --config=cuda brings backend nccl",
+        "needs the part cuda");
   }
   return "not in this program, so a run has one process and one card; link backend nccl";
 }
 
 std::string TorchText(const GpuFindings& found) {
-  if (found.libtorch.path.empty()) return "not loaded: no model of this program needs it";
+  if (found.libtorch.path.empty()) {
+    return Remedy("not loaded: no model of this program needs it", "loads with the part torch");
+  }
   const std::string which = absl::StrCat(found.libtorch.version, ", ", found.libtorch.path);
   if (found.libtorch_cuda.path.empty()) {
     return absl::StrCat(which, ", has no CUDA, so its models compute on the processor; ",
                         Remedy("build with --config=cuda and LIBTORCH_HOME naming one that has, "
                                "e.g. pip's torch",
-                               kInstallWithCuda));
+                               "`pip install` a torch with CUDA"));
   }
   return absl::StrCat(which, ", with CUDA");
 }
@@ -115,7 +121,7 @@ GpuFindings FindGpus() {
 std::vector<std::pair<std::string, std::string>> GpuReport(const GpuFindings& found) {
   std::vector<std::pair<std::string, std::string>> rows;
   if (found.built_with.empty() && IsInstalled()) {
-    rows.emplace_back("CUDA", absl::StrCat("not in this program; ", kInstallWithCuda));
+    rows.emplace_back("CUDA", "needs the part cuda; your own loop does not");
   } else if (found.built_with.empty()) {
     rows.emplace_back("CUDA",
                       absl::StrCat("not in this program; build it with --config=cuda",

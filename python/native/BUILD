@@ -1,0 +1,74 @@
+# The shared libraries of a pip installation (libraries.bzl), which tools/wheel packs.
+load("//core:library.bzl", "starling_library", "starling_test")
+load("//experiments:experiment.bzl", "DEFAULT_PLUGINS", "VERBS")
+load("//third_party/pybind11:python_only.bzl", "PYTHON_ONLY")
+load(":libraries.bzl", "native_library", "plugin_declarations")
+
+package(default_visibility = ["//tools/wheel:__pkg__"])
+
+starling_library(
+    name = "declare_plugin",
+    srcs = [],
+    deps = [
+        "//core:part_loader",
+        "//core:plugin_table",
+        "//core:registry",
+        "//core:status",
+        "//core/config:plugin_ref_cc_proto",
+        "//third_party/protobuf",
+    ],
+)
+
+starling_test(
+    name = "declare_plugin_test",
+    deps = [":declare_plugin", "//core:part_loader", "//core/config:test_config_cc_proto"],
+)
+
+cc_library(name = "plugins", tags = ["manual"], deps = DEFAULT_PLUGINS)
+
+plugin_declarations(
+    name = "declared",
+    cuda_srcs = ["//comm/backends/nccl:nccl.cc"],
+    interfaces = ["comm/backend.h", "models/model.h"],
+    program = ":plugins",
+    tags = ["manual"],
+)
+
+starling_library(
+    name = "installation",
+    srcs = ["installation.cc", ":declared"],
+    hdrs = [],
+    tags = ["manual"],
+    deps = [
+        ":declare_plugin",
+        ":declared",
+        "//comm:backend",
+        "//comm/backends/nccl:nccl_cc_proto",
+        "//core:part_loader",
+        "//core:status",
+        "//models:model",
+        "//models:plain_module",
+        "//models:versions",
+    ],
+    alwayslink = True,
+)
+
+cc_library(
+    name = "everything",
+    tags = ["manual"],
+    deps = VERBS.values() + [
+        ":installation",
+        ":plugins",
+        "//experiments:main",
+        "//experiments:starling_config",
+    ],
+)
+
+[native_library(
+    engine = "//python:libstarling_core.so_deps",
+    place = place,
+    program = ":everything",
+    stamp = 1 if place == "program" else 0,
+    tags = ["manual", "torch"],
+    target_compatible_with = PYTHON_ONLY,
+) for place in ["core", "engine", "program", "python", "torch", "sim", "cuda"]]
