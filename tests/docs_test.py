@@ -134,6 +134,8 @@ class DocsTest(unittest.TestCase):
     def test_verbs_and_flags_exist(self):
         helps = {}
         for page, verb, arguments in commands(PAGES + READMES):
+            if verb == "build":  # Only an installation has it (tools/wheel/wheel_test.py).
+                continue
             with self.subTest(page, verb=verb, arguments=arguments):
                 if verb not in helps:
                     helps[verb] = starling.run(verb, "--help", binary=starling.LIGHT_BINARY).out

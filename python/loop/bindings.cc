@@ -209,6 +209,8 @@ py::dict FactsOf(const LoopPlan& plan) {
   facts["workers_are_equal"] = plan.facts.equals_mean_gradient;
   facts["sends_early"] =
       plan.facts.needs_topology || plan.facts.exchange.starts == Moment::kStepBegin;
+  facts["state_is_shared"] = plan.facts.state_is_shared;
+  facts["every_steps"] = plan.config.mixing().every_steps();
   facts["in_python"] = plan.config.algorithm().name() == "python";
   return facts;
 }

@@ -69,8 +69,7 @@ def mix_on_ring(model):
 def by_hand(model, optimizer, steps=range(9), compute=loss):
     """Gossip on a ring, in the order AWC."""
     for step in steps:
-        for parameter in model.parameters():
-            parameter.grad = torch.zeros_like(parameter) if parameter.requires_grad else None
+        optimizer.zero_grad(set_to_none=True)
         compute(model, step).backward()
         mix_on_ring(model)
         optimizer.step()

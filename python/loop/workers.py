@@ -13,7 +13,7 @@ from typing import Any
 
 import torch
 import torch.distributed as dist
-from starling import _optimizer
+from starling import _training
 from torch import nn
 
 _SECONDS = 240
@@ -27,7 +27,7 @@ def _work(rank: int, count: int, folder: str, function: Callable[[], None]) -> N
         limit = datetime.timedelta(seconds=_SECONDS)
         dist.init_process_group("gloo", f"file://{folder}/store", limit, count, rank)
         function()
-        _optimizer._close_all()  # A forked process runs no atexit functions.
+        _training.close_all()  # A forked process runs no atexit functions.
     except BaseException:
         with open(f"{rank}.error", "w") as file:
             traceback.print_exc(file=file)

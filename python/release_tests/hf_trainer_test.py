@@ -8,9 +8,12 @@ import sys
 import tempfile
 import unittest
 
+import datasets
+import tokenizers
 import torch
 import torch.distributed as dist
 import transformers
+import trl
 from transformers import GPT2Config, GPT2LMHeadModel
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
@@ -76,9 +79,11 @@ class TrainerTest(unittest.TestCase):
             "method": "methods/gossip",
             "settings": {"eval_strategy": "steps", "eval_steps": 3},
         }
-        first = trained(starling.hf.Trainer, "a", **method)
-        own, average = flat(first.model), mean(flat(first.model))
+        own = flat(trained(starling.hf.Trainer, "c", legacy=True, **method).model)
+        average = mean(own)
         self.assertGreater((own - average).abs().max(), 1e-4)
+        first = trained(starling.hf.Trainer, "a", **method)
+        assert_same(first.model, average, 1e-7)
         saved = GPT2LMHeadModel.from_pretrained("a/checkpoint-8")
         assert_same(saved, average, 1e-7)
         plain = trainer(transformers.Trainer, "plain")
@@ -87,7 +92,7 @@ class TrainerTest(unittest.TestCase):
         logits = saved(TOKENS[:8]).logits.detach()
         assert_same(torch.tensor(first.predict(DATA[:8]).predictions), logits, 1e-5)
         resumed = trained(starling.hf.Trainer, "b", checkpoint="a/checkpoint-4", **method)
-        assert_same(resumed.model, own, 0)
+        assert_same(resumed.model, first.model, 0)
 
     @on(2)
     def test_the_best_model_is_loaded_at_the_end_and_training_can_go_on(self):
@@ -97,6 +102,67 @@ class TrainerTest(unittest.TestCase):
         before = flat(made.model)
         made.train()
         self.assertFalse(torch.equal(flat(made.model), before))
+
+    @on(2)
+    def test_a_subclass_that_makes_its_optimizer_trains_with_the_method(self):
+        def with_sgd(base):
+            class Mine(base):
+                def create_optimizer(self, *_):
+                    self.optimizer = torch.optim.SGD(self.model.parameters(), 0.1, 0.5)
+                    return self.optimizer
+
+            return Mine
+
+        wanted = trained(with_sgd(transformers.Trainer), "ddp").model
+        mine = trained(with_sgd(starling.hf.Trainer), "a", method="methods/allreduce")
+        assert_same(mine.model, wanted, 1e-5)
+        method = {"method": "methods/diloco", "set": {"mixing.every_steps": 3}}
+        first = trained(with_sgd(starling.hf.Trainer), "b", **method)
+        attached = starling.hf.attach(trainer(with_sgd(transformers.Trainer), "c"), **method)
+        attached.train("b/checkpoint-4")
+        assert_same(attached.model, first.model, 0)
+
+    @on(2)
+    def test_after_training_one_process_saves_alone_and_the_model_may_be_cast(self):
+        made = trained(starling.hf.Trainer, "a", method="methods/diloco")
+        if dist.get_rank() == 0:
+            made.save_model("alone")
+            assert_same(GPT2LMHeadModel.from_pretrained("alone"), made.model, 0)
+        assert_same(made.model, mean(flat(made.model)), 0)
+        loss = made.evaluate()["eval_loss"]
+        made.model.half()
+        self.assertAlmostEqual(made.evaluate()["eval_loss"], loss, 1)
+
+    @on(2)
+    def test_trls_trainer(self):
+        def sft(folder, checkpoint=None, **method):
+            base = trainer(transformers.Trainer, folder)
+            words = tokenizers.Tokenizer(tokenizers.models.WordLevel({"end": 0}, "end"))
+            settings = "max_steps save_steps learning_rate adam_epsilon use_cpu ddp_backend"
+            settings += " per_device_train_batch_size gradient_accumulation_steps disable_tqdm"
+            made = trl.SFTTrainer(
+                base.model,
+                trl.SFTConfig(
+                    folder, bf16=False, **{k: getattr(base.args, k) for k in settings.split()}
+                ),
+                train_dataset=datasets.Dataset.from_dict({"input_ids": TOKENS.tolist()}),
+                processing_class=transformers.PreTrainedTokenizerFast(
+                    tokenizer_object=words, eos_token="end", pad_token="end"
+                ),
+            )
+            made.remove_callback(transformers.PrinterCallback)
+            (starling.hf.attach(made, **method) if method else made).train(checkpoint)
+            dist.barrier()
+            return made.model
+
+        datasets.disable_progress_bars()
+        wanted = sft("ddp")
+        assert_same(sft("a", method="methods/allreduce"), wanted, 1e-5)
+        diloco = {"method": "methods/diloco", "set": {"mixing.every_steps": 3}}
+        first = sft("b", **diloco)
+        self.assertGreater((flat(first) - flat(wanted)).abs().max(), 1e-3)
+        assert_same(first, mean(flat(first)), 0)
+        assert_same(sft("c", "b/checkpoint-4", **diloco), first, 0)
 
     @on(2)
     def test_refusals(self):

@@ -163,15 +163,7 @@ class Fsdp2Test(unittest.TestCase):
             rank = dist.get_rank()
             for k, case in enumerate(self.CASES):
                 model = wide_net(0)
-                # Plain allreduce clips the mean of all workers, and a group its own gradient.
-                alone = [dist.new_group([0]), dist.new_group([1])][rank]
-                options = {"group": alone} if case[0] == "allreduce" else {}
-                steps(
-                    model,
-                    self.optimizer(model, case, **options),
-                    [2 * rank, 2 * rank + 1],
-                    range(11),
-                )
+                steps(model, self.optimizer(model, case), [2 * rank, 2 * rank + 1], range(11))
                 torch.save(flat(model), f"{folder}/{k}_{rank}.pt")
 
         def in_groups(folder):

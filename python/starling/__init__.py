@@ -11,6 +11,7 @@ _MODULES: dict[str, str] = {
     "Algorithm": "_parts",
     "Arms": "results",
     "Compressor": "_parts",
+    "DataParallel": "_data_parallel",
     "Figure": "results",
     "Generators": "_worker",
     "Mixer": "_worker",
@@ -19,16 +20,19 @@ _MODULES: dict[str, str] = {
     "Sweep": "results",
     "Topology": "_parts",
     "Worker": "_worker",
+    "accelerate": "accelerate",
     "check": "_check",
     "hf": "hf",
+    "lightning": "lightning",
     "load": "results",
     "sweep": "runs",
     "topology": "topologies",
     "train": "runs",
 }
 
-# Without hf, so that help() and `import *` work where transformers is not installed.
-__all__ = ["ConfigError", "Error", "RunError", *(name for name in _MODULES if name != "hf")]
+# Without these, so that help() and `import *` work where their frameworks are not installed.
+_OF_FRAMEWORKS = ("accelerate", "hf", "lightning")
+__all__ = ["ConfigError", "Error", "RunError", *(n for n in _MODULES if n not in _OF_FRAMEWORKS)]
 
 
 def __getattr__(name: str) -> Any:

@@ -1,5 +1,8 @@
+from starling import accelerate as accelerate
 from starling import hf as hf
+from starling import lightning as lightning
 from starling._check import check as check
+from starling._data_parallel import DataParallel as DataParallel
 from starling._errors import ConfigError as ConfigError
 from starling._errors import Error as Error
 from starling._errors import RunError as RunError

@@ -1,31 +1,18 @@
 """starling.Optimizer: any of Starling's methods in a PyTorch training loop."""
 
-import atexit
 import contextlib
-import os
-import sys
-from collections.abc import Callable, Iterable, Iterator
+import types
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any
 
 import torch
 
-from starling import _config, _loop_state
-from starling._errors import ConfigError, Error, RunError
+from starling import _averaging, _config, _inner
+from starling._errors import ConfigError
+from starling._join import Join
+from starling._loop_plan import Options
 from starling._stepper import Stepper, not_compiled
-from starling._team import Team
-
-# The optimizers that are not closed, oldest first, with the process that made each. They do not
-# close when they are collected, because workers would do that at different times.
-_open: dict["Optimizer", int] = {}
-
-
-@atexit.register
-def _close_all() -> None:
-    crashed = hasattr(sys, "last_value")
-    for optimizer, process in list(_open.items()):
-        if process == os.getpid():
-            with contextlib.suppress(Error):
-                optimizer._close(wait=not crashed)
+from starling._training import Training
 
 
 def _of_inner(name: str) -> Any:
@@ -42,13 +29,13 @@ class Optimizer(torch.optim.Optimizer):
     """Trains `model` with one of Starling's methods, in place of DistributedDataParallel.
 
     All processes make it together, after `init_process_group`. Workers start from the model of
-    worker 0.
+    worker 0, or from their mean where an earlier optimizer of Starling's has trained it.
 
         optimizer = torch.optim.AdamW(model.parameters())
         optimizer = starling.Optimizer(model, "methods/diloco", optimizer)
 
     Args:
-        model: On its final device, with float32 or float64 parameters.
+        model: A module or a list of modules, on its final device. 16-bit weights need `inner`.
         method: A recipe's name, a config file, or a dict with `algorithm`, `topology`, `mixing`,
             `seed`, and without `inner` also `optimizer`.
         inner: The torch optimizer that makes the local updates. Without it the method's does.
@@ -60,11 +47,19 @@ class Optimizer(torch.optim.Optimizer):
             can then be neither clipped nor scaled.
         deterministic: Adds in the order of `starling train`, for bitwise identical results.
             All-reduces of more than two workers then do not overlap with compute.
+        broadcast_buffers: Under all-reduce methods, gives all workers the buffers of worker 0 in
+            each step, as DDP does.
+        average_buffers: Under the other methods, averages floating-point buffers over all workers
+            every `mixing.every_steps` steps.
+        find_unused_parameters: Under all-reduce with compression, leaves alone a parameter that no
+            worker has a gradient for, at the cost of a small all-reduce in each step. The other
+            methods always do.
+        legacy: Trains as release 0f58983e did (see Upgrading).
 
     Raises:
         ConfigError: An argument is wrong or unsupported, or differs between workers.
-        RunError: A peer is dead or slower than `mixing.timeout_seconds`. Any later call may raise
-            this, and so may the model's forward and backward passes.
+        RunError: A peer is dead, out of step, or slower than `mixing.timeout_seconds`. Any later
+            call may raise this, and so may the model's forward and backward passes.
     """
 
     # GradScaler then calls step() after an overflow too, and leaves unscaling to it.
@@ -72,13 +67,14 @@ class Optimizer(torch.optim.Optimizer):
 
     _stepper: Stepper
     _inner: torch.optim.Optimizer | None = None
+    _proxy: Any = None  # a framework's wrapper of it
     param_groups = _of_inner("param_groups")
     defaults = _of_inner("defaults")
     state = _of_inner("state")
 
     def __init__(
         self,
-        model: torch.nn.Module,
+        model: torch.nn.Module | Sequence[torch.nn.Module],
         method: _config.Config,
         inner: torch.optim.Optimizer | None = None,
         *,
@@ -87,30 +83,45 @@ class Optimizer(torch.optim.Optimizer):
         group: Any = None,
         in_backward: bool = False,
         deterministic: bool = False,
+        broadcast_buffers: bool = True,
+        average_buffers: bool = False,
+        find_unused_parameters: bool = False,
+        legacy: bool = False,
     ) -> None:
-        team = Team(group)
-        stepper = Stepper(team, lambda: self.param_groups)
-
-        def plan() -> dict[str, Any]:
-            self._take_groups(model, inner, params)
-            return stepper.plan(
-                model, method, inner, set, group is not None, in_backward, deterministic
+        options = Options(
+            method,
+            set,
+            group,
+            in_backward=in_backward,
+            deterministic=deterministic,
+            broadcast_buffers=broadcast_buffers,
+            average_buffers=average_buffers,
+            find_unused_parameters=find_unused_parameters,
+            legacy=legacy,
+        )
+        stepper = Stepper(
+            options, lambda: self._take(model, inner, params), lambda: self.param_groups
+        )
+        self._training = Training(stepper)
+        self._training.equalize()
+        plain: Any = super()
+        self._training.run(
+            types.SimpleNamespace(
+                state_dict=plain.state_dict, load_state_dict=plain.load_state_dict
             )
-
-        team.agree(plan)
-        own = {id(parameter) for parameter in stepper.parameters.params}
-        for earlier in list(_open):  # Its hooks would go on exchanging these parameters.
-            if any(id(parameter) in own for parameter in earlier._stepper.parameters.params):
-                earlier.close()
-        stepper.start()
+        )
         self._stepper = stepper
-        self.defaults.setdefault("lr", self.param_groups[0]["lr"])  # Some schedulers read it.
-        self._own_model: _loop_state.OwnModel | None = None  # inside averaged()
-        _open[self] = os.getpid()
+        if "lr" in self.param_groups[0]:
+            self.defaults.setdefault("lr", self.param_groups[0]["lr"])  # Some schedulers read it.
 
-    def _take_groups(self, model: Any, inner: Any, params: Iterable[Any] | None) -> None:
+    def _take(
+        self, model: Any, inner: Any, params: Iterable[Any] | None
+    ) -> tuple[torch.nn.Module, torch.optim.Optimizer | None]:
+        if isinstance(model, list | tuple) and all(isinstance(m, torch.nn.Module) for m in model):
+            model = torch.nn.ModuleList(model)
         if not isinstance(model, torch.nn.Module):
             raise ConfigError(f"the first argument is the model, not a {type(model).__name__}")
+        proxy, inner = inner if _inner.is_proxy(inner) else None, _inner.unwrapped(inner)
         if inner is not None:
             if not isinstance(inner, torch.optim.Optimizer) or isinstance(inner, Optimizer):
                 raise ConfigError(f"inner is a torch optimizer, not {inner.__class__!r}")
@@ -121,7 +132,16 @@ class Optimizer(torch.optim.Optimizer):
             super().__init__(model.parameters() if params is None else params, {})
         except (TypeError, ValueError) as error:
             raise ConfigError(str(error)) from error
-        self._inner = inner
+        self._inner, self._proxy = inner, proxy
+        return model, inner
+
+    def __getattr__(self, name: str) -> Any:
+        # Such as train() and eval() of schedule-free optimizers.
+        if self._inner is None or name.startswith("_") or name in ("grad_scale", "found_inf"):
+            raise AttributeError(f"{type(self).__name__!r} object has no attribute {name!r}")
+        return getattr(
+            self._inner if hasattr(self._inner, name) else self._proxy or self._inner, name
+        )
 
     @not_compiled
     def step(self, closure: Callable[[], Any] | None = None) -> Any:
@@ -129,13 +149,30 @@ class Optimizer(torch.optim.Optimizer):
 
         Afterwards the gradients are undefined, because some methods reuse their memory.
         """
-        loss = None
-        if closure is not None:
-            with torch.enable_grad():
-                loss = closure()
-        with torch.no_grad():
-            self._stepper.step(getattr(self, "grad_scale", None), getattr(self, "found_inf", None))
-        return loss
+        if self._proxy is not None and not self._stepper.options.legacy:
+            return self._proxy.step(closure)  # It decides whether the torch optimizer steps.
+        of_scaler = vars(self).get("grad_scale"), vars(self).get("found_inf")
+        return self._training.step(closure, *of_scaler)
+
+    def zero_grad(self, *arguments: Any, **options: Any) -> None:
+        """Is that of the torch optimizer, if there is one."""
+        owner: Any = self._proxy or self._inner or super()
+        owner.zero_grad(*arguments, **options)
+
+    def skip_step(self) -> None:
+        """Takes the place of `step` where this worker alone leaves out its update.
+
+        The worker drops its gradients, and still mixes. Under plain `allreduce` all see the same
+        gradient, so all must skip.
+        """
+        self._stepper.skip()
+
+    def join(self) -> contextlib.AbstractContextManager[None]:
+        """Inside, workers may make different numbers of steps, as in DDP's `join`.
+
+        A worker at the end skips steps until all are there. Each step costs a small all-reduce.
+        """
+        return Join(self._stepper, lambda: [self._stepper], False, False).entered()
 
     @contextlib.contextmanager
     def no_sync(self) -> Iterator[None]:
@@ -152,14 +189,15 @@ class Optimizer(torch.optim.Optimizer):
 
         All processes must enter. Afterwards each has its own model again, bit for bit.
         """
-        if self._own_model is not None:
-            yield self._stepper.parameters.model
-            return
-        with _loop_state.averaged(self._stepper) as self._own_model:
-            try:
-                yield self._stepper.parameters.model
-            finally:
-                self._own_model = None
+        with self._training.averaged():
+            yield self._stepper.model
+
+    def average(self) -> None:
+        """Replaces every worker's model by the average, as at the end of training.
+
+        All processes call it. Until the next step, `averaged` then needs no other process.
+        """
+        _averaging.average(self._stepper)
 
     @property
     def bytes_sent(self) -> int:
@@ -179,28 +217,25 @@ class Optimizer(torch.optim.Optimizer):
     def state_dict(self) -> dict[str, Any]:
         """Returns this process's state, with its own parameters and buffers.
 
-        Workers differ, so every process saves its own. As with torch's optimizers, the tensors are
-        not copies, and change when training goes on.
+        Workers differ, so an exact resume needs that of every process. As with torch's optimizers,
+        the tensors are not copies, and change when training goes on.
         """
-        own = _loop_state.save(self._stepper, self._own_model)
-        plain = super().state_dict() if self._inner is None else self._inner.state_dict()
-        return {**plain, "starling": own}
+        return self._training.state_dict(at_top=True)
 
     def load_state_dict(self, state_dict: dict[str, Any]) -> None:
-        """Restores what `state_dict` has returned in this process, the model's weights included."""
-        if self._own_model is not None:
-            raise RunError("load_state_dict() was called inside averaged()")
-        own = _loop_state.check(self._stepper, state_dict)
-        plain = {key: value for key, value in state_dict.items() if key != "starling"}
-        if self._inner is None:
-            super().load_state_dict(plain)
-        else:
-            self._inner.load_state_dict(plain)
-        _loop_state.load(self._stepper, own)
+        """Restores what `state_dict` has returned, the model's weights included.
+
+        Each process loads its own state, or all load worker 0's. A warning says what that loses.
+        """
+        self._training.load_state_dict(state_dict, needs_record=True)
 
     def add_param_group(self, param_group: dict[str, Any]) -> None:
+        if self._inner is not None:
+            return self._inner.add_param_group(param_group)
         if hasattr(self, "_stepper"):
-            raise ConfigError("parameters cannot be added later; make a new starling.Optimizer")
+            raise ConfigError(
+                "parameters cannot be added to Starling's optimizers; give a torch optimizer"
+            )
         super().add_param_group(param_group)
 
     def close(self) -> None:
@@ -208,11 +243,7 @@ class Optimizer(torch.optim.Optimizer):
 
         All processes call it. It also runs at exit, and when a new optimizer takes the parameters.
         """
-        self._close(wait=True)
-
-    def _close(self, wait: bool) -> None:
-        if _open.pop(self, None) is not None:
-            self._stepper.close(wait)
+        self._training.close()
 
     def __reduce_ex__(self, protocol: Any) -> Any:
         raise TypeError("a starling.Optimizer cannot be copied or pickled; save its state_dict()")

@@ -3,7 +3,7 @@
 import bisect
 import contextlib
 import sys
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from typing import Any
 
 import torch
@@ -16,15 +16,22 @@ from starling._team import ranks_of
 
 Groups = list[dict[str, Any]]
 
+_HALF = (torch.bfloat16, torch.float16)
 
-def _is_sharded(tensor: torch.Tensor) -> bool:
+
+def is_sharded(tensor: torch.Tensor) -> bool:
     return hasattr(tensor, "to_local")  # a DTensor
 
 
 def local(tensor: torch.Tensor) -> torch.Tensor:
     """Returns the values of a tensor that this process has, outside autograd."""
     with torch.no_grad():
-        return tensor.to_local().detach() if _is_sharded(tensor) else tensor.data
+        return tensor.to_local().detach() if is_sharded(tensor) else tensor.data
+
+
+def checksum(tensor: torch.Tensor) -> float:
+    """Returns a number that changes with a tensor's values, and is linear in them."""
+    return float(local(tensor).sum(dtype=torch.float64).nan_to_num())
 
 
 def _reshard(model: torch.nn.Module) -> None:
@@ -45,13 +52,13 @@ def _is_channels_last(tensor: torch.Tensor) -> bool:
 def _check_wrappers(model: torch.nn.Module, group: Sequence[int] | None) -> bool:
     """Checks what synchronizes the model beside Starling, and returns whether it is sharded."""
     wrappers = [module for module in model.modules() if isinstance(module, DistributedDataParallel)]
-    shards = [parameter for parameter in model.parameters() if _is_sharded(parameter)]
+    shards = [parameter for parameter in model.parameters() if is_sharded(parameter)]
     if any(type(module).__name__ == "FullyShardedDataParallel" for module in model.modules()):
         raise ConfigError("FullyShardedDataParallel is not supported; use fully_shard (FSDP2)")
     if group is None:
         if wrappers:
             raise ConfigError(
-                "starling.Optimizer takes the place of DistributedDataParallel: give it the model "
+                "Starling takes the place of DistributedDataParallel: give it the model "
                 "itself, or give group= if DDP runs inside each worker"
             )
         if shards:
@@ -63,22 +70,36 @@ def _check_wrappers(model: torch.nn.Module, group: Sequence[int] | None) -> bool
                 f"DistributedDataParallel runs over the ranks {ranks}, but group has {list(group)}"
             )
     for mesh in {id(shard.device_mesh): shard.device_mesh for shard in shards}.values():
-        if not set(ranks := ranks_of(mesh)) <= set(group):
+        if set(ranks := ranks_of(mesh)) != set(group):
             raise ConfigError(
-                f"the model is sharded over the ranks {ranks}, but group has {list(group)}"
+                f"the model is sharded over the ranks {ranks}, but group has {list(group)}; "
+                "give fully_shard and group= the same mesh"
             )
-    if len(group) > 1 and not wrappers and not shards:
-        raise ConfigError(
-            "nothing keeps the processes of a group equal: with group=, give the model in "
-            "DistributedDataParallel(process_group=group), or after fully_shard"
-        )
+    covered = {p for wrapper in wrappers for p in wrapper.parameters()} | set(shards)
+    for name, parameter in model.named_parameters() if len(group) > 1 else ():
+        if parameter.requires_grad and parameter not in covered:
+            raise ConfigError(
+                f"nothing keeps the processes of a group equal in {name}: with group=, give the "
+                "whole model in DistributedDataParallel(process_group=group), or after fully_shard"
+            )
     return bool(shards)
 
 
-def of_model(model: torch.nn.Module, groups: Groups, group: Sequence[int] | None) -> "Parameters":
-    """Returns the trained ones among the parameters of `groups`. `group` has a worker's ranks."""
+def of_model(
+    model: torch.nn.Module, groups: Groups, group: Sequence[int] | None, also: Collection[str]
+) -> "Parameters":
+    """Returns the parameters of `groups` that are trained, or are named in `also`.
+
+    `group` has a worker's ranks.
+    """
     _reshard(model)
-    return (Shards if _check_wrappers(model, group) else Parameters)(model, groups)
+    sharded = _check_wrappers(model, group)
+    parameters = Parameters(model, groups, also)
+    if not (sharded or parameters.has_half):
+        return parameters
+    parameters = Copies(model, groups, also)
+    parameters.sharded = sharded
+    return parameters
 
 
 class Parameters:
@@ -86,25 +107,34 @@ class Parameters:
 
     sharded = False
 
-    def __init__(self, model: torch.nn.Module, groups: Groups) -> None:
+    def __init__(self, model: torch.nn.Module, groups: Groups, also: Collection[str]) -> None:
         self.model = model
         group_of = {p: k for k, group in enumerate(groups) for p in group["params"]}
         names = {p: name.replace("_orig_mod.", "") for name, p in model.named_parameters()}
         if any(p not in names for p in group_of):
-            raise ConfigError("the optimizer has parameters that are not the model's")
+            raise ConfigError(
+                "the optimizer has parameters that are not the model's; give Starling every module "
+                "that is trained, also a loss that has parameters"
+            )
         if any(torch.nn.parameter.is_lazy(p) or p.is_meta for p in names):
             raise ConfigError("the model has parameters without values; initialize them first")
         self._trains = [(p, names[p], p.requires_grad) for p in group_of]
         # In reverse, which is roughly the order in which backward completes their gradients.
-        self.params = [
-            p for p in reversed(names) if p in group_of and p.requires_grad and local(p).numel()
-        ]
+        candidates = [p for p in reversed(names) if p in group_of and local(p).numel()]
+        self.params = [p for p in candidates if p.requires_grad or names[p] in also]
+        self._frozen = [p for p in candidates if not (p.requires_grad or names[p] in also)]
+        self._sizes = [len(group["params"]) for group in groups]
         if not self.params:
             raise ConfigError("the optimizer has no parameter that requires a gradient")
         self.names = [names[p] for p in self.params]
         self.group_of = [group_of[p] for p in self.params]
         values = [local(p) for p in self.params]
-        self.dtype, self.device = values[0].dtype, values[0].device
+        self._dtypes = [value.dtype for value in values]
+        self.has_half = any(dtype in _HALF for dtype in self._dtypes)
+        self.dtype = torch.float32 if values[0].dtype in _HALF else values[0].dtype
+        self.device = values[0].device
+        self.missing: set[int] = set()  # those that had no gradient when they were collected
+        self._apart: set[int] = set()  # those whose gradient is only copied to g
         for name, value in zip(self.names, values, strict=True):
             self._check(name, value)
         self._shapes = [tuple(value.shape) for value in values]
@@ -119,10 +149,12 @@ class Parameters:
     def _check(self, name: str, value: torch.Tensor) -> None:
         if type(value) is not torch.Tensor or value.layout != torch.strided:
             raise ConfigError(f"{name} is trained, so it must be a plain dense tensor")
-        if value.dtype != self.dtype or value.dtype not in (torch.float32, torch.float64):
+        if value.dtype not in (
+            (torch.float64,) if self.dtype == torch.float64 else (torch.float32, *_HALF)
+        ):
             raise ConfigError(
-                f"{name} is {value.dtype}; trained parameters must be all float32 or all float64: "
-                "use model.float() and torch.autocast"
+                f"{name} is {value.dtype}; trained parameters must be all float64, or each "
+                "float32, bfloat16 or float16"
             )
         if value.device != self.device:
             raise ConfigError(
@@ -142,9 +174,14 @@ class Parameters:
     def describe(self) -> list[str]:
         """Returns a line for each tensor. Vectors mean the same where all lines are equal."""
         return [
-            f"{name} {list(shape)} of {self.dtype}{' channels_last' * last} in group {group}"
-            for name, shape, last, group in zip(
-                self.names, self._shapes, self._channels_last, self.group_of, strict=True
+            f"{name} {list(shape)} of {dtype}{' channels_last' * last} in group {group}"
+            for name, shape, dtype, last, group in zip(
+                self.names,
+                self._shapes,
+                self._dtypes,
+                self._channels_last,
+                self.group_of,
+                strict=True,
             )
         ]
 
@@ -163,15 +200,22 @@ class Parameters:
             if name not in module._non_persistent_buffers_set and buffer.layout == torch.strided
         }
 
-    def allocate(self, offsets: list[int], size: int) -> None:
+    def allocate(self, offsets: list[int], size: int, gradients_only: bool) -> None:
+        """With `gradients_only` the parameters stay where they are, and x is not to be used."""
         self._offsets = offsets
+        self.starts = torch.tensor(offsets, device=self.device)
         self.x = torch.zeros(size, dtype=self.dtype, device=self.device)
-        # Each with a storage of its own, or saving one tensor would save all, and safetensors would
-        # take them for tied weights.
-        self._xs = self._cut(self.x, self.between(0, size), own_storage=True)
-        self.read()
-        self.g = torch.zeros_like(self.x)
-        self._gs = self._cut(self.g, self.between(0, size))
+        if not gradients_only:
+            # Each with a storage of its own, or saving one tensor would save all, and safetensors
+            # would take them for tied weights.
+            self._xs = self._cut(self.x, self.between(0, size), own_storage=True)
+            self.read()
+        self.g = self.x if gradients_only else torch.zeros_like(self.x)
+        self._gs = self.cut(self.g)
+
+    def cut(self, vector: torch.Tensor) -> list[torch.Tensor]:
+        """Returns each parameter's part of a vector that is laid out as x is."""
+        return self._cut(vector, range(len(self.params)))
 
     def between(self, begin: int, end: int) -> range:
         """Returns the indices of the tensors in this part of a vector."""
@@ -189,12 +233,18 @@ class Parameters:
             views.append(part.as_strided(self._shapes[i], self._strides[i]))
         return views
 
+    def have_grown(self, groups: Groups) -> bool:
+        """Returns whether `groups` train a parameter that is not in x."""
+        return self._sizes != [len(group["params"]) for group in groups] or any(
+            parameter.requires_grad for parameter in self._frozen
+        )
+
     def check_trained(self) -> None:
         for parameter, name, trained in self._trains:
             if parameter.requires_grad != trained:
                 raise ConfigError(
                     f"{name} was {'frozen' if trained else 'unfrozen'} after starling.Optimizer "
-                    "was made; make a new one"
+                    "was made; give it a torch optimizer, or make a new one"
                 )
 
     def read(self) -> None:
@@ -210,29 +260,62 @@ class Parameters:
             ):
                 raise RunError(
                     f"{name} has changed its device, type or shape; call model.to() before "
-                    "starling.Optimizer"
+                    "you give the model to Starling"
                 )
             parameter.data = own.copy_(parameter.data)
 
     def write(self) -> None:
         """Makes the model's parameters those in x, after `read`."""
 
+    def take(self, index: int) -> None:
+        """Moves a new gradient into g, so that the tensor which autograd has allocated is freed."""
+        self.collect(index)
+
     def collect(self, index: int) -> None:
         """Makes g hold a parameter's gradient, which is zero if it has none."""
         parameter, own = self.params[index], self._gs[index]
         gradient = parameter.grad
+        if self.missing or self._apart:
+            self.missing.discard(index)
+            self._apart.discard(index)
         if gradient is own:
             return
         if gradient is None:
+            self.missing.add(index)
             own.zero_()
+            return
+        own.copy_((gradient.to_dense() if gradient.is_sparse else gradient).detach())
+        if gradient.requires_grad:  # backward(create_graph=True), whose graph g cannot hold
+            self._apart.add(index)
         else:
-            own.copy_((gradient.to_dense() if gradient.is_sparse else gradient).detach())
-        parameter.grad = own
+            parameter.grad = own
+
+    def _give(self, index: int, values: torch.Tensor) -> None:
+        """Makes `values` a parameter's gradient."""
+        if index in self._apart:
+            self.params[index].grad.data.copy_(values)
+        else:
+            self.params[index].grad = values
+
+    def give_back(self, unused: Collection[int]) -> None:
+        """Makes the parameters' gradients those in g. The `unused` stay without one."""
+        for index in (self.missing | self._apart).difference(unused):
+            self._give(index, self._gs[index])
+
+    def zero_gradients(self) -> set[int]:
+        """Returns the parameters whose part of g is zero, for the price of one element of each."""
+        firsts = self.g[self.starts].tolist()
+        if 0 not in firsts:
+            return set()
+        return {i for i, first in enumerate(firsts) if first == 0 and not self._gs[i].any()}
 
     def drop_gradients(self) -> None:
-        """Cuts the model's ties to g."""
         for parameter in self.params:
             parameter.grad = None
+
+    def release_g(self) -> None:
+        """Cuts the model's ties to g."""
+        self.drop_gradients()
 
     def _vectors(
         self, offset: int, x: _device.Buffer, g: _device.Buffer
@@ -247,54 +330,90 @@ class Parameters:
             None if is_g else self._cut(_device.view(g).clone(), indices),
         )
 
+    def _give_for_update(
+        self, indices: range, gs: list[torch.Tensor] | None, unused: Collection[int] | None
+    ) -> None:
+        for i in indices if gs else (self.missing | self._apart).intersection(indices):
+            values = gs[i - indices.start] if gs else self._gs[i]
+            # An algorithm may have put another gradient where this worker had none.
+            if i not in self.missing or (values.any() if unused is None else i not in unused):
+                self._give(i, values)
+
     @contextlib.contextmanager
-    def exposing(self, offset: int, x: _device.Buffer, g: _device.Buffer) -> Iterator[range]:
-        """Inside, the parameters with the yielded indices are `x`, and their gradients `g`."""
+    def exposing(
+        self, offset: int, x: _device.Buffer, g: _device.Buffer, unused: Collection[int] | None
+    ) -> Iterator[range]:
+        """Inside, the parameters with the yielded indices are `x`, and their gradients `g`.
+
+        The `unused` have no gradient. By default they are the missing ones whose `g` is zero.
+        """
         indices, xs, gs = self._vectors(offset, x, g)
         try:
             for i, values in enumerate(xs or (), indices.start):
                 self.params[i].data = values
-            for i, values in enumerate(gs or (), indices.start):
-                self.params[i].grad = values
+            if gs or self.missing or self._apart:
+                self._give_for_update(indices, gs, unused)
             yield indices
         finally:
             for i in indices if xs or gs else ():
-                self.params[i].data, self.params[i].grad = self._xs[i], self._gs[i]
+                self.params[i].data = self._xs[i]
+                if i not in self._apart:
+                    self.params[i].grad = None if i in self.missing else self._gs[i]
 
 
-class Shards(Parameters):
-    """This process's shards. FSDP2 owns their memory, so values are copied in and out."""
+class Copies(Parameters):
+    """Parameters that cannot live in x, so values are copied in and out.
 
-    sharded = True
+    FSDP2 owns the memory of its shards, and 16-bit weights are mixed in float32.
+    """
 
     def read(self) -> None:
         for parameter, own in zip(self.params, self._xs, strict=True):
             own.copy_(local(parameter))
 
     def write(self) -> None:
-        _reshard(self.model)
+        if self.sharded:
+            _reshard(self.model)
         for parameter, own in zip(self.params, self._xs, strict=True):
             local(parameter).copy_(own)
+
+    def take(self, index: int) -> None:
+        pass
 
     def collect(self, index: int) -> None:
         parameter = self.params[index]
         if parameter.grad is None:
-            parameter.grad = torch.zeros_like(parameter)
-        elif _is_sharded(parameter) and parameter.grad.placements != parameter.placements:
+            self._apart.discard(index)
+            self.missing.add(index)
+            self._gs[index].zero_()
+            return
+        if parameter.grad.is_sparse:
+            parameter.grad = parameter.grad.to_dense()
+        elif is_sharded(parameter) and parameter.grad.placements != parameter.placements:
             parameter.grad = parameter.grad.redistribute(placements=parameter.placements)
+        self.missing.discard(index)
+        self._apart.add(index)
         self._gs[index].copy_(local(parameter.grad))
 
-    def drop_gradients(self) -> None:
+    def _give(self, index: int, values: torch.Tensor) -> None:
+        parameter = self.params[index]
+        if parameter.grad is None:
+            parameter.grad = torch.empty_like(parameter)
+        local(parameter.grad).copy_(values)
+
+    def release_g(self) -> None:
         pass
 
     @contextlib.contextmanager
-    def exposing(self, offset: int, x: _device.Buffer, g: _device.Buffer) -> Iterator[range]:
+    def exposing(
+        self, offset: int, x: _device.Buffer, g: _device.Buffer, unused: Collection[int] | None
+    ) -> Iterator[range]:
         indices, xs, gs = self._vectors(offset, x, g)
         part = slice(indices.start, indices.stop)
-        params, xs, gs = self.params[part], xs or self._xs[part], gs or self._gs[part]
-        for parameter, values, gradient in zip(params, xs, gs, strict=True):
+        pairs = list(zip(self.params[part], xs or self._xs[part], strict=True))
+        for parameter, values in pairs:
             local(parameter).copy_(values)
-            local(parameter.grad).copy_(gradient)
+        self._give_for_update(indices, gs, unused)
         yield indices
-        for parameter, values in zip(params, xs, strict=True):
+        for parameter, values in pairs:
             values.copy_(local(parameter))

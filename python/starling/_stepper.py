@@ -1,26 +1,27 @@
-"""Turns the events of a training loop (forward, backward, step) into the steps of the engine."""
+"""Turns the events of a training loop (forward, backward, step) into the steps of the engine.
+
+starling.Optimizer and starling.DataParallel are two faces of it.
+"""
 
 import bisect
 import contextlib
 import functools
-import hashlib
-import warnings
 from collections.abc import Callable, Iterator
 from typing import Any, TypeVar
 
 import torch
 from torch.nn.parallel import DistributedDataParallel
 
-from starling import _config, _device, _engine, _parameters
+from starling import _audits, _device, _engine, _engine_state, _hooks, _loop_plan, _parameters
+from starling._buffers import Buffers
 from starling._errors import ConfigError, RunError
-from starling._inner import Inner
+from starling._loop_plan import Options, Plan
+from starling._phase import Phase
+from starling._renewal import Renewal
 from starling._team import Team
 from starling._wire import Wire
 
 _F = TypeVar("_F", bound=Callable[..., Any])
-
-# Entries of a parameter group that are no setting of the update rule. Schedulers add most of them.
-_NOT_OF_THE_RULE = {"params", "param_names", "name", "initial_lr", "max_lr", "min_lr", "swa_lr"}
 
 
 def not_compiled(function: _F) -> _F:
@@ -28,176 +29,151 @@ def not_compiled(function: _F) -> _F:
     return torch.compiler.disable(function) if hasattr(torch, "compiler") else function
 
 
-def _digest(value: object) -> str:
-    return hashlib.sha256(repr(value).encode()).hexdigest()
-
-
-def _weight_decays(groups: _parameters.Groups) -> list[float | None]:
-    """Returns what groups for Starling's optimizers set beside the learning rate."""
-    for k, group in enumerate(groups):
-        if others := group.keys() - _NOT_OF_THE_RULE - {"lr", "weight_decay"}:
-            raise ConfigError(
-                f"parameter group {k} sets {', '.join(sorted(others))}; with Starling's optimizers "
-                "a group has only lr and weight_decay: set the rest in the method, or give a torch "
-                "optimizer"
-            )
-    return [float(group["weight_decay"]) if "weight_decay" in group else None for group in groups]
+def _is_compiling() -> bool:
+    return hasattr(torch, "compiler") and torch.compiler.is_compiling()
 
 
 class _BeforeForward:
-    """A forward pre-hook that does nothing in a copy of the model, such as a moving average."""
+    """A forward pre-hook. Modules that release 0f58983e has pickled hold one that does nothing."""
 
-    def __init__(self, call: Callable[[], None] | None = None) -> None:
-        self._call = call
+    def __init__(self, call: Callable[[Any], None] | None = None, optional: bool = False) -> None:
+        self._call, self._optional = call and not_compiled(call), optional
 
-    def __reduce__(self) -> tuple[type, tuple[()]]:
-        return _BeforeForward, ()
-
-    @not_compiled
     def __call__(self, module: torch.nn.Module, _: Any) -> None:
-        if self._call is not None and module.training and torch.is_grad_enabled():
-            self._call()
+        if self._call is None or (self._optional and _is_compiling()):
+            return
+        if module.training and torch.is_grad_enabled():
+            self._call(module)
+
+
+def _after_backward(callback: Callable[[], None]) -> None:
+    torch.autograd.Variable._execution_engine.queue_callback(callback)
 
 
 class Stepper:
-    """One process's engine, its vectors and its connections. Making one is a collective call."""
+    """One process's engine, its vectors and its connections.
 
-    def __init__(self, team: Team, groups: Callable[[], _parameters.Groups]) -> None:
-        self.team, self._groups = team, groups
+    Making one is a collective call. `prepare` returns the model and the torch optimizer, and raises
+    in all processes if it does in one.
+    """
+
+    def __init__(
+        self,
+        options: Options,
+        prepare: Callable[[], tuple[torch.nn.Module, torch.optim.Optimizer | None]],
+        groups: Callable[[], _parameters.Groups],
+    ) -> None:
+        self.options, self.groups = options, groups
+        self.team = Team(options.group)
+        self.phase = Phase.IDLE
         self.syncs = True  # False in no_sync()
-        self.paused = False  # in averaged()
-        self.begun = False  # the engine is in a step, or has made it in backward
-        self.first_step: int | None = 0  # until a step is made: how many the state has behind it
+        self.steps = 0  # that the engine has behind it, those before a resume included
         self.earlier_bytes = 0  # sent by other engines than the present one
-        self._ended = False  # backward has made the engine's step, and step() is still to come
-        self._seen: set[int] = set()  # the parameters that this backward pass has completed
-        self._next_bucket = 0
-        self._unusable: str | None = None
+        self.is_average = False  # All workers hold their average, and have made no step since.
+        # Inside join(): announces a step, and returns the workers that make it.
+        self.announce: Callable[[Stepper], list[int]] | None = None
+        self.active: list[int] | None = None  # what it has returned for this step
+        self.mean_of_active = False
+        self.unreduced = False  # The model has gradients that the script's step() needs averaged.
+        self._failure = ""
         self._hooks: list[Any] = []
         self._engine: _engine.LoopWorker | None = None
+        self._seen: set[int] = set()  # the parameters that this backward pass has completed
+        self._next_bucket = 0
+        self._sends_early: bool | None = True if options.legacy else None  # None: not known yet
+        self._warned_of_unused = False
 
-    def plan(
-        self,
-        model: torch.nn.Module,
-        method: _config.Config,
-        inner: torch.optim.Optimizer | None,
-        overrides: _config.Overrides | None,
-        two_levels: bool,
-        in_backward: bool,
-        deterministic: bool,
-    ) -> dict[str, Any]:
-        """Checks everything, changes nothing, and returns what all workers must agree on."""
-        team, groups = self.team, self._groups()
-        self._two_levels, self._in_backward = two_levels, in_backward
-        self._deterministic = deterministic
-        self.parameters = parameters = _parameters.of_model(
-            model, groups, team.own_ranks if two_levels else None
+        def plan() -> dict[str, Any]:
+            self.model, self.optimizer = prepare()
+            self.use(Plan(self.team, options, self.model, self.optimizer, groups()))
+            return self.plan.agreement()
+
+        self.team.agree(plan)
+        self.renewal = Renewal(self)
+
+    def use(self, plan: Plan) -> None:
+        self.plan, self.parameters, self.facts = plan, plan.parameters, plan.facts
+        self.defers: bool = plan.facts["defers_update"]
+
+    def connect(self) -> None:
+        facts, device = self.facts, self.parameters.device
+        self.wire = Wire(
+            self.team, facts["subgroups"], device, facts["timeout"], self.options.deterministic
         )
-        self._inner = None if inner is None else Inner(inner, parameters)
-        one_update = self._inner is not None and not self._inner.by_bucket
-        if in_backward and (two_levels or one_update):
-            raise ConfigError(
-                "in_backward updates bucket by bucket, which neither group= allows, nor a torch "
-                "optimizer that has step hooks or is not one of torch.optim's"
-            )
-        if inner is not None and any("lr" not in group for group in groups):
-            raise ConfigError("each parameter group of the torch optimizer needs an lr")
-        self.weight_decays = [None] * len(groups) if inner else _weight_decays(groups)
-        self._on_gpu = _device.is_gpu(parameters.device)
-        if self._on_gpu:
-            _device.use(parameters.device)
-        source = _config.source(method)
-        self._plan = _engine.LoopPlan(
-            text=source.text,
-            file_or_recipe=source.file_or_recipe or "",
-            set=_config.assignments(overrides),
-            workers=team.workers,
-            workers_per_node=team.workers_per_node,
-            float64=parameters.dtype == torch.float64,
-            on_gpu=self._on_gpu,
-            has_inner=inner is not None,
-            sharded=parameters.sharded,
-            one_update=one_update,
-            may_defer=not (in_backward or two_levels),
-            rehearse=team.rank == 0,
-            tensors=parameters.for_engine(),
-            groups=[
-                (float(group["lr"]) if "lr" in group else None, decay)
-                for group, decay in zip(groups, self.weight_decays, strict=True)
-            ],
-        )
-        self.facts = facts = self._plan.facts()
-        return {
-            "the trained parameters (names, shapes, types or groups)": _digest(
-                parameters.describe()
-            ),
-            "the model's frozen parameters or buffers": _digest(
-                [(tensor.shape, tensor.dtype) for tensor in parameters.others()]
-            ),
-            "the method": _digest((facts["method"], facts["clip_norm"])),
-            "the buckets (train.bucket_mb)": _digest(facts["bucket_ends"]),
-            "in_backward or deterministic": (bool(in_backward), bool(deterministic)),
-        }
+        self._replicas = _audits.Replicas(self.wire, self.team.workers)
 
     def start(self) -> None:
-        """Connects the workers, gives them worker 0's model, and hooks into it."""
+        """Starts the engine on the plan's parameters, and hooks into them."""
         facts, parameters = self.facts, self.parameters
-        for note in facts["notes"] if self.team.rank == 0 else ():
-            warnings.warn(note, stacklevel=3)
-        for group, lr in zip(self._groups(), facts["lrs"], strict=True):
-            group.setdefault("lr", lr)
-        self.wire = Wire(
-            self.team, facts["subgroups"], parameters.device, facts["timeout"], self._deterministic
-        )
         ends = facts["bucket_ends"]
+        if self.plan.inner is None:
+            for group, lr in zip(self.groups(), facts["lrs"], strict=True):
+                group.setdefault("lr", lr)
         with self.failing():
-            parameters.allocate(facts["offsets"], ends[-1])
-            for tensor in parameters.x, *parameters.others():
-                self.wire.broadcast(tensor)
-            parameters.write()
-            for vector in (parameters.x, parameters.g) if self._on_gpu else ():
+            parameters.allocate(facts["offsets"], ends[-1], self.options.gradients_only)
+            for vector in (parameters.x, parameters.g) if self.plan.on_gpu else ():
                 _device.register(vector)
             self._start_engine()
         self._buckets = [
             parameters.between(*pair) for pair in zip([0, *ends[:-1]], ends, strict=True)
         ]
         self._bucket_of = [bisect.bisect_right(ends, offset) for offset in facts["offsets"]]
-        self._defers = facts["defers_update"]
         self._g_version = parameters.g._version
+        self._edits = _audits.Edits(parameters)
+        self.buffers = Buffers(self.model, parameters.device)
         self._hook()
 
     def _start_engine(self) -> None:
         x, g = self.parameters.x.data_ptr(), self.parameters.g.data_ptr()
         self._engine = _engine.LoopWorker(
-            self._plan, self.team.worker, x, g, self.wire, self._inner
+            self.plan.of_engine, self.team.worker, x, g, self.wire, self.plan.inner
         )
 
     def _hook(self) -> None:
-        parameters = self.parameters
-        if not self._defers:
-            hook = _BeforeForward(self._on_forward)
-            self._hooks.append(parameters.model.register_forward_pre_hook(hook))
+        model, options = self.model, self.options
+        self._wrappers = [m for m in model.modules() if isinstance(m, DistributedDataParallel)]
+        self._modules = list(model) if type(model) is torch.nn.ModuleList else [model]
+        self._hooks += _hooks.before_load(model, self.renewal.before_load)
+        for module in () if options.is_module else self._modules:
+            hook = _BeforeForward(self._on_forward_of, optional=self.defers)
+            self._hooks.append(_hooks.before_forward(module, hook))
         is_new = hasattr(torch.Tensor, "register_post_accumulate_grad_hook")
-        # The hooks of torch 1 would run after DDP's, and read what that is all-reducing.
-        if parameters.sharded or (self._two_levels and not is_new):
+        if (
+            options.group is not None
+            and not self.defers
+            and (self.parameters.sharded or not is_new)
+        ):
             return
+        on_gradient = self._on_gradient
+        if options.group is not None and self.defers:
+            on_gradient = self._on_gradient_in_group
         self._accumulators = []
-        for index, parameter in enumerate(parameters.params):
-            on_gradient = functools.partial(self._on_gradient, index)
+        for index, parameter in enumerate(self.parameters.params):
+            trains = parameter.requires_grad
+            parameter.requires_grad_()
+            call = functools.partial(on_gradient, index)
             if is_new:
-                self._hooks.append(parameter.register_post_accumulate_grad_hook(on_gradient))
-                continue
-            with torch.enable_grad():
-                self._accumulators.append(parameter.view_as(parameter).grad_fn.next_functions[0][0])
-            self._hooks.append(self._accumulators[-1].register_hook(on_gradient))
+                self._hooks.append(parameter.register_post_accumulate_grad_hook(call))
+            else:
+                with torch.enable_grad():
+                    node = parameter.view_as(parameter).grad_fn.next_functions[0][0]
+                self._accumulators.append(node)
+                self._hooks.append(node.register_hook(call))
+            parameter.requires_grad_(trains)
+
+    def enter(self, phase: Phase) -> None:
+        self.phase = self.phase.to(phase)
 
     def check_usable(self) -> None:
-        if self._unusable is not None:
-            raise RunError(f"this starling.Optimizer {self._unusable}")
+        if self.phase.is_final:
+            face = "DataParallel" if self.options.is_module else "Optimizer"
+            what = "is closed" if self.phase is Phase.CLOSED else self._failure
+            raise RunError(f"this starling.{face} {what}")
 
     @property
     def engine(self) -> _engine.LoopWorker:
-        self.check_usable()
+        if self._failure or self._engine is None:
+            self.check_usable()
         assert self._engine is not None
         return self._engine
 
@@ -211,60 +187,99 @@ class Stepper:
         try:
             yield
         except BaseException as error:
-            if self._unusable is None:
-                self._unusable = f"has failed earlier: {str(error) or type(error).__name__}"
+            if not self.phase.is_final:
+                self._failure = f"has failed earlier: {str(error) or type(error).__name__}"
+                self.enter(Phase.FAILED)
                 self.wire.hang_up()
             raise
 
     def _set_lrs(self) -> None:
-        self.engine.set_lrs([float(group["lr"]) for group in self._groups()])
+        if not self.options.gradients_only:
+            self.engine.set_lrs([_loop_plan.learning_rate(group) for group in self.groups()])
 
     def read(self) -> None:
-        """Takes over what the user has done to the parameters."""
-        self.parameters.read()
-        # Weights loaded before the first step are the starting point, of DiLoCo's anchor too.
-        if self.first_step == 0 and not self.begun and not self._defers:
-            self.restart()
+        """Takes over what the script has done to the parameters."""
+        if not self.options.gradients_only:
+            self.parameters.read()
 
     def begin(self) -> None:
         """Begins the engine's step, unless that was done."""
-        if self.begun:
-            return
+        if self.phase is not Phase.IDLE:
+            return self.check_usable()
         self.read()
+        with self.failing():
+            self.active = self.announce(self) if self.announce else None
+            self.renewal.before_step()
+            if self._broadcasts_at_begin():
+                self.broadcast_buffers()
+        self._begin_in_engine()
+
+    def _broadcasts_at_begin(self) -> bool:
+        # Inside join(), only then is it known whose buffers count.
+        return bool(self.announce and self.facts["workers_are_equal"] and self.buffers)
+
+    def _begin_in_engine(self) -> None:
         self._set_lrs()
+        self.wire.progress.in_step = True
         with self.failing():
             self.engine.begin_step()
-        self.begun, self._next_bucket = True, 0
+        self.enter(Phase.BEGUN)
+        self._next_bucket = 0
 
-    def _on_forward(self) -> None:
+    def _on_forward_of(self, module: torch.nn.Module) -> None:
         wrapper = getattr(DistributedDataParallel, "_active_ddp_module", None)
-        if wrapper is not None and not self._two_levels:
+        if wrapper is not None and self.options.group is None:
             if any(p is self.parameters.params[0] for p in wrapper.parameters()):
                 raise RunError(
                     "the model was put into DistributedDataParallel, which averages every "
-                    "gradient; leave that out, or with Hugging Face use starling.hf.Trainer"
+                    "gradient; leave that out, or use starling.hf.Trainer, "
+                    "starling.accelerate.prepare or starling.lightning.Strategy"
                 )
-        if self.facts["sends_early"] and not self.paused and self._unusable is None:
+        self.on_forward()
+
+    def on_forward(self) -> None:
+        """Before a forward pass that records gradients."""
+        if self.phase is not Phase.IDLE:
+            return
+        self.renewal.reclaim()
+        if self.defers or self.options.in_backward:
+            self.renewal.grow()
+        if self._broadcasts_at_begin():
             self.begin()
+        if not self.facts["sends_early"]:
+            return
+        # A forward pass may be one worker's alone, so it does nothing for which all must meet.
+        if self._sends_early and not self.renewal.is_due():
+            self.begin()
+        if self._sends_early is not False and not self.options.legacy:
+            self.read()
+            self._edits.mark()
+
+    def _may_sync(self) -> bool:
+        # A script that was written for DDP sets its switch on the model.
+        return self.syncs and all(
+            vars(module).get("require_backward_grad_sync", True)
+            for module in self._modules + self._wrappers
+        )
 
     def _on_gradient(self, index: int, *_: Any) -> None:
-        if self.paused:
+        phase = self.phase
+        if phase is Phase.AVERAGED:
             return
-        if self._ended and self._in_backward:
-            raise RunError(
-                "with in_backward, a step's backward passes but the last belong in "
-                "optimizer.no_sync()"
-            )
-        if self._ended:  # Averaging the mean once more leaves it as it is.
-            self.begun = self._ended = False
-        # At once, so that the tensor which autograd has allocated is freed.
-        self.parameters.collect(index)
-        if not (self.syncs and (self._defers or self._in_backward)):
-            return
-        if not self._seen:
+        if phase is Phase.REDUCED:
+            if self.options.in_backward:
+                raise RunError(
+                    "with in_backward, a step's backward passes but the last belong in no_sync()"
+                )
+            self.enter(Phase.IDLE)  # Averaging the mean once more leaves it as it is.
+        if phase is not Phase.REDUCING:
+            if not ((self.defers or self.options.in_backward) and self._may_sync()):
+                self.unreduced = True
+                return self.parameters.take(index)
             self._set_lrs()
             self.begin()
-            self._missing = [len(bucket) for bucket in self._buckets]
+            self.enter(Phase.REDUCING)
+            self._lacking = [len(bucket) for bucket in self._buckets]
             self._call_after_backward()
         if index in self._seen:
             with self.failing():
@@ -272,28 +287,45 @@ class Stepper:
                     f"{self.parameters.names[index]} got a second gradient before its backward "
                     "pass had ended; if it is checkpointed, pass use_reentrant=False"
                 )
+        self.parameters.collect(index)
         self._seen.add(index)
         bucket = self._bucket_of[index]
-        self._missing[bucket] -= 1
-        if bucket == self._next_bucket and self._missing[bucket] == 0:
+        self._lacking[bucket] -= 1
+        if bucket == self._next_bucket and self._lacking[bucket] == 0:
             with self.failing():
                 while self._next_bucket < len(self._buckets):
-                    if self._missing[self._next_bucket] > 0:
+                    if self._lacking[self._next_bucket] > 0:
                         break
                     self._hand_over()
 
+    def _on_gradient_in_group(self, index: int, *_: Any) -> None:
+        if self.phase is Phase.AVERAGED:
+            return
+        self.unreduced = True
+        if not self._seen and self._may_sync():
+            self._seen.add(index)
+            # DDP and FSDP2 finish the group's gradients in callbacks, which must come first.
+            _after_backward(self._call_after_backward)
+
     def _call_after_backward(self, *_: Any) -> None:
-        torch.autograd.Variable._execution_engine.queue_callback(self._after_backward)
+        _after_backward(self._after_backward)
 
     def _after_backward(self) -> None:
         # Reentrant checkpointing runs a backward pass inside a node of the real one.
         outer = getattr(torch._C, "_current_autograd_node", lambda: None)()
         if outer is not None:
-            outer.register_hook(self._call_after_backward)
+            outer.register_hook(lambda *_: _after_backward(self._call_after_backward))
         elif self._seen:
-            with self.failing():
-                self._collect(self._next_bucket)
-                self._end()
+            self.reduce()
+
+    def reduce(self) -> None:
+        """Makes the engine's step from the gradients that the model has."""
+        if self.phase is Phase.REDUCED:
+            self.enter(Phase.IDLE)
+        self.begin()
+        with self.failing(), torch.no_grad():
+            self._collect(self._next_bucket)
+            self._end()
 
     def _collect(self, first_bucket: int) -> None:
         for bucket in self._buckets[first_bucket:]:
@@ -304,106 +336,200 @@ class Stepper:
         self.engine.bucket_ready(self._next_bucket)
         self._next_bucket += 1
 
+    def _unused_everywhere(self) -> set[int]:
+        missing = self.parameters.missing
+        counts = torch.zeros_like(self.parameters.starts, dtype=torch.int32)
+        counts[[*missing]] = 1
+        self.wire.sum(counts)
+        return {i for i in missing if counts[i] == self.team.workers}
+
+    def _unused_in_update(self) -> set[int] | None:
+        """Returns the parameters that the torch optimizer leaves alone, for `exposing`."""
+        if self.options.legacy:
+            return set()
+        if self.defers or not self.facts["workers_are_equal"]:
+            return None
+        if self.options.find_unused_parameters and self._next_bucket == 0:
+            return self._unused_everywhere()
+        if self.parameters.missing and self.active is None and not self._warned_of_unused:
+            self._warned_of_unused = True
+            _audits.warn(
+                f"{self.parameters.names[min(self.parameters.missing)]} has no gradient, and is "
+                "updated with the others' or with zeros. With find_unused_parameters=True and "
+                "without in_backward, a parameter that no worker has used is left alone"
+            )
+        return set()
+
+    def _give_back(self) -> None:
+        """Gives the model the mean gradient, as DDP does."""
+        parameters, unused = self.parameters, set[int]()
+        if self.active and self.mean_of_active:
+            parameters.g.mul_(self.team.workers / len(self.active))
+        # All see the same mean, so all agree whether a parameter may have been unused by everyone.
+        # On a GPU, looking at the mean would stop the host.
+        if not self.options.legacy and (self.plan.on_gpu or parameters.zero_gradients()):
+            unused = self._unused_everywhere()
+        parameters.give_back(unused)
+
     def _end(self) -> None:
+        options, progress = self.options, self.wire.progress
+        self.wire.is_ending_step = True
+        if self.plan.inner is not None:
+            self.plan.inner.unused = self._unused_in_update()
         while self._next_bucket < len(self._buckets):
             self._hand_over()
         self.engine.end_step()
+        self.steps += 1
+        if self.defers:
+            self._give_back()
+        if not self.facts["workers_are_equal"]:
+            if options.average_buffers and self.steps % self.facts["every_steps"] == 0:
+                self.buffers.average(self.wire, self.team.workers)
+        elif not options.legacy and self.active is None:
+            self.broadcast_buffers()
+            self._replicas.tick(self.parameters)
+        progress.steps += 1
+        progress.in_step = self.wire.is_ending_step = False
         self._seen.clear()
-        self._ended, self._g_version = True, self.parameters.g._version
+        self.enter(Phase.REDUCED)
+        self._g_version = self.parameters.g._version
+        self.unreduced = self.is_average = False
 
-    def step(self, scale: torch.Tensor | None, found_inf: torch.Tensor | None) -> None:
+    def broadcast_buffers(self) -> None:
+        if self.options.broadcast_buffers and self.buffers:
+            self.buffers.broadcast(self.wire, max(self.active or [0]))
+
+    def step(
+        self, scale: torch.Tensor | None = None, found_inf: torch.Tensor | None = None
+    ) -> None:
         """Ends the step. The arguments are GradScaler's."""
-        parameters = self.parameters
-        if self.paused:
-            raise RunError("step() was called inside averaged(), where the model is the average")
-        self._check_settings()
-        self._set_lrs()
-        done = self._in_backward and self._ended
-        if self._in_backward and (
-            found_inf is not None or (done and self._g_version != parameters.g._version)
-        ):
-            with self.failing():
-                raise RunError(
-                    "with in_backward the update is made when backward() returns; leave it out to "
-                    "clip or scale gradients"
-                )
-        if self.begun:
-            parameters.read()
+        self._check_step(has_scaler=found_inf is not None)
+        if self.phase is not Phase.IDLE:
+            self.read()
         self.begin()
+        parameters, was_reduced = self.parameters, self.phase is Phase.REDUCED
         with self.failing():
-            self._check_first_step()
-            if not done:
-                self._collect(0 if self._ended else self._next_bucket)
+            self._check_edits()
+            if not (was_reduced and self.options.in_backward):
+                self._collect(0 if was_reduced else self._next_bucket)
             overflow = found_inf is not None and bool(found_inf)
             if overflow:  # The others wait for this worker, so it cannot skip the step.
                 parameters.g.zero_()
             elif scale is not None:
                 parameters.g.div_(scale.to(parameters.device))
-            skips = overflow and self._defers and self._ended  # as all do: the mean has overflowed
-            if not self._ended:
+            if not was_reduced:
                 self._end()
-            if self._defers and not skips:
+            # If the mean has overflowed, all skip the update.
+            if self.defers and not (overflow and was_reduced):
                 self.engine.deferred_update()
             parameters.write()
-        self.begun = self._ended = False
+        self.enter(Phase.IDLE)
         self._g_version = parameters.g._version
 
-    def _check_settings(self) -> None:
-        self.parameters.check_trained()
-        if self._inner is not None:
-            self._inner.check(1 if self._defers else len(self._buckets))
-        elif _weight_decays(self._groups()) != self.weight_decays:
-            raise ConfigError(
-                "a group's weight_decay has changed; Starling's optimizers follow only lr, so give "
-                "a torch optimizer"
-            )
-
-    def _check_first_step(self) -> None:
-        if self.first_step is None:
-            return
-        steps, self.first_step = self.wire.gather(self.first_step), None
-        for worker, theirs in enumerate(steps):
-            if theirs != steps[0]:
+    def _check_step(self, has_scaler: bool) -> None:
+        if self.phase is Phase.AVERAGED:
+            raise RunError("step() was called inside averaged(), where the model is the average")
+        self.check_usable()
+        in_backward, is_reduced = self.options.in_backward, self.phase is Phase.REDUCED
+        if not (in_backward and is_reduced):
+            self.renewal.grow()
+        if self.plan.inner is not None:
+            self.plan.inner.check(1 if self.defers else len(self._buckets))
+        else:
+            self.parameters.check_trained()
+            if _loop_plan.weight_decays(self.groups()) != self.plan.weight_decays:
+                raise ConfigError(
+                    "a group's weight_decay has changed; Starling's optimizers follow only lr, so "
+                    "give a torch optimizer"
+                )
+        self._set_lrs()
+        if in_backward and (has_scaler or (is_reduced and self.holds_new_gradients())):
+            with self.failing():
                 raise RunError(
-                    f"worker {worker} starts at step {theirs} and worker 0 at step {steps[0]}; "
-                    "each worker loads its own state of the same step"
+                    "with in_backward the update is made when backward() returns; leave it out to "
+                    "clip or scale gradients"
                 )
 
-    def holds_gradients(self) -> bool:
-        """Returns whether g has gradients that the next step needs."""
-        g = self.parameters.g
-        return self._ended or (g._version != self._g_version and bool(g.count_nonzero()))
+    def _check_edits(self) -> None:
+        if self.options.in_backward or not self.facts["sends_early"]:
+            self._sends_early = True
+            return
+        found = self._edits.found()
+        if found and self._sends_early:
+            _audits.warn(
+                "weights were changed between a forward pass and step(), when they had been sent, "
+                "so this step mixes the change with older weights. From now on step() sends them"
+            )
+        if found is not None:
+            self._sends_early = not found
+
+    def skip(self) -> None:
+        """Takes part in a step without a gradient of its own."""
+        self.check_usable()
+        if self.phase is Phase.REDUCED and self.options.in_backward:
+            raise RunError("with in_backward the update is made when backward() returns")
+        self.parameters.drop_gradients()
+        if not self.defers:
+            with torch.no_grad():
+                self.step()
+        elif self.phase is Phase.REDUCED:
+            self.enter(Phase.IDLE)
+
+    def holds_new_gradients(self) -> bool:
+        return bool(self.parameters.g._version != self._g_version)
 
     def quiesce(self) -> None:
         """Waits for the exchanges in flight."""
         engine = self.engine
-        if self._seen:
+        if self.phase is Phase.REDUCING:
             raise RunError("a backward pass has not ended")
         with self.failing():
             engine.quiesce()
 
-    def check_same_method(self, saved: str) -> None:
-        self._plan.check_same_method(saved)
+    def entries(self) -> _engine_state.Entries:
+        self.quiesce()
+        return _engine_state.entries(self.engine)
+
+    def meet(self, call: int, *numbers: int) -> list[list[int]]:
+        """Begins a call that all workers make together, and waits for the exchanges in flight."""
+        self.check_usable()
+        with self.failing():
+            rows = self.wire.meet(call, self.phase is Phase.BEGUN, *numbers)
+        # A forward pass of one worker alone has started an exchange that the others must join.
+        if any(begun for begun, *_ in rows) and self.phase is Phase.IDLE:
+            self._begin_in_engine()
+        self.quiesce()
+        return [row[1:] for row in rows]
+
+    def stop_engine(self) -> None:
+        self.quiesce()
+        self.enter(Phase.IDLE)
+        self.wire.progress.in_step = False
+        self.earlier_bytes, self._engine = self.bytes_sent, None
+        self._edits.forget()
 
     def restart(self) -> None:
         """Replaces the engine by one that has made no step."""
-        self.quiesce()
-        self.begun = self._ended = False
-        self._engine = None  # first, so that its memory is free
+        self.stop_engine()  # first, so that its memory is free
         with self.failing():
             self._start_engine()
 
-    def close(self, wait: bool) -> None:
-        """Unhooks the model and frees what belongs to the engine."""
+    def unhook(self) -> None:
+        """Lets go of the plan's parameters. The engine has stopped."""
         for hook in self._hooks:
             hook.remove()
+        for vector in (self.parameters.x, self.parameters.g) if self._hooks else ():
+            _device.free(vector.data_ptr())
+        self._hooks = []
+
+    def close(self, wait: bool) -> None:
+        """Unhooks the model and frees what belongs to the engine."""
         try:
             # What a forward pass has begun may have no counterpart.
-            if wait and self._unusable is None and not self.begun:
+            if wait and self._engine and self.phase in (Phase.IDLE, Phase.REDUCED):
                 self.quiesce()
         finally:
-            self.wire.close(wait and self._unusable is None)
+            self.wire.close(wait and not self.phase.is_final)
             self.earlier_bytes, self._engine = self.bytes_sent, None
-            self._hooks, self._unusable = [], "is closed"
-            for vector in self.parameters.x, self.parameters.g:
-                _device.free(vector.data_ptr())
+            self.enter(Phase.CLOSED)
+            self.unhook()

@@ -34,7 +34,7 @@ def gather(make: Callable[[], _T]) -> list[_T]:
         dist.all_gather_object(answers, own)
     except RuntimeError as error:
         raise failure or RunError(
-            f"not every process has reached starling.Optimizer: {error}"
+            f"not every process has reached the call that starts Starling: {error}"
         ) from error
     if failure is not None:
         raise failure
@@ -55,7 +55,7 @@ class Team:
     def __init__(self, group: Any) -> None:
         if not (dist.is_available() and dist.is_initialized()):
             raise ConfigError(
-                "starling.Optimizer needs torch.distributed: start the script with torchrun, and "
+                "Starling needs torch.distributed: start the script with torchrun, and "
                 "call init_process_group() first"
             )
         self.rank: int = dist.get_rank()

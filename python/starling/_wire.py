@@ -11,7 +11,7 @@ from typing import Any, NoReturn
 import torch
 import torch.distributed as dist
 
-from starling import _device, _roll_call
+from starling import _device, _roll_call, _watchdog
 from starling._errors import RunError
 from starling._team import Team
 
@@ -20,6 +20,16 @@ _FAREWELL, _NEVER_SENT = 1, 2
 _FAREWELL_SECONDS = 10.0
 # Our own timeout must come first: NCCL's watchdog ends the process.
 _BACKEND_MARGIN_SECONDS = 30.0
+# What all workers do together between steps, as messages name it.
+_CALLS = (
+    "the start of training",
+    "its first step after a start or a resume",
+    "its first step after load_state_dict() of the model",
+    "its first step with more parameters",
+    "averaged()",
+    "join()",
+)
+START, FIRST_STEP, NEW_WEIGHTS, NEW_PARAMETERS, AVERAGED, JOIN = range(len(_CALLS))
 
 
 def _duration(seconds: float) -> datetime.timedelta:
@@ -55,6 +65,8 @@ class Wire:
         self._pending: dict[int, _Exchange] = {}
         self._tickets = itertools.count()
         self._peers: set[int] = set()  # with whom anything was exchanged
+        self.is_ending_step = False
+        self.progress = _watchdog.Progress(team, self._cut if self._is_gloo else None)
 
         def connect(members: Sequence[int]) -> Any:
             limit = _duration(timeout + _BACKEND_MARGIN_SECONDS)
@@ -78,6 +90,7 @@ class Wire:
                 self._main.allreduce([torch.zeros(1, device=device)]).wait()
         except RuntimeError as error:
             raise RunError(f"the workers could not connect: {error}") from error
+        _watchdog.watch(self.progress)
 
     def exchange(
         self,
@@ -119,33 +132,53 @@ class Wire:
         while exchange.works:
             work, awaited = exchange.works[0]
             try:
+                self.progress.awaited = awaited
                 work.wait(_duration(start + self._timeout - time.monotonic()))
             except RuntimeError as error:
                 self._fail(awaited, error, time.monotonic() - start)
+            finally:
+                self.progress.awaited = None
             del exchange.works[0]  # gloo would wait for a second message.
         for values, moved in exchange.landings:
             values.copy_(moved)
         del self._pending[ticket]
 
+    def meet(self, call: int, *numbers: int) -> list[list[int]]:
+        """Begins one of the calls between steps, and returns each worker's numbers, at most seven.
+
+        Every call begins so, because collectives of different sizes would crash the backend.
+        """
+        rows = torch.zeros(self._team.workers, 8, dtype=torch.int64, device="cpu")
+        rows[self._team.worker, : 1 + len(numbers)] = torch.tensor([call, *numbers], device="cpu")
+        with self.progress.calling(_CALLS[call]):
+            answers = self.sum(rows.view(-1)).view(-1, 8).tolist()
+        for worker, (theirs, *_) in enumerate(answers):
+            if theirs != call:
+                own, other = (self._team.name(one) for one in (self._team.worker, worker))
+                raise RunError(
+                    _watchdog.out_of_step(
+                        f"{own} is in {_CALLS[call]}", f"{other} is in {_CALLS[theirs]}"
+                    )
+                )
+        return [row[1 : 1 + len(numbers)] for row in answers]
+
+    def _group(self) -> Any:
+        # What belongs to a step must not meet a call that another worker makes in its place.
+        return self._main if self.is_ending_step else self._side
+
     def sum(self, values: torch.Tensor) -> torch.Tensor:
         """Replaces a flat tensor by its sum over the workers, outside the engine's messages."""
-        self.wait(self._collective(self._side.allreduce, values, self._others))
+        self.wait(self._collective(self._group().allreduce, values, self._others))
         return values
 
-    def gather(self, number: int) -> list[int]:
-        """Returns each worker's number."""
-        numbers = torch.zeros(self._team.workers, dtype=torch.int64, device="cpu")
-        numbers[self._team.worker] = number
-        return list(self.sum(numbers).tolist())
-
-    def broadcast(self, tensor: torch.Tensor) -> None:
-        """Replaces a tensor of any type by that of worker 0."""
+    def broadcast(self, tensor: torch.Tensor, worker: int = 0) -> None:
+        """Replaces a tensor of any type by that of `worker`."""
         options = dist.BroadcastOptions()
-        options.rootRank = sorted(self._team.lane).index(self._team.lane[0])
+        options.rootRank = sorted(self._team.lane).index(self._team.lane[worker])
         flat = tensor.reshape(-1).contiguous()
         self.wait(
             self._collective(
-                lambda tensors: self._side.broadcast(tensors, options),
+                lambda tensors: self._group().broadcast(tensors, options),
                 flat.view(torch.uint8),
                 self._others,
             )
@@ -154,16 +187,28 @@ class Wire:
         if flat.data_ptr() != tensor.data_ptr() and not torch.equal(flat, tensor.reshape(-1)):
             tensor.copy_(flat.view(tensor.shape))
 
-    def hang_up(self) -> None:
-        """Ends what is in flight, so that peers fail at once and no buffer is written later."""
-        if not self._is_gloo:
-            return
+    def mean(self, tensor: torch.Tensor) -> None:
+        """Replaces a floating-point tensor by its mean. Values that all share keep their bits."""
+        own = tensor.reshape(-1).to(torch.promote_types(tensor.dtype, torch.float32))
+        first = own.clone()
+        self.broadcast(first)
+        change = self.sum((own - first).masked_fill_(own == first, 0))
+        if change.any():
+            tensor.copy_(first.add_(change.div_(self._team.workers)).view(tensor.shape))
+
+    def _cut(self) -> None:
         # gloo has no call for this, but closes a group's connections when a receive times out.
         for members, group in self._all_groups():
             own = sorted(self._team.lane[worker] for worker in members).index(self._team.rank)
             for peer in set(range(len(members))) - {own}:
                 with contextlib.suppress(RuntimeError):
                     group.recv([self._byte()], peer, _NEVER_SENT).wait(_duration(0))
+
+    def hang_up(self) -> None:
+        """Ends what is in flight, so that peers fail at once and no buffer is written later."""
+        if not self._is_gloo:
+            return
+        self._cut()
         for exchange in self._pending.values():
             for work, _ in exchange.works:
                 with contextlib.suppress(RuntimeError):
@@ -172,6 +217,7 @@ class Wire:
 
     def close(self, wait: bool) -> None:
         """Frees the process groups. With `wait`, the peers get some seconds to finish."""
+        _watchdog.forget(self.progress, has_ended=wait)
         if wait and self._is_gloo:
             self._say_farewell()
         if self._pending:
@@ -225,6 +271,8 @@ class Wire:
 
     def _fail(self, awaited: Sequence[int], error: Exception, waited: float = 0) -> NoReturn:
         self.hang_up()
+        if verdict := _watchdog.verdict(self.progress, awaited):
+            raise RunError(verdict) from error
         what = "lost a connection"
         if waited >= 0.99 * self._timeout:
             what = f"has waited for {self._timeout:g} s (mixing.timeout_seconds)"

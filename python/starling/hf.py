@@ -2,43 +2,67 @@
 
 import contextlib
 import os
-from typing import Any
+from typing import Any, TypeVar
 
 import torch
 import transformers
 
-from starling import _config
+from starling import _config, _inner
 from starling._errors import ConfigError
 from starling._optimizer import Optimizer
+from starling.accelerate import prepare as prepare
+
+_T = TypeVar("_T")
+
+
+class _Events(transformers.TrainerCallback):
+    """Unlike the Trainer's methods, these calls do not depend on a subclass."""
+
+    def __init__(self, trainer: "Trainer") -> None:
+        self._trainer = trainer
+
+    def on_train_begin(self, *_: Any, **__: Any) -> None:
+        self._trainer._optimizer()
+
+    def on_train_end(self, *_: Any, **__: Any) -> None:
+        if self._trainer.starling is not None and not self._trainer._options.get("legacy"):
+            self._trainer.starling.average()
 
 
 class Trainer(transformers.Trainer):
     """Takes the arguments of `transformers.Trainer`, and those below. Start it with torchrun.
 
-    `evaluate`, `predict` and `save_model` use the average of the workers' models, so all processes
-    call them. A checkpoint holds that average, and a file with each worker's own state.
+    During training `evaluate`, `predict` and `save_model` use the average of the workers' models.
+    A checkpoint holds that average, and a file with each worker's own state. `train` ends with the
+    average in every worker.
 
     Args:
         method: A recipe's name, a config file or a dict, as for `starling.Optimizer`.
         set: Overrides by path, such as `{"mixing.every_steps": 100}`.
+        legacy: As for `starling.Optimizer`. `train` then leaves each worker its own model.
 
     Attributes:
         starling: The `starling.Optimizer`, once training has begun.
     """
 
     optimizer: Any
+    starling: Optimizer | None = None
 
     def __init__(
         self,
         *arguments: Any,
         method: _config.Config,
         set: _config.Overrides | None = None,
+        legacy: bool = False,
         **options: Any,
     ) -> None:
-        self.starling: Optimizer | None = None
-        self._method, self._overrides = method, set
         super().__init__(*arguments, **options)
+        self._use(method, {"set": set, "legacy": legacy})
+
+    def _use(self, method: _config.Config, options: dict[str, Any]) -> None:
+        self._method, self._options = method, options
         self._refuse_unsupported()
+        self.callback_handler.callbacks.insert(0, _Events(self))
 
     def _refuse_unsupported(self) -> None:
         unsupported = {
@@ -60,32 +84,41 @@ class Trainer(transformers.Trainer):
 
     def create_accelerator_and_postprocess(self) -> None:
         super().create_accelerator_and_postprocess()
-        prepare = self.accelerator.prepare_model
+        self._leave_out_ddp()
+
+    def _leave_out_ddp(self) -> None:
+        plain = self.accelerator.prepare_model
 
         # Accelerate's only switch against DistributedDataParallel is the one for evaluation.
-        def prepare_model(model: Any, *_: Any, **__: Any) -> Any:
-            return prepare(model, device_placement=False, evaluation_mode=True)
+        def prepare_model(model: Any, device_placement: Any = None, *_: Any, **__: Any) -> Any:
+            moves = False if model is self.model else device_placement
+            return plain(model, device_placement=moves, evaluation_mode=True)
 
         self.accelerator.prepare_model = prepare_model
         self.accelerator.no_sync = lambda model: self._optimizer().no_sync()
 
     def _optimizer(self) -> Optimizer:
-        if self.starling is None:
-            raise ConfigError("create_optimizer() must end by calling that of starling.hf.Trainer")
-        return self.starling
+        """Returns Starling's optimizer around whichever one the Trainer has."""
+        own, inner = self.starling, _inner.unwrapped(self.optimizer)
+        if own is not None and (inner is own or inner is own._inner):
+            return own
+        if own is not None:
+            own.close()
+        self.starling = own = Optimizer(self.model, self._method, inner, **self._options)
+        if self.optimizer is inner:
+            self.optimizer = own
+        elif self._options.get("legacy"):  # The torch optimizer's own step() would not mix.
+            self.optimizer.optimizer = own
+        # Counting the tokens of all workers would make them wait for each other in every step.
+        if not own._stepper.facts["workers_are_equal"]:
+            self.args.average_tokens_across_devices = False
+        return own
 
     def create_optimizer(self, *arguments: Any, **options: Any) -> torch.optim.Optimizer:
         # A second train() goes on with the optimizer, unless it has a new model.
-        if self.starling is not None and self.optimizer is not None:
-            return self.optimizer
-        if self.starling is not None:
-            self.starling.close()
-        inner = super().create_optimizer(*arguments, **options)
-        self.optimizer = Optimizer(self.model, self._method, inner, set=self._overrides)
-        self.starling = self.optimizer
-        # Counting the tokens of all workers would make them wait for each other in every step.
-        if not self.optimizer._stepper.facts["workers_are_equal"]:
-            self.args.average_tokens_across_devices = False
+        if self.starling is None or self.optimizer is None:
+            super().create_optimizer(*arguments, **options)
+            self._optimizer()
         return self.optimizer
 
     def _averaged(self) -> contextlib.AbstractContextManager[Any]:
@@ -126,11 +159,37 @@ class Trainer(transformers.Trainer):
     def _load_optimizer_and_scheduler(self, checkpoint: str | None) -> None:
         if checkpoint is None:
             return
-        if not os.path.exists(file := self._own_file(checkpoint)):
+        file = self._own_file(checkpoint)
+        if not os.path.exists(file):  # A run with fewer workers has saved it.
+            file = os.path.join(checkpoint, "starling_0.pt")
+        if not os.path.exists(file):
             raise ConfigError(
-                f"{file} is missing: resuming needs a checkpoint of starling.hf.Trainer with as "
-                "many workers; to start from its weights, load the model with from_pretrained"
+                f"{file} is missing: resuming needs a checkpoint of starling.hf.Trainer; to start "
+                "from its weights, load the model with from_pretrained"
             )
         state = torch.load(file, map_location="cpu", weights_only=True)
         self._optimizer().load_state_dict(state["optimizer"])
         self.lr_scheduler.load_state_dict(state["scheduler"])
+
+
+def attach(trainer: _T, method: _config.Config, **options: Any) -> _T:
+    """Makes a Trainer of any subclass train with `method`, as `starling.hf.Trainer` does.
+
+        trainer = starling.hf.attach(SFTTrainer(model, ...), "methods/diloco")
+
+    Args:
+        trainer: Before its `train`. It is changed, and returned.
+        method: A recipe's name, a config file or a dict, as for `starling.Optimizer`.
+        **options: Further arguments of `starling.Optimizer`, such as `set`.
+    """
+    kind = type(trainer)
+    if not isinstance(trainer, transformers.Trainer) or isinstance(trainer, Trainer):
+        raise ConfigError(f"attach takes a Trainer of Hugging Face without a method, not a {kind}")
+    if trainer.model_wrapped is not trainer.model:
+        raise ConfigError("this Trainer has wrapped its model already; call attach before train()")
+    # Starling's methods come first, and call those of the subclass.
+    bases = (Trainer,) if kind is transformers.Trainer else (Trainer, kind)
+    trainer.__class__ = type(kind.__name__, bases, {"__module__": kind.__module__})
+    trainer._use(method, options)
+    trainer._leave_out_ddp()
+    return trainer

@@ -28,10 +28,11 @@ SPECIAL = "__init__ __call__ __getitem__ __iter__ __len__ _repr_html_ _repr_svg_
 POSITIONAL = (Parameter.POSITIONAL_ONLY, Parameter.POSITIONAL_OR_KEYWORD)
 VARIADIC = (Parameter.VAR_POSITIONAL, Parameter.VAR_KEYWORD)
 
-# starling.hf needs only this base class to be imported, and Debian has no transformers.
+# The frameworks' modules need only these base classes to be imported, and Debian has none.
 sys.modules["transformers"] = types.SimpleNamespace(
-    Trainer=type("Trainer", (), {"__module__": "transformers"})
+    Trainer=type("Trainer", (), {"__module__": "transformers"}), TrainerCallback=object
 )
+sys.modules["lightning.pytorch.strategies"] = types.SimpleNamespace(DDPStrategy=object)
 
 
 def is_ours(thing):

@@ -1,12 +1,15 @@
 """States that starling.Optimizer of a release saved load, and lead to that release's weights."""
 
+import functools
 import runpy
 import shutil
 import tempfile
 import types
 import unittest
 from pathlib import Path
+from unittest import mock
 
+import starling
 import torch
 import torch.distributed as dist
 import without_fsdp2
@@ -47,7 +50,10 @@ class LoopsTest(unittest.TestCase):
             folder = f"{scratch}/{release}.loops"
             loop = types.SimpleNamespace(**runpy.run_path(f"{folder}/loop.py"))
             self.assertLessEqual({"diloco", "sparseloco", "gossip", "fsdp2_diloco"}, {*loop.CASES})
-            workers.run(4, lambda: [resume(loop, folder, name) for name in loop.CASES])
+            # The release's buffers stay local under allreduce (docs/upgrade.md).
+            as_released = functools.partial(starling.Optimizer, broadcast_buffers=False)
+            with mock.patch.object(starling, "Optimizer", as_released):
+                workers.run(4, lambda: [resume(loop, folder, name) for name in loop.CASES])
 
     def test_states_continue_as_their_release_did(self):
         for release in RELEASES:

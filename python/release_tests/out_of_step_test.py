@@ -1,0 +1,131 @@
+"""Workers that make different calls are told who is where, or use join() and skip_step()."""
+
+import itertools
+import unittest
+
+import starling
+import torch.distributed as dist
+from faces import FACES, Centred, adamw, started, wrap
+from starling import _watchdog
+from workers import assert_same, flat, loss, mean, net, on, run, train
+
+_watchdog._TICK_SECONDS = 0.1
+
+
+class OutOfStepTest(unittest.TestCase):
+    def assert_told(self, method, after_epoch, words, count=2, knowers=None):
+        """Worker 1 has four batches less. The timeout is too long to be what ends the wait."""
+
+        def work(face):
+            loop = started(face, method)
+            train(*loop[:2], range(4))
+            if dist.get_rank() not in (knowers or range(count)):
+                return after_epoch(loop)
+            with self.assertRaisesRegex(starling.RunError, f"out of step: .*{words}"):
+                train(*loop[:2], range(0 if dist.get_rank() == 1 else 4))
+                after_epoch(loop)
+
+        for face in FACES:
+            run(
+                count,
+                lambda face=face: work(face),
+                lost=set(range(count)) - set(knowers or range(count)),
+            )
+
+    def test_one_evaluates_the_average_while_the_others_step(self):
+        def evaluate(loop):
+            with loop.face.averaged():
+                pass
+
+        words = r"worker 1 is in averaged\(\) after 4 steps"
+        self.assert_told("diloco", evaluate, words)
+        self.assert_told("gossip", evaluate, words, count=4)
+
+    def test_one_is_in_a_collective_of_the_script(self):
+        words = r"worker 0 is in its step 5, and worker 1 is in torch.distributed.barrier\(\)"
+        self.assert_told("allreduce", lambda _: dist.barrier(), words, knowers=[0])
+
+    def test_one_has_ended(self):
+        words = "worker 1 has ended its training after 4 steps"
+        self.assert_told("diloco", lambda loop: loop.face.close(), words, knowers=[0])
+
+    @on(2)
+    def test_one_has_loaded_weights_alone(self):
+        loop = started("Optimizer", "diloco")
+        train(*loop[:2], range(4))
+        if dist.get_rank() == 0:
+            loop.model.load_state_dict(net(seed=3).state_dict())
+        with self.assertRaisesRegex(starling.RunError, "worker 0 is in .* load_state_dict"):
+            train(*loop[:2])
+
+    @on(3)
+    def test_waiting_for_a_slow_worker_or_in_a_subgroup_is_no_error(self):
+        pair = dist.new_group([1, 2])
+        loop = started("DataParallel", "allreduce")
+        train(*loop[:2], range(2))
+        progress = loop.face._own.base.stepper.wire.progress
+        while (
+            dist.get_rank() == 2 and _watchdog._read(progress.store, progress.key("waits/0"))[0] < 8
+        ):
+            pass  # until the watchdog of worker 0 has looked often enough to give a verdict
+        if dist.get_rank() > 0:
+            dist.barrier(pair)
+        assert_same(
+            train(*loop[:2], range(2, 4)), train(*started("plain", "allreduce")[:2], range(4))
+        )
+
+
+class RemediesTest(unittest.TestCase):
+    @on(3)
+    def test_join_is_ddps(self):
+        def epochs(face, **options):
+            model = Centred()
+            loop = wrap(face, model, adamw(model), "allreduce")
+            with loop.face.join(**options):
+                train(*loop[:2], range([2, 5, 3][dist.get_rank()]))
+            return model
+
+        wanted = epochs("plain")
+        for face in FACES:
+            assert_same(epochs(face), wanted, 1e-10)
+        active = {"divide_by_initial_world_size": False}
+        assert_same(epochs("DataParallel", **active), epochs("plain", **active), 1e-10)
+        with self.assertRaisesRegex(starling.RunError, "run out of batches"):
+            epochs("DataParallel", throw_on_early_termination=True)
+
+    @on(3)
+    def test_a_joined_or_skipping_worker_mixes_without_an_update(self):
+        def by_hand(method, makes):
+            loop = started("plain", method)
+            for step in range(8):
+                loop.optimizer.zero_grad()
+                if makes(step):
+                    loss(loop.model, step).backward()
+                loop.optimizer.step()
+            return loop.model
+
+        rank = dist.get_rank()
+        for face, method in itertools.product(FACES, ["diloco", "gossip"]):
+            loop = started(face, method)
+            for first in 0, 4:
+                with loop.face.join():
+                    train(*loop[:2], range(first, first + 4 - rank))
+            assert_same(loop.model, by_hand(method, lambda step: step % 4 < 4 - rank))
+
+            loop = started(face, method)
+            for step in range(8):
+                loop.optimizer.zero_grad()
+                loss(loop.model, step).backward()
+                loop.face.skip_step() if step % 3 == rank else loop.optimizer.step()
+            assert_same(loop.model, by_hand(method, lambda step: step % 3 != rank))
+
+    @on(2)
+    def test_join_leaves_workers_equal_under_compression(self):
+        loop = started("DataParallel", "qsgd")
+        with loop.face.join():
+            train(*loop[:2], range(5 - 3 * dist.get_rank()))
+        assert_same(loop.model, mean(flat(loop.model)), 0)
+
+
+if __name__ == "__main__":
+    unittest.main()
