@@ -97,7 +97,7 @@ class WheelTest(installed_cases.InstalledCases):
 
     def test_the_part_cuda_builds_and_loads_without_a_gpu(self):
         self.assertIn("cuda: built", self.call("starling", "build", "cuda"))
-        self.assertRegex(self.call("starling", "doctor"), r"NCCL +\d.*libnccl")
+        self.assertRegex(self.call("starling", "doctor"), r"NCCL +\d\S*\s+\S*libnccl")
 
     def test_it_carries_licences_and_no_gpl_library(self):
         (packages,) = self.venv.glob("lib/*/site-packages/starling_train-*/licenses/PACKAGES")
@@ -110,7 +110,7 @@ class FromSourceTest(unittest.TestCase):
     def assert_complete(self, venv):
         doctor = subprocess.check_output([venv / "bin/starling", "doctor"], text=True)
         for part in ["torch", "sim", "cuda"]:
-            self.assertRegex(doctor, rf"{part} +built.* in {venv}/")
+            self.assertRegex(doctor, rf"{part} +built[^/]*\s{venv}/")
         run(
             venv / "bin/starling", "train", "--config=quickstart_synthetic", f"--run_dir={venv}/run"
         )
