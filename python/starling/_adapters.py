@@ -202,7 +202,7 @@ class CompressorAdapter:
             _refuse(self._compressor.encode, f"the message for shape {shape} is empty")
         if not torch.equal(_packed(parts), _packed(again)):
             _refuse(self._compressor.encode, _NOT_REPEATABLE + "random.own or random.shared")
-        self._forms[type_name, *shape] = _form_of(parts)
+        self._forms[(type_name, *shape)] = _form_of(parts)
         return len(_packed(parts))
 
     def try_decode(self, shape: list[int], type_name: str) -> None:
@@ -216,7 +216,7 @@ class CompressorAdapter:
     ) -> None:
         # A copy, because the engine still needs the values.
         parts = self._encode(_view(values).view(shape).clone(), Generators(shared, own))
-        found, expected = _form_of(parts), self._forms[values[1], *shape]
+        found, expected = _form_of(parts), self._forms[(values[1], *shape)]
         if found != expected:
             _refuse(
                 self._compressor.encode,
@@ -251,7 +251,7 @@ class CompressorAdapter:
         self, shape: list[int], type_name: str, message: torch.Tensor, shared: int
     ) -> torch.Tensor:
         """Returns the flat tensor that `message` stands for."""
-        form = self._forms[type_name, *shape]
+        form = self._forms[(type_name, *shape)]
         pieces = message.split([size for _, _, size in form])
         # The copies are aligned, and the user's to change.
         parts = [
