@@ -1,7 +1,6 @@
 """starling.DataParallel: the module that takes the place of DistributedDataParallel."""
 
 import contextlib
-import dataclasses
 import inspect
 from collections.abc import Iterator, Sequence
 from typing import Any, NoReturn
@@ -147,9 +146,13 @@ class DataParallel(DistributedDataParallel):
                 in_group = DistributedDataParallel(module, **given)
         # Outside _modules, so that state_dict() has each tensor once.
         object.__setattr__(self, "_in_group", in_group)
-        chosen = Options(method, set, group, in_backward, deterministic, is_module=True)
-        chosen = dataclasses.replace(
-            chosen,
+        chosen = Options(
+            method,
+            set,
+            group,
+            in_backward=in_backward,
+            deterministic=deterministic,
+            is_module=True,
             broadcast_buffers=given.get("forward_sync_buffers", self.broadcast_buffers),
             average_buffers=average_buffers,
             find_unused_parameters=self.find_unused_parameters,

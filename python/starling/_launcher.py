@@ -42,9 +42,7 @@ def _run_installed(arguments: list[str]) -> NoReturn:
     script = _script()
     if any(os.environ.get(name) != value for name, value in _SETTINGS.items()):
         os.execve(sys.executable, [sys.executable, script, *arguments], os.environ | _SETTINGS)
-    os.environ.update(
-        STARLING_INSTALLED="1", STARLING_LAUNCHER=script, STARLING_PYTHON=sys.executable
-    )
+    os.environ.update(STARLING_INSTALLED="1", STARLING_LAUNCHER=script)
     os.environ["STARLING_PYTHON"] = sys.executable  # It has pip's sentencepiece, if any does.
     # Neither the script's folder nor the current one is searched for modules, as in a checkout.
     if (
