@@ -59,13 +59,14 @@ def run(count: int, function: Callable[[], None], lost: Iterable[int] = ()) -> N
                 end = min(end, time.monotonic() + 1)
             time.sleep(0.01)
         errors = [f"rank {rank} did not end ({processes[rank].exitcode})" for rank in unfinished()]
-        for process in processes:
-            process.kill()
-            process.join()
+        # Errors are read first: killing one rank makes a lost one that waits for it fail.
         for name in sorted(os.listdir(folder)):
             if name.endswith(".error"):
                 with open(f"{folder}/{name}") as file:
                     errors.append(f"{name}: {file.read()}")
+        for process in processes:
+            process.kill()
+            process.join()
     if errors:
         raise AssertionError("\n".join(errors))
 
