@@ -58,6 +58,7 @@ class Compiler:
             "--curses=no",
             "--show_progress_rate_limit=15",
             "--define=unity=on",
+            "--define=optimize=hot_code",
             "--strategy=CppBatch=local",
         ]
         if "cuda" in names and torch:
