@@ -17,15 +17,29 @@ from starling import _training
 from torch import nn
 
 _SECONDS = 240
+_on_gpus = False
 
 
-def _work(rank: int, count: int, folder: str, function: Callable[[], None]) -> None:
-    os.environ.update(GLOO_SOCKET_IFNAME="lo", LOCAL_WORLD_SIZE=str(count))
+def use_gpus() -> None:
+    """From now on each process has a GPU, for `net` and for NCCL. See tools/referee."""
+    global _on_gpus
+    _on_gpus = True
+
+
+def device() -> torch.device:
+    has_gpu = _on_gpus and dist.is_initialized()
+    return torch.device("cuda", dist.get_rank()) if has_gpu else torch.device("cpu")
+
+
+def _work(rank: int, count: int, folder: str, function: Callable[[], None], backend: str) -> None:
+    os.environ.update(GLOO_SOCKET_IFNAME="lo", LOCAL_RANK=str(rank), LOCAL_WORLD_SIZE=str(count))
     os.chdir(folder)
     torch.set_num_threads(1)
     try:
         limit = datetime.timedelta(seconds=_SECONDS)
-        dist.init_process_group("gloo", f"file://{folder}/store", limit, count, rank)
+        if _on_gpus:
+            torch.cuda.set_device(rank)
+        dist.init_process_group(backend, f"file://{folder}/store", limit, count, rank)
         function()
         _training.close_all()  # A forked process runs no atexit functions.
     except BaseException:
@@ -37,13 +51,16 @@ def _work(rank: int, count: int, folder: str, function: Callable[[], None]) -> N
     os._exit(1)
 
 
-def run(count: int, function: Callable[[], None], lost: Iterable[int] = ()) -> None:
+def run(
+    count: int, function: Callable[[], None], lost: Iterable[int] = (), backend: str = ""
+) -> None:
     """Calls `function` in `count` processes, in a new folder. Ranks in `lost` need not return."""
     # Forking spares each process the seconds of importing torch.
+    backend = backend or ("nccl" if _on_gpus else "gloo")
     fork = multiprocessing.get_context("fork")
     with tempfile.TemporaryDirectory() as folder:
         processes = [
-            fork.Process(target=_work, args=(rank, count, folder, function))
+            fork.Process(target=_work, args=(rank, count, folder, function, backend))
             for rank in range(count)
         ]
         for process in processes:
@@ -82,14 +99,15 @@ def on(count: int) -> Callable[[Callable[[Any], None]], Callable[[Any], None]]:
 
 def net(seed: int = 0, dtype: torch.dtype = torch.float64) -> nn.Module:
     torch.manual_seed(seed)
-    return nn.Sequential(nn.Linear(5, 13), nn.LayerNorm(13), nn.Tanh(), nn.Linear(13, 3)).to(dtype)
+    model = nn.Sequential(nn.Linear(5, 13), nn.LayerNorm(13), nn.Tanh(), nn.Linear(13, 3))
+    return model.to(device(), dtype)
 
 
 def loss(model: nn.Module, step: int, rank: int | None = None) -> torch.Tensor:
     """Returns the loss on a batch that differs between ranks and steps."""
     rank = dist.get_rank() if rank is None else rank
     batch = torch.randn(6, 8, generator=torch.Generator().manual_seed(997 * rank + step)) + rank
-    batch = batch.to(next(model.parameters()).dtype)
+    batch = batch.to(next(model.parameters()).device, next(model.parameters()).dtype)
     return (model(batch[:, :5]) - batch[:, 5:]).square().mean()
 
 
@@ -121,7 +139,7 @@ def flat(model: nn.Module) -> torch.Tensor:
 
 def mean(tensor: torch.Tensor, ranks: Sequence[int] | None = None) -> torch.Tensor:
     """Returns the mean of a tensor over some ranks, or all. All ranks call it."""
-    every = [torch.empty(tensor.shape, dtype=tensor.dtype) for _ in range(dist.get_world_size())]
+    every = [tensor.new_empty(tensor.shape) for _ in range(dist.get_world_size())]
     dist.all_gather(every, tensor.detach().contiguous())
     return torch.stack([every[rank] for rank in ranks or range(len(every))]).mean(0)
 
@@ -129,5 +147,5 @@ def mean(tensor: torch.Tensor, ranks: Sequence[int] | None = None) -> torch.Tens
 def assert_same(a: Any, b: Any, tolerance: float = 1e-12) -> None:
     """Compares two tensors, or the parameters of two models."""
     a, b = (flat(one) if isinstance(one, nn.Module) else one for one in (a, b))
-    difference = float((a - b).abs().max())
+    difference = float((a.cpu() - b.cpu()).abs().max())
     assert difference <= tolerance, f"they differ by {difference}"

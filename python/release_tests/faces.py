@@ -16,7 +16,7 @@ from torch.nn.parallel import DistributedDataParallel
 sys.path.insert(0, str(pathlib.Path(__file__).parents[1] / "loop"))
 
 import starling
-from workers import mean, net
+from workers import device, mean, net
 
 FACES = ["DataParallel", "Optimizer"]
 EVERY = 3
@@ -113,6 +113,7 @@ class Centred(nn.Module):
         self.net, self.norm = net(), nn.BatchNorm1d(5).double()
         self.register_buffer("centre", torch.zeros(5).double())
         self.register_buffer("drift", torch.zeros(5).double(), persistent=False)
+        self.to(device())
 
     def forward(self, x: torch.Tensor) -> torch.Tensor:
         y = self.norm(x) + x - self.centre - self.drift
