@@ -74,6 +74,24 @@ class PretendDeviceTest(unittest.TestCase):
                 flags = [*flags, "--set=train.bucket_mb=0.001"]
                 self.assert_same(self.train(ON_DEVICE, *flags)[0], self.train(*flags)[0])
 
+    def test_muon_takes_the_librarys_product_unless_the_run_is_deterministic(self):
+        muon = ['--set=optimizer={name: "muon"}', "--set=model.config.hidden=[300, 300]"]
+        own = self.train(ON_DEVICE, *muon, steps=2)[0]
+        library = self.train(ON_DEVICE, *muon, "--set=train.deterministic=false", steps=2)[0]
+        self.assertNotEqual(library["state_digest"], own["state_digest"])
+        self.assertAlmostEqual(library["eval_loss"], own["eval_loss"], places=4)
+
+    def test_muon_on_large_matrices_says_that_determinism_is_slower(self):
+        for side, flags, is_said in ((512, [ON_DEVICE], True), (500, [ON_DEVICE], False),
+                                     (512, [], False),
+                                     (512, [ON_DEVICE, "--set=train.deterministic=false"], False)):
+            result = starling.run("train", "--config=" + starling.write(starling.CONFIG),
+                                  "--dry_run", '--set=optimizer={name: "muon"}',
+                                  "--set=model.config.hidden=[%d, %d]" % (side, side), *flags,
+                                  binary=BINARY)
+            self.assertEqual(result.code, 0, result.err)
+            self.assertEqual("cuBLAS" in result.out + result.err, is_said, (side, flags))
+
     def test_calibrate_measures_a_device(self):
         cluster = os.path.join(starling.scratch(), "card.textproto")
         result = starling.run("calibrate", "--config=" + starling.write(starling.CONFIG),

@@ -3,7 +3,9 @@
 #define CORE_DEVICE_EXTENSIONS_H_
 
 #include <cstdint>
+#include <vector>
 
+#include "absl/types/span.h"
 #include "core/buffer.h"
 #include "core/device/device.h"
 
@@ -34,6 +36,29 @@ class MultipliesMatrices {
 
   // out <- a b, row-major. No extent is 0.
   virtual void MatrixProduct(const Strided& a, const Strided& b, Buffer out, Queue* queue) = 0;
+};
+
+// An optimizer's elementwise update with the numbers of one step.
+struct NamedRule {
+  const char* name;
+  std::vector<double> numbers;
+};
+
+// The device has its own version of each rule that Starling's optimizers name.
+class RunsNamedRules {
+ public:
+  virtual ~RunsNamedRules() = default;
+
+  // `buffers` are x, the gradient and the optimizer's state, all equally long.
+  virtual void RunRule(const NamedRule& rule, absl::Span<const Buffer> buffers) = 0;
+};
+
+class Normalizes {
+ public:
+  virtual ~Normalizes() = default;
+
+  // x <- x / (|x| + eps), without making the host wait.
+  virtual void Normalize(double eps, Buffer x) = 0;
 };
 
 }  // namespace starling

@@ -36,6 +36,12 @@ starling_test(name = "ops_test", deps = [":ops", ":testing", "//core:buffer", "/
 starling_test(name = "convert_test", deps = [":ops", ":testing", "//core:buffer", "//core/random"])
 
 starling_library(
+    name = "library_product",
+    visibility = ["//:__subpackages__"],
+    deps = [":matrix_product", "//core:buffer"],
+)
+
+starling_library(
     name = "matrix_product",
     visibility = ["//visibility:public"],
     deps = [

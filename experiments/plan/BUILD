@@ -141,6 +141,7 @@ starling_library(
         ":make_plugin",
         ":mixing_plan",
         ":simulated_parts",
+        "//comm:backend_facts",
         "//comm:communicator",
         "//core:buffer",
         "//core:clock",

@@ -7,6 +7,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "comm/backend_facts.h"
 #include "comm/simulation.h"
 #include "core/clock.h"
 #include "core/state.h"
@@ -263,6 +264,23 @@ void AddNoteOnCopies(Plan* plan) {
       copies, gb));
 }
 
+// Our own matrix product has the CPU's bits, and so uses neither tensor cores nor fused operations.
+void AddNoteOnMuon(Plan* plan) {
+  constexpr int64_t kLargeSide = 512;
+  const Experiment& config = plan->config;
+  if (config.optimizer().name() != "muon" || !config.train().deterministic()) return;
+  const auto is_large = [](const TensorInfo& tensor) {
+    return tensor.shape.size() > 1 && tensor.shape[0] >= kLargeSide &&
+           tensor.count >= kLargeSide * tensor.shape[0];
+  };
+  if (BackendFactsOf(config.backend()).on_gpu &&
+      std::any_of(plan->layout.tensors.begin(), plan->layout.tensors.end(), is_large)) {
+    plan->notes.emplace_back(
+        "train.deterministic is true, which is the slower choice for Muon on matrices this large; "
+        "with --set=train.deterministic=false it multiplies them with cuBLAS");
+  }
+}
+
 }  // namespace
 
 int64_t ScheduleSteps(const Train& train, int64_t steps_per_epoch) {
@@ -352,6 +370,7 @@ absl::StatusOr<std::unique_ptr<Plan>> MakePlan(const Experiment& config,
     if (!fits.ok()) return WithField<std::unique_ptr<Plan>>(locations, "mixing.compressor", fits);
   }
   AddNoteOnCopies(plan.get());
+  AddNoteOnMuon(plan.get());
   if (plan->facts.warning) {
     std::string note = plan->facts.warning(plan->layout, replicas);
     if (!note.empty()) plan->notes.push_back(std::move(note));

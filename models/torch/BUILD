@@ -147,6 +147,19 @@ starling_library(
 )
 
 starling_library(
+    name = "torch_product",
+    tags = ["torch"],
+    deps = [
+        ":exceptions",
+        ":tensors",
+        ":torch_device",
+        "//core:buffer",
+        "//core/ops:matrix_product",
+        "//third_party/glog",
+    ],
+)
+
+starling_library(
     name = "starting_values",
     visibility = ["//models:__subpackages__"],
     deps = ["//core:buffer", "//core:layout", "//core/random", "//core/random:normal_values", "//third_party/glog"],
@@ -324,10 +337,12 @@ starling_library(
         ":torch_device",
         ":torch_least_squares",
         ":torch_net",
+        ":torch_product",
         ":user_net",
         "//core:status",
         "//core/device",
         "//core/ops",
+        "//core/ops:library_product",
         "//models:model",
         "//models:versions",
         "//third_party/glog",

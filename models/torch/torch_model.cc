@@ -11,6 +11,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "core/device/device.h"
+#include "core/ops/library_product.h"
 #include "core/ops/ops.h"
 #include "core/status.h"
 #include "glog/logging.h"
@@ -24,6 +25,7 @@
 #include "models/torch/threads.h"
 #include "models/torch/torch_device.h"
 #include "models/torch/torch_least_squares.h"
+#include "models/torch/torch_product.h"
 #include "models/torch/user_net.h"
 #include "models/versions.h"
 #include "torch/version.h"
@@ -587,6 +589,7 @@ absl::StatusOr<std::unique_ptr<Model>> MakeTorchModel(absl::string_view name,
   if (context.place == Place::kDevice) {
     ASSIGN_OR_RETURN(device, TorchDeviceFor(name));
     device->SetDeterministic(context.deterministic);
+    ops::SetLibraryProduct(context.deterministic ? nullptr : TorchProduct);
     SetTf32(context.tf32);
   }
   TorchNet net;

@@ -23,6 +23,7 @@ plugin_library(
         "//core/device:extensions",
         "//core/device:host_detour",
         "//core/ops",
+        "//core/ops:library_product",
         "//core/ops:matrix_product",
     ],
 )
