@@ -27,6 +27,16 @@ class CompressorKernels {
                       Buffer scratch) const = 0;
   virtual void AddDecoded(absl::Span<const Source> messages, uint64_t shared, Buffer out,
                           Buffer scratch) const = 0;
+
+  // The engine calls these, for kernels that need the tensor's shape.
+  virtual void EncodeTensor(const TensorInfo& /*tensor*/, Buffer values,
+                            const MessageStreams& streams, Buffer message, Buffer scratch) const {
+    Encode(values, streams, message, scratch);
+  }
+  virtual void AddDecodedTensor(const TensorInfo& /*tensor*/, absl::Span<const Source> messages,
+                                uint64_t shared, Buffer out, Buffer scratch) const {
+    AddDecoded(messages, shared, out, scratch);
+  }
 };
 
 // A second base class of a Compressor that has kernels.

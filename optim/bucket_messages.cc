@@ -20,7 +20,8 @@ BucketMessages::BucketMessages(const Worker& worker, uint16_t stream, DType type
       layout_(*worker.layout),
       seed_(StreamKey(worker.seed, Purpose::kCompression, 0, stream)),
       worker_(worker.id),
-      type_(type) {
+      type_(type),
+      kernels_(worker.mixing.kernels) {
   int tensor = 0;
   int64_t end = 0;
   for (const Range& bucket : layout_.buckets) {
@@ -53,7 +54,10 @@ void BucketMessages::ForEachTensor(int bucket, absl::FunctionRef<void(const Part
 absl::StatusOr<bool> BucketMessages::UsesKernels(const Buffer& buffer) {
   if (buffer.place != Place::kDevice) return false;
   if (prepared_) return kernels_ != nullptr;
-  kernels_ = KernelsOf(compressor_);
+  if (kernels_ == nullptr) {
+    own_kernels_ = KernelsOf(compressor_);
+    kernels_ = own_kernels_.get();
+  }
   int64_t bytes = 0;
   for (const TensorInfo& tensor : layout_.tensors) {
     if (kernels_ == nullptr || tensor.count == 0) continue;
@@ -76,7 +80,7 @@ absl::Status BucketMessages::EncodeTensors(int64_t round, int bucket, Buffer val
     if (values.place == Place::kHost) {
       status = compressor_.TryEncode(part.tensor, from, streams, to);
     } else if (from.count > 0) {
-      kernels_->Encode(from, streams, to, scratch_.buffer());
+      kernels_->EncodeTensor(part.tensor, from, streams, to, scratch_.buffer());
     }
   });
   return status;
@@ -95,7 +99,7 @@ absl::Status BucketMessages::AddTensors(int64_t round, int bucket,
     if (out.place == Place::kHost) {
       status.Update(compressor_.AddDecoded(part.tensor, parts_, shared, to));
     } else if (to.count > 0) {
-      kernels_->AddDecoded(parts_, shared, to, scratch_.buffer());
+      kernels_->AddDecodedTensor(part.tensor, parts_, shared, to, scratch_.buffer());
     }
   });
   return status;

@@ -51,6 +51,9 @@ class Optimizer {
   // Returns whether it cannot update parameters in GPU memory.
   virtual bool host_only() const { return false; }
 
+  // Returns whether it runs on a GPU that launches no kernels of ours, as in a user's own loop.
+  virtual bool needs_no_kernels() const { return false; }
+
   // Returns a sentence about how the tensors of `layout` are treated, or nothing if the rule is the
   // same for all of them. Users read it before their run begins.
   virtual std::string Note(const Layout&) const { return ""; }

@@ -11,6 +11,8 @@ starling_library(
         "//core:state",
         "//core:status",
         "//core/device:arena",
+        "//core/device:extensions",
+        "//core/ops",
         "//core/ops:fused_pass",
         "//optim:optimizer",
         "//third_party/glog",

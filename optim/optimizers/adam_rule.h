@@ -14,6 +14,7 @@
 #define OPTIM_OPTIMIZERS_ADAM_RULE_H_
 
 #include <cstdint>
+#include <vector>
 
 namespace starling {
 
@@ -42,6 +43,10 @@ AdamCorrection CorrectionAt(const AdamConstants& constants, int64_t k);
 
 AdamStep MakeAdamStep(const AdamConstants& constants, const AdamCorrection& correction, double lr,
                       double weight_decay);
+
+inline std::vector<double> NumbersOf(const AdamStep& step) {
+  return {step.beta1, step.beta2, step.eps, step.shrink, step.l2, step.step_size, step.root_second};
+}
 
 // Returns the constants of a resolved config that has these fields.
 template <typename Config>

@@ -6,6 +6,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/types/span.h"
 #include "core/device/arena.h"
+#include "core/ops/ops.h"
 #include "core/status.h"
 #include "glog/logging.h"
 
@@ -53,12 +54,33 @@ absl::Status FusedOptimizer::Start(const Layout& layout, DType type, Place place
   return absl::OkStatus();
 }
 
+void FusedOptimizer::RunNamedRules(const UpdateArgs& args, RunsNamedRules* device) const {
+  if (!args.mix.empty()) ops::WeightedSum(args.mix, args.x);
+  for (const Segment& segment : segments_) {
+    const int64_t from = std::max(args.offset, segment.range.offset);
+    const int64_t count =
+        std::min(args.offset + args.x.count, segment.range.offset + segment.range.count) - from;
+    if (count <= 0) continue;
+    std::vector<Buffer> buffers = {args.x.Slice(from - args.offset, count),
+                                   args.gradient.Slice(from - args.offset, count)};
+    for (const Arena& arena : state_) buffers.push_back(arena.buffer().Slice(from, count));
+    device->RunRule(*RuleOf(args.lr * segment.lr_factor, segment.weight_decay), buffers);
+  }
+  if (args.copy_to.count > 0) ops::Convert(args.x, args.copy_to);
+}
+
 absl::Status FusedOptimizer::Update(const UpdateArgs& args) {
   const int64_t begin = args.offset;
   const int64_t end = begin + args.x.count;
   CHECK_GT(step_, 0) << "Update before BeginStep";
   CHECK(begin >= 0 && end <= size_)
       << "[" << begin << ", " << end << ") in a layout of " << size_ << " elements";
+  RunsNamedRules* const device =
+      args.x.place == Place::kDevice ? DeviceAs<RunsNamedRules>() : nullptr;
+  if (device != nullptr && needs_no_kernels()) {
+    RunNamedRules(args, device);
+    return absl::OkStatus();
+  }
   absl::InlinedVector<Buffer, 4> state;
   for (const Arena& arena : state_) state.push_back(arena.buffer().Slice(begin, args.x.count));
   ops::FusedPass pass{args.x, args.gradient, args.mix, args.copy_to, state, {}};

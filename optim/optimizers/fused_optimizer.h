@@ -16,12 +16,14 @@
 #define OPTIM_OPTIMIZERS_FUSED_OPTIMIZER_H_
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "absl/status/status.h"
 #include "core/buffer.h"
+#include "core/device/extensions.h"
 #include "core/layout.h"
 #include "core/ops/fused_pass.h"
 #include "core/state.h"
@@ -32,6 +34,8 @@ namespace starling {
 class FusedOptimizer : public Optimizer {
  public:
   double lr() const final { return settings_.lr; }
+
+  bool needs_no_kernels() const override { return RuleOf(lr(), 0).has_value(); }
 
   absl::Status SetGroups(absl::Span<const ParamGroup> groups) override;
 
@@ -77,6 +81,13 @@ class FusedOptimizer : public Optimizer {
 
   // Runs the rule over `pass`, whose states are in the order of `state_names`.
   virtual void RunPass(const ops::FusedPass& pass, double lr, double weight_decay) = 0;
+
+  // Returns what RunPass does, if python/starling/_update_rules.py has it too.
+  virtual std::optional<NamedRule> RuleOf(double /*lr*/, double /*weight_decay*/) const {
+    return std::nullopt;
+  }
+
+  void RunNamedRules(const UpdateArgs& args, RunsNamedRules* device) const;
 
   const Settings settings_;
   const std::vector<std::string> state_names_;

@@ -31,6 +31,8 @@ starling_library(
     name = "loop_plan",
     deps = [
         ":method",
+        ":torch_device",
+        "//comm:compressor_kernels",
         "//core:layout",
         "//core:status",
         "//experiments/plan:bucket_size",
@@ -74,7 +76,14 @@ starling_library(
 
 starling_library(
     name = "torch_device",
-    deps = ["//core:buffer", "//core/device", "//core/device:extensions"],
+    deps = [
+        "//comm:compressor_kernels",
+        "//core:buffer",
+        "//core/config:plugin_ref_cc_proto",
+        "//core/device",
+        "//core/device:extensions",
+        "//third_party/protobuf",
+    ],
 )
 
 starling_library(
@@ -88,6 +97,7 @@ starling_library(
         ":torch_device",
         ":wire_communicator",
         "//core:status",
+        "//experiments/recipes",
         "//python/engine:bindings",
         "//third_party/pybind11",
     ],

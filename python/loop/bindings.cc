@@ -15,6 +15,7 @@
 #include <vector>
 
 #include "core/status.h"
+#include "experiments/recipes/recipes.h"
 #include "python/loop/loop_plan.h"
 #include "python/loop/loop_worker.h"
 #include "python/loop/method.h"
@@ -171,6 +172,7 @@ std::shared_ptr<LoopPlan> MakePlan(const py::kwargs& given) {
   method.has_inner = given["has_inner"].cast<bool>();
   request.sharded = given["sharded"].cast<bool>();
   request.one_update = given["one_update"].cast<bool>();
+  request.may_send_x = given["may_send_x"].cast<bool>();
   request.rehearse = given["rehearse"].cast<bool>();
   request.may_defer = given["may_defer"].cast<bool>();
   for (const auto& [name, shape, group] : given["tensors"].cast<std::vector<Tensor>>()) {
@@ -240,6 +242,12 @@ auto Unlocked(absl::Status (LoopWorker::*call)(Args...)) {
 }  // namespace
 
 STARLING_BINDINGS(module) {
+  module.def("recipes", [] {
+    py::dict texts;
+    for (const Recipe& recipe : Recipes()) texts[py::str(recipe.name)] = recipe.text;
+    return texts;
+  });
+
   py::class_<LoopPlan, std::shared_ptr<LoopPlan>>(module, "LoopPlan")
       .def(py::init(&MakePlan))
       .def("facts", &FactsOf)

@@ -13,6 +13,7 @@
 #include "experiments/plan/compatibility/compatibility.h"
 #include "experiments/plan/make_plugin.h"
 #include "experiments/training/rehearsal/verify_mixing.h"
+#include "python/loop/torch_device.h"
 #include "topology/analysis/analysis.h"
 
 namespace starling {
@@ -34,12 +35,12 @@ bool IsMuon(const Experiment& config) { return config.optimizer().name() == "muo
 void CheckOptimizer(const LoopPlan& plan, const Optimizer& optimizer,
                     std::vector<Problem>* problems) {
   const Experiment& config = plan.config;
-  if (plan.facts.own_local_rule && (plan.has_inner || plan.on_gpu)) {
+  if (plan.facts.own_local_rule && plan.has_inner) {
     problems->push_back(
         {"algorithm", absl::StrCat(Named("algorithm", config.algorithm()),
-                                   " has its own update rule, so it takes no torch optimizer and "
-                                   "runs on the CPU only: give params= instead")});
-  } else if (plan.on_gpu && !plan.has_inner && !IsMuon(config)) {
+                                   " has its own update rule, so it takes no torch optimizer: "
+                                   "give params= instead")});
+  } else if (plan.on_gpu && !plan.has_inner && !optimizer.needs_no_kernels()) {
     problems->push_back(
         {"optimizer", absl::StrCat(Named("optimizer", config.optimizer()),
                                    " updates parameters on the CPU only; for a model on a GPU give "
@@ -147,6 +148,15 @@ absl::Status Fill(const LoopRequest& request, LoopPlan* plan) {
   // The engine would clip gradients that GradScaler has not unscaled yet.
   plan->defers_update =
       request.may_defer && plan->replicated && config.train().grad_clip_norm() == 0;
+  plan->may_send_x = request.may_send_x;
+  if (plan->on_gpu && plan->compressor != nullptr) {
+    plan->kernels = TorchKernelsOf(config.mixing().compressor());
+    if (plan->kernels == nullptr) {
+      plan->notes.emplace_back(
+          "mixing.compressor is not built in, so it runs on the CPU, and each exchange copies the "
+          "model between the GPU and the host");
+    }
+  }
   plan->subgroups = SubgroupsOf(plan->topology.get());
   LayOut(request, plan);
   if (std::string note = optimizer->Note(plan->layout); !note.empty()) {

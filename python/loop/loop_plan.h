@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
+#include "comm/compressor_kernels.h"
 #include "core/layout.h"
 #include "experiments/plan/mixing_plan.h"
 #include "python/loop/method.h"
@@ -26,7 +27,8 @@ struct LoopRequest {
   std::vector<Group> groups;
 
   bool sharded = false;     // the tensors are this process's shards of the model's
-  bool one_update = false;  // the torch optimizer cannot update one bucket at a time
+  bool one_update = false;  // the whole model is updated at once, and not bucket by bucket
+  bool may_send_x = false;  // as in MixingOptions
   bool may_defer = false;   // the loop could average in backward and update in step(), as with DDP
   bool rehearse = true;     // false if another process rehearses the same plan
 };
@@ -38,6 +40,8 @@ struct LoopPlan : MixingPlan {
   int reference = 0;          // the group whose learning rate the algorithm is told
   bool has_inner = false;
   bool on_gpu = false;
+  bool may_send_x = false;
+  std::unique_ptr<CompressorKernels> kernels;  // of the compressor on a GPU, or null
 
   // All workers have the same state, so any of them can resume from that of any other.
   bool replicated = false;

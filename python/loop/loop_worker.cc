@@ -36,6 +36,8 @@ absl::StatusOr<std::unique_ptr<LoopWorker>> LoopWorker::Start(
     std::unique_ptr<Wire> wire, InnerStep inner) {
   auto worker = absl::WrapUnique(new LoopWorker(plan, rank, std::move(wire)));
   ASSIGN_OR_RETURN(Engine::Parts parts, EnginePartsOf(*plan, &worker->comm_, &plan->layout));
+  parts.worker.mixing.kernels = plan->kernels.get();
+  parts.worker.mixing.may_send_x = plan->may_send_x;
   parts.x = {x, plan->layout.size, plan->dtype, worker->comm_.place()};
   parts.g = {g, plan->layout.size, plan->dtype, worker->comm_.place()};
   auto optimizer =

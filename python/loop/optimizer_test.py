@@ -11,7 +11,6 @@ from unittest import mock
 import starling
 import torch
 import torch.distributed as dist
-from starling import _device
 from torch import nn
 from torch.nn.parallel import DistributedDataParallel
 from torch.utils.checkpoint import checkpoint
@@ -286,47 +285,6 @@ class MethodsTest(unittest.TestCase):
         self.assertEqual(torch.load(io.BytesIO(file.getvalue())).storage().size(), 4)
 
     @on(4)
-    def test_torchs_device_gives_the_bits_of_the_cpu(self):
-        clip = {"train.grad_clip_norm": 0.5, "train.grad_clip_per": "MEAN"}
-        two_buckets = {"train.bucket_mb": 5e-4}
-        names = "gossip d_adam sgp streaming_diloco eager_diloco noloco gossip_pga".split()
-        cases = [(name, {}, 0) for name in names] + [
-            ("gossip", {"mixing.precision": "BF16"}, 0),
-            ("gossip", {"mixing.staleness": 1, "mixing.gamma": 0.5}, 0),
-            ("mc_dsgt", {"mixing.rounds": 2}, 0),
-            ("edit", {}, 1e-6),  # Norms are added in another order.
-            ("consensus_control", {}, 1e-6),
-            ("allreduce", clip, 1e-6),
-            ("qsgd", {}, 0),
-            ("choco_sgd", {}, 0),
-            ("demo", {}, 0),
-            ("sparta", {}, 0),
-            ("sparseloco", {"mixing.every_steps": 4}, 0),
-            # torch multiplies matrices in another order.
-            ("powersgd", {"algorithm.config.start_step": 2, "algorithm.config.rank": 1}, 1e-5),
-            ("muloco", {"mixing.every_steps": 4}, 1e-4),
-        ]
-        for name, overrides, tolerance in cases:
-            results = []
-            for on_gpu in False, True:
-                model = net(dtype=torch.float32)
-                inner = None if name == "muloco" else torch.optim.SGD(model.parameters(), 0.02, 0.5)
-                with mock.patch.object(_device, "is_gpu", return_value=on_gpu):
-                    optimizer = starling.Optimizer(
-                        model, "methods/" + name, inner, set={**two_buckets, **overrides}
-                    )
-                train(model, optimizer, range(9))
-                optimizer.load_state_dict(saved(optimizer))
-                train(model, optimizer, range(9, 18))
-                self.assertEqual(bool(_device._blocks), on_gpu)
-                with optimizer.averaged():
-                    average = flat(model)
-                results.append(torch.cat([flat(model), average]))
-                optimizer.close()
-                self.assertEqual(_device._blocks, {})
-            assert_same(*results, tolerance)
-
-    @on(4)
     def test_ddp_inside_two_groups_equals_two_workers(self):
         rank = dist.get_rank()
         group = [dist.new_group(ranks) for ranks in ([0, 2], [1, 3])][rank % 2]
@@ -542,10 +500,6 @@ class RefusalTest(unittest.TestCase):
         for arguments, options, words in cases:
             with self.assertRaisesRegex(starling.ConfigError, words):
                 starling.Optimizer(*arguments, **options)
-        with mock.patch.object(_device, "is_gpu", return_value=True):
-            for method in RING, "methods/slowmo":
-                with self.assertRaisesRegex(starling.ConfigError, "on the CPU only"):
-                    starling.Optimizer(model, method)
 
     @on(2)
     def test_of_later_changes_which_can_be_taken_back(self):

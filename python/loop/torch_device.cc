@@ -4,6 +4,7 @@
 
 #include "core/device/device.h"
 #include "core/device/extensions.h"
+#include "google/protobuf/util/json_util.h"
 
 namespace starling {
 namespace {
@@ -14,7 +15,10 @@ Buffer Bytes(const void* data, int64_t count) {
   return {const_cast<void*>(data), count, DType::kByte, Place::kDevice};
 }
 
-class TorchDevice final : public Device, public MultipliesMatrices {
+class TorchDevice final : public Device,
+                          public MultipliesMatrices,
+                          public Normalizes,
+                          public RunsNamedRules {
  public:
   int cards() const override { return 1; }
   absl::Status UseCard(int) override { return absl::OkStatus(); }
@@ -76,6 +80,10 @@ class TorchDevice final : public Device, public MultipliesMatrices {
                                         b.rows, b.columns, b.down, b.across};
     torch.run("matrix_product", {forms.begin(), forms.end()}, {a.values, b.values, out});
   }
+  void Normalize(double eps, Buffer x) override { torch.run("normalize", {eps}, {x}); }
+  void RunRule(const NamedRule& rule, absl::Span<const Buffer> buffers) override {
+    torch.run(rule.name, rule.numbers, {buffers.begin(), buffers.end()});
+  }
 
   // Only the trainer and its models call these, so `run` answers with an error.
   bool AllFinite(Buffer, Queue*) override { return torch.run("all_finite", {}, {}) != 0; }
@@ -83,6 +91,53 @@ class TorchDevice final : public Device, public MultipliesMatrices {
   void RandomMask(uint64_t, uint32_t, double, Buffer, Queue*) override {
     torch.run("random_mask", {}, {});
   }
+};
+
+// The name of each operation ends in the compressor's config, as JSON.
+class TorchKernels final : public CompressorKernels {
+ public:
+  explicit TorchKernels(const std::string& config)
+      : encode_("encode " + config), add_decoded_("add_decoded " + config) {}
+
+  int64_t ScratchBytes(int64_t, DType) const override { return 0; }
+
+  void Encode(Buffer values, const MessageStreams& streams, Buffer message,
+              Buffer scratch) const override {
+    EncodeTensor({}, values, streams, message, scratch);
+  }
+  void AddDecoded(absl::Span<const Source> messages, uint64_t shared, Buffer out,
+                  Buffer scratch) const override {
+    AddDecodedTensor({}, messages, shared, out, scratch);
+  }
+
+  void EncodeTensor(const TensorInfo& tensor, Buffer values, const MessageStreams& streams,
+                    Buffer message, Buffer) const override {
+    torch.run(encode_.c_str(), Numbers(tensor, {streams.shared, streams.own}), {values, message});
+  }
+  void AddDecodedTensor(const TensorInfo& tensor, absl::Span<const Source> messages,
+                        uint64_t shared, Buffer out, Buffer) const override {
+    std::vector<double> numbers = Numbers(tensor, {shared});
+    std::vector<Buffer> buffers = {out};
+    for (const Source& message : messages) {
+      numbers.push_back(message.weight);
+      buffers.push_back(message.values);
+    }
+    torch.run(add_decoded_.c_str(), numbers, buffers);
+  }
+
+ private:
+  // Returns the tensor's rows, and then each stream's lower and upper half, which doubles can hold.
+  static std::vector<double> Numbers(const TensorInfo& tensor, absl::Span<const uint64_t> streams) {
+    std::vector<double> numbers(1,
+                                tensor.shape.size() < 2 ? 1 : static_cast<double>(tensor.shape[0]));
+    for (const uint64_t stream : streams) {
+      numbers.push_back(static_cast<uint32_t>(stream));
+      numbers.push_back(static_cast<uint32_t>(stream >> 32));
+    }
+    return numbers;
+  }
+
+  const std::string encode_, add_decoded_;
 };
 
 absl::StatusOr<Device*> TheTorchDevice() {
@@ -101,6 +156,13 @@ absl::Status UseTorchDevice(const TorchOperations& operations) {
   if (LinkedDevice() == *TheTorchDevice()) return absl::OkStatus();
   return absl::FailedPreconditionError(
       "this package was built with --config=cuda; starling.Optimizer needs one built without it");
+}
+
+std::unique_ptr<CompressorKernels> TorchKernelsOf(const PluginRef& compressor) {
+  std::string config;
+  const bool is_known = google::protobuf::util::MessageToJsonString(compressor, &config).ok() &&
+                        torch.run(("knows " + config).c_str(), {}, {}) != 0;
+  return is_known ? std::make_unique<TorchKernels>(config) : nullptr;
 }
 
 }  // namespace starling

@@ -4,11 +4,14 @@
 #define PYTHON_LOOP_TORCH_DEVICE_H_
 
 #include <cstdint>
+#include <memory>
 #include <vector>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "comm/compressor_kernels.h"
 #include "core/buffer.h"
+#include "core/config/plugin_ref.pb.h"
 
 namespace starling {
 
@@ -25,6 +28,10 @@ struct TorchOperations {
 
 // Makes it this process's device. FAILED_PRECONDITION if the process has another one.
 absl::Status UseTorchDevice(const TorchOperations& operations);
+
+// Returns a resolved compressor in torch's operations (starling/_compressors.py), or null if it or
+// one inside it is not built in. The device must be in use.
+std::unique_ptr<CompressorKernels> TorchKernelsOf(const PluginRef& compressor);
 
 }  // namespace starling
 

@@ -74,6 +74,23 @@ class OutOfStepTest(unittest.TestCase):
             train(*loop[:2], range(2, 4)), train(*started("plain", "allreduce")[:2], range(4))
         )
 
+    @on(3)
+    def test_two_that_wait_in_one_step_for_a_third_are_not_out_of_step(self):
+        loop = started("DataParallel", "allreduce")
+        train(*loop[:2], range(2))
+        progress = loop.face._own.base.stepper.wire.progress
+        while (
+            dist.get_rank() == 2 and not _watchdog._read(progress.store, progress.key("verdict"))[0]
+        ):
+            if (
+                min(_watchdog._read(progress.store, progress.key(f"waits/{k}"))[0] for k in (0, 1))
+                > 8
+            ):
+                break
+        assert_same(
+            train(*loop[:2], range(2, 4)), train(*started("plain", "allreduce")[:2], range(4))
+        )
+
 
 class RemediesTest(unittest.TestCase):
     @on(3)

@@ -2,10 +2,11 @@
 
 import warnings
 from collections.abc import Callable
+from typing import Any
 
 import torch
 
-from starling._parameters import Parameters, checksum, is_sharded
+from starling._parameters import Parameters, checksum, is_sharded, local
 from starling._wire import Wire
 
 _SAMPLES_PER_TENSOR = 8
@@ -36,9 +37,10 @@ class Edits:
         self._marked: tuple[int, torch.Tensor | None] | None = None
 
     def _now(self) -> tuple[int, torch.Tensor | None]:
-        x, samples = self._parameters.x, self._samples
         versions = sum([parameter._version for parameter in self._parameters.params])
-        return versions, None if samples is None else x.index_select(0, samples).view(torch.int32)
+        if self._samples is None:
+            return versions, None
+        return versions, self._parameters.x.index_select(0, self._samples).view(torch.int32)
 
     def mark(self) -> None:
         self._marked = self._marked or self._now()
@@ -85,26 +87,51 @@ class Strays:
             )
 
 
+def _fingerprints(parameters: Parameters, by_sample: bool) -> torch.Tensor:
+    """Returns a number for each parameter. Samples take a GPU a few operations in all."""
+    if not by_sample:
+        return torch.tensor([*map(checksum, parameters.params)], dtype=torch.float64, device="cpu")
+    count = _SAMPLES_PER_TENSOR**2
+    tensors = map(local, parameters.params)
+    samples = torch.stack([one.as_strided([count], [one.numel() // count]) for one in tensors])
+    return samples.sum(1, dtype=torch.float32).nan_to_num_()
+
+
 class Replicas:
     """Warns if workers have drifted apart under a method that should keep them equal."""
 
-    def __init__(self, wire: Wire, workers: int) -> None:
-        self._wire, self._workers = wire, workers
+    def __init__(self, wire: Wire, parameters: Parameters, by_sample: bool) -> None:
+        self._wire, self._parameters, self._by_sample = wire, parameters, by_sample
         self._count, self._warned = 0, False
+        # A GPU's answer is copied here, and read in a later step when its event has passed.
+        self._differs = torch.zeros(
+            len(parameters.params), dtype=torch.int32, device="cpu", pin_memory=wire.orders_streams
+        )
+        self._copied: Any = None
 
-    def tick(self, parameters: Parameters) -> None:
+    def tick(self) -> None:
         """All workers call it in the same step."""
         self._count += 1
-        if self._warned or self._count < 4 or not _is_due(self._count):
+        if self._copied is not None and self._copied.query():
+            self._copied = None
+            self._look()
+        if self._count < 4 or not _is_due(self._count):
             return
-        own = torch.tensor([*map(checksum, parameters.params)], dtype=torch.float64, device="cpu")
+        own = _fingerprints(self._parameters, self._by_sample)
         first = own.clone()
         self._wire.broadcast(first)
         differs = self._wire.sum((~torch.isclose(own, first, rtol=1e-5, atol=1e-6)).int())
-        if differs.any():
-            self._warned = True
-            warn(
-                f"the workers' {parameters.names[int(differs.argmax())]} differ, although they "
-                "get the same gradients. Each must make the same updates: none may skip a step, "
-                "edit weights or set a learning rate by itself"
-            )
+        self._differs.copy_(differs, non_blocking=self._wire.orders_streams)
+        if not self._wire.orders_streams:
+            return self._look()
+        self._copied = getattr(torch, own.device.type).current_stream(own.device).record_event()
+
+    def _look(self) -> None:
+        if self._warned or self._wire.has_aborted or not self._differs.any():
+            return
+        self._warned = True
+        warn(
+            f"the workers' {self._parameters.names[int(self._differs.argmax())]} differ, although "
+            "they get the same gradients. Each must make the same updates: none may skip a step, "
+            "edit weights or set a learning rate by itself"
+        )

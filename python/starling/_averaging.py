@@ -36,6 +36,13 @@ def _replace(stepper: Stepper) -> None:
             wire.sum(parameters.x).div_(weights.item())
             parameters.write()
         stepper.buffers.average(wire, stepper.team.workers)
+        wire.settle()
+
+
+def _is_g_free(stepper: Stepper) -> bool:
+    if stepper.parameters.g_version is None or stepper.phase is Phase.REDUCED:
+        return False
+    return not (stepper.holds_new_gradients() and stepper.parameters.g.count_nonzero())
 
 
 def average(stepper: Stepper) -> None:
@@ -53,14 +60,13 @@ def averaged(stepper: Stepper) -> Iterator[OwnModel | None]:
         return
     _meet(stepper)
     parameters = stepper.parameters
-    x, g = parameters.x, parameters.g
-    kept = x
-    if not stepper.facts["workers_are_equal"]:
-        if stepper.phase is Phase.REDUCED or (stepper.holds_new_gradients() and g.count_nonzero()):
-            kept = x.clone()
-        else:
-            parameters.release_g()
-            kept = g.data.copy_(x)
+    x = kept = parameters.x
+    in_g = not stepper.facts["workers_are_equal"] and _is_g_free(stepper)
+    if in_g:
+        parameters.release_g()
+        kept = parameters.g.data.copy_(x)
+    elif not stepper.facts["workers_are_equal"]:
+        kept = x.clone()
     buffers = {name: buffer.clone() for name, buffer in parameters.buffers().items()}
     own = OwnModel(kept, buffers, stepper.phase)
     stepper.enter(Phase.AVERAGED)
@@ -74,7 +80,7 @@ def averaged(stepper: Stepper) -> Iterator[OwnModel | None]:
             parameters.read()
             x.copy_(kept)
             parameters.write()
-            if kept.data_ptr() == g.data_ptr():
+            if in_g:
                 parameters.release_g()
                 kept.zero_()
         for name, buffer in parameters.buffers().items():

@@ -27,6 +27,7 @@ class Buffers:
 
     def __init__(self, model: torch.nn.Module, device: torch.device) -> None:
         self._device = device
+        self._flags: dict[tuple[bool, ...], torch.Tensor] = {}  # Copying one to a GPU would wait.
         self._states: list[tuple[dict[str, Any], str]] = []
         # What is not persistent may be a cache, and grow in one worker alone.
         self._caches: list[tuple[dict[str, Any], str, Any]] = []
@@ -45,13 +46,15 @@ class Buffers:
 
     def broadcast(self, wire: Wire, worker: int) -> None:
         """Gives all workers the buffers of `worker`, in one message."""
-        fits = [_form(held.get(name)) == form for held, name, form in self._caches]
+        fits = tuple(_form(held.get(name)) == form for held, name, form in self._caches)
         caches = [
             local(held[name]) if fit else torch.zeros(form[0], dtype=form[1], device=self._device)
             for (held, name, form), fit in zip(self._caches, fits, strict=True)
         ]
         arrived = [cache.clone() for cache in caches]
-        theirs_fit = torch.tensor(fits, dtype=torch.bool, device=self._device)
+        if fits not in self._flags:
+            self._flags[fits] = torch.tensor(fits, dtype=torch.bool, device=self._device)
+        theirs_fit = self._flags[fits].clone()
         tensors = [*self._persistent(), *arrived, *[theirs_fit] * bool(fits)]
         if not tensors:
             return

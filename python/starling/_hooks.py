@@ -7,6 +7,8 @@ from typing import Any
 
 import torch
 
+from starling._errors import RunError
+
 
 def _without_ours(hooks: Any, protocol: int) -> Any:
     theirs = [(key, hook) for key, hook in hooks.items() if key not in hooks.starling_keys]
@@ -24,6 +26,24 @@ def before_forward(module: torch.nn.Module, hook: Callable[..., None]) -> Any:
     handle = module.register_forward_pre_hook(hook)
     module._forward_pre_hooks.move_to_end(handle.id, last=False)  # before FSDP2 gathers the shards
     return _hidden(module._forward_pre_hooks, handle)
+
+
+def before_save(module: torch.nn.Module, hook: Callable[..., None]) -> Any:
+    return _hidden(module._state_dict_pre_hooks, module.register_state_dict_pre_hook(hook))
+
+
+def refuse_saving(model: torch.nn.Module, why: str) -> None:
+    """Makes state_dict() of `model` and its parts raise, until weights are loaded into it."""
+
+    def refuse(*_: Any) -> None:
+        raise RunError(why)
+
+    def allow(*_: Any) -> None:
+        while handles:
+            handles.pop().remove()
+
+    handles = [before_save(module, refuse) for module in model.modules() if module._parameters]
+    before_load(model, allow)
 
 
 def before_load(model: torch.nn.Module, hook: Callable[..., None]) -> list[Any]:

@@ -76,6 +76,10 @@ def main() -> NoReturn:
 
         sys.exit(fetch.main(arguments[1:]))
     try:
+        if arguments[:1] == ["doctor"] and {"--gpu", "--gpu=true"} & set(arguments):
+            from starling import _gpu_doctor
+
+            sys.exit(_gpu_doctor.main(arguments[1:]))
         if _installation.is_installed() and arguments[:1] == ["build"]:
             sys.exit(_optional_parts.main(arguments[1:]))
         if _installation.is_installed():

@@ -87,7 +87,9 @@ class Plan:
         self.weight_decays = [None] * len(groups) if has_inner else weight_decays(groups)
         self.on_gpu = _device.is_gpu(parameters.device)
         if self.on_gpu:
-            _device.use(parameters.device)
+            _device.use(parameters.device, options.deterministic or team.has_cpus)
+        # A GPU gains nothing from small pieces, unless they overlap with the backward pass.
+        self.is_whole = not (team.has_cpus or options.in_backward)
         source = _config.source(options.method)
         self.of_engine = _engine.LoopPlan(
             text=source.text,
@@ -99,7 +101,8 @@ class Plan:
             on_gpu=self.on_gpu,
             has_inner=has_inner,
             sharded=parameters.sharded,
-            one_update=one_update,
+            one_update=one_update or self.is_whole,
+            may_send_x=not (options.legacy or options.deterministic or parameters.is_copy),
             may_defer=not (options.in_backward or (two_levels and options.legacy)),
             rehearse=team.rank == 0,
             tensors=parameters.for_engine(),

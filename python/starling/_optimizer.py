@@ -7,7 +7,7 @@ from typing import Any
 
 import torch
 
-from starling import _averaging, _config, _inner
+from starling import _averaging, _config, _device, _inner
 from starling._errors import ConfigError
 from starling._join import Join
 from starling._loop_plan import Options
@@ -100,7 +100,10 @@ class Optimizer(torch.optim.Optimizer):
             legacy=legacy,
         )
         stepper = Stepper(
-            options, lambda: self._take(model, inner, params), lambda: self.param_groups
+            options,
+            _device.of(model),
+            lambda: self._take(model, inner, params),
+            lambda: self.param_groups,
         )
         self._training = Training(stepper)
         self._training.equalize()

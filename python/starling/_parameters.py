@@ -105,7 +105,7 @@ def of_model(
 class Parameters:
     """Parameters and gradients that live in x and g, so that nothing is held twice."""
 
-    sharded = False
+    sharded = is_copy = False
 
     def __init__(self, model: torch.nn.Module, groups: Groups, also: Collection[str]) -> None:
         self.model = model
@@ -200,18 +200,59 @@ class Parameters:
             if name not in module._non_persistent_buffers_set and buffer.layout == torch.strided
         }
 
-    def allocate(self, offsets: list[int], size: int, gradients_only: bool) -> None:
-        """With `gradients_only` the parameters stay where they are, and x is not to be used."""
-        self._offsets = offsets
+    def allocate(self, offsets: list[int], size: int, gradients_only: bool, lazy: bool) -> None:
+        """With `gradients_only` the parameters stay where they are, and x is not to be used.
+
+        If `lazy`, a step copies into x and g only when somebody asks for them, which a local step
+        with a torch optimizer does not. That needs a GPU, where the engine asks for each use.
+        """
+        self._offsets, self._is_lazy = offsets, lazy
         self.starts = torch.tensor(offsets, device=self.device)
-        self.x = torch.zeros(size, dtype=self.dtype, device=self.device)
+        self._x = torch.zeros(size, dtype=self.dtype, device=self.device)
+        self._g: torch.Tensor | None = None
+        self._x_is_stale = self._g_was_used = self._g_stays = False
         if not gradients_only:
             # Each with a storage of its own, or saving one tensor would save all, and safetensors
             # would take them for tied weights.
             self._xs = self._cut(self.x, self.between(0, size), own_storage=True)
             self.read()
-        self.g = self.x if gradients_only else torch.zeros_like(self.x)
-        self._gs = self.cut(self.g)
+        if not lazy:
+            self._g = self._x if gradients_only else torch.zeros_like(self._x)
+            self._gs = self.cut(self._g)
+        # The addresses of x and g for the engine.
+        if _device.is_gpu(self.device):
+            size *= self._x.element_size()
+            self.addresses = _device.lend(size, lambda: self.x), _device.lend(size, lambda: self.g)
+        else:
+            self.addresses = self.x.data_ptr(), self.g.data_ptr()
+
+    @property
+    def x(self) -> torch.Tensor:
+        if self._x_is_stale:
+            self.read()
+        return self._x
+
+    @property
+    def g(self) -> torch.Tensor:
+        self._g_was_used = True
+        if self._g is None:
+            self._g = torch.zeros_like(self._x)
+            self._gs = self.cut(self._g)
+            with torch.no_grad():
+                for index in range(len(self.params)):
+                    self.collect(index)
+        return self._g
+
+    @property
+    def g_version(self) -> int | None:
+        """It changes when g does, and is None while there is no g."""
+        return None if self._g is None else int(self._g._version)
+
+    def end_step(self) -> None:
+        """Frees a lazy g, unless the update has needed it and the next one will too."""
+        if self._is_lazy and not self._g_stays:
+            self._g, self._gs = None, []
+        self._g_was_used = False
 
     def cut(self, vector: torch.Tensor) -> list[torch.Tensor]:
         """Returns each parameter's part of a vector that is laid out as x is."""
@@ -264,15 +305,35 @@ class Parameters:
                 )
             parameter.data = own.copy_(parameter.data)
 
+    def read_for_step(self) -> None:
+        self.read()
+
     def write(self) -> None:
         """Makes the model's parameters those in x, after `read`."""
 
     def take(self, index: int) -> None:
         """Moves a new gradient into g, so that the tensor which autograd has allocated is freed."""
-        self.collect(index)
+        if self._g is not None:
+            self.collect(index)
+
+    def _prepare(self, index: int) -> torch.Tensor | None:
+        """Returns a parameter's gradient, which it makes fit for a torch optimizer."""
+        parameter = self.params[index]
+        if parameter.grad is None:
+            self.missing.add(index)
+            return None
+        self.missing.discard(index)
+        if parameter.grad.is_sparse:
+            parameter.grad = parameter.grad.to_dense()
+        elif is_sharded(parameter) and parameter.grad.placements != parameter.placements:
+            parameter.grad = parameter.grad.redistribute(placements=parameter.placements)
+        return parameter.grad
 
     def collect(self, index: int) -> None:
-        """Makes g hold a parameter's gradient, which is zero if it has none."""
+        """Makes g, if there is one, hold a parameter's gradient, which is zero if it has none."""
+        if self._g is None:
+            self._prepare(index)
+            return
         parameter, own = self.params[index], self._gs[index]
         gradient = parameter.grad
         if self.missing or self._apart:
@@ -322,8 +383,11 @@ class Parameters:
     ) -> tuple[range, list[torch.Tensor] | None, list[torch.Tensor] | None]:
         # Push-sum updates another vector than x, and gradient tracking by another one than g. That
         # one is copied, because some of torch's optimizers overwrite gradients.
-        indices, skipped = self.between(offset, offset + x[1]), offset * self.x.element_size()
-        is_x, is_g = x[0] == self.x.data_ptr() + skipped, g[0] == self.g.data_ptr() + skipped
+        indices, skipped = self.between(offset, offset + x[1]), offset * self._x.element_size()
+        is_x, is_g = x[0] == self.addresses[0] + skipped, g[0] == self.addresses[1] + skipped
+        if not is_g:
+            _ = self.g  # It keeps the model's gradients meanwhile.
+        self._g_stays = self._g_was_used
         return (
             indices,
             None if is_x else self._cut(_device.view(x), indices),
@@ -333,6 +397,8 @@ class Parameters:
     def _give_for_update(
         self, indices: range, gs: list[torch.Tensor] | None, unused: Collection[int] | None
     ) -> None:
+        if self._g is None:
+            return
         for i in indices if gs else (self.missing | self._apart).intersection(indices):
             values = gs[i - indices.start] if gs else self._gs[i]
             # An algorithm may have put another gradient where this worker had none.
@@ -357,7 +423,7 @@ class Parameters:
         finally:
             for i in indices if xs or gs else ():
                 self.params[i].data = self._xs[i]
-                if i not in self._apart:
+                if self._g is not None and i not in self._apart:
                     self.params[i].grad = None if i in self.missing else self._gs[i]
 
 
@@ -367,13 +433,23 @@ class Copies(Parameters):
     FSDP2 owns the memory of its shards, and 16-bit weights are mixed in float32.
     """
 
+    is_copy = True
+
     def read(self) -> None:
+        self._x_is_stale = False
         for parameter, own in zip(self.params, self._xs, strict=True):
             own.copy_(local(parameter))
+
+    def read_for_step(self) -> None:
+        self._x_is_stale = True
+        if not self._is_lazy:
+            self.read()
 
     def write(self) -> None:
         if self.sharded:
             _reshard(self.model)
+        if self._x_is_stale:
+            return
         for parameter, own in zip(self.params, self._xs, strict=True):
             local(parameter).copy_(own)
 
@@ -381,19 +457,15 @@ class Copies(Parameters):
         pass
 
     def collect(self, index: int) -> None:
-        parameter = self.params[index]
-        if parameter.grad is None:
-            self._apart.discard(index)
-            self.missing.add(index)
-            self._gs[index].zero_()
+        gradient = self._prepare(index)
+        if self._g is None:
             return
-        if parameter.grad.is_sparse:
-            parameter.grad = parameter.grad.to_dense()
-        elif is_sharded(parameter) and parameter.grad.placements != parameter.placements:
-            parameter.grad = parameter.grad.redistribute(placements=parameter.placements)
-        self.missing.discard(index)
-        self._apart.add(index)
-        self._gs[index].copy_(local(parameter.grad))
+        if gradient is None:
+            self._apart.discard(index)
+            self._gs[index].zero_()
+        else:
+            self._apart.add(index)
+            self._gs[index].copy_(local(gradient))
 
     def _give(self, index: int, values: torch.Tensor) -> None:
         parameter = self.params[index]
@@ -411,6 +483,10 @@ class Copies(Parameters):
         indices, xs, gs = self._vectors(offset, x, g)
         part = slice(indices.start, indices.stop)
         pairs = list(zip(self.params[part], xs or self._xs[part], strict=True))
+        if xs:
+            _ = self.x  # It keeps the model's parameters meanwhile.
+        elif self._x_is_stale:
+            pairs = []
         for parameter, values in pairs:
             local(parameter).copy_(values)
         self._give_for_update(indices, gs, unused)

@@ -23,6 +23,11 @@ from starling._wire import Wire
 
 _F = TypeVar("_F", bound=Callable[..., Any])
 
+_UNDEFINED = (
+    "the weights are undefined, so resume from the last checkpoint: the GPU has gone on without "
+    "the values of an exchange when the training {}"
+)
+
 
 def not_compiled(function: _F) -> _F:
     """Keeps torch.compile from tracing `function`."""
@@ -60,11 +65,12 @@ class Stepper:
     def __init__(
         self,
         options: Options,
+        device: torch.device,
         prepare: Callable[[], tuple[torch.nn.Module, torch.optim.Optimizer | None]],
         groups: Callable[[], _parameters.Groups],
     ) -> None:
         self.options, self.groups = options, groups
-        self.team = Team(options.group)
+        self.team = Team(options.group, device)
         self.phase = Phase.IDLE
         self.syncs = True  # False in no_sync()
         self.steps = 0  # that the engine has behind it, those before a resume included
@@ -81,7 +87,7 @@ class Stepper:
         self._seen: set[int] = set()  # the parameters that this backward pass has completed
         self._next_bucket = 0
         self._sends_early: bool | None = True if options.legacy else None  # None: not known yet
-        self._warned_of_unused = False
+        self._warned_of_unused = self._sends_in_backward = False
 
         def plan() -> dict[str, Any]:
             self.model, self.optimizer = prepare()
@@ -100,7 +106,6 @@ class Stepper:
         self.wire = Wire(
             self.team, facts["subgroups"], device, facts["timeout"], self.options.deterministic
         )
-        self._replicas = _audits.Replicas(self.wire, self.team.workers)
 
     def start(self) -> None:
         """Starts the engine on the plan's parameters, and hooks into them."""
@@ -110,21 +115,22 @@ class Stepper:
             for group, lr in zip(self.groups(), facts["lrs"], strict=True):
                 group.setdefault("lr", lr)
         with self.failing():
-            parameters.allocate(facts["offsets"], ends[-1], self.options.gradients_only)
-            for vector in (parameters.x, parameters.g) if self.plan.on_gpu else ():
-                _device.register(vector)
+            lazy = self.plan.is_whole and self.plan.inner is not None
+            lazy &= not (facts["workers_are_equal"] or self.options.legacy)
+            parameters.allocate(facts["offsets"], ends[-1], self.options.gradients_only, lazy)
             self._start_engine()
         self._buckets = [
             parameters.between(*pair) for pair in zip([0, *ends[:-1]], ends, strict=True)
         ]
         self._bucket_of = [bisect.bisect_right(ends, offset) for offset in facts["offsets"]]
-        self._g_version = parameters.g._version
+        self._g_version = parameters.g_version
         self._edits = _audits.Edits(parameters)
+        self._replicas = _audits.Replicas(self.wire, parameters, self.team.has_gpus)
         self.buffers = Buffers(self.model, parameters.device)
         self._hook()
 
     def _start_engine(self) -> None:
-        x, g = self.parameters.x.data_ptr(), self.parameters.g.data_ptr()
+        x, g = self.parameters.addresses
         self._engine = _engine.LoopWorker(
             self.plan.of_engine, self.team.worker, x, g, self.wire, self.plan.inner
         )
@@ -134,6 +140,8 @@ class Stepper:
         self._wrappers = [m for m in model.modules() if isinstance(m, DistributedDataParallel)]
         self._modules = list(model) if type(model) is torch.nn.ModuleList else [model]
         self._hooks += _hooks.before_load(model, self.renewal.before_load)
+        for module in self._modules if self.wire.orders_streams else ():
+            self._hooks.append(_hooks.before_save(module, self.before_save))
         for module in () if options.is_module else self._modules:
             hook = _BeforeForward(self._on_forward_of, optional=self.defers)
             self._hooks.append(_hooks.before_forward(module, hook))
@@ -165,10 +173,24 @@ class Stepper:
         self.phase = self.phase.to(phase)
 
     def check_usable(self) -> None:
+        if not self.phase.is_final and self.wire.has_aborted:
+            self.settle()
         if self.phase.is_final:
             face = "DataParallel" if self.options.is_module else "Optimizer"
             what = "is closed" if self.phase is Phase.CLOSED else self._failure
             raise RunError(f"this starling.{face} {what}")
+
+    def settle(self) -> None:
+        """On a GPU, waits until the steps that were made have ended well."""
+        with self.failing():
+            self.wire.settle()
+
+    def before_save(self, *_: Any) -> None:
+        """Keeps a checkpoint from holding what a failed exchange has left on the GPU."""
+        if not self.phase.is_final:
+            self.settle()
+        elif self.wire.has_left_garbage:
+            raise RunError(_UNDEFINED.format(self._failure))
 
     @property
     def engine(self) -> _engine.LoopWorker:
@@ -202,11 +224,16 @@ class Stepper:
         if not self.options.gradients_only:
             self.parameters.read()
 
+    def _read_for_step(self) -> None:
+        if not self.options.gradients_only:
+            self.parameters.read_for_step()
+
     def begin(self) -> None:
         """Begins the engine's step, unless that was done."""
+        self.check_usable()
         if self.phase is not Phase.IDLE:
-            return self.check_usable()
-        self.read()
+            return
+        self._read_for_step()
         with self.failing():
             self.active = self.announce(self) if self.announce else None
             self.renewal.before_step()
@@ -246,9 +273,14 @@ class Stepper:
             self.renewal.grow()
         if self._broadcasts_at_begin():
             self.begin()
-        if not self.facts["sends_early"]:
-            return
-        # A forward pass may be one worker's alone, so it does nothing for which all must meet.
+        # A forward pass may be one worker's alone, so it does nothing for which all must meet. An
+        # exchange over NCCL would hold up every later collective of that worker.
+        if self.facts["sends_early"] and self.wire.orders_streams:
+            self._sends_in_backward = True
+        elif self.facts["sends_early"]:
+            self._send_early()
+
+    def _send_early(self) -> None:
         if self._sends_early and not self.renewal.is_due():
             self.begin()
         if self._sends_early is not False and not self.options.legacy:
@@ -274,6 +306,9 @@ class Stepper:
             self.enter(Phase.IDLE)  # Averaging the mean once more leaves it as it is.
         if phase is not Phase.REDUCING:
             if not ((self.defers or self.options.in_backward) and self._may_sync()):
+                if self._sends_in_backward and phase is Phase.IDLE and self._may_sync():
+                    self._sends_in_backward = False
+                    self._send_early()
                 self.unreduced = True
                 return self.parameters.take(index)
             self._set_lrs()
@@ -339,9 +374,11 @@ class Stepper:
     def _unused_everywhere(self) -> set[int]:
         missing = self.parameters.missing
         counts = torch.zeros_like(self.parameters.starts, dtype=torch.int32)
-        counts[[*missing]] = 1
+        if missing:
+            counts[[*missing]] = 1
         self.wire.sum(counts)
-        return {i for i in missing if counts[i] == self.team.workers}
+        totals = counts.tolist() if missing else []  # On a GPU, reading them stops the host.
+        return {i for i in missing if totals[i] == self.team.workers}
 
     def _unused_in_update(self) -> set[int] | None:
         """Returns the parameters that the torch optimizer leaves alone, for `exposing`."""
@@ -367,7 +404,7 @@ class Stepper:
             parameters.g.mul_(self.team.workers / len(self.active))
         # All see the same mean, so all agree whether a parameter may have been unused by everyone.
         # On a GPU, looking at the mean would stop the host.
-        if not self.options.legacy and (self.plan.on_gpu or parameters.zero_gradients()):
+        if not self.options.legacy and (self.team.has_gpus or parameters.zero_gradients()):
             unused = self._unused_everywhere()
         parameters.give_back(unused)
 
@@ -387,12 +424,12 @@ class Stepper:
                 self.buffers.average(self.wire, self.team.workers)
         elif not options.legacy and self.active is None:
             self.broadcast_buffers()
-            self._replicas.tick(self.parameters)
+            self._replicas.tick()
         progress.steps += 1
         progress.in_step = self.wire.is_ending_step = False
         self._seen.clear()
         self.enter(Phase.REDUCED)
-        self._g_version = self.parameters.g._version
+        self._g_version = self.parameters.g_version
         self.unreduced = self.is_average = False
 
     def broadcast_buffers(self) -> None:
@@ -405,7 +442,7 @@ class Stepper:
         """Ends the step. The arguments are GradScaler's."""
         self._check_step(has_scaler=found_inf is not None)
         if self.phase is not Phase.IDLE:
-            self.read()
+            self._read_for_step()
         self.begin()
         parameters, was_reduced = self.parameters, self.phase is Phase.REDUCED
         with self.failing():
@@ -424,7 +461,8 @@ class Stepper:
                 self.engine.deferred_update()
             parameters.write()
         self.enter(Phase.IDLE)
-        self._g_version = parameters.g._version
+        parameters.end_step()
+        self._g_version, self._sends_in_backward = parameters.g_version, False
 
     def _check_step(self, has_scaler: bool) -> None:
         if self.phase is Phase.AVERAGED:
@@ -476,7 +514,7 @@ class Stepper:
             self.enter(Phase.IDLE)
 
     def holds_new_gradients(self) -> bool:
-        return bool(self.parameters.g._version != self._g_version)
+        return self.parameters.g_version != self._g_version
 
     def quiesce(self) -> None:
         """Waits for the exchanges in flight."""
@@ -485,6 +523,7 @@ class Stepper:
             raise RunError("a backward pass has not ended")
         with self.failing():
             engine.quiesce()
+            self.wire.settle()
 
     def entries(self) -> _engine_state.Entries:
         self.quiesce()
@@ -518,8 +557,8 @@ class Stepper:
         """Lets go of the plan's parameters. The engine has stopped."""
         for hook in self._hooks:
             hook.remove()
-        for vector in (self.parameters.x, self.parameters.g) if self._hooks else ():
-            _device.free(vector.data_ptr())
+        for address in self.parameters.addresses if self._hooks else ():
+            _device.free(address)
         self._hooks = []
 
     def close(self, wait: bool) -> None:
@@ -528,8 +567,12 @@ class Stepper:
             # What a forward pass has begun may have no counterpart.
             if wait and self._engine and self.phase in (Phase.IDLE, Phase.REDUCED):
                 self.quiesce()
+            elif wait and not self.phase.is_final:
+                self.settle()
         finally:
             self.wire.close(wait and not self.phase.is_final)
             self.earlier_bytes, self._engine = self.bytes_sent, None
             self.enter(Phase.CLOSED)
             self.unhook()
+            if self.wire.has_left_garbage:
+                _hooks.refuse_saving(self.model, _UNDEFINED.format(self._failure or "was closed"))

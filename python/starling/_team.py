@@ -5,8 +5,10 @@ import secrets
 from collections.abc import Callable
 from typing import Any, TypeVar
 
+import torch
 import torch.distributed as dist
 
+from starling import _device
 from starling._errors import ConfigError, RunError
 
 _T = TypeVar("_T")
@@ -23,7 +25,7 @@ def ranks_of(group: Any) -> list[int]:
     )
 
 
-def gather(make: Callable[[], _T]) -> list[_T]:
+def gather(make: Callable[[], _T], device: torch.device) -> list[_T]:
     """Returns what `make` returns in each process. If it raises in one, this raises in all."""
     failure, answers = None, [(None, None)] * dist.get_world_size()
     try:
@@ -31,7 +33,8 @@ def gather(make: Callable[[], _T]) -> list[_T]:
     except Exception as error:
         failure, own = error, (None, str(error))
     try:
-        dist.all_gather_object(answers, own)
+        with _device.current(device):  # NCCL takes the current GPU, which DDP scripts need not set.
+            dist.all_gather_object(answers, own)
     except RuntimeError as error:
         raise failure or RunError(
             f"not every process has reached the call that starts Starling: {error}"
@@ -52,21 +55,24 @@ class Team:
     a lane, and mix with each other only.
     """
 
-    def __init__(self, group: Any) -> None:
+    def __init__(self, group: Any, device: torch.device) -> None:
         if not (dist.is_available() and dist.is_initialized()):
             raise ConfigError(
                 "Starling needs torch.distributed: start the script with torchrun, and "
                 "call init_process_group() first"
             )
         self.rank: int = dist.get_rank()
+        self._device = device
         answers = gather(
             lambda: (
                 (self.rank,) if group is None else tuple(ranks_of(group)),
                 int(os.environ.get("LOCAL_WORLD_SIZE", dist.get_world_size())),
                 secrets.token_hex(8),
-            )
+                _device.is_gpu(device),
+            ),
+            device,
         )
-        workers = sorted({ranks for ranks, _, _ in answers})
+        workers = sorted({ranks for ranks, *_ in answers})
         if (
             sorted(rank for ranks in workers for rank in ranks) != list(range(len(answers)))
             or any(rank not in answer[0] for rank, answer in enumerate(answers))
@@ -83,7 +89,9 @@ class Team:
         self.lanes: list[tuple[int, ...]] = list(zip(*workers, strict=True))  # ranks by worker
         self.lane = self.lanes[self.position]
         # Rank 0's machine stands for all, so that all make the same plan.
-        _, processes_per_node, self.token = answers[0]
+        _, processes_per_node, self.token, _ = answers[0]
+        self.has_gpus = any(on_gpu for *_, on_gpu in answers)
+        self.has_cpus = not all(on_gpu for *_, on_gpu in answers)  # gloo can connect both kinds.
         self.workers_per_node = max(1, min(self.workers, processes_per_node // len(self.lanes)))
 
     def name(self, worker: int) -> str:
@@ -93,7 +101,7 @@ class Team:
 
     def agree(self, describe: Callable[[], dict[str, Any]]) -> None:
         """Raises in all processes unless `describe` returns the same in those of each lane."""
-        answers = gather(describe)
+        answers = gather(describe, self._device)
         for lane in self.lanes:
             for worker, rank in enumerate(lane):
                 for what, value in answers[rank].items():

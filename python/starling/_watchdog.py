@@ -13,7 +13,7 @@ import os
 import sys
 import threading
 from collections.abc import Callable, Iterator, Sequence
-from typing import Any
+from typing import Any, NamedTuple
 
 import torch.distributed as dist
 
@@ -27,18 +27,31 @@ _POINT_TO_POINT = {"batch_isend_irecv", "irecv", "isend", "recv", "send"}
 _State = dict[str, Any]
 
 
-class Progress:
-    """How far this process has come on one wire. `cut` ends its waits, if the backend can."""
+class Wait(NamedTuple):
+    """A wait for workers, and the `Progress` at its start. On a GPU the host runs ahead of it."""
 
-    def __init__(self, team: Team, cut: Callable[[], None] | None) -> None:
+    workers: Sequence[int]
+    steps: int
+    in_step: bool
+    calls: int
+    call: str
+
+
+class Progress:
+    """How far this process has come on one wire. `cut` ends its waits after a verdict."""
+
+    def __init__(self, team: Team, cut: Callable[[], None]) -> None:
         self.team, self.cut = team, cut
         self.store = dist.distributed_c10d._get_default_store()
         self.steps = 0  # that the engine has ended
         self.in_step = False
         self.calls = 0  # that have begun
         self.call = ""  # the one whose beginning this process waits for
-        self.awaited: Sequence[int] | None = None  # workers
+        self.wait: Wait | None = None
         self.verdict = ""
+
+    def wait_for(self, workers: Sequence[int]) -> Wait:
+        return Wait(workers, self.steps, self.in_step, self.calls, self.call)
 
     @contextlib.contextmanager
     def calling(self, name: str) -> Iterator[None]:
@@ -85,18 +98,28 @@ def _collective_of_script() -> tuple[str, list[int]] | None:
     return found.f_code.co_name, dist.distributed_c10d.get_process_group_ranks(group)
 
 
+def _state_in(wait: Wait, team: Team, counts: dict[str, list[int]]) -> _State:
+    is_step = wait.in_step and not wait.call
+    where = f"is in its step {wait.steps + 1}"
+    if not is_step:
+        where = f"is in {wait.call or 'a call between steps'} after {wait.steps} steps"
+    return {
+        "where": where,
+        "ranks": [team.lane[worker] for worker in wait.workers],
+        # Workers that wait in the same step wait for a third one, or for a slow link.
+        "counts": {**counts, team.token: [wait.steps + is_step, wait.calls]},
+        "wire": team.token,
+        # A peer must have come this far for the wait to end.
+        "needs": [0, wait.calls] if wait.call else [wait.steps + is_step, 0],
+    }
+
+
 def _state(wires: list[Progress]) -> _State | None:
     """Returns what this process waits for, if anything."""
     counts = {wire.team.token: [wire.steps, wire.calls] for wire in wires}
     for wire in wires:
-        if (awaited := wire.awaited) is not None:
-            where = f"is in its step {wire.steps + 1}"
-            if wire.call or not wire.in_step:
-                where = f"is in {wire.call or 'a call between steps'} after {wire.steps} steps"
-            state = {"where": where, "ranks": [wire.team.lane[worker] for worker in awaited]}
-            # A peer must have come this far for the wait to end.
-            needs = [0, wire.calls] if wire.call else [wire.steps + wire.in_step, 0]
-            return {**state, "counts": counts, "wire": wire.team.token, "needs": needs}
+        if (wait := wire.wait) is not None:
+            return _state_in(wait, wire.team, counts)
     if collective := _collective_of_script():
         steps = max(wire.steps for wire in wires)
         where = f"is in torch.distributed.{collective[0]}() after {steps} steps"
@@ -157,12 +180,9 @@ class _Watchdog(threading.Thread):
         found = _ended(wire, state, workers) or self._deadlock(wire, state, workers)
         if not found:
             return
-        wire.verdict = found
         _write(wire.store, wire.key("verdict"), found)
-        if wire.cut:
-            wire.cut()
-        else:
-            print(f"starling: {found}", file=sys.stderr, flush=True)
+        wire.verdict = found
+        wire.cut()
 
     def _deadlock(self, wire: Progress, state: _State, workers: list[int]) -> str:
         team = wire.team
@@ -223,16 +243,12 @@ def forget(wire: Progress, has_ended: bool) -> None:
             _watchdog = None
 
 
-def verdict(wire: Progress, awaited: Sequence[int]) -> str:
-    """After a wait for `awaited` has failed, returns who was out of step, if anybody was."""
-    found = [wire.verdict]
-    before, wire.awaited = wire.awaited, awaited
-    state, wire.awaited = _state([wire]), before
+def verdict(wire: Progress, wait: Wait) -> str:
+    """After `wait` has failed, returns who was out of step, if anybody was."""
+    found, state = [wire.verdict], _state_in(wait, wire.team, {})
 
     def ask() -> None:
-        found.append(
-            _read(wire.store, wire.key("verdict"))[1] or _ended(wire, state or {}, awaited)
-        )
+        found.append(_read(wire.store, wire.key("verdict"))[1] or _ended(wire, state, wait.workers))
 
     if not wire.verdict:
         _with_patience(ask)

@@ -3,23 +3,27 @@
 import contextlib
 import dataclasses
 import datetime
+import functools
 import itertools
+import math
+import os
 import time
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Any, NoReturn
 
 import torch
 import torch.distributed as dist
 
 from starling import _device, _roll_call, _watchdog
+from starling._deadlines import Deadlines
 from starling._errors import RunError
 from starling._team import Team
 
 # Tags of gloo's messages beside the engine's, which have tag 0.
 _FAREWELL, _NEVER_SENT = 1, 2
 _FAREWELL_SECONDS = 10.0
-# Our own timeout must come first: NCCL's watchdog ends the process.
-_BACKEND_MARGIN_SECONDS = 30.0
+_BACKEND_MARGIN_SECONDS = 30.0  # Our own timeout must come first.
+_ERROR_HANDLING = "TORCH_NCCL_ASYNC_ERROR_HANDLING"
 # What all workers do together between steps, as messages name it.
 _CALLS = (
     "the start of training",
@@ -35,6 +39,18 @@ START, FIRST_STEP, NEW_WEIGHTS, NEW_PARAMETERS, AVERAGED, JOIN = range(len(_CALL
 def _duration(seconds: float) -> datetime.timedelta:
     # For torch 0 means no limit, and gloo counts milliseconds in 32 bits.
     return datetime.timedelta(seconds=min(max(seconds, 1e-3), 2e6))
+
+
+@contextlib.contextmanager
+def _without_nccl_watchdog() -> Iterator[None]:
+    """Groups that are made inside do not end the process when NCCL reports an error."""
+    before = os.environ.get(_ERROR_HANDLING)
+    os.environ[_ERROR_HANDLING] = "0"
+    try:
+        yield
+    finally:
+        del os.environ[_ERROR_HANDLING]
+        os.environ.update({} if before is None else {_ERROR_HANDLING: before})
 
 
 @dataclasses.dataclass
@@ -57,7 +73,9 @@ class Wire:
     ) -> None:
         self._team, self._timeout, self._deterministic = team, timeout, deterministic
         default = str(dist.get_backend())
-        self._is_gloo = default == "gloo" or (device.type == "cpu" and default != "mpi")
+        self._is_gloo = default != "mpi" and (
+            default == "gloo" or device.type == "cpu" or f"{device.type}:gloo" in default
+        )
         backend = "gloo" if self._is_gloo else None
         # Values that lie elsewhere are copied: gloo sends from CPU memory only, NCCL from a GPU's.
         self._device = torch.device("cpu") if self._is_gloo else device
@@ -65,32 +83,87 @@ class Wire:
         self._pending: dict[int, _Exchange] = {}
         self._tickets = itertools.count()
         self._peers: set[int] = set()  # with whom anything was exchanged
+        self._ways: set[tuple[int, int]] = set()  # that NCCL has connected
         self.is_ending_step = False
-        self.progress = _watchdog.Progress(team, self._cut if self._is_gloo else None)
+        self.progress = _watchdog.Progress(team, self._cut)
+        self._deadlines: Deadlines | None = None
+        if not self._is_gloo and default != "mpi":
+            self._deadlines = Deadlines(self.progress, device, timeout, self._explain)
+        # NCCL's watchdog counts from the posting of an exchange, also if nobody waits for it yet.
+        limit = _duration(math.inf if self._deadlines else timeout + _BACKEND_MARGIN_SECONDS)
 
         def connect(members: Sequence[int]) -> Any:
-            limit = _duration(timeout + _BACKEND_MARGIN_SECONDS)
-            groups = [
-                dist.new_group([lane[worker] for worker in members], limit, backend)
-                for lane in team.lanes
-            ]
-            return groups[team.position]
+            with _without_nccl_watchdog() if self._deadlines else contextlib.nullcontext():
+                group = [
+                    dist.new_group([lane[worker] for worker in members], limit, backend)
+                    for lane in team.lanes
+                ][team.position]
+            if self._deadlines and team.worker in members:
+                # NCCL wants all members in a group's first call, and cannot abort that.
+                self._deadlines.groups.append(group)
+                others = [worker for worker in members if worker != team.worker]
+                self.wait(self._collective(group.allreduce, torch.zeros(1, device=device), others))
+            return group
 
         # Groups of our own keep the user's collectives out of the order of our messages.
         everyone = tuple(range(team.workers))
         self._groups: dict[tuple[int, ...], Any] = {}
         try:
-            self._side = connect(everyone)  # for what happens between steps
-            for members in [everyone, *map(tuple, subgroups)]:
-                group = connect(members)
-                if team.worker in members:
-                    self._groups[members] = group
+            with _device.current(self._device):
+                self._side = connect(everyone)  # for what happens between steps
+                for members in [everyone, *map(tuple, subgroups)]:
+                    group = connect(members)
+                    if team.worker in members:
+                        self._groups[members] = group
             self._main = self._groups[everyone]
-            if not self._is_gloo:  # NCCL wants all members in a group's first call.
-                self._main.allreduce([torch.zeros(1, device=device)]).wait()
         except RuntimeError as error:
             raise RunError(f"the workers could not connect: {error}") from error
         _watchdog.watch(self.progress)
+
+    @property
+    def orders_streams(self) -> bool:
+        """Whether `wait` holds up the GPU's stream in place of the host, as NCCL's does."""
+        return self._deadlines is not None
+
+    @property
+    def has_aborted(self) -> bool:
+        return self._deadlines is not None and self._deadlines.has_aborted
+
+    @property
+    def has_left_garbage(self) -> bool:
+        """Whether the GPU has computed with values that never arrived."""
+        return self._deadlines is not None and self._deadlines.has_left_garbage
+
+    def settle(self) -> None:
+        """Raises unless all values that were waited for have arrived."""
+        if self._deadlines is not None:
+            self._deadlines.settle()
+
+    def _start(self, workers: Sequence[int], start: Any, *arguments: Any) -> Any:
+        if self._deadlines is not None:
+            self._deadlines.check()
+        try:
+            return start(*arguments)
+        except RuntimeError as error:
+            self._fail(workers, error)
+
+    def _await_contact(self, deadlines: Deadlines, ways: set[tuple[int, int]]) -> None:
+        """Returns when both ends of each way, from one worker to another, are about to use it.
+
+        NCCL's first use of a way blocks until then too, but where no abort reaches it.
+        """
+        store, team = self.progress.store, self._team
+        keys = {way: self.progress.key(f"way/{team.position}/{way[0]}/{way[1]}") for way in ways}
+
+        def has_both_ends(key: str) -> bool:
+            return bool(store.add(key, 0) == 2)
+
+        for key in keys.values():
+            store.add(key, 1)
+        for way, key in keys.items():
+            wait = self.progress.wait_for([sum(way) - team.worker])
+            deadlines.block(wait, functools.partial(has_both_ends, key))
+        self._ways |= ways
 
     def exchange(
         self,
@@ -106,13 +179,16 @@ class Wire:
                 operations.append(dist.P2POp(function, moved, self._team.lane[worker], self._main))
         peers = [worker for worker, _ in receives + sends]
         self._peers.update(peers)
-        try:
-            works = dist.batch_isend_irecv(operations) if operations else []
-        except RuntimeError as error:
-            self._fail(sorted(set(peers)), error)
+        awaited = sorted(set(peers))
+        if self._deadlines is not None:
+            own = self._team.worker
+            ways = {(own, to) for to, _ in sends} | {(sender, own) for sender, _ in receives}
+            if not ways <= self._ways:
+                self._start(awaited, self._await_contact, self._deadlines, ways - self._ways)
+        works = self._start(awaited, dist.batch_isend_irecv, operations) if operations else []
         one_each = len(works) == len(peers)
         exchange.works = [
-            (work, [peers[i]] if one_each else sorted(set(peers))) for i, work in enumerate(works)
+            (work, [peers[i]] if one_each else awaited) for i, work in enumerate(works)
         ]
         return self._ticket(exchange)
 
@@ -132,16 +208,23 @@ class Wire:
         while exchange.works:
             work, awaited = exchange.works[0]
             try:
-                self.progress.awaited = awaited
-                work.wait(_duration(start + self._timeout - time.monotonic()))
+                self._wait_for(work, self.progress.wait_for(awaited), start + self._timeout)
             except RuntimeError as error:
                 self._fail(awaited, error, time.monotonic() - start)
-            finally:
-                self.progress.awaited = None
             del exchange.works[0]  # gloo would wait for a second message.
         for values, moved in exchange.landings:
+            self.settle()  # The host is about to read them.
             values.copy_(moved)
         del self._pending[ticket]
+
+    def _wait_for(self, work: Any, wait: _watchdog.Wait, end: float) -> None:
+        if self._deadlines is not None:
+            return self._deadlines.follow(work, wait)
+        self.progress.wait = wait
+        try:
+            work.wait(_duration(end - time.monotonic()))
+        finally:
+            self.progress.wait = None
 
     def meet(self, call: int, *numbers: int) -> list[list[int]]:
         """Begins one of the calls between steps, and returns each worker's numbers, at most seven.
@@ -198,7 +281,8 @@ class Wire:
 
     def _cut(self) -> None:
         # gloo has no call for this, but closes a group's connections when a receive times out.
-        for members, group in self._all_groups():
+        # `Deadlines` acts on a verdict by itself.
+        for members, group in self._all_groups() if self._is_gloo else ():
             own = sorted(self._team.lane[worker] for worker in members).index(self._team.rank)
             for peer in set(range(len(members))) - {own}:
                 with contextlib.suppress(RuntimeError):
@@ -206,6 +290,8 @@ class Wire:
 
     def hang_up(self) -> None:
         """Ends what is in flight, so that peers fail at once and no buffer is written later."""
+        if self._deadlines is not None:
+            self._deadlines.abort()
         if not self._is_gloo:
             return
         self._cut()
@@ -220,8 +306,10 @@ class Wire:
         _watchdog.forget(self.progress, has_ended=wait)
         if wait and self._is_gloo:
             self._say_farewell()
-        if self._pending:
+        if self._pending or (self.orders_streams and not wait):
             self.hang_up()
+        if self._deadlines is not None:
+            self._deadlines.close()
         for _, group in self._all_groups():
             # The user may have destroyed all groups.
             with contextlib.suppress(RuntimeError, ValueError, AssertionError):
@@ -258,10 +346,7 @@ class Wire:
         exchange = _Exchange([], [], [])
         moved = self._staged(values, exchange, lands=True)
         self._peers.update(others)
-        try:
-            exchange.works.append((start([moved]), others))
-        except RuntimeError as error:
-            self._fail(others, error)
+        exchange.works.append((self._start(others, start, [moved]), others))
         return self._ticket(exchange)
 
     def _ticket(self, exchange: _Exchange) -> int:
@@ -270,11 +355,16 @@ class Wire:
         return ticket
 
     def _fail(self, awaited: Sequence[int], error: Exception, waited: float = 0) -> NoReturn:
+        if self._deadlines is not None:
+            self._deadlines.check()  # Its abort may have caused this error.
         self.hang_up()
-        if verdict := _watchdog.verdict(self.progress, awaited):
-            raise RunError(verdict) from error
+        raise RunError(self._explain(self.progress.wait_for(awaited), waited)) from error
+
+    def _explain(self, wait: _watchdog.Wait, waited: float) -> str:
+        if verdict := _watchdog.verdict(self.progress, wait):
+            return verdict
         what = "lost a connection"
         if waited >= 0.99 * self._timeout:
             what = f"has waited for {self._timeout:g} s (mixing.timeout_seconds)"
         own = self._team.name(self._team.worker)
-        raise RunError(f"{own} {what}: {_roll_call.blame(self._team, awaited)}") from error
+        return f"{own} {what}: {_roll_call.blame(self._team, wait.workers)}"

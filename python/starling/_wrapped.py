@@ -13,7 +13,7 @@ from typing import Any
 
 import torch
 
-from starling import _audits, _inner, _saved_state, _training
+from starling import _audits, _device, _inner, _saved_state, _training
 from starling._errors import ConfigError
 from starling._join import Join
 from starling._loop_plan import Options
@@ -79,7 +79,8 @@ class _Waiting:
             models = [owner.model for owner in owners]
             return models[0] if len(models) == 1 else torch.nn.ModuleList(models), optimizer
 
-        stepper = Stepper(owners[0].options, prepare, lambda: optimizer.param_groups)
+        device = owners[0].base.stepper.parameters.device
+        stepper = Stepper(owners[0].options, device, prepare, lambda: optimizer.param_groups)
         training = Training(stepper)
         if owners[0].equalizes:
             training.equalize()
@@ -120,7 +121,7 @@ class Wrapped:
         self._strays = _audits.Strays(model, _training.synchronized)
         groups = [{"params": list(model.parameters())}]
         whole = dataclasses.replace(options, gradients_only=True)
-        stepper = Stepper(whole, lambda: (model, None), lambda: groups)
+        stepper = Stepper(whole, _device.of(model), lambda: (model, None), lambda: groups)
         self.base = Training(stepper)
         self.base.on_close.append(self._close)
         if equalizes:
@@ -216,6 +217,9 @@ class Wrapped:
         base.syncs = False
         if optimizer not in self._optimizers:
             self._optimizers.add(optimizer)
+            if base.wire.orders_streams:
+                hook = optimizer.register_state_dict_pre_hook(base.before_save)
+                self.base.on_close.append(hook.remove)
             known = {id(p) for owner in _open for p in owner.model.parameters()}
             if any(id(p) not in known and local(p).numel() for p in _parameters_of(optimizer)):
                 _audits.warn(

@@ -88,16 +88,24 @@ struct DoctorOptions {
   CpuOption cpu;
   std::string site, out;
   double wait_seconds = 60;
+  bool gpu = false;
 
   void AddTo(Flags* flags) {
     cpu.AddTo(flags);
+    flags->Add("gpu", &gpu, "train every method on the GPU and on the CPU, and time it beside DDP");
     flags->Add("site", &site, "a site's folder: check and measure the links to the other sites");
-    flags->Add("out", &out, "with --site: the cluster file to write; default: in the folder");
+    flags->Add("out", &out,
+               "with --site: the cluster file to write; default: in the folder. With --gpu: the "
+               "report to write");
     flags->Add("wait_seconds", &wait_seconds, "with --site: how long to wait for the other sites");
   }
 };
 
 absl::StatusOr<int> Doctor(const DoctorOptions& options, const Call& call) {
+  if (options.gpu) {  // The package's launcher handles it.
+    return absl::InvalidArgumentError(
+        "--gpu needs the Python package: `pip install` Starling, and run its command `starling`");
+  }
   if (!options.site.empty()) {
     if (!(options.wait_seconds >= 0)) {
       return absl::InvalidArgumentError(
@@ -106,7 +114,7 @@ absl::StatusOr<int> Doctor(const DoctorOptions& options, const Call& call) {
     return DoctorSites(UserPath(options.site), options.out.empty() ? "" : UserPath(options.out),
                        absl::Seconds(options.wait_seconds));
   }
-  if (!options.out.empty()) return absl::InvalidArgumentError("--out needs --site");
+  if (!options.out.empty()) return absl::InvalidArgumentError("--out needs --site or --gpu");
   RETURN_IF_ERROR(options.cpu.Fix(call.argv));
   const HostFacts host = ThisHost();
   std::printf("this machine\n");

@@ -55,6 +55,11 @@ class Gossip final : public AlgorithmBase {
 
   absl::Status Start(const Worker& worker, Buffer x, Buffer g) override {
     staleness_ = worker.mixing.staleness;
+    sends_x_ = awc_ && worker.mixing.may_send_x && Mixer::CanSendInPlace(worker.mixing, x.type);
+    if (sends_x_) {
+      ASSIGN_OR_RETURN(mixer_, Mixer::CreateInPlace(worker, x.type));
+      return AlgorithmBase::Start(worker, x, g);
+    }
     ASSIGN_OR_RETURN(
         mixer_, Mixer::CreateShared(worker, x.type, /*stream=*/1, /*vectors=*/1,
                                     /*depth=*/staleness_ + 1,
@@ -85,6 +90,7 @@ class Gossip final : public AlgorithmBase {
     std::optional<int64_t> round;
     if (awc_ && (worker().mixing.overlap || mixer_->sends_are_state())) round = info.next_round;
     if (!awc_ && info.mixes) round = info.round;
+    if (sends_x_) round.reset();  // Between steps x may change.
     if (round) update.copy_to = mixer_->outgoing(b);
     RETURN_IF_ERROR(worker().optimizer->Update(update));
     return round ? mixer_->Begin(*round, b, {update.copy_to}) : absl::OkStatus();
@@ -121,6 +127,7 @@ class Gossip final : public AlgorithmBase {
   const bool awc_;
   const double consensus_power_;
   int staleness_ = 0;
+  bool sends_x_ = false;
   std::unique_ptr<Mixer> mixer_;
 };
 

@@ -18,6 +18,7 @@
 //
 // State: b, m, v in parameter layout. Inside a window m and v are read but not written.
 #include <memory>
+#include <optional>
 
 #include "absl/status/statusor.h"
 #include "core/registry.h"
@@ -61,6 +62,14 @@ class AccumAdam final : public FusedOptimizer {
     } else {
       AccumAdamPass(pass, step);
     }
+  }
+
+  std::optional<NamedRule> RuleOf(double lr, double weight_decay) const override {
+    const AdamStep adam = MakeAdamStep(constants_, correction_, lr, weight_decay);
+    NamedRule rule{"accum_adam", NumbersOf(adam)};
+    rule.numbers.push_back(1.0 / static_cast<double>(window_));
+    rule.numbers.push_back(step() % window_ == 0 ? 1 : 0);
+    return rule;
   }
 
   const AdamConstants constants_;

@@ -10,6 +10,7 @@
 //
 // State: m, v in parameter layout.
 #include <memory>
+#include <optional>
 
 #include "absl/status/statusor.h"
 #include "core/registry.h"
@@ -47,6 +48,10 @@ class Adam final : public FusedOptimizer {
  private:
   void RunPass(const ops::FusedPass& pass, double lr, double weight_decay) override {
     AdamPass(pass, MakeAdamStep(constants_, correction_, lr, weight_decay));
+  }
+
+  std::optional<NamedRule> RuleOf(double lr, double weight_decay) const override {
+    return NamedRule{"adam", NumbersOf(MakeAdamStep(constants_, correction_, lr, weight_decay))};
   }
 
   const AdamConstants constants_;

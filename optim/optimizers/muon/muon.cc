@@ -108,6 +108,7 @@ class Muon final : public Optimizer {
       : config_(config), rest_(std::move(rest)), newton_schulz_(IterationOf(config.form())) {}
 
   double lr() const override { return config_.lr(); }
+  bool needs_no_kernels() const override { return true; }
 
   std::string Note(const Layout& layout) const override {
     int matrices = 0;
@@ -155,8 +156,7 @@ class Muon final : public Optimizer {
       rest.push_back(tensor);
     }
     rest_layout_ = MakeLayout(std::move(rest), /*bucket_bytes=*/1, /*element_bytes=*/1);
-    rest_on_host_ =
-        place == Place::kDevice && (rest_->host_only() || DeviceAs<LaunchesKernels>() == nullptr);
+    rest_on_host_ = place == Place::kDevice && !RestRunsOnDevice();
     RETURN_IF_ERROR(rest_->Start(rest_layout_, type, rest_on_host_ ? Place::kHost : place));
     ASSIGN_OR_RETURN(momentum_, MakeArena(layout.size, type, place));
     ASSIGN_OR_RETURN(direction_, MakeArena(most_elements, type, place));
@@ -210,6 +210,11 @@ class Muon final : public Optimizer {
     double weight_decay = 0;
     double lr_factor = 1;
   };
+
+  bool RestRunsOnDevice() const {
+    if (DeviceAs<RunsNamedRules>() != nullptr) return rest_->needs_no_kernels();
+    return !rest_->host_only() && DeviceAs<LaunchesKernels>() != nullptr;
+  }
 
   // If the model does not say, the output layer stands first in the layout, because the backward
   // pass completes its gradients first. A stage that hands on what it computes has none.
@@ -278,7 +283,7 @@ class Muon final : public Optimizer {
   Arena momentum_;
   Arena direction_;            // of one matrix at a time
   std::vector<Source> mix_;    // of one part at a time
-  bool rest_on_host_ = false;  // on a GPU for which `rest_` has no kernels, such as torch's
+  bool rest_on_host_ = false;  // on a GPU for which `rest_` has no kernels
   HostDetour detour_;
 };
 

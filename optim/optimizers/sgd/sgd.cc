@@ -7,6 +7,7 @@
 //
 // State: u, in parameter layout; none with mu = 0.
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -53,6 +54,10 @@ class Sgd final : public FusedOptimizer {
     } else {
       SgdMomentumPass(pass, step);
     }
+  }
+
+  std::optional<NamedRule> RuleOf(double lr, double weight_decay) const override {
+    return NamedRule{"sgd", {lr, weight_decay, momentum_, nesterov_ ? 1.0 : 0.0}};
   }
 
   const double momentum_;

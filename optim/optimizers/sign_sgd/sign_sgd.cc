@@ -7,6 +7,7 @@
 //
 // State: m, in parameter layout; none with mu = 0.
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -42,6 +43,10 @@ class SignSgd final : public FusedOptimizer {
     } else {
       SignSgdPass(pass, step);
     }
+  }
+
+  std::optional<NamedRule> RuleOf(double lr, double weight_decay) const override {
+    return NamedRule{"sign_sgd", {lr, weight_decay, momentum_}};
   }
 
   const double momentum_;

@@ -1,0 +1,164 @@
+"""Over NCCL, scripts start as they do with DDP, and a lost peer ends in an exception."""
+
+import os
+import signal
+import time
+import unittest
+
+import gpus
+
+# isort: split
+import starling
+import torch
+import torch.distributed as dist
+from faces import FACES, adamw, started, wrap
+from starling import _watchdog
+from workers import assert_same, flat, loss, net, on, run, train
+
+_watchdog._TICK_SECONDS = 0.1
+
+
+def store():
+    return dist.distributed_c10d._get_default_store()
+
+
+def impatient(face, method, seconds):
+    model = net()
+    settings = {"mixing.timeout_seconds": seconds}
+    settings.update({"mixing.every_steps": 3} if method == "diloco" else {})
+    return wrap(face, model, adamw(model), method, set=settings)
+
+
+class StartTest(unittest.TestCase):
+    @on(2)
+    def test_no_current_gpu_is_needed_and_none_is_set(self):
+        torch.cuda.set_device(0)
+        for face in FACES:
+            for method in "allreduce", "diloco", "gossip":
+                loop = started(face, method)
+                train(*loop[:2], range(4))
+                with loop.face.averaged():
+                    loop.optimizer.state_dict()
+                loop.face.close()
+        self.assertEqual(torch.cuda.current_device(), 0)
+
+    @on(3)
+    def test_a_forward_pass_of_one_worker_blocks_nobody(self):
+        def look(model):
+            if dist.get_rank() == 0:
+                loss(model, 0).item()
+            dist.barrier()
+
+        for face in FACES:
+            for method in "gossip", "sgp", "gradient_tracking":
+                loop = started(face, method)
+                look(loop.model)
+                train(*loop[:2], range(4), lambda _, model=loop.model: look(model))
+                assert_same(loop.model, train(*started(face, method)[:2], range(4)), 0)
+
+    @on(3)
+    def test_gossip_sends_during_the_backward_pass(self):
+        loop = started("DataParallel", "gossip")
+        train(*loop[:2], range(2))
+        error, before = loss(loop.model, 2), gpus.counts()
+        error.backward()
+        self.assertEqual((gpus.counts() - before)["nccl_kernels"], 1)
+        loop.optimizer.step()
+
+
+class FailureTest(unittest.TestCase):
+    def lose_worker_2(self, face, method, how, words, steps=3, reported=False):
+        def work():
+            loop = impatient(face, method, 100 if reported else 2)
+            train(*loop[:2], range(steps))
+            dist.barrier()
+            store().set(f"ready {dist.get_rank()}", "")
+            store().wait([f"ready {rank}" for rank in range(3)])
+            if dist.get_rank() == 2:
+                os.kill(os.getpid(), how)
+            if reported:
+                gpus.report_lost_peers()
+            with self.assertRaisesRegex(starling.RunError, words):
+                train(*loop[:2], range(100))
+            flat(loop.model).cpu()
+            for saved in loop.optimizer, *[loop.model] * (steps > 0):
+                with self.assertRaisesRegex(starling.RunError, "failed earlier.*worker 2"):
+                    saved.state_dict()
+            loop.face.close()
+            dist.destroy_process_group()
+
+        run(3, work, lost=[2])
+
+    def test_a_dead_peer(self):
+        words = r"has waited for 2 s \(mixing.timeout_seconds\): worker 2 is dead"
+        self.lose_worker_2("DataParallel", "allreduce", signal.SIGKILL, words)
+        self.lose_worker_2("Optimizer", "gossip", signal.SIGKILL, "worker 2 is dead")
+
+    def test_a_stopped_peer(self):
+        self.lose_worker_2("DataParallel", "diloco", signal.SIGSTOP, "worker 2 is dead or too slow")
+
+    def test_a_dead_peer_that_nccl_reports(self):
+        words = "lost a connection: worker 2 is dead"
+        self.lose_worker_2("Optimizer", "allreduce", signal.SIGKILL, words, reported=True)
+
+    def test_a_peer_that_dies_before_its_first_message(self):
+        def work():
+            loop = impatient("Optimizer", "gossip", 2)
+            if dist.get_rank() == 1:
+                starling._wire.Wire.exchange = lambda *_: os._exit(1)
+            with self.assertRaisesRegex(starling.RunError, "worker 1 is dead"):
+                train(*loop[:2])
+            loop.face.close()
+
+        run(2, work, lost=[1])
+
+    def test_the_last_step_fails_and_no_checkpoint_gets_its_garbage(self):
+        def work():
+            loop = impatient("DataParallel", "diloco", 2)
+            train(*loop[:2], range(2))
+            good = {key: value.clone() for key, value in loop.model.state_dict().items()}
+            if dist.get_rank() == 1:
+                time.sleep(200)
+            train(*loop[:2], range(1))
+            with self.assertRaisesRegex(starling.RunError, "worker 1 is dead"):
+                loop.model.state_dict()
+            loop.face.close()
+            self.assertFalse(flat(loop.model).isfinite().all())
+            with self.assertRaisesRegex(starling.RunError, "weights are undefined"):
+                loop.model.module.state_dict()
+            loop.model.load_state_dict(good)
+            torch.testing.assert_close(dict(loop.model.state_dict()), good)
+
+        run(2, work, lost=[1])
+
+    @on(2)
+    def test_an_exchange_may_be_under_way_for_longer_than_the_timeout(self):
+        def trained(pause):
+            model = net()
+            settings = {"mixing.every_steps": 4, "algorithm.config.delay": 2}
+            settings["mixing.timeout_seconds"] = 3
+            optimizer = starling.Optimizer(model, "methods/diloco", adamw(model), set=settings)
+            # Worker 0 posts in step 4 and needs the result in step 6. Worker 1 posts in between.
+            train(model, optimizer, range(4 - dist.get_rank()))
+            time.sleep(pause)
+            train(model, optimizer, range(4 - dist.get_rank(), 7))
+            group = optimizer._stepper.wire._main._get_backend(torch.device("cuda"))
+            self.assertGreater(group.options._timeout.days, 20)
+            optimizer.close()
+            return model
+
+        assert_same(trained(3.5), trained(0), 0)
+
+    @on(2)
+    def test_workers_that_are_out_of_step_are_told(self):
+        loop = started("DataParallel", "diloco")
+        train(*loop[:2], range(4))
+        words = r"out of step: .*worker 1 is in averaged\(\) after 4 steps"
+        with self.assertRaisesRegex(starling.RunError, words):
+            train(*loop[:2], range(0 if dist.get_rank() == 1 else 4))
+            with loop.face.averaged():
+                pass
+
+
+if __name__ == "__main__":
+    unittest.main()

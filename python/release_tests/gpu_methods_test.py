@@ -1,0 +1,177 @@
+"""Every recipe and the manual's examples, on the referee's GPUs and over NCCL."""
+
+import contextlib
+import io
+import json
+import os
+import pathlib
+import re
+import sys
+import tempfile
+import unittest
+import warnings
+
+import gpus
+
+# isort: split
+import starling
+import torch
+import torch.distributed as dist
+from faces import FACES, Centred, adamw, told, wrap
+from starling import _device, _engine
+from starling._gpu_doctor import shortened
+from torch.distributed.device_mesh import init_device_mesh
+from torch.distributed.fsdp import fully_shard
+from workers import assert_same, flat, loss, net, on, train
+
+NOT_FOR_A_LOOP = {"ad_psgd", "dssfn", "ist", "qsr", "swarm_sgd"}
+WITH_OWN_RULE = {"d2", "qg_dsgdm", "slowmo"}
+
+
+def trained(model, face, name, inner=True, **options):
+    """Returns the own and the average model, after a resume in mid-run."""
+    optimizer = torch.optim.SGD(model.parameters(), 0.02, 0.5) if inner else None
+    options["set"] = {
+        **shortened(f"methods/{name}"),
+        "train.bucket_mb": 5e-4,
+        **options.get("set", {}),
+    }
+    loop = wrap(face, model, optimizer, name, **options)
+    train(*loop[:2], range(4))
+    torch.save(loop.optimizer.state_dict(), file := io.BytesIO())
+    loop.optimizer.load_state_dict(torch.load(io.BytesIO(file.getvalue()), map_location="cpu"))
+    train(*loop[:2], range(4, 7))
+    with loop.face.averaged():
+        average = flat(model)
+    loop.face.close()
+    return torch.cat([flat(model), average]).double()
+
+
+class RecipesTest(unittest.TestCase):
+    def setUp(self):
+        warnings.simplefilter("ignore")
+
+    @on(4)
+    def test_each_gives_the_result_of_the_cpu_through_both_faces(self):
+        names = {name[8:] for name in _engine.recipes() if name.startswith("methods/")}
+        self.assertGreater(len(names), 38)
+        os.environ["LOCAL_WORLD_SIZE"] = "2"  # Some topologies need two nodes.
+        for name in sorted(names - NOT_FOR_A_LOOP):
+            inner = name not in WITH_OWN_RULE
+            wanted = trained(net().cpu(), "Optimizer", name, inner)
+            for face in FACES if inner else ["Optimizer"]:
+                got = trained(net(), face, name, inner).cpu()
+                torch.testing.assert_close(got, wanted, rtol=0, atol=1e-10, msg=f"{name}, {face}")
+                self.assertEqual(_device._blocks, {})
+
+    @on(3)
+    def test_options(self):
+        clip = {"train.grad_clip_norm": 0.5, "train.grad_clip_per": "MEAN"}
+        cases = [
+            ("allreduce", {"set": clip}),
+            ("allreduce", {"in_backward": True}),
+            ("diloco", {"in_backward": True}),
+            ("gossip", {"in_backward": True}),
+            ("gossip", {"set": {"algorithm.config.order": "ATC"}}),
+            ("gossip", {"set": {"mixing.precision": "BF16"}}),
+            ("gossip", {"set": {"mixing.staleness": 1, "mixing.gamma": 0.5}}),
+            ("gossip", {"set": {"topology.name": "complete"}}),
+            ("top_k_sgd", {"in_backward": True}),
+        ]
+        for name, options in cases:
+            models = net().cpu(), net()
+            assert_same(*(trained(model, "DataParallel", name, **options) for model in models))
+
+    @on(3)
+    def test_deterministic_mixing_has_the_bits_of_the_cpu(self):
+        for name in "gossip", "sgp", "streaming_diloco", "qsgd", "choco_sgd":
+            models = net(dtype=torch.float32).cpu(), net(dtype=torch.float32)
+            own = [trained(m, "Optimizer", name, deterministic=True).chunk(2)[0] for m in models]
+            assert_same(*own, 0)
+
+    @on(2)
+    def test_16_bit_weights(self):
+        for name in "diloco", "gossip", "sgp", "gradient_tracking":
+            models = net(dtype=torch.bfloat16).cpu(), net(dtype=torch.bfloat16)
+            assert_same(*(trained(m, "DataParallel", name, deterministic=True) for m in models), 0)
+
+
+class HabitsTest(unittest.TestCase):
+    @on(2)
+    def test_buffers_accumulation_a_scaler_a_side_stream_and_an_unused_parameter(self):
+        def result(face, method):
+            model = Centred()
+            model.rare = torch.nn.Parameter(torch.ones(2, dtype=torch.float64, device="cuda"))
+            loop, scaler = wrap(face, model, adamw(model), method), torch.amp.GradScaler("cuda")
+            for step in range(7):
+                loop.optimizer.zero_grad(set_to_none=step != 4)
+                with loop.face.no_sync():
+                    scaler.scale(loss(loop.model, 9 + step)).backward()
+                # DDP finds only those parameters used that its forward pass has used.
+                uses = method != "allreduce" and step % 3 == dist.get_rank()
+                scaler.scale(loss(loop.model, step) + (model.rare.sum() if uses else 0)).backward()
+                scaler.step(loop.optimizer)
+                scaler.update()
+            return flat(model)
+
+        with torch.cuda.stream(torch.cuda.Stream()):
+            for method in "allreduce", "diloco", "gossip":
+                wanted = result("plain", method)
+                for face in FACES:
+                    assert_same(result(face, method), wanted, 1e-10)
+
+    @on(2)
+    def test_workers_that_drift_apart_under_allreduce_are_told(self):
+        model = net()
+        loop = wrap("DataParallel", model, adamw(model, 0.01 + 0.01 * dist.get_rank()), "allreduce")
+        with told("differ, although"):
+            train(*loop[:2], range(5), lambda _: torch.cuda.synchronize())
+
+    @on(4)
+    def test_groups_with_fsdp2_equal_groups_with_ddp(self):
+        mesh = init_device_mesh("cuda", (2, 2), mesh_dim_names=("workers", "shards"))["shards"]
+        for method in "allreduce", "diloco", "gossip":
+            losses = []
+            for model in net(), fully_shard(net(), mesh=mesh):
+                loop = wrap("DataParallel", model, adamw(model), method, group=mesh)
+                train(*loop[:2], range(7))
+                with loop.face.averaged(), torch.no_grad():
+                    losses.append(loss(loop.model, 9))
+                loop.face.close()
+            assert_same(*losses, 1e-10)
+
+
+class ScriptsTest(unittest.TestCase):
+    def setUp(self):
+        stack = contextlib.ExitStack()
+        self.addCleanup(stack.close)
+        self.folder = stack.enter_context(tempfile.TemporaryDirectory())
+
+    def printed(self, processes, *script):
+        ended = gpus.torchrun(processes, *script, folder=self.folder)
+        self.assertEqual(ended.returncode, 0, ended.stdout + ended.stderr)
+        return ended.stdout
+
+    def test_the_manuals_examples_learn(self):
+        examples = [("gpt.py", 2), ("hugging_face.py", 2), ("diloco_fsdp.py", 4, "--every_steps=4")]
+        for name, processes, *flags in examples:
+            text = self.printed(processes, gpus.ROOT / "docs/own_loop" / name, "--steps=8", *flags)
+            self.assertLess(
+                float(re.findall(r"validation loss ([\d.]+)", text)[0]), 5
+            )  # ln 256 = 5.5
+
+    def test_doctor(self):
+        text = self.printed(
+            2, pathlib.Path(sys.executable).with_name("starling"), "doctor", "--gpu"
+        )
+        report = json.loads(pathlib.Path(self.folder, "starling-gpu-report.json").read_text())
+        self.assertTrue(report["passed"])
+        self.assertRegex(text, r"methods/demo +ok .*\n(.*\n)+Passed")
+        others = {name[8:] for name, one in report["methods"].items() if one["status"] != "ok"}
+        self.assertEqual(
+            others, NOT_FOR_A_LOOP | {"cd_adam", "gossip_accum_adam"}
+        )  # with 2 workers
+
+
+if __name__ == "__main__":
+    unittest.main()

@@ -1,0 +1,75 @@
+"""Starling's elementwise optimizers in torch's operations, for a model on a GPU.
+
+Each takes the numbers of its RuleOf in optim/optimizers, which has the equations and is the
+reference, and then x, the gradient and the state. None changes the gradient.
+"""
+
+from collections.abc import Callable
+
+import torch
+
+
+def _penalized(g: torch.Tensor, x: torch.Tensor, weight_decay: float) -> torch.Tensor:
+    return g.add(x, alpha=weight_decay) if weight_decay else g
+
+
+def _shrink(x: torch.Tensor, factor: float) -> None:
+    if factor != 1:
+        x.mul_(factor)
+
+
+def _sgd(numbers: list[float], x: torch.Tensor, g: torch.Tensor, *state: torch.Tensor) -> None:
+    lr, weight_decay, momentum, nesterov = numbers
+    g = _penalized(g, x, weight_decay)
+    for velocity in state:
+        torch.add(g, velocity, alpha=momentum, out=velocity)
+        g = g.add(velocity, alpha=momentum) if nesterov else velocity
+    x.add_(g, alpha=-lr)
+
+
+def _sign_sgd(numbers: list[float], x: torch.Tensor, g: torch.Tensor, *state: torch.Tensor) -> None:
+    lr, weight_decay, momentum = numbers
+    for mean in state:
+        g = mean.lerp_(g, 1 - momentum)
+    _shrink(x, 1 - lr * weight_decay)
+    x.add_(torch.where(g.isnan(), g, g.sign()), alpha=-lr)  # torch's sign would hide a NaN.
+
+
+def _update_moments(
+    numbers: list[float], g: torch.Tensor, m: torch.Tensor, v: torch.Tensor
+) -> None:
+    beta1, beta2 = numbers[:2]
+    m.lerp_(g, 1 - beta1)
+    v.mul_(beta2).addcmul_(g, g, value=1 - beta2)
+
+
+def _adam(
+    numbers: list[float], x: torch.Tensor, g: torch.Tensor, m: torch.Tensor, v: torch.Tensor
+) -> None:
+    eps, shrink, l2, step_size, root_second = numbers[2:]
+    _shrink(x, shrink)
+    _update_moments(numbers, _penalized(g, x, l2), m, v)
+    x.addcdiv_(m, v.sqrt().add_(eps / root_second), value=-step_size / root_second)
+
+
+def _accum_adam(
+    numbers: list[float], x: torch.Tensor, g: torch.Tensor, *state: torch.Tensor
+) -> None:
+    beta1, beta2, eps, shrink, l2, step_size, root_second, share, ends_window = numbers
+    mean, m, v = state
+    _shrink(x, shrink)
+    g = _penalized(g, x, l2)
+    mean.add_(g, alpha=share)
+    root = (v * beta2).addcmul_(g, g, value=1 - beta2).sqrt_().add_(eps / root_second)
+    x.addcdiv_(m.lerp(g, 1 - beta1), root, value=-step_size / root_second)
+    if ends_window:
+        _update_moments(numbers, mean, m, v)
+        mean.zero_()
+
+
+RULES: dict[str, Callable[..., None]] = {
+    "accum_adam": _accum_adam,
+    "adam": _adam,
+    "sgd": _sgd,
+    "sign_sgd": _sign_sgd,
+}
