@@ -56,6 +56,22 @@ class ModuleTest(unittest.TestCase):
             loop.model.register_comm_hook(None, print)
 
     @on(2)
+    def test_buffers_that_ddp_ignores_stay_local(self):
+        def centres(face):
+            model = Centred()
+            model.centre += dist.get_rank()
+            model._ddp_params_and_buffers_to_ignore = {"centre", "no.such.name"}
+            train(*wrap(face, model, adamw(model), "allreduce")[:2], range(4))
+            return torch.cat([model.centre, flat(model)])
+
+        for face in FACES:
+            assert_same(centres(face), centres("plain"), 1e-10)
+        model = net()
+        model._ddp_params_and_buffers_to_ignore = ["0.bias"]
+        with self.assertRaisesRegex(starling.ConfigError, "0.bias is trained"):
+            starling.DataParallel(model, method="methods/diloco")
+
+    @on(2)
     def test_allreduce_needs_no_optimizer_and_leaves_the_module_alone(self):
         models = [started(face, "allreduce").model for face in ("plain", "DataParallel")]
         for model in models:

@@ -4,7 +4,7 @@ from typing import Any
 
 import torch
 
-from starling._parameters import local
+from starling._parameters import ignored, local
 from starling._wire import Wire
 
 
@@ -31,8 +31,11 @@ class Buffers:
         self._states: list[tuple[dict[str, Any], str]] = []
         # What is not persistent may be a cache, and grow in one worker alone.
         self._caches: list[tuple[dict[str, Any], str, Any]] = []
+        left_out = ignored(model)
         for module in model.modules():
             for name, buffer in module._buffers.items():
+                if id(buffer) in left_out:
+                    continue
                 if name not in module._non_persistent_buffers_set:
                     self._states.append((module._buffers, name))
                 elif _is_dense(buffer):

@@ -135,8 +135,6 @@ class DataParallel(DistributedDataParallel):
         self.parameters_to_ignore: list[str] = []
         self.device = next((p.device for p in module.parameters()), torch.device("cpu"))
         self._input_device = _input_device(module, self.device_ids)
-        if getattr(module, "_ddp_params_and_buffers_to_ignore", None):
-            raise ConfigError("_ddp_params_and_buffers_to_ignore is not supported")
         sharded = any(map(is_sharded, module.parameters()))
         in_group = module
         if group is not None and not sharded and len(ranks_of(group)) > 1:

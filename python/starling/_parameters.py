@@ -34,6 +34,17 @@ def checksum(tensor: torch.Tensor) -> float:
     return float(local(tensor).sum(dtype=torch.float64).nan_to_num())
 
 
+def ignored(model: torch.nn.Module) -> set[int]:
+    """Returns the ids of the tensors that the script has told DDP to leave alone."""
+    return {
+        id(tensor)
+        for module in model.modules()
+        if (names := vars(module).get("_ddp_params_and_buffers_to_ignore"))
+        for name, tensor in [*module.named_parameters(), *module.named_buffers()]
+        if name in names
+    }
+
+
 def _reshard(model: torch.nn.Module) -> None:
     # After a forward pass FSDP2 keeps whole parameters, which do not follow the shards.
     kind = getattr(sys.modules.get("torch.distributed.fsdp"), "FSDPModule", ())
@@ -127,6 +138,12 @@ class Parameters:
         if not self.params:
             raise ConfigError("the optimizer has no parameter that requires a gradient")
         self.names = [names[p] for p in self.params]
+        local_ids = ignored(model)
+        if unmixed := [names[p] for p in self.params if id(p) in local_ids]:
+            raise ConfigError(
+                f"{unmixed[0]} is trained, and is in _ddp_params_and_buffers_to_ignore; only "
+                "buffers and frozen parameters can stay local"
+            )
         self.group_of = [group_of[p] for p in self.params]
         values = [local(p) for p in self.params]
         self._dtypes = [value.dtype for value in values]
@@ -187,8 +204,9 @@ class Parameters:
 
     def others(self) -> list[torch.Tensor]:
         """Returns the model's dense tensors that are not in x: other parameters, and buffers."""
-        own = set(self.params)
-        tensors = [p for p in self.model.parameters() if p not in own] + list(self.model.buffers())
+        left_out = {*map(id, self.params), *ignored(self.model)}
+        tensors = [*self.model.parameters(), *self.model.buffers()]
+        tensors = [tensor for tensor in tensors if id(tensor) not in left_out]
         return [local(t) for t in tensors if t.layout == torch.strided and local(t).numel()]
 
     def buffers(self) -> dict[str, torch.Tensor]:

@@ -17,7 +17,7 @@ import torch
 
 from starling import _audits, _averaging, _inner, _resume, _saved_state, _wire
 from starling._errors import ConfigError, Error
-from starling._parameters import checksum, local
+from starling._parameters import checksum, ignored, local
 from starling._stepper import Stepper, not_compiled
 
 # Those that are not closed, oldest first, with the process that made each. They do not close when
@@ -91,7 +91,8 @@ class Training:
             is_trained = any(averaged) or any(id(p) in taken for p in stepper.model.parameters())
             tensors = [*zip(parameters, averaged, strict=True)]
             tensors += [(buffer, is_trained) for buffer in stepper.model.buffers()]
-            for tensor, is_mean in tensors:
+            left_out = ignored(stepper.model)
+            for tensor, is_mean in [pair for pair in tensors if id(pair[0]) not in left_out]:
                 if tensor.layout == torch.strided and local(tensor).numel():
                     is_mean &= tensor.is_floating_point()
                     (wire.mean if is_mean else wire.broadcast)(local(tensor))
