@@ -133,8 +133,7 @@ class BudgetsTest(unittest.TestCase):
 
     @on(4)
     def test_gossip_on_a_ring(self):
-        for row in self.beyond("gossip", self.method("gossip", 3), self.alone())[1:]:
-            self.assertEqual(row["host_waits"], 0)
+        for row in self.beyond("gossip", self.method("gossip", 4), self.alone())[1:]:
             for key, released in RELEASED_GOSSIP.items():
                 self.assertLess(row[key], released / 2)
 

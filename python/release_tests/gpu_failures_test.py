@@ -59,7 +59,7 @@ class StartTest(unittest.TestCase):
     @on(3)
     def test_gossip_sends_during_the_backward_pass(self):
         loop = started("DataParallel", "gossip")
-        train(*loop[:2], range(2))
+        train(*loop[:2], range(3))
         error, before = loss(loop.model, 2), gpus.counts()
         error.backward()
         self.assertEqual((gpus.counts() - before)["nccl_kernels"], 1)
@@ -149,9 +149,9 @@ class FailureTest(unittest.TestCase):
 
         assert_same(trained(3.5), trained(0), 0)
 
-    @on(2)
-    def test_workers_that_are_out_of_step_are_told(self):
-        loop = started("DataParallel", "diloco")
+    @on(4)
+    def test_workers_that_are_out_of_step_are_told_and_so_are_their_neighbours(self):
+        loop = started("DataParallel", "gossip")
         train(*loop[:2], range(4))
         words = r"out of step: .*worker 1 is in averaged\(\) after 4 steps"
         with self.assertRaisesRegex(starling.RunError, words):

@@ -120,6 +120,22 @@ class HabitsTest(unittest.TestCase):
                 for face in FACES:
                     assert_same(result(face, method), wanted, 1e-10)
 
+    @on(3)
+    def test_weight_decay_by_hand_before_each_step_of_gossip(self):
+        def result(face):
+            model = net()
+            loop = wrap(face, model, adamw(model), "gossip")
+            for step in range(6):
+                loop.optimizer.zero_grad()
+                loss(loop.model, step).backward()
+                for parameter in model.parameters():
+                    parameter.data.mul_(0.9)
+                loop.optimizer.step()
+            return model
+
+        with told(None):
+            assert_same(result("DataParallel"), result("plain"))
+
     @on(2)
     def test_workers_that_drift_apart_under_allreduce_are_told(self):
         model = net()

@@ -31,7 +31,10 @@ class RefereeTest(unittest.TestCase):
             assert_same(trained(wrap(net()), [dist.get_rank()]), wanted)
 
     @on(1)
-    def test_operators_take_numbers(self):
+    def test_calls_that_the_cpus_kernels_do_not_take_as_they_are(self):
+        with torch.autocast("cuda"):
+            shares = torch.zeros(2, dtype=torch.float16, device="cuda").softmax(0)
+        self.assertEqual((shares.dtype, shares.tolist()), (torch.float32, [0.5, 0.5]))
         values = torch.arange(4, dtype=torch.uint8, device="cuda")
         self.assertEqual([*(values & 1).tolist(), *(values % 3).tolist()], [0, 1, 0, 1, 0, 1, 2, 0])
 

@@ -20,26 +20,48 @@ def _is_due(count: int) -> bool:
     return count & (count - 1) == 0 or count % 1024 == 0
 
 
+class _Flags:
+    """Brings flags to the host. One that runs ahead of its GPU reads them in a later step."""
+
+    def __init__(self, count: int, wire: Wire) -> None:
+        self._is_late = wire.orders_streams
+        self._values = torch.zeros(count, dtype=torch.bool, device="cpu", pin_memory=self._is_late)
+        self._copied: Any = None  # an event
+
+    def send(self, flags: torch.Tensor) -> torch.Tensor | None:
+        """Returns them if that stops nothing."""
+        self._values.copy_(flags, non_blocking=self._is_late)
+        if not self._is_late:
+            return self._values
+        self._copied = getattr(torch, flags.device.type).current_stream(flags.device).record_event()
+        return None
+
+    def receive(self, waits: bool) -> torch.Tensor | None:
+        """Returns once what `send` has not returned."""
+        if self._copied is None:
+            return None
+        if not self._copied.query():
+            if not waits:
+                return None
+            self._copied.synchronize()
+        self._copied = None
+        return self._values
+
+
 class Edits:
     """Tells whether the script has changed the weights since `mark`."""
 
-    def __init__(self, parameters: Parameters) -> None:
+    def __init__(self, wire: Wire, parameters: Parameters) -> None:
         self._parameters = parameters
-        # Edits through `data` leave no version. On a GPU, comparing values would stop the host.
-        self._samples = None
-        if parameters.device.type == "cpu":
-            sizes = torch.tensor(
-                [part.numel() for part in parameters.cut(parameters.x)], device="cpu"
-            )
-            steps = torch.arange(_SAMPLES_PER_TENSOR, device="cpu")
-            at = parameters.starts[:, None] + sizes[:, None] * steps // _SAMPLES_PER_TENSOR
-            self._samples = at.flatten()
-        self._marked: tuple[int, torch.Tensor | None] | None = None
+        # Edits through `data` leave no version.
+        sizes = parameters.starts.new_tensor([part.numel() for part in parameters.cut(parameters.x)])
+        steps = torch.arange(_SAMPLES_PER_TENSOR, device=parameters.device)
+        at = parameters.starts[:, None] + sizes[:, None] * steps // _SAMPLES_PER_TENSOR
+        self._samples, self._flags = at.flatten(), _Flags(1, wire)
+        self._marked: tuple[int, torch.Tensor] | None = None
 
-    def _now(self) -> tuple[int, torch.Tensor | None]:
+    def _now(self) -> tuple[int, torch.Tensor]:
         versions = sum([parameter._version for parameter in self._parameters.params])
-        if self._samples is None:
-            return versions, None
         return versions, self._parameters.x.index_select(0, self._samples).view(torch.int32)
 
     def mark(self) -> None:
@@ -49,12 +71,18 @@ class Edits:
         self._marked = None
 
     def found(self) -> bool | None:
-        """Returns None if there is no mark. It removes the mark."""
+        """Returns None if that is not known. It removes the mark."""
         marked, self._marked = self._marked, None
         if marked is None:
             return None
         versions, values = self._now()
-        return versions != marked[0] or (values is not None and not values.equal(marked[1]))
+        if versions != marked[0]:
+            return True
+        # Exactly one step later, so that all workers go on to send at the same moment of a step.
+        earlier = self._flags.receive(waits=True)
+        found = None if earlier is None else bool(earlier)
+        now = self._flags.send((values != marked[1]).any().view(1))
+        return found if now is None else bool(now)
 
 
 class Strays:
@@ -103,35 +131,26 @@ class Replicas:
     def __init__(self, wire: Wire, parameters: Parameters, by_sample: bool) -> None:
         self._wire, self._parameters, self._by_sample = wire, parameters, by_sample
         self._count, self._warned = 0, False
-        # A GPU's answer is copied here, and read in a later step when its event has passed.
-        self._differs = torch.zeros(
-            len(parameters.params), dtype=torch.int32, device="cpu", pin_memory=wire.orders_streams
-        )
-        self._copied: Any = None
+        self._flags = _Flags(len(parameters.params), wire)
 
     def tick(self) -> None:
         """All workers call it in the same step."""
         self._count += 1
-        if self._copied is not None and self._copied.query():
-            self._copied = None
-            self._look()
+        self._look(self._flags.receive(waits=False))
         if self._count < 4 or not _is_due(self._count):
             return
         own = _fingerprints(self._parameters, self._by_sample)
         first = own.clone()
         self._wire.broadcast(first)
         differs = self._wire.sum((~torch.isclose(own, first, rtol=1e-5, atol=1e-6)).int())
-        self._differs.copy_(differs, non_blocking=self._wire.orders_streams)
-        if not self._wire.orders_streams:
-            return self._look()
-        self._copied = getattr(torch, own.device.type).current_stream(own.device).record_event()
+        self._look(self._flags.send(differs.bool()))
 
-    def _look(self) -> None:
-        if self._warned or self._wire.has_aborted or not self._differs.any():
+    def _look(self, differs: torch.Tensor | None) -> None:
+        if differs is None or self._warned or self._wire.has_aborted or not differs.any():
             return
         self._warned = True
         warn(
-            f"the workers' {self._parameters.names[int(self._differs.argmax())]} differ, although "
+            f"the workers' {self._parameters.names[differs.tolist().index(True)]} differ, although "
             "they get the same gradients. Each must make the same updates: none may skip a step, "
             "edit weights or set a learning rate by itself"
         )

@@ -124,7 +124,7 @@ class Stepper:
         ]
         self._bucket_of = [bisect.bisect_right(ends, offset) for offset in facts["offsets"]]
         self._g_version = parameters.g_version
-        self._edits = _audits.Edits(parameters)
+        self._edits = _audits.Edits(self.wire, parameters)
         self._replicas = _audits.Replicas(self.wire, parameters, self.team.has_gpus)
         self.buffers = Buffers(self.model, parameters.device)
         self._hook()

@@ -177,7 +177,11 @@ class _Watchdog(threading.Thread):
         workers = [wire.team.lane.index(rank) for rank in state["ranks"]]
         first = tick // 3 * _PEERS_PER_TICK % max(1, len(workers))
         workers = (workers[first:] + workers[:first])[:_PEERS_PER_TICK]
-        found = _ended(wire, state, workers) or self._deadlock(wire, state, workers)
+        found = (
+            _read(wire.store, wire.key("verdict"))[1]  # Over NCCL, a peer's abort may go unnoticed.
+            or _ended(wire, state, workers)
+            or self._deadlock(wire, state, workers)
+        )
         if not found:
             return
         _write(wire.store, wire.key("verdict"), found)

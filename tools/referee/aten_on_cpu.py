@@ -72,6 +72,8 @@ class Kernels:
             ]
             named = {key: call.to_cpu(value, writes[key], False) for key, value in options.items()}
             call.check_and_count(arguments)
+            if name in ("_log_softmax", "_softmax") and given[2]:  # Only CUDA's widen float16.
+                given = [given[0].float(), given[1], False]
             return call.finish(operator(*given, **named))
 
         self._library.impl(operator, run, "CUDA")
