@@ -14,7 +14,6 @@ import warnings
 import gpus
 
 # isort: split
-import starling
 import torch
 import torch.distributed as dist
 from faces import FACES, Centred, adamw, told, wrap

@@ -54,7 +54,7 @@ class Edits:
     def __init__(self, wire: Wire, parameters: Parameters) -> None:
         self._parameters = parameters
         # Edits through `data` leave no version.
-        sizes = parameters.starts.new_tensor([part.numel() for part in parameters.cut(parameters.x)])
+        sizes = parameters.starts.new_tensor([local(p).numel() for p in parameters.params])
         steps = torch.arange(_SAMPLES_PER_TENSOR, device=parameters.device)
         at = parameters.starts[:, None] + sizes[:, None] * steps // _SAMPLES_PER_TENSOR
         self._samples, self._flags = at.flatten(), _Flags(1, wire)

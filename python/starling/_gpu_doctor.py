@@ -1,4 +1,4 @@
-"""`starling doctor --gpu`: trains every method on the GPU and on the CPU, and times it beside DDP."""
+"""Trains every method on the GPU and on the CPU, and times it beside DDP."""
 
 import argparse
 import copy
@@ -184,7 +184,8 @@ def _examine(report: _Report, recipes: list[str], device: torch.device, say: Any
     say(f"Methods with local steps exchange every {_EVERY_STEPS} steps here.\n")
     say(f"{'method':28} {'result':8} {'from CPU':>10} {'ms / step':>10} {'of DDP':>8}")
     for recipe in recipes:
-        result = report["methods"][recipe] = {"status": "running"}
+        result: _Report = {"status": "running"}
+        report["methods"][recipe] = result
         say(None)
         try:
             on_cpu = _change(recipe, torch.device("cpu"))
