@@ -150,6 +150,13 @@ class Fsdp2Test(unittest.TestCase):
         model = wide_net(seed)
         for module in model[0], model:
             fully_shard(module, mesh=mesh)
+
+        def halve_gradient(module, inputs, output):
+            if output.requires_grad:
+                output.register_hook(lambda gradient: gradient / 2)
+
+        if torch.__version__ < "2.8":  # Over gloo its FSDP2 sums the gradients of the two shards.
+            model.register_forward_hook(halve_gradient)
         return model, mesh
 
     @staticmethod

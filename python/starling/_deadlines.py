@@ -23,7 +23,7 @@ _UNHEARD_SECONDS = 10.0
 
 
 class _Entry(NamedTuple):
-    work: Any  # None in a wait of the host
+    event: Any  # in the stream behind the wait; None in a wait of the host
     wait: Wait
     since: float
 
@@ -39,7 +39,7 @@ class Deadlines:
         explain: Callable[[Wait, float], str],
     ) -> None:
         self._progress, self._device, self._timeout = progress, device, timeout
-        self._explain = explain
+        self._explain, self._runtime = explain, getattr(torch, device.type)
         self.groups: list[Any] = []
         self.has_aborted = False
         self.has_left_garbage = False  # which the stream has gone on to compute with
@@ -54,8 +54,10 @@ class Deadlines:
 
     def follow(self, work: Any, wait: Wait) -> None:
         """Makes the current stream wait for `work`."""
-        self._entries.append(_Entry(work, wait, time.monotonic()))
         work.wait()  # With a timeout it would poll.
+        # The work would count as complete once it has failed, while the stream is still held up.
+        event = self._runtime.current_stream(self._device).record_event()
+        self._entries.append(_Entry(event, wait, time.monotonic()))
 
     def block(self, wait: Wait, has_ended: Callable[[], bool]) -> None:
         """Makes the host wait, under the same deadline."""
@@ -107,15 +109,15 @@ class Deadlines:
         """Returns the first wait of the stream that has not ended well."""
         with self._lock:
             entries = self._entries
-            while entries and not self.has_aborted and entries[0].work.is_completed():
-                if self._backend_has_failed():  # A work that has failed is complete too.
+            while entries and not self.has_aborted and entries[0].event.query():
+                if self._backend_has_failed():  # It may have freed the stream by itself.
                     break
                 entries.popleft()
                 self._last_end = time.monotonic()
             return entries[0] if entries else None
 
     def _run(self) -> None:
-        getattr(torch, self._device.type).set_device(self._device)
+        self._runtime.set_device(self._device)
         while not (self._stop.wait(_TICK_SECONDS) or self.has_aborted):
             entry = self._oldest() or self._blocked
             self._progress.wait = entry and entry.wait

@@ -23,7 +23,11 @@ from starling._team import Team
 _FAREWELL, _NEVER_SENT = 1, 2
 _FAREWELL_SECONDS = 10.0
 _BACKEND_MARGIN_SECONDS = 30.0  # Our own timeout must come first.
-_ERROR_HANDLING = "TORCH_NCCL_ASYNC_ERROR_HANDLING"
+# With these, an error of NCCL neither ends the process nor holds up the group for a dump.
+_WITHOUT_WATCHDOG = {
+    "TORCH_NCCL_ASYNC_ERROR_HANDLING": "0",
+    "TORCH_NCCL_WAIT_TIMEOUT_DUMP_MILSEC": "0",
+}
 # What all workers do together between steps, as messages name it.
 _CALLS = (
     "the start of training",
@@ -43,14 +47,15 @@ def _duration(seconds: float) -> datetime.timedelta:
 
 @contextlib.contextmanager
 def _without_nccl_watchdog() -> Iterator[None]:
-    """Groups that are made inside do not end the process when NCCL reports an error."""
-    before = os.environ.get(_ERROR_HANDLING)
-    os.environ[_ERROR_HANDLING] = "0"
+    """A process group reads these variables when it is made."""
+    before = {name: os.environ[name] for name in _WITHOUT_WATCHDOG if name in os.environ}
+    os.environ.update(_WITHOUT_WATCHDOG)
     try:
         yield
     finally:
-        del os.environ[_ERROR_HANDLING]
-        os.environ.update({} if before is None else {_ERROR_HANDLING: before})
+        for name in _WITHOUT_WATCHDOG:
+            del os.environ[name]
+        os.environ.update(before)
 
 
 @dataclasses.dataclass
