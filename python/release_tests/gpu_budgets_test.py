@@ -13,7 +13,7 @@ import gpus
 import starling
 import torch
 import torch.distributed as dist
-from starling import _compressors, _device
+from starling import _compressors, _device, _wire
 from torch import nn
 from torch.distributed.device_mesh import init_device_mesh
 from torch.distributed.fsdp import fully_shard
@@ -33,6 +33,7 @@ LAYER = [
 ]
 _device._CHUNK //= SCALE
 _compressors._SLAB //= SCALE
+_wire._PIECE_BYTES //= SCALE
 # Those of release 0f58983e: 2,155 operations, and 79 GB of traffic for a model of 4.4 GB.
 RELEASED_GOSSIP = {"operations": 2155, "device_bytes": 18}
 

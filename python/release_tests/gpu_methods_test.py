@@ -17,7 +17,7 @@ import gpus
 import torch
 import torch.distributed as dist
 from faces import FACES, Centred, adamw, told, wrap
-from starling import _device, _engine
+from starling import _device, _engine, _wire
 from starling._gpu_doctor import shortened
 from torch.distributed.device_mesh import init_device_mesh
 from torch.distributed.fsdp import fully_shard
@@ -64,7 +64,8 @@ class RecipesTest(unittest.TestCase):
                 self.assertEqual(_device._blocks, {})
 
     @on(3)
-    def test_options(self):
+    def test_options_with_messages_in_pieces(self):
+        _wire._PIECE_BYTES = 1000
         clip = {"train.grad_clip_norm": 0.5, "train.grad_clip_per": "MEAN"}
         cases = [
             ("allreduce", {"set": clip}),
@@ -75,6 +76,9 @@ class RecipesTest(unittest.TestCase):
             ("gossip", {"set": {"mixing.precision": "BF16"}}),
             ("gossip", {"set": {"mixing.staleness": 1, "mixing.gamma": 0.5}}),
             ("gossip", {"set": {"topology.name": "complete"}}),
+            ("gossip", {"deterministic": True, "set": {"topology.name": "complete"}}),
+            ("gradient_tracking", {}),
+            ("sgp", {}),
             ("top_k_sgd", {"in_backward": True}),
         ]
         for name, options in cases:

@@ -104,7 +104,12 @@ class Stepper:
     def connect(self) -> None:
         facts, device = self.facts, self.parameters.device
         self.wire = Wire(
-            self.team, facts["subgroups"], device, facts["timeout"], self.options.deterministic
+            self.team,
+            facts["subgroups"],
+            device,
+            facts["timeout"],
+            self.options.deterministic,
+            in_pieces=self.plan.is_whole and not self.defers,
         )
 
     def start(self) -> None:

@@ -1,5 +1,6 @@
 """The engine's messages over torch.distributed (python/loop/wire_communicator.h)."""
 
+import collections
 import contextlib
 import dataclasses
 import datetime
@@ -23,6 +24,8 @@ from starling._team import Team
 _FAREWELL, _NEVER_SENT = 1, 2
 _FAREWELL_SECONDS = 10.0
 _BACKEND_MARGIN_SECONDS = 30.0  # Our own timeout must come first.
+# A GPU hands over the whole model at once. It travels in pieces, each with a timeout of its own.
+_PIECE_BYTES = 32 << 20
 # With these, an error of NCCL neither ends the process nor holds up the group for a dump.
 _WITHOUT_WATCHDOG = {
     "TORCH_NCCL_ASYNC_ERROR_HANDLING": "0",
@@ -75,6 +78,7 @@ class Wire:
         device: torch.device,
         timeout: float,
         deterministic: bool,
+        in_pieces: bool,
     ) -> None:
         self._team, self._timeout, self._deterministic = team, timeout, deterministic
         default = str(dist.get_backend())
@@ -85,6 +89,7 @@ class Wire:
         # Values that lie elsewhere are copied: gloo sends from CPU memory only, NCCL from a GPU's.
         self._device = torch.device("cpu") if self._is_gloo else device
         self._others = [worker for worker in range(team.workers) if worker != team.worker]
+        self._piece_bytes = _PIECE_BYTES if in_pieces else 1 << 62
         self._pending: dict[int, _Exchange] = {}
         self._tickets = itertools.count()
         self._peers: set[int] = set()  # with whom anything was exchanged
@@ -176,26 +181,37 @@ class Wire:
         receives: list[tuple[int, _device.Buffer]],
     ) -> int:
         """Starts to send and receive, and returns a ticket for `wait`."""
-        exchange, operations = _Exchange([], [], []), []
+        exchange = _Exchange([], [], [])
+        batches: dict[int, list[tuple[int, Any]]] = collections.defaultdict(list)
         for function, messages in (dist.irecv, receives), (dist.isend, sends):
+            offsets: collections.Counter[int] = collections.Counter()  # by worker
             for worker, buffer in messages:
                 values = _device.view(buffer).view(torch.uint8)
                 moved = self._staged(values, exchange, lands=function is dist.irecv)
-                operations.append(dist.P2POp(function, moved, self._team.lane[worker], self._main))
-        peers = [worker for worker, _ in receives + sends]
-        self._peers.update(peers)
-        awaited = sorted(set(peers))
+                for piece in self._pieces(moved):
+                    operation = dist.P2POp(function, piece, self._team.lane[worker], self._main)
+                    batches[offsets[worker] // self._piece_bytes].append((worker, operation))
+                    offsets[worker] += len(piece)
         if self._deadlines is not None:
             own = self._team.worker
             ways = {(own, to) for to, _ in sends} | {(sender, own) for sender, _ in receives}
-            if not ways <= self._ways:
-                self._start(awaited, self._await_contact, self._deadlines, ways - self._ways)
-        works = self._start(awaited, dist.batch_isend_irecv, operations) if operations else []
-        one_each = len(works) == len(peers)
-        exchange.works = [
-            (work, [peers[i]] if one_each else awaited) for i, work in enumerate(works)
-        ]
+            if ways := ways - self._ways:
+                peers = [worker for worker, _ in receives + sends]
+                self._start(peers, self._await_contact, self._deadlines, ways)
+        for _, batch in sorted(batches.items()):
+            peers, operations = map(list, zip(*batch, strict=True))
+            self._peers.update(peers)
+            awaited = sorted(set(peers))
+            works = self._start(awaited, dist.batch_isend_irecv, operations)
+            one_each = len(works) == len(peers)
+            exchange.works += [
+                (w, [peers[i]] if one_each else awaited) for i, w in enumerate(works)
+            ]
         return self._ticket(exchange)
+
+    def _pieces(self, values: torch.Tensor) -> Sequence[torch.Tensor]:
+        count = self._piece_bytes // values.element_size()
+        return values.split(count) if len(values) > count else [values]
 
     def all_reduce(self, members: list[int], buffer: _device.Buffer) -> int | None:
         """Starts a sum and returns a ticket for `wait`, or None to leave it to the engine."""
@@ -209,9 +225,8 @@ class Wire:
 
     def wait(self, ticket: int) -> None:
         exchange = self._pending[ticket]
-        start = time.monotonic()
         while exchange.works:
-            work, awaited = exchange.works[0]
+            (work, awaited), start = exchange.works[0], time.monotonic()
             try:
                 self._wait_for(work, self.progress.wait_for(awaited), start + self._timeout)
             except RuntimeError as error:
@@ -351,7 +366,9 @@ class Wire:
         exchange = _Exchange([], [], [])
         moved = self._staged(values, exchange, lands=True)
         self._peers.update(others)
-        exchange.works.append((self._start(others, start, [moved]), others))
+        exchange.works = [
+            (self._start(others, start, [one]), others) for one in self._pieces(moved)
+        ]
         return self._ticket(exchange)
 
     def _ticket(self, exchange: _Exchange) -> int:
