@@ -99,7 +99,7 @@ class _Call:
         self._kernels, self._name, self._counts = kernels, name, kernels.counts
         self._devices: list[torch.device] = []
         self._of_host: list[torch.Tensor] = []
-        self._originals: dict[int, torch.Tensor] = {}  # by the id of the alias
+        self._originals: dict[torch.Tensor, torch.Tensor] = {}  # by alias
         self._unsized: list[tuple[torch.Tensor, torch.Tensor]] = []  # `out`s that it may resize
 
     def to_cpu(self, value: Any, writes: bool, also_reads: bool) -> Any:
@@ -115,7 +115,7 @@ class _Call:
             return value
         self._devices.append(value.device)
         alias = self._kernels.values(value, writes)
-        self._originals[id(alias)] = value
+        self._originals[alias] = value
         if writes and value.numel() == 0:
             self._unsized.append((value, alias))
         self._counts["device_bytes"] += value.nbytes * (2 if writes and also_reads else 1)
@@ -141,10 +141,10 @@ class _Call:
     def _to_gpu(self, value: Any) -> Any:
         if isinstance(value, list | tuple):
             return type(value)(map(self._to_gpu, value))
-        if id(value) in self._originals:
-            return self._originals[id(value)]
-        if not isinstance(value, torch.Tensor) or self._name == "copy_":
+        if not isinstance(value, torch.Tensor):
             return value
+        if value in self._originals or self._name == "copy_":
+            return self._originals.get(value, value)
         made = torch.empty_strided(
             value.shape, value.stride(), dtype=value.dtype, device=self._devices[0]
         )
