@@ -88,6 +88,7 @@ class CopiesTest(unittest.TestCase):
     def test_training_averaging_and_saving(self):
         for method, limit in zip(METHODS, copies_in_the_program(), strict=True):
             with_inner = method.get("topology") != "one_peer_exp"
+            limit -= method.get("topology") == "ring"  # The loop sends x itself.
             workers.run(4, functools.partial(self.measure, method, with_inner, limit))
 
 
