@@ -170,6 +170,9 @@ class DocsTest(unittest.TestCase):
                 result = self.run_here(*command)
                 if "$STARLING_DATA" in result.err:
                     self.skipTest(result.err)
+                if "--gpu" in command:  # python/release_tests runs it from a wheel.
+                    self.assertIn("--gpu needs the Python package", result.err)
+                    continue
                 self.assertEqual(result.code, 0, result.err)
 
     def test_launchers_start_a_process_per_worker(self):
