@@ -167,6 +167,9 @@ class Slurm(unittest.TestCase):
             scontrol requeue 1_1
             until grep -q "goes on after step" sweep/logs/*; do sleep 0.05; done
             until grep -q running sweep/runs/*/STATUS; do sleep 0.05; done
+            # A run that is stopped before its next step has no second checkpoint to write.
+            lines=$(cat sweep/runs/*/metrics.jsonl | wc -l)
+            until [ "$(cat sweep/runs/*/metrics.jsonl | wc -l)" -gt "$lines" ]; do sleep 0.05; done
             scancel 1
             while [ "$(squeue --noheader)" ]; do sleep 0.05; done
             scontrol show job 1 | grep JobState=CANCELLED
