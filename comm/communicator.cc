@@ -1,5 +1,6 @@
 #include "comm/communicator.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
@@ -47,6 +48,7 @@ class RecordedWork final : public Work {
 
   absl::Span<const Arrival> arrivals() const override { return work_->arrivals(); }
   std::string Missing() const override { return work_->Missing(); }
+  bool lapsed() const override { return work_->lapsed(); }
 
  private:
   Recorder* recorder_;
@@ -101,6 +103,21 @@ absl::StatusOr<std::unique_ptr<Work>> Communicator::AllReduceSum(absl::Span<cons
                                                                  MessageKey key, Buffer values,
                                                                  const ExchangeOptions& options) {
   return TwoLevelAllReduce(this, group, key, values, options);
+}
+
+absl::StatusOr<std::unique_ptr<Work>> Communicator::AllGather(absl::Span<const int> group,
+                                                              MessageKey key,
+                                                              absl::Span<const Buffer> parts,
+                                                              const ExchangeOptions& options) {
+  const Buffer own = parts[std::find(group.begin(), group.end(), rank_) - group.begin()];
+  std::vector<Send> sends;
+  std::vector<Receive> receives;
+  for (size_t i = 0; i < group.size(); ++i) {
+    if (group[i] == rank_) continue;
+    sends.push_back({group[i], key, own});
+    receives.push_back({group[i], key, parts[i]});
+  }
+  return Exchange(sends, receives, options);
 }
 
 absl::StatusOr<Buffer> Communicator::Allocate(int64_t count, DType type, Place place) {

@@ -51,6 +51,14 @@ class Work {
   // Says in words what the exchange still waits for, for instance "worker 2 to send stream 1, round
   // 7, bucket 0, part 0". Any thread may call it.
   virtual std::string Missing() const = 0;
+
+  // These are valid after Wait, and matter only where workers can be lost in mid-step (comm/live).
+
+  // Returns the members of a sum or a gather whose values are left out. All others get the same.
+  virtual absl::Span<const int> lost() const { return {}; }
+
+  // Returns whether gossip was cut off. What it was to receive is then undefined.
+  virtual bool lapsed() const { return false; }
 };
 
 struct ExchangeOptions {
@@ -67,6 +75,9 @@ struct ExchangeOptions {
   // Promises that each message has a receive of exactly its size that names its sender, and that
   // both ends set this. A backend may then hold a message back until its receive has begun.
   bool paired = false;
+
+  // A group sum is part of gossip, so its members need not agree on its outcome (Work::lapsed).
+  bool may_lapse = false;
 };
 
 // One worker's connection to all others. Only that worker's thread may use it, and the calls of
@@ -118,6 +129,16 @@ class Communicator {
   virtual absl::StatusOr<std::unique_ptr<Work>> AllReduceSum(absl::Span<const int> group,
                                                              MessageKey key, Buffer values,
                                                              const ExchangeOptions& options);
+
+  // Starts to give every member of `group` the part of every other one. `parts` has a buffer for
+  // each member, all of one size, and this worker's holds its values.
+  virtual absl::StatusOr<std::unique_ptr<Work>> AllGather(absl::Span<const int> group,
+                                                          MessageKey key,
+                                                          absl::Span<const Buffer> parts,
+                                                          const ExchangeOptions& options);
+
+  // Says that the step has begun its last sum or gather. Those may then end without a call of Wait.
+  virtual void EndOfStep() {}
 
   // Allocates memory that this communicator can send from and receive into fastest. It lives as
   // long as the communicator.

@@ -99,6 +99,11 @@ void Mailbox::NoteProgress() {
   progress_ = std::chrono::steady_clock::now();
 }
 
+std::chrono::steady_clock::time_point Mailbox::progress() {
+  std::lock_guard<std::mutex> lock(mutex_);
+  return progress_;
+}
+
 template <typename Ready>
 void Mailbox::Await(const Exchanging& exchange, std::chrono::steady_clock::time_point deadline,
                     const Ready& ready, std::unique_lock<std::mutex>* lock) {

@@ -50,6 +50,7 @@ class Mailbox {
 
   // Notes that a transfer advances. The patience of all exchanges counts anew from now.
   void NoteProgress();
+  std::chrono::steady_clock::time_point progress();  // of the last such call
 
   // Begins to cancel an exchange that is `carried`: waits until its messages have left their
   // buffers, or returns that its deadline has passed before. Cancel must follow.

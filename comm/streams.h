@@ -16,6 +16,9 @@ inline constexpr uint16_t kGradientsStream = 14;
 inline constexpr uint16_t kSharedTensorStream = 15;  // gradients of tied weights
 inline constexpr uint16_t kEvaluatedStream = 16;     // activations of an evaluation
 
+inline constexpr uint16_t kAllOrNothingStream = 0xfff4;    // sums and gathers between sites
+inline constexpr uint16_t kCommitStream = 0xfff5;          // who has begun them, and holds them
+inline constexpr uint16_t kGroupArrivalStream = 0xfff6;    // who has begun a sum of gossip
 inline constexpr uint16_t kNcclIdStream = 0xfff7;          // ids of NCCL communicators
 inline constexpr uint16_t kSameStageStream = 0xfff8;       // collectives within one stage
 inline constexpr uint16_t kGradientNormStream = 0xfff9;    // clipping across stages

@@ -4,6 +4,8 @@
 #include <netinet/in.h>
 #include <sys/socket.h>
 
+#include <algorithm>
+
 namespace starling {
 namespace {
 
@@ -11,6 +13,11 @@ namespace {
 constexpr uint64_t kHandshakeBytes = 1024;
 
 }  // namespace
+
+int StreamsFor(absl::Duration round_trip) {
+  constexpr int64_t kMostStreams = 16;
+  return static_cast<int>(std::min(1 + round_trip / absl::Milliseconds(12), kMostStreams));
+}
 
 ConnectionWatch::News ConnectionWatch::Look() {
   tcp_info info{};
@@ -23,6 +30,7 @@ ConnectionWatch::News ConnectionWatch::Look() {
   if (info.tcpi_segs_in != packets_) heard_ = now;
   News news;
   news.quiet = absl::FromChrono(now - heard_);
+  if (info.tcpi_min_rtt != UINT32_MAX) news.round_trip = absl::Microseconds(info.tcpi_min_rtt);
   news.sends = had_backlog_ && info.tcpi_bytes_acked != acknowledged_;
   news.receives =
       info.tcpi_bytes_received != received_ && info.tcpi_bytes_received > kHandshakeBytes;

@@ -11,6 +11,10 @@
 
 namespace starling {
 
+// Returns how many TCP connections fill a link of some Gbit/s with this round trip. Each carries
+// one window per round trip, and Linux lets that grow to about 3 MB.
+int StreamsFor(absl::Duration round_trip);
+
 class ConnectionWatch {
  public:
   static constexpr std::chrono::milliseconds kInterval{250};  // between two calls of Look
@@ -18,8 +22,9 @@ class ConnectionWatch {
   struct News {
     // Since the last packet. Keepalive (sockets.h) makes a healthy peer send some at all times.
     absl::Duration quiet;
-    bool sends = false;     // a part of a backlog has been acknowledged since the last call
-    bool receives = false;  // data have arrived since then
+    bool sends = false;           // a part of a backlog has been acknowledged since the last call
+    bool receives = false;        // data have arrived since then
+    absl::Duration round_trip{};  // the shortest so far, or 0
   };
 
   // `descriptor` is not owned. There is no news of one that is no TCP socket.

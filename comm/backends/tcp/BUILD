@@ -7,6 +7,7 @@ starling_test(name = "flow_control_test", deps = [":flow_control"])
 
 starling_library(
     name = "transport",
+    visibility = ["//comm:__subpackages__"],
     deps = [
         ":flow_control",
         "//comm:exchanging",

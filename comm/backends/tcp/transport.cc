@@ -19,6 +19,10 @@ constexpr int64_t kCopied = 64 << 10;
 // What goes out before its receivers are ready. It keeps a link of 300 Mbit/s busy for 100 ms.
 constexpr int64_t kEarlyBytes = 4 << 20;
 
+// A message between sites is encrypted piece by piece. Several streams get short pieces, so that
+// even a small bucket uses them all.
+constexpr int64_t kStripeBytes = 256 << 10, kPieceBytes = 4 << 20;
+
 // How long after a connection has ended that is the news. The group of processes mostly knows the
 // reason before.
 absl::Duration WaitForReason(absl::Duration silence) {
@@ -33,9 +37,18 @@ struct Header {
   uint16_t ready;  // If not 0, this only says that `from` has begun to receive this key.
 };
 
-zmq::message_t HeaderFrame(int from, const MessageKey& key, DType type, bool ready) {
-  const Header header{
-      key.round, from, key.bucket, key.stream, key.part, static_cast<uint16_t>(type), ready};
+// The first frame of a piece of a message.
+struct PieceHeader {
+  Header header;
+  int64_t number, offset, bytes;  // `bytes` of the whole message
+};
+
+Header HeaderOf(int from, const MessageKey& key, DType type, bool ready) {
+  return {key.round, from, key.bucket, key.stream, key.part, static_cast<uint16_t>(type), ready};
+}
+
+template <typename T>
+zmq::message_t FrameOf(const T& header) {
   return {&header, sizeof(header)};
 }
 
@@ -69,15 +82,30 @@ TcpTransport::TcpTransport(int worker, int workers, std::function<void(int)> los
       advanced_(std::move(advanced)),
       mailbox_(workers),
       flow_(kEarlyBytes),
-      connected_(workers) {}
+      peers_(workers) {}
 
 TcpTransport::~TcpTransport() {
+  Close();
+  if (wake_ >= 0) close(wake_);
+}
+
+void TcpTransport::Close() {
   Stop();
-  CloseWatched(&out_, &events_);
+  Abort(absl::AbortedError("the connections are closed"));
+  events_.close();
   CloseWatched(&in_, &in_events_);
   door_.close();
   context_.close();  // Until then ZeroMQ may call GiveBack.
-  if (wake_ >= 0) close(wake_);
+  {
+    std::lock_guard<std::mutex> lock(returned_mutex_);
+    closed_ = true;
+  }
+  TakeBack();
+}
+
+void TcpTransport::StandAlone(int listener, absl::Duration patience) {
+  listener_ = listener;
+  heartbeat_ = patience;
 }
 
 absl::StatusOr<std::string> TcpTransport::Listen(const std::string& host, const std::string& word,
@@ -89,6 +117,7 @@ absl::StatusOr<std::string> TcpTransport::Listen(const std::string& host, const 
     in_ = Open(&context_, zmq::socket_type::dealer, network_.silence);
     AskForPass(&in_, pass_);
     in_events_ = WatchSocket(&context_, &in_, ZMQ_EVENT_ACCEPTED | ZMQ_EVENT_DISCONNECTED);
+    if (listener_ >= 0) in_.set(zmq::sockopt::use_fd, listener_);
     in_.bind(absl::StrCat("tcp://", host, ":", port));
     std::lock_guard<std::mutex> lock(out_mutex_);  // Another worker may end the run already.
     out_ = Open(&context_, zmq::socket_type::router, network_.silence);
@@ -112,8 +141,8 @@ void TcpTransport::Post(const std::shared_ptr<Exchanging>& exchange) {
   for (const Receive& receive : exchange->receives) {
     if (!IsFlowControlled(*exchange, receive.into)) continue;
     if (receive.from == kAnyone || !Reaches(receive.from)) continue;
-    SendFrames(receive.from, HeaderFrame(worker_, receive.key, receive.into.type, /*ready=*/true),
-               {});
+    SendFrames(receive.from, /*is_stripe=*/false,
+               FrameOf(HeaderOf(worker_, receive.key, receive.into.type, /*ready=*/true)), {});
   }
   for (int i = 0; i < sends; ++i) {
     if (IsFlowControlled(*exchange, exchange->sends[i].data)) {
@@ -141,38 +170,71 @@ void TcpTransport::OnReady(int worker, const MessageKey& key) {
   for (const FlowControl::Message& message : released) Carry(message.exchange, message.index);
 }
 
-void TcpTransport::SendFrames(int to, zmq::message_t header, zmq::message_t elements) {
-  const std::string name = absl::StrCat(to);
-  std::lock_guard<std::mutex> lock(out_mutex_);
-  if (aborted_) return;
-  if (!connected_[to]) {
-    out_.set(zmq::sockopt::connect_routing_id, name);
-    out_.connect(addresses_[to]);
-    connected_[to] = true;
+std::string TcpTransport::NameOf(int to, int stream) {
+  std::string name = absl::StrCat(to, ".", stream);
+  if ((peers_[to].connected >> stream & 1) != 0) return name;
+  if (heartbeat_) {  // On a stripe it would queue behind the pieces.
+    const auto patience = static_cast<int>(absl::ToInt64Milliseconds(*heartbeat_));
+    out_.set(zmq::sockopt::heartbeat_ivl, stream == 0 ? std::max(1, patience / 4) : 0);
+    out_.set(zmq::sockopt::heartbeat_timeout, patience);
   }
-  out_.send(zmq::message_t(name), zmq::send_flags::sndmore);
+  out_.set(zmq::sockopt::connect_routing_id, name);
+  out_.connect(addresses_[to]);
+  peers_[to].connected |= uint32_t{1} << stream;
+  return name;
+}
+
+void TcpTransport::Connect(int worker) {
+  std::lock_guard<std::mutex> lock(out_mutex_);
+  if (!aborted_) NameOf(worker, 0);
+}
+
+void TcpTransport::SendFrames(int to, bool is_stripe, zmq::message_t header,
+                              zmq::message_t elements) {
+  std::lock_guard<std::mutex> lock(out_mutex_);
+  if (aborted_ || addresses_[to].empty()) return;
+  Peer& peer = peers_[to];
+  if (is_stripe) peer.last_stripe = peer.last_stripe % peer.stripes + 1;
+  out_.send(zmq::message_t(NameOf(to, is_stripe ? peer.last_stripe : 0)), zmq::send_flags::sndmore);
   out_.send(header, zmq::send_flags::sndmore);
   out_.send(elements, zmq::send_flags::none);
 }
 
 void TcpTransport::Carry(const std::shared_ptr<Exchanging>& exchange, int index) {
   const Send& send = exchange->sends[index];
-  const bool copied = send.data.bytes() <= kCopied;
-  SendFrames(send.to, HeaderFrame(worker_, send.key, send.data.type, /*ready=*/false),
-             copied ? zmq::message_t(send.data.data, send.data.bytes())
-                    : zmq::message_t(send.data.data, send.data.bytes(), GiveBack,
-                                     new Lent{this, exchange, index}));
-  if (copied) mailbox_.Sent(exchange, index);
+  const Header header = HeaderOf(worker_, send.key, send.data.type, /*ready=*/false);
+  const int64_t bytes = send.data.bytes();
+  if (bytes <= kCopied) {
+    SendFrames(send.to, /*is_stripe=*/false, FrameOf(header),
+               zmq::message_t(send.data.data, bytes));
+    return mailbox_.Sent(exchange, index);
+  }
+  const bool is_striped = !network_.secret.empty();
+  int64_t piece = bytes;
+  if (is_striped) {
+    std::lock_guard<std::mutex> lock(out_mutex_);
+    piece = peers_[send.to].stripes > 1 ? kStripeBytes : kPieceBytes;
+  }
+  auto* const lent = new Lent{this, exchange, index, {(bytes + piece - 1) / piece}};
+  char* const data = static_cast<char*>(send.data.data);
+  const int64_t number = striped_++;
+  for (int64_t offset = 0; offset < bytes; offset += piece) {
+    SendFrames(
+        send.to, is_striped,
+        bytes <= piece ? FrameOf(header) : FrameOf(PieceHeader{header, number, offset, bytes}),
+        zmq::message_t(data + offset, std::min(piece, bytes - offset), GiveBack, lent));
+  }
 }
 
 void TcpTransport::GiveBack(void* /*data*/, void* lent) {
+  if (--static_cast<Lent*>(lent)->pieces > 0) return;
   std::unique_ptr<Lent> returned(static_cast<Lent*>(lent));
   TcpTransport* const transport = returned->transport;
-  {
-    std::lock_guard<std::mutex> lock(transport->returned_mutex_);
-    transport->returned_.push_back(std::move(returned));
-  }
-  transport->Wake();
+  std::unique_lock<std::mutex> lock(transport->returned_mutex_);
+  const bool has_thread = !transport->closed_;
+  transport->returned_.push_back(std::move(returned));
+  lock.unlock();
+  has_thread ? transport->Wake() : transport->TakeBack();
 }
 
 void TcpTransport::Wake() {
@@ -218,6 +280,8 @@ void TcpTransport::Loop() {
     if (items[2].revents != 0) OnOutEvent();
     if (items[4].revents != 0) OnInEvent();
     if (items[3].revents != 0) {
+      uint64_t count = 0;
+      PCHECK(read(wake_, &count, sizeof(count)) == sizeof(count));
       TakeBack();
       std::lock_guard<std::mutex> lock(returned_mutex_);
       if (stop_) return;
@@ -229,10 +293,23 @@ void TcpTransport::TakeMessage() {
   zmq::message_t frame;
   auto arrived = std::make_shared<Arrived>();
   if (!in_.recv(frame, zmq::recv_flags::dontwait)) return;
-  Header header;
-  CHECK(frame.size() == sizeof(header) && frame.more());
-  std::memcpy(&header, frame.data(), sizeof(header));
+  PieceHeader piece{};
+  const Header& header = piece.header;
+  CHECK((frame.size() == sizeof(header) || frame.size() == sizeof(piece)) && frame.more());
+  std::memcpy(&piece, frame.data(), frame.size());
   (void)in_.recv(arrived->elements);  // It has come together with the first frame.
+  if (piece.bytes > 0) {
+    const auto [place, is_first] = assemblies_.try_emplace({header.from, piece.number});
+    Assembly& whole = place->second;
+    if (is_first) whole = {zmq::message_t(piece.bytes), piece.bytes};
+    const size_t size = arrived->elements.size();
+    CHECK_LE(piece.offset + size, whole.elements.size());
+    std::memcpy(whole.elements.data<char>() + piece.offset, arrived->elements.data(), size);
+    whole.missing_bytes -= static_cast<int64_t>(size);
+    if (whole.missing_bytes > 0) return;
+    arrived->elements = std::move(whole.elements);
+    assemblies_.erase(place);
+  }
   const MessageKey key{header.stream, header.round, header.bucket, header.part};
   if (header.ready != 0) return OnReady(header.from, key);
   const DType type = static_cast<DType>(header.type);
@@ -246,8 +323,6 @@ void TcpTransport::TakeMessage() {
 }
 
 void TcpTransport::TakeBack() {
-  uint64_t count = 0;
-  PCHECK(read(wake_, &count, sizeof(count)) == sizeof(count));
   std::vector<std::unique_ptr<Lent>> returned;
   {
     std::lock_guard<std::mutex> lock(returned_mutex_);
@@ -264,10 +339,10 @@ void TcpTransport::SetAddresses(std::vector<std::string> addresses) {
 void TcpTransport::OnOutEvent() {
   const SocketEvent event = ReadEvent(&events_);
   if (event.kind == ZMQ_EVENT_CONNECTED) {
-    outgoing_[event.address] = ConnectionWatch(event.value);
-    return;
+    Outgoing& connection = outgoing_[event.value] = {event.address, ConnectionWatch(event.value)};
+    return NoteRoundTrip(event.address, connection.watch.Look().round_trip);
   }
-  outgoing_.erase(event.address);
+  outgoing_.erase(event.value);
   Suspect(event.address);
 }
 
@@ -282,21 +357,34 @@ void TcpTransport::OnInEvent() {
 
 void TcpTransport::LookAtConnections() {
   bool sends = false, receives = false;
-  for (auto& [address, watch] : outgoing_) {
-    const ConnectionWatch::News news = watch.Look();
+  for (auto& [descriptor, connection] : outgoing_) {
+    const ConnectionWatch::News news = connection.watch.Look();
     sends |= news.sends;
-    if (news.quiet >= network_.silence) Suspect(address);
+    if (news.quiet >= network_.silence) Suspect(connection.address);
   }
   for (auto& [descriptor, watch] : incoming_) receives |= watch.Look().receives;
   if (sends || receives) mailbox_.NoteProgress();
   if (sends && advanced_) advanced_();
 }
 
-void TcpTransport::Suspect(const std::string& address) {
+void TcpTransport::NoteRoundTrip(const std::string& address, absl::Duration round_trip) {
   std::lock_guard<std::mutex> lock(out_mutex_);
   const auto found = std::find(addresses_.begin(), addresses_.end(), address);
+  if (found == addresses_.end() || round_trip == absl::ZeroDuration()) return;
+  // A later connection's round trip includes the queue that the earlier ones have built.
+  Peer& peer = peers_[found - addresses_.begin()];
+  const int stripes = StreamsFor(round_trip);
+  peer.stripes = std::exchange(peer.is_measured, true) ? std::min(peer.stripes, stripes) : stripes;
+}
+
+void TcpTransport::Suspect(const std::string& address) {
+  std::unique_lock<std::mutex> lock(out_mutex_);
+  const auto found = std::find(addresses_.begin(), addresses_.end(), address);
   if (suspect_ || aborted_ || found == addresses_.end()) return;
-  suspect_ = static_cast<int>(found - addresses_.begin());
+  const auto worker = static_cast<int>(found - addresses_.begin());
+  lock.unlock();
+  if (heartbeat_) return lost_(worker);
+  suspect_ = worker;
   report_at_ =
       std::chrono::steady_clock::now() + absl::ToChronoNanoseconds(WaitForReason(network_.silence));
 }

@@ -9,10 +9,14 @@
 // message in.
 //
 // An exchange is overdue only when no byte has moved for as long as its patience. The kernel's
-// counters tell that (connection_watch.h), so messages need not be cut into pieces.
+// counters tell that (connection_watch.h).
+//
+// Between sites, small messages have a connection to themselves. Large ones are striped over as
+// many others as the round trip calls for (StreamsFor).
 #ifndef COMM_BACKENDS_TCP_TRANSPORT_H_
 #define COMM_BACKENDS_TCP_TRANSPORT_H_
 
+#include <atomic>
 #include <chrono>
 #include <functional>
 #include <map>
@@ -52,6 +56,14 @@ class TcpTransport {
   absl::StatusOr<std::string> Listen(const std::string& host, const std::string& word,
                                      int port = 0);
 
+  // For workers that have no group to tell them of failures. Call it before Listen, which then
+  // takes over `listener`, a listening socket. `lost` is called at once, also for a process that
+  // answers no heartbeat for `patience`.
+  void StandAlone(int listener, absl::Duration patience);
+
+  // Connects now, and not with the first message, so that `lost` hears of `worker` in any case.
+  void Connect(int worker);
+
   // Says where each worker listens. A worker that does not take part has no address.
   void SetAddresses(std::vector<std::string> addresses);
   bool Reaches(int worker) const { return !addresses_[worker].empty(); }
@@ -71,15 +83,35 @@ class TcpTransport {
   // Ends the thread, so that nothing is received and `lost` is not called any more.
   void Stop();
 
+  // Aborts, stops and closes all sockets. Exchanges may still be posted, and fail.
+  void Close();
+
  private:
   // A message whose buffer ZeroMQ reads.
   struct Lent {
     TcpTransport* transport;
     std::shared_ptr<Exchanging> exchange;
     int index;
+    std::atomic<int64_t> pieces;  // that ZeroMQ still has
+  };
+  // A striped message of which some pieces have come.
+  struct Assembly {
+    zmq::message_t elements;
+    int64_t missing_bytes = 0;
+  };
+  struct Peer {
+    uint32_t connected = 0;  // a bit for each stream
+    int stripes = 8;         // until the round trip is known
+    int last_stripe = 0;
+    bool is_measured = false;
+  };
+  struct Outgoing {
+    std::string address;
+    ConnectionWatch watch;
   };
 
-  void SendFrames(int to, zmq::message_t header, zmq::message_t elements);
+  std::string NameOf(int to, int stream);  // Connects if need be, under out_mutex_.
+  void SendFrames(int to, bool is_stripe, zmq::message_t header, zmq::message_t elements);
   void Carry(const std::shared_ptr<Exchanging>& exchange, int index);
   static void GiveBack(void* data, void* lent);
   void Wake();
@@ -93,6 +125,7 @@ class TcpTransport {
   void OnInEvent();
   void LookAtConnections();
   void Suspect(const std::string& address);
+  void NoteRoundTrip(const std::string& address, absl::Duration round_trip);
 
   const int worker_;
   const std::function<void(int)> lost_;
@@ -100,7 +133,10 @@ class TcpTransport {
   const std::function<void()> advanced_;
   Mailbox mailbox_;
   Pass pass_;
-  std::vector<std::string> addresses_;  // by worker
+  int listener_ = -1;
+  std::optional<absl::Duration> heartbeat_;  // if it stands alone
+  std::atomic<int64_t> striped_{0};          // numbers the messages that are cut into pieces
+  std::vector<std::string> addresses_;       // by worker
 
   std::mutex flow_mutex_;
   FlowControl flow_;
@@ -108,7 +144,7 @@ class TcpTransport {
   int wake_ = -1;  // an eventfd that wakes the thread for what follows
   std::mutex returned_mutex_;
   std::vector<std::unique_ptr<Lent>> returned_;  // whose buffers are free again
-  bool stop_ = false;
+  bool stop_ = false, closed_ = false;
 
   zmq::context_t context_;
   zmq::socket_t in_;         // gets the messages
@@ -117,15 +153,16 @@ class TcpTransport {
   zmq::socket_t in_events_;  // and to those of in_
 
   // Only the thread uses these.
-  std::map<std::string, ConnectionWatch> outgoing_;  // by address
-  std::map<int, ConnectionWatch> incoming_;          // by descriptor
-  std::optional<int> suspect_;                       // a worker that cannot be reached
-  std::chrono::steady_clock::time_point report_at_;  // when `lost` hears of it
+  std::map<int, Outgoing> outgoing_;                        // by descriptor
+  std::map<int, ConnectionWatch> incoming_;                 // the same
+  std::map<std::pair<int, int64_t>, Assembly> assemblies_;  // by sender and number
+  std::optional<int> suspect_;                              // a worker that cannot be reached
+  std::chrono::steady_clock::time_point report_at_;         // when `lost` hears of it
 
   std::mutex out_mutex_;  // guards what follows
   zmq::socket_t out_;     // closed by an abort
   bool aborted_ = false;
-  std::vector<bool> connected_;
+  std::vector<Peer> peers_;
 
   std::thread thread_;
 };
