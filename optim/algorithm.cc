@@ -1,5 +1,7 @@
 #include "optim/algorithm.h"
 
+#include "absl/strings/match.h"
+
 namespace starling {
 
 absl::Status Algorithm::OnNewParameters() {
@@ -20,6 +22,10 @@ AlgorithmFacts CurrentFacts(const Algorithm& algorithm) {
   facts.exchange.groups_as_edges = facts.groups_as_edges;
   facts.takes_compressor = false;
   return facts;
+}
+
+bool IsErrorFeedback(absl::string_view name) {
+  return name == "left_out" || absl::EndsWith(name, "/left_out");
 }
 
 }  // namespace starling

@@ -158,6 +158,37 @@ struct AlgorithmFacts {
   // If its settings may not suit a model or a number of workers, set this function. It returns a
   // sentence that users read before the run, or nothing.
   std::function<std::string(const Layout& layout, int workers)> warning = nullptr;
+
+  // If it implements OnMembership, exchanges only through ExactAverage and Mixer, and stays sound
+  // when any of its mixings leaves the worker alone, set this. It can then run across sites.
+  bool survives_cuts = false;
+
+  // If its averages follow StepInfo::tokens, set this.
+  bool takes_tokens = false;
+
+  // If it uses the norm of the whole model through Worker::sum_over_shards, set this.
+  bool takes_norms = false;
+
+  // If it waits for an average some steps after the one that mixes, set how many.
+  int64_t steps_in_flight = 0;
+};
+
+// Lets a worker that is about to join follow a run whose shared state changes in outer steps alone.
+// It loads a peer's state while the others train on, and then the outer steps that it has missed.
+class CatchUp {
+ public:
+  virtual ~CatchUp() = default;
+
+  // Shows the state that all workers share. Quiesce comes first.
+  virtual absl::Status VisitShared(StateVisitor* visitor) = 0;
+
+  // The first shows what another worker needs to repeat the outer step that is being taken
+  // (Worker::on_outer_step). The second has the visitor fill in the same, and takes that step.
+  virtual absl::Status ShowOuterStep(StateVisitor* visitor) = 0;
+  virtual absl::Status RepeatOuterStep(StateVisitor* visitor) = 0;
+
+  // Sets x to what the shared state says.
+  virtual absl::Status SetOut() = 0;
 };
 
 class Algorithm {
@@ -206,7 +237,13 @@ class Algorithm {
 
   // Shows the visitor all state that is neither in x nor in the optimizer.
   virtual absl::Status VisitState(StateVisitor* visitor) = 0;
+
+  // Returns null if a joiner has to take over a peer's whole state at once.
+  virtual CatchUp* catch_up() { return nullptr; }
 };
+
+// Returns whether `name` is that of error feedback, which no worker takes over from another.
+bool IsErrorFeedback(absl::string_view name);
 
 // Returns algorithm.facts() with the deprecated spellings translated. An algorithm that uses them
 // predates mixing.compressor and mixing.rounds, and takes neither.

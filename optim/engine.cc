@@ -115,7 +115,9 @@ absl::Status Engine::EndStep() {
                                                       buckets(), " buckets were handed over"));
   }
   in_step_ = false;
-  return algorithm_->OnStepEnd(step_);
+  RETURN_IF_ERROR(algorithm_->OnStepEnd(step_));
+  worker_.comm->EndOfStep();
+  return absl::OkStatus();
 }
 
 absl::Status Engine::Step(const StepInfo& info,

@@ -19,6 +19,7 @@
 
 #include <functional>
 #include <memory>
+#include <optional>
 #include <vector>
 
 #include "absl/functional/function_ref.h"
@@ -78,6 +79,9 @@ class Engine {
     step_.lr_max = lr_max;
   }
 
+  // Replaces StepInfo::tokens in the same way, before the first bucket.
+  void SetTokens(std::optional<double> tokens) { step_.tokens = tokens; }
+
   // BeginStep and EndStep around `compute_gradient`, which hands over the buckets.
   absl::Status Step(const StepInfo& info,
                     absl::FunctionRef<absl::Status(HandOverBucket)> compute_gradient);
@@ -107,6 +111,7 @@ class Engine {
 
   // For Estimate and OnNewParameters, which measure and replace the average model.
   Algorithm* algorithm() const { return algorithm_.get(); }
+  Optimizer* optimizer() const { return optimizer_.get(); }
 
  private:
   explicit Engine(Parts parts);

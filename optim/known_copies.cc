@@ -112,6 +112,7 @@ absl::StatusOr<std::unique_ptr<Work>> KnownCopies::BeginSum(int64_t round, int b
   const Buffer bytes = Sums(bucket);
   ExchangeOptions options;
   options.deadline = worker_.mixing.deadline;
+  options.may_lapse = true;
   return worker_.comm->AllReduceSum(group, {stream_, round, bucket, 0},
                                     {bytes.data, bytes.count / SizeOf(type_), type_, bytes.place},
                                     options);
@@ -183,6 +184,10 @@ absl::Status KnownCopies::End(int64_t round, int bucket) {
     RETURN_IF_ERROR(messages_.AddDecoded(round, bucket, terms_, pull));
   }
   return absl::OkStatus();
+}
+
+void KnownCopies::Lapse(int64_t round, int bucket) {
+  for (int v = 0; v < vectors_; ++v) ops::Zero(Part(CopiesOf(round, v).pull, bucket));
 }
 
 Buffer KnownCopies::pull(int64_t round, int bucket, int vector) const {

@@ -55,6 +55,9 @@ class KnownCopies {
   // Takes in what the neighbours have sent, when the Work of Begin has ended.
   absl::Status End(int64_t round, int bucket);
 
+  // Takes the place of End if the exchange has lapsed. The copies are wrong until SetTopology.
+  void Lapse(int64_t round, int bucket);
+
   // Returns p_i for the bucket's elements, or an empty buffer if the worker has no neighbours.
   Buffer pull(int64_t round, int bucket, int vector) const;
 

@@ -23,8 +23,8 @@ class HandOver final : public StateVisitor {
   HandOver(const Worker& worker, int other, Direction direction)
       : worker_(worker), other_(other), direction_(direction) {}
 
-  absl::Status Visit(absl::string_view, Buffer state) override {
-    if (state.count == 0) return absl::OkStatus();
+  absl::Status Visit(absl::string_view name, Buffer state) override {
+    if (state.count == 0 || IsErrorFeedback(name)) return absl::OkStatus();
     const MessageKey key{kHandOverStream, next_++, 0, 0};
     ExchangeOptions options;
     options.deadline = worker_.mixing.deadline;

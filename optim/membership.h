@@ -6,7 +6,7 @@
 //   * A worker that leaves does nothing until it returns.
 //   * A worker that returns takes over the parameters and the model's own state from a neighbour.
 //     Its algorithm and its optimizer start afresh, with moments of zero. If the algorithm asks for
-//     it (AlgorithmFacts::state_is_shared), it takes over the state of both as well.
+//     it (AlgorithmFacts::state_is_shared), it takes over the state of both, but no error feedback.
 #ifndef OPTIM_MEMBERSHIP_H_
 #define OPTIM_MEMBERSHIP_H_
 

@@ -45,6 +45,18 @@ void CheckMinWorkers(const Experiment& config, std::vector<Problem>* problems) {
                        "checkpoint when it has lost a worker; it must be at least 1"});
 }
 
+void CheckFieldsOfLoops(const Experiment& config, std::vector<Problem>* problems) {
+  if (config.mixing().has_grace_seconds()) {
+    problems->push_back({"mixing.grace_seconds",
+                         "mixing.grace_seconds is for a training loop with site=; leave it out"});
+  }
+  if (config.faults().change_size() > 0) {
+    problems->push_back({"faults.change",
+                         "faults.change is the history of a training loop, and only such a loop "
+                         "replays it; use faults.leave"});
+  }
+}
+
 void CheckLength(const Train& train, std::vector<Problem>* problems) {
   if (train.has_epochs() || train.has_max_steps()) return;
   problems->push_back(
@@ -88,6 +100,7 @@ void CheckExperiment(const Experiment& config, const AlgorithmFacts& facts,
                      std::vector<Problem>* problems) {
   CheckWorld(config, problems);
   CheckMinWorkers(config, problems);
+  CheckFieldsOfLoops(config, problems);
   CheckPipeline(config, problems);
   CheckTarget(config.train(), problems);
   // A step that solves for a layer reads everything, and the last layer ends the run.

@@ -102,6 +102,7 @@ MixingOptions MixingOptionsOf(const Mixing& mixing, const Compressor* compressor
   options.precision = PrecisionOf(mixing);
   options.compressor = compressor;
   options.memory = mixing.memory();
+  options.reset_error_feedback = mixing.reset_error_feedback();
   options.deadline = absl::Seconds(mixing.timeout_seconds());
   return options;
 }

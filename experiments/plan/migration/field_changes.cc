@@ -102,6 +102,11 @@ constexpr FieldChange kChanges[] = {
     // Four seconds were a bug, which ended runs on healthy links.
     {3, kAdded, "MpiConfig.silence_seconds", "60"},
     {3, kAdded, "NcclConfig.silence_seconds", "60"},
+
+    {4, kAdded, "DilocoConfig.reject_above", ""},
+    {4, kAdded, "Faults.change", ""},
+    {4, kAdded, "Mixing.grace_seconds", ""},
+    {4, kAdded, "Mixing.reset_error_feedback", "true"},
 };
 
 }  // namespace

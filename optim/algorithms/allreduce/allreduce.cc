@@ -36,6 +36,7 @@ class Allreduce final : public AlgorithmBase {
     facts.exchange = {Moment::kBucketReady, Moment::kStepEnd};
     facts.needs_topology = false;
     facts.takes_membership = true;
+    facts.survives_cuts = true;
     facts.state_is_shared = true;
     facts.equals_mean_gradient = true;
     facts.takes_mean_clipping = true;

@@ -51,6 +51,7 @@ class D2 final : public AlgorithmBase {
     facts.needs_symmetric = true;
     facts.needs_static = true;
     facts.takes_membership = true;
+    facts.survives_cuts = true;
     facts.own_local_rule = true;
     facts.takes_param_groups = true;  // The optimizer applies every learning rate.
     facts.variants = D2Config::descriptor()->FindFieldByNumber(D2Config::kOrderFieldNumber);

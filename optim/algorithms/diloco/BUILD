@@ -16,6 +16,8 @@ plugin_library(
         "outer_step.h",
         "parameter_average.cc",
         "parameter_average.h",
+        "screening.cc",
+        "screening.h",
     ],
     interface = "//optim:algorithm",
     test_deps = [
@@ -37,6 +39,7 @@ plugin_library(
         "//core:state",
         "//core:status",
         "//core/config:resolve",
+        "//core/device",
         "//core/device:arena",
         "//core/ops",
         "//optim:algorithm_base",

@@ -18,7 +18,8 @@
 // Post-local SGD. Before local_sgd's `start_step` workers average their gradients, as in allreduce.
 // (Lin, Stich, Patel, Jaggi, "Don't use large mini-batches, use local SGD", ICLR 2020)
 //
-// With `norm_penalty` D is a weighted mean (norm_weight.h). With `eager` it comes later (eager.h).
+// With `norm_penalty`, `reject_above` or tokens D is a weighted mean (norm_weight.h, screening.h).
+// If nobody has any weight, there is no outer step. With `eager` D comes later (eager.h).
 //
 // Traffic: one sum over all workers of D, or of a fragment's part of it, in each mixing. State: a
 // and b, which are equal on all workers, and with `delay` what is under way.
@@ -26,6 +27,7 @@
 #include <cstdint>
 #include <memory>
 #include <numeric>
+#include <utility>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
@@ -42,12 +44,13 @@
 #include "optim/algorithms/diloco/norm_weight.h"
 #include "optim/algorithms/diloco/outer_step.h"
 #include "optim/algorithms/diloco/parameter_average.h"
+#include "optim/algorithms/diloco/screening.h"
 #include "optim/exact_average.h"
 
 namespace starling {
 namespace {
 
-class Diloco final : public AlgorithmBase {
+class Diloco final : public AlgorithmBase, private CatchUp {
  public:
   static absl::StatusOr<std::unique_ptr<Algorithm>> Create(const DilocoConfig& config,
                                                            const Context&) {
@@ -65,16 +68,19 @@ class Diloco final : public AlgorithmBase {
     facts.needs_topology = false;
     facts.takes_new_parameters = true;
     facts.takes_membership = true;
+    facts.survives_cuts = true;
     facts.own_pace = config_.delay() == 0 && start_step_ == 0;  // Both count steps of all workers.
     facts.state_is_shared = true;
-    facts.takes_shards = config_.outer_clip_norm() == 0 && !weighs();
+    facts.takes_shards = facts.takes_tokens = true;
+    facts.takes_norms = config_.outer_clip_norm() > 0 || weighs();
+    facts.steps_in_flight = config_.delay();
     facts.usual_every_steps = config_.outer_momentum() > 0 ? "30 to 500" : "4 or more";
     if (config_.fragments() > 1 || config_.outer_clip_norm() > 0) {
       facts.needs_same_layout = "fragments and outer_clip_norm look at all layers of a worker";
     } else if (weighs()) {
       facts.needs_same_layout =
-          "norm_penalty exchanges norms, and replicas that are cut in different ways can exchange "
-          "nothing but parameters";
+          "norm_penalty and reject_above exchange norms, and replicas that are cut in different "
+          "ways can exchange nothing but parameters";
     }
     facts.all_reduce_steps = start_step_;
     facts.warning = [count = config_.fragments(), split = config_.split_tensors()](
@@ -91,19 +97,20 @@ class Diloco final : public AlgorithmBase {
           "; delay must be less, because the next exchange begins then"));
     }
     fragments_ = CutIntoFragments(*worker.layout, config_.fragments(), config_.split_tensors());
+    RETURN_IF_ERROR(outer_.Start(x, worker.mixing));
     Worker by_fragment = worker;
     by_fragment.layout = &fragments_.layout;
+    if (outer_.is_apart()) by_fragment.place = Place::kHost;
     ASSIGN_OR_RETURN(average_, ExactAverage::Create(by_fragment, x.type));
     if (start_step_ > 0) {
       ASSIGN_OR_RETURN(gradients_, ExactAverage::Create(worker, x.type, /*stream=*/3));
     }
-    RETURN_IF_ERROR(outer_.Start(x));
     members_.resize(worker.count);
     std::iota(members_.begin(), members_.end(), 0);
     x_ = x;
     d_ = g;  // A gradient has done its work when D is computed.
-    if (config_.delay() > 0) {
-      ASSIGN_OR_RETURN(under_way_, MakeArena(x.count, x.type, x.place));
+    if (config_.delay() > 0 || outer_.is_apart()) {
+      ASSIGN_OR_RETURN(under_way_, MakeArena(x.count, x.type, outer_.place()));
       d_ = under_way_.buffer();
     }
     due_ = -1;
@@ -118,8 +125,9 @@ class Diloco final : public AlgorithmBase {
     for (int part : FragmentOf(info.round).buckets) {
       const Range& range = fragments_.layout.buckets[part];
       if (range.offset < bucket.offset || range.offset >= bucket.offset + bucket.count) continue;
-      ops::WeightedSum({{1, outer_.anchor(range)}, {-1, Of(x_, range)}}, Of(d_, range));
-      if (!weighs()) RETURN_IF_ERROR(average_->Begin(info.round, part, Of(d_, range)));
+      RETURN_IF_ERROR(outer_.Difference(range, Of(x_, range), Of(d_, range)));
+      if (weighs() || info.tokens) continue;
+      RETURN_IF_ERROR(average_->Begin(info.round, part, Of(d_, range)));
     }
     return absl::OkStatus();
   }
@@ -127,34 +135,37 @@ class Diloco final : public AlgorithmBase {
   absl::Status OnStepEnd(const StepInfo& info) override {
     if (info.step < start_step_) return EndAllReduceStep(info);
     if (info.mixes) {
-      if (weighs()) RETURN_IF_ERROR(BeginWeighted(info.round));
+      if (weighs() || info.tokens) RETURN_IF_ERROR(BeginWeighted(info));
       round_ = info.round;
       due_ = info.step + config_.delay();
       arrived_ = false;
+      has_weight_ = true;
     }
     if (info.step != due_) return absl::OkStatus();
     RETURN_IF_ERROR(Quiesce());
     due_ = -1;
-    const Fragment& fragment = FragmentOf(round_);
-    const double largest = config_.outer_clip_norm();
-    const double norm = largest > 0 ? Norm(fragment) : 0;
-    for (int part : fragment.buckets) {
+    scale_ = 1;
+    if (const double largest = config_.outer_clip_norm(); largest > 0) {
+      ASSIGN_OR_RETURN(const double norm, Norm(FragmentOf(round_), nullptr));
+      if (norm > largest) scale_ = largest / norm;
+    }
+    if (!has_weight_) return absl::OkStatus();
+    if (worker().on_outer_step) RETURN_IF_ERROR(worker().on_outer_step());
+    for (int part : FragmentOf(round_).buckets) {
       const Range& range = fragments_.layout.buckets[part];
-      const Buffer a = outer_.anchor(range), x = Of(x_, range);
-      if (norm > largest) ops::Scale(largest / norm, Of(d_, range));
-      outer_.Take(range, Of(d_, range));
-      if (config_.blend() == 0) {
-        ops::Copy(a, x);
-      } else {
-        ops::WeightedSum({{1 - config_.blend(), a}, {config_.blend(), x}}, x);
-      }
+      TakeOuterStep(range);
+      RETURN_IF_ERROR(outer_.Blend(range, config_.blend(), Of(x_, range), Of(d_, range)));
     }
     return absl::OkStatus();
   }
 
   absl::Status Quiesce() override {
     if (due_ < 0 || arrived_) return absl::OkStatus();
-    for (int part : FragmentOf(round_).buckets) RETURN_IF_ERROR(average_->End(part));
+    for (int part : FragmentOf(round_).buckets) {
+      RETURN_IF_ERROR(average_->End(part));
+      has_weight_ = average_->counted_any(part);
+    }
+    if (empty_sum_ != nullptr) RETURN_IF_ERROR(std::exchange(empty_sum_, nullptr)->Wait());
     arrived_ = true;
     return absl::OkStatus();
   }
@@ -173,9 +184,7 @@ class Diloco final : public AlgorithmBase {
     RETURN_IF_ERROR(outer_.VisitState(visitor));
     if (config_.delay() > 0) {
       RETURN_IF_ERROR(visitor->Visit("under_way", d_));
-      RETURN_IF_ERROR(visitor->Visit("under_way_round", AsBuffer(absl::MakeSpan(&round_, 1))));
-      RETURN_IF_ERROR(visitor->Visit("due_step", AsBuffer(absl::MakeSpan(&due_, 1))));
-      arrived_ = true;
+      RETURN_IF_ERROR(VisitWhatIsDue(visitor));
     }
     if (gradients_ != nullptr) {
       PrefixVisitor of_gradients("gradients/", visitor);
@@ -184,8 +193,26 @@ class Diloco final : public AlgorithmBase {
     return average_->VisitState(visitor);
   }
 
+  // During all-reduce steps the inner optimizer's state is shared too.
+  CatchUp* catch_up() override { return start_step_ == 0 ? this : nullptr; }
+
+  absl::Status VisitShared(StateVisitor* visitor) override {
+    RETURN_IF_ERROR(outer_.VisitState(visitor));
+    RETURN_IF_ERROR(VisitWhatIsDue(visitor));
+    return due_ < 0 ? absl::OkStatus() : visitor->Visit("under_way", d_);
+  }
+
+  absl::Status ShowOuterStep(StateVisitor* visitor) override {
+    return VisitOuterStep(/*repeats=*/false, visitor);
+  }
+  absl::Status RepeatOuterStep(StateVisitor* visitor) override {
+    return VisitOuterStep(/*repeats=*/true, visitor);
+  }
+
+  absl::Status SetOut() override { return outer_.Move(outer_.anchor({0, x_.count}), x_); }
+
  private:
-  bool weighs() const { return config_.norm_penalty() > 0; }
+  bool weighs() const { return config_.norm_penalty() > 0 || config_.has_reject_above(); }
   const Fragment& FragmentOf(int64_t round) const {
     return fragments_.parts[round % config_.fragments()];
   }
@@ -193,33 +220,79 @@ class Diloco final : public AlgorithmBase {
     return whole.Slice(range.offset, range.count);
   }
 
-  absl::Status EndAllReduceStep(const StepInfo& info) {
-    RETURN_IF_ERROR(UpdateByMeanGradient(info, [this](int b) { return gradients_->End(b); }));
-    if (info.step + 1 == start_step_) ops::Copy(x_, outer_.anchor({0, x_.count}));
+  absl::Status VisitWhatIsDue(StateVisitor* visitor) {
+    RETURN_IF_ERROR(visitor->Visit("under_way_round", AsBuffer(absl::MakeSpan(&round_, 1))));
+    arrived_ = true;
+    return visitor->Visit("due_step", AsBuffer(absl::MakeSpan(&due_, 1)));
+  }
+
+  void TakeOuterStep(const Range& range) {
+    if (scale_ != 1) ops::Scale(scale_, Of(d_, range));
+    outer_.Take(range, Of(d_, range));
+  }
+
+  absl::Status VisitOuterStep(bool repeats, StateVisitor* visitor) {
+    RETURN_IF_ERROR(VisitWhatIsDue(visitor));
+    RETURN_IF_ERROR(visitor->Visit("scale", AsBuffer(absl::MakeSpan(&scale_, 1))));
+    for (int part : FragmentOf(round_).buckets) {
+      const Range& range = fragments_.layout.buckets[part];
+      RETURN_IF_ERROR(average_->VisitMean(part, Of(d_, range), repeats, visitor));
+      if (repeats) TakeOuterStep(range);
+    }
     return absl::OkStatus();
   }
 
+  absl::Status EndAllReduceStep(const StepInfo& info) {
+    RETURN_IF_ERROR(UpdateByMeanGradient(info, [this](int b) { return gradients_->End(b); }));
+    if (info.step + 1 < start_step_) return absl::OkStatus();
+    return outer_.Move(x_, outer_.anchor({0, x_.count}));
+  }
+
   // Returns the norm of D in `fragment`. It is added up tensor by tensor, so that no bit depends on
-  // buckets.
-  double Norm(const Fragment& fragment) const {
+  // buckets. `tokens` is for Worker::sum_over_shards.
+  absl::StatusOr<double> Norm(const Fragment& fragment, double* tokens) const {
     double squares = 0;
     for (const Range& tensor : fragment.tensors) {
       const Buffer d = Of(d_, tensor);
       squares += ops::Dot(d, d);
     }
+    if (worker().sum_over_shards) RETURN_IF_ERROR(worker().sum_over_shards(&squares, tokens));
     return std::sqrt(squares);
   }
 
-  absl::Status BeginWeighted(int64_t round) {
-    const Fragment& fragment = FragmentOf(round);
-    ASSIGN_OR_RETURN(const double weight, NormWeight(worker(), members_, /*stream=*/2, round,
-                                                     Norm(fragment), config_.norm_penalty()));
+  absl::Status BeginWeighted(const StepInfo& info) {
+    const Fragment& fragment = FragmentOf(info.round);
+    Contribution own{info.tokens.value_or(0)};
+    ASSIGN_OR_RETURN(own.norm, Norm(fragment, info.tokens ? &own.tokens : nullptr));
+    double factor = 1;
+    if (info.tokens || config_.has_reject_above()) {
+      ASSIGN_OR_RETURN(const Screened screened,
+                       Screen(worker(), members_, /*stream=*/2, info.round, own,
+                              {config_.reject_above(), config_.norm_penalty()}));
+      average_->SetWeights(screened.weights);
+      if (screened.is_rejected) RETURN_IF_ERROR(StartAfresh());
+    } else {
+      ASSIGN_OR_RETURN(factor, NormWeight(worker(), members_, /*stream=*/2, info.round, own.norm,
+                                          config_.norm_penalty()));
+    }
     for (int part : fragment.buckets) {
       const Buffer d = Of(d_, fragments_.layout.buckets[part]);
-      ops::Scale(weight, d);
-      RETURN_IF_ERROR(average_->Begin(round, part, d));
+      if (factor != 1) ops::Scale(factor, d);
+      RETURN_IF_ERROR(average_->Begin(info.round, part, d));
+    }
+    // All shards of a site commit together, also one that has nothing of this fragment.
+    if (fragment.buckets.empty() && worker().is_live && members_.size() > 1) {
+      ASSIGN_OR_RETURN(empty_sum_, worker().comm->AllReduceSum(members_, {1, info.round}, {}, {}));
     }
     return absl::OkStatus();
+  }
+
+  // What has spoiled D has spoiled x, the inner optimizer and the error feedback as well.
+  absl::Status StartAfresh() {
+    average_->ForgetErrors();
+    if (worker().outcome != nullptr) ++worker().outcome->rejections;
+    RETURN_IF_ERROR(SetOut());
+    return worker().optimizer->Start(*worker().layout, x_.type, x_.place);
   }
 
   const DilocoConfig config_;
@@ -231,11 +304,14 @@ class Diloco final : public AlgorithmBase {
   std::vector<int> members_;
   Buffer x_, d_;  // d_: D, of each worker and then of all
   Arena under_way_;
+  std::unique_ptr<Work> empty_sum_;
 
   // The exchange under way: its round, and the step in which its result is needed. That is -1 if
   // there is none.
   int64_t round_ = 0, due_ = -1;
   bool arrived_ = false;
+  bool has_weight_ = true;  // whether any worker has counted in it
+  double scale_ = 1;        // that outer_clip_norm gives its result
 };
 
 // All go on from the mean, as if the outer optimizer was not there.

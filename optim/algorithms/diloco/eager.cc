@@ -67,6 +67,7 @@ class Eager final : public AlgorithmBase {
     facts.exchange = {Moment::kStepEnd, Moment::kStepEnd, /*steps_later=*/1};
     facts.needs_topology = false;
     facts.takes_membership = true;
+    facts.survives_cuts = true;
     facts.own_pace = true;
     facts.state_is_shared = true;
     facts.usual_every_steps = "30 to 500";
@@ -77,10 +78,15 @@ class Eager final : public AlgorithmBase {
   }
 
   absl::Status Start(const Worker& worker, Buffer x, Buffer g) override {
-    ASSIGN_OR_RETURN(average_, ExactAverage::Create(worker, x.type));
-    RETURN_IF_ERROR(outer_.Start(x));
-    ASSIGN_OR_RETURN(mean_, MakeArena(x.count, x.type, x.place));
-    ASSIGN_OR_RETURN(share_, MakeArena(x.count, x.type, x.place));
+    RETURN_IF_ERROR(outer_.Start(x, worker.mixing));
+    Worker averaging = worker;
+    if (outer_.is_apart()) {
+      averaging.place = Place::kHost;
+      d_ = Arena(x.count, x.type);
+    }
+    ASSIGN_OR_RETURN(average_, ExactAverage::Create(averaging, x.type));
+    ASSIGN_OR_RETURN(mean_, MakeArena(x.count, x.type, outer_.place()));
+    ASSIGN_OR_RETURN(share_, MakeArena(x.count, x.type, outer_.place()));
     members_ = worker.count;
     under_way_ = false;
     return AlgorithmBase::Start(worker, x, g);
@@ -95,14 +101,14 @@ class Eager final : public AlgorithmBase {
     RETURN_IF_ERROR(Quiesce());
     for (int b = 0; b < buckets(); ++b) {
       const Range& range = worker().layout->buckets[b];
-      const Buffer a = outer_.anchor(range), d = g(b);  // The gradient has done its work.
+      const Buffer d = d_.empty() ? g(b) : Part(d_.buffer(), b);  // g has done its work.
       const Buffer mean = Part(mean_.buffer(), b), share = Part(share_.buffer(), b);
-      ops::WeightedSum({{1, a}, {-1, x(b)}}, d);
+      RETURN_IF_ERROR(outer_.Difference(range, x(b), d));
       ops::WeightedSum({{1, mean}, {1.0 / members_, d}, {-1, share}}, share);  // G
       outer_.Take(range, share);
       ops::WeightedSum({{1.0 / members_, d}}, share);
       ops::Copy(d, mean);
-      ops::Copy(a, x(b));
+      RETURN_IF_ERROR(outer_.Move(outer_.anchor(range), x(b)));
       RETURN_IF_ERROR(average_->Begin(info.round, b, mean));
     }
     under_way_ = true;
@@ -136,6 +142,7 @@ class Eager final : public AlgorithmBase {
   std::unique_ptr<ExactAverage> average_;
   Arena mean_;   // of all D of the last mixing, once it has arrived
   Arena share_;  // what this worker's own D has put into it
+  Arena d_;      // D on the host, or empty
   int members_ = 0;
   bool under_way_ = false;
 };
@@ -144,10 +151,10 @@ class Eager final : public AlgorithmBase {
 
 absl::StatusOr<std::unique_ptr<Algorithm>> CreateEager(const DilocoConfig& config) {
   if (config.fragments() > 1 || config.delay() > 0 || config.blend() > 0 ||
-      config.norm_penalty() > 0 || config.outer_clip_norm() > 0) {
+      config.norm_penalty() > 0 || config.outer_clip_norm() > 0 || config.has_reject_above()) {
     return absl::InvalidArgumentError(
         "algorithm \"diloco\": eager is true; it goes with none of fragments, delay, blend, "
-        "norm_penalty and "
+        "norm_penalty, reject_above and "
         "outer_clip_norm: leave these out");
   }
   return std::make_unique<Eager>(config);

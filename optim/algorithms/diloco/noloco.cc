@@ -38,6 +38,7 @@ class Noloco final : public AlgorithmBase {
     facts.exchange = {Moment::kBucketReady, Moment::kStepEnd};
     facts.takes_new_parameters = true;
     facts.takes_membership = true;
+    facts.survives_cuts = true;
     facts.own_pace = true;
     facts.usual_every_steps = "30 to 500";
     return facts;
@@ -45,7 +46,8 @@ class Noloco final : public AlgorithmBase {
 
   absl::Status Start(const Worker& worker, Buffer x, Buffer g) override {
     ASSIGN_OR_RETURN(mixer_, Mixer::CreateShared(worker, x.type));
-    RETURN_IF_ERROR(outer_.Start(x));
+    RETURN_IF_ERROR(outer_.Start(x, worker.mixing));
+    if (outer_.is_apart()) d_ = Arena(x.count, x.type);
     return AlgorithmBase::Start(worker, x, g);
   }
 
@@ -58,10 +60,11 @@ class Noloco final : public AlgorithmBase {
     if (!info.mixes) return absl::OkStatus();
     for (int b = 0; b < buckets(); ++b) {
       RETURN_IF_ERROR(mixer_->Mix(b, x(b)));
-      const Buffer d = x(b);  // D takes the place of the mixed x.
-      ops::WeightedSum({{1, a(b)}, {-1, x(b)}}, d);
-      outer_.Take(worker().layout->buckets[b], d);
-      ops::Copy(a(b), x(b));
+      const Range& range = worker().layout->buckets[b];
+      const Buffer d = d_.empty() ? x(b) : Part(d_.buffer(), b);
+      RETURN_IF_ERROR(outer_.Difference(range, x(b), d));
+      outer_.Take(range, d);
+      RETURN_IF_ERROR(outer_.Move(a(b), x(b)));
     }
     return absl::OkStatus();
   }
@@ -71,7 +74,7 @@ class Noloco final : public AlgorithmBase {
   // The momentum goes on, as the optimizer's does.
   absl::Status OnNewParameters() override {
     mixer_->Forget();
-    for (int b = 0; b < buckets(); ++b) ops::Copy(x(b), a(b));
+    for (int b = 0; b < buckets(); ++b) RETURN_IF_ERROR(outer_.Move(x(b), a(b)));
     return absl::OkStatus();
   }
 
@@ -91,6 +94,7 @@ class Noloco final : public AlgorithmBase {
   Buffer a(int bucket) const { return outer_.anchor(worker().layout->buckets[bucket]); }
 
   OuterStep outer_;
+  Arena d_;  // D on the host; if it is empty, D takes the place of the mixed x
   std::unique_ptr<Mixer> mixer_;
 };
 

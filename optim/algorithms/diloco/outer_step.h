@@ -6,16 +6,20 @@
 //   a <- a - eta (D + mu b)        without nesterov: a - eta b
 //
 // So eta = 1 and mu = 0 move the anchor to where the workers are.
+//
+// With MixingOptions::outer_step_on_host, a, b and D lie on the host, and x is copied to and fro.
 #ifndef OPTIM_ALGORITHMS_DILOCO_OUTER_STEP_H_
 #define OPTIM_ALGORITHMS_DILOCO_OUTER_STEP_H_
 
 #include "absl/status/status.h"
 #include "core/buffer.h"
 #include "core/device/arena.h"
+#include "core/device/device.h"
 #include "core/layout.h"
 #include "core/ops/ops.h"
 #include "core/state.h"
 #include "core/status.h"
+#include "optim/worker.h"
 
 namespace starling {
 
@@ -28,13 +32,39 @@ class OuterStep {
 
   // Begins at the anchor x, with b = 0. Returns RESOURCE_EXHAUSTED if a device has no room for a
   // and b. Without momentum there is no b.
-  absl::Status Start(Buffer x) {
-    ASSIGN_OR_RETURN(anchor_, MakeArena(x.count, x.type, x.place));
-    ops::Copy(x, anchor_.buffer());
+  absl::Status Start(Buffer x, const MixingOptions& mixing) {
+    is_apart_ = mixing.outer_step_on_host && x.place == Place::kDevice;
+    place_ = is_apart_ ? Place::kHost : x.place;
+    ASSIGN_OR_RETURN(anchor_, MakeArena(x.count, x.type, place_));
     if (mu_ != 0) {
-      ASSIGN_OR_RETURN(momentum_, MakeArena(x.count, x.type, x.place));
+      ASSIGN_OR_RETURN(momentum_, MakeArena(x.count, x.type, place_));
     }
+    return Move(x, anchor_.buffer());
+  }
+
+  Place place() const { return place_; }
+  bool is_apart() const { return is_apart_; }  // from x
+
+  // Copies between x and the outer step's vectors.
+  absl::Status Move(Buffer from, Buffer to) const {
+    ops::Copy(from, to);
+    return is_apart_ ? LinkedDevice()->Wait(CurrentQueue()) : absl::OkStatus();
+  }
+
+  // d <- a - x, where both hold the elements `range`.
+  absl::Status Difference(const Range& range, Buffer x, Buffer d) const {
+    if (is_apart_) RETURN_IF_ERROR(Move(x, d));
+    ops::WeightedSum({{1, anchor(range)}, {-1, is_apart_ ? d : x}}, d);
     return absl::OkStatus();
+  }
+
+  // x <- (1 - blend) a + blend x. It may overwrite `d`.
+  absl::Status Blend(const Range& range, double blend, Buffer x, Buffer d) const {
+    if (blend == 0) return Move(anchor(range), x);
+    if (is_apart_) RETURN_IF_ERROR(Move(x, d));
+    const Buffer own = is_apart_ ? d : x;
+    ops::WeightedSum({{1 - blend, anchor(range)}, {blend, own}}, own);
+    return is_apart_ ? Move(d, x) : absl::OkStatus();
   }
 
   // Returns the elements `range` of a.
@@ -65,6 +95,8 @@ class OuterStep {
  private:
   const double eta_, mu_;
   const bool nesterov_;
+  bool is_apart_ = false;
+  Place place_ = Place::kHost;
   Arena anchor_, momentum_;
 };
 

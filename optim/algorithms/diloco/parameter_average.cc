@@ -17,6 +17,7 @@ class ParameterAverage final : public AlgorithmBase {
     facts.takes_compressor = false;  // Error feedback needs values that add up over time.
     facts.needs_topology = false;
     facts.takes_membership = true;
+    facts.survives_cuts = true;
     facts.usual_every_steps = "4 or more";
     return facts;
   }

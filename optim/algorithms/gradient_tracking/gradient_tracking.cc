@@ -54,6 +54,7 @@ class GradientTracking final : public AlgorithmBase {
     facts.exchange.steps_later = awc_ ? 1 : 0;
     facts.exchange.vectors = 2;
     facts.takes_membership = true;
+    facts.survives_cuts = true;
     facts.variants = GradientTrackingConfig::descriptor()->FindFieldByNumber(
         GradientTrackingConfig::kOrderFieldNumber);
     return facts;

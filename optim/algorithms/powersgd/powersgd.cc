@@ -20,7 +20,7 @@
 // are: those with one axis, and, as in that package, those whose messages would be more than half
 // as long. Before start_step all of them are.
 //
-// When workers leave or return, e_i begins anew with 0.
+// A worker that returns begins with e_i = 0.
 //
 // Traffic: one group sum of all workers per product, with R rank or C rank elements for a matrix.
 // State: e_i, and what was sent last, of which the next Q is made.
@@ -119,6 +119,7 @@ class PowerSgd final : public AlgorithmBase {
     facts.needs_topology = false;
     facts.takes_compressor = false;
     facts.takes_membership = true;
+    facts.survives_cuts = true;
     facts.state_is_shared = true;  // When workers return, e_i is 0.
     facts.equals_mean_gradient = true;
     facts.takes_mean_clipping = true;
@@ -164,7 +165,7 @@ class PowerSgd final : public AlgorithmBase {
   }
 
   absl::Status OnMembership(const Membership& membership) override {
-    ops::Zero(left_out_.buffer());
+    if (worker().mixing.reset_error_feedback) ops::Zero(left_out_.buffer());
     whole_->SetMembers(membership);
     for (Side& side : sides_) side.average->SetMembers(membership);
     return absl::OkStatus();

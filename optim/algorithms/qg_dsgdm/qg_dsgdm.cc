@@ -71,6 +71,7 @@ class QgDsgdm final : public AlgorithmBase {
     AlgorithmFacts facts;
     facts.exchange = {Moment::kBucketReady, Moment::kStepEnd};
     facts.takes_membership = true;
+    facts.survives_cuts = true;
     facts.own_local_rule = true;
     facts.takes_param_groups = true;
     return facts;

@@ -47,6 +47,7 @@ class SlowMo final : public AlgorithmBase {
     facts.takes_compressor = false;  // It exchanges parameters, which do not add up over time.
     facts.needs_topology = false;
     facts.takes_membership = true;
+    facts.survives_cuts = true;
     facts.usual_every_steps = "48";
     facts.state_is_shared = true;
     facts.own_local_rule = true;
