@@ -1,0 +1,103 @@
+# Live membership: sites that die, return and join while the others train (members.h).
+load("//core:library.bzl", "starling_library", "starling_proto", "starling_test")
+
+package(default_visibility = ["//:__subpackages__"])
+
+starling_proto(name = "notes", deps = ["//comm:faults_proto"])
+
+starling_library(name = "once_store", srcs = [])
+
+starling_library(
+    name = "once_directory",
+    deps = [":once_store", "//comm/processes:names", "//core:status", "//core/files:file_io"],
+)
+
+starling_library(
+    name = "embedded_store",
+    deps = [
+        ":notes_cc_proto",
+        ":once_store",
+        "//comm/processes:network",
+        "//comm/processes:sockets",
+        "//core:status",
+        "//core/files:checksum",
+        "//core/files:file_io",
+        "//third_party/zeromq",
+    ],
+)
+
+starling_library(name = "ledger", deps = [":notes_cc_proto"])
+
+starling_library(name = "decision", deps = [":ledger", ":notes_cc_proto"])
+
+starling_library(
+    name = "link",
+    deps = ["//comm:communicator", "//comm:exchanging", "//comm:mailbox", "//core:clock"],
+)
+
+starling_library(
+    name = "tcp_links",
+    deps = [
+        ":link",
+        "//comm:compute_slots",
+        "//comm/backends/tcp:transport",
+        "//comm/processes:knock",
+        "//comm/processes:names",
+        "//comm/processes:network",
+        "//core:status",
+    ],
+)
+
+starling_library(
+    name = "members",
+    deps = ["//comm:communicator", "//comm:faults_cc_proto", "//core:buffer", "//core/ops"],
+)
+
+starling_library(
+    name = "member_communicator",
+    deps = [
+        ":members",
+        "//comm:communicator",
+        "//core:clock",
+        "//core:status",
+        "//core/device",
+        "//core/ops",
+    ],
+)
+
+starling_library(
+    name = "roster",
+    deps = [":decision", ":ledger", ":link", ":members", ":once_store", "//core:status"],
+)
+
+starling_library(
+    name = "all_or_nothing",
+    deps = [":link", ":members", ":roster", "//comm:streams", "//core:state", "//core:status"],
+)
+
+starling_library(name = "feeds", deps = [":link", ":roster", "//comm:streams", "//core:status"])
+
+starling_library(
+    name = "live_members",
+    deps = [
+        ":all_or_nothing",
+        ":feeds",
+        ":link",
+        ":members",
+        ":once_store",
+        ":roster",
+        "//comm:streams",
+        "//core:status",
+    ],
+)
+
+starling_library(
+    name = "replayed_members",
+    deps = [
+        ":members",
+        "//comm:communicator",
+        "//comm:faults_cc_proto",
+        "//comm:streams",
+        "//core:status",
+    ],
+)

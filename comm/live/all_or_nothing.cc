@@ -1,0 +1,231 @@
+#include "comm/live/all_or_nothing.h"
+
+#include <algorithm>
+#include <chrono>
+#include <utility>
+
+#include "absl/algorithm/container.h"
+#include "absl/strings/str_cat.h"
+#include "comm/streams.h"
+#include "core/state.h"
+#include "core/status.h"
+
+namespace starling {
+namespace {
+
+// The buckets of kCommitStream.
+constexpr int32_t kHasBegun = 0, kHoldsInSite = 1, kSiteHolds = 2;
+
+// Equal in processes that make the same call.
+uint64_t SignatureOf(const Collective& one) {
+  return CombineDigests({one.key.stream, static_cast<uint64_t>(one.key.round),
+                         static_cast<uint64_t>(one.key.bucket),
+                         static_cast<uint64_t>(one.own.bytes()), one.gathers});
+}
+
+}  // namespace
+
+class AllOrNothing::AverageWork final : public AwaitedWork {
+ public:
+  AverageWork(AllOrNothing* owner, std::shared_ptr<Average> average)
+      : owner_(owner), average_(std::move(average)) {}
+
+ private:
+  absl::Status Await() override {
+    std::unique_lock<std::mutex> lock(owner_->mutex_);
+    if (!std::exchange(average_->is_sealed, true)) owner_->begun_.notify_one();
+    while (!owner_->ended_.wait_for(lock, std::chrono::milliseconds(50),
+                                    [this] { return average_->has_ended; })) {
+      lock.unlock();
+      RETURN_IF_ERROR(owner_->roster_->Poll());
+      lock.lock();
+    }
+    const std::string error = average_->error;
+    lock.unlock();
+    if (!error.empty()) return absl::FailedPreconditionError(error);
+    return owner_->roster_->Now().role == Roster::Role::kMember ? absl::OkStatus()
+                                                                : owner_->roster_->Poll();
+  }
+
+  AllOrNothing* const owner_;
+  const std::shared_ptr<Average> average_;
+};
+
+// One try over one link. It returns ABORTED or DEADLINE_EXCEEDED if another is to follow.
+class AllOrNothing::Attempt {
+ public:
+  Attempt(AllOrNothing* owner, Average* average, const Roster::Era& era)
+      : owner_(owner), roster_(owner->roster_), average_(average), era_(era), link_(*era.link) {
+    options_.deadline = roster_->options().rules.timeout;
+    options_.paired = true;
+  }
+
+  absl::Status Run() {
+    const absl::Status status = Try();
+    if (absl::IsDeadlineExceeded(status)) roster_->Suspect(&link_, {});
+    return status;
+  }
+
+ private:
+  struct Word {
+    int process;
+    uint64_t own, theirs;
+    std::unique_ptr<Work> work;
+  };
+
+  absl::Status Try() {
+    const RosterOptions& site = roster_->options();
+    Collective* collective = owner_->AwaitCollective(average_, 0);
+    std::vector<int> peers;
+    for (const int other : collective->group) {
+      if (other == site.name.site || absl::c_linear_search(era_.lost, other)) continue;
+      peers.push_back(roster_->ProcessOf(other));
+    }
+    Say(kHasBegun, peers, SignatureOf(*collective));
+    uint64_t signature = 0;
+    for (int32_t i = 0; collective != nullptr;
+         collective = owner_->AwaitCollective(average_, ++i)) {
+      signature = CombineDigests({signature, SignatureOf(*collective)});
+      ASSIGN_OR_RETURN(
+          works_.emplace_back(),
+          collective->Start(owner_->comm_.get(), site.shards, site.name.shard, era_.lost,
+                            {kAllOrNothingStream, average_->number, i, 0}, options_));
+    }
+    AwaitArrivals();
+    RETURN_IF_ERROR(Hear());
+    for (const auto& work : works_) RETURN_IF_ERROR(work->Wait());
+    const auto hold = [this](Roster::Tally* tally) { tally->held = average_->number + 1; };
+    if (!roster_->WhileOpen(&link_, hold)) return absl::AbortedError("");
+    Say(kHoldsInSite, roster_->Siblings(), 0);
+    RETURN_IF_ERROR(Hear());
+    Say(kSiteHolds, peers, signature);
+    return Hear();
+  }
+
+  void Say(int32_t what, const std::vector<int>& processes, uint64_t value) {
+    const MessageKey key{kCommitStream, average_->number, what, 0};
+    words_.clear();
+    for (const int process : processes) {
+      Word& word = words_.emplace_back(Word{process, value, 0, nullptr});
+      word.work = link_.Start({{process, key, {&word.own, 1, DType::kI64}}},
+                              {{process, key, {&word.theirs, 1, DType::kI64}}},
+                              what == kHasBegun ? ExchangeOptions() : options_);
+    }
+  }
+
+  absl::Status Hear() {
+    for (const Word& word : words_) {
+      RETURN_IF_ERROR(word.work->Wait());
+      if (word.own == word.theirs) continue;
+      return absl::FailedPreconditionError(absl::StrCat(
+          "site ", roster_->options().name.site, " and site ",
+          word.process / roster_->options().shards,
+          " are out of step: all sites must make the same calls, such as averaged(), in the same "
+          "steps"));
+    }
+    return absl::OkStatus();
+  }
+
+  // Names the sites that are late, and then waits for the change.
+  void AwaitArrivals() {
+    using SteadyClock = std::chrono::steady_clock;
+    const RosterOptions& site = roster_->options();
+    const auto begin = SteadyClock::now();
+    std::optional<SteadyClock::time_point> enough;
+    const auto have_arrived = [this] {
+      return absl::c_all_of(words_, [](const Word& word) { return word.work->Done(); });
+    };
+    while (!link_.AwaitBriefly(have_arrived)) {
+      std::vector<int> late;
+      for (const Word& word : words_) {
+        if (!word.work->Done()) late.push_back(word.process / site.shards);
+      }
+      const auto now = SteadyClock::now();
+      const auto arrived = static_cast<int>(words_.size() + 1 - late.size());
+      if (!enough && arrived >= site.rules.min_workers) enough = now;
+      const bool is_over =
+          (enough && absl::FromChrono(now - *enough) > era_.grace) ||
+          absl::FromChrono(now - std::max(begin, link_.progress())) > site.rules.timeout;
+      if (is_over && !late.empty()) roster_->Suspect(&link_, late);
+    }
+  }
+
+  AllOrNothing* const owner_;
+  Roster* const roster_;
+  Average* const average_;
+  const Roster::Era& era_;
+  Link& link_;
+  ExchangeOptions options_;
+  std::deque<Word> words_;
+  std::vector<std::unique_ptr<Work>> works_;
+};
+
+AllOrNothing::AllOrNothing(Roster* roster) : roster_(roster), thread_([this] { Run(); }) {}
+
+AllOrNothing::~AllOrNothing() {
+  {
+    const std::lock_guard<std::mutex> lock(mutex_);
+    stops_ = true;
+  }
+  begun_.notify_one();
+  thread_.join();
+}
+
+std::unique_ptr<Work> AllOrNothing::Start(std::shared_ptr<Collective> collective) {
+  const std::lock_guard<std::mutex> lock(mutex_);
+  if (queue_.empty() || queue_.back()->is_sealed) {
+    queue_.push_back(std::make_shared<Average>());
+    queue_.back()->number = roster_->BeginAverage();
+  }
+  queue_.back()->collectives.push_back(std::move(collective));
+  begun_.notify_one();
+  return std::make_unique<AverageWork>(this, queue_.back());
+}
+
+void AllOrNothing::Seal() {
+  const std::lock_guard<std::mutex> lock(mutex_);
+  if (!queue_.empty() && !std::exchange(queue_.back()->is_sealed, true)) begun_.notify_one();
+}
+
+Collective* AllOrNothing::AwaitCollective(Average* average, size_t index) {
+  std::unique_lock<std::mutex> lock(mutex_);
+  const auto& all = average->collectives;
+  begun_.wait(lock, [&] { return index < all.size() || average->is_sealed || stops_; });
+  return index < all.size() ? all[index].get() : nullptr;
+}
+
+void AllOrNothing::Run() {
+  std::unique_lock<std::mutex> lock(mutex_);
+  while (true) {
+    begun_.wait(lock, [this] { return stops_ || !queue_.empty(); });
+    if (stops_) return;
+    const std::shared_ptr<Average> average = queue_.front();
+    lock.unlock();
+    const absl::Status status = Conclude(average.get());
+    roster_->EndAverage();
+    lock.lock();
+    average->error = status.ok() ? "" : std::string(status.message());
+    average->has_ended = true;
+    queue_.pop_front();
+    ended_.notify_all();
+  }
+}
+
+absl::Status AllOrNothing::Conclude(Average* average) {
+  for (const Link* tried = nullptr;; tried = comm_->link()) {
+    const Roster::Era era = roster_->AwaitEra(tried);
+    if (era.role != Roster::Role::kMember) break;
+    if (tried != nullptr && era.held > average->number) return absl::OkStatus();
+    if (comm_ == nullptr || comm_->link() != era.link.get()) {
+      comm_ = std::make_unique<LinkCommunicator>(era.link);
+    }
+    const absl::Status status = Attempt(this, average, era).Run();
+    if (!absl::IsAborted(status) && !absl::IsDeadlineExceeded(status)) return status;
+  }
+  for (size_t i = 0; Collective* const collective = AwaitCollective(average, i); ++i) {
+    collective->EndAlone(roster_->options().name.site);
+  }
+  return absl::OkStatus();
+}
+
+}  // namespace starling

@@ -1,0 +1,269 @@
+#include "comm/live/embedded_store.h"
+
+#include <sys/eventfd.h>
+#include <unistd.h>
+
+#include <cerrno>
+#include <cstdint>
+#include <cstring>
+#include <mutex>
+#include <set>
+#include <thread>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "absl/time/clock.h"
+#include "comm/live/notes.pb.h"
+#include "comm/processes/sockets.h"
+#include "core/files/checksum.h"
+#include "core/files/file_io.h"
+#include "core/status.h"
+#include "zmq.hpp"
+
+namespace starling {
+namespace {
+
+constexpr char kStoreWord[] = "store";
+
+// Precedes each record of the file.
+struct RecordHeader {
+  uint64_t bytes, checksum;
+};
+
+uint64_t ChecksumOfRecord(absl::string_view record) {
+  Crc64 crc;
+  crc.Add(kStoreWord);  // so that zeros are no record
+  crc.Add(record);
+  return crc.value();
+}
+
+std::string KeysText(const StoreKeys& keys, bool is_whole) {
+  live::Keys message;
+  message.mutable_key()->insert(keys.begin(), keys.end());
+  message.set_is_whole(is_whole);
+  return message.SerializeAsString();
+}
+
+class StoreServer {
+ public:
+  absl::Status Load(const std::string& path) {
+    const absl::StatusOr<std::string> read = ReadFile(path);
+    if (!read.ok() && !absl::IsNotFound(read.status())) return read.status();
+    const std::string text = read.value_or("");
+    absl::string_view rest = text;
+    for (RecordHeader header; rest.size() >= sizeof(header);) {
+      std::memcpy(&header, rest.data(), sizeof(header));
+      const absl::string_view record = rest.substr(sizeof(header), header.bytes);
+      live::Keys keys;
+      if (header.checksum == ChecksumOfRecord(record) &&
+          keys.ParseFromString(std::string(record))) {
+        keys_.insert(keys.key().begin(), keys.key().end());
+        rest.remove_prefix(sizeof(header) + record.size());
+        continue;
+      }
+      // A crash leaves half a record, or zeros.
+      if (sizeof(header) + record.size() == rest.size() && header.bytes < (1 << 30)) break;
+      if (rest.find_first_not_of('\0') == rest.npos) break;
+      return absl::DataLossError(
+          absl::StrCat(path, " is damaged; move it aside, and the running sites fill a new one"));
+    }
+    ASSIGN_OR_RETURN(file_,
+                     AppendFile::Open(path, static_cast<int64_t>(text.size() - rest.size())));
+    return absl::OkStatus();
+  }
+
+  absl::Status Serve(const SiteAddress& address, const Pass& pass,
+                     const std::function<bool(int)>& goes_on) {
+    zmq::socket_t door = OpenDoor(&context_);
+    socket_ = OpenReconnectingSocket(&context_, zmq::socket_type::router, kSiteSilence);
+    socket_.set(zmq::sockopt::router_mandatory, true);
+    AskForPass(&socket_, pass);
+    socket_.bind(absl::StrCat("tcp://", address.host, ":", address.port));
+    zmq::socket_t events =
+        WatchSocket(&context_, &socket_, ZMQ_EVENT_ACCEPTED | ZMQ_EVENT_DISCONNECTED);
+    zmq_pollitem_t items[] = {
+        {door, 0, ZMQ_POLLIN, 0}, {events, 0, ZMQ_POLLIN, 0}, {socket_, 0, ZMQ_POLLIN, 0}};
+    absl::Status status;
+    for (int connections = 0; status.ok() && goes_on(connections);) {
+      if (zmq_poll(items, 3, 100) <= 0) continue;
+      if (items[0].revents != 0) AnswerDoor(&door, pass);
+      if (items[1].revents != 0) {
+        connections += ReadEvent(&events).kind == ZMQ_EVENT_ACCEPTED ? 1 : -1;
+      }
+      if (items[2].revents != 0) status = Answer();
+    }
+    CloseWatched(&socket_, &events);
+    return status;
+  }
+
+ private:
+  absl::Status Answer() {
+    zmq::message_t client, message;
+    if (!socket_.recv(client, zmq::recv_flags::dontwait)) return absl::OkStatus();
+    do {
+      (void)socket_.recv(message);
+    } while (message.more());
+    live::Keys request;
+    if (!request.ParseFromString(message.to_string())) return absl::OkStatus();
+    StoreKeys added;
+    for (const auto& [key, value] : request.key()) {
+      if (keys_.emplace(key, value).second) added.emplace(key, value);
+    }
+    if (!added.empty()) {
+      const std::string record = KeysText(added, false);
+      const RecordHeader header{record.size(), ChecksumOfRecord(record)};
+      RETURN_IF_ERROR(file_->Append(
+          std::string(reinterpret_cast<const char*>(&header), sizeof(header)) + record));
+      RETURN_IF_ERROR(file_->Sync());
+      for (auto other = clients_.begin(); other != clients_.end();) {
+        other = Tell(*other, record) ? std::next(other) : clients_.erase(other);
+      }
+    }
+    if (request.is_whole() && Tell(client.to_string(), KeysText(keys_, true))) {
+      clients_.insert(client.to_string());
+    }
+    return absl::OkStatus();
+  }
+
+  bool Tell(const std::string& client, const std::string& text) {
+    return zmq_send(socket_.handle(), client.data(), client.size(), ZMQ_SNDMORE) >= 0 &&
+           zmq_send(socket_.handle(), text.data(), text.size(), 0) >= 0;
+  }
+
+  StoreKeys keys_;
+  std::unique_ptr<AppendFile> file_;
+  std::set<std::string> clients_;
+  zmq::context_t context_;
+  zmq::socket_t socket_;
+};
+
+class StoreClient final : public OnceStore {
+ public:
+  StoreClient(const SiteAddress& address, const std::string& secret)
+      : place_(absl::StrCat(address.host, ":", address.port)), pass_{kStoreWord, secret} {}
+
+  ~StoreClient() override {
+    {
+      const std::lock_guard<std::mutex> lock(mutex_);
+      stops_ = true;
+    }
+    eventfd_write(wake_, 1);
+    if (thread_.joinable()) thread_.join();
+    close(wake_);
+  }
+
+  void Listen(Listener listener) override {
+    listener_ = std::move(listener);
+    thread_ = std::thread([this] {
+      try {
+        while (Converse()) {
+        }
+      } catch (const zmq::error_t& error) {
+        listener_.on_trouble(absl::InternalError(absl::StrCat("the store: ", error.what())));
+      }
+    });
+  }
+
+  void Put(const std::string& key, const std::string& value) override {
+    const std::lock_guard<std::mutex> lock(mutex_);
+    unsent_.emplace(key, value);
+    eventfd_write(wake_, 1);
+  }
+
+ private:
+  // Returns whether to dial again. ZeroMQ gives up on a port at which a handshake has failed.
+  bool Converse() {
+    constexpr absl::Duration kRedialAfter = absl::Seconds(10);
+    zmq::socket_t socket =
+        OpenReconnectingSocket(&context_, zmq::socket_type::dealer, kSiteSilence);
+    ShowPass(&socket, pass_);
+    zmq::socket_t events = WatchSocket(
+        &context_, &socket,
+        ZMQ_EVENT_HANDSHAKE_SUCCEEDED | ZMQ_EVENT_DISCONNECTED | ZMQ_EVENT_CONNECT_RETRIED);
+    socket.connect("tcp://" + place_);
+    zmq_pollitem_t items[] = {
+        {events, 0, ZMQ_POLLIN, 0}, {socket, 0, ZMQ_POLLIN, 0}, {nullptr, wake_, ZMQ_POLLIN, 0}};
+    bool is_connected = false, stops = false;
+    std::string why = "does not answer";
+    for (absl::Time heard = absl::Now(); !stops && absl::Now() - heard < kRedialAfter;) {
+      const bool has_news = zmq_poll(items, 3, 1000) > 0;
+      if (has_news && items[0].revents != 0) {
+        const int kind = ReadEvent(&events).kind;
+        if (kind == ZMQ_EVENT_DISCONNECTED) {
+          why = is_connected ? "has ended" : "hangs up: it has other keys, or is another program";
+        }
+        is_connected = kind == ZMQ_EVENT_HANDSHAKE_SUCCEEDED;
+        if (is_connected) Send(&socket, known_, /*is_whole=*/true);
+      }
+      if (has_news && items[1].revents != 0) Receive(&socket);
+      eventfd_t ignored = 0;
+      eventfd_read(wake_, &ignored);
+      StoreKeys keys;
+      {
+        const std::lock_guard<std::mutex> lock(mutex_);
+        keys.swap(unsent_);
+        stops = stops_;
+      }
+      known_.insert(keys.begin(), keys.end());
+      if (is_connected) {
+        heard = absl::Now();
+        if (!keys.empty()) Send(&socket, keys, /*is_whole=*/false);
+      } else {
+        listener_.on_trouble(
+            absl::UnavailableError(absl::StrCat("the store at ", place_, " ", why)));
+      }
+    }
+    CloseWatched(&socket, &events);
+    return !stops;
+  }
+
+  static void Send(zmq::socket_t* socket, const StoreKeys& keys, bool is_whole) {
+    const std::string text = KeysText(keys, is_whole);
+    zmq_send(socket->handle(), text.data(), text.size(), ZMQ_DONTWAIT);
+  }
+
+  void Receive(zmq::socket_t* socket) {
+    zmq::message_t message;
+    live::Keys answer;
+    if (zmq_msg_recv(message.handle(), socket->handle(), ZMQ_DONTWAIT) < 0) return;
+    if (!answer.ParseFromString(message.to_string())) return;
+    const StoreKeys keys(answer.key().begin(), answer.key().end());
+    for (const auto& [key, value] : keys) known_[key] = value;
+    listener_.on_keys(keys);
+  }
+
+  const std::string place_;
+  const Pass pass_;
+  const int wake_ = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+  Listener listener_;
+  zmq::context_t context_;
+  StoreKeys known_;  // what stands, and else what this client has put
+
+  std::mutex mutex_;  // guards the next two
+  StoreKeys unsent_;
+  bool stops_ = false;
+  std::thread thread_;
+};
+
+}  // namespace
+
+absl::Status ServeEmbeddedStore(const SiteAddress& address, const std::string& secret,
+                                const std::string& file,
+                                const std::function<bool(int clients)>& goes_on) {
+  try {
+    StoreServer server;
+    RETURN_IF_ERROR(server.Load(file));
+    return server.Serve(address, {kStoreWord, secret}, goes_on);
+  } catch (const zmq::error_t& error) {
+    return absl::FailedPreconditionError(absl::StrCat(
+        "the store cannot listen at ", address.host, ":", address.port, ": ",
+        error.num() == EADDRINUSE ? "another program or run has the port" : error.what()));
+  }
+}
+
+std::unique_ptr<OnceStore> OpenEmbeddedStore(const SiteAddress& address,
+                                             const std::string& secret) {
+  return std::make_unique<StoreClient>(address, secret);
+}
+
+}  // namespace starling

@@ -1,0 +1,29 @@
+// A OnceStore that needs nothing installed: one process with a CURVE socket and an appended file.
+//
+// A client that connects hands in all keys that it knows. So a server that has lost its file
+// learns the run's history again from the sites that still train.
+#ifndef COMM_LIVE_EMBEDDED_STORE_H_
+#define COMM_LIVE_EMBEDDED_STORE_H_
+
+#include <functional>
+#include <memory>
+#include <string>
+
+#include "absl/status/status.h"
+#include "comm/live/once_store.h"
+#include "comm/processes/network.h"
+
+namespace starling {
+
+// Serves at `address` until `goes_on` returns false, which it calls several times a second with the
+// number of clients. Returns FAILED_PRECONDITION if the port is taken, and DATA_LOSS if `file` is
+// damaged anywhere but in its last record.
+absl::Status ServeEmbeddedStore(const SiteAddress& address, const std::string& secret,
+                                const std::string& file,
+                                const std::function<bool(int clients)>& goes_on);
+
+std::unique_ptr<OnceStore> OpenEmbeddedStore(const SiteAddress& address, const std::string& secret);
+
+}  // namespace starling
+
+#endif  // COMM_LIVE_EMBEDDED_STORE_H_

@@ -1,0 +1,68 @@
+// The contents of the store, parsed. Change number n has the keys
+//
+//   n.alarm                     who is suspected, or who applies
+//   n.busy                      The members live, and report once their average has ended.
+//   n.report.SITE.JOB.SHARD     where each process has frozen, and where it listens from now on
+//   n.entry                     the members that follow, the cut, and the step at which they begin
+//   n.fed.SITE.JOB.SHARD        The download that began with this change has caught up.
+//
+// and a process that has finished writes 0.done.SITE.JOB.SHARD. A job is one start of a site. The
+// names of a site's jobs sort by the time of that.
+#ifndef COMM_LIVE_LEDGER_H_
+#define COMM_LIVE_LEDGER_H_
+
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <set>
+#include <string>
+#include <utility>
+
+#include "absl/status/status.h"
+#include "absl/time/time.h"
+#include "comm/live/notes.pb.h"
+
+namespace starling {
+
+struct ProcessName {
+  int site = 0;
+  std::string job;  // letters and digits
+  int shard = 0;
+};
+
+std::string LedgerKey(int64_t change, const char* kind);
+std::string LedgerKey(int64_t change, const char* kind, const ProcessName& process);
+
+class Ledger {
+ public:
+  using JobName = std::pair<int, std::string>;  // with its site
+  template <typename T>
+  using ByShard = std::map<int, T>;
+
+  struct Page {
+    std::optional<live::Alarm> alarm;
+    bool is_busy = false;
+    std::map<JobName, ByShard<live::Report>> reports;
+    std::optional<live::Entry> entry;
+    std::map<JobName, std::set<int>> fed;
+    absl::Time first_news = absl::InfiniteFuture(), last_news = absl::InfiniteFuture();
+  };
+
+  // Returns DATA_LOSS for a value that does not parse, or an entry that differs from a known one.
+  absl::Status Add(const std::string& key, const std::string& value, absl::Time now);
+
+  bool Has(const std::string& key) const { return values_.count(key) > 0; }
+
+  // References stay valid. One to an empty page does not see what is added later.
+  const Page& page(int64_t change) const;
+  const ByShard<live::Done>& done(const JobName& job) const;
+
+ private:
+  std::map<std::string, std::string> values_;  // empty but for entries
+  std::map<int64_t, Page> pages_;
+  std::map<JobName, ByShard<live::Done>> done_;
+};
+
+}  // namespace starling
+
+#endif  // COMM_LIVE_LEDGER_H_

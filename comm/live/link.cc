@@ -1,0 +1,46 @@
+#include "comm/live/link.h"
+
+#include <utility>
+
+#include "core/clock.h"
+
+namespace starling {
+
+void Link::Close() {
+  HangUp();
+  Ring();
+}
+
+void Link::Ring() {
+  const std::lock_guard<std::mutex> lock(mutex_);
+  ++rings_;
+  bell_.notify_all();
+}
+
+std::unique_ptr<Work> Link::Start(absl::Span<const Send> sends, absl::Span<const Receive> receives,
+                                  ExchangeOptions options) {
+  options.completed = [this, then = std::move(options.completed)] {
+    if (then) then();
+    Ring();
+  };
+  return Post(std::make_shared<Exchanging>(process_, sends, receives, options));
+}
+
+bool Link::AwaitBriefly(const std::function<bool()>& is_done) {
+  const auto end = std::chrono::steady_clock::now() + std::chrono::milliseconds(25);
+  std::unique_lock<std::mutex> lock(mutex_);
+  while (true) {
+    const int64_t rings = rings_;
+    lock.unlock();
+    if (is_done()) return true;
+    lock.lock();
+    if (!bell_.wait_until(lock, end, [&] { return rings_ != rings; })) return false;
+  }
+}
+
+// Each process counts as a machine, so that a sum adds in the order of the ranks.
+LinkCommunicator::LinkCommunicator(std::shared_ptr<Link> link)
+    : Communicator(link->process(), link->processes(), /*workers_per_node=*/1, &WallClock()),
+      link_(std::move(link)) {}
+
+}  // namespace starling

@@ -1,0 +1,98 @@
+// One process's connections from one change of members to the next. Each change replaces them, so
+// that no message of an earlier attempt can arrive. Process number site * shards + shard is a rank.
+#ifndef COMM_LIVE_LINK_H_
+#define COMM_LIVE_LINK_H_
+
+#include <chrono>
+#include <condition_variable>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <mutex>
+#include <string>
+#include <vector>
+
+#include "absl/status/status.h"
+#include "absl/status/statusor.h"
+#include "absl/types/span.h"
+#include "comm/communicator.h"
+#include "comm/exchanging.h"
+#include "comm/mailbox.h"
+
+namespace starling {
+
+// Thread-safe. It must outlive its exchanges, also once it is closed.
+class Link {
+ public:
+  Link(int process, int processes) : process_(process), processes_(processes) {}
+  virtual ~Link() = default;
+
+  int process() const { return process_; }
+  int processes() const { return processes_; }
+
+  // Takes an address for each process, or "". It watches the connections to `watched` from now on.
+  virtual void Connect(const std::vector<std::string>& addresses,
+                       const std::vector<int>& watched) = 0;
+
+  // All exchanges end with ABORTED, now and later.
+  void Close();
+
+  std::unique_ptr<Work> Start(absl::Span<const Send> sends, absl::Span<const Receive> receives,
+                              ExchangeOptions options = {});
+
+  // Returns true as soon as `is_done` does, and false after a moment. It looks again whenever an
+  // exchange ends.
+  bool AwaitBriefly(const std::function<bool()>& is_done);
+
+  // Returns when a large transfer has last advanced.
+  std::chrono::steady_clock::time_point progress() { return mailbox()->progress(); }
+
+ private:
+  virtual std::unique_ptr<Work> Post(const std::shared_ptr<Exchanging>& exchange) = 0;
+  virtual void HangUp() = 0;
+  virtual Mailbox* mailbox() = 0;
+  void Ring();
+
+  const int process_, processes_;
+  std::mutex mutex_;
+  std::condition_variable bell_;
+  int64_t rings_ = 0;
+};
+
+// Makes the links of one process.
+class Links {
+ public:
+  virtual ~Links() = default;
+
+  virtual std::string address() const = 0;  // the same for all of them
+
+  // Only links for the same `change` let each other in. Any thread calls `lost` with a process that
+  // cannot be reached, until the link is closed.
+  virtual absl::StatusOr<std::shared_ptr<Link>> Open(int64_t change,
+                                                     std::function<void(int process)> lost) = 0;
+
+  // Returns whether the machine says that nothing listens at `address`. It may take a second.
+  virtual bool IsRefused(const std::string& address) = 0;
+};
+
+// Gives a link group sums. Only one thread may use it.
+class LinkCommunicator final : public Communicator {
+ public:
+  explicit LinkCommunicator(std::shared_ptr<Link> link);
+
+  Link* link() const { return link_.get(); }
+  void Abort(const absl::Status&) override {}
+
+ private:
+  absl::StatusOr<std::unique_ptr<Work>> StartExchange(absl::Span<const Send> sends,
+                                                      absl::Span<const Receive> receives,
+                                                      const ExchangeOptions& options) override {
+    return link_->Start(sends, receives, options);
+  }
+
+  const std::shared_ptr<Link> link_;
+};
+
+}  // namespace starling
+
+#endif  // COMM_LIVE_LINK_H_

@@ -1,0 +1,200 @@
+#include "comm/live/live_members.h"
+
+#include <algorithm>
+#include <chrono>
+#include <cstring>
+#include <map>
+#include <utility>
+
+#include "absl/algorithm/container.h"
+#include "comm/live/all_or_nothing.h"
+#include "comm/live/feeds.h"
+#include "comm/streams.h"
+#include "core/status.h"
+
+namespace starling {
+namespace {
+
+// A download ends with this item. All others begin with a letter.
+struct Admission {
+  int64_t zero = 0, change = -1, averages = 0;
+};
+
+class LiveGossip final : public AwaitedWork {
+ public:
+  // Without a link it has lapsed already.
+  LiveGossip(Roster* roster, std::shared_ptr<LinkCommunicator> comm, absl::Duration grace)
+      : roster_(roster),
+        comm_(std::move(comm)),
+        patience_(std::min(grace, roster->options().rules.timeout)) {}
+
+  // Each neighbour gets an exchange of its own, which tells who is late.
+  absl::Status Start(const GossipExchange& gossip) {
+    std::map<int, std::pair<std::vector<Send>, std::vector<Receive>>> by_site;
+    for (const Send& send : gossip.sends) {
+      by_site[send.to].first.push_back({roster_->ProcessOf(send.to), send.key, send.data});
+    }
+    for (const Receive& one : gossip.receives) {
+      by_site[one.from].second.push_back({roster_->ProcessOf(one.from), one.key, one.into});
+    }
+    std::vector<int> group;
+    const MessageKey arrival{kGroupArrivalStream, gossip.key.round, gossip.key.bucket,
+                             gossip.key.stream};
+    for (const int site : gossip.group) {
+      group.push_back(roster_->ProcessOf(site));
+      if (group.back() == comm_->rank()) continue;
+      by_site[site] = {{{group.back(), arrival, {}}}, {{group.back(), arrival, {}}}};
+    }
+    ExchangeOptions options;
+    options.paired = true;
+    for (const auto& [site, messages] : by_site) {
+      works_.emplace_back(site, comm_->link()->Start(messages.first, messages.second, options));
+    }
+    if (group.empty()) return absl::OkStatus();
+    ASSIGN_OR_RETURN(auto sum, comm_->AllReduceSum(group, gossip.key, gossip.values, options));
+    works_.emplace_back(kAnyone, std::move(sum));
+    return absl::OkStatus();
+  }
+
+ private:
+  absl::Status Await() override {
+    Link* const link = comm_ == nullptr ? nullptr : comm_->link();
+    const auto begin = std::chrono::steady_clock::now();
+    const auto is_done = [this] {
+      return absl::c_all_of(works_, [](const auto& one) { return one.second->Done(); });
+    };
+    while (link != nullptr && !link->AwaitBriefly(is_done)) {
+      RETURN_IF_ERROR(roster_->Poll());
+      const auto quiet = std::chrono::steady_clock::now() - std::max(begin, link->progress());
+      if (absl::FromChrono(quiet) < patience_) continue;
+      std::vector<int> late;
+      for (const auto& [site, work] : works_) {
+        if (site != kAnyone && !work->Done()) late.push_back(site);
+      }
+      if (!late.empty() || absl::FromChrono(quiet) > roster_->options().rules.timeout) {
+        roster_->Suspect(link, late);
+      }
+    }
+    absl::Status status;
+    for (const auto& [site, work] : works_) status.Update(work->Wait());
+    if (roster_->CountWait(link)) return status;
+    RETURN_IF_ERROR(roster_->Poll());
+    return absl::CancelledError("the members change");
+  }
+
+  Roster* const roster_;
+  const std::shared_ptr<LinkCommunicator> comm_;
+  const absl::Duration patience_;
+  std::vector<std::pair<int, std::unique_ptr<Work>>> works_;  // each with its site
+};
+
+class LiveMembers final : public Members {
+ public:
+  LiveMembers(RosterOptions options, std::unique_ptr<OnceStore> store, std::unique_ptr<Links> links)
+      : roster_(std::move(options), std::move(store), std::move(links)) {}
+  ~LiveMembers() override { roster_.Stop(); }
+
+  absl::StatusOr<std::unique_ptr<Work>> Start(std::shared_ptr<Collective> collective) override {
+    return averages_.Start(std::move(collective));
+  }
+
+  absl::StatusOr<std::unique_ptr<Work>> Start(const GossipExchange& gossip) override {
+    const Roster::Era era = roster_.Now();
+    if (era.role != Roster::Role::kMember || era.link == nullptr || !era.is_applied) {
+      return std::make_unique<LiveGossip>(&roster_, nullptr, era.grace);
+    }
+    if (gossip_ == nullptr || gossip_->link() != era.link.get()) {
+      gossip_ = std::make_shared<LinkCommunicator>(era.link);
+    }
+    auto work = std::make_unique<LiveGossip>(&roster_, gossip_, era.grace);
+    RETURN_IF_ERROR(work->Start(gossip));
+    return work;
+  }
+
+  void EndOfStep() override { averages_.Seal(); }
+
+  absl::StatusOr<Turn> Next(int64_t step, int64_t boundary) override {
+    feeds_.Pump();
+    ASSIGN_OR_RETURN(Turn turn, roster_.Next(step, boundary, &change_));
+    if (turn.kind != Turn::kChange) return turn;
+    const live::Entry& entry = roster_.EntryOf(change_);
+    for (const auto& [site, place] : entry.place()) {
+      if (!place.has_donor() || place.donor() != roster_.options().name.site) continue;
+      const Turn::Gift gift{site, place.feed() == change_, IsMemberBy(entry, site),
+                            place.needs_frozen()};
+      if (gift.begins) feeds_.Open(site, change_);
+      turn.gifts.push_back(gift);
+    }
+    return turn;
+  }
+
+  void Apply(const Standing& standing) override { roster_.Apply(standing); }
+
+  std::vector<int> Downloaders() override { return feeds_.sites(); }
+
+  absl::Status Give(int worker, std::string item) override {
+    feeds_.Give(worker, std::move(item), /*is_last=*/false);
+    return absl::OkStatus();
+  }
+
+  absl::Status Admit(int worker) override {
+    const Admission admission{0, change_, roster_.AveragesBegun()};
+    feeds_.Give(worker, std::string(reinterpret_cast<const char*>(&admission), sizeof(admission)),
+                /*is_last=*/true);
+    return absl::OkStatus();
+  }
+
+  absl::StatusOr<std::optional<std::string>> Take() override {
+    admission_ = {};
+    ASSIGN_OR_RETURN(std::optional<std::string> item, download_.Take());
+    if (!item || item->size() != sizeof(admission_) || item->front() != '\0') return item;
+    std::memcpy(&admission_, item->data(), sizeof(admission_));
+    return std::nullopt;
+  }
+
+  absl::StatusOr<const Faults::Change*> Enter() override {
+    const std::shared_ptr<Link> link = roster_.Now().link;
+    if (admission_.change < 0 ||
+        !roster_.Enter(link.get(), admission_.change, admission_.averages)) {
+      return nullptr;
+    }
+    // No process may begin a step while another of its site may have to download again. If a change
+    // cuts this short, its entry says whether all had their state.
+    const MessageKey key{kCommitStream, -1, 0, 0};
+    std::vector<Send> sends;
+    std::vector<Receive> receives;
+    for (const int sibling : roster_.Siblings()) {
+      sends.push_back({sibling, key, {}});
+      receives.push_back({sibling, key, {}});
+    }
+    const std::unique_ptr<Work> work = link->Start(sends, receives);
+    while (!link->AwaitBriefly([&] { return work->Done(); })) RETURN_IF_ERROR(roster_.Poll());
+    return &roster_.EntryOf(admission_.change).change();
+  }
+
+  bool IsMember() override { return roster_.Now().role == Roster::Role::kMember; }
+  std::vector<Faults::Change> History() override { return roster_.History(); }
+
+  void Leave(bool waits) override {
+    if (waits) roster_.Finish();
+    roster_.Stop();
+  }
+
+ private:
+  Roster roster_;
+  AllOrNothing averages_{&roster_};
+  Feeds feeds_{&roster_};
+  Download download_{&roster_};
+  std::shared_ptr<LinkCommunicator> gossip_;
+  int64_t change_ = -1;  // that was applied last
+  Admission admission_;
+};
+
+}  // namespace
+
+std::unique_ptr<Members> MakeLiveMembers(RosterOptions options, std::unique_ptr<OnceStore> store,
+                                         std::unique_ptr<Links> links) {
+  return std::make_unique<LiveMembers>(std::move(options), std::move(store), std::move(links));
+}
+
+}  // namespace starling

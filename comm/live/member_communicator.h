@@ -1,0 +1,41 @@
+// The communicator of an engine whose workers are Members. It brings values to the host and back.
+#ifndef COMM_LIVE_MEMBER_COMMUNICATOR_H_
+#define COMM_LIVE_MEMBER_COMMUNICATOR_H_
+
+#include <memory>
+
+#include "absl/status/statusor.h"
+#include "absl/types/span.h"
+#include "comm/communicator.h"
+#include "comm/live/members.h"
+
+namespace starling {
+
+class MemberCommunicator final : public Communicator {
+ public:
+  // `members` is not owned.
+  MemberCommunicator(int rank, int size, Place place, Members* members);
+
+  void Abort(const absl::Status&) override { members_->Leave(/*waits=*/false); }
+  void EndOfStep() override { members_->EndOfStep(); }
+
+  // Unless a sum may lapse, its group must be all members. So must that of a gather.
+  absl::StatusOr<std::unique_ptr<Work>> AllReduceSum(absl::Span<const int> group, MessageKey key,
+                                                     Buffer values,
+                                                     const ExchangeOptions& options) override;
+  absl::StatusOr<std::unique_ptr<Work>> AllGather(absl::Span<const int> group, MessageKey key,
+                                                  absl::Span<const Buffer> parts,
+                                                  const ExchangeOptions& options) override;
+
+ private:
+  // All of these are gossip.
+  absl::StatusOr<std::unique_ptr<Work>> StartExchange(absl::Span<const Send> sends,
+                                                      absl::Span<const Receive> receives,
+                                                      const ExchangeOptions& options) override;
+
+  Members* const members_;
+};
+
+}  // namespace starling
+
+#endif  // COMM_LIVE_MEMBER_COMMUNICATOR_H_

@@ -1,0 +1,131 @@
+// The workers of a run whose members change while it trains, as one process sees them: live
+// (live_members.h), or by the history of such a run (replayed_members.h).
+//
+// Sums and gathers are all or nothing. Those that are in flight together count as one average. If
+// any worker uses its result, all that stay use the same. Gossip needs no such agreement, and
+// lapses from the moment at which a worker hears of a change until that is applied.
+#ifndef COMM_LIVE_MEMBERS_H_
+#define COMM_LIVE_MEMBERS_H_
+
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "absl/status/status.h"
+#include "absl/status/statusor.h"
+#include "absl/types/span.h"
+#include "comm/communicator.h"
+#include "comm/faults.pb.h"
+#include "core/buffer.h"
+
+namespace starling {
+
+// A sum or a gather in memory of its own on the host, so that it can be repeated.
+struct Collective {
+  bool gathers = false;
+  std::vector<int> group;
+  MessageKey key;
+  Arena memory;
+  Buffer own;             // stays as it is
+  Buffer result;          // the sum, or the members' parts one after the other
+  std::vector<int> lost;  // as in Work
+
+  // Starts it without the workers in `without`. In `comm` worker w has rank w * stride + offset.
+  absl::StatusOr<std::unique_ptr<Work>> Start(Communicator* comm, int stride, int offset,
+                                              absl::Span<const int> without, MessageKey key,
+                                              const ExchangeOptions& options);
+  void EndAlone(int worker);
+};
+
+// An exchange of gossip on the host: messages, or else the sum of `values` over `group`.
+struct GossipExchange {
+  std::vector<Send> sends;
+  std::vector<Receive> receives;
+  std::vector<int> group;
+  MessageKey key;
+  Buffer values;
+};
+
+// What a process has when it applies.
+struct Standing {
+  int64_t step = 0;
+  std::string state, frozen;  // digests, as in live::Report
+};
+
+// What a process has to do before a step.
+struct Turn {
+  enum Kind {
+    kStep,
+    kApply,     // Call Apply.
+    kDownload,  // Call Take and Enter.
+    kQuiesce,   // End the exchanges in flight.
+    kChange,    // Apply `change`, and Give what `gifts` say.
+    kLeave,     // A replayed worker does not return.
+  };
+  // A download consists of the state, the outer steps since, and what only the last step knows.
+  struct Gift {
+    int worker = 0;
+    bool begins = true, ends = true;
+    bool with_frozen = true;
+  };
+
+  Kind kind = kStep;
+  const Faults::Change* change = nullptr;
+  std::vector<Gift> gifts = {};
+};
+
+// One thread uses it. Work::Wait of gossip returns CANCELLED if it lapses.
+class Members {
+ public:
+  virtual ~Members() = default;
+
+  virtual absl::StatusOr<std::unique_ptr<Work>> Start(std::shared_ptr<Collective> collective) = 0;
+  virtual absl::StatusOr<std::unique_ptr<Work>> Start(const GossipExchange& gossip) = 0;
+  virtual void EndOfStep() = 0;
+
+  // Is called until it allows the step. Members change only before certain steps, which are the
+  // same for all workers, and `boundary` is the first of them after `step`.
+  virtual absl::StatusOr<Turn> Next(int64_t step, int64_t boundary) = 0;
+  virtual void Apply(const Standing& standing) = 0;
+
+  // A donor gives items to a worker that downloads, and ends that with Admit.
+  virtual std::vector<int> Downloaders() = 0;
+  virtual absl::Status Give(int worker, std::string item) = 0;
+  virtual absl::Status Admit(int worker) = 0;
+
+  // Take returns the next item, or nothing when Enter is due. The items may begin anew at any time.
+  // Enter returns the change that makes this worker a member, or null if Next has to be asked.
+  virtual absl::StatusOr<std::optional<std::string>> Take() = 0;
+  virtual absl::StatusOr<const Faults::Change*> Enter() = 0;
+
+  // Whether the others count this worker.
+  virtual bool IsMember() = 0;
+
+  // Returns the changes since the run has started, with that start as the first.
+  virtual std::vector<Faults::Change> History() = 0;
+
+  // With `waits`, this process stays as long as others may need it.
+  virtual void Leave(bool waits) = 0;
+};
+
+// A Work whose only subject is its Wait, which runs once.
+class AwaitedWork : public Work {
+ public:
+  bool Done() override { return result_.has_value(); }
+  absl::Status Wait() override {
+    if (!result_) result_ = Await();
+    return *result_;
+  }
+  absl::Span<const Arrival> arrivals() const override { return {}; }
+  std::string Missing() const override { return "other sites"; }
+
+ private:
+  virtual absl::Status Await() = 0;
+  std::optional<absl::Status> result_;
+};
+
+}  // namespace starling
+
+#endif  // COMM_LIVE_MEMBERS_H_

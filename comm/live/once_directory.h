@@ -1,0 +1,18 @@
+// A OnceStore in a directory that all sites share. A key is a file, which `link` makes only once.
+#ifndef COMM_LIVE_ONCE_DIRECTORY_H_
+#define COMM_LIVE_ONCE_DIRECTORY_H_
+
+#include <memory>
+#include <string>
+
+#include "absl/status/statusor.h"
+#include "comm/live/once_store.h"
+
+namespace starling {
+
+// Makes the directory if it is missing. Keys must be fit for file names.
+absl::StatusOr<std::unique_ptr<OnceStore>> OpenOnceDirectory(const std::string& path);
+
+}  // namespace starling
+
+#endif  // COMM_LIVE_ONCE_DIRECTORY_H_

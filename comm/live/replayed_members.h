@@ -1,0 +1,23 @@
+// Repeats the history of live members bitwise, over any communicator that connects all of them.
+//
+// A lost worker computes until its change is applied, and the others ignore it from the cut on.
+#ifndef COMM_LIVE_REPLAYED_MEMBERS_H_
+#define COMM_LIVE_REPLAYED_MEMBERS_H_
+
+#include <memory>
+
+#include "absl/status/statusor.h"
+#include "comm/communicator.h"
+#include "comm/faults.pb.h"
+#include "comm/live/members.h"
+
+namespace starling {
+
+// `world` is not owned, and must add in the order of the ranks. `shard` tells this process from
+// the others of its worker. Returns INVALID_ARGUMENT for changes that no run can have recorded.
+absl::StatusOr<std::unique_ptr<Members>> MakeReplayedMembers(const Faults& history,
+                                                             Communicator* world, int shard);
+
+}  // namespace starling
+
+#endif  // COMM_LIVE_REPLAYED_MEMBERS_H_

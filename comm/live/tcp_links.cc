@@ -1,0 +1,157 @@
+#include "comm/live/tcp_links.h"
+
+#include <arpa/inet.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <netinet/in.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include <cerrno>
+#include <cstring>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/numbers.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_split.h"
+#include "absl/time/clock.h"
+#include "comm/backends/tcp/transport.h"
+#include "comm/compute_slots.h"
+#include "comm/processes/knock.h"
+#include "comm/processes/names.h"
+#include "core/status.h"
+
+namespace starling {
+namespace {
+
+// An address is "HOST:PORT:MACHINE". A process may be unable to reach its own site's public host,
+// so those of one machine recognize each other by the last word.
+struct LinkAddress {
+  explicit LinkAddress(const std::string& text) {
+    std::vector<std::string> words = absl::StrSplit(text, absl::MaxSplits(':', 2));
+    words.resize(3);
+    host = words[0];
+    machine = words[2];
+    if (!absl::SimpleAtoi(words[1], &port)) port = 0;
+  }
+
+  std::string host, machine;
+  int port = 0;
+};
+
+class TcpLinks final : public Links {
+ public:
+  TcpLinks(const TcpLinkOptions& options, int listener) : options_(options), listener_(listener) {
+    char machine[HOST_NAME_MAX + 1] = "";
+    gethostname(machine, sizeof(machine) - 1);
+    address_ = absl::StrCat(options.address.host, ":", options.address.port, ":", machine);
+  }
+  ~TcpLinks() override { close(listener_); }
+
+  std::string address() const override { return address_; }
+  absl::StatusOr<std::shared_ptr<Link>> Open(int64_t change,
+                                             std::function<void(int)> lost) override;
+
+  bool IsRefused(const std::string& address) override {
+    const LinkAddress other(address);
+    return Knock(HostOf(other), other.port, options_.network.secret, absl::Milliseconds(500)) ==
+           PortState::kClosed;
+  }
+
+  std::string HostOf(const LinkAddress& other) const {
+    const LinkAddress own(address_);
+    if (other.host != own.host || other.machine != own.machine) return other.host;
+    const std::string& host = options_.network.listen_host;
+    return host == "0.0.0.0" ? "127.0.0.1" : host;
+  }
+
+ private:
+  const TcpLinkOptions options_;
+  // It outlives the links, since forked data loaders hold it and the port could not be bound again.
+  const int listener_;
+  std::string address_;
+};
+
+class TcpLink final : public Link {
+ public:
+  TcpLink(const TcpLinks* links, const TcpLinkOptions& options, std::function<void(int)> lost)
+      : Link(options.process, options.processes),
+        links_(links),
+        lost_(std::move(lost)),
+        transport_(options.process, options.processes, lost_, options.network) {}
+
+  TcpTransport* transport() { return &transport_; }
+
+  void Connect(const std::vector<std::string>& addresses,
+               const std::vector<int>& watched) override {
+    std::vector<std::string> numeric(addresses.size());
+    for (const int process : watched) {
+      const LinkAddress other(addresses[process]);
+      const absl::StatusOr<std::string> host = NumericAddress(links_->HostOf(other));
+      if (host.ok()) numeric[process] = absl::StrCat("tcp://", *host, ":", other.port);
+    }
+    transport_.SetAddresses(numeric);
+    for (const int process : watched) {
+      numeric[process].empty() ? lost_(process) : transport_.Connect(process);
+    }
+  }
+
+ private:
+  std::unique_ptr<Work> Post(const std::shared_ptr<Exchanging>& exchange) override {
+    transport_.Post(exchange);
+    return std::make_unique<TcpWork>(&transport_, &slots_, exchange);
+  }
+  void HangUp() override { transport_.Close(); }
+  Mailbox* mailbox() override { return transport_.mailbox(); }
+
+  const TcpLinks* const links_;
+  const std::function<void(int)> lost_;
+  ComputeSlots slots_{2};  // Waiting gives one back before it takes one, so none ever lacks.
+  TcpTransport transport_;
+};
+
+absl::StatusOr<std::shared_ptr<Link>> TcpLinks::Open(int64_t change,
+                                                     std::function<void(int)> lost) {
+  const int listener = fcntl(listener_, F_DUPFD_CLOEXEC, 0);
+  if (listener < 0) return absl::ErrnoToStatus(errno, "cannot open connections to the sites");
+  auto link = std::make_shared<TcpLink>(this, options_, std::move(lost));
+  link->transport()->StandAlone(listener, options_.heartbeat);
+  // A key ignores some bits of its first byte, so the number does not stand there.
+  const std::string word = absl::StrCat("change ", change);
+  RETURN_IF_ERROR(link->transport()
+                      ->Listen(options_.network.listen_host, word, options_.address.port)
+                      .status());
+  return link;
+}
+
+}  // namespace
+
+absl::StatusOr<std::unique_ptr<Links>> OpenTcpLinks(const TcpLinkOptions& options) {
+  const auto failure = [&](const std::string& why) {
+    return absl::FailedPreconditionError(absl::StrCat(
+        "cannot listen at ", options.network.listen_host, ":", options.address.port, ": ", why));
+  };
+  if (options.address.port > 65535) return failure("there is no such port");
+  ASSIGN_OR_RETURN(const std::string host, NumericAddress(options.network.listen_host));
+  sockaddr_in address{};
+  address.sin_family = AF_INET;
+  address.sin_port = htons(options.address.port);
+  inet_pton(AF_INET, host.c_str(), &address.sin_addr);
+  const int listener = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0), yes = 1;
+  if (listener < 0) return failure(std::strerror(errno));
+  auto links = std::make_unique<TcpLinks>(options, listener);
+  setsockopt(listener, SOL_SOCKET, SO_REUSEADDR, &yes, sizeof(yes));
+  // The data loaders of a killed process hold its port for some seconds.
+  const absl::Time end = absl::Now() + absl::Seconds(10);
+  while (bind(listener, reinterpret_cast<const sockaddr*>(&address), sizeof(address)) != 0) {
+    if (errno != EADDRINUSE) return failure(std::strerror(errno));
+    if (absl::Now() > end) return failure("another program or job has the port");
+    absl::SleepFor(absl::Milliseconds(100));
+  }
+  if (listen(listener, SOMAXCONN) != 0) return failure(std::strerror(errno));
+  return links;
+}
+
+}  // namespace starling

@@ -1,0 +1,28 @@
+// Links between sites: encrypted, over TcpTransport, with one port for each process.
+#ifndef COMM_LIVE_TCP_LINKS_H_
+#define COMM_LIVE_TCP_LINKS_H_
+
+#include <memory>
+
+#include "absl/status/statusor.h"
+#include "absl/time/time.h"
+#include "comm/live/link.h"
+#include "comm/processes/network.h"
+
+namespace starling {
+
+struct TcpLinkOptions {
+  int process = 0, processes = 1;
+  SiteAddress address;  // at which the others reach this process
+  Network network;      // with the secret; its sites are not used
+
+  // A process that answers no heartbeat for so long is lost.
+  absl::Duration heartbeat = kSiteSilence;
+};
+
+// Returns FAILED_PRECONDITION if the port cannot be had.
+absl::StatusOr<std::unique_ptr<Links>> OpenTcpLinks(const TcpLinkOptions& options);
+
+}  // namespace starling
+
+#endif  // COMM_LIVE_TCP_LINKS_H_
