@@ -53,6 +53,7 @@ class OnceDirectory final : public OnceStore {
   void Run() {
     constexpr std::chrono::milliseconds kPause(20);
     StoreKeys pending;
+    bool has_trouble = false;
     std::unique_lock<std::mutex> lock(mutex_);
     while (!stops_) {
       pending.merge(unwritten_);
@@ -61,6 +62,8 @@ class OnceDirectory final : public OnceStore {
       absl::Status status = Write(&pending);
       status.Update(Read());
       if (!status.ok()) listener_.on_trouble(absl::UnavailableError(status.message()));
+      if (status.ok() && has_trouble) listener_.on_keys({});  // which says that the trouble is over
+      has_trouble = !status.ok();
       lock.lock();
       wakeup_.wait_for(lock, kPause, [this] { return stops_ || !unwritten_.empty(); });
     }

@@ -89,6 +89,7 @@ starling_library(
         ":commands",
         "//core:status",
         "//core/files:file_io",
+        "//experiments/sites:embedded_process",
         "//experiments/sites:member_process",
         "//experiments/sites:site",
         "//experiments/sites:site_folders",

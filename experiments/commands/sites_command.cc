@@ -1,13 +1,19 @@
 // `starling sites` writes a folder of keys and addresses for each site, and `starling store` runs
-// the member of etcd that such a folder describes.
+// the member of etcd or the embedded store that such a folder describes.
+#include <algorithm>
 #include <cstdio>
+#include <filesystem>
 #include <string>
+#include <system_error>
 #include <vector>
 
 #include "absl/status/statusor.h"
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
 #include "core/files/file_io.h"
 #include "core/status.h"
 #include "experiments/commands/commands.h"
+#include "experiments/sites/embedded_process.h"
 #include "experiments/sites/member_process.h"
 #include "experiments/sites/site.h"
 #include "experiments/sites/site_folders.h"
@@ -16,41 +22,98 @@ namespace starling {
 namespace {
 
 struct SitesOptions {
-  std::string out = "sites";
+  std::string out = "sites", store;
+  bool add = false;
 
   void AddTo(Flags* flags) {
     flags->Add("out", &out, "where to write the folders; default: sites");
+    flags->Add("store", &store,
+               "where loops agree on their members: etcd, embedded, or the path of a directory "
+               "that all sites share; default: etcd if it is installed here, else embedded");
+    flags->Add("add", &add, "write folders for further sites of a loop, beside those in --out");
   }
 };
 
+std::string ChosenStore(const std::string& flag) {
+  if (flag.empty()) return CheckEtcdIsInstalled().ok() ? kEtcdStore : kEmbeddedStore;
+  // A word without a slash may be a misspelt name, which CheckSite refuses.
+  if (!absl::StrContains(flag, '/')) return flag;
+  std::error_code ignored;
+  return std::filesystem::absolute(UserPath(flag), ignored).lexically_normal();
+}
+
+std::string WhatTheStoreSurvives(const SiteFolder& site) {
+  if (site.store == kEtcdStore) {
+    const int spare = (site.store_members - 1) / 2;
+    return absl::StrCat("The store is etcd at the first ", site.store_members,
+                        " sites, which must have it installed. It survives the loss of ",
+                        spare == 0 ? "none" : absl::StrCat("any ", spare), " of their machines.");
+  }
+  return absl::StrCat(
+      site.store == kEmbeddedStore
+          ? absl::StrCat("The store is embedded at site 0 (", site.network.sites[0].host,
+                         "). It survives that site's loop, but not its machine.")
+          : absl::StrCat("The store is the directory ", site.store,
+                         ", which all sites must share. It survives every site, but not its file "
+                         "server."),
+      "\nWhile it is down, loops train on, but none can join and a lost site stalls the others."
+      "\n`starling train --site` with min_workers uses etcd all the same.");
+}
+
+void PrintPortsToOpen(const SiteFolder& site) {
+  const SiteAddress& own = site.network.sites[site.worker];
+  const int ports = site.worker < site.store_members ? kAllSitePorts : kSitePorts;
+  const int first_of_loop = own.port + kAllSitePorts;
+  int end_of_loop = 65536;
+  for (const SiteAddress& other : site.network.sites) {
+    if (other.host != own.host || other.port <= own.port) continue;
+    end_of_loop = std::min(end_of_loop, other.port);
+  }
+  const int room = end_of_loop - first_of_loop;
+  std::printf("%s: worker %d, TCP ports %d to %d, and for a loop one per process from %d%s\n",
+              site.folder.c_str(), site.worker, own.port, own.port + ports - 1, first_of_loop,
+              room < 64 ? absl::StrCat(" (there is room for ", room, ")").c_str() : "");
+}
+
 absl::StatusOr<int> WriteSites(const SitesOptions& options, const Call& call) {
-  if (call.words.size() < 2 || options.out.empty()) {
+  if (options.add && (call.words.empty() || options.out.empty() || !options.store.empty())) {
+    return absl::InvalidArgumentError(
+        "name the new sites, and the place of the others' folders, whose store they share: "
+        "starling sites --out=sites --add d.example");
+  }
+  if (!options.add && (call.words.size() < 2 || options.out.empty())) {
     return absl::InvalidArgumentError(
         "name at least two sites as the others reach them, and a place for their folders: "
         "starling sites --out=sites a.example b.example c.example:9000");
   }
+  const std::string out = UserPath(options.out);
   ASSIGN_OR_RETURN(const std::vector<SiteFolder> sites,
-                   WriteSiteFolders(UserPath(options.out), call.words));
-  for (const SiteFolder& site : sites) {
-    const int port = site.network.sites[site.worker].port;
-    const int ports = site.worker < site.store_members ? kAllSitePorts : kSitePorts;
-    std::printf("%s: worker %d, TCP ports %d to %d\n", site.folder.c_str(), site.worker, port,
-                port + ports - 1);
-  }
+                   options.add ? AddSiteFolders(out, call.words)
+                               : WriteSiteFolders(out, call.words, ChosenStore(options.store)));
+  for (const SiteFolder& site : sites) PrintPortsToOpen(site);
   std::printf("The folders hold secrets. Copy each to its site, and keep a backup.\n");
-  if (sites.size() == 2)
+  if (options.add) {
+    std::printf(
+        "The other sites need no new file. Keep all folders in %s: the next --add counts them.\n",
+        out.c_str());
+    return 0;
+  }
+  std::printf("%s\n", WhatTheStoreSurvives(sites[0]).c_str());
+  if (sites.size() == 2 && sites[0].store == kEtcdStore)
     std::printf("With two sites, min_workers cannot survive a lost machine.\n");
   return 0;
 }
 
 struct StoreOptions {
   std::string site;
+  bool etcd = false;
   MemberOptions member;
 
   void AddTo(Flags* flags) {
     flags->Add("site", &site, "this site's folder, from `starling sites`");
+    flags->Add("etcd", &etcd, "run etcd, which `train` needs, although loops use another store");
     flags->Add("replace", &member.replace,
-               "set this member's data aside and rejoin, if they are damaged");
+               "set this etcd member's data aside and rejoin, if they are damaged");
     flags->Add("while_needed", &member.while_needed,
                "end once no site trains, as `train` starts it");
   }
@@ -61,16 +124,24 @@ absl::StatusOr<int> RunStoreMember(const StoreOptions& options, const Call&) {
     return absl::InvalidArgumentError("--site=FOLDER is missing; `starling sites` writes it");
   }
   ASSIGN_OR_RETURN(const SiteFolder site, ReadSite(UserPath(options.site)));
-  RETURN_IF_ERROR(RunMember(site, options.member));
+  if (site.store == kEtcdStore || options.etcd || options.member.replace) {
+    RETURN_IF_ERROR(RunMember(site, options.member));
+  } else if (site.store == kEmbeddedStore) {
+    RETURN_IF_ERROR(RunEmbeddedStore(site, options.member.while_needed));
+  } else {
+    return absl::InvalidArgumentError(
+        absl::StrCat("the store of these sites is the directory ", site.store,
+                     ", which needs no process; --etcd runs the member that `train` uses"));
+  }
   return 0;
 }
 
 const bool registered =
-    RegisterVerb({"sites", "sites [--out=DIR] HOST[:PORT] HOST[:PORT]...",
+    RegisterVerb({"sites", "sites [--out=DIR] [--store=KIND | --add] HOST[:PORT]...",
                   "write keys and addresses for training across sites", "", Verb::kAnyNumber},
                  WriteSites) &&
-    RegisterVerb({"store", "store --site=FOLDER [--replace] [--while_needed]",
-                  "run a site's etcd member as a service", "the folder is --site=FOLDER"},
+    RegisterVerb({"store", "store --site=FOLDER [--etcd] [--replace] [--while_needed]",
+                  "run a site's store as a service", "the folder is --site=FOLDER"},
                  RunStoreMember);
 
 }  // namespace

@@ -21,6 +21,12 @@ absl::Status BecomeSite(const std::string& folder) {
                      " has started several processes; leave one of both out"));
   }
   ASSIGN_OR_RETURN(SiteFolder site, ReadSite(folder));
+  if (site.added) {
+    return absl::InvalidArgumentError(absl::StrCat(
+        folder,
+        " was made by `starling sites --add`, and only a loop with starling.Optimizer(site=...) "
+        "admits a site that the others do not know; for `train`, make new folders for all sites"));
+  }
   SetLaunch({kSiteLauncher, site.worker, site.sites(), /*local_rank=*/0, /*local_size=*/1});
   SetLead(true);  // Until the sites have met, each speaks to its own user.
   own_site = new SiteFolder(std::move(site));

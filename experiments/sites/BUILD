@@ -6,6 +6,7 @@ starling_proto(name = "site")
 
 starling_library(
     name = "site",
+    visibility = ["//experiments:__subpackages__", "//python:__subpackages__", "//tests:__subpackages__"],
     deps = [
         ":site_cc_proto",
         "//comm/processes:network",
@@ -26,6 +27,7 @@ starling_library(
         "//comm/processes:names",
         "//core:status",
         "//core/files:file_io",
+        "//core/files:file_lock",
     ],
 )
 
@@ -116,6 +118,40 @@ starling_library(
         "//core:subprocess",
         "//core/files:file_io",
         "//core/files:file_lock",
+    ],
+)
+
+starling_library(
+    name = "embedded_process",
+    deps = [":site", "//comm/live:embedded_store", "//core:status", "//core/files:file_lock"],
+)
+
+starling_library(
+    name = "once_etcd",
+    deps = [
+        ":etcd_client",
+        ":founding",
+        ":repeater",
+        ":site",
+        "//comm/live:once_store",
+        "//core:status",
+        "//core/files:json",
+    ],
+)
+
+starling_library(
+    name = "once_stores",
+    visibility = ["//experiments:__subpackages__", "//python:__subpackages__", "//tests:__subpackages__"],
+    deps = [
+        ":member_starter",
+        ":once_etcd",
+        ":presence",
+        ":site",
+        "//comm/live:embedded_store",
+        "//comm/live:once_directory",
+        "//comm/live:once_store",
+        "//core:status",
+        "//third_party/openssl",
     ],
 )
 

@@ -25,14 +25,8 @@ absl::StatusOr<std::unique_ptr<EtcdClient>> EtcdClient::Open(const SiteFolder& s
   ASSIGN_OR_RETURN(client->https_, HttpsClient::Open(site));
   for (int i = 0; i < site.store_members; ++i) {
     const int member = (site.worker + i) % site.store_members;
-    SiteAddress address = site.network.sites[member];
-    address.port += kStoreClientPort;
     if (members == (member == site.worker ? Members::kOthers : Members::kOwn)) continue;
-    if (member == site.worker) {
-      // Behind a router a site may be unable to reach its own public address.
-      address.host = site.network.listen_host == "0.0.0.0" ? "127.0.0.1" : site.network.listen_host;
-    }
-    client->members_.push_back(address);
+    client->members_.push_back(site.StoreAddress(member));
   }
   return client;
 }
@@ -88,6 +82,22 @@ absl::StatusOr<Json> EtcdClient::Call(const std::string& path, const Json& reque
     if (absl::Now() - begin >= timeout) timeout = std::min(2 * timeout, absl::Seconds(16));
     absl::SleepFor(absl::Milliseconds(200));
   }
+}
+
+void EtcdClient::Watch(const Json& request, const std::function<void(const Json&)>& on_events,
+                       const std::function<bool()>& gives_up) {
+  bool has_ended = false;
+  const auto on_line = [&](absl::string_view line) {
+    try {
+      const Json result = ParseJson(std::string(line)).at("result");
+      has_ended = has_ended || result.value("canceled", false);
+      if (!has_ended && result.contains("events")) on_events(result.at("events"));
+    } catch (const Json::exception&) {
+      has_ended = true;  // An error has no "result".
+    }
+  };
+  https_->Stream(members_[preferred_], "/v3/watch", JsonText({{"create_request", request}}),
+                 on_line, [&] { return has_ended || gives_up(); });
 }
 
 }  // namespace starling

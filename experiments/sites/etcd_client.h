@@ -30,6 +30,12 @@ class EtcdClient {
   //   FAILED_PRECONDITION   etcd refuses the request, or most members have the keys of other sites
   absl::StatusOr<Json> Call(const std::string& path, const Json& request, absl::Duration patience);
 
+  // Passes the events of a watch on, from the member that has answered last. Returns when
+  // `gives_up` says so, or that member ends, loses its leader or has compacted the revision to
+  // start at.
+  void Watch(const Json& request, const std::function<void(const Json& events)>& on_events,
+             const std::function<bool()>& gives_up);
+
   // Makes Call return CANCELLED from now on. Any thread may call this.
   void Cancel() { https_->Cancel(); }
 

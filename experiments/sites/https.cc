@@ -54,6 +54,30 @@ class CurlTransfer {
     Set(option, &blob);
   }
 
+  // `json` and `answer` must outlive the transfer.
+  void SetPost(const std::string& json, const curl_slist* headers, std::string* answer) {
+    Set(CURLOPT_HTTPHEADER, headers);
+    Set(CURLOPT_POSTFIELDS, json.c_str());
+    Set(CURLOPT_WRITEDATA, answer);
+    Set(
+        CURLOPT_WRITEFUNCTION, +[](char* data, size_t, size_t size, void* body) {
+          static_cast<std::string*>(body)->append(data, size);
+          return size;
+        });
+  }
+
+  void SetTls(const std::string& authority, const std::string& certificate,
+              const std::string& key) {
+    Set(CURLOPT_SSLVERSION, long{CURL_SSLVERSION_TLSv1_2});
+    Set(CURLOPT_SSL_ENABLE_ALPN, 0L);  // etcd serves gRPC over HTTP/2 at the same port.
+    Set(CURLOPT_SSL_VERIFYHOST, 0L);
+    Set(CURLOPT_CAINFO, nullptr);  // These two are the system's authorities.
+    Set(CURLOPT_CAPATH, nullptr);
+    SetPem(CURLOPT_CAINFO_BLOB, authority);
+    SetPem(CURLOPT_SSLCERT_BLOB, certificate);
+    SetPem(CURLOPT_SSLKEY_BLOB, key);
+  }
+
   long Get(CURLINFO info) const {
     long value = 0;
     curl_easy_getinfo(easy_, info, &value);
@@ -61,12 +85,13 @@ class CurlTransfer {
   }
 
   // curl_easy_perform would notice `cancelled` only once a second.
-  absl::Status Perform(absl::Duration timeout, const std::atomic<bool>& cancelled) {
+  absl::Status Perform(absl::Duration timeout, const std::function<bool()>& cancelled) {
     constexpr int kMilliseconds = 50;
     if (result_ != CURLE_OK) return Outcome();
+    if (cancelled()) return absl::CancelledError("cancelled");
     CURLMcode code = curl_multi_add_handle(multi_, easy_);
     const absl::Time deadline = absl::Now() + timeout;
-    for (absl::Time heard = absl::Now(); code == CURLM_OK && !cancelled;) {
+    for (absl::Time heard = absl::Now(); code == CURLM_OK;) {
       int count = 0;
       code = curl_multi_perform(multi_, &count);
       if (code != CURLM_OK) break;
@@ -74,6 +99,7 @@ class CurlTransfer {
         result_ = done->data.result;
         return Outcome();
       }
+      if (cancelled()) return absl::CancelledError("cancelled");
       code = curl_multi_poll(multi_, nullptr, 0, kMilliseconds, &count);
       const absl::Time now = absl::Now();
       if (count > 0) heard = now;
@@ -81,8 +107,7 @@ class CurlTransfer {
         return absl::UnavailableError("no answer");
       }
     }
-    return cancelled ? absl::CancelledError("cancelled")
-                     : absl::UnavailableError(curl_multi_strerror(code));
+    return absl::UnavailableError(curl_multi_strerror(code));
   }
 
   int ConnectError() const {
@@ -143,7 +168,8 @@ absl::StatusOr<std::unique_ptr<HttpsClient>> HttpsClient::Open(const SiteFolder&
 bool HttpsClient::IsRefused(const SiteAddress& server, absl::Duration timeout) const {
   CurlTransfer transfer(absl::StrCat("http://", server.host, ":", server.port));
   transfer.Set(CURLOPT_CONNECT_ONLY, 1L);  // It sends nothing.
-  return !transfer.Perform(timeout, cancelled_).ok() && transfer.ConnectError() == ECONNREFUSED;
+  return !transfer.Perform(timeout, [this] { return cancelled_.load(); }).ok() &&
+         transfer.ConnectError() == ECONNREFUSED;
 }
 
 absl::StatusOr<HttpAnswer> HttpsClient::Post(const SiteAddress& server, const std::string& path,
@@ -154,25 +180,35 @@ absl::StatusOr<HttpAnswer> HttpsClient::Post(const SiteAddress& server, const st
       curl_slist_append(curl_slist_append(nullptr, "Content-Type: application/json"), "Expect:");
   HttpAnswer answer;
   CurlTransfer transfer(absl::StrCat("https://", server.host, ":", server.port, path));
-  transfer.Set(CURLOPT_SSLVERSION, long{CURL_SSLVERSION_TLSv1_2});
-  transfer.Set(CURLOPT_SSL_ENABLE_ALPN, 0L);  // etcd serves gRPC over HTTP/2 at the same port.
-  transfer.Set(CURLOPT_SSL_VERIFYHOST, 0L);
-  transfer.Set(CURLOPT_CAINFO, nullptr);  // These two are the system's authorities.
-  transfer.Set(CURLOPT_CAPATH, nullptr);
-  transfer.SetPem(CURLOPT_CAINFO_BLOB, authority_);
-  transfer.SetPem(CURLOPT_SSLCERT_BLOB, certificate_);
-  transfer.SetPem(CURLOPT_SSLKEY_BLOB, key_);
-  transfer.Set(CURLOPT_HTTPHEADER, headers);
-  transfer.Set(CURLOPT_POSTFIELDS, json.c_str());
-  transfer.Set(CURLOPT_WRITEDATA, &answer.body);
-  transfer.Set(
-      CURLOPT_WRITEFUNCTION, +[](char* data, size_t, size_t size, void* body) {
-        static_cast<std::string*>(body)->append(data, size);
-        return size;
-      });
-  RETURN_IF_ERROR(transfer.Perform(timeout, cancelled_));
+  transfer.SetTls(authority_, certificate_, key_);
+  transfer.SetPost(json, headers, &answer.body);
+  RETURN_IF_ERROR(transfer.Perform(timeout, [this] { return cancelled_.load(); }));
   answer.code = static_cast<int>(transfer.Get(CURLINFO_RESPONSE_CODE));
   return answer;
+}
+
+void HttpsClient::Stream(const SiteAddress& server, const std::string& path,
+                         const std::string& json,
+                         const std::function<void(absl::string_view)>& on_line,
+                         const std::function<bool()>& gives_up) const {
+  // Without the last header, a member that is cut off from the others would just stay silent.
+  static curl_slist* const headers =
+      curl_slist_append(curl_slist_append(nullptr, "Content-Type: application/json"),
+                        "Grpc-Metadata-hasleader: true");
+  std::string unread;
+  CurlTransfer transfer(absl::StrCat("https://", server.host, ":", server.port, path));
+  transfer.SetTls(authority_, certificate_, key_);
+  transfer.SetPost(json, headers, &unread);
+  transfer.Set(CURLOPT_CONNECTTIMEOUT, 10L);
+  transfer.Set(CURLOPT_TCP_KEEPALIVE, 1L);  // Linux gives up on a silent machine after 9 probes.
+  transfer.Set(CURLOPT_TCP_KEEPIDLE, 2L);
+  transfer.Set(CURLOPT_TCP_KEEPINTVL, 1L);
+  (void)transfer.Perform(absl::InfiniteDuration(), [&] {
+    for (size_t end = 0; (end = unread.find('\n')) != std::string::npos; unread.erase(0, end + 1)) {
+      on_line(absl::string_view(unread).substr(0, end));
+    }
+    return cancelled_ || gives_up();
+  });
 }
 
 }  // namespace starling

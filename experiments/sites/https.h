@@ -3,10 +3,12 @@
 #define EXPERIMENTS_SITES_HTTPS_H_
 
 #include <atomic>
+#include <functional>
 #include <memory>
 #include <string>
 
 #include "absl/status/statusor.h"
+#include "absl/strings/string_view.h"
 #include "absl/time/time.h"
 #include "experiments/sites/site.h"
 
@@ -29,6 +31,12 @@ class HttpsClient {
   // UNAVAILABLE. `timeout` does not end a transfer while its bytes keep flowing.
   absl::StatusOr<HttpAnswer> Post(const SiteAddress& server, const std::string& path,
                                   const std::string& json, absl::Duration timeout) const;
+
+  // Posts, and passes on each line of an answer that need not end. Returns when the connection
+  // does, after Cancel, or once `gives_up` says so, which it calls several times a second.
+  void Stream(const SiteAddress& server, const std::string& path, const std::string& json,
+              const std::function<void(absl::string_view line)>& on_line,
+              const std::function<bool()>& gives_up) const;
 
   // Returns whether the server's machine answers that nothing listens at the port.
   bool IsRefused(const SiteAddress& server, absl::Duration timeout) const;

@@ -7,15 +7,12 @@
 
 namespace starling {
 
-// Locks in a site's folder, which are held while its member and its `train` run.
-inline constexpr char kMemberLockFile[] = "etcd.lock", kTrainLockFile[] = "train.lock";
-
 struct MemberOptions {
   bool replace = false;       // as for PrepareMember
   bool while_needed = false;  // end once no site runs `train` (presence.h)
 };
 
-// Returns FAILED_PRECONDITION, with advice, if no etcd is on the PATH.
+// Returns FAILED_PRECONDITION, with advice, if no etcd of 3.4 or later is on the PATH.
 absl::Status CheckEtcdIsInstalled();
 
 // Returns OK once a signal has stopped the member or nobody needs it, and an error if etcd ends by

@@ -14,6 +14,7 @@
 #include <utility>
 
 #include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
 #include "core/files/file_io.h"
 #include "core/status.h"
@@ -22,8 +23,6 @@
 namespace starling {
 namespace {
 
-constexpr char kLogFile[] = "etcd.log";
-
 // A member that keeps failing is started ever more rarely.
 constexpr absl::Duration kFirstPause = absl::Seconds(1), kLongestPause = absl::Minutes(2);
 
@@ -31,22 +30,55 @@ constexpr absl::Duration kFirstPause = absl::Seconds(1), kLongestPause = absl::M
 
 absl::StatusOr<std::unique_ptr<MemberStarter>> MemberStarter::Open(const SiteFolder& site,
                                                                    const std::string& program) {
+  return Open(site, std::vector<std::string>{program});
+}
+
+absl::StatusOr<std::unique_ptr<MemberStarter>> MemberStarter::Open(
+    const SiteFolder& site, std::vector<std::string> program) {
   if (site.worker >= site.store_members) return nullptr;
   if (!FileLock::IsHeld(site.File(kMemberLockFile))) RETURN_IF_ERROR(CheckEtcdIsInstalled());
-  std::unique_ptr<MemberStarter> self(new MemberStarter(site, program));
-  ASSIGN_OR_RETURN(self->train_lock_, FileLock::Try(site.File(kTrainLockFile)));
+  ASSIGN_OR_RETURN(auto train_lock, FileLock::Try(site.File(kTrainLockFile)));
+  // An embedded store that only lingers ends when it sees that lock.
+  for (const absl::Time end = absl::Now() + absl::Seconds(2);
+       FileLock::IsHeld(site.File(kEmbeddedLockFile)); absl::SleepFor(absl::Milliseconds(50))) {
+    if (train_lock == nullptr) {
+      ASSIGN_OR_RETURN(train_lock, FileLock::Try(site.File(kTrainLockFile)));
+    }
+    if (absl::Now() < end) continue;
+    return absl::FailedPreconditionError(absl::StrCat(
+        "the embedded store of ", site.folder,
+        " has etcd's port; end the loops that use it and `starling store`, or make other folders"));
+  }
+  return std::unique_ptr<MemberStarter>(
+      new MemberStarter(site, std::move(program), /*is_etcd=*/true, std::move(train_lock)));
+}
+
+std::unique_ptr<MemberStarter> MemberStarter::OpenEmbedded(const SiteFolder& site,
+                                                           std::vector<std::string> program) {
+  if (site.worker != 0) return nullptr;
+  return std::unique_ptr<MemberStarter>(
+      new MemberStarter(site, std::move(program), /*is_etcd=*/false, nullptr));
+}
+
+MemberStarter::MemberStarter(SiteFolder site, std::vector<std::string> program, bool is_etcd,
+                             std::unique_ptr<FileLock> train_lock)
+    : site_(std::move(site)),
+      program_(std::move(program)),
+      is_etcd_(is_etcd),
+      log_(site_.File(is_etcd ? "etcd.log" : "store.log")),
+      train_lock_(std::move(train_lock)) {
   std::error_code no_log;
-  const auto size = std::filesystem::file_size(site.File(kLogFile), no_log);
-  self->shown_ = no_log ? 0 : static_cast<int64_t>(size);
-  self->repeater_.emplace([self = self.get()] {
-    self->Look();
+  const auto size = std::filesystem::file_size(log_, no_log);
+  shown_ = no_log ? 0 : static_cast<int64_t>(size);
+  repeater_.emplace([this] {
+    Look();
     return absl::Milliseconds(200);
   });
-  return self;
 }
 
 void MemberStarter::Look() {
-  if (train_lock_ == nullptr) {  // Another `train` has it, or the member has just tested it.
+  // Another `train` may have had the lock, or the member was just testing it.
+  if (is_etcd_ && train_lock_ == nullptr) {
     train_lock_ = FileLock::Try(site_.File(kTrainLockFile)).value_or(nullptr);
     if (train_lock_ == nullptr) return;
   }
@@ -59,11 +91,12 @@ void MemberStarter::Look() {
   if (child_ && child_->Poll()) {
     const absl::Duration pause = longer_pause();
     // Success means that it was told to stop, probably because the machine shuts down.
-    next_start_ = now + (child_->Wait() == 0 ? kLongestPause : pause);
+    next_start_ = now + (is_etcd_ && child_->Wait() == 0 ? kLongestPause : pause);
     child_.reset();
   }
   ShowLog();
-  if (child_ || now < next_start_ || FileLock::IsHeld(site_.File(kMemberLockFile))) return;
+  if (child_ || now < next_start_) return;
+  if (FileLock::IsHeld(site_.File(is_etcd_ ? kMemberLockFile : kEmbeddedLockFile))) return;
   started_ = now;
   if (const absl::Status started = Start(); !started.ok()) {
     std::fprintf(stderr, "starling: %s\n", std::string(started.message()).c_str());
@@ -72,10 +105,12 @@ void MemberStarter::Look() {
 }
 
 absl::Status MemberStarter::Start() {
-  const std::string path = site_.File(kLogFile), flag = "--site=" + site_.folder;
+  std::vector<std::string> command = program_;
+  command.insert(command.end(), {"store", "--site=" + site_.folder, "--while_needed"});
+  if (is_etcd_ && site_.store != kEtcdStore) command.emplace_back("--etcd");
   const int log =
-      open(path.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_APPEND | O_CLOEXEC, S_IRUSR | S_IWUSR);
-  if (log < 0) return FileError(errno, "write", path);
+      open(log_.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_APPEND | O_CLOEXEC, S_IRUSR | S_IWUSR);
+  if (log < 0) return FileError(errno, "write", log_);
   shown_ = 0;
   SubprocessOptions options;
   // Whoever reads a pipe of `train` to its end must not wait for the member.
@@ -83,14 +118,14 @@ absl::Status MemberStarter::Start() {
   options.output = options.errors = log;
   options.empty_input = true;
   sigfillset(&options.unblocked);
-  auto child = Subprocess::Start({program_, "store", flag, "--while_needed"}, options);
+  auto child = Subprocess::Start(command, options);
   close(log);
   ASSIGN_OR_RETURN(child_, std::move(child));
   return absl::OkStatus();
 }
 
 void MemberStarter::ShowLog() {
-  std::ifstream log(site_.File(kLogFile));
+  std::ifstream log(log_);
   log.seekg(shown_);
   for (std::string line; std::getline(log, line) && !log.eof(); shown_ = log.tellg()) {
     // etcd warns of every request that a client has given up.

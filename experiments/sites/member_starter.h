@@ -1,4 +1,4 @@
-// Lets `train --site` do without a separate `starling store`.
+// Lets `train --site` and a loop do without a separate `starling store`.
 #ifndef EXPERIMENTS_SITES_MEMBER_STARTER_H_
 #define EXPERIMENTS_SITES_MEMBER_STARTER_H_
 
@@ -6,7 +6,7 @@
 #include <memory>
 #include <optional>
 #include <string>
-#include <utility>
+#include <vector>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
@@ -18,24 +18,34 @@
 
 namespace starling {
 
-// While it exists, starts `program store --while_needed` whenever the site's member does not run.
-// That process may outlive this one, so it has its own session and writes to etcd.log in the site's
-// folder, from where its messages are copied to stderr.
+// While it exists, starts `program store --while_needed` whenever the site's member of etcd, or the
+// embedded store, does not run. That process may outlive this one, so it has its own session and
+// writes to etcd.log or store.log in the site's folder, from where its messages are copied to
+// stderr.
 class MemberStarter {
  public:
-  // Returns null if the site has no member, and the error of CheckEtcdIsInstalled.
+  // Returns null if the site has no member, and the error of CheckEtcdIsInstalled. Returns
+  // FAILED_PRECONDITION if the embedded store has etcd's port and keeps it.
   static absl::StatusOr<std::unique_ptr<MemberStarter>> Open(const SiteFolder& site,
                                                              const std::string& program);
+  static absl::StatusOr<std::unique_ptr<MemberStarter>> Open(const SiteFolder& site,
+                                                             std::vector<std::string> program);
+
+  // Returns null unless this is site 0.
+  static std::unique_ptr<MemberStarter> OpenEmbedded(const SiteFolder& site,
+                                                     std::vector<std::string> program);
 
  private:
-  MemberStarter(SiteFolder site, std::string program)
-      : site_(std::move(site)), program_(std::move(program)) {}
+  MemberStarter(SiteFolder site, std::vector<std::string> program, bool is_etcd,
+                std::unique_ptr<FileLock> train_lock);
   void Look();
   absl::Status Start();
   void ShowLog();
 
   const SiteFolder site_;
-  const std::string program_;
+  const std::vector<std::string> program_;
+  const bool is_etcd_;
+  const std::string log_;
   std::unique_ptr<FileLock> train_lock_;
   std::optional<Subprocess> child_;
   int64_t shown_ = 0;  // bytes of the log

@@ -4,6 +4,8 @@
 #include <cstdlib>
 
 #include "absl/strings/ascii.h"
+#include "absl/strings/escaping.h"
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "core/config/text.h"
 #include "core/files/file_io.h"
@@ -28,6 +30,8 @@ absl::StatusOr<SiteFolder> Read(const std::string& folder) {
   RETURN_IF_ERROR(LoadText(site.File(kSiteFile), &config));
   site.worker = config.worker();
   site.store_members = config.store_members();
+  if (!config.store().empty()) site.store = config.store();
+  site.added = config.added();
   for (const SiteConfig::Address& address : config.site()) {
     site.network.sites.push_back({address.host(), address.port()});
   }
@@ -42,6 +46,16 @@ absl::StatusOr<SiteFolder> Read(const std::string& folder) {
 
 std::string SiteFolder::File(absl::string_view name) const {
   return absl::StrCat(folder, "/", name);
+}
+
+SiteAddress SiteFolder::StoreAddress(int member) const {
+  SiteAddress address = network.sites[member];
+  address.port += kStoreClientPort;
+  if (member == worker) {
+    // Behind a router a site may be unable to reach its own public address.
+    address.host = network.listen_host == "0.0.0.0" ? "127.0.0.1" : network.listen_host;
+  }
+  return address;
 }
 
 absl::Status CheckSite(const SiteFolder& site) {
@@ -74,6 +88,11 @@ absl::Status CheckSite(const SiteFolder& site) {
   if (site.store_members < 1 || site.store_members > site.sites()) {
     return invalid("store_members is ", site.store_members, "; it must be from 1 to ",
                    site.sites());
+  }
+  if (site.has_shared_store() &&
+      (!absl::StartsWith(site.store, "/") || absl::StrContains(site.store, '\0'))) {
+    return invalid("the store is \"", absl::CHexEscape(site.store),
+                   "\"; it must be etcd, embedded, or a shared directory such as /mnt/shared");
   }
   return CheckNetwork(site.network);
 }

@@ -1,0 +1,57 @@
+#include "experiments/sites/once_stores.h"
+
+#include <utility>
+
+#include "absl/strings/escaping.h"
+#include "absl/strings/str_cat.h"
+#include "comm/live/embedded_store.h"
+#include "comm/live/once_directory.h"
+#include "core/status.h"
+#include "experiments/sites/member_starter.h"
+#include "experiments/sites/once_etcd.h"
+#include "experiments/sites/presence.h"
+#include "openssl/sha.h"
+
+namespace starling {
+namespace {
+
+// A client, and what keeps its server running.
+struct TendedStore final : OnceStore {
+  void Listen(Listener listener) override { client->Listen(std::move(listener)); }
+  void Put(const std::string& key, const std::string& value) override { client->Put(key, value); }
+
+  std::unique_ptr<MemberStarter> starter;
+  std::unique_ptr<Presence> presence;
+  std::unique_ptr<OnceStore> client;
+};
+
+}  // namespace
+
+std::string SharedStoreFolder(const SiteFolder& site) {
+  // Others can list the directory, so the name must not reveal the secret.
+  const std::string& secret = site.network.secret;
+  unsigned char digest[SHA256_DIGEST_LENGTH];
+  SHA256(reinterpret_cast<const unsigned char*>(secret.data()), secret.size(), digest);
+  return absl::StrCat(site.store, "/starling-",
+                      absl::BytesToHexString({reinterpret_cast<const char*>(digest), 8}));
+}
+
+absl::StatusOr<std::unique_ptr<OnceStore>> OpenSiteStore(const SiteFolder& site,
+                                                         const std::vector<std::string>& program,
+                                                         bool may_start) {
+  if (site.has_shared_store()) return OpenOnceDirectory(SharedStoreFolder(site));
+  auto store = std::make_unique<TendedStore>();
+  if (site.store == kEmbeddedStore) {
+    if (may_start) store->starter = MemberStarter::OpenEmbedded(site, program);
+    store->client = OpenEmbeddedStore(site.StoreAddress(0), site.network.secret);
+    return store;
+  }
+  ASSIGN_OR_RETURN(store->client, OpenOnceEtcd(site));
+  if (may_start) {
+    ASSIGN_OR_RETURN(store->starter, MemberStarter::Open(site, program));
+    ASSIGN_OR_RETURN(store->presence, Presence::Announce(site));
+  }
+  return store;
+}
+
+}  // namespace starling
