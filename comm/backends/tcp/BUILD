@@ -27,6 +27,8 @@ starling_test(
         ":transport",
         "//comm:exchanging",
         "//comm:mailbox",
+        "//comm/processes:connection_watch",
+        "//comm/processes:network",
         "//core:buffer",
         "//core:status",
         "//third_party/zeromq",

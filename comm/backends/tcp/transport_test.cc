@@ -3,11 +3,14 @@
 #include <future>
 #include <memory>
 #include <mutex>
+#include <numeric>
 #include <string>
 #include <vector>
 
 #include "absl/time/clock.h"
 #include "absl/time/time.h"
+#include "comm/processes/connection_watch.h"
+#include "comm/processes/network.h"
 #include "core/buffer.h"
 #include "core/status.h"
 #include "gmock/gmock.h"
@@ -64,6 +67,45 @@ TEST_F(TransportTest, LargeMessagesArriveWhole) {
   EXPECT_EQ(send->Wait(), absl::OkStatus());
   EXPECT_EQ(receive->Wait(), absl::OkStatus());
   EXPECT_EQ(in_, out_);
+}
+
+// The first round goes in short pieces over several streams. Later ones, once the round trip is
+// known to be short, go in long pieces over one.
+TEST_F(TransportTest, PiecesOfEncryptedMessagesFindTheirPlaces) {
+  Network network;
+  network.secret = NewSecret().value();
+  TcpTransport sender(
+      0, 2, [](int) {}, network),
+      receiver(
+          1, 2, [](int) {}, network);
+  const std::vector<std::string> addresses = {sender.Listen(kHost, "word").value(),
+                                              receiver.Listen(kHost, "word").value()};
+  sender.SetAddresses(addresses);
+  receiver.SetAddresses(addresses);
+  for (int round = 0; round < 2; ++round) {
+    const std::vector<int> sizes = {kLarge + 1, 1, kLarge / 16, kLarge / 16 + 1, kLarge / 32};
+    std::vector<std::vector<float>> out(sizes.size()), in(sizes.size());
+    std::vector<Send> sends;
+    std::vector<Receive> receives;
+    for (int i = 0; i < static_cast<int>(sizes.size()); ++i) {
+      out[i].resize(sizes[i]);
+      in[i].resize(sizes[i]);
+      std::iota(out[i].begin(), out[i].end(), static_cast<float>(1 + i + round));
+      sends.push_back({1, {1, round, i, 0}, AsBuffer(absl::MakeSpan(out[i]))});
+      receives.push_back({0, {1, round, i, 0}, AsBuffer(absl::MakeSpan(in[i]))});
+    }
+    const auto send = Begin(&sender, 0, sends, {}, absl::Seconds(20), /*paired=*/true);
+    const auto receive = Begin(&receiver, 1, {}, receives, absl::Seconds(20), /*paired=*/true);
+    EXPECT_EQ(receive->Wait(), absl::OkStatus());
+    EXPECT_EQ(send->Wait(), absl::OkStatus());
+    EXPECT_TRUE(in == out);
+  }
+}
+
+TEST(Stripes, ALongerRoundTripGetsMoreStreams) {
+  EXPECT_EQ(StreamsFor(absl::Milliseconds(1)), 1);
+  EXPECT_EQ(StreamsFor(absl::Milliseconds(150)), 13);
+  EXPECT_EQ(StreamsFor(absl::Seconds(10)), 16);
 }
 
 TEST_F(TransportTest, PairedMessagesBeyondTheAllowanceWaitForTheirReceiver) {
