@@ -159,3 +159,5 @@ starling_test(
 )
 
 starling_library(name = "sockets", deps = ["//third_party/zeromq"])
+
+starling_test(name = "sockets_test", tags = ["zeromq"], deps = [":network", ":sockets"])

@@ -96,6 +96,15 @@ void AnswerDoor(zmq::socket_t* door, const Pass& pass) {
 
 void AskForPass(zmq::socket_t* socket, const Pass& pass) {
   if (pass.secret.empty()) return socket->set(zmq::sockopt::plain_server, 1);
+  // With CURVE, ZeroMQ admits everybody while there is no door, unless it must enforce a domain.
+  // zmq.h names that option only as a draft, and a library may lack it.
+  constexpr int kEnforceDomain = 93, kYes = 1;
+  socket->set(zmq::sockopt::zap_domain, "starling");
+  zmq_setsockopt(socket->handle(), kEnforceDomain, &kYes, sizeof(kYes));
+  // ZeroMQ allocates what a frame announces, even in a stranger's handshake. Models go in pieces.
+  constexpr int64_t kLargestFrame = 256 << 20;
+  if (socket->get(zmq::sockopt::maxmsgsize) < 0)
+    socket->set(zmq::sockopt::maxmsgsize, kLargestFrame);
   socket->set(zmq::sockopt::curve_server, true);
   socket->set(zmq::sockopt::curve_secretkey, pass.secret);
 }

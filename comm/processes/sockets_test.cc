@@ -1,0 +1,29 @@
+#include "comm/processes/sockets.h"
+
+#include <cstdint>
+#include <string>
+
+#include "comm/processes/network.h"
+#include "gtest/gtest.h"
+
+namespace starling {
+namespace {
+
+TEST(Sockets, WithoutADoorNobodyComesIn) {
+  const std::string secret = NewSecret().value();
+  zmq::context_t context;
+  zmq::socket_t server = OpenReconnectingSocket(&context, zmq::socket_type::pull, kSiteSilence);
+  AskForPass(&server, {"word", secret});
+  EXPECT_GT(server.get(zmq::sockopt::maxmsgsize), int64_t{0});
+  server.bind("tcp://127.0.0.1:*");
+  zmq::socket_t client = OpenReconnectingSocket(&context, zmq::socket_type::push, kSiteSilence);
+  ShowPass(&client, {"an earlier era's", secret});
+  zmq::socket_t events =
+      WatchSocket(&context, &client, ZMQ_EVENT_HANDSHAKE_SUCCEEDED | ZMQ_EVENT_DISCONNECTED);
+  client.connect(server.get(zmq::sockopt::last_endpoint));
+  EXPECT_EQ(ReadEvent(&events).kind, ZMQ_EVENT_DISCONNECTED);
+  CloseWatched(&client, &events);
+}
+
+}  // namespace
+}  // namespace starling
