@@ -101,3 +101,21 @@ starling_library(
         "//core:status",
     ],
 )
+
+starling_library(
+    name = "store_testing",
+    testonly = True,
+    srcs = [],
+    deps = [":once_store", "//third_party/gtest"],
+)
+
+starling_test(
+    name = "once_directory_test",
+    deps = [":once_directory", ":store_testing", "//core/files:file_io", "//core/files:test_files"],
+)
+
+starling_test(
+    name = "embedded_store_test",
+    tags = ["zeromq"],
+    deps = [":embedded_store", ":store_testing", "//core/files:file_io", "//core/files:test_files"],
+)

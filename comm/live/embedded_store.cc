@@ -27,7 +27,9 @@ constexpr char kStoreWord[] = "store";
 
 // Precedes each record of the file.
 struct RecordHeader {
-  uint64_t bytes, checksum;
+  uint64_t bytes;
+  uint64_t not_bytes;  // its complement, or a damaged size would pass for a torn record
+  uint64_t checksum;
 };
 
 uint64_t ChecksumOfRecord(absl::string_view record) {
@@ -53,17 +55,17 @@ class StoreServer {
     absl::string_view rest = text;
     for (RecordHeader header; rest.size() >= sizeof(header);) {
       std::memcpy(&header, rest.data(), sizeof(header));
-      const absl::string_view record = rest.substr(sizeof(header), header.bytes);
+      const bool has_size = header.not_bytes == ~header.bytes;
+      const absl::string_view record = rest.substr(sizeof(header), has_size ? header.bytes : 0);
       live::Keys keys;
-      if (header.checksum == ChecksumOfRecord(record) &&
+      if (has_size && header.checksum == ChecksumOfRecord(record) &&
           keys.ParseFromString(std::string(record))) {
         keys_.insert(keys.key().begin(), keys.key().end());
         rest.remove_prefix(sizeof(header) + record.size());
         continue;
       }
-      // A crash leaves half a record, or zeros.
-      if (sizeof(header) + record.size() == rest.size() && header.bytes < (1 << 30)) break;
-      if (rest.find_first_not_of('\0') == rest.npos) break;
+      // A crash leaves part of a record, and perhaps zeros after it.
+      if (rest.find_first_not_of('\0', sizeof(header) + record.size()) == rest.npos) break;
       return absl::DataLossError(
           absl::StrCat(path, " is damaged; move it aside, and the running sites fill a new one"));
     }
@@ -111,7 +113,7 @@ class StoreServer {
     }
     if (!added.empty()) {
       const std::string record = KeysText(added, false);
-      const RecordHeader header{record.size(), ChecksumOfRecord(record)};
+      const RecordHeader header{record.size(), ~record.size(), ChecksumOfRecord(record)};
       RETURN_IF_ERROR(file_->Append(
           std::string(reinterpret_cast<const char*>(&header), sizeof(header)) + record));
       RETURN_IF_ERROR(file_->Sync());

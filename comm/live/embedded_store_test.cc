@@ -1,0 +1,134 @@
+#include "comm/live/embedded_store.h"
+
+#include <atomic>
+#include <filesystem>
+#include <future>
+#include <memory>
+#include <string>
+
+#include "comm/live/store_testing.h"
+#include "core/files/file_io.h"
+#include "core/files/test_files.h"
+#include "gmock/gmock.h"
+#include "gtest/gtest.h"
+
+namespace starling {
+namespace {
+
+using ::testing::HasSubstr;
+
+class EmbeddedStoreTest : public ::testing::Test {
+ protected:
+  ~EmbeddedStoreTest() override { Stop(); }
+
+  void Start() {
+    stops_ = false;
+    server_ = std::async(std::launch::async, [this] {
+      return ServeEmbeddedStore(address_, secret_, file_, [this](int clients) {
+        clients_ = clients;
+        return !stops_;
+      });
+    });
+  }
+
+  void Stop() {
+    stops_ = true;
+    if (server_.valid()) {
+      EXPECT_EQ(server_.get(), absl::OkStatus());
+    }
+  }
+
+  std::unique_ptr<OnceStore> Client() const { return OpenEmbeddedStore(address_, secret_); }
+
+  // Leaves a file with one record for each key, and no client that knows them.
+  void WriteRecords(const StoreKeys& keys) {
+    Start();
+    HeardStore client(Client());
+    for (const auto& [key, value] : keys) {
+      client.Put(key, value);
+      client.Await(key);
+    }
+    Stop();
+  }
+
+  StoreKeys Reload() {
+    Start();
+    StoreKeys keys = HeardStore(Client()).AwaitFirst();
+    Stop();
+    return keys;
+  }
+
+  absl::Status TryToServe() {
+    return ServeEmbeddedStore(address_, secret_, file_, [](int) { return false; });
+  }
+
+  const SiteAddress address_{"127.0.0.1", FreeStorePorts(1)};
+  const std::string secret_ = NewSecret().value(), file_ = NewDirectory() + "/keys";
+  std::atomic<bool> stops_{false};
+  std::atomic<int> clients_{0};
+  std::future<absl::Status> server_;
+};
+
+TEST_F(EmbeddedStoreTest, TheFirstWriteStandsAndALateClientGetsAllAtOnce) {
+  Start();
+  HeardStore a(Client()), b(Client());
+  ExpectThatTheFirstWriteStands(&a, &b);
+  EXPECT_EQ(clients_, 2);
+  EXPECT_EQ(HeardStore(Client()).AwaitFirst(), a.keys());
+  EXPECT_THAT(TryToServe().ToString(), HasSubstr("another program or run has the port"));
+}
+
+TEST_F(EmbeddedStoreTest, WritesWaitForARestartAndClientsRefillALostFile) {
+  Start();
+  HeardStore client(Client());
+  client.Put("before", "1");
+  client.Await("before");
+  Stop();
+  EXPECT_TRUE(absl::IsUnavailable(client.AwaitTrouble()));
+  client.Put("meanwhile", "2");
+  std::filesystem::remove(file_);
+  Start();
+  EXPECT_EQ(client.Await("meanwhile"), "2");
+  EXPECT_EQ(HeardStore(Client()).AwaitFirst(), (StoreKeys{{"before", "1"}, {"meanwhile", "2"}}));
+}
+
+TEST_F(EmbeddedStoreTest, ATornLastRecordIsDropped) {
+  WriteRecords({{"a", "1"}});
+  const std::string first = ReadFile(file_).value();
+  WriteRecords({{"b", "2"}});
+  const std::string both = ReadFile(file_).value();
+  EXPECT_EQ(Reload(), (StoreKeys{{"a", "1"}, {"b", "2"}}));
+  for (size_t size = first.size(); size < both.size(); ++size) {
+    for (const size_t zeros : {size_t{0}, size_t{100}}) {
+      const std::string torn = both.substr(0, size) + std::string(zeros, '\0');
+      ASSERT_TRUE(WriteFileAtomically(file_, torn, Until::kVisible).ok());
+      ASSERT_EQ(TryToServe(), absl::OkStatus()) << size << " " << zeros;
+      EXPECT_EQ(ReadFile(file_).value(), first);
+    }
+  }
+  WriteRecords({{"c", "3"}});
+  EXPECT_EQ(Reload(), (StoreKeys{{"a", "1"}, {"c", "3"}}));
+}
+
+TEST_F(EmbeddedStoreTest, DamageBeforeTheLastRecordIsNamedAndLeftAlone) {
+  WriteRecords({{"a", "1"}, {"b", "2"}});
+  const std::string intact = ReadFile(file_).value();
+  for (size_t byte = 0; byte < intact.size() / 2; ++byte) {
+    std::string damaged = intact;
+    damaged[byte] ^= 0x40;
+    ASSERT_TRUE(WriteFileAtomically(file_, damaged, Until::kVisible).ok());
+    EXPECT_THAT(TryToServe().ToString(), HasSubstr(file_ + " is damaged")) << byte;
+    EXPECT_EQ(ReadFile(file_).value(), damaged);
+  }
+}
+
+TEST_F(EmbeddedStoreTest, AClientWithAnotherSecretWritesNothing) {
+  Start();
+  HeardStore stranger(OpenEmbeddedStore(address_, NewSecret().value()));
+  stranger.Put("key", "value");
+  EXPECT_FALSE(stranger.AwaitTrouble("it has other keys").ok());
+  EXPECT_EQ(HeardStore(Client()).AwaitFirst(), StoreKeys());
+}
+
+}  // namespace
+}  // namespace starling
