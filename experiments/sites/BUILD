@@ -72,6 +72,10 @@ starling_library(
     ],
 )
 
+starling_library(name = "etcd_program", deps = ["//core:subprocess"])
+
+starling_test(name = "etcd_program_test", deps = [":etcd_program"])
+
 starling_library(
     name = "founding",
     deps = [
@@ -98,12 +102,15 @@ starling_test(name = "presence_test", deps = [":presence"])
 starling_library(
     name = "member_process",
     deps = [
+        ":certificates",
         ":etcd_client",
         ":etcd_member",
+        ":etcd_program",
         ":presence",
         ":site",
         "//core:status",
         "//core:subprocess",
+        "//core/files:file_io",
         "//core/files:file_lock",
     ],
 )
@@ -152,6 +159,20 @@ starling_library(
         "//comm/live:once_store",
         "//core:status",
         "//third_party/openssl",
+    ],
+)
+
+starling_test(
+    name = "once_stores_test",
+    size = "medium",
+    deps = [
+        ":etcd_program",
+        ":once_stores",
+        ":site_folders",
+        "//comm/live:store_testing",
+        "//core:subprocess",
+        "//core/files:file_io",
+        "//core/files:test_files",
     ],
 )
 

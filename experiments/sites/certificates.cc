@@ -7,6 +7,8 @@
 
 #include "absl/status/status.h"
 #include "absl/strings/str_cat.h"
+#include "absl/time/clock.h"
+#include "absl/time/time.h"
 #include "core/status.h"
 #include "openssl/ec.h"
 #include "openssl/err.h"
@@ -105,6 +107,22 @@ absl::StatusOr<Certificates> MakeCertificates(const std::vector<std::string>& ho
     ASSIGN_OR_RETURN(all.hosts.emplace_back(), AsPem(site));
   }
   return all;
+}
+
+absl::Status CheckClockAgainst(const std::string& file) {
+  const std::unique_ptr<BIO, decltype(&BIO_free)> in(BIO_new_file(file.c_str(), "r"), BIO_free);
+  const std::unique_ptr<X509, decltype(&X509_free)> certificate(
+      in == nullptr ? nullptr : PEM_read_bio_X509(in.get(), nullptr, nullptr, nullptr), X509_free);
+  if (certificate == nullptr) return absl::InvalidArgumentError(file + " is missing or damaged");
+  const bool is_early = X509_cmp_current_time(X509_get0_notBefore(certificate.get())) > 0;
+  if (!is_early && X509_cmp_current_time(X509_get0_notAfter(certificate.get())) > 0) {
+    return absl::OkStatus();
+  }
+  return absl::FailedPreconditionError(absl::StrCat(
+      file, is_early ? " is not yet valid" : " has expired",
+      " by this machine's clock, which says ",
+      absl::FormatTime("%Y-%m-%d %H:%M UTC", absl::Now(), absl::UTCTimeZone()),
+      "; correct this clock, or that of the machine that ran `starling sites` and run it again"));
 }
 
 }  // namespace starling

@@ -5,6 +5,7 @@
 #include <string>
 #include <vector>
 
+#include "absl/status/status.h"
 #include "absl/status/statusor.h"
 
 namespace starling {
@@ -20,6 +21,10 @@ struct Certificates {
 
 // Each is for server and client, for its host and 127.0.0.1, with a P-256 key, for twenty years.
 absl::StatusOr<Certificates> MakeCertificates(const std::vector<std::string>& hosts);
+
+// Returns FAILED_PRECONDITION if this machine's clock is outside the validity of a certificate, and
+// INVALID_ARGUMENT if `file` holds none.
+absl::Status CheckClockAgainst(const std::string& file);
 
 }  // namespace starling
 

@@ -119,16 +119,6 @@ absl::Status Replace(EtcdClient* others, const std::string& peer_url) {
   return last;
 }
 
-// etcd bootstraps unless it finds a file of its write-ahead log, so an empty folder is no data.
-bool HasRaftLog(const SiteFolder& site) {
-  std::error_code error;
-  for (fs::directory_iterator entry(site.File(kEtcdDataFolder) + "/member/wal", error), end;
-       !error && entry != end; entry.increment(error)) {
-    if (entry->path().extension() == ".wal") return true;
-  }
-  return false;
-}
-
 // A member lists the others from its own copy, however stale. Reading a key takes a quorum.
 absl::Status AskQuorum(EtcdClient* others, absl::Duration patience) {
   return others->Call("/v3/kv/range", {{"key", "AA=="}}, patience).status();
@@ -191,6 +181,16 @@ std::string EtcdConfig(const SiteFolder& site, const std::string& cluster_token)
                           Url(local, kStorePeerPort), Url(own, kStoreClientPort),
                           Url(own, kStorePeerPort), absl::StrJoin(cluster, ","), cluster_token,
                           kNew, kSecurity);
+}
+
+// etcd bootstraps unless it finds a file of its write-ahead log, so an empty folder is no data.
+bool HasRaftLog(const SiteFolder& site) {
+  std::error_code error;
+  for (fs::directory_iterator entry(site.File(kEtcdDataFolder) + "/member/wal", error), end;
+       !error && entry != end; entry.increment(error)) {
+    if (entry->path().extension() == ".wal") return true;
+  }
+  return false;
 }
 
 absl::StatusOr<MemberStart> PrepareMember(const SiteFolder& site, bool replace,

@@ -18,6 +18,9 @@ struct MemberStart {
   bool replaced = false;  // whether the cluster has a new member in place of the old one
 };
 
+// Returns whether the member has data. Without them etcd bootstraps or joins.
+bool HasRaftLog(const SiteFolder& site);
+
 // Returns how to start the site's member. Raft forbids a member to forget its votes, so one without
 // data that the cluster has seen before is removed and added anew, for which the other members need
 // a quorum. It waits for that quorum, or for enough others without data to bootstrap the cluster

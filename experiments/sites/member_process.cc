@@ -2,27 +2,29 @@
 
 #include <signal.h>
 #include <sys/wait.h>
-#include <unistd.h>
 
 #include <cstdio>
-#include <cstdlib>
 #include <functional>
 #include <memory>
 #include <string>
 
 #include "absl/strings/str_cat.h"
-#include "absl/strings/str_split.h"
 #include "absl/time/clock.h"
 #include "absl/time/time.h"
+#include "core/files/file_io.h"
 #include "core/files/file_lock.h"
 #include "core/status.h"
 #include "core/subprocess.h"
+#include "experiments/sites/certificates.h"
 #include "experiments/sites/etcd_client.h"
 #include "experiments/sites/etcd_member.h"
+#include "experiments/sites/etcd_program.h"
 #include "experiments/sites/presence.h"
 
 namespace starling {
 namespace {
+
+constexpr char kRunningConfigFile[] = "etcd-running.yaml";
 
 // Lets the news of the last site's exit reach all members, and a script start the next run.
 constexpr absl::Duration kGrace = absl::Seconds(5);
@@ -74,8 +76,22 @@ void Stop(Subprocess* etcd, absl::Duration patience) {
   etcd->Wait();
 }
 
-absl::Status RunEtcd(const SiteFolder& site, const std::string& config,
+std::string AdviceAfterFailure(const SiteFolder& site, bool had_data) {
+  if (had_data) {
+    return absl::StrCat("if its data are damaged, run `starling store --replace --site=",
+                        site.folder, "` while the other members have a quorum");
+  }
+  return "if it says that this member \"has already been bootstrapped\", another site has data of "
+         "an earlier start: this one joins once the sites with data have a quorum, and if they are "
+         "too few, make new folders with `starling sites`";
+}
+
+absl::Status RunEtcd(const SiteFolder& site, EtcdVersion version, const std::string& config_file,
                      const std::function<bool()>& is_needed) {
+  ASSIGN_OR_RETURN(const std::string config, ReadFile(site.File(config_file)));
+  RETURN_IF_ERROR(WriteFileAtomically(site.File(kRunningConfigFile), EtcdConfigFor(version, config),
+                                      Until::kVisible));
+  const bool had_data = HasRaftLog(site);
   sigset_t signals;
   sigemptyset(&signals);
   for (const int signal : {SIGINT, SIGTERM, SIGCHLD}) sigaddset(&signals, signal);
@@ -85,7 +101,11 @@ absl::Status RunEtcd(const SiteFolder& site, const std::string& config,
   options.death_signal = SIGKILL;
   options.unblocked = signals;
   options.directory = site.folder;
-  ASSIGN_OR_RETURN(Subprocess etcd, Subprocess::Start({"etcd", "--config-file", config}, options));
+  // etcd would reach its peers through a proxy, which Starling's own sockets do not use.
+  options.variables = {
+      "http_proxy=", "https_proxy=", "all_proxy=", "HTTP_PROXY=", "HTTPS_PROXY=", "ALL_PROXY="};
+  ASSIGN_OR_RETURN(Subprocess etcd,
+                   Subprocess::Start({"etcd", "--config-file", kRunningConfigFile}, options));
   for (const timespec second = {1, 0};;) {
     const int signal = sigtimedwait(&signals, nullptr, &second);
     const bool is_told = signal == SIGINT || signal == SIGTERM;
@@ -99,29 +119,21 @@ absl::Status RunEtcd(const SiteFolder& site, const std::string& config,
   if (WIFSIGNALED(status)) {
     return absl::AbortedError(absl::StrCat("etcd was ended by signal ", WTERMSIG(status)));
   }
-  return absl::AbortedError(absl::StrCat(
-      "etcd has failed with exit code ", WEXITSTATUS(status),
-      "; if its data are damaged, run `starling store --replace --site=", site.folder, "`"));
+  return absl::AbortedError(absl::StrCat("etcd has failed with exit code ", WEXITSTATUS(status),
+                                         "; ", AdviceAfterFailure(site, had_data)));
 }
 
 }  // namespace
 
-absl::Status CheckEtcdIsInstalled() {
-  const char* const path = std::getenv("PATH");
-  for (const absl::string_view folder : absl::StrSplit(path ? path : "/bin:/usr/bin", ':')) {
-    if (access(absl::StrCat(folder, "/etcd").c_str(), X_OK) == 0) return absl::OkStatus();
-  }
-  return absl::FailedPreconditionError(
-      "sites with min_workers need etcd, which is not on the PATH; install version 3.4 or later "
-      "(Debian: etcd-server)");
-}
+absl::Status CheckEtcdIsInstalled() { return InstalledEtcd().status(); }
 
 absl::Status RunMember(const SiteFolder& site, const MemberOptions& options) {
-  RETURN_IF_ERROR(CheckEtcdIsInstalled());
+  ASSIGN_OR_RETURN(const EtcdVersion version, InstalledEtcd());
   ASSIGN_OR_RETURN(const auto lock,
                    LockMember(site, /*waits=*/options.replace || !options.while_needed));
   if (lock == nullptr) return absl::OkStatus();
   ASSIGN_OR_RETURN(const auto own, EtcdClient::Open(site, EtcdClient::Members::kOwn));
+  RETURN_IF_ERROR(CheckClockAgainst(site.File(kCertificateFile)));
   Demand demand(site, own.get());
   const auto is_needed = [&] { return !options.while_needed || demand.Lasts(); };
   const absl::StatusOr<MemberStart> prepared = PrepareMember(site, options.replace, is_needed);
@@ -132,7 +144,7 @@ absl::Status RunMember(const SiteFolder& site, const MemberOptions& options) {
                options.while_needed ? "ends when no site trains any more" : "prints only errors");
   bool lags = start.replaced;
   if (lags) std::fprintf(stderr, "until it has caught up, etcd counts this site as failed\n");
-  return RunEtcd(site, start.config, [&] {
+  return RunEtcd(site, version, start.config, [&] {
     // A member answers no client before it has applied the entry that announces its start.
     if (lags && ReadPresence(own.get()).ok()) {
       lags = false;

@@ -107,7 +107,7 @@ void MemberStarter::Look() {
 absl::Status MemberStarter::Start() {
   std::vector<std::string> command = program_;
   command.insert(command.end(), {"store", "--site=" + site_.folder, "--while_needed"});
-  if (is_etcd_ && site_.store != kEtcdStore) command.emplace_back("--etcd");
+  if (is_etcd_) command.emplace_back("--etcd");
   const int log =
       open(log_.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_APPEND | O_CLOEXEC, S_IRUSR | S_IWUSR);
   if (log < 0) return FileError(errno, "write", log_);

@@ -54,6 +54,50 @@ TEST(SiteFolders, NothingIsWrittenAfterAMistake) {
   EXPECT_FALSE(fs::exists(out + "/c"));
 }
 
+TEST(SiteFolders, TheStoreIsEtcdUnlessTheFolderNamesAnother) {
+  for (const std::string store : {"etcd", "embedded", "/mnt/a \"b\"\\ü"}) {
+    const SiteFolder site = WriteSiteFolders(NewDirectory(), {"a", "b"}, store).value()[1];
+    EXPECT_EQ(ReadSite(site.folder).value().store, store);
+    EXPECT_EQ(ReadFile(site.File(kSiteFile))->find("store:") == std::string::npos, store == "etcd");
+    EXPECT_TRUE(fs::exists(site.File(kEtcdConfigFile)));  // for `train`
+  }
+  EXPECT_THAT(WriteSiteFolders(NewDirectory(), {"a", "b"}, "embeded").status().ToString(),
+              HasSubstr("the store is \"embeded\"; it must be etcd, embedded, or"));
+}
+
+TEST(SiteFolders, AddedSitesContinueTheRanksAndChangeNoFolder) {
+  const std::string out = NewDirectory();
+  const SiteFolder first = WriteSiteFolders(out, {"z", "b"}, kEmbeddedStore).value()[0];
+  const std::string before = ReadFile(first.File(kSiteFile)).value();
+  ASSERT_TRUE(AddSiteFolders(out, {"c"}).ok());
+  ASSERT_TRUE(AddSiteFolders(out, {"a:9000", "e"}).ok());
+  EXPECT_EQ(ReadFile(first.File(kSiteFile)).value(), before);
+  EXPECT_EQ(ReadSite(out + "/c").value().worker, 2);
+  const SiteFolder added = ReadSite(out + "/a_9000").value();
+  EXPECT_EQ(added.worker, 3);
+  EXPECT_EQ(added.sites(), 5);
+  EXPECT_TRUE(added.added);
+  EXPECT_EQ(added.store, kEmbeddedStore);
+  EXPECT_EQ(added.store_members, 2);
+  EXPECT_EQ(added.network.secret, first.network.secret);
+  EXPECT_EQ(*ReadFile(added.File(kKeyFile)), *ReadFile(first.File(kKeyFile)));
+  EXPECT_FALSE(fs::exists(added.File(kEtcdConfigFile)));
+}
+
+TEST(SiteFolders, NothingIsAddedAfterAMistake) {
+  const std::string out = NewDirectory();
+  const auto problem = [&](const std::string& address) {
+    return AddSiteFolders(out, {"new", address}).status().ToString();
+  };
+  EXPECT_THAT(problem("c"), HasSubstr("has no folder of a site"));
+  ASSERT_TRUE(WriteSiteFolders(out, {"a", "b"}).ok());
+  EXPECT_THAT(problem("b"), HasSubstr("sites 1 and 3 share ports of b"));
+  EXPECT_THAT(problem("localhost"), HasSubstr("loopback address"));
+  ASSERT_TRUE(WriteSiteFolders(out, {"x", "y"}).ok());
+  EXPECT_THAT(problem("c"), HasSubstr("belong to different runs"));
+  EXPECT_FALSE(fs::exists(out + "/new"));
+}
+
 TEST(SiteFolders, DamageIsNamed) {
   const SiteFolder site = WriteSiteFolders(NewDirectory(), {"a", "b"}).value()[0];
   const auto problem = [&] { return std::string(ReadSite(site.folder).status().message()); };

@@ -17,6 +17,12 @@ driver_test(
     deps = [":site_run", "//tests/netcluster:sites"],
 )
 
+driver_test(
+    name = "stores_test",
+    tags = ["local", "no-sandbox"],
+    deps = [":site_run", "//tests/netcluster:sites"],
+)
+
 [driver_proof(
     name = proof,
     srcs = ["proofs.py"],

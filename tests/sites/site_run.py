@@ -7,7 +7,7 @@ import re
 import shutil
 import signal
 import subprocess
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -31,12 +31,18 @@ train { local_batch_size: 1 max_steps: 1000000 log_every_steps: 1 }
 
 
 class SiteRun:
-    def __init__(self, net: sites.Sites, config: str, binary: str = starling.LIGHT_BINARY) -> None:
+    def __init__(
+        self,
+        net: sites.Sites,
+        config: str,
+        binary: str = starling.LIGHT_BINARY,
+        flags: Sequence[str] = (),
+    ) -> None:
         self.net, self.config, self.binary = net, config, binary
         self.folders = Path(starling.scratch())
         self.processes: dict[int, subprocess.Popen[Any]] = {}
         made = starling.run(
-            "sites", f"--out={self.folders}", "host0", "host1", "host2", binary=binary
+            "sites", f"--out={self.folders}", *flags, "host0", "host1", "host2", binary=binary
         )
         assert made.code == 0, made.err
         for site in range(3):

@@ -62,13 +62,33 @@ starling_library(
     name = "site_doctor",
     visibility = ["//visibility:private"],
     deps = [
+        ":store_doctor",
         "//cluster:cluster_cc_proto",
+        "//comm/processes:connection_watch",
         "//comm/processes:knock",
         "//comm/processes:link_probe",
+        "//comm/processes:names",
         "//core:status",
         "//core/config:text",
+        "//core/files:checksum",
         "//core/files:file_io",
         "//experiments/output:columns",
+        "//experiments/sites:site",
+    ],
+)
+
+starling_library(
+    name = "store_doctor",
+    visibility = ["//visibility:private"],
+    deps = [
+        "//comm/live:once_store",
+        "//core:status",
+        "//core/files:file_lock",
+        "//experiments/launch",
+        "//experiments/sites:certificates",
+        "//experiments/sites:etcd_client",
+        "//experiments/sites:member_process",
+        "//experiments/sites:once_stores",
         "//experiments/sites:site",
     ],
 )

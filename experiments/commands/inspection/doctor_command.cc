@@ -89,6 +89,7 @@ struct DoctorOptions {
   std::string site, out;
   double wait_seconds = 60;
   bool gpu = false;
+  SiteChecks checks;
 
   void AddTo(Flags* flags) {
     cpu.AddTo(flags);
@@ -98,6 +99,10 @@ struct DoctorOptions {
                "with --site: the cluster file to write; default: in the folder. With --gpu: the "
                "report to write");
     flags->Add("wait_seconds", &wait_seconds, "with --site: how long to wait for the other sites");
+    flags->Add("etcd", &checks.etcd,
+               "with --site: try etcd, which `train` needs, although loops use another store");
+    flags->Add("processes", &checks.processes,
+               "with --site: also check the ports of a loop with so many processes per site");
   }
 };
 
@@ -112,7 +117,10 @@ absl::StatusOr<int> Doctor(const DoctorOptions& options, const Call& call) {
           absl::StrCat("--wait_seconds is ", options.wait_seconds, "; it must be at least 0"));
     }
     return DoctorSites(UserPath(options.site), options.out.empty() ? "" : UserPath(options.out),
-                       absl::Seconds(options.wait_seconds));
+                       absl::Seconds(options.wait_seconds), options.checks);
+  }
+  if (options.checks.etcd || options.checks.processes != 0) {
+    return absl::InvalidArgumentError("--etcd and --processes need --site");
   }
   if (!options.out.empty()) return absl::InvalidArgumentError("--out needs --site or --gpu");
   RETURN_IF_ERROR(options.cpu.Fix(call.argv));

@@ -5,6 +5,7 @@
 #include <future>
 #include <map>
 #include <memory>
+#include <numeric>
 #include <optional>
 #include <utility>
 #include <vector>
@@ -14,11 +15,15 @@
 #include "absl/strings/str_format.h"
 #include "absl/time/clock.h"
 #include "cluster/cluster.pb.h"
+#include "comm/processes/connection_watch.h"
 #include "comm/processes/knock.h"
 #include "comm/processes/link_probe.h"
+#include "comm/processes/names.h"
 #include "core/config/text.h"
+#include "core/files/checksum.h"
 #include "core/files/file_io.h"
 #include "core/status.h"
+#include "experiments/commands/inspection/store_doctor.h"
 #include "experiments/output/columns.h"
 #include "experiments/sites/site.h"
 
@@ -29,6 +34,9 @@ constexpr absl::Duration kKnock = absl::Seconds(5), kPause = absl::Milliseconds(
 
 // So long a site stays for others that still want something from it.
 constexpr absl::Duration kFarewell = absl::Seconds(5);
+
+// Outlasts the founding of etcd, and its first election.
+constexpr absl::Duration kLeastStorePatience = absl::Seconds(30);
 
 void Row(const std::string& what, const std::string& found) {
   std::printf("%s", RowText(what, found, 20).c_str());
@@ -61,13 +69,16 @@ std::string Trouble(PortState state, bool is_store) {
 
 class SiteDoctor {
  public:
-  explicit SiteDoctor(SiteFolder site) : site_(std::move(site)), me_(site_.worker) {}
+  SiteDoctor(SiteFolder site, int processes)
+      : site_(std::move(site)), me_(site_.worker), processes_(processes) {}
 
   absl::StatusOr<int> Run(const std::string& out, absl::Duration patience) {
     std::printf("this is %s\n", Title(me_).c_str());
+    if (site_.added) return CheckFromOutside(patience);
     auto server = ProbeServer::Open(site_.network, me_, PortsOf(me_) - kSitePorts);
     is_fine_ = server.ok();
     Row("ports", server.ok() ? PortRange(me_) : std::string(server.status().message()));
+    const bool may_reach_store = Judge(CheckStoreLocally(site_));
     if (server.ok()) {
       Row("waiting", absl::StrCat("up to ", absl::FormatDuration(patience),
                                   " for the other sites to run this command too"));
@@ -81,13 +92,27 @@ class SiteDoctor {
       std::printf("no cluster file: %zu of %d links were measured\n", links_.size(), links);
       return 1;
     }
-    RETURN_IF_ERROR(WriteFileAtomically(out, PrintText(Cluster())));
+    const std::string cluster = PrintText(Cluster());
+    RETURN_IF_ERROR(WriteFileAtomically(out, cluster));
     std::printf("cluster file for predict and advise: %s\n", out.c_str());
+    if (!may_reach_store) return 1;
+    clients_.clear();
+    server->reset();             // It has the store's ports.
+    absl::SleepFor(2 * kPause);  // So may the others, who learn the end a little later.
+    Crc64 word;  // All sites know the measurements, and no earlier check had the same.
+    word.Add(cluster);
+    std::vector<int> all(site_.sites());
+    std::iota(all.begin(), all.end(), 0);
+    Write(absl::StrCat(absl::Hex(word.value())), all, patience);
     return is_fine_ ? 0 : 1;
   }
 
  private:
-  int PortsOf(int site) const { return site < site_.store_members ? kAllSitePorts : kSitePorts; }
+  int PortsOf(int site) const {
+    if (processes_ > 0) return kAllSitePorts + processes_;
+    return site < site_.store_members ? kAllSitePorts : kSitePorts;
+  }
+  static bool IsOfStore(int port) { return port >= kSitePorts && port < kAllSitePorts; }
   const SiteAddress& AddressOf(int site) const { return site_.network.sites[site]; }
   std::string NameOf(int site) const {
     return absl::StrCat(AddressOf(site).host, ":", AddressOf(site).port);
@@ -97,11 +122,50 @@ class SiteDoctor {
     return absl::StrCat(AddressOf(site).port, " to ", AddressOf(site).port + PortsOf(site) - 1);
   }
 
+  bool Judge(const absl::Status& store) {
+    if (!store.ok()) Row("store", std::string(store.message()));
+    is_fine_ = is_fine_ && store.ok();
+    return store.ok();
+  }
+
+  void Write(const std::string& word, const std::vector<int>& writers, absl::Duration patience) {
+    if (!Judge(TryStore(site_, word, writers, std::max(patience, kLeastStorePatience)))) return;
+    Row("store", absl::StrCat(site_.store, " takes the writes of ",
+                              writers.size() == 1 ? "this site" : "all sites"));
+    if (site_.store == kEtcdStore || site_.added) return;
+    Row("etcd", "not tried; `train` with min_workers needs it, and --etcd checks it");
+  }
+
+  // The earlier sites do not know an added one, and train meanwhile. So it knocks at their loops.
+  absl::StatusOr<int> CheckFromOutside(absl::Duration patience) {
+    Row("ports", absl::StrCat("not checked; the others must reach one per process from ",
+                              AddressOf(me_).port + kAllSitePorts));
+    for (int site = 0; site < me_; ++site) {
+      const int port = AddressOf(site).port + kAllSitePorts;
+      const PortState state = Knock(AddressOf(site).host, port, site_.network.secret, kKnock);
+      std::printf("%s\n", Title(site).c_str());
+      Row(absl::StrCat("port ", port), state == PortState::kOurs ? "its loop answers"
+                                       : state == PortState::kOtherKeys
+                                           ? "has the keys of another run"
+                                           : Trouble(state, false));
+      is_fine_ = is_fine_ && (state == PortState::kOurs || state == PortState::kClosed);
+    }
+    ASSIGN_OR_RETURN(const std::string word, RandomWord());
+    if (Judge(CheckStoreLocally(site_))) Write(word, {me_}, patience);
+    return is_fine_ ? 0 : 1;
+  }
+
+  // An embedded store answers too, while no doctor runs there.
+  static bool HasDoctor(std::vector<PortState> states) {
+    if (states.size() > kStoreClientPort) states.erase(states.begin() + kStoreClientPort);
+    return absl::c_any_of(states, IsStarling);
+  }
+
   // Knocks at all ports of a site until Starling answers at one, and then once more at the rest.
   std::vector<PortState> AwaitSite(int site, absl::Time end) const {
     std::vector<PortState> states(PortsOf(site), PortState::kNoAnswer);
     while (true) {
-      const bool is_last = absl::c_any_of(states, IsStarling) || absl::Now() >= end;
+      const bool is_last = HasDoctor(states) || absl::Now() >= end;
       std::map<int, std::future<PortState>> knocks;
       for (int i = 0; i < PortsOf(site); ++i) {
         if (IsStarling(states[i])) continue;
@@ -135,7 +199,8 @@ class SiteDoctor {
     std::printf("%s\n", Title(site).c_str());
     bool all_open = true;
     for (int i = 0; i < PortsOf(site); ++i) {
-      const std::string problem = Trouble(states[i], /*is_store=*/i >= kSitePorts);
+      if (IsOfStore(i) && site >= site_.store_members) continue;
+      const std::string problem = Trouble(states[i], IsOfStore(i));
       if (!problem.empty()) Row(absl::StrCat("port ", AddressOf(site).port + i), problem);
       all_open = all_open && problem.empty();
     }
@@ -169,17 +234,48 @@ class SiteDoctor {
   absl::Status Measure(int site, ClusterSpec* own) {
     ProbeClient& client = *clients_[site];
     ASSIGN_OR_RETURN(const absl::Duration round_trip, client.RoundTrip());
-    ASSIGN_OR_RETURN(const double rate,
-                     client.BitsPerSecond(std::max(absl::Seconds(2), 20 * round_trip)));
+    const absl::Duration time = std::max(absl::Seconds(2), 20 * round_trip);
+    ASSIGN_OR_RETURN(const double single, client.BitsPerSecond(time));
+    const double window = single / 8 * absl::ToDoubleSeconds(round_trip);
+    constexpr double kSmallestWindow = 48e3;  // Even without window scaling, TCP allows 64 kB.
+    const int streams = window < kSmallestWindow ? 1 : StreamsFor(round_trip);
+    double rate = single;
+    if (streams > 1) {
+      ASSIGN_OR_RETURN(rate, StripedRate(site, streams, time));
+    }
     Row(absl::StrCat("to site ", site),
         absl::StrFormat("round trip %.1f ms, %.4g Mbit/s", absl::ToDoubleMilliseconds(round_trip),
                         rate / 1e6));
+    if (rate > 1.5 * single) {
+      Row("window", absl::StrFormat(
+                        "TCP's window of %.2g MB limits a stream to %.4g Mbit/s, so a run uses %d",
+                        window / 1e6, single / 1e6, streams));
+    }
+    if (streams > 1 && rate > 0.7 * streams * single) {
+      Row("window", "it limits these too; raise net.ipv4.tcp_wmem here and tcp_rmem there");
+    }
     SiteLink* link = own->add_site_link();
     link->set_a(NameOf(std::min(me_, site)));
     link->set_b(NameOf(std::max(me_, site)));
     link->set_gbps(rate / 1e9);
     link->set_latency_us(absl::ToDoubleMicroseconds(round_trip) / 2);
     return absl::OkStatus();
+  }
+
+  absl::StatusOr<double> StripedRate(int site, int streams, absl::Duration time) const {
+    const auto measure = [&]() -> absl::StatusOr<double> {
+      ASSIGN_OR_RETURN(const auto client, ProbeClient::Open(site_.network, me_, site));
+      RETURN_IF_ERROR(client->RoundTrip().status());  // so that the handshake is not timed
+      return client->BitsPerSecond(time);
+    };
+    std::vector<std::future<absl::StatusOr<double>>> rates(streams);
+    for (auto& rate : rates) rate = std::async(std::launch::async, measure);
+    double sum = 0;
+    for (auto& future : rates) {
+      ASSIGN_OR_RETURN(const double rate, future.get());
+      sum += rate;
+    }
+    return sum;
   }
 
   // Waits until `site` has measured its links.
@@ -225,7 +321,7 @@ class SiteDoctor {
   }
 
   const SiteFolder site_;
-  const int me_;
+  const int me_, processes_;
   bool is_fine_ = true, has_other_keys_ = false;
   std::map<int, std::unique_ptr<ProbeClient>> clients_;  // by site, for those that take part
   std::map<std::pair<std::string, std::string>, SiteLink> links_;
@@ -235,10 +331,16 @@ class SiteDoctor {
 }  // namespace
 
 absl::StatusOr<int> DoctorSites(const std::string& folder, const std::string& out,
-                                absl::Duration patience) {
+                                absl::Duration patience, const SiteChecks& checks) {
   ASSIGN_OR_RETURN(SiteFolder site, ReadSite(folder));
+  constexpr int kMostProcesses = 256;
+  if (checks.processes < 0 || checks.processes > kMostProcesses) {
+    return absl::InvalidArgumentError(absl::StrCat("--processes is ", checks.processes,
+                                                   "; it must be from 0 to ", kMostProcesses));
+  }
+  if (checks.etcd) site.store = kEtcdStore;
   const std::string file = out.empty() ? site.File("cluster.textproto") : out;
-  return SiteDoctor(std::move(site)).Run(file, patience);
+  return SiteDoctor(std::move(site), checks.processes).Run(file, patience);
 }
 
 }  // namespace starling

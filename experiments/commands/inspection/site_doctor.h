@@ -1,6 +1,6 @@
 // `starling doctor --site`: checks the ports and keys of the other sites, and measures the links.
 // All sites run it at the same time. They measure one after the other, so that no two measurements
-// share a link, and then tell each other the results.
+// share a link, and then tell each other the results. At last each writes to the store.
 #ifndef EXPERIMENTS_COMMANDS_INSPECTION_SITE_DOCTOR_H_
 #define EXPERIMENTS_COMMANDS_INSPECTION_SITE_DOCTOR_H_
 
@@ -11,11 +11,16 @@
 
 namespace starling {
 
+struct SiteChecks {
+  bool etcd = false;  // Try etcd, which `train` needs, in place of the store that the folder names.
+  int processes = 0;  // Also check the ports of a loop with so many processes at each site.
+};
+
 // Waits up to `patience` for the other sites of `folder`, and prints what it finds. If every link
 // was measured, writes a cluster file to `out`, by default into the folder. Returns the exit code,
 // which is 1 if anything is wrong.
 absl::StatusOr<int> DoctorSites(const std::string& folder, const std::string& out,
-                                absl::Duration patience);
+                                absl::Duration patience, const SiteChecks& checks = {});
 
 }  // namespace starling
 

@@ -1,0 +1,107 @@
+// The etcd form runs against three real members on loopback ports.
+#include "experiments/sites/once_stores.h"
+
+#include <signal.h>
+
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "comm/live/store_testing.h"
+#include "core/files/file_io.h"
+#include "core/files/test_files.h"
+#include "core/subprocess.h"
+#include "experiments/sites/etcd_program.h"
+#include "experiments/sites/site_folders.h"
+#include "gmock/gmock.h"
+#include "gtest/gtest.h"
+
+namespace starling {
+namespace {
+
+using ::testing::HasSubstr;
+
+std::unique_ptr<OnceStore> OpenClient(const SiteFolder& site) {
+  return OpenSiteStore(site, {}, /*may_start=*/false).value();
+}
+
+TEST(SiteStores, RunsThatShareADirectoryHaveFoldersOfTheirOwn) {
+  const std::string shared = NewDirectory();
+  const auto one = WriteSiteFolders(NewDirectory(), {"a", "b"}, shared).value();
+  const auto other = WriteSiteFolders(NewDirectory(), {"a", "b"}, shared).value();
+  HeardStore a(OpenClient(one[0])), b(OpenClient(one[1]));
+  a.Put("key", "a's");
+  EXPECT_EQ(b.Await("key"), "a's");
+  EXPECT_EQ(HeardStore(OpenClient(other[0])).AwaitFirst(), StoreKeys());
+}
+
+class OnceEtcdTest : public ::testing::Test {
+ protected:
+  static constexpr int kMembers = 3;
+
+  void SetUp() override {
+    if (!InstalledEtcd().ok()) GTEST_SKIP() << "etcd is not installed";
+    const int port = FreeStorePorts((kMembers + 1) * kAllSitePorts);
+    const auto address = [&](int i) {
+      return absl::StrCat("127.0.0.1:", port + i * kAllSitePorts);
+    };
+    const std::string out = NewDirectory();
+    sites_ = WriteSiteFolders(out, {address(0), address(1), address(2)}).value();
+    sites_.push_back(AddSiteFolders(out, {address(3)}).value()[0]);
+    for (int i = 0; i < kMembers; ++i) Start(i);
+  }
+
+  void TearDown() override {
+    for (int i = 0; i < kMembers; ++i) Kill(i);
+  }
+
+  void Start(int member) {
+    const SiteFolder& site = sites_[member];
+    const std::string config =
+        EtcdConfigFor(InstalledEtcd().value(), ReadFile(site.File(kEtcdConfigFile)).value());
+    ASSERT_TRUE(WriteFileAtomically(site.File("test.yaml"), config).ok());
+    SubprocessOptions options;
+    options.death_signal = SIGKILL;
+    options.directory = site.folder;
+    members_[member] = Subprocess::Start({"etcd", "--config-file", "test.yaml"}, options).value();
+  }
+
+  void Kill(int member) {
+    if (!members_[member]) return;
+    members_[member]->Signal(SIGKILL);
+    members_[member]->Wait();
+  }
+
+  std::vector<SiteFolder> sites_;  // The last one was added.
+  std::optional<Subprocess> members_[kMembers];
+};
+
+// One case, since a cluster takes seconds to start.
+TEST_F(OnceEtcdTest, TheFirstWriteStandsThroughTheLossOfMembers) {
+  HeardStore first(OpenClient(sites_[0])), added(OpenClient(sites_[3]));
+  ExpectThatTheFirstWriteStands(&first, &added);
+  EXPECT_EQ(HeardStore(OpenClient(sites_[1])).AwaitFirst(), first.keys());
+
+  Kill(0);  // which both watch
+  added.Put("without 0", "yes");
+  EXPECT_EQ(first.Await("without 0"), "yes");
+
+  Kill(1);
+  first.Put("without a quorum", "later");
+  EXPECT_THAT(first.AwaitTrouble().ToString(), HasSubstr("UNAVAILABLE: etcd has no quorum"));
+  Start(0);
+  EXPECT_EQ(added.Await("without a quorum"), "later");
+  first.AwaitEndOfTrouble();
+
+  std::vector<std::string> addresses;
+  for (const SiteAddress& site : sites_[0].network.sites) {
+    addresses.push_back(absl::StrCat(site.host, ":", site.port));
+  }
+  HeardStore stranger(OpenClient(WriteSiteFolders(NewDirectory(), addresses).value()[0]));
+  EXPECT_THAT(stranger.AwaitTrouble().ToString(), HasSubstr("not of the same `starling sites`"));
+}
+
+}  // namespace
+}  // namespace starling
