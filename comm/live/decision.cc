@@ -104,8 +104,10 @@ class Decision {
       if (is_replaced || gone.count(place.job()) > 0 || done == place.address_size()) continue;
       if (reporters_.count(site) == 0 && (with_suspects || !IsSuspect(site))) missing.insert(site);
     }
-    const int applicant = page_.alarm->by();
-    if (page_.alarm->applies() && reporters_.count(applicant) == 0) missing.insert(applicant);
+    const live::Alarm& alarm = *page_.alarm;
+    if (alarm.applies() && reporters_.count(alarm.by()) == 0 && gone.count(alarm.job()) == 0) {
+      missing.insert(alarm.by());
+    }
     return {missing.begin(), missing.end()};
   }
 

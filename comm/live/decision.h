@@ -29,6 +29,7 @@ struct ChangeRules {
   absl::Duration silence = absl::Seconds(30);         // after which a missing report means a loss
   absl::Duration timeout = absl::Seconds(600);        // the same while the members are busy
   absl::Duration start_patience = absl::Seconds(60);  // after which min_workers start a run
+  absl::Duration between_knocks = absl::Milliseconds(250);  // at the ports of missing sites
 };
 
 // Returns nothing while reports are to be waited for. `gone` has jobs whose ports are closed, and

@@ -108,7 +108,9 @@ void Roster::Run() {
     lock.unlock();
     for (const auto& [key, value] : keys) store_->Put(key, value);
     lock.lock();
-    news_.wait_for(lock, kRosterTick, [this] { return has_news_; });
+    const auto knock = absl::ToChronoMilliseconds(options_.rules.between_knocks);
+    news_.wait_for(lock, has_reported_ ? std::min(kRosterTick, knock) : kRosterTick,
+                   [this] { return has_news_; });
   }
   CloseLink(&lock);
   news_.notify_all();
@@ -145,6 +147,8 @@ bool Roster::Advance(Lock* lock) {
 std::optional<live::Alarm> Roster::WantedAlarm() const {
   live::Alarm alarm;
   alarm.set_by(options_.name.site);
+  alarm.set_job(options_.name.job);
+  alarm.set_address(links_->address());
   if (role_ == Role::kApplicant) {
     alarm.set_applies(true);
     alarm.set_is_calm(true);
@@ -240,20 +244,25 @@ void Roster::Propose() {
 
 // A second death raises no alarm, and would otherwise cost the whole silence.
 void Roster::LookForClosedPorts(absl::Time now) {
-  constexpr absl::Duration kBetweenKnocks = absl::Milliseconds(250);
   for (auto knock = knocks_.begin(); knock != knocks_.end();) {
     const bool has_ended =
         knock->second.wait_for(std::chrono::seconds(0)) == std::future_status::ready;
     if (has_ended && knock->second.get()) gone_.insert(knock->first);
     knock = has_ended ? knocks_.erase(knock) : std::next(knock);
   }
-  if (entries_.empty() || now - std::max(knocked_, page().last_news) < kBetweenKnocks) return;
+  if (now - std::max(knocked_, page().last_news) < options_.rules.between_knocks) return;
   knocked_ = now;
-  for (const auto& [site, place] : entries_.back()->place()) {
-    if (!absl::c_linear_search(awaited_, site) || knocks_.count(place.job()) > 0) continue;
-    knocks_[place.job()] = std::async(std::launch::async, [this, &addresses = place.address()] {
+  const auto knock = [this](int site, const std::string& job, std::vector<std::string> addresses) {
+    if (!absl::c_linear_search(awaited_, site) || knocks_.count(job) > 0) return;
+    knocks_[job] = std::async(std::launch::async, [this, addresses = std::move(addresses)] {
       return absl::c_any_of(addresses, [this](const auto& one) { return links_->IsRefused(one); });
     });
+  };
+  const live::Alarm& alarm = *page().alarm;
+  if (alarm.applies()) knock(alarm.by(), alarm.job(), {alarm.address()});
+  if (entries_.empty()) return;
+  for (const auto& [site, place] : entries_.back()->place()) {
+    knock(site, place.job(), {place.address().begin(), place.address().end()});
   }
 }
 
