@@ -180,6 +180,7 @@ class Decision {
   live::Entry GoOn(const std::vector<int>& survivors) {
     Faults::Change* const change = entry_.mutable_change();
     change->set_cut(INT64_MAX);
+    change->set_at_step(last_.change().at_step());  // which a site that is lost may have promised
     for (const int site : survivors) {
       int shard = 0;
       for (const live::Report* report : reporters_.at(site).shards) {
