@@ -75,12 +75,15 @@ starling_library(
     deps = [":link", ":members", ":roster", "//comm:streams", "//core:state", "//core:status"],
 )
 
+starling_library(name = "excuses", deps = [":link", "//comm:streams"])
+
 starling_library(name = "feeds", deps = [":link", ":roster", "//comm:streams", "//core:status"])
 
 starling_library(
     name = "live_members",
     deps = [
         ":all_or_nothing",
+        ":excuses",
         ":feeds",
         ":link",
         ":members",

@@ -4,10 +4,12 @@
 #include <chrono>
 #include <cstring>
 #include <map>
+#include <set>
 #include <utility>
 
 #include "absl/algorithm/container.h"
 #include "comm/live/all_or_nothing.h"
+#include "comm/live/excuses.h"
 #include "comm/live/feeds.h"
 #include "comm/streams.h"
 #include "core/status.h"
@@ -23,9 +25,11 @@ struct Admission {
 class LiveGossip final : public AwaitedWork {
  public:
   // Without a link it has lapsed already.
-  LiveGossip(Roster* roster, std::shared_ptr<LinkCommunicator> comm, absl::Duration grace)
+  LiveGossip(Roster* roster, std::shared_ptr<LinkCommunicator> comm,
+             std::shared_ptr<Excuses> excuses, absl::Duration grace)
       : roster_(roster),
         comm_(std::move(comm)),
+        excuses_(std::move(excuses)),
         patience_(std::min(grace, roster->options().rules.timeout)) {}
 
   // Each neighbour gets an exchange of its own, which tells who is late.
@@ -65,15 +69,8 @@ class LiveGossip final : public AwaitedWork {
     };
     while (link != nullptr && !link->AwaitBriefly(is_done)) {
       RETURN_IF_ERROR(roster_->Poll());
-      const auto quiet = std::chrono::steady_clock::now() - std::max(begin, link->progress());
-      if (absl::FromChrono(quiet) < patience_) continue;
-      std::vector<int> late;
-      for (const auto& [site, work] : works_) {
-        if (site != kAnyone && !work->Done()) late.push_back(site);
-      }
-      if (!late.empty() || absl::FromChrono(quiet) > roster_->options().rules.timeout) {
-        roster_->Suspect(link, late);
-      }
+      const auto now = std::chrono::steady_clock::now();
+      NameLateSites(absl::FromChrono(now - std::max(begin, link->progress())));
     }
     absl::Status status;
     for (const auto& [site, work] : works_) status.Update(work->Wait());
@@ -82,10 +79,26 @@ class LiveGossip final : public AwaitedWork {
     return absl::CancelledError("the members change");
   }
 
+  // A site whose excuse is older than a quarter of the patience runs out of its own first.
+  void NameLateSites(absl::Duration quiet) {
+    if (quiet > patience_ / 2 && !std::exchange(has_excused_, true)) excuses_->Make();
+    std::vector<int> late;
+    for (const auto& [site, work] : works_) {
+      if (site == kAnyone || work->Done()) continue;
+      if (excuses_->Take(roster_->ProcessOf(site)) && quiet > patience_ / 4) excused_.insert(site);
+      if (quiet >= (excused_.count(site) > 0 ? 2 * patience_ : patience_)) late.push_back(site);
+    }
+    const absl::Duration timeout = roster_->options().rules.timeout * (excused_.empty() ? 1 : 2);
+    if (!late.empty() || quiet > timeout) roster_->Suspect(comm_->link(), late);
+  }
+
   Roster* const roster_;
   const std::shared_ptr<LinkCommunicator> comm_;
+  const std::shared_ptr<Excuses> excuses_;
   const absl::Duration patience_;
   std::vector<std::pair<int, std::unique_ptr<Work>>> works_;  // each with its site
+  bool has_excused_ = false;
+  std::set<int> excused_;
 };
 
 class LiveMembers final : public Members {
@@ -101,12 +114,17 @@ class LiveMembers final : public Members {
   absl::StatusOr<std::unique_ptr<Work>> Start(const GossipExchange& gossip) override {
     const Roster::Era era = roster_.Now();
     if (era.role != Roster::Role::kMember || era.link == nullptr || !era.is_applied) {
-      return std::make_unique<LiveGossip>(&roster_, nullptr, era.grace);
+      return std::make_unique<LiveGossip>(&roster_, nullptr, nullptr, era.grace);
     }
     if (gossip_ == nullptr || gossip_->link() != era.link.get()) {
       gossip_ = std::make_shared<LinkCommunicator>(era.link);
+      std::vector<int> peers;
+      for (const int site : era.entry->change().worker()) {
+        if (site != roster_.options().name.site) peers.push_back(roster_.ProcessOf(site));
+      }
+      excuses_ = std::make_shared<Excuses>(era.link, std::move(peers));
     }
-    auto work = std::make_unique<LiveGossip>(&roster_, gossip_, era.grace);
+    auto work = std::make_unique<LiveGossip>(&roster_, gossip_, excuses_, era.grace);
     RETURN_IF_ERROR(work->Start(gossip));
     return work;
   }
@@ -186,7 +204,8 @@ class LiveMembers final : public Members {
   Feeds feeds_{&roster_};
   Download download_{&roster_};
   std::shared_ptr<LinkCommunicator> gossip_;
-  int64_t change_ = -1;  // that was applied last
+  std::shared_ptr<Excuses> excuses_;  // on the same link
+  int64_t change_ = -1;               // that was applied last
   Admission admission_;
 };
 
