@@ -30,6 +30,8 @@ starling_library(name = "ledger", deps = [":notes_cc_proto"])
 
 starling_library(name = "decision", deps = [":ledger", ":notes_cc_proto"])
 
+starling_test(name = "decision_test", deps = [":decision", "//third_party/protobuf"])
+
 starling_library(
     name = "link",
     deps = ["//comm:communicator", "//comm:exchanging", "//comm:mailbox", "//core:clock"],
@@ -90,6 +92,18 @@ starling_library(
         ":once_store",
         ":roster",
         "//comm:streams",
+        "//core:status",
+    ],
+)
+
+starling_test(
+    name = "live_members_test",
+    deps = [
+        ":live_members",
+        ":member_communicator",
+        "//comm/live/testing:test_sites",
+        "//core:layout",
+        "//core:state",
         "//core:status",
     ],
 )

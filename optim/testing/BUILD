@@ -115,6 +115,28 @@ starling_library(
 )
 
 starling_library(
+    name = "elastic_loop",
+    testonly = True,
+    deps = [
+        ":algorithm_testing",
+        "//comm/live:member_communicator",
+        "//comm/live/testing:test_sites",
+        "//core:buffer",
+        "//core:create_from_text",
+        "//core:state",
+        "//core:status",
+        "//core/device",
+        "//core/device:arena",
+        "//core/ops",
+        "//core/random",
+        "//optim:elastic_worker",
+        "//optim:engine",
+        "//optim:worker",
+        "//topology",
+    ],
+)
+
+starling_library(
     name = "golden_problem",
     testonly = True,
     srcs = [],

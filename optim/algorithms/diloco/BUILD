@@ -17,8 +17,8 @@ plugin_library(
         "parameter_average.cc",
         "parameter_average.h",
         "screening.cc",
-        "screening.h",
     ],
+    hdrs = ["screening.h"],
     interface = "//optim:algorithm",
     test_deps = [
         "//comm:communicator",
@@ -61,4 +61,9 @@ starling_test(
         "//optim/testing:golden_problem",
         "//topology",
     ],
+)
+
+starling_test(
+    name = "screening_test",
+    deps = [":diloco", "//core:status", "//optim/testing:algorithm_testing"],
 )

@@ -1,0 +1,138 @@
+#include "comm/live/decision.h"
+
+#include <optional>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "gmock/gmock.h"
+#include "google/protobuf/text_format.h"
+#include "gtest/gtest.h"
+
+namespace starling {
+namespace {
+
+using ::testing::ElementsAre;
+using ::testing::HasSubstr;
+
+// Change 0 has made sites 0 to 2 the members. The job of site n is "jn".
+class DecisionTest : public testing::Test {
+ protected:
+  DecisionTest() {
+    rules_.first_sites = {0, 1, 2};
+    std::string entry = "change { at_step: 5 worker: [0, 1, 2] }";
+    for (const int site : rules_.first_sites) {
+      absl::StrAppend(&entry, "place { key: ", site, " value { job: 'j", site, "' address: '' } }");
+    }
+    Write<live::Entry>("0.entry", entry);
+  }
+
+  template <typename Note>
+  void Write(const std::string& key, const std::string& text) {
+    Note note;
+    ASSERT_TRUE(google::protobuf::TextFormat::ParseFromString(text, &note)) << text;
+    ASSERT_EQ(ledger_.Add(key, note.SerializeAsString(), absl::UnixEpoch()), absl::OkStatus());
+  }
+  void Alarm(const std::string& text) { Write<live::Alarm>("1.alarm", text); }
+  void Report(int site, const std::string& text, const std::string& job = "j") {
+    Write<live::Report>(LedgerKey(1, "report", {site, absl::StrCat(job, site), 0}),
+                        "shards: 1 " + text);
+  }
+  void ReportMembers() {
+    for (const int site : {0, 1, 2}) Report(site, "is_member: true promise: 10");
+  }
+  std::optional<live::Entry> After(int seconds, const std::set<std::string>& gone = {}) {
+    return Decide(ledger_, 1, rules_, gone, absl::FromUnixSeconds(seconds), &awaited_);
+  }
+
+  Ledger ledger_;
+  ChangeRules rules_;
+  std::vector<int> awaited_;
+};
+
+TEST_F(DecisionTest, TheCutIsTheFewestAveragesAndTheStepTheLatestPromise) {
+  Alarm("suspect: 1");
+  Report(0, "is_member: true held: 5 promise: 6 waits: 3");
+  Report(1, "is_member: true held: 1 promise: 9");
+  Report(2, "is_member: true held: 4 promise: 7");
+  EXPECT_EQ(After(0).value().change().ShortDebugString(),
+            "at_step: 7 worker: 0 worker: 2 lost: 1 cut: 4 lapse { worker: 0 shard: 0 after: 3 } "
+            "lapse { worker: 2 shard: 0 after: 0 }");
+}
+
+TEST_F(DecisionTest, NoChangeComesBeforeTheLastOne) {
+  Alarm("suspect: 1");
+  for (const int site : {0, 2}) Report(site, "is_member: true promise: 4");
+  EXPECT_EQ(After(0).value().change().at_step(), 5);
+}
+
+TEST_F(DecisionTest, AMemberIsAwaitedUntilTheSilenceEndsOrItsPortIsClosed) {
+  Alarm("suspect: 1");
+  Report(0, "is_member: true");
+  EXPECT_FALSE(After(29));
+  EXPECT_THAT(awaited_, ElementsAre(2));
+  EXPECT_THAT(After(30).value().change().lost(), ElementsAre(1, 2));
+  EXPECT_THAT(After(0, {"j2"}).value().change().lost(), ElementsAre(1, 2));
+}
+
+TEST_F(DecisionTest, SoIsAnApplicant) {
+  Alarm("by: 3 job: 'j3' applies: true");
+  ReportMembers();
+  EXPECT_FALSE(After(0));
+  EXPECT_THAT(After(0, {"j3"}).value().change().worker(), ElementsAre(0, 1, 2));
+}
+
+TEST_F(DecisionTest, ASuspectStaysIfNobodyElseDoes) {
+  Alarm("suspect: 1");
+  Report(1, "is_member: true");
+  EXPECT_THAT(After(0, {"j0", "j2"}).value().change().worker(), ElementsAre(1));
+}
+
+TEST_F(DecisionTest, ANewcomerCatchesUpFirstUnlessTheMembersWaitForIt) {
+  rules_.catches_up = true;
+  Alarm("by: 3 applies: true");
+  ReportMembers();
+  Report(3, "");
+  const live::Entry entry = After(0).value();
+  EXPECT_THAT(entry.change().worker(), ElementsAre(0, 1, 2));
+  EXPECT_TRUE(entry.place().at(3).has_donor());
+  rules_.min_workers = 4;
+  EXPECT_THAT(After(0).value().change().worker(), ElementsAre(0, 1, 2, 3));
+}
+
+TEST_F(DecisionTest, ASiteThatDiffersOrIsFarAheadIsRefused) {
+  Alarm("by: 3 applies: true");
+  for (const int site : {0, 1, 2}) {
+    Report(site, "is_member: true promise: 10 agreement { key: 'the model' value: 'a' }");
+  }
+  Report(3, "agreement { key: 'the model' value: 'b' }");
+  Report(4, "step: 15 agreement { key: 'the model' value: 'a' }");
+  const live::Entry entry = After(0).value();
+  EXPECT_THAT(entry.change().worker(), ElementsAre(0, 1, 2));
+  EXPECT_EQ(entry.refusal().at("j3"), "site 3 and site 0 differ in the model");
+  EXPECT_THAT(entry.refusal().at("j4"), HasSubstr("joining would discard its progress"));
+}
+
+TEST_F(DecisionTest, WithoutMembersTheRunStartsFromTheLatestState) {
+  Alarm("by: 0 applies: true");
+  Report(0, "step: 10 state: 'a'", "k");
+  Report(1, "step: 20 state: 'b'", "k");
+  EXPECT_FALSE(After(59, {"j2"}));
+  EXPECT_THAT(After(60).value().change().worker(), ElementsAre(0, 1));
+  Report(2, "step: 20 state: 'b'", "k");
+  const live::Entry entry = After(0).value();
+  EXPECT_TRUE(entry.starts_run());
+  EXPECT_EQ(entry.change().ShortDebugString(),
+            "at_step: 20 worker: 0 worker: 1 worker: 2 cut: 0 join { worker: 0 donor: 1 }");
+}
+
+TEST_F(DecisionTest, NoRunStartsFromHalfADownload) {
+  rules_.first_sites = {0};
+  Alarm("by: 0 applies: true");
+  Report(0, "step: -1", "k");
+  EXPECT_THAT(After(30).value().refusal().at("k0"), HasSubstr("start again from a checkpoint"));
+}
+
+}  // namespace
+}  // namespace starling

@@ -1,0 +1,341 @@
+#include "comm/live/live_members.h"
+
+#include <atomic>
+#include <cstdint>
+#include <functional>
+#include <future>
+#include <iostream>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/algorithm/container.h"
+#include "absl/strings/numbers.h"
+#include "absl/strings/str_cat.h"
+#include "comm/live/member_communicator.h"
+#include "comm/live/testing/test_sites.h"
+#include "core/layout.h"
+#include "core/state.h"
+#include "core/status.h"
+#include "gmock/gmock.h"
+#include "gtest/gtest.h"
+
+namespace starling {
+namespace {
+
+using ::testing::ElementsAre;
+
+// In each step a sum and a gather are one average. The state is a digest of all that have counted.
+class SummingLoop {
+ public:
+  explicit SummingLoop(const TestProcess& process)
+      : process_(process),
+        members_(process.members),
+        comm_(process.site, TestSites::kRanks, Place::kHost, members_) {}
+
+  absl::Status Run(const std::function<void()>& before_average = [] {}) {
+    for (; process_.goes_on(step_); ++step_) {
+      RETURN_IF_ERROR(BeforeStep());
+      ASSIGN_OR_RETURN(const double steps, process_.siblings->Add(process_.shard, step_));
+      EXPECT_TRUE(steps == step_ || steps == 2 * step_) << "the shards are at different steps";
+      before_average();
+      RETURN_IF_ERROR(Average());
+    }
+    return absl::OkStatus();
+  }
+
+  size_t ballast = 0;  // bytes that a download has besides the state
+  std::function<void()> before_gift = [] {};
+
+ private:
+  absl::Status BeforeStep() {
+    while (true) {
+      ASSIGN_OR_RETURN(const Turn turn, members_->Next(step_, step_ + 1));
+      if (turn.kind == Turn::kStep) return absl::OkStatus();
+      if (turn.kind == Turn::kApply) {
+        RETURN_IF_ERROR(process_.siblings->Add(process_.shard, -1).status());
+        members_->Apply({step_, absl::StrCat(state_), ""});
+        is_first_ = true;
+      }
+      if (turn.kind == Turn::kDownload) RETURN_IF_ERROR(Download());
+      if (turn.kind != Turn::kChange) continue;
+      group_.assign(turn.change->worker().begin(), turn.change->worker().end());
+      for (const Turn::Gift& gift : turn.gifts) {
+        before_gift();
+        const std::string item = absl::StrCat("s", std::string(ballast, ' '), state_);
+        RETURN_IF_ERROR(members_->Give(gift.worker, item));
+        RETURN_IF_ERROR(members_->Admit(gift.worker));
+      }
+    }
+  }
+
+  absl::Status Download() {
+    while (true) {
+      ASSIGN_OR_RETURN(const std::optional<std::string> item, members_->Take());
+      if (!item) break;
+      EXPECT_TRUE(absl::SimpleAtoi(item->substr(1), &state_));
+    }
+    ASSIGN_OR_RETURN(const Faults::Change* const change, members_->Enter());
+    if (change == nullptr) return absl::OkStatus();
+    group_.assign(change->worker().begin(), change->worker().end());
+    step_ = change->at_step();
+    is_first_ = true;
+    return absl::OkStatus();
+  }
+
+  double ValueOf(int site) const { return static_cast<double>((step_ + 1) << (4 * site)); }
+
+  absl::Status Average() {
+    std::vector<double> sums(TestSites::kRanks * kTensorPadding, ValueOf(process_.site));
+    std::vector<double> gathered(group_.size(), ValueOf(process_.site));
+    std::vector<Buffer> parts;
+    parts.reserve(gathered.size());
+    for (double& part : gathered) parts.push_back({&part, 1, DType::kF64});
+    ASSIGN_OR_RETURN(const auto sum,
+                     comm_.AllReduceSum(group_, {1, step_}, AsBuffer(absl::MakeSpan(sums)), {}));
+    ASSIGN_OR_RETURN(const auto gather, comm_.AllGather(group_, {2, step_}, parts, {}));
+    RETURN_IF_ERROR(sum->Wait());
+    RETURN_IF_ERROR(gather->Wait());
+    EXPECT_EQ(sum->lost(), gather->lost());
+    double expected = 0;
+    for (size_t i = 0; i < group_.size(); ++i) {
+      if (absl::c_linear_search(sum->lost(), group_[i])) continue;
+      EXPECT_EQ(gathered[i], ValueOf(group_[i]));
+      expected += ValueOf(group_[i]);
+    }
+    EXPECT_EQ(sums, std::vector<double>(sums.size(), expected));
+    state_ = CombineDigests({state_, static_cast<uint64_t>(expected)});
+    process_.note({step_, group_, state_, std::exchange(is_first_, false)});
+    return absl::OkStatus();
+  }
+
+  const TestProcess& process_;
+  Members* const members_;
+  MemberCommunicator comm_;
+  int64_t step_ = 0;
+  uint64_t state_ = 0;
+  std::vector<int> group_;
+  bool is_first_ = true;
+};
+
+absl::Status Sum(const TestProcess& process) { return SummingLoop(process).Run(); }
+
+// Ends the run once those of `members` that live train together. None may have been dropped.
+bool EndsWell(TestSites* sites, const std::vector<int>& members) {
+  if (!sites->AwaitMembers(members) || !sites->Finish()) return false;
+  ExpectEqualStates(*sites);
+  for (const int site : members) {
+    const TestJob& job = sites->job(site);
+    if (job.is_killed) continue;
+    EXPECT_EQ(Entrances(job), 1) << "site " << site;
+    for (size_t i = 0; i < job.shards[0].steps.size(); ++i) {
+      EXPECT_EQ(job.shards[0].steps[i].digest, job.shards.back().steps.at(i).digest)
+          << "the shards of site " << site << " have counted different sites";
+    }
+  }
+  return true;
+}
+
+class LiveMembersTest : public testing::TestWithParam<int> {
+ protected:
+  static int shards() { return GetParam(); }
+  static RosterOptions Options(std::vector<int> sites) {
+    return TestSites::Options(std::move(sites), shards());
+  }
+
+  // `run` gets each message in turn, and says whether the death came within what it is to cover.
+  static void AtEveryMessage(const std::function<bool(int message, uint64_t seed)>& run) {
+    const uint64_t seed = TestSeed();
+    const int runs = ForEachUntilFalse([&](int message) { return run(message, seed + message); });
+    EXPECT_GT(runs, 2);
+    std::cout << runs << " deaths\n";
+  }
+};
+
+INSTANTIATE_TEST_SUITE_P(Shards, LiveMembersTest, testing::Values(1, 2),
+                         testing::PrintToStringParamName());
+
+TEST_P(LiveMembersTest, TheStoreGetsNoRequestWithoutFailures) {
+  TestSites sites(Options({0, 1, 2}), 0, Sum);
+  ASSERT_TRUE(sites.AwaitMembers({0, 1, 2}));
+  const int64_t requests = sites.store()->requests();
+  ASSERT_TRUE(sites.AwaitMembers({0, 1, 2}, 100));
+  EXPECT_EQ(sites.store()->requests(), requests);
+  ASSERT_TRUE(EndsWell(&sites, {0, 1, 2}));
+  EXPECT_EQ(sites.job(0).shards[0].history.size(), 1u);
+}
+
+TEST_P(LiveMembersTest, ASiteDiesAtEveryMessageOfAnAverage) {
+  const int messages = shards() * (5 * 2 + shards() - 1);  // of a step: five to each peer
+  AtEveryMessage([&](int number, uint64_t seed) {
+    if (number >= 2 * messages) return false;
+    // The site plans its death itself, so that the count begins with an average.
+    TestSites sites(Options({0, 1, 2}), seed, [&](const TestProcess& process) {
+      int steps = 0;
+      return SummingLoop(process).Run([&] {
+        if (process.site != 1 || process.shard != 0 || ++steps != 2) return;
+        process.plan({number / 2, /*in_change=*/false, /*is_whole=*/number % 4 < 2});
+      });
+    });
+    return sites.AwaitDeath(1) && EndsWell(&sites, {0, 2});
+  });
+}
+
+TEST_P(LiveMembersTest, ASecondSiteDiesAtEveryMessageOfTheChange) {
+  for (const bool is_whole : {true, false}) {
+    if (!is_whole && shards() == 1) continue;
+    AtEveryMessage([&](int message, uint64_t seed) {
+      TestSites sites(Options({0, 1, 2, 3}), seed, Sum);
+      if (!sites.AwaitMembers({0, 1, 2, 3})) return false;
+      sites.Plan(0, {message, /*in_change=*/true, is_whole});
+      sites.Plan(2, {static_cast<int>(seed * 7 % 16)});
+      return sites.AwaitDeath(0) && EndsWell(&sites, {1, 3}) &&
+             LastMembers(sites.job(0)).size() == 4;
+    });
+  }
+}
+
+// Site 3 gets its state from site 0.
+TEST_P(LiveMembersTest, TheJoinerItsDonorOrAnotherSiteDiesAtEveryMessageOfAJoin) {
+  for (const int victim : {3, 0, 1}) {
+    AtEveryMessage([&](int message, uint64_t seed) {
+      TestSites sites(Options({0, 1, 2}), seed, Sum);
+      if (!sites.AwaitMembers({0, 1, 2})) return false;
+      const PlannedDeath death{message, /*in_change=*/true};
+      if (victim != 3) sites.Plan(victim, death);
+      sites.Start(3, victim == 3 ? std::optional(death) : std::nullopt);
+      return sites.AwaitDeath(victim) && EndsWell(&sites, {0, 1, 2, 3}) &&
+             LastMembers(sites.job(victim)).size() < 4;
+    });
+  }
+}
+
+TEST_P(LiveMembersTest, ASiteReturnsWhileItsLossIsDecided) {
+  AtEveryMessage([&](int message, uint64_t seed) {
+    if (message >= 12) return false;
+    TestSites sites(Options({0, 1, 2}), seed, Sum);
+    if (!sites.AwaitMembers({0, 1, 2})) return false;
+    sites.Plan(1, {message});
+    if (!sites.AwaitDeath(1)) return false;
+    sites.Start(1);
+    return EndsWell(&sites, {0, 1, 2});
+  });
+}
+
+TEST_P(LiveMembersTest, ADonorDiesBetweenThePiecesOfALargeDownload) {
+  TestSites sites(Options({0, 1}), 0, [](const TestProcess& process) {
+    SummingLoop loop(process);
+    loop.ballast = 5 << 20;
+    loop.before_gift = [&] {
+      if (process.site == 0) process.plan({2});  // after the size and the first piece
+    };
+    return loop.Run();
+  });
+  ASSERT_TRUE(sites.AwaitMembers({0, 1}));
+  sites.Start(2);
+  EXPECT_TRUE(sites.AwaitDeath(0) && EndsWell(&sites, {1, 2}));
+}
+
+TEST_P(LiveMembersTest, ALateSiteIsDroppedAndJoinsAgain) {
+  RosterOptions options = Options({0, 1, 2});
+  options.grace = absl::Milliseconds(500);
+  options.rules.min_workers = 2;
+  std::promise<void> go_on;
+  const std::shared_future<void> may_go_on = go_on.get_future();
+  TestSites sites(options, 0, [&](const TestProcess& process) {
+    int steps = 0;
+    return SummingLoop(process).Run([&] {
+      if (process.site == 2 && ++steps == 4) may_go_on.wait();
+    });
+  });
+  const bool go_on_without = sites.AwaitMembers({0, 1});
+  go_on.set_value();
+  ASSERT_TRUE(go_on_without && sites.AwaitMembers({0, 1, 2}) && sites.Finish());
+  ExpectEqualStates(sites);
+  EXPECT_GE(Entrances(sites.job(2)), 2);
+}
+
+TEST_P(LiveMembersTest, TooFewSitesWaitForAnother) {
+  RosterOptions options = Options({0, 1});
+  options.rules.min_workers = 2;
+  std::atomic<bool> is_alone = false;
+  options.tell = [&](const std::string& news) {
+    if (news.find("members are site 0; lost: site 1") != std::string::npos) is_alone = true;
+  };
+  TestSites sites(options, 0, Sum);
+  ASSERT_TRUE(sites.AwaitMembers({0, 1}));
+  sites.Kill(1);
+  ASSERT_TRUE(sites.Await([&] { return is_alone.load(); }));
+  sites.Start(3);
+  ASSERT_TRUE(EndsWell(&sites, {0, 3}));
+  for (const MadeStep& step : sites.job(0).shards[0].steps) EXPECT_EQ(step.members.size(), 2u);
+}
+
+TEST_P(LiveMembersTest, AllSitesStartAgainOverTheStoreOfARunThatDiedInAChange) {
+  AtEveryMessage([&](int message, uint64_t seed) {
+    if (message >= 6) return false;
+    TestSites sites(Options({0, 1, 2}), seed, Sum);
+    if (!sites.AwaitMembers({0, 1, 2})) return false;
+    for (const int site : {0, 1}) sites.Plan(site, {message, /*in_change=*/true});
+    sites.Kill(2);
+    if (!sites.Await([&] { return sites.job(0).is_killed || sites.job(1).is_killed; }))
+      return false;
+    for (const int site : {0, 1}) sites.Kill(site);
+    for (const int site : {2, 1, 0}) sites.Start(site);
+    if (!sites.AwaitMembers({0, 1, 2}) || !sites.Finish()) return false;
+    ExpectEqualStates(sites, /*first_job=*/3);
+    EXPECT_EQ(sites.job(0).shards[0].steps[0].step, 0);
+    return true;
+  });
+}
+
+TEST_P(LiveMembersTest, AllSitesStartAgainOverTheStoreOfAFinishedRun) {
+  TestSites sites(Options({0, 1}), 0, Sum);
+  ASSERT_TRUE(EndsWell(&sites, {0, 1}));
+  for (const int site : {0, 1}) sites.Start(site);
+  ASSERT_TRUE(EndsWell(&sites, {0, 1}));
+  EXPECT_EQ(sites.job(1).shards[0].steps[0].step, 0);
+  EXPECT_EQ(sites.job(1).shards[0].history.size(), 1u);
+}
+
+TEST_P(LiveMembersTest, TheOthersGoOnWhenASiteHasFinished) {
+  TestSites sites(Options({0, 1, 2}), 1, Sum);
+  ASSERT_TRUE(sites.AwaitMembers({0, 1, 2}));
+  sites.EndEarly(0);
+  ASSERT_TRUE(EndsWell(&sites, {1, 2}));
+  EXPECT_THAT(sites.job(1).shards[0].history.back().lost(), ElementsAre(0));
+}
+
+TEST_P(LiveMembersTest, ASiteDiesAtEveryMessageOfTheLastStep) {
+  AtEveryMessage([&](int message, uint64_t seed) {
+    TestSites sites(Options({0, 1, 2}), seed, [&](TestProcess process) {
+      process.goes_on = [](int64_t step) { return step < 1; };
+      return SummingLoop(process).Run([&] {
+        if (process.site == 1 && process.shard == 0) process.plan({message});
+      });
+    });
+    if (!sites.Finish()) return false;
+    ExpectEqualStates(sites);
+    for (const int site : {0, 2}) EXPECT_EQ(sites.job(site).shards.back().steps.size(), 1u);
+    return sites.job(1).is_killed;
+  });
+}
+
+TEST_P(LiveMembersTest, WhileTheStoreIsAwayTrainingGoesOnAndChangesWait) {
+  TestSites sites(Options({0, 1, 2}), 0, Sum);
+  ASSERT_TRUE(sites.AwaitMembers({0, 1, 2}));
+  sites.store()->SetAway(true);
+  const int64_t requests = sites.store()->requests();
+  sites.Start(3);
+  ASSERT_TRUE(sites.Await([&] { return sites.store()->requests() == requests + shards(); }));
+  ASSERT_TRUE(sites.AwaitMembers({0, 1, 2}, 10));
+  sites.Kill(1);
+  ASSERT_TRUE(sites.Await([&] { return sites.store()->requests() >= requests + 3 * shards(); }));
+  sites.store()->SetAway(false);
+  EXPECT_TRUE(EndsWell(&sites, {0, 2, 3}));
+}
+
+}  // namespace
+}  // namespace starling

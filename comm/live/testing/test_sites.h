@@ -1,0 +1,154 @@
+// Sites whose processes are threads. They train without end while a test starts and kills them and
+// waits for what should follow, so no test depends on how fast they are.
+#ifndef COMM_LIVE_TESTING_TEST_SITES_H_
+#define COMM_LIVE_TESTING_TEST_SITES_H_
+
+#include <condition_variable>
+#include <cstdint>
+#include <deque>
+#include <functional>
+#include <limits>
+#include <map>
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <string>
+#include <thread>
+#include <vector>
+
+#include "absl/status/status.h"
+#include "comm/faults.pb.h"
+#include "comm/live/members.h"
+#include "comm/live/roster.h"
+#include "comm/live/testing/courier.h"
+#include "comm/live/testing/life.h"
+#include "comm/live/testing/memory_links.h"
+#include "comm/live/testing/memory_store.h"
+#include "comm/live/testing/shard_sum.h"
+
+namespace starling {
+
+// A step that a process has made as a member.
+struct MadeStep {
+  int64_t step = 0;
+  std::vector<int> members;
+  uint64_t digest = 0;      // of the state afterwards that all members share, or 0
+  bool is_first = false;    // since it has started, or taken over a peer's state
+  uint64_t own_digest = 0;  // of the rest
+};
+
+struct PlannedDeath {
+  int message = 0;         // in place of which it comes; writes to the store count too
+  bool in_change = false;  // The count begins with the next change, and not at once.
+  bool is_whole = true;    // Otherwise only the sender dies, and its siblings stay behind.
+};
+
+// What a training loop is given.
+struct TestProcess {
+  int site = 0, shard = 0;
+  Members* members = nullptr;
+  ShardSum* siblings = nullptr;
+  std::function<bool(int64_t step)> goes_on;  // It is asked before Members::Next.
+  std::function<void(MadeStep)> note;
+  std::function<void(PlannedDeath)> plan;
+};
+
+// One start of a site.
+struct TestJob {
+  struct Shard {
+    ProcessLife life;
+    std::thread thread;
+    std::vector<MadeStep> steps;
+    std::vector<Faults::Change> history;
+    std::string error;
+    bool has_ended = false;
+  };
+  TestJob(int site, std::string name, int count)
+      : site(site), name(std::move(name)), shards(count), sum(count) {}
+
+  const int site;
+  const std::string name;
+  std::deque<Shard> shards;
+  ShardSum sum;
+  bool is_killed = false;
+  int64_t end = std::numeric_limits<int64_t>::max();  // the first step that it does not make
+  int64_t asked = 0;                                  // the latest step that it has gone on to
+  std::optional<PlannedDeath> death;
+  int64_t writes_before = 0;  // that the store had when the death was planned
+};
+
+class TestSites {
+ public:
+  static constexpr int kRanks = 4;
+  using Loop = std::function<absl::Status(const TestProcess&)>;
+
+  // Returns options under which only closed ports end a wait, and never the clock.
+  static RosterOptions Options(std::vector<int> first_sites, int shards);
+
+  // Starts the first sites. Under odd seeds a link that closes loses what it has sent last.
+  TestSites(RosterOptions options, uint64_t seed, Loop loop);
+  ~TestSites();
+
+  // These refer to a site's latest job.
+  void Start(int site, std::optional<PlannedDeath> death = {});
+  void Kill(int site);
+  void Plan(int site, PlannedDeath death);
+
+  // Lets it end its loop after the step that it is making.
+  void EndEarly(int site);
+
+  // These return false, and fail the test, if a process fails or nothing happens for long.
+
+  // Waits until those of `sites` that live have made `steps` more steps as the only members.
+  bool AwaitMembers(const std::vector<int>& sites, int steps = 2);
+  bool AwaitDeath(int site);
+  bool Await(const std::function<bool()>& has_happened);
+
+  // Lets all end at one step, and expects that none has skipped or repeated a step as a member.
+  bool Finish();
+
+  MemoryStore* store() { return &store_; }
+
+  // Only within Await, or after Finish.
+  const std::deque<TestJob>& jobs() const { return jobs_; }
+  const TestJob& job(int site) const { return *latest_.at(site); }
+
+ private:
+  void Run(TestJob* job, int shard, Members* members);
+  void BeforeMessage(TestJob* job, int shard);
+
+  // These are called with the mutex held.
+  void KillJob(TestJob* job);
+  std::string Trouble() const;
+  std::string Describe() const;
+
+  const RosterOptions options_;
+  const Loop loop_;
+  std::mutex mutex_;
+  std::condition_variable news_;
+  std::deque<TestJob> jobs_;
+  std::map<int, TestJob*> latest_;
+  MemoryStore store_;
+  MemoryNetwork network_;
+  Courier courier_;
+};
+
+// Expects that any two members that have made a step had the same state after it.
+void ExpectEqualStates(const TestSites& sites, size_t first_job = 0);
+
+// Returns how often `job` has become a member.
+int Entrances(const TestJob& job);
+
+// Returns the members of the last step that `job` has made.
+std::vector<int> LastMembers(const TestJob& job);
+
+// Returns --gtest_random_seed, which is 0 by default, or the seed of this repetition of a shuffle.
+int TestSeed();
+
+// Calls `run` with 0, 1, 2, ... until it returns false, and returns how often it has not. Runs
+// mostly wait, so several are made at once.
+int ForEachUntilFalse(const std::function<bool(int)>& run);
+
+}  // namespace starling
+
+#endif  // COMM_LIVE_TESTING_TEST_SITES_H_

@@ -1,0 +1,68 @@
+#include "optim/algorithms/diloco/screening.h"
+
+#include <cmath>
+#include <numeric>
+#include <vector>
+
+#include "core/status.h"
+#include "gmock/gmock.h"
+#include "gtest/gtest.h"
+#include "optim/testing/algorithm_testing.h"
+
+namespace starling {
+namespace {
+
+using ::testing::DoubleEq;
+using ::testing::ElementsAre;
+
+struct ScreeningVerdict {
+  std::vector<double> weights;
+  std::vector<int> rejected;
+};
+
+ScreeningVerdict ScreenAll(const std::vector<Contribution>& all, const Screening& rules) {
+  std::vector<int> members(all.size());
+  std::iota(members.begin(), members.end(), 0);
+  std::vector<Screened> results(all.size());
+  const auto body = [&](Communicator* comm) -> absl::Status {
+    Worker worker;
+    worker.count = comm->size();
+    worker.comm = comm;
+    ASSIGN_OR_RETURN(results[comm->rank()],
+                     Screen(worker, members, 2, 0, all[comm->rank()], rules));
+    return absl::OkStatus();
+  };
+  EXPECT_EQ(RunWorkers(static_cast<int>(all.size()), 1, body), absl::OkStatus());
+  ScreeningVerdict verdict{results[0].weights, {}};
+  for (const int rank : members) {
+    EXPECT_EQ(results[rank].weights, verdict.weights);
+    if (results[rank].is_rejected) verdict.rejected.push_back(rank);
+  }
+  return verdict;
+}
+
+TEST(Screening, WeightsFollowTheTokensAndHaveTheMeanOne) {
+  EXPECT_THAT(ScreenAll({{100, 1}, {300, 9}, {0, 1}}, {}).weights, ElementsAre(0.5, 1.5, 0));
+  EXPECT_THAT(ScreenAll({{0, 1}, {0, 9}}, {}).weights, ElementsAre(1, 1));
+}
+
+TEST(Screening, RejectsWhatIsNotFiniteOrAboveAMultipleOfTheLowerMedian) {
+  const ScreeningVerdict verdict =
+      ScreenAll({{1, 1}, {1, 2}, {1, 6}, {1, 7}, {1, NAN}, {1, INFINITY}}, {/*reject_above=*/3});
+  EXPECT_THAT(verdict.weights, ElementsAre(1, 1, 1, 0, 0, 0));
+  EXPECT_THAT(verdict.rejected, ElementsAre(3, 4, 5));
+  EXPECT_THAT(ScreenAll({{1, NAN}, {1, NAN}}, {3}).weights, ElementsAre(0, 0));
+}
+
+TEST(Screening, AMedianOfZeroRejectsNobody) {
+  EXPECT_THAT(ScreenAll({{1, 0}, {1, 5}}, {3}).weights, ElementsAre(1, 1));
+}
+
+// The norms are 1/2 and 3/2 of their mean, so the factors are in the ratio exp(log 3) : 1.
+TEST(Screening, ThePenaltyLowersTheWeightOfLargeNorms) {
+  EXPECT_THAT(ScreenAll({{1, 1}, {1, 3}}, {0, std::log(3.0)}).weights,
+              ElementsAre(DoubleEq(1.5), DoubleEq(0.5)));
+}
+
+}  // namespace
+}  // namespace starling
