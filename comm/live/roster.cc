@@ -68,6 +68,8 @@ void Roster::Stop() {
   }
   if (thread_.joinable()) thread_.join();
   store_.reset();
+  knocks_.clear();
+  links_.reset();  // frees the port for the next run of this process
 }
 
 void Roster::Fail(absl::StatusCode code, std::string message) {

@@ -153,7 +153,7 @@ class Roster {
   void Fail(absl::StatusCode code, std::string message);
 
   const RosterOptions options_;
-  const std::unique_ptr<Links> links_;
+  std::unique_ptr<Links> links_;  // null once stopped
 
   // ThreadSanitizer must understand this, so threads share no absl::Status (comm/mailbox.h).
   std::mutex mutex_;

@@ -168,7 +168,7 @@ bool AreAlike(const DataSpec& data) {
 void AddNoteOnTiedWeights(const TensorInfo& tied, Plan* plan) {
   const double share = plan->facts.exchange.vectors;
   const bool in_fragments = share > 0 && share < 1;
-  if (plan->facts.TakesShards() && !in_fragments) return;
+  if (plan->facts.TakesShards() && !plan->facts.takes_norms && !in_fragments) return;
   plan->notes.push_back(absl::StrCat(
       "stages ", tied.stages.front(), " and ", tied.stages.back(), " share the tensor \"",
       tied.name, "\", and their copies can drift apart, because algorithm \"",

@@ -39,6 +39,7 @@ cc_library(
         ":bindings",
         ":runs",
         "//python/loop:bindings",
+        "//python/loop:member_bindings",
         "//python/parts",
     ],
 )

@@ -62,8 +62,38 @@ starling_library(
 )
 
 starling_library(
+    name = "site_members",
+    deps = [
+        ":loop_plan",
+        "//comm/live:live_members",
+        "//comm/live:members",
+        "//comm/live:tcp_links",
+        "//core:status",
+        "//experiments/plan:make_plugin",
+        "//experiments/sites:once_stores",
+        "//experiments/sites:site",
+    ],
+)
+
+starling_library(
+    name = "loop_members",
+    deps = [
+        ":loop_plan",
+        ":wire_communicator",
+        "//comm:streams",
+        "//comm/live:member_communicator",
+        "//comm/live:members",
+        "//comm/live:replayed_members",
+        "//core:buffer",
+        "//core:status",
+        "//optim:elastic_worker",
+    ],
+)
+
+starling_library(
     name = "loop_worker",
     deps = [
+        ":loop_members",
         ":loop_optimizer",
         ":loop_plan",
         ":wire_communicator",
@@ -87,6 +117,35 @@ starling_library(
 )
 
 starling_library(
+    name = "python_calls",
+    target_compatible_with = PYTHON_ONLY,
+    deps = [
+        ":wire_communicator",
+        "//core:buffer",
+        "//core:status",
+        "//python/engine:bindings",
+        "//third_party/pybind11",
+    ],
+)
+
+starling_library(
+    name = "member_bindings",
+    hdrs = [],
+    target_compatible_with = PYTHON_ONLY,
+    deps = [
+        ":loop_members",
+        ":loop_worker",
+        ":python_calls",
+        ":site_members",
+        "//core:status",
+        "//experiments/sites:site",
+        "//python/engine:bindings",
+        "//third_party/pybind11",
+    ],
+    alwayslink = True,
+)
+
+starling_library(
     name = "bindings",
     hdrs = [],
     target_compatible_with = PYTHON_ONLY,
@@ -94,8 +153,8 @@ starling_library(
         ":loop_plan",
         ":loop_worker",
         ":method",
+        ":python_calls",
         ":torch_device",
-        ":wire_communicator",
         "//core:status",
         "//experiments/recipes",
         "//python/engine:bindings",

@@ -5,7 +5,6 @@
 #include <pybind11/stl.h>
 
 #include <cstdint>
-#include <exception>
 #include <functional>
 #include <memory>
 #include <optional>
@@ -19,88 +18,13 @@
 #include "python/loop/loop_plan.h"
 #include "python/loop/loop_worker.h"
 #include "python/loop/method.h"
+#include "python/loop/python_calls.h"
 #include "python/loop/torch_device.h"
-#include "python/loop/wire_communicator.h"
 
 namespace starling {
 namespace {
 
 namespace py = pybind11;
-
-// What Python has raised below the engine's current call. Its caller gets it as it was, be it a
-// KeyboardInterrupt or torch's OutOfMemoryError.
-thread_local std::exception_ptr raised;
-
-absl::Status InPython(const std::function<void()>& body) {
-  if (raised == nullptr) {
-    const py::gil_scoped_acquire gil;
-    try {
-      body();
-      return absl::OkStatus();
-    } catch (const std::exception&) {
-      raised = std::current_exception();
-    }
-  }
-  return absl::AbortedError("Python has raised an exception");
-}
-
-// Frees the GIL, because the engine may wait for threads that run a part written in Python.
-void InEngine(const std::function<absl::Status()>& body) {
-  absl::Status status;
-  {
-    const py::gil_scoped_release unlocked;
-    status = body();
-  }
-  if (raised != nullptr) std::rethrow_exception(std::exchange(raised, nullptr));
-  RaiseIfError(status);
-}
-
-uintptr_t AddressOf(const void* memory) { return reinterpret_cast<uintptr_t>(memory); }
-void* MemoryAt(uintptr_t address) {
-  return reinterpret_cast<void*>(address);  // NOLINT(performance-no-int-to-ptr)
-}
-
-py::tuple ToPython(Buffer buffer) {
-  return py::make_tuple(AddressOf(buffer.data), buffer.count, std::string(DTypeName(buffer.type)));
-}
-
-py::list ToPython(const Wire::Messages& messages) {
-  py::list list;
-  for (const auto& [worker, buffer] : messages)
-    list.append(py::make_tuple(worker, ToPython(buffer)));
-  return list;
-}
-
-class PythonWire final : public Wire {
- public:
-  explicit PythonWire(py::handle wire) : wire_(wire) {}
-
-  absl::StatusOr<int64_t> Exchange(const Messages& sends, const Messages& receives) override {
-    int64_t ticket = 0;
-    RETURN_IF_ERROR(InPython([&] {
-      ticket = wire_.attr("exchange")(ToPython(sends), ToPython(receives)).cast<int64_t>();
-    }));
-    return ticket;
-  }
-
-  absl::StatusOr<std::optional<int64_t>> AllReduce(absl::Span<const int> group,
-                                                   Buffer values) override {
-    std::optional<int64_t> ticket;
-    RETURN_IF_ERROR(InPython([&] {
-      ticket =
-          wire_.attr("all_reduce")(std::vector<int>(group.begin(), group.end()), ToPython(values))
-              .cast<std::optional<int64_t>>();
-    }));
-    return ticket;
-  }
-
-  absl::Status Wait(int64_t ticket) override {
-    return InPython([&] { wire_.attr("wait")(ticket); });
-  }
-
- private:
-  const py::handle wire_;
-};
 
 // Calls visit(name, buffer), or visit(name, bytes), whose result replaces the bytes.
 class PythonVisitor final : public StateVisitor {
@@ -170,6 +94,8 @@ std::shared_ptr<LoopPlan> MakePlan(const py::kwargs& given) {
   method.dtype = given["float64"].cast<bool>() ? DType::kF64 : DType::kF32;
   method.on_gpu = given["on_gpu"].cast<bool>();
   method.has_inner = given["has_inner"].cast<bool>();
+  method.sites = given["sites"].cast<int>();
+  request.offload = given["offload"].cast<std::optional<bool>>();
   request.sharded = given["sharded"].cast<bool>();
   request.one_update = given["one_update"].cast<bool>();
   request.may_send_x = given["may_send_x"].cast<bool>();
@@ -214,19 +140,41 @@ py::dict FactsOf(const LoopPlan& plan) {
   facts["state_is_shared"] = plan.facts.state_is_shared;
   facts["every_steps"] = plan.config.mixing().every_steps();
   facts["in_python"] = plan.config.algorithm().name() == "python";
+  facts["workers"] = plan.config.workers();
+  facts["has_topology"] = plan.facts.needs_topology;
+  facts["has_members"] = plan.members.has_value();
+  facts["offloads"] = plan.offload && plan.on_gpu;
+  facts["takes_tokens"] = plan.facts.takes_tokens;
+  facts["takes_norms"] = plan.facts.takes_norms;
   return facts;
 }
 
 std::unique_ptr<LoopWorker> StartWorker(const std::shared_ptr<LoopPlan>& plan, int rank,
                                         uintptr_t x, uintptr_t g, py::handle wire,
-                                        py::handle inner_step) {
+                                        py::handle inner_step, py::handle sum_over_shards) {
   const auto inner = [inner_step](int64_t offset, Buffer values, Buffer gradient) {
     return InPython([&] { inner_step(offset, ToPython(values), ToPython(gradient)); });
   };
+  LoopWorker::Peers peers;
+  if (plan->members) {
+    peers.members = wire.cast<LoopMembers*>();
+  } else {
+    peers.wire = MakePythonWire(wire);
+  }
+  if (!sum_over_shards.is_none()) {
+    peers.sum_over_shards = [sum_over_shards](double* squares, double* tokens) {
+      return InPython([&] {
+        const auto own = tokens == nullptr ? std::nullopt : std::optional(*tokens);
+        const auto sums = sum_over_shards(*squares, own).cast<std::pair<double, double>>();
+        *squares = sums.first;
+        if (tokens != nullptr) *tokens = sums.second;
+      });
+    };
+  }
   std::unique_ptr<LoopWorker> worker;
   InEngine([&]() -> absl::Status {
-    ASSIGN_OR_RETURN(worker, LoopWorker::Start(plan, rank, MemoryAt(x), MemoryAt(g),
-                                               std::make_unique<PythonWire>(wire), inner));
+    ASSIGN_OR_RETURN(
+        worker, LoopWorker::Start(plan, rank, MemoryAt(x), MemoryAt(g), std::move(peers), inner));
     return absl::OkStatus();
   });
   return worker;
@@ -255,9 +203,16 @@ STARLING_BINDINGS(module) {
         InEngine([&] { return CheckSameMethod(saved, plan.config); });
       });
 
-  // A worker keeps its wire and its callback alive.
+  // A worker keeps its wire, or its LoopMembers, and its callbacks alive.
   py::class_<LoopWorker>(module, "LoopWorker")
-      .def(py::init(&StartWorker), py::keep_alive<1, 6>(), py::keep_alive<1, 7>())
+      .def(py::init(&StartWorker), py::keep_alive<1, 6>(), py::keep_alive<1, 7>(),
+           py::keep_alive<1, 8>())
+      .def("set_tokens", &LoopWorker::SetTokens)
+      .def("mixes", &LoopWorker::mixes)
+      .def("steps", &LoopWorker::steps)
+      .def("count_skipped_step", &LoopWorker::CountSkippedStep)
+      .def("shares", [](const LoopWorker& worker) { return worker.outcome().shares; })
+      .def("rejections", [](const LoopWorker& worker) { return worker.outcome().rejections; })
       .def("set_lrs", Unlocked(&LoopWorker::SetLrs))
       .def("begin_step", Unlocked(&LoopWorker::BeginStep))
       .def("bucket_ready", Unlocked(&LoopWorker::BucketReady))

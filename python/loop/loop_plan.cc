@@ -63,13 +63,24 @@ void CheckShards(const LoopPlan& plan, const Optimizer& optimizer, std::vector<P
   if (!plan.facts.TakesShards()) {
     refuse("algorithm", Named("algorithm", config.algorithm()) + " as configured");
   }
-  if (plan.compressor != nullptr) {
-    refuse("mixing.compressor", Named("compressor", config.mixing().compressor()));
-  }
   // A CPU-only optimizer may not treat each element by itself either.
   if (IsMuon(config) || optimizer.host_only())
     refuse("optimizer", Named("optimizer", config.optimizer()));
   if (config.train().grad_clip_norm() > 0) refuse("train.grad_clip_norm", "train.grad_clip_norm");
+}
+
+void CheckMembers(const LoopPlan& plan, std::vector<Problem>* problems) {
+  if (!plan.facts.survives_cuts) {
+    problems->push_back(
+        {"algorithm", absl::StrCat(Named("algorithm", plan.config.algorithm()),
+                                   " cannot go on when a site is lost in mid-step, so it takes no "
+                                   "site=; allreduce, diloco and gossip can")});
+  }
+  if (plan.config.mixing().staleness() > 0) {
+    problems->push_back({"mixing.staleness",
+                         "mixing.staleness keeps exchanges in flight across the steps at which "
+                         "members change, so it takes no site="});
+  }
 }
 
 void LayOut(const LoopRequest& request, LoopPlan* plan) {
@@ -132,12 +143,15 @@ absl::Status Fill(const LoopRequest& request, LoopPlan* plan) {
   plan->notes = method.notes;
   plan->has_inner = request.method.has_inner;
   plan->on_gpu = request.method.on_gpu;
+  plan->members = method.members;
+  plan->offload = request.offload.value_or(plan->members.has_value());
   RETURN_IF_ERROR(PlanExchanges(config, method.locations, plan));
   ASSIGN_OR_RETURN(const auto optimizer,
                    MakePlugin<Optimizer>(config.optimizer(), {}, method.locations));
   std::vector<Problem> problems;
   CheckOptimizer(*plan, *optimizer, &problems);
   if (request.sharded) CheckShards(*plan, *optimizer, &problems);
+  if (plan->members) CheckMembers(*plan, &problems);
   RETURN_IF_ERROR(ProblemsStatus(problems, method.locations));
 
   const int64_t steps = config.train().max_steps();
@@ -148,7 +162,7 @@ absl::Status Fill(const LoopRequest& request, LoopPlan* plan) {
   // The engine would clip gradients that GradScaler has not unscaled yet.
   plan->defers_update =
       request.may_defer && plan->replicated && config.train().grad_clip_norm() == 0;
-  plan->may_send_x = request.may_send_x;
+  plan->may_send_x = request.may_send_x && !plan->members;  // An exchange may lapse.
   if (plan->on_gpu && plan->compressor != nullptr) {
     plan->kernels = TorchKernelsOf(config.mixing().compressor());
     if (plan->kernels == nullptr) {
@@ -157,7 +171,7 @@ absl::Status Fill(const LoopRequest& request, LoopPlan* plan) {
           "model between the GPU and the host");
     }
   }
-  plan->subgroups = SubgroupsOf(plan->topology.get());
+  if (!plan->members) plan->subgroups = SubgroupsOf(plan->topology.get());
   LayOut(request, plan);
   if (std::string note = optimizer->Note(plan->layout); !note.empty()) {
     plan->notes.push_back(std::move(note));

@@ -31,6 +31,9 @@ struct LoopRequest {
   bool may_send_x = false;  // as in MixingOptions
   bool may_defer = false;   // the loop could average in backward and update in step(), as with DDP
   bool rehearse = true;     // false if another process rehearses the same plan
+
+  // Whether outer steps keep their state on the host. By default they do if members change.
+  std::optional<bool> offload;
 };
 
 struct LoopPlan : MixingPlan {
@@ -41,6 +44,8 @@ struct LoopPlan : MixingPlan {
   bool has_inner = false;
   bool on_gpu = false;
   bool may_send_x = false;
+  bool offload = false;
+  std::optional<MemberSettings> members;
   std::unique_ptr<CompressorKernels> kernels;  // of the compressor on a GPU, or null
 
   // All workers have the same state, so any of them can resume from that of any other.

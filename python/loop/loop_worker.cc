@@ -28,24 +28,42 @@ absl::Status CheckRatios(const LoopPlan& plan, const std::vector<double>& lrs) {
 
 }  // namespace
 
-LoopWorker::LoopWorker(std::shared_ptr<const LoopPlan> plan, int rank, std::unique_ptr<Wire> wire)
-    : plan_(std::move(plan)), wire_(std::move(wire)), comm_(rank, *plan_, wire_.get()) {}
-
 absl::StatusOr<std::unique_ptr<LoopWorker>> LoopWorker::Start(
-    const std::shared_ptr<const LoopPlan>& plan, int rank, void* x, void* g,
-    std::unique_ptr<Wire> wire, InnerStep inner) {
-  auto worker = absl::WrapUnique(new LoopWorker(plan, rank, std::move(wire)));
-  ASSIGN_OR_RETURN(Engine::Parts parts, EnginePartsOf(*plan, &worker->comm_, &plan->layout));
+    const std::shared_ptr<const LoopPlan>& plan, int rank, void* x, void* g, Peers peers,
+    InnerStep inner) {
+  auto worker = absl::WrapUnique(new LoopWorker(plan));
+  const Place place = plan->on_gpu ? Place::kDevice : Place::kHost;
+  LoopMembers* const members = peers.members;
+  if (members != nullptr) {
+    worker->comm_ = std::make_unique<MemberCommunicator>(rank, plan->config.workers(), place,
+                                                         members->members());
+  } else {
+    worker->wire_ = std::move(peers.wire);
+    worker->comm_ = std::make_unique<WireCommunicator>(rank, *plan, worker->wire_.get());
+  }
+  ASSIGN_OR_RETURN(Engine::Parts parts, EnginePartsOf(*plan, worker->comm_.get(), &plan->layout));
+  parts.worker.sum_over_shards = std::move(peers.sum_over_shards);
+  parts.worker.outcome = &worker->outcome_;
+  if (members != nullptr) {
+    parts.worker.is_live = true;
+    parts.worker.on_outer_step = [members, algorithm = parts.algorithm.get()] {
+      return members->elastic()->OnOuterStep(algorithm);
+    };
+  }
+  parts.worker.mixing.outer_step_on_host = plan->offload;
   parts.worker.mixing.kernels = plan->kernels.get();
   parts.worker.mixing.may_send_x = plan->may_send_x;
-  parts.x = {x, plan->layout.size, plan->dtype, worker->comm_.place()};
-  parts.g = {g, plan->layout.size, plan->dtype, worker->comm_.place()};
+  parts.x = {x, plan->layout.size, plan->dtype, place};
+  parts.g = {g, plan->layout.size, plan->dtype, place};
   auto optimizer =
       std::make_unique<LoopOptimizer>(plan.get(), std::move(parts.optimizer), std::move(inner));
   optimizer->set_lrs(plan->lrs);
   worker->optimizer_ = optimizer.get();
   parts.optimizer = std::move(optimizer);
   ASSIGN_OR_RETURN(worker->engine_, Engine::Start(std::move(parts)));
+  if (members != nullptr) {
+    RETURN_IF_ERROR(worker->engine_->RestoreMembers(members->elastic()->membership()));
+  }
   return worker;
 }
 
@@ -71,9 +89,16 @@ absl::Status LoopWorker::SetLrs(std::vector<double> lrs) {
   return absl::OkStatus();
 }
 
+void LoopWorker::SetTokens(double tokens) {
+  tokens_ = tokens;
+  engine_->SetTokens(tokens);
+}
+
 absl::Status LoopWorker::BeginStep() {
   StepInfo info = StepInfoOf(*plan_, steps_, /*steps=*/steps_ + 1, lr_);
   info.lr_max = lr_max();
+  info.tokens = tokens_;
+  mixes_ = info.mixes;
   return engine_->BeginStep(info);
 }
 

@@ -6,7 +6,10 @@
 #define PYTHON_LOOP_LOOP_WORKER_H_
 
 #include <cstdint>
+#include <functional>
 #include <memory>
+#include <optional>
+#include <utility>
 #include <vector>
 
 #include "absl/status/status.h"
@@ -14,6 +17,7 @@
 #include "core/buffer.h"
 #include "core/state.h"
 #include "optim/engine.h"
+#include "python/loop/loop_members.h"
 #include "python/loop/loop_optimizer.h"
 #include "python/loop/loop_plan.h"
 #include "python/loop/wire_communicator.h"
@@ -22,14 +26,25 @@ namespace starling {
 
 class LoopWorker {
  public:
+  struct Peers {
+    // One of these two carries the messages. `members` is not owned.
+    std::unique_ptr<Wire> wire;
+    LoopMembers* members = nullptr;
+
+    std::function<absl::Status(double* squares, double* tokens)> sum_over_shards;  // as in Worker
+  };
+
   // `x` and `g` are the caller's, and have the plan's layout, type and place.
   static absl::StatusOr<std::unique_ptr<LoopWorker>> Start(
-      const std::shared_ptr<const LoopPlan>& plan, int rank, void* x, void* g,
-      std::unique_ptr<Wire> wire, InnerStep inner);
+      const std::shared_ptr<const LoopPlan>& plan, int rank, void* x, void* g, Peers peers,
+      InnerStep inner);
 
   // Takes the learning rates by group, for the step that has begun or else the next one.
   // INVALID_ARGUMENT changes nothing.
   absl::Status SetLrs(std::vector<double> lrs);
+
+  // Takes StepInfo::tokens in the same way, for this step and the following ones.
+  void SetTokens(double tokens);
 
   absl::Status BeginStep();
   absl::Status BucketReady(int bucket) { return engine_->BucketReady(bucket); }
@@ -46,20 +61,29 @@ class LoopWorker {
   // Replaces x by this worker's numerator of the average, and returns its weight.
   absl::StatusOr<double> EstimateInPlace();
 
-  int64_t bytes_sent() const { return comm_.bytes_sent(Traffic::kTraining); }
+  int64_t bytes_sent() const { return comm_->bytes_sent(Traffic::kTraining); }
+  Engine* engine() const { return engine_.get(); }
+  const AverageOutcome& outcome() const { return outcome_; }
+  bool mixes() const { return mixes_; }  // in the step that has begun last
+
+  int64_t steps() const { return steps_; }
+  void CountSkippedStep() { ++steps_; }  // in place of DeferredUpdate
 
  private:
-  LoopWorker(std::shared_ptr<const LoopPlan> plan, int rank, std::unique_ptr<Wire> wire);
+  explicit LoopWorker(std::shared_ptr<const LoopPlan> plan) : plan_(std::move(plan)) {}
 
   double lr_max() const;
 
   const std::shared_ptr<const LoopPlan> plan_;
-  const std::unique_ptr<Wire> wire_;
-  WireCommunicator comm_;
+  std::unique_ptr<Wire> wire_;
+  std::unique_ptr<Communicator> comm_;
+  AverageOutcome outcome_;
   std::unique_ptr<Engine> engine_;
   LoopOptimizer* optimizer_ = nullptr;  // the engine's
 
   int64_t steps_ = 0;
+  bool mixes_ = false;
+  std::optional<double> tokens_;
   double lr_ = 0;
   double earlier_lr_max_ = 0;  // of the steps that have ended
 };

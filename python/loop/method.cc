@@ -41,6 +41,9 @@ constexpr double kTimeoutSeconds = 600;
 // More steps than any loop takes.
 constexpr int64_t kEndless = int64_t{1} << 50;
 
+// Ranks that are away cost nothing, unless a topology has to connect them.
+constexpr int kMostSites = 64;
+
 // The fields of `train` that belong to the method.
 constexpr absl::string_view kOfMethod[] = {"bucket_mb", "grad_clip_norm", "grad_clip_per",
                                            "sync_seconds", "continue_from_average"};
@@ -156,12 +159,12 @@ std::vector<Problem> Unsupported(const Experiment& config, const MethodRequest& 
   for (const std::string& path : FieldsOfTheRun(train)) {
     problems.push_back(NoEffect(path, "your loop decides that"));
   }
-  if (config.has_workers() && config.workers() != request.workers) {
+  if (request.sites == 0 && config.has_workers() && config.workers() != request.workers) {
     problems.push_back({"workers", absl::StrCat("workers is ", config.workers(), ", but the ",
                                                 "processes form ", request.workers)});
   }
   if (config.faults().ByteSizeLong() > 0) refuse("faults", kTrain);
-  if (config.has_min_workers()) refuse("min_workers", kTrain);
+  if (config.has_min_workers()) refuse("min_workers", "give site=, or use starling.train");
   if (config.pipeline().stages() > 1) refuse("pipeline.stages", kTrain);
   if (train.has_sync_seconds()) refuse("train.sync_seconds", kTrain);
   if (train.continue_from_average()) refuse("train.continue_from_average", kTrain);
@@ -194,6 +197,50 @@ absl::Status CheckFitsALoop(const LoopMethod& method) {
                         method.locations);
 }
 
+// Moves the settings about members out of the config, and gives it its number of workers.
+absl::Status TakeMemberSettings(const MethodRequest& request, LoopMethod* method) {
+  Experiment& config = method->config;
+  const bool replays = config.faults().change_size() > 0;
+  if (request.sites == 0 && !replays) return absl::OkStatus();
+  if (request.sites > 0 && !config.has_workers()) {
+    const absl::StatusOr<AlgorithmFacts> facts = FactsOf(config.algorithm());
+    const bool has_topology = facts.ok() && facts->needs_topology;
+    config.set_workers(has_topology ? request.sites : std::max(request.sites, kMostSites));
+  }
+  Experiment taken;
+  if (config.has_workers()) taken.set_workers(config.workers());
+  if (config.has_min_workers()) taken.set_min_workers(config.min_workers());
+  if (config.mixing().has_grace_seconds()) {
+    taken.mutable_mixing()->set_grace_seconds(config.mixing().grace_seconds());
+  }
+  taken.mutable_faults()->mutable_change()->Swap(config.mutable_faults()->mutable_change());
+  config.clear_min_workers();
+  config.mutable_mixing()->clear_grace_seconds();
+
+  std::vector<Problem> problems;
+  ValidateRules(taken, "", &problems);
+  // The rules of the fields that were left behind are ResolveMethod's to check.
+  const auto is_of_others = [](const Problem& problem) {
+    return !absl::StrContains(problem.path, "workers") && problem.path != "mixing.grace_seconds" &&
+           !absl::StartsWith(problem.path, "faults");
+  };
+  problems.erase(std::remove_if(problems.begin(), problems.end(), is_of_others), problems.end());
+  if (request.sites > 0 && replays) {
+    problems.push_back({"faults",
+                        "a history is replayed by one job that has the processes of all "
+                        "sites; leave out site="});
+  }
+  if (request.sites > 0 && taken.min_workers() > config.workers()) {
+    problems.push_back({"min_workers", absl::StrCat("min_workers is ", taken.min_workers(),
+                                                    ", but workers is only ", config.workers())});
+  }
+  MemberSettings& settings = method->members.emplace();
+  settings.min_workers = std::max(1, taken.min_workers());
+  if (taken.mixing().has_grace_seconds()) settings.grace_seconds = taken.mixing().grace_seconds();
+  settings.history = taken.faults();
+  return ProblemsStatus(problems, method->locations);
+}
+
 Experiment WhatStateDependsOn(const Experiment& config) {
   Experiment part;
   part.set_seed(config.seed());
@@ -206,6 +253,7 @@ Experiment WhatStateDependsOn(const Experiment& config) {
   }
   part.mutable_mixing()->clear_timeout_seconds();
   part.mutable_mixing()->clear_overlap();
+  part.mutable_mixing()->clear_reset_error_feedback();
   return part;
 }
 
@@ -216,10 +264,13 @@ absl::StatusOr<LoopMethod> ReadMethod(const MethodRequest& request) {
   RETURN_IF_ERROR(Load(request, &method));
   RETURN_IF_ERROR(ApplySets(request, &method));
   RETURN_IF_ERROR(CheckFitsALoop(method));
+  RETURN_IF_ERROR(TakeMemberSettings(request, &method));
   Experiment& config = method.config;
   RETURN_IF_ERROR(ProblemsStatus(Unsupported(config, request), method.locations));
-  config.set_workers(request.workers);
-  if (!config.has_workers_per_node()) config.set_workers_per_node(request.workers_per_node);
+  if (request.sites == 0) config.set_workers(request.workers);
+  if (!config.has_workers_per_node()) {
+    config.set_workers_per_node(method.members ? 1 : request.workers_per_node);
+  }
   if (!config.mixing().has_timeout_seconds()) {
     config.mutable_mixing()->set_timeout_seconds(kTimeoutSeconds);
   }
@@ -242,6 +293,7 @@ absl::Status CheckSameMethod(absl::string_view saved, const Experiment& config) 
        Differences(WhatStateDependsOn(before), WhatStateDependsOn(config))) {
     // The parameter groups hold the learning rates, and a part's source file may have moved.
     if (change.path == "optimizer.config.lr" || absl::EndsWith(change.path, ".file")) continue;
+    if (change.path == "algorithm.config.reject_above") continue;
     changes.push_back(change.text());
   }
   if (changes.empty()) return absl::OkStatus();

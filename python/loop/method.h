@@ -26,12 +26,23 @@ struct MethodRequest {
   DType dtype = DType::kF32;
   bool on_gpu = false;
   bool has_inner = false;  // a torch optimizer takes the place of the config's
+
+  // If the processes are one site: how many sites its folder lists. `workers` is then not used.
+  int sites = 0;
+};
+
+// What a config says about members that change. The resolved one has none of these fields.
+struct MemberSettings {
+  int min_workers = 1;
+  std::optional<double> grace_seconds;
+  Faults history;  // to replay, or empty
 };
 
 struct LoopMethod {
   Experiment config;  // resolved
   TextLocations locations;
   std::vector<std::string> notes;
+  std::optional<MemberSettings> members;  // at a site, and in a replay
 };
 
 // A file or recipe describes a whole run, and what it says about model, data, schedule, processes

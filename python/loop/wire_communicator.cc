@@ -33,8 +33,9 @@ class WireWork final : public Work {
 }  // namespace
 
 WireCommunicator::WireCommunicator(int rank, const LoopPlan& plan, Wire* wire)
-    : Communicator(rank, plan.config.workers(), plan.config.workers_per_node(), &WallClock(),
-                   plan.on_gpu ? Place::kDevice : Place::kHost),
+    // A replay adds as sites do: on the host, in the order of the ranks.
+    : Communicator(rank, plan.config.workers(), plan.members ? 1 : plan.config.workers_per_node(),
+                   &WallClock(), plan.on_gpu && !plan.members ? Place::kDevice : Place::kHost),
       wire_(wire),
       overlaps_(plan.facts.exchange.steps_later > 0 && plan.config.mixing().overlap()) {}
 

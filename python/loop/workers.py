@@ -26,6 +26,10 @@ def use_gpus() -> None:
     _on_gpus = True
 
 
+def are_on_gpus() -> bool:
+    return _on_gpus
+
+
 def device() -> torch.device:
     has_gpu = _on_gpus and dist.is_initialized()
     return torch.device("cuda", dist.get_rank()) if has_gpu else torch.device("cpu")

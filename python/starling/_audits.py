@@ -6,8 +6,8 @@ from typing import Any
 
 import torch
 
+from starling._lane import Lane
 from starling._parameters import Parameters, checksum, is_sharded, local
-from starling._wire import Wire
 
 _SAMPLES_PER_TENSOR = 8
 
@@ -23,7 +23,7 @@ def _is_due(count: int) -> bool:
 class _Flags:
     """Brings flags to the host. One that runs ahead of its GPU reads them in a later step."""
 
-    def __init__(self, count: int, wire: Wire) -> None:
+    def __init__(self, count: int, wire: Lane) -> None:
         self._is_late = wire.orders_streams
         self._values = torch.zeros(count, dtype=torch.bool, device="cpu", pin_memory=self._is_late)
         self._copied: Any = None  # an event
@@ -51,7 +51,7 @@ class _Flags:
 class Edits:
     """Tells whether the script has changed the weights since `mark`."""
 
-    def __init__(self, wire: Wire, parameters: Parameters) -> None:
+    def __init__(self, wire: Lane, parameters: Parameters) -> None:
         self._parameters = parameters
         # Edits through `data` leave no version.
         sizes = parameters.starts.new_tensor([local(p).numel() for p in parameters.params])
@@ -128,16 +128,16 @@ def _fingerprints(parameters: Parameters, by_sample: bool) -> torch.Tensor:
 class Replicas:
     """Warns if workers have drifted apart under a method that should keep them equal."""
 
-    def __init__(self, wire: Wire, parameters: Parameters, by_sample: bool) -> None:
+    def __init__(self, wire: Lane, parameters: Parameters, by_sample: bool) -> None:
         self._wire, self._parameters, self._by_sample = wire, parameters, by_sample
-        self._count, self._warned = 0, False
+        self.count, self._warned = 0, False
         self._flags = _Flags(len(parameters.params), wire)
 
     def tick(self) -> None:
         """All workers call it in the same step."""
-        self._count += 1
+        self.count += 1
         self._look(self._flags.receive(waits=False))
-        if self._count < 4 or not _is_due(self._count):
+        if self.count < 4 or not _is_due(self.count):
             return
         own = _fingerprints(self._parameters, self._by_sample)
         first = own.clone()

@@ -32,10 +32,9 @@ def _replace(stepper: Stepper) -> None:
     with stepper.failing():
         if not stepper.facts["workers_are_equal"]:
             weight = stepper.engine.estimate_in_place()
-            weights = wire.sum(torch.tensor([weight], dtype=torch.float64, device="cpu"))
-            wire.sum(parameters.x).div_(weights.item())
+            wire.average(parameters.x, weight)
             parameters.write()
-        stepper.buffers.average(wire, stepper.team.workers)
+        stepper.buffers.average(wire)
         wire.settle()
 
 

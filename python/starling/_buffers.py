@@ -4,8 +4,8 @@ from typing import Any
 
 import torch
 
+from starling._lane import Lane
 from starling._parameters import ignored, local
-from starling._wire import Wire
 
 
 def _is_dense(buffer: torch.Tensor | None) -> bool:
@@ -47,7 +47,7 @@ class Buffers:
     def _persistent(self) -> list[torch.Tensor]:
         return [local(held[name]) for held, name in self._states if _is_dense(held.get(name))]
 
-    def broadcast(self, wire: Wire, worker: int) -> None:
+    def broadcast(self, wire: Lane, worker: int) -> None:
         """Gives all workers the buffers of `worker`, in one message."""
         fits = tuple(_form(held.get(name)) == form for held, name, form in self._caches)
         caches = [
@@ -70,13 +70,13 @@ class Buffers:
         for cache, theirs, fit in zip(caches, arrived, theirs_fit, strict=True):
             cache.copy_(torch.where(fit.to(cache.device), theirs, cache))
 
-    def average(self, wire: Wire, workers: int) -> None:
+    def average(self, wire: Lane) -> None:
         """Gives all workers the mean of their persistent floating-point buffers."""
         buffers = [buffer for buffer in self._persistent() if buffer.is_floating_point()]
         if not buffers:
             return
         # In float64, so that a buffer that all workers share stays as it is.
         flat = torch.cat([b.flatten().to(self._device, torch.float64) for b in buffers])
-        parts = wire.sum(flat.div_(workers)).split([buffer.numel() for buffer in buffers])
+        parts = wire.average(flat).split([buffer.numel() for buffer in buffers])
         for buffer, values in zip(buffers, parts, strict=True):
             buffer.copy_(values.view(buffer.shape))

@@ -2,7 +2,8 @@
 
 import contextlib
 import inspect
-from collections.abc import Iterator, Sequence
+import os
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Any, NoReturn
 
 import torch
@@ -10,7 +11,7 @@ import torch.distributed as dist
 from torch.distributed.utils import _to_kwargs
 from torch.nn.parallel import DistributedDataParallel
 
-from starling import _averaging, _config, _hooks
+from starling import _averaging, _config, _hooks, _membership, _steps
 from starling._errors import ConfigError
 from starling._loop_plan import Options
 from starling._parameters import is_sharded
@@ -89,6 +90,8 @@ class DataParallel(DistributedDataParallel):
         set: Overrides by path, such as `{"mixing.every_steps": 100}`.
         group: The ProcessGroup or DeviceMesh of the processes that form one worker. They run DDP
             among themselves, unless `fully_shard` has sharded the module over them.
+        site: As for `starling.Optimizer`. The model then has one optimizer.
+        offload: As for `starling.Optimizer`.
         in_backward: As for `starling.Optimizer`.
         deterministic: As for `starling.Optimizer`.
         average_buffers: As for `starling.Optimizer`.
@@ -109,6 +112,8 @@ class DataParallel(DistributedDataParallel):
         method: _config.Config,
         set: _config.Overrides | None = None,
         group: Any = None,
+        site: str | os.PathLike[str] | None = None,
+        offload: bool | None = None,
         in_backward: bool = False,
         deterministic: bool = False,
         average_buffers: bool = False,
@@ -136,7 +141,7 @@ class DataParallel(DistributedDataParallel):
         self.device = next((p.device for p in module.parameters()), torch.device("cpu"))
         self._input_device = _input_device(module, self.device_ids)
         sharded = any(map(is_sharded, module.parameters()))
-        in_group = module
+        in_group, group = module, _membership.group_of(module, group, site)
         if group is not None and not sharded and len(ranks_of(group)) > 1:
             if not isinstance(module, DistributedDataParallel):
                 given.pop("device_mesh", None)
@@ -148,6 +153,8 @@ class DataParallel(DistributedDataParallel):
             method,
             set,
             group,
+            site=site,
+            offload=offload,
             in_backward=in_backward,
             deterministic=deterministic,
             is_module=True,
@@ -214,6 +221,37 @@ class DataParallel(DistributedDataParallel):
             return contextlib.nullcontext()
         return self._own.join(throw_on_early_termination, not divide_by_initial_world_size)
 
+    def steps(self, total: int, *, share: Iterable[Any] = ()) -> Iterator[int]:
+        """Yields the numbers of the steps up to `total`, from that of a loaded state on.
+
+        Each iteration makes one step. With `site`, members change only between iterations, and a
+        site that joins begins at a later step, with a peer's model and learning rates.
+
+        Args:
+            total: The number of steps of the whole run.
+            share: What else such a site takes over: dicts, and objects with a `state_dict`.
+        """
+        return _steps.steps(self._own.start_for_steps(), total, share)
+
+    def add_tokens(self, tokens: float) -> None:
+        """Adds to this process's weight in DiLoCo's next outer step. Call it before `step`."""
+        self._own.add_tokens(tokens)
+
+    @property
+    def members(self) -> list[int]:
+        """The workers that make this step. With `site` they are known from `steps` on."""
+        return self._own.first.members
+
+    @property
+    def contributions(self) -> dict[int, float]:
+        """Each worker's weight in the last average over all. Those without any are left out."""
+        return self._own.first.contributions if self._own.first.is_running else {}
+
+    @property
+    def history(self) -> dict[str, Any]:
+        """The changes of members so far. `set={"faults": history}` replays them."""
+        return self._own.first.history
+
     def skip_step(self) -> None:
         """Takes the place of the optimizers' `step()` where this worker alone leaves it out.
 
@@ -248,13 +286,13 @@ class DataParallel(DistributedDataParallel):
 
     @property
     def worker(self) -> int:
-        """This process's worker: its rank, or with `group` the number of its group."""
-        return self._own.base.stepper.team.worker
+        """This process's worker: its rank, the number of its `group`, or the rank of its `site`."""
+        return self._own.base.stepper.plan.worker
 
     @property
     def workers(self) -> int:
-        """The number of workers."""
-        return self._own.base.stepper.team.workers
+        """The number of workers. With `site` it is an upper bound."""
+        return self._own.base.stepper.plan.workers
 
     def close(self) -> None:
         """Lets go of the model and its optimizers, and frees the process groups.

@@ -4,7 +4,7 @@ import contextlib
 from collections.abc import Callable, Iterator
 
 from starling import _wire
-from starling._errors import RunError
+from starling._errors import ConfigError, RunError
 from starling._parameters import local
 from starling._stepper import Stepper
 
@@ -15,6 +15,8 @@ class Join:
     def __init__(
         self, base: Stepper, steppers: Callable[[], list[Stepper]], throws: bool, of_active: bool
     ) -> None:
+        if base.membership is not None:
+            raise ConfigError("join() takes no site=; a site without batches calls skip_step()")
         self._base, self._steppers = base, steppers
         self._throws, self._of_active = throws, of_active
         self._active = list(range(base.team.workers))  # in the last step

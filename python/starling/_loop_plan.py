@@ -2,6 +2,7 @@
 
 import dataclasses
 import hashlib
+import os
 from collections.abc import Collection
 from typing import Any
 
@@ -10,6 +11,7 @@ import torch
 from starling import _config, _device, _engine, _parameters
 from starling._errors import ConfigError
 from starling._inner import Inner
+from starling._shards import SumOverShards
 from starling._team import Team
 
 # Entries of a parameter group that are no setting of the update rule. Schedulers add most of them.
@@ -29,6 +31,8 @@ class Options:
     average_buffers: bool = False
     find_unused_parameters: bool = False
     legacy: bool = False
+    site: str | os.PathLike[str] | None = None
+    offload: bool | None = None
     is_module: bool = False  # A DataParallel tells of forward passes, and the model holds weights.
     gradients_only: bool = False  # The script's optimizers step by themselves, as with DDP.
 
@@ -54,6 +58,19 @@ def learning_rate(group: dict[str, Any]) -> float:
     return 1.0 if group.get("lr") is None else float(group["lr"])
 
 
+def _place(team: Team, options: Options) -> tuple[int, int]:
+    """Returns this worker's rank, and how many sites its folder lists."""
+    if options.site is None:
+        return team.worker, 0
+    if not isinstance(options.site, str | os.PathLike):
+        raise ConfigError(f"site is a folder that `starling sites` wrote, not {options.site!r}")
+    if team.workers > 1:
+        raise ConfigError("with site= the whole job is one worker; leave out group=")
+    if options.legacy:
+        raise ConfigError("legacy=True takes no site=")
+    return _engine.read_site(os.fsencode(options.site))
+
+
 class Plan:
     """Making one checks everything and changes nothing. `also` names frozen parameters to mix."""
 
@@ -67,6 +84,7 @@ class Plan:
         also: Collection[str] = (),
     ) -> None:
         self._options = options
+        self.worker, sites = _place(team, options)
         two_levels = options.group is not None
         has_inner = optimizer is not None or options.gradients_only
         self.parameters = parameters = _parameters.of_model(
@@ -97,6 +115,8 @@ class Plan:
             set=_config.assignments(options.overrides),
             workers=team.workers,
             workers_per_node=team.workers_per_node,
+            sites=sites,
+            offload=options.offload,
             float64=parameters.dtype == torch.float64,
             on_gpu=self.on_gpu,
             has_inner=has_inner,
@@ -112,8 +132,13 @@ class Plan:
             ],
         )
         self.facts = self.of_engine.facts()
-        if self.inner and team.workers > 1 and not (self.facts["replicated"] or options.legacy):
+        self.workers: int = self.facts["workers"]
+        if self.inner and self.workers > 1 and not (self.facts["replicated"] or options.legacy):
             self.inner.keep_local()
+        self.sum_over_shards = None
+        if len(team.lanes) > 1 and self.facts["takes_tokens"]:
+            takes_norms = self.facts["takes_norms"]
+            self.sum_over_shards = SumOverShards(options.group, parameters, takes_norms)
 
     def agreement(self) -> dict[str, Any]:
         """Returns what all workers must agree on."""
@@ -128,4 +153,5 @@ class Plan:
             "the method": _digest((facts["method"], facts["clip_norm"])),
             "the buckets (train.bucket_mb)": _digest(facts["bucket_ends"]),
             **{name: bool(on) for name, on in vars(options).items() if isinstance(on, int)},
+            "offload": facts["offloads"],
         }

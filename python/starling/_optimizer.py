@@ -1,13 +1,14 @@
 """starling.Optimizer: any of Starling's methods in a PyTorch training loop."""
 
 import contextlib
+import os
 import types
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any
 
 import torch
 
-from starling import _averaging, _config, _device, _inner
+from starling import _averaging, _config, _device, _inner, _membership, _steps
 from starling._errors import ConfigError
 from starling._join import Join
 from starling._loop_plan import Options
@@ -43,6 +44,10 @@ class Optimizer(torch.optim.Optimizer):
         set: Overrides by path, such as `{"mixing.every_steps": 100}`.
         group: The ProcessGroup or DeviceMesh of the processes that form one worker, and run DDP or
             FSDP2 among themselves. Without it each process is a worker.
+        site: A folder of `starling sites`. The whole job is then one worker of a run across sites,
+            which may die, return and join. The loop must go over `steps`.
+        offload: Keeps the outer step's anchor, momentum and error feedback in host memory, and
+            makes that step on the CPU. It is the default with `site`.
         in_backward: Updates and sends each bucket as soon as its gradient is complete. Gradients
             can then be neither clipped nor scaled.
         deterministic: Adds in the order of `starling train`, for bitwise identical results.
@@ -81,6 +86,8 @@ class Optimizer(torch.optim.Optimizer):
         params: Iterable[Any] | None = None,
         set: _config.Overrides | None = None,
         group: Any = None,
+        site: str | os.PathLike[str] | None = None,
+        offload: bool | None = None,
         in_backward: bool = False,
         deterministic: bool = False,
         broadcast_buffers: bool = True,
@@ -91,7 +98,9 @@ class Optimizer(torch.optim.Optimizer):
         options = Options(
             method,
             set,
-            group,
+            _membership.group_of(model, group, site),
+            site=site,
+            offload=offload,
             in_backward=in_backward,
             deterministic=deterministic,
             broadcast_buffers=broadcast_buffers,
@@ -170,6 +179,37 @@ class Optimizer(torch.optim.Optimizer):
         """
         self._stepper.skip()
 
+    def steps(self, total: int, *, share: Iterable[Any] = ()) -> Iterator[int]:
+        """Yields the numbers of the steps up to `total`, from that of a loaded state on.
+
+        Each iteration makes one step. With `site`, members change only between iterations, and a
+        site that joins begins at a later step, with a peer's model and learning rates.
+
+        Args:
+            total: The number of steps of the whole run.
+            share: What else such a site takes over: dicts, and objects with a `state_dict`.
+        """
+        return _steps.steps(self._training, total, share)
+
+    def add_tokens(self, tokens: float) -> None:
+        """Adds to this process's weight in DiLoCo's next outer step. Call it before `step`."""
+        self._training.add_tokens(tokens)
+
+    @property
+    def members(self) -> list[int]:
+        """The workers that make this step. With `site` they are known from `steps` on."""
+        return self._training.members
+
+    @property
+    def contributions(self) -> dict[int, float]:
+        """Each worker's weight in the last average over all. Those without any are left out."""
+        return self._training.contributions
+
+    @property
+    def history(self) -> dict[str, Any]:
+        """The changes of members so far. `set={"faults": history}` replays them."""
+        return self._training.history
+
     def join(self) -> contextlib.AbstractContextManager[None]:
         """Inside, workers may make different numbers of steps, as in DDP's `join`.
 
@@ -209,13 +249,13 @@ class Optimizer(torch.optim.Optimizer):
 
     @property
     def worker(self) -> int:
-        """This process's worker: its rank, or with `group` the number of its group."""
-        return self._stepper.team.worker
+        """This process's worker: its rank, the number of its `group`, or the rank of its `site`."""
+        return self._stepper.plan.worker
 
     @property
     def workers(self) -> int:
-        """The number of workers."""
-        return self._stepper.team.workers
+        """The number of workers. With `site` it is an upper bound."""
+        return self._stepper.plan.workers
 
     def state_dict(self) -> dict[str, Any]:
         """Returns this process's state, with its own parameters and buffers.

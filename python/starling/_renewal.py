@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 import torch
 
 from starling import _audits, _engine_state, _wire
-from starling._errors import RunError
+from starling._errors import ConfigError, RunError
 from starling._loop_plan import Plan
 from starling._parameters import checksum, local
 from starling._phase import Phase
@@ -81,7 +81,9 @@ class Renewal:
     def _settle(self) -> None:
         stepper = self._stepper
         own = stepper.steps, self.is_exact, self.has_weights, any(self.changed())
-        steps, exact, have, loaded = zip(*stepper.meet(_wire.FIRST_STEP, *own), strict=True)
+        rows = stepper.meet(_wire.FIRST_STEP, *own, stepper.tokens.are_given)
+        steps, exact, have, loaded, weigh = zip(*rows, strict=True)
+        stepper.tokens.are_weights |= stepper.tokens.are_taken and any(weigh)
         for worker, theirs in enumerate(steps):
             if theirs != steps[0]:
                 raise RunError(
@@ -142,17 +144,27 @@ class Renewal:
             return
         if not has_changed or not _engine_state.others(stepper.entries(), ()):
             return
+        self.check_before_joining("the model's load_state_dict()")
         stepper.meet(_wire.NEW_WEIGHTS)
         if self._anchor() is None:
             return self._restart()
         counts = stepper.wire.sum(torch.tensor(changed, dtype=torch.int32, device="cpu"))
         self._renew_anchor(counts.bool().tolist())
 
+    def check_before_joining(self, call: str) -> None:
+        if self._stepper.membership is not None and self._stepper.membership.has_joined:
+            raise RunError(f"with site= or a history, {call} belongs before steps()")
+
     def grow(self, also: Collection[str] = ()) -> None:
         """Takes in the parameters that are trained by now, and those named in `also`."""
         if not (also or self._has_grown()):
             return
         stepper, old = self._stepper, self._stepper.parameters
+        if stepper.membership is not None:
+            raise ConfigError(
+                "with site= or a history, the trained parameters stay the same; unfreeze and add "
+                "them before Starling gets the model"
+            )
         stepper.meet(_wire.NEW_PARAMETERS)
         stepper.read()
         entries = stepper.entries()

@@ -61,7 +61,7 @@ class Loaded:
         self._x = record["parameters"].to("cpu", copy=True)
         self._buffers = {k: v.to("cpu", copy=True) for k, v in record["buffers"].items()}
         # A distributed checkpoint's model has tensors of workers that may be gone, unrecognized.
-        self.is_certain = "moments" in record and record["workers"] != stepper.team.workers
+        self.is_certain = "moments" in record and record["workers"] != stepper.plan.workers
         self.sums = [checksum(part) for part in stepper.parameters.cut(self._x)]
 
     def sums_of_workers(self) -> list[list[float]]:
@@ -179,6 +179,9 @@ def load(
     stepper.check_usable()
     if stepper.phase is Phase.AVERAGED:
         raise RunError("load_state_dict() was called inside averaged()")
+    stepper.renewal.check_before_joining("load_state_dict()")
+    if stepper.membership is not None and not stepper.facts["has_topology"]:
+        record = {**record, "workers": stepper.plan.workers}  # It is only an upper bound.
     loaded = _check(stepper, record, _Notices(stepper))
     loss = _loss(stepper, record)
     if "sum_of_moments" in record and not stepper.parameters.sharded:
@@ -202,6 +205,8 @@ def load(
         kept = entries if whole else _engine_state.portable(entries, stepper.facts)
         _engine_state.restore(stepper.engine, kept, whole)
     stepper.steps, stepper.is_average = int(entries["steps"]), False
+    stepper.tokens.count = record.get("tokens", 0) if whole else 0
+    stepper.tokens.are_given |= stepper.tokens.count > 0
     stepper.earlier_bytes = record.get("bytes_sent", 0) - stepper.engine.bytes_sent()
     renewal.is_first_step, renewal.is_exact, renewal.loss = True, not loss, loss
     renewal.loaded, renewal.sums = None if stepper.facts["replicated"] else loaded, None

@@ -16,7 +16,7 @@ from typing import Any
 
 import torch
 
-from starling import _engine_state, _inner
+from starling import _audits, _engine_state, _inner
 from starling._averaging import OwnModel
 from starling._errors import ConfigError, RunError
 from starling._parameters import checksum, local
@@ -39,8 +39,8 @@ _NEEDED = {
 def place(stepper: Stepper) -> dict[str, int]:
     team, sharded = stepper.team, stepper.parameters.sharded
     return {
-        "worker": team.worker,
-        "workers": team.workers,
+        "worker": stepper.plan.worker,
+        "workers": stepper.plan.workers,
         "shard": team.position if sharded else 0,
         "shards": len(team.lanes) if sharded else 1,
     }
@@ -71,6 +71,8 @@ def _record(stepper: Stepper, own: OwnModel | None) -> Record:
         # What the first step after a resume still has to attend to.
         "loss": "" if renewal.is_exact else renewal.loss,
         "sums_before_load": repr(renewal.sums),
+        # torch.distributed.checkpoint refuses a checkpoint that lacks a key.
+        **({"tokens": stepper.tokens.count} if stepper.tokens.are_weights else {}),
     }
 
 
@@ -106,6 +108,11 @@ def state_dict(
     mine = {k: v for k, v in record.items() if k not in {"format", *_OF_RUN, *_OF_SHARD}}
     mine.update(steps=steps, engine={k: v for k, v in engine.items() if k not in names})
     if _inner.caller("") is not None:
+        if stepper.tokens.count and stepper.membership is None:
+            _audits.warn(
+                "torch.distributed.checkpoint will not restore what add_tokens() has counted since "
+                "the last outer step; for an exact resume, save right after one"
+            )
         # It loads in place, so no two keys may share memory, and it mixes the workers' "state".
         moments = {} if replicated or is_for_all else {"moments": plain["state"]}
         mine, at_top = _copied({**mine, **moments}), False

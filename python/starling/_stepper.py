@@ -15,10 +15,13 @@ from torch.nn.parallel import DistributedDataParallel
 from starling import _audits, _device, _engine, _engine_state, _hooks, _loop_plan, _parameters
 from starling._buffers import Buffers
 from starling._errors import ConfigError, RunError
+from starling._lane import Lane
 from starling._loop_plan import Options, Plan
+from starling._membership import Membership
 from starling._phase import Phase
 from starling._renewal import Renewal
 from starling._team import Team
+from starling._tokens import Tokens
 from starling._wire import Wire
 
 _F = TypeVar("_F", bound=Callable[..., Any])
@@ -96,14 +99,20 @@ class Stepper:
 
         self.team.agree(plan)
         self.renewal = Renewal(self)
+        takes_tokens, has_members = self.facts["takes_tokens"], self.facts["has_members"]
+        self.tokens = Tokens(takes_tokens, are_weights=takes_tokens and has_members)
+        self.membership = Membership(self.team, options, self.plan) if has_members else None
+        self.may_step = not has_members  # Members step once in each iteration of steps().
 
     def use(self, plan: Plan) -> None:
         self.plan, self.parameters, self.facts = plan, plan.parameters, plan.facts
-        self.defers: bool = plan.facts["defers_update"]
+        # A site that joins needs the optimizer's state, so Starling must know the optimizer.
+        needs_optimizer = plan.facts["has_members"] and self.options.gradients_only
+        self.defers: bool = plan.facts["defers_update"] and not needs_optimizer
 
     def connect(self) -> None:
         facts, device = self.facts, self.parameters.device
-        self.wire = Wire(
+        self.wire: Lane = self.membership or Wire(
             self.team,
             facts["subgroups"],
             device,
@@ -119,6 +128,8 @@ class Stepper:
         if self.plan.inner is None:
             for group, lr in zip(self.groups(), facts["lrs"], strict=True):
                 group.setdefault("lr", lr)
+        if self.membership is not None:
+            self.membership.open()
         with self.failing():
             lazy = self.plan.is_whole and self.plan.inner is not None
             lazy &= not (facts["workers_are_equal"] or self.options.legacy)
@@ -136,9 +147,11 @@ class Stepper:
 
     def _start_engine(self) -> None:
         x, g = self.parameters.addresses
+        plan, peers = self.plan, self.membership.of_engine if self.membership else self.wire
         self._engine = _engine.LoopWorker(
-            self.plan.of_engine, self.team.worker, x, g, self.wire, self.plan.inner
+            plan.of_engine, plan.worker, x, g, peers, plan.inner, plan.sum_over_shards
         )
+        self._rejections = 0
 
     def _hook(self) -> None:
         model, options = self.model, self.options
@@ -224,6 +237,10 @@ class Stepper:
         if not self.options.gradients_only:
             self.engine.set_lrs([_loop_plan.learning_rate(group) for group in self.groups()])
 
+    def _set_tokens(self) -> None:
+        if self.tokens.are_weights:
+            self.engine.set_tokens(self.tokens.count)
+
     def read(self) -> None:
         """Takes over what the script has done to the parameters."""
         if not self.options.gradients_only:
@@ -233,11 +250,20 @@ class Stepper:
         if not self.options.gradients_only:
             self.parameters.read_for_step()
 
+    def allow_step(self, step: int) -> None:
+        """Forgets what a site that has just joined would not know."""
+        self.may_step, self.is_average, self._replicas.count = True, False, step
+
     def begin(self) -> None:
         """Begins the engine's step, unless that was done."""
         self.check_usable()
         if self.phase is not Phase.IDLE:
             return
+        if not self.may_step:
+            raise RunError(
+                "with site= or a history, train in `for step in steps(total)`, with one step in "
+                "each iteration: a site that joins begins at a later step"
+            )
         self._read_for_step()
         with self.failing():
             self.active = self.announce(self) if self.announce else None
@@ -252,6 +278,7 @@ class Stepper:
 
     def _begin_in_engine(self) -> None:
         self._set_lrs()
+        self._set_tokens()
         self.wire.progress.in_step = True
         with self.failing():
             self.engine.begin_step()
@@ -286,6 +313,8 @@ class Stepper:
             self._send_early()
 
     def _send_early(self) -> None:
+        if not self.may_step:
+            return
         if self._sends_early and not self.renewal.is_due():
             self.begin()
         if self._sends_early is not False and not self.options.legacy:
@@ -378,12 +407,20 @@ class Stepper:
 
     def _unused_everywhere(self) -> set[int]:
         missing = self.parameters.missing
-        counts = torch.zeros_like(self.parameters.starts, dtype=torch.int32)
+        users = torch.ones_like(self.parameters.starts, dtype=torch.int32)
         if missing:
-            counts[[*missing]] = 1
-        self.wire.sum(counts)
-        totals = counts.tolist() if missing else []  # On a GPU, reading them stops the host.
-        return {i for i in missing if totals[i] == self.team.workers}
+            users[[*missing]] = 0
+        self.wire.sum(users)
+        totals = users.tolist() if missing else []  # On a GPU, reading them stops the host.
+        return {i for i in missing if totals[i] == 0}
+
+    def _may_have_unused(self) -> bool:
+        """All workers and all their shards get the same answer."""
+        if self.membership is None:  # On a GPU, looking at the mean would stop the host.
+            return self.team.has_gpus or bool(self.parameters.zero_gradients())
+        if self.parameters.sharded:
+            return self.options.find_unused_parameters
+        return bool(self.parameters.zero_gradients())
 
     def _unused_in_update(self) -> set[int] | None:
         """Returns the parameters that the torch optimizer leaves alone, for `exposing`."""
@@ -407,9 +444,7 @@ class Stepper:
         parameters, unused = self.parameters, set[int]()
         if self.active and self.mean_of_active:
             parameters.g.mul_(self.team.workers / len(self.active))
-        # All see the same mean, so all agree whether a parameter may have been unused by everyone.
-        # On a GPU, looking at the mean would stop the host.
-        if not self.options.legacy and (self.team.has_gpus or parameters.zero_gradients()):
+        if not self.options.legacy and self._may_have_unused():
             unused = self._unused_everywhere()
         parameters.give_back(unused)
 
@@ -418,15 +453,18 @@ class Stepper:
         self.wire.is_ending_step = True
         if self.plan.inner is not None:
             self.plan.inner.unused = self._unused_in_update()
+        self._set_tokens()
         while self._next_bucket < len(self._buckets):
             self._hand_over()
         self.engine.end_step()
         self.steps += 1
+        if self.tokens.are_taken and self.engine.mixes():
+            self._end_interval()
         if self.defers:
             self._give_back()
         if not self.facts["workers_are_equal"]:
             if options.average_buffers and self.steps % self.facts["every_steps"] == 0:
-                self.buffers.average(self.wire, self.team.workers)
+                self.buffers.average(self.wire)
         elif not options.legacy and self.active is None:
             self.broadcast_buffers()
             self._replicas.tick()
@@ -436,6 +474,20 @@ class Stepper:
         self.enter(Phase.REDUCED)
         self._g_version = self.parameters.g_version
         self.unreduced = self.is_average = False
+
+    def _end_interval(self) -> None:
+        self.tokens.count = 0
+        if self.engine.rejections() == self._rejections:
+            return
+        self._rejections = self.engine.rejections()
+        if self.optimizer is not None:
+            self.optimizer.state.clear()
+        if self.team.position == 0:
+            _audits.warn(
+                f"worker {self.plan.worker} got no weight in step {self.steps - 1}, because its "
+                "pseudo-gradient was not finite or too large (reject_above). It goes on from the "
+                "others' model, with a fresh inner optimizer"
+            )
 
     def broadcast_buffers(self) -> None:
         if self.options.broadcast_buffers and self.buffers:
@@ -466,6 +518,7 @@ class Stepper:
                 self.engine.deferred_update()
             parameters.write()
         self.enter(Phase.IDLE)
+        self.may_step = self.membership is None
         parameters.end_step()
         self._g_version, self._sends_in_backward = parameters.g_version, False
 

@@ -2,6 +2,7 @@
 
 import os
 import secrets
+import time
 from collections.abc import Callable
 from typing import Any, TypeVar
 
@@ -68,6 +69,7 @@ class Team:
                 (self.rank,) if group is None else tuple(ranks_of(group)),
                 int(os.environ.get("LOCAL_WORLD_SIZE", dist.get_world_size())),
                 secrets.token_hex(8),
+                time.time_ns(),
                 _device.is_gpu(device),
             ),
             device,
@@ -89,7 +91,7 @@ class Team:
         self.lanes: list[tuple[int, ...]] = list(zip(*workers, strict=True))  # ranks by worker
         self.lane = self.lanes[self.position]
         # Rank 0's machine stands for all, so that all make the same plan.
-        _, processes_per_node, self.token, _ = answers[0]
+        _, processes_per_node, self.token, self.started, _ = answers[0]
         self.has_gpus = any(on_gpu for *_, on_gpu in answers)
         self.has_cpus = not all(on_gpu for *_, on_gpu in answers)  # gloo can connect both kinds.
         self.workers_per_node = max(1, min(self.workers, processes_per_node // len(self.lanes)))

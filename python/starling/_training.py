@@ -42,7 +42,7 @@ def synchronized() -> set[int]:
     return {id(parameter) for stepper in running for parameter in stepper.parameters.params}
 
 
-def _has_trained(optimizer: torch.optim.Optimizer) -> bool:
+def has_trained(optimizer: torch.optim.Optimizer) -> bool:
     states = [state for state in optimizer.state.values() if isinstance(state, dict) and state]
     return any(state.get("step", 1) > 0 for state in states)
 
@@ -58,7 +58,7 @@ class Training:
         self._strays = _audits.Strays(stepper.model, synchronized)
         team = stepper.team
         notes = list(stepper.facts["notes"])
-        if team.workers == 1 and len(team.lanes) > 1 and not stepper.facts["replicated"]:
+        if stepper.plan.workers == 1 and len(team.lanes) > 1 and not stepper.facts["replicated"]:
             notes.append(
                 "starling: group= holds all processes, so no method has anybody to mix with"
             )
@@ -102,9 +102,9 @@ class Training:
         rows = [[0, 0, 0]]  # each worker counts: has trained, has replaced, worker 0 has replaced
         for parameter in parameters:
             reference, then = _left.get(id(parameter), (lambda: None, None))
-            has_trained = reference() is parameter and not stepper.options.legacy
-            has_replaced = has_trained and checksum(parameter) != then
-            rows.append([has_trained, has_replaced, has_replaced and stepper.team.worker == 0])
+            is_ours = reference() is parameter and not stepper.options.legacy
+            has_replaced = is_ours and checksum(parameter) != then
+            rows.append([is_ours, has_replaced, has_replaced and stepper.team.worker == 0])
         counts = stepper.wire.sum(torch.tensor(rows, device="cpu").view(-1)).view(-1, 3).tolist()
         # Worker 0 may load weights for all, as it does for DDP.
         return [
@@ -122,12 +122,12 @@ class Training:
             self._adoption = _inner.Adoption(optimizer, self)
         # The script has loaded a checkpoint into the torch optimizer already.
         if _saved_state.KEY in optimizer.param_groups[0]:
-            state = self._plain_state_dict()
+            state = self.plain_state_dict()
             plain, record = _saved_state.take_apart(state, _saved_state.place(stepper))
             del optimizer.param_groups[0][_saved_state.KEY]
             if record is not None:
                 _resume.load(stepper, plain, record, None)
-        elif _has_trained(optimizer):
+        elif has_trained(optimizer):
             self._warn_of_plain_state()
 
     def _warn_of_plain_state(self) -> None:
@@ -137,10 +137,16 @@ class Training:
                 "own state, such as an outer momentum, is not restored"
             )
 
-    def _plain_state_dict(self) -> dict[str, Any]:
+    def plain_state_dict(self) -> dict[str, Any]:
         if self._adoption is not None:
             return dict(self._adoption.plain_state_dict())
         return dict((self.stepper.optimizer or self._plain).state_dict())
+
+    def load_plain_state_dict(self, plain: dict[str, Any]) -> None:
+        if self._adoption is not None:
+            self._adoption.plain_load_state_dict(plain)
+        else:
+            (self.stepper.optimizer or self._plain).load_state_dict(plain)
 
     @not_compiled
     def step(self, closure: Any, scale: torch.Tensor | None, found_inf: torch.Tensor | None) -> Any:
@@ -168,24 +174,38 @@ class Training:
 
     def state_dict(self, at_top: bool = False) -> dict[str, Any]:
         return _saved_state.state_dict(
-            self.stepper, self._plain_state_dict(), self._own_model, at_top
+            self.stepper, self.plain_state_dict(), self._own_model, at_top
         )
 
     def load_state_dict(self, state_dict: Any, needs_record: bool = False) -> None:
         stepper = self.stepper
         plain, record = _saved_state.take_apart(state_dict, _saved_state.place(stepper))
-        load_plain = (stepper.optimizer or self._plain).load_state_dict
-        if self._adoption is not None:
-            load_plain = self._adoption.plain_load_state_dict
         if record is not None:
-            return _resume.load(stepper, plain, record, load_plain)
+            return _resume.load(stepper, plain, record, self.load_plain_state_dict)
         if needs_record:
             raise ConfigError(
                 "this is not the state_dict of a starling.Optimizer; load that of a torch "
                 "optimizer into the torch optimizer"
             )
-        load_plain(plain)
+        self.load_plain_state_dict(plain)
         self._warn_of_plain_state()
+
+    def add_tokens(self, tokens: Any) -> None:
+        self.stepper.tokens.add(tokens, self.stepper.renewal.is_first_step)
+
+    @property
+    def members(self) -> list[int]:
+        membership = self.stepper.membership
+        return membership.members if membership else list(range(self.stepper.plan.workers))
+
+    @property
+    def contributions(self) -> dict[int, float]:
+        return {worker: share for worker, share in enumerate(self.stepper.engine.shares()) if share}
+
+    @property
+    def history(self) -> dict[str, Any]:
+        membership = self.stepper.membership
+        return {"change": membership.history} if membership else {}
 
     def close(self, wait: bool = True, at_exit: bool = False) -> None:
         if _open.pop(self, None) is None:

@@ -18,6 +18,7 @@ import torch.distributed as dist
 from starling import _device, _roll_call, _watchdog
 from starling._deadlines import Deadlines
 from starling._errors import RunError
+from starling._lane import Lane
 from starling._team import Team
 
 # Tags of gloo's messages beside the engine's, which have tag 0.
@@ -68,7 +69,7 @@ class _Exchange:
     landings: list[tuple[torch.Tensor, torch.Tensor]]  # where values belong, and where they arrive
 
 
-class Wire:
+class Wire(Lane):
     """This process's connection to its lane. All processes of the job make theirs together."""
 
     def __init__(
@@ -94,7 +95,6 @@ class Wire:
         self._tickets = itertools.count()
         self._peers: set[int] = set()  # with whom anything was exchanged
         self._ways: set[tuple[int, int]] = set()  # that NCCL has connected
-        self.is_ending_step = False
         self.progress = _watchdog.Progress(team, self._cut)
         self._deadlines: Deadlines | None = None
         if not self._is_gloo and default != "mpi":
@@ -132,7 +132,6 @@ class Wire:
 
     @property
     def orders_streams(self) -> bool:
-        """Whether `wait` holds up the GPU's stream in place of the host, as NCCL's does."""
         return self._deadlines is not None
 
     @property
@@ -141,11 +140,9 @@ class Wire:
 
     @property
     def has_left_garbage(self) -> bool:
-        """Whether the GPU has computed with values that never arrived."""
         return self._deadlines is not None and self._deadlines.has_left_garbage
 
     def settle(self) -> None:
-        """Raises unless all values that were waited for have arrived."""
         if self._deadlines is not None:
             self._deadlines.settle()
 
@@ -247,10 +244,6 @@ class Wire:
             self.progress.wait = None
 
     def meet(self, call: int, *numbers: int) -> list[list[int]]:
-        """Begins one of the calls between steps, and returns each worker's numbers, at most seven.
-
-        Every call begins so, because collectives of different sizes would crash the backend.
-        """
         rows = torch.zeros(self._team.workers, 8, dtype=torch.int64, device="cpu")
         rows[self._team.worker, : 1 + len(numbers)] = torch.tensor([call, *numbers], device="cpu")
         with self.progress.calling(_CALLS[call]):
@@ -270,12 +263,16 @@ class Wire:
         return self._main if self.is_ending_step else self._side
 
     def sum(self, values: torch.Tensor) -> torch.Tensor:
-        """Replaces a flat tensor by its sum over the workers, outside the engine's messages."""
         self.wait(self._collective(self._group().allreduce, values, self._others))
         return values
 
+    def average(self, values: torch.Tensor, weight: float | None = None) -> torch.Tensor:
+        if weight is None:
+            return self.sum(values.div_(self._team.workers))
+        total = self.sum(torch.tensor([weight], dtype=torch.float64, device="cpu"))
+        return self.sum(values).div_(total.item())
+
     def broadcast(self, tensor: torch.Tensor, worker: int = 0) -> None:
-        """Replaces a tensor of any type by that of `worker`."""
         options = dist.BroadcastOptions()
         options.rootRank = sorted(self._team.lane).index(self._team.lane[worker])
         flat = tensor.reshape(-1).contiguous()
@@ -291,7 +288,6 @@ class Wire:
             tensor.copy_(flat.view(tensor.shape))
 
     def mean(self, tensor: torch.Tensor) -> None:
-        """Replaces a floating-point tensor by its mean. Values that all share keep their bits."""
         own = tensor.reshape(-1).to(torch.promote_types(tensor.dtype, torch.float32))
         first = own.clone()
         self.broadcast(first)
@@ -309,7 +305,6 @@ class Wire:
                     group.recv([self._byte()], peer, _NEVER_SENT).wait(_duration(0))
 
     def hang_up(self) -> None:
-        """Ends what is in flight, so that peers fail at once and no buffer is written later."""
         if self._deadlines is not None:
             self._deadlines.abort()
         if not self._is_gloo:
@@ -322,7 +317,6 @@ class Wire:
         self._pending.clear()
 
     def close(self, wait: bool) -> None:
-        """Frees the process groups. With `wait`, the peers get some seconds to finish."""
         _watchdog.forget(self.progress, has_ended=wait)
         if wait and self._is_gloo:
             self._say_farewell()

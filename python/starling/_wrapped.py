@@ -23,6 +23,8 @@ from starling._phase import Phase
 from starling._stepper import Stepper
 from starling._training import Training
 
+_ONE_OPTIMIZER = "with site= or a history, one optimizer must train the whole model"
+
 _open: list["Wrapped"] = []
 
 
@@ -71,6 +73,8 @@ class _Waiting:
         def prepare() -> tuple[torch.nn.Module, torch.optim.Optimizer]:
             if len({owner.base.stepper.facts["method"] for owner in owners}) > 1:
                 raise ConfigError("an optimizer trains modules that have different methods")
+            if owners[0].base.stepper.membership and any(one.trainings() for one in owners):
+                raise ConfigError(_ONE_OPTIMIZER)
             if self._was_displaced:
                 raise ConfigError(
                     "several optimizers take turns on the same parameters, which fits only plain "
@@ -118,6 +122,7 @@ class Wrapped:
         self._join: Join | None = None
         self._has_searched = self._buffers_are_stale = self._has_warned = False
         self._closed_bytes = 0
+        self._early_tokens: list[Any] = []  # that were added before any optimizer had started
         self._strays = _audits.Strays(model, _training.synchronized)
         groups = [{"params": list(model.parameters())}]
         whole = dataclasses.replace(options, gradients_only=True)
@@ -130,17 +135,21 @@ class Wrapped:
             self.base.run()
             stepper.syncs = False  # until a forward pass of the wrapper
             self._trainings.append(self.base)
+        self.first = self.base  # the training that has started first, if any
         _open.append(self)
         if _on_unknown_step not in _inner.on_unknown_step:
             _inner.on_unknown_step.append(_on_unknown_step)
         _inner.watch_steps()
         self._search()
 
+    def _find_optimizers(self) -> list[torch.optim.Optimizer]:
+        found = (one for one in gc.get_objects() if issubclass(type(one), torch.optim.Optimizer))
+        return [optimizer for optimizer in found if self in _owners(optimizer)]
+
     def _search(self) -> None:
         """Adopts optimizers before their first step, which GradScaler might leave out."""
-        for found in [] if self.base.stepper.defers else gc.get_objects():
-            if issubclass(type(found), torch.optim.Optimizer) and self in _owners(found):
-                self._adopt(found)
+        for optimizer in [] if self.base.stepper.defers else self._find_optimizers():
+            self._adopt(optimizer)
 
     def _adopt(self, optimizer: torch.optim.Optimizer) -> None:
         self._optimizers.add(optimizer)
@@ -176,9 +185,41 @@ class Wrapped:
                 _Waiting(stepper.optimizer, was_displaced=stepper.wire.progress.steps == 1)
 
         training.on_close.append(remove)
+        if not self._trainings:
+            self.first = training
         self._trainings.append(training)
+        for tokens in self._early_tokens:
+            training.add_tokens(tokens)
         if self._join is not None:
             self._join.include(training.stepper)
+
+    def start_for_steps(self) -> Training:
+        """Returns the training whose steps count. It is a collective call."""
+        base = self.base.stepper
+        base.check_usable()
+        if base.defers:
+            optimizers = self._find_optimizers() if base.steps == 0 else []
+            if any(map(_training.has_trained, optimizers)):
+                raise ConfigError(
+                    "under plain allreduce, starling.DataParallel saves no step number from which "
+                    "steps() could go on; count with range(), or use starling.Optimizer"
+                )
+            return self.base
+        self._search()
+        waiting = self._waiting()
+        if not (waiting or self._trainings):
+            raise ConfigError("make the model's optimizer before calling steps()")
+        if base.membership is not None and len(waiting) + len(self._trainings) > 1:
+            raise ConfigError(_ONE_OPTIMIZER)
+        for _, one in waiting:
+            one.start()
+        return self.first
+
+    def add_tokens(self, tokens: Any) -> None:
+        if all(training.stepper.renewal.is_first_step for training in self._trainings):
+            self._early_tokens.append(tokens)
+        for training in self._trainings or [self.base]:
+            training.add_tokens(tokens)
 
     @property
     def bytes_sent(self) -> int:

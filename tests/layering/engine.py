@@ -1,4 +1,4 @@
-"""Keeps the trainer, models, data sets, the monitor and ZeroMQ out of the module starling._engine.
+"""Keeps the trainer, models, data sets and the monitor out of the module starling._engine.
 
 A user's own training loop needs none of them. The rule follows the deps in the BUILD files.
 """
@@ -12,13 +12,11 @@ ROOT = "//python/engine:engine"
 PLUGINS = ("comm/compressors/", "optim/", "topology/")
 # A package stands for all targets in and below it.
 FORBIDDEN = (
-    "//comm/processes",
     "//data",
     "//experiments/monitor",
     "//experiments/plan:plan",
     "//experiments/training:trainer",
     "//models",
-    "//third_party/zeromq",
 )
 
 

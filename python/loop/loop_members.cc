@@ -1,0 +1,57 @@
+#include "python/loop/loop_members.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "absl/algorithm/container.h"
+#include "comm/live/replayed_members.h"
+#include "comm/streams.h"
+#include "core/status.h"
+
+namespace starling {
+
+LoopMembers::LoopMembers(std::shared_ptr<const LoopPlan> plan, int rank,
+                         std::unique_ptr<Members> members)
+    : plan_(std::move(plan)),
+      members_(std::move(members)),
+      between_steps_(rank, plan_->config.workers(), Place::kHost, members_.get()),
+      elastic_(members_.get(), plan_->config.workers(), plan_->topology.get()) {}
+
+absl::StatusOr<std::unique_ptr<LoopMembers>> LoopMembers::Replay(
+    const std::shared_ptr<const LoopPlan>& plan, int rank, int shard, std::unique_ptr<Wire> wire) {
+  auto world = std::make_unique<WireCommunicator>(rank, *plan, wire.get());
+  ASSIGN_OR_RETURN(auto members, MakeReplayedMembers(plan->members->history, world.get(), shard));
+  auto replay = std::make_unique<LoopMembers>(plan, rank, std::move(members));
+  replay->wire_ = std::move(wire);
+  replay->world_ = std::move(world);
+  return replay;
+}
+
+int64_t LoopMembers::BoundaryAfter(int64_t step) {
+  if (step >= asked_ && step < boundary_) return boundary_;
+  const int64_t in_flight = plan_->facts.steps_in_flight;
+  int64_t mixing = std::max<int64_t>(step - in_flight, 0);
+  while (!plan_->mixing_steps.MixingIn(mixing)) ++mixing;
+  asked_ = step;
+  return boundary_ = mixing + in_flight + 1;
+}
+
+absl::StatusOr<std::optional<int64_t>> LoopMembers::BeforeStep(int64_t step,
+                                                               ElasticWorker::Loop* loop) {
+  return elastic_.BeforeStep(
+      step, [this](int64_t after) { return BoundaryAfter(after); }, loop);
+}
+
+absl::StatusOr<std::vector<int>> LoopMembers::Sum(Buffer values) {
+  std::vector<int> counted = elastic_.membership().living();
+  if (!absl::c_linear_search(counted, between_steps_.rank())) {
+    return std::vector<int>{between_steps_.rank()};
+  }
+  ASSIGN_OR_RETURN(const auto work,
+                   between_steps_.AllReduceSum(counted, {kCollectivesStream}, values, {}));
+  RETURN_IF_ERROR(work->Wait());
+  for (const int lost : work->lost()) counted.erase(absl::c_find(counted, lost));
+  return counted;
+}
+
+}  // namespace starling

@@ -1,0 +1,54 @@
+// The changing members of a training loop, live or replayed (starling/_membership.py). They outlast
+// the loop's engines, which a resume or a download replaces.
+#ifndef PYTHON_LOOP_LOOP_MEMBERS_H_
+#define PYTHON_LOOP_LOOP_MEMBERS_H_
+
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <vector>
+
+#include "absl/status/status.h"
+#include "absl/status/statusor.h"
+#include "comm/live/member_communicator.h"
+#include "comm/live/members.h"
+#include "core/buffer.h"
+#include "optim/elastic_worker.h"
+#include "python/loop/loop_plan.h"
+#include "python/loop/wire_communicator.h"
+
+namespace starling {
+
+class LoopMembers {
+ public:
+  LoopMembers(std::shared_ptr<const LoopPlan> plan, int rank, std::unique_ptr<Members> members);
+
+  // Follows the plan's history. `wire` connects this shard of all workers.
+  static absl::StatusOr<std::unique_ptr<LoopMembers>> Replay(
+      const std::shared_ptr<const LoopPlan>& plan, int rank, int shard, std::unique_ptr<Wire> wire);
+
+  Members* members() const { return members_.get(); }
+  ElasticWorker* elastic() { return &elastic_; }
+
+  // As in ElasticWorker.
+  absl::StatusOr<std::optional<int64_t>> BeforeStep(int64_t step, ElasticWorker::Loop* loop);
+
+  // Replaces `values`, on the host, by their sum over the members. Returns those who have counted.
+  absl::StatusOr<std::vector<int>> Sum(Buffer values);
+
+ private:
+  // Members change where a mixing has just ended, so that nothing is in flight.
+  int64_t BoundaryAfter(int64_t step);
+
+  const std::shared_ptr<const LoopPlan> plan_;
+  std::unique_ptr<Wire> wire_;  // of a replay
+  std::unique_ptr<WireCommunicator> world_;
+  const std::unique_ptr<Members> members_;
+  MemberCommunicator between_steps_;
+  ElasticWorker elastic_;
+  int64_t asked_ = 0, boundary_ = 0;  // No boundary lies between them.
+};
+
+}  // namespace starling
+
+#endif  // PYTHON_LOOP_LOOP_MEMBERS_H_

@@ -1,0 +1,171 @@
+// LoopMembers, for starling/_membership.py.
+#include <pybind11/stl.h>
+
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "core/status.h"
+#include "experiments/sites/site.h"
+#include "python/engine/bindings.h"
+#include "python/loop/loop_members.h"
+#include "python/loop/loop_worker.h"
+#include "python/loop/python_calls.h"
+#include "python/loop/site_members.h"
+
+namespace starling {
+namespace {
+
+namespace py = pybind11;
+
+// A starling._hand_over.HandOver.
+class PythonHandOver final : public ElasticWorker::Loop {
+ public:
+  explicit PythonHandOver(py::handle loop) : loop_(loop) {}
+
+  absl::StatusOr<Engine*> GetEngine(bool anew) override {
+    Engine* engine = nullptr;
+    RETURN_IF_ERROR(
+        InPython([&] { engine = loop_.attr("engine")(anew).cast<LoopWorker*>()->engine(); }));
+    return engine;
+  }
+
+  absl::StatusOr<Standing> Describe() override {
+    Standing standing;
+    RETURN_IF_ERROR(InPython([&] {
+      standing.state = loop_.attr("digest_of_state")().cast<std::string>();
+      standing.frozen = loop_.attr("digest_of_frozen")().cast<std::string>();
+    }));
+    return standing;
+  }
+
+  absl::StatusOr<std::string> Save(Part part) override {
+    std::string saved;
+    RETURN_IF_ERROR(InPython([&] {
+      const py::object bytes = part == Part::kFrozen
+                                   ? loop_.attr("save_frozen")()
+                                   : loop_.attr("save")(part == Part::kWithOptimizer);
+      saved = bytes.cast<std::string>();
+    }));
+    return saved;
+  }
+
+  absl::Status Load(std::string saved) override {
+    return InPython([&] { loop_.attr("load")(py::bytes(std::exchange(saved, {}))); });
+  }
+
+ private:
+  const py::handle loop_;
+};
+
+std::unique_ptr<LoopMembers> OpenSite(const std::shared_ptr<LoopPlan>& plan, int rank,
+                                      py::handle tell, const py::kwargs& given) {
+  SiteRequest request;
+  request.folder = given["folder"].cast<std::string>();
+  request.job = given["job"].cast<std::string>();
+  request.shard = given["shard"].cast<int>();
+  request.shards = given["shards"].cast<int>();
+  request.host = given["host"].cast<std::string>();
+  request.program = given["program"].cast<std::vector<std::string>>();
+  request.agreement = given["agreement"].cast<std::map<std::string, std::string>>();
+  request.tell = [tell](const std::string& text) { InPython([&] { tell(text); }).IgnoreError(); };
+  request.interruption = [] {
+    return InPython([] {
+      if (PyErr_CheckSignals() != 0) throw py::error_already_set();
+    });
+  };
+  std::unique_ptr<LoopMembers> site;
+  InEngine([&]() -> absl::Status {
+    ASSIGN_OR_RETURN(auto members, OpenSiteMembers(*plan, std::move(request)));
+    site = std::make_unique<LoopMembers>(plan, rank, std::move(members));
+    return absl::OkStatus();
+  });
+  return site;
+}
+
+template <typename Call>
+auto ValueInEngine(const Call& call) {
+  typename decltype(call())::value_type value{};
+  InEngine([&]() -> absl::Status {
+    ASSIGN_OR_RETURN(value, call());
+    return absl::OkStatus();
+  });
+  return value;
+}
+
+// Returns a message of integers as a dict that `set` takes.
+py::dict DictOf(const google::protobuf::Message& message) {
+  const google::protobuf::Reflection& reflection = *message.GetReflection();
+  std::vector<const google::protobuf::FieldDescriptor*> fields;
+  reflection.ListFields(message, &fields);
+  py::dict dict;
+  for (const auto* field : fields) {
+    const py::str name(field->name());
+    if (!field->is_repeated()) {
+      dict[name] = field->cpp_type() == field->CPPTYPE_INT64 ? reflection.GetInt64(message, field)
+                                                             : reflection.GetInt32(message, field);
+      continue;
+    }
+    py::list list;
+    for (int i = 0; i < reflection.FieldSize(message, field); ++i) {
+      if (field->message_type() != nullptr) {
+        list.append(DictOf(reflection.GetRepeatedMessage(message, field, i)));
+      } else {
+        list.append(reflection.GetRepeatedInt32(message, field, i));
+      }
+    }
+    dict[name] = list;
+  }
+  return dict;
+}
+
+}  // namespace
+
+STARLING_BINDINGS(module) {
+  module.def("read_site", [](const std::string& folder) {
+    const SiteFolder site = ValueInEngine([&] { return ReadSite(folder); });
+    return std::pair(site.worker, site.sites());
+  });
+
+  // Members keep their callback or their wire alive.
+  module.def("open_site", &OpenSite, py::keep_alive<0, 3>());
+  module.def(
+      "replay",
+      [](const std::shared_ptr<LoopPlan>& plan, int rank, int shard, py::handle wire) {
+        return ValueInEngine(
+            [&] { return LoopMembers::Replay(plan, rank, shard, MakePythonWire(wire)); });
+      },
+      py::keep_alive<0, 4>());
+
+  py::class_<LoopMembers>(module, "LoopMembers")
+      .def("before_step",
+           [](LoopMembers& members, int64_t step, py::handle loop) {
+             PythonHandOver hand_over(loop);
+             return ValueInEngine([&] { return members.BeforeStep(step, &hand_over); });
+           })
+      .def("sum",
+           [](LoopMembers& members, uintptr_t address, int64_t count, bool float64) {
+             const Buffer values{MemoryAt(address), count, float64 ? DType::kF64 : DType::kF32};
+             return ValueInEngine([&] { return members.Sum(values); });
+           })
+      .def("living", [](LoopMembers& members) { return members.elastic()->membership().living(); })
+      .def("is_member", [](LoopMembers& members) { return members.members()->IsMember(); })
+      .def("history",
+           [](LoopMembers& members) {
+             py::list changes;
+             for (const auto& change : members.members()->History()) changes.append(DictOf(change));
+             return changes;
+           })
+      .def("leave", [](LoopMembers& members, bool waits) {
+        InEngine([&] {
+          members.members()->Leave(waits);
+          return absl::OkStatus();
+        });
+      });
+}
+
+}  // namespace starling

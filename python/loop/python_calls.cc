@@ -1,0 +1,96 @@
+#include "python/loop/python_calls.h"
+
+#include <pybind11/stl.h>
+
+#include <exception>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "core/status.h"
+#include "python/engine/bindings.h"
+
+namespace starling {
+namespace {
+
+namespace py = pybind11;
+
+// What Python has raised below the engine's current call. Its caller gets it as it was, be it a
+// KeyboardInterrupt or torch's OutOfMemoryError.
+thread_local std::exception_ptr raised;
+
+py::list ListOf(const Wire::Messages& messages) {
+  py::list list;
+  for (const auto& [worker, buffer] : messages)
+    list.append(py::make_tuple(worker, ToPython(buffer)));
+  return list;
+}
+
+class PythonWire final : public Wire {
+ public:
+  explicit PythonWire(py::handle wire) : wire_(wire) {}
+
+  absl::StatusOr<int64_t> Exchange(const Messages& sends, const Messages& receives) override {
+    int64_t ticket = 0;
+    RETURN_IF_ERROR(InPython(
+        [&] { ticket = wire_.attr("exchange")(ListOf(sends), ListOf(receives)).cast<int64_t>(); }));
+    return ticket;
+  }
+
+  absl::StatusOr<std::optional<int64_t>> AllReduce(absl::Span<const int> group,
+                                                   Buffer values) override {
+    std::optional<int64_t> ticket;
+    RETURN_IF_ERROR(InPython([&] {
+      ticket =
+          wire_.attr("all_reduce")(std::vector<int>(group.begin(), group.end()), ToPython(values))
+              .cast<std::optional<int64_t>>();
+    }));
+    return ticket;
+  }
+
+  absl::Status Wait(int64_t ticket) override {
+    return InPython([&] { wire_.attr("wait")(ticket); });
+  }
+
+ private:
+  const py::handle wire_;
+};
+
+}  // namespace
+
+absl::Status InPython(const std::function<void()>& body) {
+  if (raised == nullptr) {
+    const py::gil_scoped_acquire gil;
+    try {
+      body();
+      return absl::OkStatus();
+    } catch (const std::exception&) {
+      raised = std::current_exception();
+    }
+  }
+  return absl::AbortedError("Python has raised an exception");
+}
+
+void InEngine(const std::function<absl::Status()>& body) {
+  absl::Status status;
+  {
+    const py::gil_scoped_release unlocked;
+    status = body();
+  }
+  if (raised != nullptr) std::rethrow_exception(std::exchange(raised, nullptr));
+  RaiseIfError(status);
+}
+
+uintptr_t AddressOf(const void* memory) { return reinterpret_cast<uintptr_t>(memory); }
+void* MemoryAt(uintptr_t address) {
+  return reinterpret_cast<void*>(address);  // NOLINT(performance-no-int-to-ptr)
+}
+
+py::tuple ToPython(Buffer buffer) {
+  return py::make_tuple(AddressOf(buffer.data), buffer.count, std::string(DTypeName(buffer.type)));
+}
+
+std::unique_ptr<Wire> MakePythonWire(py::handle wire) { return std::make_unique<PythonWire>(wire); }
+
+}  // namespace starling

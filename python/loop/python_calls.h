@@ -1,0 +1,32 @@
+// Calls from Python into the engine, and from there back into Python.
+#ifndef PYTHON_LOOP_PYTHON_CALLS_H_
+#define PYTHON_LOOP_PYTHON_CALLS_H_
+
+#include <pybind11/pybind11.h>
+
+#include <cstdint>
+#include <functional>
+#include <memory>
+
+#include "absl/status/status.h"
+#include "core/buffer.h"
+#include "python/loop/wire_communicator.h"
+
+namespace starling {
+
+// Takes the GIL. After an exception it returns ABORTED, and InEngine raises that exception.
+absl::Status InPython(const std::function<void()>& body);
+
+// Frees the GIL, because the engine may wait for threads that run a part written in Python.
+void InEngine(const std::function<absl::Status()>& body);
+
+uintptr_t AddressOf(const void* memory);
+void* MemoryAt(uintptr_t address);
+pybind11::tuple ToPython(Buffer buffer);
+
+// `wire` is a starling._wire.Wire, which the caller keeps alive.
+std::unique_ptr<Wire> MakePythonWire(pybind11::handle wire);
+
+}  // namespace starling
+
+#endif  // PYTHON_LOOP_PYTHON_CALLS_H_

@@ -1,0 +1,61 @@
+#include "python/loop/site_members.h"
+
+#include <numeric>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "absl/time/time.h"
+#include "comm/live/live_members.h"
+#include "comm/live/tcp_links.h"
+#include "core/status.h"
+#include "experiments/plan/make_plugin.h"
+#include "experiments/sites/once_stores.h"
+#include "experiments/sites/site.h"
+
+namespace starling {
+
+absl::StatusOr<std::unique_ptr<Members>> OpenSiteMembers(const LoopPlan& plan,
+                                                         SiteRequest request) {
+  ASSIGN_OR_RETURN(const SiteFolder site, ReadSite(request.folder));
+  const int workers = plan.config.workers();
+  if (site.sites() > workers) {
+    return absl::InvalidArgumentError(
+        absl::StrCat("workers is ", workers, ", and ", site.folder, " lists ", site.sites(),
+                     " sites; give all sites a number that leaves room for those that are added"));
+  }
+  ASSIGN_OR_RETURN(const auto algorithm, MakePlugin<Algorithm>(plan.config.algorithm(), {}, {}));
+  const MemberSettings& settings = *plan.members;
+  RosterOptions options;
+  options.name = {site.worker, request.job, request.shard};
+  options.shards = request.shards;
+  options.rules.first_sites.resize(site.sites());
+  std::iota(options.rules.first_sites.begin(), options.rules.first_sites.end(), 0);
+  options.rules.min_workers = settings.min_workers;
+  options.rules.interval = plan.config.mixing().every_steps();
+  options.rules.catches_up = algorithm->catch_up() != nullptr;
+  options.rules.timeout = absl::Seconds(plan.config.mixing().timeout_seconds());
+  if (settings.grace_seconds) options.grace = absl::Seconds(*settings.grace_seconds);
+  options.gossips = plan.facts.needs_topology;
+  options.agreement = std::move(request.agreement);
+  options.agreement["min_workers"] = absl::StrCat(settings.min_workers);
+  options.agreement["workers, which with a topology is by default the number of sites"] =
+      absl::StrCat(workers);
+  options.tell = std::move(request.tell);
+  options.interruption = std::move(request.interruption);
+
+  TcpLinkOptions link;
+  link.process = site.worker * request.shards + request.shard;
+  link.processes = workers * request.shards;
+  link.address = site.network.sites[site.worker];
+  link.address.port += kAllSitePorts + request.shard;
+  if (!request.host.empty()) link.address.host = request.host;
+  link.network = site.network;
+  link.network.sites.clear();
+  if (settings.grace_seconds) link.heartbeat = options.grace;
+  ASSIGN_OR_RETURN(auto links, OpenTcpLinks(link));
+  ASSIGN_OR_RETURN(auto store,
+                   OpenSiteStore(site, request.program, /*may_start=*/request.shard == 0));
+  return MakeLiveMembers(std::move(options), std::move(store), std::move(links));
+}
+
+}  // namespace starling

@@ -1,0 +1,36 @@
+// Connects one process of a training loop to the other sites.
+#ifndef PYTHON_LOOP_SITE_MEMBERS_H_
+#define PYTHON_LOOP_SITE_MEMBERS_H_
+
+#include <functional>
+#include <map>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "absl/status/status.h"
+#include "absl/status/statusor.h"
+#include "comm/live/members.h"
+#include "python/loop/loop_plan.h"
+
+namespace starling {
+
+struct SiteRequest {
+  std::string folder;
+  std::string job;  // equal in the site's processes, as in ProcessName
+  int shard = 0, shards = 1;
+  std::string host;  // at which others reach this process, if that is not the folder's
+  std::vector<std::string> program;  // the words that start `starling`
+
+  // As in RosterOptions.
+  std::map<std::string, std::string> agreement;
+  std::function<void(const std::string&)> tell;
+  std::function<absl::Status()> interruption;
+};
+
+// Waits for no other site. Returns INVALID_ARGUMENT if the folder does not fit the plan.
+absl::StatusOr<std::unique_ptr<Members>> OpenSiteMembers(const LoopPlan& plan, SiteRequest request);
+
+}  // namespace starling
+
+#endif  // PYTHON_LOOP_SITE_MEMBERS_H_

@@ -1,0 +1,40 @@
+"""Sites on the referee's GPUs."""
+
+import unittest
+
+import gpus  # noqa: F401
+
+# isort: split
+import faces
+import workers
+from site_story import Story, check_survivors
+
+
+class GpuSitesTest(unittest.TestCase):
+    def test_sparseloco_on_shards_survives_and_replays(self):
+        settings = {"mixing.every_steps": faces.EVERY}
+        story = Story("Optimizer", "sparseloco", 2, bfloat16=True, tokens=True, settings=settings)
+        live = story.live()
+        check_survivors(live, faces.EVERY)
+        story.check_replay(live)
+
+    def test_all_reduce_and_gossip_survive(self):
+        check_survivors(Story("DataParallel", "allreduce").live(), 1)
+        check_survivors(Story("Optimizer", "gossip").live(), None)
+
+    @workers.on(2)
+    def test_offload_moves_all_outer_state_to_the_host_and_keeps_the_result(self):
+        for method in "diloco", "sparseloco":
+            models = []
+            for offload in True, False:
+                settings = {"mixing.every_steps": faces.EVERY}
+                loop = faces.started("Optimizer", method, offload=offload, set=settings)
+                models.append(workers.train(loop.model, loop.optimizer))
+                state = loop.optimizer.state_dict()["starling"]["engine"]
+                places = {v.device.type for k, v in state.items() if k.startswith("algorithm/")}
+                self.assertEqual(places, {"cpu" if offload else "cuda"})
+            workers.assert_same(*models, 1e-10)
+
+
+if __name__ == "__main__":
+    unittest.main()

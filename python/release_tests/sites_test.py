@@ -1,0 +1,269 @@
+"""The own loop across sites that die, return and join."""
+
+import functools
+import math
+import unittest
+import warnings
+
+import faces
+import site_jobs
+import starling
+import torch
+import torch.distributed as dist
+from faces import EVERY
+from site_jobs import is_said, say, until
+from site_story import DECAY, Story, check_survivors
+from torch.distributed.device_mesh import init_device_mesh
+from torch.distributed.fsdp import fully_shard
+from workers import assert_same, flat, loss, mean, net, on
+
+
+def diloco(counted, shards, tokens):
+    """Returns plain PyTorch's anchor after each outer step. `counted` has their sites by step."""
+    anchor, inner, anchors = net(), {}, {}
+    outer = torch.optim.SGD(anchor.parameters(), 0.7, momentum=0.9, nesterov=True)
+    for end, sites in counted.items():
+        inner = {site: inner.get(site) or (m := net(), faces.adamw(m)) for site in sites}
+        for parameter in anchor.parameters():
+            parameter.grad = torch.zeros_like(parameter)
+        for site, (model, optimizer) in inner.items():
+            model.load_state_dict(anchor.state_dict())
+            for step in range(end + 1 - EVERY, end + 1):
+                optimizer.param_groups[0]["lr"] = 0.02 * DECAY**step
+                optimizer.zero_grad()
+                (sum(loss(model, step, site * shards + i) for i in range(shards)) / shards).backward()
+                optimizer.step()
+            for a, p in zip(anchor.parameters(), model.parameters(), strict=True):
+                a.grad += tokens(site) / sum(map(tokens, sites)) * (a - p).detach()
+        outer.step()
+        anchors[end] = [parameter.detach().clone() for parameter in anchor.parameters()]
+    return anchors
+
+
+def shard_of(parameters, shard, shards):
+    return torch.cat([p.detach().chunk(shards)[shard].flatten() for p in parameters])
+
+
+def counted_in(log, every):
+    return {s: sorted(row["contributions"]) for s, row in log.items() if (s + 1) % every == 0}
+
+
+def started(folder, face="Optimizer", method="diloco", seed=0, **settings):
+    model = net(seed)
+    settings = {**faces.METHODS.get(method, {}).get("set", {}), **settings}
+    return faces.wrap(face, model, faces.adamw(model), method, site=folder, set=settings)
+
+
+def make_step(loop, step):
+    for group in loop.optimizer.param_groups:
+        group["lr"] = 0.02 * DECAY**step
+    loss(loop.model, step, loop.face.worker).backward()
+    loop.optimizer.step()
+    loop.optimizer.zero_grad()
+    return {"weights": flat(loop.model), "contributions": loop.face.contributions}
+
+
+class StoryTest(unittest.TestCase):
+    def test_diloco_on_shards_weighs_by_tokens_as_plain_pytorch_does(self):
+        story = Story("Optimizer", "diloco", shards=2, tokens=True)
+        live = story.live(store="embedded")
+        check_survivors(live, EVERY)
+        counted = counted_in(live[1][0]["log"], EVERY)
+        self.assertEqual([counted[EVERY - 1], counted[2 * EVERY - 1]], [[0, 1, 2], [1, 2]])
+        for end, anchor in diloco(counted, 2, lambda site: 3 + 2 * site).items():
+            for shard in range(2):
+                assert_same(live[1][shard]["log"][end]["weights"], shard_of(anchor, shard, 2), 1e-9)
+        story.check_replay(live)
+
+    def test_sparseloco_on_shards_with_bfloat16_compute(self):
+        settings = {"mixing.every_steps": EVERY}
+        story = Story("DataParallel", "sparseloco", shards=2, bfloat16=True, settings=settings)
+        live = story.live()
+        check_survivors(live, EVERY)
+        story.check_replay(live)
+
+    def test_a_joiner_gets_the_sharded_optimizer_of_all_reduce(self):
+        live = Story("Optimizer", "allreduce", shards=2).live()
+        check_survivors(live, 1)
+
+    def test_all_reduce_between_sites_that_run_ddp_is_that_of_plain_pytorch(self):
+        live = Story("DataParallel", "allreduce", shards=2, is_sharded=False).live()
+        check_survivors(live, 1)
+        model, log = net(), live[1][0]["log"]
+        optimizer = faces.adamw(model)
+        for step, sites in counted_in(log, 1).items():
+            optimizer.param_groups[0]["lr"] = 0.02 * DECAY**step
+            optimizer.zero_grad()
+            ranks = [2 * site + shard for site in sites for shard in range(2)]
+            (sum(loss(model, step, rank) for rank in ranks) / len(ranks)).backward()
+            optimizer.step()
+            assert_same(log[step]["weights"], flat(model), 1e-9)
+
+    def test_other_methods_replay(self):
+        streaming = {"algorithm.config.fragments": 2, "algorithm.config.delay": 1}
+        for story in [
+            Story("DataParallel", "gossip"),
+            Story("Optimizer", "powersgd"),
+            Story("Optimizer", "diloco", settings=streaming),
+        ]:
+            with self.subTest(story):
+                live = story.live()
+                check_survivors(live, None)
+                story.check_replay(live)
+
+
+class OuterStepTest(unittest.TestCase):
+    def check(self, run, site, count=3):
+        for rank in range(count):
+            run.start(str(rank), 1, functools.partial(site, run.folder(rank)))
+        logs = [run.results(str(rank))[0] for rank in range(count)]
+        counted = counted_in(logs[0], EVERY)
+        for end, anchor in diloco(counted, 1, lambda _: 1).items():
+            for log in [logs[site] for site in counted[end]]:
+                assert_same(log[end]["weights"], shard_of(anchor, 0, 1), 1e-9)
+        return list(counted.values())
+
+    def test_a_contribution_that_is_not_finite_or_huge_gets_no_weight(self):
+        def site(folder):
+            loop, log = started(folder, **{"algorithm.config.reject_above": 10}), {}
+            factors = {(1, EVERY): math.nan, (2, 3 * EVERY): 1e4}
+            with warnings.catch_warnings(record=True) as caught:
+                for step in loop.face.steps(5 * EVERY):
+                    log[step] = make_step(loop, step)
+                    loop.model[0].weight.data.mul_(factors.get((loop.face.worker, step), 1))
+            self.assertEqual(sum("got no weight" in str(one) for one in caught), loop.face.worker > 0)
+            return log
+
+        with site_jobs.sites(3) as run:
+            everybody = [0, 1, 2]
+            self.assertEqual(self.check(run, site), [everybody, [0, 2], everybody, [0, 1], everybody])
+
+    def test_a_late_site_is_dropped_after_the_grace_and_rejoins(self):
+        def site(folder):
+            loop = started(folder, min_workers=2, **{"mixing.grace_seconds": 3})
+            log, seen = {}, {"loss": False}
+            for step in loop.face.steps(10_000, share=[seen]):
+                if (loop.face.worker, step) == (2, 2 * EVERY - 1):
+                    until(lambda: is_said("gone on"))
+                log[step] = make_step(loop, step)
+                if len(loop.face.members) < 3:
+                    seen["loss"] = True
+                    say("gone on")
+                elif seen["loss"] and (step + 1) % EVERY == 0:
+                    break
+            return log
+
+        with site_jobs.sites(3) as run:
+            first, *without, last = self.check(run, site)
+            self.assertEqual([first, without[0], last], [[0, 1, 2], [0, 1], [0, 1, 2]])
+
+    @on(4)
+    def test_without_a_site_tokens_and_norms_are_summed_over_shards(self):
+        mesh = init_device_mesh("cpu", (2, 2), mesh_dim_names=("worker", "shard"))["shard"]
+        for settings, tokens in [({}, lambda site: 3 + 4 * site), ({"outer_clip_norm": 0.01}, None)]:
+            model = fully_shard(net(), mesh=mesh)
+            settings = {f"algorithm.config.{k}": v for k, v in settings.items()}
+            settings["mixing.every_steps"] = EVERY
+            loop = faces.wrap("Optimizer", model, faces.adamw(model), "diloco", group=mesh, set=settings)
+            for step in loop.face.steps(EVERY):
+                loop.optimizer.param_groups[0]["lr"] = 0.02 * DECAY**step
+                if tokens:
+                    loop.face.add_tokens(1 + dist.get_rank())
+                loss(model, step).backward()
+                loop.optimizer.step()
+                loop.optimizer.zero_grad()
+            whole = torch.cat([p.full_tensor().flatten() for p in model.parameters()])
+            if tokens:
+                assert_same(whole, shard_of(diloco({2: [0, 1]}, 2, tokens)[2], 0, 1))
+                self.assertEqual(loop.face.contributions.keys(), {0, 1})
+            else:
+                self.assertAlmostEqual(float((whole - flat(net())).norm()), 0.7 * 1.9 * 0.01)
+
+
+class StartTest(unittest.TestCase):
+    def test_all_sites_resume_exactly(self):
+        def site(folder, total, name=None):
+            loop = started(folder, "DataParallel", "sparseloco", **{"mixing.every_steps": EVERY})
+            if name:
+                state = torch.load(f"{name}.{loop.face.worker}")
+                loop.model.load_state_dict(state["model"])
+                loop.optimizer.load_state_dict(state["optimizer"])
+            for step in loop.face.steps(total):
+                loop.face.add_tokens(1 + step * loop.face.worker)
+                make_step(loop, step)
+            state = {"model": loop.model.state_dict(), "optimizer": loop.optimizer.state_dict()}
+            torch.save(state, f"{total}.{loop.face.worker}")
+            return flat(loop.model)
+
+        def trained(run, total, name=None):
+            for rank in range(2):
+                job = functools.partial(site, run.folder(rank), total, name)
+                run.start(f"{total}{name}{rank}", 1, job)
+            return [run.results(f"{total}{name}{rank}")[0] for rank in range(2)]
+
+        with site_jobs.sites(2) as run:
+            whole = trained(run, 3 * EVERY)
+            trained(run, EVERY + 1)
+            assert_same(trained(run, 3 * EVERY, EVERY + 1)[1], whole[1], 0)
+
+    def test_mistakes_are_refused_with_their_cause(self):
+        def refusal(words, call, kind=starling.ConfigError):
+            with self.assertRaisesRegex(kind, words):
+                call()
+
+        def alone(folder):
+            refusal("`starling sites` writes", lambda: started("nowhere"))
+            refusal("takes no site=", lambda: started(folder, method="sgp"))
+            refusal("min_workers is 0", lambda: started(folder, min_workers=0))
+            refusal("workers is only 2", lambda: started(folder, workers=2, min_workers=3))
+            refusal("grace_seconds is -1", lambda: started(folder, **{"mixing.grace_seconds": -1}))
+            refusal("leave out site=", lambda: started(folder, faults={"change": [{"worker": [0]}]}))
+            refusal("give site=", lambda: started(None, min_workers=1))
+            for workers in [0, 1], [-1, 0], []:
+                history = {"change": [{"worker": workers}]}
+                refusal(r"faults.change\[0\]", functools.partial(started, None, faults=history))
+            loop = started(folder)
+            refusal("in `for step in steps", lambda: make_step(loop, 0), starling.RunError)
+            refusal("takes no site=", loop.face.join)
+            refusal("state_dict", lambda: loop.face.steps(1, share=[3]))
+            refusal("cannot be sent", lambda: loop.face.steps(1, share=[{"f": lambda: 0}]))
+            refusal("at least 0", lambda: loop.face.add_tokens(math.nan))
+            state = loop.optimizer.state_dict()  # It keeps the engine alive, but not the port.
+            loop.face.close()
+            started(folder).optimizer.load_state_dict(state)
+
+        def steps(folder, every):
+            return [*started(folder, **{"mixing.every_steps": every}).face.steps(1)]
+
+        def unequal(folder):
+            refusal("differ in the method", lambda: steps(folder, 5))
+
+        def idle(folder):
+            refusal("has made no step", lambda: steps(folder, 4), starling.RunError)
+
+        with site_jobs.sites(2) as run:
+            run.start("alone", 1, lambda: alone(run.folder(0)))
+            run.results("alone")
+            run.start("0", 1, lambda: idle(run.folder(0)))
+            run.start("1", 1, lambda: unequal(run.folder(1)))
+            for name in "01":
+                run.results(name)
+
+    @on(2)
+    def test_without_a_site_steps_count_on_from_a_loaded_state(self):
+        for face in faces.FACES:
+            loop = faces.started(face, "diloco")
+            for step in loop.face.steps(4):
+                make_step(loop, step)
+            again = faces.started(face, "diloco")
+            again.model.load_state_dict(loop.model.state_dict())
+            again.optimizer.load_state_dict(loop.optimizer.state_dict())
+            rows = {step: make_step(again, step) for step in again.face.steps(6)}
+            self.assertEqual((list(rows), again.face.members), ([4, 5], [0, 1]))
+            assert_same(rows[5]["weights"], mean(rows[5]["weights"]), 0)
+            with self.assertRaisesRegex(starling.ConfigError, "from the first step on"):
+                again.face.add_tokens(1)
+
+
+if __name__ == "__main__":
+    unittest.main()
