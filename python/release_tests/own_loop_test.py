@@ -142,6 +142,7 @@ class Fsdp2Test(unittest.TestCase):
         ("gradient_tracking", {}, True),
         ("sgp", {}, True),
         ("allreduce", {}, True),
+        ("edit", {"mixing.every_steps": 3}, True),
     ]
 
     @staticmethod
@@ -203,7 +204,7 @@ class Fsdp2Test(unittest.TestCase):
     @on(4)
     def test_what_needs_whole_matrices_is_refused(self):
         model, mesh = self.sharded(0)
-        for name in "powersgd muloco edit consensus_control sparseloco choco_sgd".split():
+        for name in "powersgd muloco consensus_control".split():
             with self.assertRaisesRegex(starling.ConfigError, "needs whole matrices"):
                 starling.Optimizer(model, "methods/" + name, group=mesh)
         with self.assertRaisesRegex(starling.ConfigError, "give group="):

@@ -77,7 +77,9 @@ class Sites:
         self._first = _free_ports(_PORTS_OF_SITE * count)
         self._jobs: dict[str, list[Any]] = {}
         command = [sys.executable, "-m", "starling", "sites", "--out=sites", f"--store={store}"]
-        subprocess.run([*command, *map(self._address, range(count))], check=True, capture_output=True)
+        subprocess.run(
+            [*command, *map(self._address, range(count))], check=True, capture_output=True
+        )
 
     def _address(self, site: int) -> str:
         return f"127.0.0.1:{self._first + _PORTS_OF_SITE * site}"

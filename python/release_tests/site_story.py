@@ -85,7 +85,10 @@ class Story:
             mesh = init_device_mesh(workers.device().type, shape, mesh_dim_names=names)["shard"]
             history = {"faults": live[1][0]["history"]}
             group = mesh if self.shards > 1 else None
-            again, first = self._train(worker, False, mesh, history, group=group), live[worker][shard]
+            again, first = (
+                self._train(worker, False, mesh, history, group=group),
+                live[worker][shard],
+            )
             for step, row in first["log"].items():
                 workers.assert_same(again["log"][step]["weights"], row["weights"], 0)
             workers.assert_same(again["average"], first["average"], 0)

@@ -31,7 +31,9 @@ def diloco(counted, shards, tokens):
             for step in range(end + 1 - EVERY, end + 1):
                 optimizer.param_groups[0]["lr"] = 0.02 * DECAY**step
                 optimizer.zero_grad()
-                (sum(loss(model, step, site * shards + i) for i in range(shards)) / shards).backward()
+                (
+                    sum(loss(model, step, site * shards + i) for i in range(shards)) / shards
+                ).backward()
                 optimizer.step()
             for a, p in zip(anchor.parameters(), model.parameters(), strict=True):
                 a.grad += tokens(site) / sum(map(tokens, sites)) * (a - p).detach()
@@ -131,12 +133,16 @@ class OuterStepTest(unittest.TestCase):
                 for step in loop.face.steps(5 * EVERY):
                     log[step] = make_step(loop, step)
                     loop.model[0].weight.data.mul_(factors.get((loop.face.worker, step), 1))
-            self.assertEqual(sum("got no weight" in str(one) for one in caught), loop.face.worker > 0)
+            self.assertEqual(
+                sum("got no weight" in str(one) for one in caught), loop.face.worker > 0
+            )
             return log
 
         with site_jobs.sites(3) as run:
             everybody = [0, 1, 2]
-            self.assertEqual(self.check(run, site), [everybody, [0, 2], everybody, [0, 1], everybody])
+            self.assertEqual(
+                self.check(run, site), [everybody, [0, 2], everybody, [0, 1], everybody]
+            )
 
     def test_a_late_site_is_dropped_after_the_grace_and_rejoins(self):
         def site(folder):
@@ -160,11 +166,16 @@ class OuterStepTest(unittest.TestCase):
     @on(4)
     def test_without_a_site_tokens_and_norms_are_summed_over_shards(self):
         mesh = init_device_mesh("cpu", (2, 2), mesh_dim_names=("worker", "shard"))["shard"]
-        for settings, tokens in [({}, lambda site: 3 + 4 * site), ({"outer_clip_norm": 0.01}, None)]:
+        for settings, tokens in [
+            ({}, lambda site: 3 + 4 * site),
+            ({"outer_clip_norm": 0.01}, None),
+        ]:
             model = fully_shard(net(), mesh=mesh)
             settings = {f"algorithm.config.{k}": v for k, v in settings.items()}
             settings["mixing.every_steps"] = EVERY
-            loop = faces.wrap("Optimizer", model, faces.adamw(model), "diloco", group=mesh, set=settings)
+            loop = faces.wrap(
+                "Optimizer", model, faces.adamw(model), "diloco", group=mesh, set=settings
+            )
             for step in loop.face.steps(EVERY):
                 loop.optimizer.param_groups[0]["lr"] = 0.02 * DECAY**step
                 if tokens:
@@ -217,7 +228,9 @@ class StartTest(unittest.TestCase):
             refusal("min_workers is 0", lambda: started(folder, min_workers=0))
             refusal("workers is only 2", lambda: started(folder, workers=2, min_workers=3))
             refusal("grace_seconds is -1", lambda: started(folder, **{"mixing.grace_seconds": -1}))
-            refusal("leave out site=", lambda: started(folder, faults={"change": [{"worker": [0]}]}))
+            refusal(
+                "leave out site=", lambda: started(folder, faults={"change": [{"worker": [0]}]})
+            )
             refusal("give site=", lambda: started(None, min_workers=1))
             for workers in [0, 1], [-1, 0], []:
                 history = {"change": [{"worker": workers}]}

@@ -157,7 +157,9 @@ class HandOver:
         mesh = next(p.device_mesh for p in parameters.params if is_sharded(p))
         placements = [Replicate() if dim is None else Shard(dim) for dim in packed["dims"]]
         whole = torch.empty(packed["shape"], device="meta")
-        return DTensor.from_local(values, mesh, placements, shape=whole.shape, stride=whole.stride())
+        return DTensor.from_local(
+            values, mesh, placements, shape=whole.shape, stride=whole.stride()
+        )
 
     def load(self, saved: bytes) -> None:
         stepper, state = self._stepper, _mapped(_from_bytes(saved), self._unpack)

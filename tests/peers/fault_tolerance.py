@@ -96,7 +96,9 @@ def main() -> None:
     print("steps lost and stall, in the median trial and in the worst")
     for method, event in ROWS:
         for library in ["starling"] if method == "gossip" else args.libraries:
-            lost, stalls, _ = zip(*(trial(library, method, event) for _ in range(args.trials)), strict=True)
+            lost, stalls, _ = zip(
+                *(trial(library, method, event) for _ in range(args.trials)), strict=True
+            )
             median = f"{statistics.median(lost):g}, {statistics.median(stalls):.2f} s"
             worst = f"{max(lost)}, {max(stalls):.2f} s"
             print(f"{method:10}{event:14}{library:14}{median:14}{worst}", flush=True)

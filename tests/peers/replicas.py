@@ -76,7 +76,9 @@ class _Replica:
             settings = {"min_workers": 2, "mixing.grace_seconds": GRACE_SECONDS}
             options = {"site": folder(self.rank), "set": settings}
         else:
-            dist.init_process_group("gloo", f"file://{Path.cwd()}/job", rank=self.rank, world_size=3)
+            dist.init_process_group(
+                "gloo", f"file://{Path.cwd()}/job", rank=self.rank, world_size=3
+            )
         optimizer = starling.Optimizer(self.model, _METHODS[self.method], self.inner, **options)
         for step in optimizer.steps(10**9):
             optimizer.zero_grad()
@@ -120,7 +122,10 @@ class _Replica:
 
         manager.allreduce = watched
         if self.method == "allreduce":
-            wrapped, optimizer = torchft.DistributedDataParallel(manager, model), torchft.Optimizer(manager, inner)
+            wrapped, optimizer = (
+                torchft.DistributedDataParallel(manager, model),
+                torchft.Optimizer(manager, inner),
+            )
             while True:
                 optimizer.zero_grad()
                 self._compute(wrapped)

@@ -30,6 +30,7 @@ std::vector<AlgorithmCase> Cases() {
   MixingOptions compressed;
   compressed.compressor = &HalfValuesCompressor();
   compressed.memory = 0.9;
+  compressed.reset_error_feedback = true;  // as the reference does when members change
   return {{"Default", "allreduce", "", MeanGradient},
           {"WithLr", "allreduce", "compress_with_lr: true", CompressedWithLr(), compressed}};
 }

@@ -333,7 +333,7 @@ TEST(Diloco, SaysWhatDoesNotFit) {
             "algorithm \"noloco\": outer_momentum is 1; it must be at least 0 and less than 1");
   EXPECT_EQ(message("diloco", "eager: true delay: 1"),
             "algorithm \"diloco\": eager is true; it goes with none of fragments, delay, blend, "
-            "norm_penalty and outer_clip_norm: leave these out");
+            "norm_penalty, reject_above and outer_clip_norm: leave these out");
   EXPECT_EQ(message("local_sgd", "local_steps: 0"),
             "algorithm \"local_sgd\": local_steps is 0; it must be at least 1");
   EXPECT_EQ(message("local_sgd", "start_step: 2 average_parameters: true"),

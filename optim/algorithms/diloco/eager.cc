@@ -154,8 +154,7 @@ absl::StatusOr<std::unique_ptr<Algorithm>> CreateEager(const DilocoConfig& confi
       config.norm_penalty() > 0 || config.outer_clip_norm() > 0 || config.has_reject_above()) {
     return absl::InvalidArgumentError(
         "algorithm \"diloco\": eager is true; it goes with none of fragments, delay, blend, "
-        "norm_penalty, reject_above and "
-        "outer_clip_norm: leave these out");
+        "norm_penalty, reject_above and outer_clip_norm: leave these out");
   }
   return std::make_unique<Eager>(config);
 }
