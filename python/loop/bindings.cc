@@ -143,6 +143,7 @@ py::dict FactsOf(const LoopPlan& plan) {
   facts["workers"] = plan.config.workers();
   facts["has_topology"] = plan.facts.needs_topology;
   facts["has_members"] = plan.members.has_value();
+  facts["sync_seconds"] = plan.sync_seconds;
   facts["offloads"] = plan.offload && plan.on_gpu;
   facts["takes_tokens"] = plan.facts.takes_tokens;
   facts["takes_norms"] = plan.facts.takes_norms;
@@ -210,7 +211,7 @@ STARLING_BINDINGS(module) {
       .def("set_tokens", &LoopWorker::SetTokens)
       .def("mixes", &LoopWorker::mixes)
       .def("steps", &LoopWorker::steps)
-      .def("count_skipped_step", &LoopWorker::CountSkippedStep)
+      .def("skip_steps", &LoopWorker::SkipSteps)
       .def("shares", [](const LoopWorker& worker) { return worker.outcome().shares; })
       .def("rejections", [](const LoopWorker& worker) { return worker.outcome().rejections; })
       .def("set_lrs", Unlocked(&LoopWorker::SetLrs))

@@ -1,6 +1,7 @@
 #include "python/loop/loop_plan.h"
 
 #include <algorithm>
+#include <cmath>
 #include <cstdint>
 #include <set>
 #include <string>
@@ -83,6 +84,29 @@ void CheckMembers(const LoopPlan& plan, std::vector<Problem>* problems) {
   }
 }
 
+void CheckOwnPace(const LoopPlan& plan, double seconds, std::vector<Problem>* problems) {
+  const auto refuse = [&](const std::string& why) {
+    problems->push_back(
+        {"train.sync_seconds", absl::StrCat("train.sync_seconds is ", seconds, "; ", why)});
+  };
+  const Mixing& mixing = plan.config.mixing();
+  if (!std::isfinite(seconds) || seconds <= 0) {
+    refuse("it must be finite and greater than 0");
+  } else if (!plan.facts.own_pace) {
+    refuse(Named("algorithm", plan.config.algorithm()) +
+           " as configured needs the same number of steps of all workers");
+  } else if (mixing.every_steps() < 3) {
+    refuse(
+        "in a training loop, set mixing.every_steps to the most steps that a worker may make in "
+        "that time, and at least to 3");
+  } else if (mixing.at_interval_start() || mixing.staleness() > 0) {
+    refuse("it goes with neither mixing.at_interval_start nor mixing.staleness");
+  } else if (plan.members && plan.members->history.change_size() > 0) {
+    refuse(
+        "a history does not hold the steps that each site has skipped, so it cannot replay them");
+  }
+}
+
 void LayOut(const LoopRequest& request, LoopPlan* plan) {
   std::vector<TensorInfo> tensors = request.tensors;
   for (size_t t = 0; t < tensors.size(); ++t) {
@@ -144,6 +168,7 @@ absl::Status Fill(const LoopRequest& request, LoopPlan* plan) {
   plan->has_inner = request.method.has_inner;
   plan->on_gpu = request.method.on_gpu;
   plan->members = method.members;
+  plan->sync_seconds = method.sync_seconds;
   plan->offload = request.offload.value_or(plan->members.has_value());
   RETURN_IF_ERROR(PlanExchanges(config, method.locations, plan));
   ASSIGN_OR_RETURN(const auto optimizer,
@@ -152,6 +177,7 @@ absl::Status Fill(const LoopRequest& request, LoopPlan* plan) {
   CheckOptimizer(*plan, *optimizer, &problems);
   if (request.sharded) CheckShards(*plan, *optimizer, &problems);
   if (plan->members) CheckMembers(*plan, &problems);
+  if (method.sync_seconds) CheckOwnPace(*plan, *method.sync_seconds, &problems);
   RETURN_IF_ERROR(ProblemsStatus(problems, method.locations));
 
   const int64_t steps = config.train().max_steps();

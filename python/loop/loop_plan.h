@@ -46,6 +46,7 @@ struct LoopPlan : MixingPlan {
   bool may_send_x = false;
   bool offload = false;
   std::optional<MemberSettings> members;
+  std::optional<double> sync_seconds;          // as in LoopMethod
   std::unique_ptr<CompressorKernels> kernels;  // of the compressor on a GPU, or null
 
   // All workers have the same state, so any of them can resume from that of any other.

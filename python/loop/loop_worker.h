@@ -67,7 +67,7 @@ class LoopWorker {
   bool mixes() const { return mixes_; }  // in the step that has begun last
 
   int64_t steps() const { return steps_; }
-  void CountSkippedStep() { ++steps_; }  // in place of DeferredUpdate
+  void SkipSteps(int64_t count) { steps_ += count; }  // that do not mix, or a DeferredUpdate
 
  private:
   explicit LoopWorker(std::shared_ptr<const LoopPlan> plan) : plan_(std::move(plan)) {}

@@ -166,7 +166,6 @@ std::vector<Problem> Unsupported(const Experiment& config, const MethodRequest& 
   if (config.faults().ByteSizeLong() > 0) refuse("faults", kTrain);
   if (config.has_min_workers()) refuse("min_workers", "give site=, or use starling.train");
   if (config.pipeline().stages() > 1) refuse("pipeline.stages", kTrain);
-  if (train.has_sync_seconds()) refuse("train.sync_seconds", kTrain);
   if (train.continue_from_average()) refuse("train.continue_from_average", kTrain);
   if (config.arm_size() > 0) refuse("arm", "give one variant, and change it with set=");
   if (config.param_group_size() > 0) refuse("param_group", "give groups as torch takes them");
@@ -267,6 +266,8 @@ absl::StatusOr<LoopMethod> ReadMethod(const MethodRequest& request) {
   RETURN_IF_ERROR(TakeMemberSettings(request, &method));
   Experiment& config = method.config;
   RETURN_IF_ERROR(ProblemsStatus(Unsupported(config, request), method.locations));
+  if (config.train().has_sync_seconds()) method.sync_seconds = config.train().sync_seconds();
+  config.mutable_train()->clear_sync_seconds();
   if (request.sites == 0) config.set_workers(request.workers);
   if (!config.has_workers_per_node()) {
     config.set_workers_per_node(method.members ? 1 : request.workers_per_node);

@@ -43,6 +43,10 @@ struct LoopMethod {
   TextLocations locations;
   std::vector<std::string> notes;
   std::optional<MemberSettings> members;  // at a site, and in a replay
+
+  // train.sync_seconds. The config lacks it, because the steps that mix stay those of every_steps,
+  // and a worker whose time is up skips ahead to the next one (starling/_pace.py).
+  std::optional<double> sync_seconds;
 };
 
 // A file or recipe describes a whole run, and what it says about model, data, schedule, processes

@@ -17,6 +17,8 @@ class Join:
     ) -> None:
         if base.membership is not None:
             raise ConfigError("join() takes no site=; a site without batches calls skip_step()")
+        if base.needs_steps:
+            raise ConfigError("join() takes no train.sync_seconds; call skip_step() instead")
         self._base, self._steppers = base, steppers
         self._throws, self._of_active = throws, of_active
         self._active = list(range(base.team.workers))  # in the last step

@@ -154,4 +154,5 @@ class Plan:
             "the buckets (train.bucket_mb)": _digest(facts["bucket_ends"]),
             **{name: bool(on) for name, on in vars(options).items() if isinstance(on, int)},
             "offload": facts["offloads"],
+            "train.sync_seconds": facts["sync_seconds"],
         }

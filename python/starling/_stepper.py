@@ -102,7 +102,10 @@ class Stepper:
         takes_tokens, has_members = self.facts["takes_tokens"], self.facts["has_members"]
         self.tokens = Tokens(takes_tokens, are_weights=takes_tokens and has_members)
         self.membership = Membership(self.team, options, self.plan) if has_members else None
-        self.may_step = not has_members  # Members step once in each iteration of steps().
+        # Such a loop steps once in each iteration of steps(), and nowhere else.
+        self.needs_steps = has_members or self.facts["sync_seconds"] is not None
+        self.may_step = not self.needs_steps
+        self.is_common_step = True  # With train.sync_seconds, other workers may skip this one.
 
     def use(self, plan: Plan) -> None:
         self.plan, self.parameters, self.facts = plan, plan.parameters, plan.facts
@@ -250,9 +253,9 @@ class Stepper:
         if not self.options.gradients_only:
             self.parameters.read_for_step()
 
-    def allow_step(self, step: int) -> None:
+    def forget_until(self, step: int) -> None:
         """Forgets what a site that has just joined would not know."""
-        self.may_step, self.is_average, self._replicas.count = True, False, step
+        self.is_average, self._replicas.count = False, step
 
     def begin(self) -> None:
         """Begins the engine's step, unless that was done."""
@@ -261,8 +264,8 @@ class Stepper:
             return
         if not self.may_step:
             raise RunError(
-                "with site= or a history, train in `for step in steps(total)`, with one step in "
-                "each iteration: a site that joins begins at a later step"
+                "with site=, a history or train.sync_seconds, train in `for step in steps(total)`, "
+                "with one step in each iteration: a worker may have to go on at a later step"
             )
         self._read_for_step()
         with self.failing():
@@ -518,7 +521,7 @@ class Stepper:
                 self.engine.deferred_update()
             parameters.write()
         self.enter(Phase.IDLE)
-        self.may_step = self.membership is None
+        self.may_step = not self.needs_steps
         parameters.end_step()
         self._g_version, self._sends_in_backward = parameters.g_version, False
 
@@ -587,9 +590,17 @@ class Stepper:
         self.quiesce()
         return _engine_state.entries(self.engine)
 
+    def check_common_step(self) -> None:
+        if not self.is_common_step:
+            raise RunError(
+                "with train.sync_seconds other workers may skip this step, so average and save in "
+                f"one that mixes: where (step + 1) % {self.facts['every_steps']} == 0"
+            )
+
     def meet(self, call: int, *numbers: int) -> list[list[int]]:
         """Begins a call that all workers make together, and waits for the exchanges in flight."""
         self.check_usable()
+        self.check_common_step()
         with self.failing():
             rows = self.wire.meet(call, self.phase is Phase.BEGUN, *numbers)
         # A forward pass of one worker alone has started an exchange that the others must join.

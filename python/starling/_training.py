@@ -173,6 +173,7 @@ class Training:
                 self._own_model = outer
 
     def state_dict(self, at_top: bool = False) -> dict[str, Any]:
+        self.stepper.check_common_step()
         return _saved_state.state_dict(
             self.stepper, self.plain_state_dict(), self._own_model, at_top
         )

@@ -105,6 +105,17 @@ constexpr FieldChange kChanges[] = {
 
     {4, kAdded, "DilocoConfig.reject_above", ""},
     {4, kAdded, "Faults.change", ""},
+    {4, kAdded, "Faults.Change.at_step", ""},
+    {4, kAdded, "Faults.Change.cut", ""},
+    {4, kAdded, "Faults.Change.join", ""},
+    {4, kAdded, "Faults.Change.lapse", ""},
+    {4, kAdded, "Faults.Change.lost", ""},
+    {4, kAdded, "Faults.Change.worker", ""},
+    {4, kAdded, "Faults.Change.Join.donor", ""},
+    {4, kAdded, "Faults.Change.Join.worker", ""},
+    {4, kAdded, "Faults.Change.Lapse.after", ""},
+    {4, kAdded, "Faults.Change.Lapse.shard", ""},
+    {4, kAdded, "Faults.Change.Lapse.worker", ""},
     {4, kAdded, "Mixing.grace_seconds", ""},
     {4, kAdded, "Mixing.reset_error_feedback", "true"},
 };

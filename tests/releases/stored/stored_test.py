@@ -228,7 +228,8 @@ class StoredTest(unittest.TestCase):
         Path("methods").mkdir()
         Path("methods/diloco").write_text(
             'name: "diloco" workers: 2 algorithm { name: "diloco" config { outer_lr: 0.5 } }\n'
-            'mixing { every_steps: 3 } model { name: "quadratic" } dataset { name: "no_data" }\n'
+            "mixing { every_steps: 3 reset_error_feedback: true }\n"
+            'model { name: "quadratic" } dataset { name: "no_data" }\n'
             "train { local_batch_size: 1 max_steps: 6 evaluate_each_worker: true }"
         )
 
