@@ -42,10 +42,10 @@ starling_library(
     deps = [
         ":link",
         "//comm:compute_slots",
-        "//comm/backends/tcp:transport",
         "//comm/processes:knock",
         "//comm/processes:names",
         "//comm/processes:network",
+        "//comm/transport",
         "//core:status",
     ],
 )

@@ -154,7 +154,7 @@ class AllOrNothing::Attempt {
   Roster* const roster_;
   Average* const average_;
   const Roster::Era& era_;
-  Link& link_;
+  LiveLink& link_;
   ExchangeOptions options_;
   std::deque<Word> words_;
   std::vector<std::unique_ptr<Work>> works_;
@@ -212,7 +212,7 @@ void AllOrNothing::Run() {
 }
 
 absl::Status AllOrNothing::Conclude(Average* average) {
-  for (const Link* tried = nullptr;; tried = comm_->link()) {
+  for (const LiveLink* tried = nullptr;; tried = comm_->link()) {
     const Roster::Era era = roster_->AwaitEra(tried);
     if (era.role != Roster::Role::kMember) break;
     if (tried != nullptr && era.held > average->number) return absl::OkStatus();

@@ -16,7 +16,7 @@ namespace starling {
 // One thread uses it, and destroys it only once the link is closed.
 class Excuses {
  public:
-  Excuses(std::shared_ptr<Link> link, std::vector<int> peers)
+  Excuses(std::shared_ptr<LiveLink> link, std::vector<int> peers)
       : link_(std::move(link)), peers_(std::move(peers)) {}
 
   void Make();  // to all peers
@@ -30,7 +30,7 @@ class Excuses {
     std::unique_ptr<Work> next;
   };
 
-  const std::shared_ptr<Link> link_;
+  const std::shared_ptr<LiveLink> link_;
   const std::vector<int> peers_;
   int64_t made_ = 0;
   std::vector<std::unique_ptr<Work>> sending_;

@@ -41,7 +41,7 @@ class Feeds {
   };
   struct Feed {
     int64_t number = 0;
-    std::shared_ptr<Link> link;
+    std::shared_ptr<LiveLink> link;
     std::deque<Piece> pieces;  // that are not acknowledged
     int64_t first = 0;         // the number of the first of them
     int64_t items = 0, state_bytes = 0;

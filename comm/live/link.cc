@@ -6,19 +6,19 @@
 
 namespace starling {
 
-void Link::Close() {
+void LiveLink::Close() {
   HangUp();
   Ring();
 }
 
-void Link::Ring() {
+void LiveLink::Ring() {
   const std::lock_guard<std::mutex> lock(mutex_);
   ++rings_;
   bell_.notify_all();
 }
 
-std::unique_ptr<Work> Link::Start(absl::Span<const Send> sends, absl::Span<const Receive> receives,
-                                  ExchangeOptions options) {
+std::unique_ptr<Work> LiveLink::Start(absl::Span<const Send> sends,
+                                      absl::Span<const Receive> receives, ExchangeOptions options) {
   options.completed = [this, then = std::move(options.completed)] {
     if (then) then();
     Ring();
@@ -26,7 +26,7 @@ std::unique_ptr<Work> Link::Start(absl::Span<const Send> sends, absl::Span<const
   return Post(std::make_shared<Exchanging>(process_, sends, receives, options));
 }
 
-bool Link::AwaitBriefly(const std::function<bool()>& is_done) {
+bool LiveLink::AwaitBriefly(const std::function<bool()>& is_done) {
   const auto end = std::chrono::steady_clock::now() + std::chrono::milliseconds(25);
   std::unique_lock<std::mutex> lock(mutex_);
   while (true) {
@@ -39,7 +39,7 @@ bool Link::AwaitBriefly(const std::function<bool()>& is_done) {
 }
 
 // Each process counts as a machine, so that a sum adds in the order of the ranks.
-LinkCommunicator::LinkCommunicator(std::shared_ptr<Link> link)
+LinkCommunicator::LinkCommunicator(std::shared_ptr<LiveLink> link)
     : Communicator(link->process(), link->processes(), /*workers_per_node=*/1, &WallClock()),
       link_(std::move(link)) {}
 

@@ -22,10 +22,10 @@
 namespace starling {
 
 // Thread-safe. It must outlive its exchanges, also once it is closed.
-class Link {
+class LiveLink {
  public:
-  Link(int process, int processes) : process_(process), processes_(processes) {}
-  virtual ~Link() = default;
+  LiveLink(int process, int processes) : process_(process), processes_(processes) {}
+  virtual ~LiveLink() = default;
 
   int process() const { return process_; }
   int processes() const { return processes_; }
@@ -68,8 +68,8 @@ class Links {
 
   // Only links for the same `change` let each other in. Any thread calls `lost` with a process that
   // cannot be reached, until the link is closed.
-  virtual absl::StatusOr<std::shared_ptr<Link>> Open(int64_t change,
-                                                     std::function<void(int process)> lost) = 0;
+  virtual absl::StatusOr<std::shared_ptr<LiveLink>> Open(int64_t change,
+                                                         std::function<void(int process)> lost) = 0;
 
   // Returns whether the machine says that nothing listens at `address`. It may take a second.
   virtual bool IsRefused(const std::string& address) = 0;
@@ -78,9 +78,9 @@ class Links {
 // Gives a link group sums. Only one thread may use it.
 class LinkCommunicator final : public Communicator {
  public:
-  explicit LinkCommunicator(std::shared_ptr<Link> link);
+  explicit LinkCommunicator(std::shared_ptr<LiveLink> link);
 
-  Link* link() const { return link_.get(); }
+  LiveLink* link() const { return link_.get(); }
   void Abort(const absl::Status&) override {}
 
  private:
@@ -90,7 +90,7 @@ class LinkCommunicator final : public Communicator {
     return link_->Start(sends, receives, options);
   }
 
-  const std::shared_ptr<Link> link_;
+  const std::shared_ptr<LiveLink> link_;
 };
 
 }  // namespace starling

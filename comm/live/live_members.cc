@@ -62,7 +62,7 @@ class LiveGossip final : public AwaitedWork {
 
  private:
   absl::Status Await() override {
-    Link* const link = comm_ == nullptr ? nullptr : comm_->link();
+    LiveLink* const link = comm_ == nullptr ? nullptr : comm_->link();
     const auto begin = std::chrono::steady_clock::now();
     const auto is_done = [this] {
       return absl::c_all_of(works_, [](const auto& one) { return one.second->Done(); });
@@ -171,7 +171,7 @@ class LiveMembers final : public Members {
   }
 
   absl::StatusOr<const Faults::Change*> Enter() override {
-    const std::shared_ptr<Link> link = roster_.Now().link;
+    const std::shared_ptr<LiveLink> link = roster_.Now().link;
     if (admission_.change < 0 ||
         !roster_.Enter(link.get(), admission_.change, admission_.averages)) {
       return nullptr;

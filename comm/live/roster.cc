@@ -196,7 +196,7 @@ bool Roster::MayPutOffFreezing() const {
 
 void Roster::CloseLink(Lock* lock) {
   is_open_ = false;
-  if (const std::shared_ptr<Link> link = std::move(link_)) {
+  if (const std::shared_ptr<LiveLink> link = std::move(link_)) {
     lock->unlock();
     link->Close();
     lock->lock();
@@ -269,7 +269,7 @@ void Roster::LookForClosedPorts(absl::Time now) {
 }
 
 void Roster::Connect(const live::Entry& entry, Lock* lock) {
-  const std::shared_ptr<Link> link = link_;
+  const std::shared_ptr<LiveLink> link = link_;
   std::vector<std::string> addresses(link->processes());
   std::vector<int> watched = Siblings();
   for (const auto& [site, place] : entry.place()) {
@@ -347,7 +347,7 @@ void Roster::BecomeMember(int64_t change, int64_t averages) {
   is_quiet_ = false;
 }
 
-bool Roster::Enter(const Link* link, int64_t change, int64_t averages) {
+bool Roster::Enter(const LiveLink* link, int64_t change, int64_t averages) {
   const Lock lock(mutex_);
   if (!is_open_ || link != link_.get() || change + 1 != this->change()) return false;
   BecomeMember(change, averages);
@@ -385,7 +385,7 @@ Roster::Era Roster::Now() {
   return era;
 }
 
-Roster::Era Roster::AwaitEra(const Link* old) {
+Roster::Era Roster::AwaitEra(const LiveLink* old) {
   while (true) {
     Era era = Now();
     if (era.role != Role::kMember || (era.link != nullptr && era.link.get() != old)) return era;
@@ -397,7 +397,7 @@ Roster::Era Roster::AwaitEra(const Link* old) {
   }
 }
 
-bool Roster::WhileOpen(const Link* link, absl::FunctionRef<void(Tally*)> change) {
+bool Roster::WhileOpen(const LiveLink* link, absl::FunctionRef<void(Tally*)> change) {
   const Lock lock(mutex_);
   if (!is_open_ || link != link_.get()) return false;
   change(&tally_);
@@ -422,13 +422,13 @@ void Roster::EndAverage() {
   news_.notify_all();
 }
 
-bool Roster::CountWait(const Link* link) {
+bool Roster::CountWait(const LiveLink* link) {
   const Lock lock(mutex_);
   ++tally_.waits;
   return is_open_ && link == link_.get();
 }
 
-void Roster::Suspect(const Link* link, const std::vector<int>& sites) {
+void Roster::Suspect(const LiveLink* link, const std::vector<int>& sites) {
   const Lock lock(mutex_);
   if (!is_open_ || link != link_.get() || is_alarmed_) return;
   suspects_.insert(sites.begin(), sites.end());

@@ -66,7 +66,7 @@ class Roster {
 
   struct Era {
     Role role = Role::kOutside;
-    std::shared_ptr<Link> link;          // null during a change
+    std::shared_ptr<LiveLink> link;      // null during a change
     const live::Entry* entry = nullptr;  // the latest, which is number `change`
     int64_t change = -1;
     bool is_applied = false;  // whether the training thread has applied all entries
@@ -86,20 +86,20 @@ class Roster {
   Era Now();
 
   // Waits for an open link other than `old`, unless this process is no member any more.
-  Era AwaitEra(const Link* old);
+  Era AwaitEra(const LiveLink* old);
 
   // Calls `change` and returns true if `link` is still open.
-  bool WhileOpen(const Link* link, absl::FunctionRef<void(Tally*)> change);
+  bool WhileOpen(const LiveLink* link, absl::FunctionRef<void(Tally*)> change);
 
   int64_t BeginAverage();  // returns its number
   void EndAverage();
   int64_t AveragesBegun();
 
   // Counts a wait for gossip over `link`, which may be null. Returns whether that is still open.
-  bool CountWait(const Link* link);
+  bool CountWait(const LiveLink* link);
 
   // Raises an alarm, if `link` is still open. Without suspects it is a roll call.
-  void Suspect(const Link* link, const std::vector<int>& sites);
+  void Suspect(const LiveLink* link, const std::vector<int>& sites);
 
   // Lets a learner of this process become a member.
   void NoteFed(int64_t feed, const ProcessName& learner);
@@ -121,7 +121,7 @@ class Roster {
   const live::Entry& EntryOf(int64_t change);
 
   // Makes a learner a member, if `change` is the latest and `link` is open.
-  bool Enter(const Link* link, int64_t change, int64_t averages);
+  bool Enter(const LiveLink* link, int64_t change, int64_t averages);
 
  private:
   using Lock = std::unique_lock<std::mutex>;
@@ -178,7 +178,7 @@ class Roster {
   int failed_downloads_ = 0;
   bool is_quiet_ = false, is_done_ = false;
 
-  std::shared_ptr<Link> link_;
+  std::shared_ptr<LiveLink> link_;
   bool is_open_ = false, has_reported_ = false;
   bool is_alarmed_ = false;  // on this link
   std::set<int> suspects_;

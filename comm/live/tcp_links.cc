@@ -17,10 +17,10 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "absl/time/clock.h"
-#include "comm/backends/tcp/transport.h"
 #include "comm/compute_slots.h"
 #include "comm/processes/knock.h"
 #include "comm/processes/names.h"
+#include "comm/transport/transport.h"
 #include "core/status.h"
 
 namespace starling {
@@ -51,8 +51,8 @@ class TcpLinks final : public Links {
   ~TcpLinks() override { close(listener_); }
 
   std::string address() const override { return address_; }
-  absl::StatusOr<std::shared_ptr<Link>> Open(int64_t change,
-                                             std::function<void(int)> lost) override;
+  absl::StatusOr<std::shared_ptr<LiveLink>> Open(int64_t change,
+                                                 std::function<void(int)> lost) override;
 
   bool IsRefused(const std::string& address) override {
     const LinkAddress other(address);
@@ -74,10 +74,10 @@ class TcpLinks final : public Links {
   std::string address_;
 };
 
-class TcpLink final : public Link {
+class TcpLink final : public LiveLink {
  public:
   TcpLink(const TcpLinks* links, const TcpLinkOptions& options, std::function<void(int)> lost)
-      : Link(options.process, options.processes),
+      : LiveLink(options.process, options.processes),
         links_(links),
         lost_(std::move(lost)),
         transport_(options.process, options.processes, lost_, options.network) {}
@@ -112,8 +112,8 @@ class TcpLink final : public Link {
   TcpTransport transport_;
 };
 
-absl::StatusOr<std::shared_ptr<Link>> TcpLinks::Open(int64_t change,
-                                                     std::function<void(int)> lost) {
+absl::StatusOr<std::shared_ptr<LiveLink>> TcpLinks::Open(int64_t change,
+                                                         std::function<void(int)> lost) {
   const int listener = fcntl(listener_, F_DUPFD_CLOEXEC, 0);
   if (listener < 0) return absl::ErrnoToStatus(errno, "cannot open connections to the sites");
   auto link = std::make_shared<TcpLink>(this, options_, std::move(lost));

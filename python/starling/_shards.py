@@ -26,8 +26,8 @@ class SumOverShards:
         self._groups = [group] if isinstance(group, dist.ProcessGroup) else group.get_all_groups()
         self._is_sharded, self._device = parameters.sharded, parameters.device
         processes = len(ranks_of(group))
-        copies = {_copies(parameter, processes) for parameter in parameters.params}
-        if takes_norms and len(copies) > 1:
+        copies = {_copies(one, processes) for one in parameters.params} if takes_norms else {1}
+        if len(copies) > 1:
             raise ConfigError(
                 "outer_clip_norm, norm_penalty and reject_above need the norm of the whole model, "
                 "so all parameters must be sharded over equally many processes"

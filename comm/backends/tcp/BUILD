@@ -1,40 +1,6 @@
 load("//core:library.bzl", "starling_library", "starling_test")
 load("//core:plugin.bzl", "plugin_library")
 
-starling_library(name = "flow_control", deps = ["//comm:communicator", "//comm:exchanging"])
-
-starling_test(name = "flow_control_test", deps = [":flow_control"])
-
-starling_library(
-    name = "transport",
-    visibility = ["//comm:__subpackages__"],
-    deps = [
-        ":flow_control",
-        "//comm:exchanging",
-        "//comm:mailbox",
-        "//comm/processes:connection_watch",
-        "//comm/processes:network",
-        "//comm/processes:sockets",
-        "//third_party/glog",
-        "//third_party/zeromq",
-    ],
-)
-
-starling_test(
-    name = "transport_test",
-    tags = ["zeromq"],
-    deps = [
-        ":transport",
-        "//comm:exchanging",
-        "//comm:mailbox",
-        "//comm/processes:connection_watch",
-        "//comm/processes:network",
-        "//core:buffer",
-        "//core:status",
-        "//third_party/zeromq",
-    ],
-)
-
 starling_library(
     name = "introduction",
     deps = ["//comm/processes:names", "//comm/processes:process_group", "//core:status"],
@@ -67,7 +33,6 @@ plugin_library(
     test_main = "//third_party/gtest",
     deps = [
         ":introduction",
-        ":transport",
         "//comm:backend_facts",
         "//comm:mailbox",
         "//comm/processes:gathering",
@@ -77,6 +42,7 @@ plugin_library(
         "//comm/processes:network",
         "//comm/processes:process_group",
         "//comm/processes:rendezvous",
+        "//comm/transport",
         "//core:clock",
         "//core:status",
     ],

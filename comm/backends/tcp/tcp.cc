@@ -1,4 +1,4 @@
-// The backend "tcp". Every worker is a process, and the processes talk over ZeroMQ (transport.h).
+// The backend "tcp". Every worker is a process, and the processes talk over ZeroMQ (comm/transport).
 // `starling train` can go on without a process that is lost, because no launcher and no library
 // holds the others to it.
 #include <algorithm>
@@ -13,7 +13,6 @@
 #include "comm/backend_facts.h"
 #include "comm/backends/tcp/introduction.h"
 #include "comm/backends/tcp/tcp.pb.h"
-#include "comm/backends/tcp/transport.h"
 #include "comm/processes/gathering.h"
 #include "comm/processes/launch_environment.h"
 #include "comm/processes/left_out.h"
@@ -21,6 +20,7 @@
 #include "comm/processes/network.h"
 #include "comm/processes/process_group.h"
 #include "comm/processes/rendezvous.h"
+#include "comm/transport/transport.h"
 #include "core/clock.h"
 #include "core/registry.h"
 #include "core/status.h"

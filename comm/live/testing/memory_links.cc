@@ -47,10 +47,10 @@ void MemoryNetwork::Cut(Line* line) {
   }
 }
 
-class MemoryNetwork::Socket final : public Link {
+class MemoryNetwork::Socket final : public LiveLink {
  public:
   Socket(MemoryNetwork* network, const ProcessLife* life, std::shared_ptr<Line> line, int processes)
-      : Link(line->process, processes),
+      : LiveLink(line->process, processes),
         network_(network),
         life_(life),
         line_(std::move(line)),
@@ -129,8 +129,8 @@ class MemoryNetwork::Port final : public Links {
 
   std::string address() const override { return address_; }
 
-  absl::StatusOr<std::shared_ptr<Link>> Open(int64_t change,
-                                             std::function<void(int)> lost) override {
+  absl::StatusOr<std::shared_ptr<LiveLink>> Open(int64_t change,
+                                                 std::function<void(int)> lost) override {
     const std::lock_guard<std::mutex> lock(network_->mutex_);
     Host& host = network_->hosts_.at(address_);
     host.line = std::make_shared<Line>(change, process_, processes_, courier_, std::move(lost));

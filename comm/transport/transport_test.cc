@@ -1,4 +1,4 @@
-#include "comm/backends/tcp/transport.h"
+#include "comm/transport/transport.h"
 
 #include <future>
 #include <memory>

@@ -1,4 +1,4 @@
-#include "comm/backends/tcp/flow_control.h"
+#include "comm/transport/flow_control.h"
 
 #include <algorithm>
 #include <utility>

@@ -4,8 +4,8 @@
 //
 // A receiver tells the sender when it is ready for a message. Until then the message stays in the
 // sender's buffer, except for the first `allowance` bytes, which hide the latency of that notice.
-#ifndef COMM_BACKENDS_TCP_FLOW_CONTROL_H_
-#define COMM_BACKENDS_TCP_FLOW_CONTROL_H_
+#ifndef COMM_TRANSPORT_FLOW_CONTROL_H_
+#define COMM_TRANSPORT_FLOW_CONTROL_H_
 
 #include <cstdint>
 #include <list>
@@ -57,4 +57,4 @@ class FlowControl {
 
 }  // namespace starling
 
-#endif  // COMM_BACKENDS_TCP_FLOW_CONTROL_H_
+#endif  // COMM_TRANSPORT_FLOW_CONTROL_H_

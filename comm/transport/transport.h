@@ -13,8 +13,8 @@
 //
 // Between sites, small messages have a connection to themselves. Large ones are striped over as
 // many others as the round trip calls for (StreamsFor).
-#ifndef COMM_BACKENDS_TCP_TRANSPORT_H_
-#define COMM_BACKENDS_TCP_TRANSPORT_H_
+#ifndef COMM_TRANSPORT_TRANSPORT_H_
+#define COMM_TRANSPORT_TRANSPORT_H_
 
 #include <atomic>
 #include <chrono>
@@ -30,12 +30,12 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
-#include "comm/backends/tcp/flow_control.h"
 #include "comm/exchanging.h"
 #include "comm/mailbox.h"
 #include "comm/processes/connection_watch.h"
 #include "comm/processes/network.h"
 #include "comm/processes/sockets.h"
+#include "comm/transport/flow_control.h"
 #include "zmq.hpp"
 
 namespace starling {
@@ -189,4 +189,4 @@ class TcpWork final : public Work {
 
 }  // namespace starling
 
-#endif  // COMM_BACKENDS_TCP_TRANSPORT_H_
+#endif  // COMM_TRANSPORT_TRANSPORT_H_

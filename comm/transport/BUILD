@@ -1,0 +1,37 @@
+load("//core:library.bzl", "starling_library", "starling_test")
+
+# Messages over ZeroMQ, for backend tcp and for live members.
+
+starling_library(name = "flow_control", deps = ["//comm:communicator", "//comm:exchanging"])
+
+starling_test(name = "flow_control_test", deps = [":flow_control"])
+
+starling_library(
+    name = "transport",
+    visibility = ["//comm:__subpackages__"],
+    deps = [
+        ":flow_control",
+        "//comm:exchanging",
+        "//comm:mailbox",
+        "//comm/processes:connection_watch",
+        "//comm/processes:network",
+        "//comm/processes:sockets",
+        "//third_party/glog",
+        "//third_party/zeromq",
+    ],
+)
+
+starling_test(
+    name = "transport_test",
+    tags = ["zeromq"],
+    deps = [
+        ":transport",
+        "//comm:exchanging",
+        "//comm:mailbox",
+        "//comm/processes:connection_watch",
+        "//comm/processes:network",
+        "//core:buffer",
+        "//core:status",
+        "//third_party/zeromq",
+    ],
+)
