@@ -563,19 +563,28 @@ void Roster::Finish() {
   done.set_averages(tally_.begun);
   const std::string key = LedgerKey(0, "done", options_.name);
   Put(key, done.SerializeAsString());
-  // After an alarm nobody needs this site: all hold what it has used.
-  const auto may_leave = [this] {
-    const auto has_left = [this](int site) { return IsDone(site) || suspects_.count(site) > 0; };
+  // After an alarm nobody needs this site: all hold what it has used. Its other processes need this
+  // one's reports until they are done. They also hang up to freeze, so only a closed port counts.
+  const int own = options_.name.site;
+  bool has_lost_sibling = false;
+  const auto may_leave = [&] {
+    const auto has_left = [&](int site) {
+      return IsDone(site) || (site == own ? has_lost_sibling : suspects_.count(site) > 0);
+    };
     return role_ != Role::kMember ||
-           (has_left(options_.name.site) &&
+           (has_left(own) &&
             (page().alarm || absl::c_all_of(entries_.back()->change().worker(), has_left)));
   };
   for (const absl::Time begin = absl::Now(); failure_ == absl::StatusCode::kOk && !may_leave();) {
     const ChangeRules& rules = options_.rules;
     if (absl::Now() - begin > (ledger_.Has(key) ? rules.timeout : rules.silence)) return;
+    const bool knocks = !IsDone(own) && (suspects_.count(own) > 0 || page().alarm);
+    const auto& addresses = entries_.back()->place().at(own).address();  // Entries never change.
     news_.wait_for(lock, kRosterTick);
     lock.unlock();
     if (!options_.interruption().ok()) return;
+    const auto is_refused = [this](const std::string& one) { return links_->IsRefused(one); };
+    has_lost_sibling = has_lost_sibling || (knocks && absl::c_any_of(addresses, is_refused));
     lock.lock();
   }
 }

@@ -1,6 +1,6 @@
-// The backend "tcp". Every worker is a process, and the processes talk over ZeroMQ (comm/transport).
-// `starling train` can go on without a process that is lost, because no launcher and no library
-// holds the others to it.
+// The backend "tcp". Every worker is a process, and the processes talk over ZeroMQ
+// (comm/transport). `starling train` can go on without a process that is lost, because no launcher
+// and no library holds the others to it.
 #include <algorithm>
 #include <cstdlib>
 #include <memory>
