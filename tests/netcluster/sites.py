@@ -48,7 +48,7 @@ def isolate() -> None:
     if subprocess.run([*_UNSHARE, "ip", "link"], capture_output=True, check=False).returncode == 0:
         # The shell is the namespace's init, which collects the orphans of killed sites.
         script = 'ip link set lo up; "$@" & wait $!'
-        line = [*_UNSHARE, "sh", "-c", script, "sh", sys.executable, *sys.argv]
+        line = [*_UNSHARE, "sh", "-c", script, "sh", sys.executable, *sys.orig_argv[1:]]
         # The script's imports have changed os.environ, and will do so again.
         entries = os.fsdecode(Path("/proc/self/environ").read_bytes()).split("\0")
         original = dict(entry.split("=", 1) for entry in entries if "=" in entry)
