@@ -29,7 +29,7 @@ const MessageKey kKey{1, 2, 3, 4};
 class TransportTest : public testing::Test {
  protected:
   // Has worker 0 reach worker 1 at `address`, or where it listens if that is empty.
-  void Connect(const std::string& word_of_1, std::string address = "") {
+  void Connect(const std::string& word_of_1, const std::string& address = "") {
     const auto own = zero_.Listen(kHost, "word");
     const auto other = one_->Listen(kHost, word_of_1);
     CHECK_OK(own);

@@ -27,12 +27,13 @@ def main() -> None:
     training, validation = read(args.text)
     torch.manual_seed(args.seed)
     model = Gpt().to(device)
+    dtype = torch.bfloat16 if device.type == "cuda" else torch.float32  # Most CPUs emulate 16 bits.
     for module in *model.blocks, model:
-        fully_shard(module, mp_policy=MixedPrecisionPolicy(param_dtype=torch.bfloat16))
+        fully_shard(module, mp_policy=MixedPrecisionPolicy(param_dtype=dtype))
     optimizer = starling.Optimizer(
         model,
         "methods/sparseloco",
-        torch.optim.AdamW(model.parameters(), lr=3e-3),
+        torch.optim.AdamW(model.parameters(), lr=3e-3, fused=True),
         site=args.site,
         set={"min_workers": 2, "mixing.grace_seconds": 60, "algorithm.config.reject_above": 10},
     )
@@ -56,7 +57,7 @@ def main() -> None:
             print(f"step {step + 1}: loss {loss.item():.3f}, sites {optimizer.members}", flush=True)
 
     with optimizer.averaged(), torch.no_grad():
-        # The model returns bfloat16, which is too coarse for a single mean.
+        # On a GPU the model returns bfloat16, which is too coarse for a single mean.
         losses = [model(sequence.to(device)).item() for sequence in validation.split(1)]
     if rank == 0:
         print(f"validation loss {sum(losses) / len(losses):.4f}")
