@@ -98,6 +98,7 @@ starling_library(
 
 starling_test(
     name = "live_members_test",
+    size = "medium",
     deps = [
         ":live_members",
         ":member_communicator",

@@ -21,23 +21,26 @@ class DecisionTest : public testing::Test {
  protected:
   DecisionTest() {
     rules_.first_sites = {0, 1, 2};
-    std::string entry = "change { at_step: 5 worker: [0, 1, 2] }";
+    live::Entry entry;
     for (const int site : rules_.first_sites) {
-      absl::StrAppend(&entry, "place { key: ", site, " value { job: 'j", site, "' address: '' } }");
+      (*entry.mutable_place())[site].set_job(absl::StrCat("j", site));
+      (*entry.mutable_place())[site].add_address();
     }
-    Write<live::Entry>("0.entry", entry);
+    Write("0.entry", "change { at_step: 5 worker: [0, 1, 2] }", entry);
   }
 
+  // Maps come in `note`: Debian's library cannot parse them into code with ThreadSanitizer.
   template <typename Note>
-  void Write(const std::string& key, const std::string& text) {
-    Note note;
-    ASSERT_TRUE(google::protobuf::TextFormat::ParseFromString(text, &note)) << text;
+  void Write(const std::string& key, const std::string& text, Note note = {}) {
+    ASSERT_TRUE(google::protobuf::TextFormat::MergeFromString(text, &note)) << text;
     ASSERT_EQ(ledger_.Add(key, note.SerializeAsString(), absl::UnixEpoch()), absl::OkStatus());
   }
   void Alarm(const std::string& text) { Write<live::Alarm>("1.alarm", text); }
-  void Report(int site, const std::string& text, const std::string& job = "j") {
-    Write<live::Report>(LedgerKey(1, "report", {site, absl::StrCat(job, site), 0}),
-                        "shards: 1 " + text);
+  void Report(int site, const std::string& text, const std::string& job = "j",
+              const std::string& model = "a") {
+    live::Report report;
+    (*report.mutable_agreement())["the model"] = model;
+    Write(LedgerKey(1, "report", {site, absl::StrCat(job, site), 0}), "shards: 1 " + text, report);
   }
   void ReportMembers() {
     for (const int site : {0, 1, 2}) Report(site, "is_member: true promise: 10");
@@ -104,10 +107,10 @@ TEST_F(DecisionTest, ANewcomerCatchesUpFirstUnlessTheMembersWaitForIt) {
 TEST_F(DecisionTest, ASiteThatDiffersOrIsFarAheadIsRefused) {
   Alarm("by: 3 applies: true");
   for (const int site : {0, 1, 2}) {
-    Report(site, "is_member: true promise: 10 agreement { key: 'the model' value: 'a' }");
+    Report(site, "is_member: true promise: 10");
   }
-  Report(3, "agreement { key: 'the model' value: 'b' }");
-  Report(4, "step: 15 agreement { key: 'the model' value: 'a' }");
+  Report(3, "", "j", "b");
+  Report(4, "step: 15");
   const live::Entry entry = After(0).value();
   EXPECT_THAT(entry.change().worker(), ElementsAre(0, 1, 2));
   EXPECT_EQ(entry.refusal().at("j3"), "site 3 and site 0 differ in the model");

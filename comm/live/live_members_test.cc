@@ -27,6 +27,13 @@ namespace {
 
 using ::testing::ElementsAre;
 
+// ThreadSanitizer makes a run ten times as slow, and a sample of them takes the same locks.
+#ifdef THREAD_SANITIZER
+constexpr int kStride = 5;
+#else
+constexpr int kStride = 1;
+#endif
+
 // In each step a sum and a gather are one average. The state is a digest of all that have counted.
 class SummingLoop {
  public:
@@ -148,8 +155,8 @@ class LiveMembersTest : public testing::TestWithParam<int> {
   // `run` gets each message in turn, and says whether the death came within what it is to cover.
   static void AtEveryMessage(const std::function<bool(int message, uint64_t seed)>& run) {
     const uint64_t seed = TestSeed();
-    const int runs = ForEachUntilFalse([&](int message) { return run(message, seed + message); });
-    EXPECT_GT(runs, 2);
+    const int runs = ForEachUntilFalse([&](int k) { return run(k * kStride, seed + k); });
+    EXPECT_GT(runs, 2 / kStride);
     std::cout << runs << " deaths\n";
   }
 };

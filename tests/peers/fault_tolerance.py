@@ -32,7 +32,7 @@ ROWS = [
     ("diloco", "freeze"),
     ("diloco", "return"),
 ]
-LIBRARIES = ["starling", "torchft", "torchft, 1 s"]  # the last with that heartbeat timeout
+LIBRARIES = ["starling", "torchft", "torchft, 1 s"]  # the last with that heartbeat and join timeout
 PATIENCE_SECONDS = 200
 
 

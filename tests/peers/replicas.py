@@ -39,7 +39,9 @@ def quietly(name: object, function: Callable[..., None], *arguments: Any) -> Non
 
 
 def lighthouse(is_quick: bool) -> None:
-    options = {"heartbeat_timeout_ms": 1000} if is_quick else {}
+    # The slow values are the defaults of the program torchft_lighthouse.
+    heartbeat, join = (1000, 1000 * GRACE_SECONDS) if is_quick else (5000, 60_000)
+    options = {"heartbeat_timeout_ms": heartbeat, "join_timeout_ms": join}
     server = LighthouseServer(_LIGHTHOUSE, min_replicas=2, **options)  # noqa: F841
     signal.pause()
 

@@ -41,6 +41,19 @@ class StoresTest(unittest.TestCase):
         self.assertEqual(self.doctors(run, env=proxy), [0] * 3, run.logs())
         self.assertIn("etcd takes the writes of all sites", run.net.log(2))
 
+    def test_names_may_also_have_ipv6_addresses(self):
+        run = self.sites()
+        names = "".join(f"fd00::{site + 1} host{site}\\n" for site in range(3))
+        run.net.run(0, ["sh", "-c", f"printf '{names}' >> /etc/hosts"])  # All have one file.
+        self.assertIn("fd00::3 host2", run.net.run(1, ["cat", "/etc/hosts"]).stdout)
+        for site in range(3):  # A kernel without IPv6 refuses these, and the names then mislead.
+            for line in (
+                f"address add fd00::{site + 1}/64 dev eth0 nodad preferred_lft 0",
+                f"address add fd00::10{site}/64 dev eth0 nodad",  # as a temporary address
+            ):
+                run.net.run(site, ["ip", *line.split()])
+        self.assertEqual(run.train(FEW_STEPS), [0] * 3, run.logs())
+
     def test_an_old_etcd_is_named(self):
         run = self.sites()
         old = Path(run.net.disk(0), "etcd")
