@@ -2,9 +2,9 @@
 
     PYTHON -m tests.peers.fault_tolerance      # as root, on a quiet machine
 
-Three replicas of one process train 263,000 parameters on loopback. A step sleeps for 30 ms, DiLoCo
-mixes every 20 steps, and two replicas are enough. Replica 2 fails, and replica 1 is measured. The
-stall is its longest step after the event, less a usual one.
+Three replicas of one process train 263,000 parameters on loopback. A forward pass sleeps for 30 ms,
+DiLoCo mixes every 20 steps, and two replicas are enough. Replica 2 fails, and replica 1 is
+measured. The stall is its longest step after the event, less a usual one.
 """
 
 import argparse

@@ -53,18 +53,23 @@ def _happen(number: int | None) -> None:
         os.kill(os.getpid(), number)
 
 
+class _Model(torch.nn.Linear):
+    def forward(self, x: torch.Tensor) -> torch.Tensor:
+        time.sleep(STEP_SECONDS)  # as a host that waits for its GPU
+        return super().forward(x).square().mean()
+
+
 class _Replica:
     """Its loops yield the steps that count so far, and the replicas that make the last one."""
 
     def __init__(self, method: str, rank: int) -> None:
         torch.manual_seed(0)
-        self.method, self.rank, self.model = method, rank, torch.nn.Linear(512, 512)
+        self.method, self.rank, self.model = method, rank, _Model(512, 512)
         self.inner = torch.optim.SGD(self.model.parameters(), lr=0.01)
         self.dies_in_exchange = False
 
     def _compute(self, model: torch.nn.Module) -> None:
-        time.sleep(STEP_SECONDS)
-        model(torch.randn(1, 512)).square().mean().backward()
+        model(torch.randn(1, 512)).backward()
 
     def _before_exchange(self) -> None:
         if self.dies_in_exchange:
@@ -84,13 +89,12 @@ class _Replica:
         optimizer = starling.Optimizer(self.model, _METHODS[self.method], self.inner, **options)
         for step in optimizer.steps(10**9):
             optimizer.zero_grad()
-            if self.method == "diloco":
-                self._compute(self.model)
+            if self.method == "gossip":  # It sends when the forward pass begins.
                 self._before_exchange()
-            else:  # These send from the forward or the backward pass.
-                time.sleep(STEP_SECONDS)
+            loss = self.model(torch.randn(1, 512))
+            if self.method != "gossip":
                 self._before_exchange()
-                self.model(torch.randn(1, 512)).square().mean().backward()
+            loss.backward()
             optimizer.step()
             yield step + 1, len(optimizer.members)
 
