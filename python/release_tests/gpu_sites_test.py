@@ -22,6 +22,18 @@ class GpuSitesTest(unittest.TestCase):
         check_survivors(Story("DataParallel", "allreduce").live(), 1)
         check_survivors(Story("Optimizer", "gossip").live(), None)
 
+    def test_sites_that_skip_steps_survive(self):
+        every = 2 * faces.EVERY
+        settings = {"mixing.every_steps": every, "train.sync_seconds": 1e-9}  # always up
+        returned, *survivors = Story("DataParallel", "diloco", 2, settings=settings).live()
+        for shard, joiner in enumerate(returned):
+            made = [
+                step for step in range(max(joiner["log"]) + 1) if step % every in (0, every - 1)
+            ]
+            for survivor in survivors:
+                self.assertEqual(list(survivor[shard]["log"]), made)
+                workers.assert_same(survivor[shard]["average"], joiner["average"], 0)
+
     @workers.on(2)
     def test_offload_moves_all_outer_state_to_the_host_and_keeps_the_result(self):
         for method in "diloco", "sparseloco":

@@ -104,6 +104,10 @@ class PaceTest(unittest.TestCase):
         history = {**SETTINGS, "faults": {"change": [{"worker": [0, 1]}]}}
         with self.assertRaisesRegex(starling.ConfigError, "cannot replay"):
             starling.Optimizer(net(), "methods/diloco", set=history)
+        model = starling.DataParallel(net(), method="methods/diloco", set=SETTINGS)
+        _optimizers = [torch.optim.SGD([parameter], 0.1) for parameter in model.parameters()]
+        with self.assertRaisesRegex(starling.ConfigError, "one optimizer must train"):
+            model.steps(1)
 
 
 if __name__ == "__main__":

@@ -23,7 +23,9 @@ from starling._phase import Phase
 from starling._stepper import Stepper
 from starling._training import Training
 
-_ONE_OPTIMIZER = "with site= or a history, one optimizer must train the whole model"
+_ONE_OPTIMIZER = (
+    "with site=, a history or train.sync_seconds, one optimizer must train the whole model"
+)
 
 _open: list["Wrapped"] = []
 
@@ -73,7 +75,7 @@ class _Waiting:
         def prepare() -> tuple[torch.nn.Module, torch.optim.Optimizer]:
             if len({owner.base.stepper.facts["method"] for owner in owners}) > 1:
                 raise ConfigError("an optimizer trains modules that have different methods")
-            if owners[0].base.stepper.membership and any(one.trainings() for one in owners):
+            if owners[0].base.stepper.needs_steps and any(one.trainings() for one in owners):
                 raise ConfigError(_ONE_OPTIMIZER)
             if self._was_displaced:
                 raise ConfigError(
@@ -209,7 +211,7 @@ class Wrapped:
         waiting = self._waiting()
         if not (waiting or self._trainings):
             raise ConfigError("make the model's optimizer before calling steps()")
-        if base.membership is not None and len(waiting) + len(self._trainings) > 1:
+        if base.needs_steps and len(waiting) + len(self._trainings) > 1:
             raise ConfigError(_ONE_OPTIMIZER)
         for _, one in waiting:
             one.start()
