@@ -8,7 +8,7 @@
                                      of undisturbed runs with other seeds
 
 Every run must end by itself and name who was lost. Its config, trained on threads, must end in the
-same state.
+same state. A kill must cost the other workers neither their process nor a step.
 """
 
 import argparse
@@ -68,6 +68,7 @@ class Run:
     def __init__(self, config, launcher=(), binary=starling.LIGHT_BINARY, processes=4):
         self.directory = os.path.join(starling.scratch(), "run")
         self.binary = binary
+        self.logs_every_step = "log_every_steps: 1 " in config
         command = [*launcher, binary, "train", "--run_dir=" + self.directory,
                    "--config=" + starling.write(config)]
         command += ["--np=%d" % processes] * (not launcher)
@@ -106,23 +107,31 @@ class Run:
         return True
 
     def eras(self):
-        """Returns how many times the workers have met so far."""
+        """Returns the whole lines of eras.jsonl."""
         path = os.path.join(self.directory, "eras.jsonl")
         if not os.path.exists(path):
-            return 0
+            return []
         with open(path, encoding="utf-8") as file:
-            return len(file.readlines())
+            return [json.loads(line) for line in file if line.endswith("\n")]
 
-    def wait_for_step(self, eras=0):
-        """Waits until the workers have met more often than that, and have made a step since."""
-        path = os.path.join(self.directory, "metrics.jsonl")
-        sizes = []  # a new era first cuts off what came after its checkpoint
+    def step(self):
+        """Returns the step of the last whole line of metrics."""
+        try:
+            with open(os.path.join(self.directory, "metrics.jsonl"), "rb") as file:
+                file.seek(max(0, os.fstat(file.fileno()).st_size - 4000))
+                steps = re.findall(rb'"step":(\d+).*\n', file.read())
+        except FileNotFoundError:
+            return 0
+        return int(steps[-1]) if steps else 0
 
-        def grows():
-            sizes.append(os.path.getsize(path) if os.path.exists(path) else 0)
-            return sizes[-1] > min(sizes)
+    def wait_for_step(self, eras=0, workers=1):
+        """Waits until there are more eras than that, and the last has so many workers and a step."""
 
-        return self.wait_until(lambda: self.eras() > eras) and self.wait_until(grows)
+        def has_stepped():
+            new = self.eras()[eras:]
+            return new and len(new[-1]["workers"]) >= workers and self.step() > new[-1]["step"]
+
+        return self.wait_until(has_stepped)
 
     def finish(self, lost):
         """Waits for the end; checks the record, which must name the workers `lost`."""
@@ -133,6 +142,9 @@ class Run:
         summary = starling.summary(self.directory)
         assert summary["status"] == "done", summary
         assert summary["lost_workers"] == sorted(lost), (summary["lost_workers"], lost)
+        if self.logs_every_step:
+            logged = [line["step"] for line in starling.metrics(self.directory) if "train/loss" in line]
+            assert logged == list(range(1, summary["steps"] + 1)), logged
         config = os.path.join(self.directory, "config.textproto")
         again = starling.run("train", "--config=" + config, "--set=backend.name=threads",
                              "--run_dir=" + self.directory + "-again", binary=self.binary, timeout=600)
@@ -148,18 +160,28 @@ def kill_some(run, count, chance, processes=4):
     """Kills so many workers of a run, if it does not end before, a tenth of them worker 0. Returns
     who they were, and how long each time the run took to its next step."""
     lost, seconds = set(), []
-    goes_on = run.wait_for_step()
-    while goes_on and len(seconds) < count and run.process.poll() is None:
+    goes_on = run.wait_for_step(workers=processes)
+    while goes_on and len(seconds) < count:
         time.sleep(chance.uniform(0, 1))
         workers = run.workers()
         worker = 0 if len(seconds) % 10 == 0 else chance.randrange(1, processes)
-        if worker not in workers:  # it is just being started again
-            continue
-        began, eras = time.monotonic(), run.eras()
+        if len(workers) < processes:  # the run is ending
+            break
+        eras, reached, began = len(run.eras()), run.step(), time.monotonic()
         os.kill(workers[worker], signal.SIGKILL)
-        lost.add(worker)
-        goes_on = run.wait_for_step(eras)
+        if not run.wait_for_step(eras):  # it may have been killed after its last step
+            if any(each["worker"] == worker for era in run.eras()[eras:] for each in era["lost"]):
+                lost.add(worker)
+            break
         seconds.append(time.monotonic() - began)
+        lost.add(worker)
+        goes_on = run.wait_for_step(eras, processes)
+        for other, pid in run.workers().items():
+            assert other == worker or pid == workers[other], (
+                "worker %d was restarted:\n%s" % (other, run.said()))
+        for era in run.eras()[eras:]:
+            assert era["after_step"] == era["step"] >= reached, (
+                "steps up to %d are made again: %s" % (reached, era))
     return lost, seconds
 
 
@@ -169,13 +191,14 @@ def kill_workers(count, seed, launcher):
     seconds = []
     while len(seconds) < count:
         here = min(KILLS_PER_RUN, count - len(seconds))
-        run = Run(CONFIG % (200 * (here + 1)), launcher)
+        run = Run(CONFIG % (300 * (here + 1)), launcher)
         lost, times = kill_some(run, here, chance)
         seconds += times
         run.finish(lost)
-        print("%d of %d killed; all runs went on, and ended in the state of their configs" %
+        print("%d of %d killed; no survivor was restarted, no step was made again, and all runs "
+              "ended in the state of their configs" %
               (len(seconds), count), flush=True)
-    print("from a kill to the next step: median %.1f s, longest %.1f s" %
+    print("from a kill to the next step: median %.2f s, longest %.2f s" %
           (statistics.median(seconds), max(seconds)))
 
 

@@ -13,7 +13,7 @@ CONFIG = """
 workers: 3
 min_workers: 2
 topology { name: "ring" }
-algorithm { name: "gossip" config { order: ATC } }  # AWC sends again after a restart
+algorithm { name: "gossip" config { order: ATC } }
 optimizer { name: "sgd" config { lr: 0.01 } }
 model { name: "mlp" config { hidden: 8 } }
 dataset { name: "libsvm" config { path: "data{worker}" } }
@@ -40,21 +40,22 @@ class AtSitesTest(unittest.TestCase):
             write_data(everywhere, site)
         run.start_all()
         run.await_checkpoint([0, 1, 2])
-        net.kill(0)
-        net.wipe(0)
-        run.await_checkpoint([1, 2])
+        with run.undisturbed([1, 2]):
+            net.kill(0)
+            net.wipe(0)
+            run.await_checkpoint([1, 2])
 
-        run.install(0)
-        run.start_store(0)
-        write_data(net.disk(0), 0, more=1)
-        run.start(0)
-        self.assertNotEqual(run.processes[0].wait(240), 0)
-        self.assertIn("the data of worker 0", net.log(0))
-        run.await_checkpoint([1, 2])
+            run.install(0)
+            run.start_store(0)
+            write_data(net.disk(0), 0, more=1)
+            run.start(0)
+            self.assertNotEqual(run.processes[0].wait(240), 0)
+            self.assertIn("the data of worker 0", net.log(0))
+            run.await_checkpoint([1, 2])
 
-        write_data(net.disk(0), 0)
-        run.start(0)
-        run.await_checkpoint([0, 1, 2])
+            write_data(net.disk(0), 0)
+            run.start(0)
+            run.await_checkpoint([0, 1, 2])
         self.assertEqual(run.finish(), [0] * 3, run.logs())
         run.check_record(f"--set=dataset.config.path={everywhere}/data{{worker}}")
         summary = json.loads(run.text(1, "summary.json"))

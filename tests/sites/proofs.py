@@ -1,14 +1,13 @@
 """Long checks of training across sites (docs/proofs.md). All need root and etcd.
 
 failures  sites with private data on a distant, lossy network are killed, wiped, frozen and cut off
-cost      the seconds and steps that a failure costs with default settings
+cost      the seconds for which a failure stalls the others with default settings
 bytes     the run's count of bytes against the network's, and the traffic of a checkpoint
 """
 
 from __future__ import annotations
 
 import argparse
-import json
 import os
 import random
 import signal
@@ -35,16 +34,52 @@ checkpoint { every_steps: 10 }
 """
 
 
+def others_than(site: int) -> list[int]:
+    return [other for other in range(3) if other != site]
+
+
 def write_data(folder: str, site: int) -> None:
     rows = [f"{k % 7 + site},{k % 5},{k % 2}\n" for k in range([100, 300, 800][site])]
     os.makedirs(f"{folder}/data", exist_ok=True)
     Path(folder, f"data/{site}.csv").write_text("a,b,y\n" + "".join(rows))
 
 
+def fail_and_return(run: site_run.SiteRun, site: int, kind: str) -> str:
+    """Returns how long the others took to go on without the site, and then with it."""
+    net, began = run.net, time.monotonic()
+    if kind == "frozen":
+        net.signal(site, signal.SIGSTOP)
+    elif kind == "cut off":
+        net.unplug(site)
+    else:
+        net.kill(site)
+    run.await_checkpoint(others_than(site))
+    without, said = time.monotonic(), len(net.log(site))
+    if kind == "wiped":
+        net.wipe(site)
+        run.install(site)
+        write_data(str(net.disk(site)), site)
+    if kind == "frozen":
+        net.signal(site, signal.SIGCONT)
+    elif kind == "cut off":
+        net.plug(site)
+    else:
+        run.start(site)
+    run.await_checkpoint([0, 1, 2])
+    back = time.monotonic()
+    if kind == "wiped":  # Until then the store would not survive the next failure.
+        run.wait("its member of etcd", lambda: "has caught up" in net.log(site)[said:])
+    return (
+        f"a checkpoint without it after {without - began:.0f} s, "
+        f"and one with it {back - without:.0f} s after its return"
+    )
+
+
 def failures(options: argparse.Namespace) -> None:
     pooled = starling.scratch()
     with sites.Sites(3, sites.Link(delay=0.15, loss=0.02), open_ports=site_run.PORTS) as net:
         run = site_run.SiteRun(net, PRIVATE_DATA, starling.BINARY)
+        run.patience = 1200  # The machine may be busy, and no time is judged here.
         for site in range(3):
             write_data(str(net.disk(site)), site)
             write_data(pooled, site)
@@ -56,34 +91,13 @@ def failures(options: argparse.Namespace) -> None:
         for number in range(options.seed, options.seed + (options.count or 50)):
             site, kind = number % 3, kinds[number % 4]
             time.sleep(chance.uniform(0, 8))
-            began, earlier = time.monotonic(), len(run.records(site, "eras.jsonl"))
-            if kind == "frozen":
-                net.signal(site, signal.SIGSTOP)
-            elif kind == "cut off":
-                net.unplug(site)
-            else:
-                net.kill(site)
-            run.await_checkpoint([other for other in range(3) if other != site])
-            without = time.monotonic()
-            if kind == "wiped":
-                net.wipe(site)
-                run.install(site)
-                write_data(str(net.disk(site)), site)
-            if kind == "frozen":
-                net.signal(site, signal.SIGCONT)
-            elif kind == "cut off":
-                net.plug(site)
-            else:
-                run.start(site)
-            run.await_checkpoint([0, 1, 2])
+            earlier = len(run.records(site, "eras.jsonl"))
+            with run.undisturbed(others_than(site)):
+                times = fail_and_return(run, site, kind)
             eras = [era["workers"] for era in run.records(site, "eras.jsonl")[earlier:]]
-            print(
-                f"site {site} {kind}: a checkpoint without it after {without - began:.0f} s, "
-                f"and one with it {time.monotonic() - without:.0f} s after its return; eras {eras}",
-                flush=True,
-            )
+            print(f"site {site} {kind}: {times}; eras {eras}", flush=True)
         # On this network a site may miss the first era, and needs time to join.
-        assert run.finish(100) == [0] * 3, run.logs()
+        assert run.finish(300) == [0] * 3, run.logs()
         run.await_no_processes()
         starts = [era["step"] for era in run.records(0, "eras.jsonl")]
         assert starts == sorted(starts), starts
@@ -92,40 +106,31 @@ def failures(options: argparse.Namespace) -> None:
             for name, columns in (("x", "a,b"), ("label", "y"))
         ]
         run.check_record("--set=dataset.config={" + " ".join(fields) + "}")
-        print(f"{len(starts)} eras and {run.step(0)} steps; threads give the same digest")
+        print(
+            f"{len(starts)} eras and {run.step(0)} steps; no survivor was restarted, no step was "
+            "made again, and threads give the same digest"
+        )
 
 
-def kill_worker(run: site_run.SiteRun, site: int) -> None:
-    parent = run.processes[site].pid
-    (worker,) = Path(f"/proc/{parent}/task/{parent}/children").read_text().split()
-    os.kill(int(worker), signal.SIGKILL)
-
-
-def fail_once(run: site_run.SiteRun, site: int, whole_site: bool) -> tuple[float, int]:
-    """Returns the seconds until the next step has been made, and how many steps are made again."""
-    eras = len(run.records(0, "eras.jsonl"))
-    old = run.text(0, "metrics.jsonl")
+def stall(run: site_run.SiteRun, site: int, whole_site: bool) -> float:
+    """Kills a site or its worker, and returns the seconds until the others have made a step."""
+    survivors = others_than(site)
+    eras = len(run.records(survivors[0], "eras.jsonl"))
+    worker = site_run.workers_below(run.processes[site].pid)[site]
     began = time.monotonic()
     if whole_site:
-        run.net.kill(site)
+        run.net.signal(site, signal.SIGKILL)
     else:
-        kill_worker(run, site)
-    reached = run.records(0, "metrics.jsonl")[-1]["step"]
-    old = max(old, run.text(0, "metrics.jsonl"), key=len)
-    witness = (site + 1) % 3
+        os.kill(worker, signal.SIGKILL)
 
-    def has_stepped() -> bool:
-        new = run.records(witness, "eras.jsonl")[eras:]
-        if not new:
-            return False
-        # The lead has cut its metrics back before it sends the new era to the witness.
-        lead = new[-1]["workers"][0]
-        lines = run.text(lead, "metrics.jsonl").split("\n")
-        return lines[-2] not in old and json.loads(lines[-2])["step"] > new[-1]["step"]
+    def has_stepped(survivor: int) -> bool:
+        new = run.records(survivor, "eras.jsonl")[eras:]
+        return bool(new) and site_run.logged_step(run.path(survivor)) > new[0]["step"]
 
-    run.wait("the next step", has_stepped)
-    seconds = time.monotonic() - began
-    return seconds, reached - run.records(witness, "eras.jsonl")[-1]["step"]
+    while not any(map(has_stepped, survivors)):
+        assert time.monotonic() - began < run.patience, run.logs()
+        time.sleep(0.005)  # `run.wait` is coarser than a step.
+    return time.monotonic() - began
 
 
 def cost(options: argparse.Namespace) -> None:
@@ -135,30 +140,26 @@ def cost(options: argparse.Namespace) -> None:
     with sites.Sites(3, sites.Link(delay=options.round_trip / 2)) as net:
         run = site_run.SiteRun(net, config + "min_workers: 2")
         run.start_all()
+        run.await_checkpoint([0, 1, 2])
         chance = random.Random(options.seed)
         for whole_site in False, True:
-            costs = []
+            seconds = []
             for number in range(options.count or 9):
                 site = number % 3
-                # The second checkpoint of an era shows the automatic interval.
-                run.await_checkpoint([0, 1, 2])
-                began = time.monotonic()
-                if number == 0:
+                time.sleep(chance.uniform(0, 2))
+                with run.undisturbed(others_than(site)):
+                    seconds.append(stall(run, site, whole_site))
+                    if whole_site:
+                        run.net.kill(site)
+                        run.start(site)
                     run.await_checkpoint([0, 1, 2])
-                    interval = time.monotonic() - began
-                time.sleep(chance.uniform(0, interval))
-                costs.append(fail_once(run, site, whole_site))
-                if whole_site:
-                    run.start(site)
-            seconds, steps = zip(*costs, strict=True)
             print(
-                f"{'site' if whole_site else 'process'} killed {len(costs)} times: next step after "
-                f"a median of {statistics.median(seconds):.1f} s, at most {max(seconds):.1f} s; "
-                f"a median of {statistics.median(steps)} steps is redone, at most {max(steps)}; "
-                f"checkpoints are {interval:.0f} s apart",
+                f"{'site' if whole_site else 'process'} killed {len(seconds)} times: next step "
+                f"after a median of {statistics.median(seconds):.2f} s, at most "
+                f"{max(seconds):.2f} s; no step was made again",
                 flush=True,
             )
-            assert statistics.median(seconds) <= 10, costs
+            assert statistics.median(seconds) <= 10, seconds
 
 
 def count_bytes(_: argparse.Namespace) -> None:

@@ -42,9 +42,9 @@ def contents(folder):
 
 
 class SitesTest(unittest.TestCase):
-    def sites(self, config, link=None, ports=site_run.PORTS):
+    def sites(self, config, link=None, ports=site_run.PORTS, flags=()):
         net = self.enterContext(sites.Sites(3, link or sites.Link(), open_ports=ports))
-        return site_run.SiteRun(net, site_run.CONFIG + config)
+        return site_run.SiteRun(net, site_run.CONFIG + config, flags=flags)
 
     def test_no_site_is_indispensable(self):
         if shutil.which("etcd") is None:
@@ -54,29 +54,36 @@ class SitesTest(unittest.TestCase):
         run.await_checkpoint([0, 1, 2])
 
         # The coordinator is lost with its disk, and comes back empty at once.
-        run.net.kill(0)
-        run.net.wipe(0)
-        run.install(0)
-        run.start(0)
-        run.wait("an era without site 0", lambda: '"workers":[1,2]' in run.text(1, "eras.jsonl"))
-        run.await_checkpoint([0, 1, 2])
+        with run.undisturbed([1, 2]):
+            run.net.kill(0)
+            run.net.wipe(0)
+            run.install(0)
+            run.start(0)
+            run.wait("the loss of site 0", lambda: "worker 0 was lost" in run.net.log(1))
+            run.await_checkpoint([0, 1, 2])
 
-        # Another site leaves in good order, which costs no step.
-        run.processes[2].send_signal(signal.SIGTERM)
-        run.await_checkpoint([0, 1])
+        # Another site leaves in good order. Site 1 still coordinates, although site 0 is back.
+        with run.undisturbed([0, 1]):
+            run.processes[2].send_signal(signal.SIGTERM)
+            run.await_checkpoint([0, 1])
         self.assertEqual(run.processes[2].wait(), 75)
-        self.assertEqual(run.records(0, "eras.jsonl")[-1]["step"], run.step(2))
+        left_at = run.step(2)
+        self.assertEqual(run.records(0, "eras.jsonl")[-1]["step"], left_at)
         self.assertIn("etcd", run.net.processes(2).values())
-        self.assertIn("worker 2 was lost (a site has left on request)", run.net.log(0))
+        self.assertIn(
+            f"worker 2 was lost after step {left_at} (a site has left on request)", run.net.log(1)
+        )
+        self.assertIn(f"workers 0, 1 go on from step {left_at}", run.net.log(1))
         self.assertEqual(run.export(2).returncode, 0)
 
         # The last one trains alone, and commits with the members that the others have left behind.
-        run.processes[1].send_signal(signal.SIGTERM)
-        run.await_checkpoint([0])
-        self.assertEqual(run.processes[1].wait(), 75)
-        for site in 1, 2:
-            run.start(site)
-        run.await_checkpoint([0, 1, 2])
+        with run.undisturbed([0]):
+            run.processes[1].send_signal(signal.SIGTERM)
+            run.await_checkpoint([0])
+            self.assertEqual(run.processes[1].wait(), 75)
+            for site in 1, 2:
+                run.start(site)
+            run.await_checkpoint([0, 1, 2])
 
         self.assertEqual(run.finish(), [0] * 3, run.logs())
         run.check_record()
@@ -111,7 +118,7 @@ class SitesTest(unittest.TestCase):
         self.assertLess(run.net.sent(1) + run.net.sent(2) - before, 1e6)  # of 2 MB written
 
     def test_a_site_without_etcd_is_told_so(self):
-        run = self.sites("min_workers: 2")
+        run = self.sites("min_workers: 2", flags=["--store=etcd"])
         command = ["train", "--config=mine.textproto", "--site=site", "--run_dir=run"]
         result = run.net.run(0, ["env", "PATH=/nowhere", run.binary, *command])
         self.assertEqual(result.returncode, 2, result.stderr)

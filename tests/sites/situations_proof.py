@@ -67,21 +67,25 @@ class SituationsTest(unittest.TestCase):
         self.assertEqual(run.train("--set=train.max_steps=8"), [0] * 3, run.logs())
         run.check_record()
 
-    def test_a_late_site_joins_and_a_frozen_lead_is_replaced(self) -> None:
-        run = self.sites(site_run.CONFIG + "min_workers: 2 checkpoint { every_steps: 10 }"
-                         "mixing { timeout_seconds: 10 }")  # fmt: skip
+    def test_a_late_site_joins_and_a_frozen_coordinator_is_replaced(self) -> None:
+        run = self.sites(
+            site_run.CONFIG + "min_workers: 2 checkpoint { every_steps: 10 }"
+            'mixing { timeout_seconds: 10 } backend { name: "tcp" config { silence_seconds: 5 } }'
+        )
         for site in 1, 2:
             run.start(site)
         run.await_checkpoint([1, 2])
-        run.start(0, "--run_dir=other")
-        self.assertEqual(run.processes[0].wait(120), 2)
-        self.assertIn('--run_dir ends in "run"', run.net.log(0))
-        run.start(0)
-        run.await_checkpoint([0, 1, 2])
-        run.net.signal(0, signal.SIGSTOP)
-        run.await_checkpoint([1, 2])
-        run.net.signal(0, signal.SIGCONT)
-        run.await_checkpoint([0, 1, 2])
+        with run.undisturbed([1, 2]):
+            run.start(0, "--run_dir=other")
+            self.assertEqual(run.processes[0].wait(120), 2)
+            self.assertIn('--run_dir ends in "run"', run.net.log(0))
+            run.start(0)
+            run.await_checkpoint([0, 1, 2])
+        with run.undisturbed([0, 2]):
+            run.net.signal(1, signal.SIGSTOP)
+            run.await_checkpoint([0, 2])
+            run.net.signal(1, signal.SIGCONT)
+            run.await_checkpoint([0, 1, 2])
         self.assertEqual(run.finish(), [0] * 3, run.logs())
         run.check_record()
 
@@ -90,33 +94,32 @@ class SituationsTest(unittest.TestCase):
         for site in range(3):
             run.start_store(site)  # Without it a site alone could not ask etcd.
         self.assertEqual(run.train("--set=train.max_steps=30"), [0] * 3, run.logs())
-        os.truncate(run.path(1, "checkpoints/step_000030/worker_1.safetensors"), 100)
-        self.assertEqual(run.train("--set=train.max_steps=40"), [0] * 3, run.logs())
-        self.assertEqual(run.records(0, "eras.jsonl")[-1]["step"], 20)
 
-        # A site without files cannot be replaced here, and harms nobody.
-        run.path(2).rename(run.path(2).with_name("away"))
-        run.start(2, "--set=train.max_steps=50")
-        self.assertEqual(run.processes[2].wait(120), 1)
-        self.assertIn("too many of them lack its files", run.net.log(2))
+        def train_on(start: int) -> None:
+            eras = len(run.records(0, "eras.jsonl"))
+            self.assertEqual(run.train(f"--set=train.max_steps={start + 10}"), [0] * 3, run.logs())
+            self.assertEqual(run.records(0, "eras.jsonl")[eras]["step"], start)
+            self.assertFalse(run.path(0, "earlier").exists())
+            run.check_record()
+
+        # A peer replaces lost files, and nobody goes back, although all three are needed.
+        os.truncate(run.path(1, "checkpoints/step_000030/worker_1.safetensors"), 100)
+        train_on(30)
         shutil.rmtree(run.path(2))
-        run.path(2).with_name("away").rename(run.path(2))
+        train_on(40)
 
         for site in range(3):
             run.net.kill(site)
-            shutil.rmtree(Path(run.net.disk(site), "site"))
-        run = site_run.SiteRun(run.net, run.config)
+        run.make_folders()
         for site in range(3):
             run.start_store(site)
-        self.assertEqual(run.train("--set=train.max_steps=50"), [0] * 3, run.logs())
-        self.assertEqual(run.records(0, "eras.jsonl")[-1]["step"], 40)
-        run.check_record()
+        train_on(50)
 
         # A site that comes after the end learns of it.
         shutil.rmtree(run.path(1))
-        run.start(1, "--set=train.max_steps=50")
+        run.start(1, "--set=train.max_steps=60")
         self.assertEqual(run.processes[1].wait(120), 0, run.logs())
-        self.assertEqual(json.loads(run.text(1, "summary.json"))["steps"], 50)
+        self.assertEqual(json.loads(run.text(1, "summary.json"))["steps"], 60)
 
     def test_members_live_as_long_as_any_site_trains(self) -> None:
         run = self.sites(site_run.CONFIG + "min_workers: 1 checkpoint { every_steps: 10 }")
@@ -163,11 +166,8 @@ class SituationsTest(unittest.TestCase):
 
     def test_sites_that_restart_together_wait_for_one_whose_member_is_late(self) -> None:
         run = self.sites(site_run.CONFIG + "min_workers: 2 checkpoint { every_steps: 10 }")
-        run.start_all()
-        run.await_checkpoint([0, 1, 2])
-        for process in run.processes.values():
-            process.terminate()
-        self.assertEqual(run.codes(), [75] * 3, run.logs())
+        # Signals might stop the sites at different steps, and one that is behind only joins.
+        self.assertEqual(run.train("--set=train.max_steps=30"), [0] * 3, run.logs())
         eras = len(run.records(0, "eras.jsonl"))
         run.net.kill(2)
         with open(Path(run.net.disk(2), "site/etcd.lock")) as lock:

@@ -15,7 +15,7 @@ FEW_STEPS = "--set=train.max_steps=5"
 
 class StoresTest(unittest.TestCase):
     def sites(self, *flags):
-        if shutil.which("etcd") is None:
+        if "--store=embedded" not in flags and shutil.which("etcd") is None:
             self.skipTest("etcd is not installed")
         return site_run.SiteRun(self.enterContext(sites.Sites(3)), CONFIG, flags=flags)
 
@@ -68,7 +68,7 @@ class StoresTest(unittest.TestCase):
             self.assertEqual(result.returncode, code, result.stderr)
             self.assertIn("3.3.25, which is too old", result.stdout + result.stderr)
 
-    def test_the_embedded_store_outlives_its_site_and_makes_way_for_train(self):
+    def test_the_embedded_store_outlives_its_site_and_serves_train(self):
         run = self.sites("--store=embedded")
         self.assertEqual(self.doctors(run, "--processes=2"), [0] * 3, run.logs())
         self.assertIn("7470 to 7476 are open", run.net.log(2))
@@ -86,6 +86,8 @@ class StoresTest(unittest.TestCase):
         self.assertIn("was made by `starling sites --add`", result.stderr)
 
         self.assertEqual(run.train(FEW_STEPS), [0] * 3, run.logs())
+        for site in range(3):
+            self.assertFalse(Path(run.net.disk(site), "site/etcd-data").exists())
 
 
 if __name__ == "__main__":

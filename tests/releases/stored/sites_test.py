@@ -1,6 +1,7 @@
 """Three sites that a release left on their disks go on with today's program."""
 
 import json
+import re
 import shutil
 import sys
 import unittest
@@ -11,6 +12,7 @@ from tests.netcluster import sites
 from tests.releases.stored import site_disks
 
 ARCHIVE = Path(__file__).absolute().with_name("0f58983e.sites.tar.xz")
+LEAVE = re.compile(r"leave \{\s+worker: (\d+)\s+at_step: (\d+)")
 
 PRINT_ERAS = """
 import base64, http.client, json, ssl
@@ -54,6 +56,9 @@ class SitesTest(unittest.TestCase):
         if name != "fixed":
             eras = (stored / "eras.jsonl").read_text()
             self.assertEqual(run.text(2, "eras.jsonl")[: len(eras)], eras)
+            left = LEAVE.findall((stored / "config.textproto").read_text())
+            self.assertTrue(left)
+            self.assertEqual(LEAVE.findall(run.text(2, "config.textproto")), left)
         for site in range(3):
             self.assertNotIn("new member", run.net.log(site))
 
