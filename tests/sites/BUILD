@@ -23,13 +23,38 @@ driver_test(
     deps = [":site_run", "//tests/netcluster:sites"],
 )
 
+driver_test(
+    name = "histories_test",
+    size = "large",
+    tags = ["local", "no-sandbox"],
+    deps = [":site_run", "//tests/netcluster:sites"],
+)
+
+driver_test(
+    name = "situations_test",
+    size = "large",
+    mpirun = True,
+    tags = ["local", "no-sandbox"],
+    deps = [":site_run", "//tests:kills", "//tests/netcluster:sites"],
+)
+
+# No driver_proof, which would run alone: this one mostly waits, and judges no time.
+driver_test(
+    name = "failures_proof",
+    size = "enormous",
+    srcs = ["proofs.py"],
+    args = ["failures"],
+    tags = ["local", "manual", "no-sandbox", "proof"],
+    deps = [":site_run", "//tests/netcluster:sites"],
+)
+
 [driver_proof(
     name = proof,
     srcs = ["proofs.py"],
     args = [proof.split("_")[0]],
     tags = ["local", "no-sandbox"],
     deps = [":site_run", "//tests/netcluster:sites"],
-) for proof in ["bytes_proof", "cost_proof", "failures_proof"]]
+) for proof in ["bytes_proof", "cost_proof"]]
 
 driver_proof(
     name = "situations_proof",
