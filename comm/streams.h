@@ -16,6 +16,9 @@ inline constexpr uint16_t kGradientsStream = 14;
 inline constexpr uint16_t kSharedTensorStream = 15;  // gradients of tied weights
 inline constexpr uint16_t kEvaluatedStream = 16;     // activations of an evaluation
 
+inline constexpr uint16_t kTargetCountStream = 0xfff1;     // targets of all workers in a step
+inline constexpr uint16_t kProgressStream = 0xfff2;        // a site has completed a step
+inline constexpr uint16_t kReportStream = 0xfff3;          // step reports for the coordinator
 inline constexpr uint16_t kAllOrNothingStream = 0xfff4;    // sums and gathers between sites
 inline constexpr uint16_t kCommitStream = 0xfff5;          // who has begun them, and holds them
 inline constexpr uint16_t kGroupArrivalStream = 0xfff6;    // who has begun a sum of gossip

@@ -2,11 +2,10 @@
 
 #include <utility>
 
-#include "absl/strings/string_view.h"
-#include "core/device/device.h"
-#include "core/ops/ops.h"
+#include "absl/algorithm/container.h"
 #include "core/state.h"
 #include "core/status.h"
+#include "optim/item_visitor.h"
 #include "topology/repair.h"
 
 namespace starling {
@@ -14,38 +13,6 @@ namespace {
 
 // The first byte of a download's items.
 constexpr char kStateItem = 's', kOuterStepItem = 'o', kLoopItem = 'l', kLastItem = 'z';
-
-// Appends all state that it is shown to an item, or replaces it by what an item holds.
-class ItemVisitor final : public StateVisitor {
- public:
-  explicit ItemVisitor(char kind) : item_(1, kind), reads_(false) {}
-  explicit ItemVisitor(std::string item) : item_(std::move(item)), reads_(true) {}
-
-  std::string Release() { return std::move(item_); }
-
-  absl::Status Visit(absl::string_view name, Buffer state) override {
-    if (state.count == 0 || IsErrorFeedback(name)) return absl::OkStatus();
-    const size_t at = std::exchange(end_, end_ + state.bytes());
-    if (!reads_) item_.resize(end_);
-    if (end_ > item_.size()) return absl::DataLossError("a peer's state does not fit this worker");
-    const Buffer own{state.data, state.bytes(), DType::kByte, state.place};
-    const Buffer in_item{&item_[at], state.bytes(), DType::kByte};
-    reads_ ? ops::Copy(in_item, own) : ops::Copy(own, in_item);
-    return own.place == Place::kDevice ? LinkedDevice()->Wait(CurrentQueue()) : absl::OkStatus();
-  }
-
-  absl::Status VisitBytes(absl::string_view, std::string* state) override {
-    auto size = static_cast<int64_t>(state->size());
-    RETURN_IF_ERROR(Visit("size", AsBuffer(absl::MakeSpan(&size, 1))));
-    state->resize(size);
-    return Visit("bytes", {state->data(), size, DType::kByte});
-  }
-
- private:
-  std::string item_;
-  const bool reads_;
-  size_t end_ = 1;
-};
 
 // All of a joiner's state but x.
 absl::Status VisitTakenState(Engine* engine, StateVisitor* visitor) {
@@ -58,15 +25,24 @@ absl::Status VisitTakenState(Engine* engine, StateVisitor* visitor) {
 
 }  // namespace
 
-absl::Status ElasticWorker::SetMembers(const Faults::Change& change, Engine* engine) {
+bool ElasticWorker::IsNeutral(const Faults::Change& change) const {
+  return change.join().empty() && (topology_ == nullptr || change.lapse().empty()) &&
+         absl::c_equal(change.worker(), membership_.living());
+}
+
+void ElasticWorker::Assume(absl::Span<const int> workers) {
   ++membership_.epoch;
   membership_.alive.assign(workers_, false);
-  for (const int worker : change.worker()) membership_.alive[worker] = true;
-  const std::unique_ptr<Topology> earlier = std::move(repaired_);  // The engine still has it.
-  if (topology_ != nullptr && change.worker_size() < workers_) {
+  for (const int worker : workers) membership_.alive[worker] = true;
+  earlier_ = std::move(repaired_);
+  if (topology_ != nullptr && static_cast<int>(workers.size()) < workers_) {
     repaired_ = RepairTopology(*topology_, membership_.alive);
   }
   membership_.topology = repaired_ != nullptr ? repaired_.get() : topology_;
+}
+
+absl::Status ElasticWorker::SetMembers(const Faults::Change& change, Engine* engine) {
+  Assume(change.worker());
   return engine->RestoreMembers(membership_);
 }
 
@@ -107,9 +83,17 @@ absl::Status ElasticWorker::Load(std::string item, Loop* loop) {
 absl::StatusOr<std::optional<int64_t>> ElasticWorker::BeforeStep(
     int64_t step, const std::function<int64_t(int64_t)>& boundary_after, Loop* loop) {
   while (true) {
-    ASSIGN_OR_RETURN(const Turn turn, members_->Next(step, boundary_after(step)));
+    ASSIGN_OR_RETURN(const Turn turn, TakeTurn(step, boundary_after(step), loop));
     if (turn.kind == Turn::kStep) return step;
     if (turn.kind == Turn::kLeave) return std::nullopt;
+    if (turn.kind == Turn::kDownload) step = turn.change->at_step();
+  }
+}
+
+absl::StatusOr<Turn> ElasticWorker::TakeTurn(int64_t step, int64_t boundary, Loop* loop) {
+  while (true) {
+    ASSIGN_OR_RETURN(Turn turn, members_->Next(step, boundary));
+    if (turn.kind == Turn::kStep || turn.kind == Turn::kLeave) return turn;
     ASSIGN_OR_RETURN(Engine * engine, loop->GetEngine(/*anew=*/false));
     RETURN_IF_ERROR(engine->Quiesce());
     if (turn.kind == Turn::kApply) {
@@ -117,19 +101,20 @@ absl::StatusOr<std::optional<int64_t>> ElasticWorker::BeforeStep(
       standing.step = step;
       members_->Apply(standing);
     } else if (turn.kind == Turn::kChange) {
-      RETURN_IF_ERROR(SetMembers(*turn.change, engine));
+      if (!IsNeutral(*turn.change)) RETURN_IF_ERROR(SetMembers(*turn.change, engine));
       for (const Turn::Gift& gift : turn.gifts) RETURN_IF_ERROR(Give(gift, engine, loop));
+      return turn;
     } else if (turn.kind == Turn::kDownload) {
       while (true) {
         ASSIGN_OR_RETURN(std::optional<std::string> item, members_->Take());
         if (!item) break;
         RETURN_IF_ERROR(Load(*std::move(item), loop));
       }
-      ASSIGN_OR_RETURN(const Faults::Change* const change, members_->Enter());
-      if (change == nullptr) continue;
+      ASSIGN_OR_RETURN(turn.change, members_->Enter());
+      if (turn.change == nullptr) continue;
       ASSIGN_OR_RETURN(engine, loop->GetEngine(/*anew=*/false));
-      RETURN_IF_ERROR(SetMembers(*change, engine));
-      step = change->at_step();
+      RETURN_IF_ERROR(SetMembers(*turn.change, engine));
+      return turn;
     }
   }
 }

@@ -16,6 +16,7 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "absl/types/span.h"
 #include "comm/live/members.h"
 #include "optim/engine.h"
 #include "optim/worker.h"
@@ -53,6 +54,15 @@ class ElasticWorker {
   absl::StatusOr<std::optional<int64_t>> BeforeStep(
       int64_t step, const std::function<int64_t(int64_t)>& boundary_after, Loop* loop);
 
+  // The same, but returns after each change: as kChange, or as kDownload if it has joined with it.
+  absl::StatusOr<Turn> TakeTurn(int64_t step, int64_t boundary, Loop* loop);
+
+  // Says who takes part until the next change. The caller tells the engine.
+  void Assume(absl::Span<const int> workers);
+
+  // Returns whether applying `change` would leave all state as it is.
+  bool IsNeutral(const Faults::Change& change) const;
+
   // For Worker::on_outer_step.
   absl::Status OnOuterStep(Algorithm* algorithm);
 
@@ -68,7 +78,7 @@ class ElasticWorker {
   const int workers_;
   const Topology* const topology_;
   Membership membership_;
-  std::unique_ptr<Topology> repaired_;
+  std::unique_ptr<Topology> repaired_, earlier_;  // The engine may still have the second.
 };
 
 }  // namespace starling

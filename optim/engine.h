@@ -97,6 +97,9 @@ class Engine {
   absl::Status ChangeMembers(const Membership& before, const Membership& after,
                              const VisitOtherState& other_state = nullptr);
 
+  // Drops the state of the algorithm and the optimizer, and starts them from x.
+  absl::Status Restart() { return algorithm_->Start(worker_, x_, g_); }
+
   // Tells a fresh engine who took part when the state that it is about to load was saved.
   absl::Status RestoreMembers(const Membership& members);
 

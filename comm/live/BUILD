@@ -28,7 +28,7 @@ starling_library(
 
 starling_library(name = "ledger", deps = [":notes_cc_proto"])
 
-starling_library(name = "decision", deps = [":ledger", ":notes_cc_proto"])
+starling_library(name = "decision", deps = [":ledger", ":members", ":notes_cc_proto"])
 
 starling_test(name = "decision_test", deps = [":decision", "//third_party/protobuf"])
 
@@ -60,6 +60,7 @@ starling_library(
     deps = [
         ":members",
         "//comm:communicator",
+        "//comm:streams",
         "//core:clock",
         "//core:status",
         "//core/device",

@@ -83,9 +83,12 @@ class AllOrNothing::Attempt {
     }
     Say(kHasBegun, peers, SignatureOf(*collective));
     uint64_t signature = 0;
+    int64_t cut = 0;
     for (int32_t i = 0; collective != nullptr;
          collective = owner_->AwaitCollective(average_, ++i)) {
       signature = CombineDigests({signature, SignatureOf(*collective)});
+      cut = std::max(cut, collective->number + 1);
+      options_.deadline = std::max(options_.deadline, collective->patience);
       ASSIGN_OR_RETURN(
           works_.emplace_back(),
           collective->Start(owner_->comm_.get(), site.shards, site.name.shard, era_.lost,
@@ -94,7 +97,10 @@ class AllOrNothing::Attempt {
     AwaitArrivals();
     RETURN_IF_ERROR(Hear());
     for (const auto& work : works_) RETURN_IF_ERROR(work->Wait());
-    const auto hold = [this](Roster::Tally* tally) { tally->held = average_->number + 1; };
+    const auto hold = [&](Roster::Tally* tally) {
+      tally->held = average_->number + 1;
+      tally->cut = std::max(tally->cut, cut);
+    };
     if (!roster_->WhileOpen(&link_, hold)) return absl::AbortedError("");
     Say(kHoldsInSite, roster_->Siblings(), 0);
     RETURN_IF_ERROR(Hear());
@@ -145,7 +151,7 @@ class AllOrNothing::Attempt {
       if (!enough && arrived >= site.rules.min_workers) enough = now;
       const bool is_over =
           (enough && absl::FromChrono(now - *enough) > era_.grace) ||
-          absl::FromChrono(now - std::max(begin, link_.progress())) > site.rules.timeout;
+          absl::FromChrono(now - std::max(begin, link_.progress())) > options_.deadline;
       if (is_over && !late.empty()) roster_->Suspect(&link_, late);
     }
   }
@@ -217,7 +223,7 @@ absl::Status AllOrNothing::Conclude(Average* average) {
     if (era.role != Roster::Role::kMember) break;
     if (tried != nullptr && era.held > average->number) return absl::OkStatus();
     if (comm_ == nullptr || comm_->link() != era.link.get()) {
-      comm_ = std::make_unique<LinkCommunicator>(era.link);
+      comm_ = std::make_unique<LinkCommunicator>(era.link, roster_->options().workers_per_node);
     }
     const absl::Status status = Attempt(this, average, era).Run();
     if (!absl::IsAborted(status) && !absl::IsDeadlineExceeded(status)) return status;

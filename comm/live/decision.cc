@@ -6,6 +6,7 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
+#include "comm/live/members.h"
 
 namespace starling {
 namespace {
@@ -62,10 +63,19 @@ class Decision {
       reporter.job = job.second;
       for (const auto& [shard, report] : shards) reporter.shards.push_back(&report);
     }
+    const live::Alarm& alarm = *page_.alarm;
+    suspects_.assign(alarm.suspect().begin(), alarm.suspect().end());
+    if (!MayBeCutOff()) return;
+    const auto lives = [this](int site) {
+      return reporters_.count(site) > 0 && reporters_.at(site).is_member();
+    };
+    is_in_doubt_ = !absl::c_all_of(suspects_, lives);
+    if (!is_in_doubt_) suspects_ = {alarm.by()};
   }
 
   std::optional<live::Entry> Make(const std::set<std::string>& gone, absl::Time now,
                                   std::vector<int>* awaited) {
+    if (is_in_doubt_ && now - page_.last_news < rules_.silence / 8) return std::nullopt;
     std::vector<int> survivors = Members(/*suspected=*/false);
     const bool needs_suspects = survivors.empty();
     if (needs_suspects) survivors = Members(/*suspected=*/true);
@@ -73,20 +83,80 @@ class Decision {
     const bool are_busy = page_.is_busy && survivors.empty();
     const absl::Duration patience = are_busy ? rules_.timeout : rules_.silence;
     if (!awaited->empty() && now - page_.last_news < patience) return std::nullopt;
-    if (!survivors.empty()) return GoOn(survivors);
+    if (!survivors.empty()) {
+      GoOn(survivors);
+      if (!IsOvertaken()) return entry_;
+      entry_.Clear();
+      for (const int site : last_.change().worker()) {
+        if (reporters_.count(site) > 0 && reporters_.at(site).is_member()) reporters_.erase(site);
+      }
+      return StartRun();
+    }
 
     awaited->clear();
     for (const int site : rules_.first_sites) {
       if (reporters_.count(site) == 0) awaited->push_back(site);
     }
-    const bool are_enough = static_cast<int>(reporters_.size()) >= rules_.min_workers &&
-                            now - page_.last_news >= rules_.start_patience;
-    if (reporters_.empty() || !(awaited->empty() || are_enough)) return std::nullopt;
-    return StartRun();
+    if (reporters_.empty()) return std::nullopt;
+    // An empty store does not know who else may be further.
+    const int64_t step = StepToStartAt();
+    const bool are_enough =
+        static_cast<int>(reporters_.size()) >= rules_.min_workers &&
+        (step >= 0 || !rules_.has_checkpoints) &&
+        now - page_.last_news >=
+            (step > 0 && change_ > 0 ? rules_.resume_patience : rules_.start_patience);
+    return awaited->empty() || are_enough ? std::optional(StartRun()) : std::nullopt;
   }
 
  private:
-  bool IsSuspect(int site) const { return absl::c_linear_search(page_.alarm->suspect(), site); }
+  bool IsSuspect(int site) const { return absl::c_linear_search(suspects_, site); }
+
+  // Returns whether the site that has raised the alarm may be the one whose network is broken: it
+  // suspects several members, or was at odds with another living site that has not been back since.
+  bool MayBeCutOff() const {
+    const int by = page_.alarm->by();
+    const auto is_member = [this](int site) { return IsMemberBy(last_, site); };
+    if (!is_member(by) || suspects_.empty() || !absl::c_all_of(suspects_, is_member)) return false;
+    if (suspects_.size() > 1) return true;
+    std::set<int> back;
+    for (int64_t n = change_ - 1; n > 0 && !ledger_.page(n).entry->starts_run(); --n) {
+      const Ledger::Page& page = ledger_.page(n);
+      if (!page.alarm) break;
+      for (const auto& [job, shards] : page.reports) {
+        const int other = job.first;
+        const bool has_parted = absl::c_linear_search(page.entry->change().lost(), other) &&
+                                shards.begin()->second.is_member();
+        if (!has_parted || back.count(other) > 0 || IsSuspect(other)) continue;
+        if (page.alarm->by() == by) return true;
+      }
+      back.insert(page.entry->change().worker().begin(), page.entry->change().worker().end());
+    }
+    return false;
+  }
+
+  bool IsOvertaken() const {
+    return rules_.furthest_wins && absl::c_any_of(entry_.place(), [this](const auto& place) {
+             return place.second.has_donor() &&
+                    reporters_.at(place.first).step() > entry_.change().at_step();
+           });
+  }
+
+  int64_t StepToStartAt() const {
+    int64_t first = 0, latest = -1;
+    for (const auto& [site, reporter] : reporters_) {
+      first = std::min(first, reporter.step());
+      latest = std::max(latest, reporter.step());
+    }
+    return latest == 0 && rules_.has_checkpoints ? first : latest;
+  }
+
+  std::string Misfit(int site, int lead) const {
+    const Reporter &own = reporters_.at(site), &leads = reporters_.at(lead);
+    const std::string what = Disagreement(own, leads);
+    if (!what.empty()) return absl::StrCat("site ", site, " and site ", lead, " differ in ", what);
+    if (!rules_.misfit || site == lead) return "";
+    return rules_.misfit(site, own.shards[0]->note(), lead, leads.shards[0]->note());
+  }
 
   std::vector<int> Members(bool suspected) const {
     std::vector<int> sites;
@@ -125,10 +195,8 @@ class Decision {
     const int64_t step = entry_.change().at_step();
     // Gossip lets a site get ahead by one mixing for each member between it and the slowest.
     const int64_t lead_in_steps = rules_.interval * (last_.change().worker_size() + 1);
-    std::string refusal = Disagreement(reporter, reporters_.at(lead));
-    if (!refusal.empty()) {
-      refusal = absl::StrCat("site ", site, " and site ", lead, " differ in ", refusal);
-    } else if (reporter.step() > step + lead_in_steps) {
+    std::string refusal = Misfit(site, lead);
+    if (refusal.empty() && !rules_.has_checkpoints && reporter.step() > step + lead_in_steps) {
       refusal = absl::StrCat(
           "site ", site, " is at step ", reporter.step(), ", and the others train at step ", step,
           ", so joining would discard its progress. Start all sites again to go on from its "
@@ -180,11 +248,14 @@ class Decision {
   live::Entry GoOn(const std::vector<int>& survivors) {
     Faults::Change* const change = entry_.mutable_change();
     change->set_cut(INT64_MAX);
+    entry_.set_held(INT64_MAX);
     change->set_at_step(last_.change().at_step());  // which a site that is lost may have promised
     for (const int site : survivors) {
       int shard = 0;
       for (const live::Report* report : reporters_.at(site).shards) {
-        change->set_cut(std::min(change->cut(), report->held()));
+        entry_.set_held(std::min(entry_.held(), report->held()));
+        change->set_cut(std::min(change->cut(), report->cut()));
+        if (report->wish() != 0) (*entry_.mutable_wish())[site] = report->wish();
         change->set_at_step(std::max(change->at_step(), report->promise()));
         Faults::Change::Lapse* const lapse = change->add_lapse();
         lapse->set_worker(site);
@@ -206,13 +277,26 @@ class Decision {
 
   live::Entry StartRun() {
     entry_.set_starts_run(true);
-    const auto& [lead, latest] = *absl::c_max_element(
-        reporters_, [](const auto& a, const auto& b) { return a.second.step() < b.second.step(); });
-    entry_.mutable_change()->set_at_step(latest.step());
-    entry_.mutable_change()->set_cut(0);
+    // Among the furthest sites, the one that fits most others leads.
+    int lead = -1;
+    std::pair<int64_t, int64_t> best(INT64_MIN, 0);
+    for (const auto& [site, reporter] : reporters_) {
+      if (reporter.step() < best.first) continue;
+      if (reporter.step() == best.first && best.second == static_cast<int>(reporters_.size()))
+        continue;
+      const auto fits = [&, site = site](const auto& one) {
+        return Misfit(one.first, site).empty();
+      };
+      const std::pair<int64_t, int64_t> own(reporter.step(), absl::c_count_if(reporters_, fits));
+      if (own > best) std::tie(lead, best) = std::pair(site, own);
+    }
+    const Reporter& latest = reporters_.at(lead);
+    const int64_t step = StepToStartAt();
+    entry_.mutable_change()->set_at_step(step);
+    entry_.mutable_change()->set_cut(ExchangeNumbers::FirstOf(std::max<int64_t>(step, 0)));
     std::vector<int> survivors, newcomers;
     for (const auto& [site, reporter] : reporters_) {
-      if (latest.step() < 0) {
+      if (step < 0) {
         (*entry_.mutable_refusal())[reporter.job] =
             "all members were lost during this site's download; start again from a checkpoint";
       } else if (Admits(site, lead)) {
@@ -221,6 +305,14 @@ class Decision {
                                reporter.Equals(latest, &live::Report::frozen);
         (has_state ? survivors : newcomers).push_back(site);
       }
+    }
+    // Those who fit would wait in vain for one that has been turned away.
+    const size_t left = rules_.first_sites.size() - entry_.refusal_size();
+    if (rules_.misfit && !entry_.refusal().empty() && static_cast<int>(left) < rules_.min_workers) {
+      const std::string reason = entry_.refusal().begin()->second;
+      for (const auto& [site, reporter] : reporters_)
+        entry_.mutable_refusal()->insert({reporter.job, reason});
+      return entry_;
     }
     return Finish(survivors, newcomers, /*may_catch_up=*/false);
   }
@@ -232,6 +324,8 @@ class Decision {
   const live::Entry& last_;
   std::map<int, std::string> newest_;  // job, by site
   std::map<int, Reporter> reporters_;  // by site
+  std::vector<int> suspects_;
+  bool is_in_doubt_ = false;  // whether the suspects live
   live::Entry entry_;
 };
 

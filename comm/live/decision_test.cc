@@ -56,12 +56,13 @@ class DecisionTest : public testing::Test {
 
 TEST_F(DecisionTest, TheCutIsTheFewestAveragesAndTheStepTheLatestPromise) {
   Alarm("suspect: 1");
-  Report(0, "is_member: true held: 5 promise: 6 waits: 3");
+  Report(0, "is_member: true held: 5 cut: 9 promise: 6 waits: 3");
   Report(1, "is_member: true held: 1 promise: 9");
-  Report(2, "is_member: true held: 4 promise: 7");
+  Report(2, "is_member: true held: 4 cut: 8 promise: 7");
   EXPECT_EQ(After(0).value().change().ShortDebugString(),
-            "at_step: 7 worker: 0 worker: 2 lost: 1 cut: 4 lapse { worker: 0 shard: 0 after: 3 } "
+            "at_step: 7 worker: 0 worker: 2 lost: 1 cut: 8 lapse { worker: 0 shard: 0 after: 3 } "
             "lapse { worker: 2 shard: 0 after: 0 }");
+  EXPECT_EQ(After(0).value().held(), 4);
 }
 
 TEST_F(DecisionTest, NoChangeComesBeforeTheLastOne) {
@@ -127,7 +128,37 @@ TEST_F(DecisionTest, WithoutMembersTheRunStartsFromTheLatestState) {
   const live::Entry entry = After(0).value();
   EXPECT_TRUE(entry.starts_run());
   EXPECT_EQ(entry.change().ShortDebugString(),
-            "at_step: 20 worker: 0 worker: 1 worker: 2 cut: 0 join { worker: 0 donor: 1 }");
+            "at_step: 20 worker: 0 worker: 1 worker: 2 cut: 20971520 join { worker: 0 donor: 1 }");
+}
+
+TEST_F(DecisionTest, ASiteThatReachesNoLivingPeerIsDroppedInTheirPlace) {
+  Alarm("by: 0 suspect: [1, 2]");
+  Report(0, "is_member: true");
+  EXPECT_FALSE(After(1));
+  EXPECT_THAT(After(4).value().change().lost(), ElementsAre(1, 2));
+  for (const int site : {1, 2}) Report(site, "is_member: true");
+  EXPECT_THAT(After(0).value().change().lost(), ElementsAre(0));
+}
+
+TEST_F(DecisionTest, ACheckpointThatIsFurtherThanTheMembersWins) {
+  rules_.has_checkpoints = rules_.furthest_wins = true;
+  Alarm("by: 3 applies: true");
+  ReportMembers();
+  Report(3, "step: 11");
+  const live::Entry entry = After(0).value();
+  EXPECT_TRUE(entry.starts_run());
+  EXPECT_EQ(entry.change().at_step(), 11);
+  EXPECT_THAT(entry.change().worker(), ElementsAre(3));
+}
+
+TEST_F(DecisionTest, NoRunStartsAnewBesideALostCheckpoint) {
+  rules_.has_checkpoints = true;
+  Alarm("by: 0 applies: true");
+  Report(0, "step: -1", "k");
+  Report(1, "step: 0", "k");
+  EXPECT_FALSE(After(1000));
+  Report(2, "step: 7", "k");
+  EXPECT_EQ(After(0).value().change().at_step(), 7);
 }
 
 TEST_F(DecisionTest, NoRunStartsFromHalfADownload) {

@@ -40,7 +40,9 @@ absl::Status Ledger::Add(const std::string& key, const std::string& value, absl:
   if (kind == "entry") parses = page.entry.emplace().ParseFromString(value) && !value.empty();
   if (kind == "fed") page.fed[job].insert(process.shard);
   if (kind == "done") parses = done_[job][process.shard].ParseFromString(value);
-  if (kind != "done") {
+  if (!names_process && kind != "alarm" && kind != "busy" && kind != "entry") {
+    page.words[kind] = value;
+  } else if (kind != "done") {
     page.first_news = std::min(page.first_news, now);
     page.last_news = now;
   }

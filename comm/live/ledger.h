@@ -5,6 +5,7 @@
 //   n.report.SITE.JOB.SHARD     where each process has frozen, and where it listens from now on
 //   n.entry                     the members that follow, the cut, and the step at which they begin
 //   n.fed.SITE.JOB.SHARD        The download that began with this change has caught up.
+//   n.WORD                      what a member says about the run that this change has started
 //
 // and a process that has finished writes 0.done.SITE.JOB.SHARD. A job is one start of a site. The
 // names of a site's jobs sort by the time of that.
@@ -45,6 +46,7 @@ class Ledger {
     std::map<JobName, ByShard<live::Report>> reports;
     std::optional<live::Entry> entry;
     std::map<JobName, std::set<int>> fed;
+    std::map<std::string, std::string> words;
     absl::Time first_news = absl::InfiniteFuture(), last_news = absl::InfiniteFuture();
   };
 

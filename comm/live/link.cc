@@ -38,9 +38,8 @@ bool LiveLink::AwaitBriefly(const std::function<bool()>& is_done) {
   }
 }
 
-// Each process counts as a machine, so that a sum adds in the order of the ranks.
-LinkCommunicator::LinkCommunicator(std::shared_ptr<LiveLink> link)
-    : Communicator(link->process(), link->processes(), /*workers_per_node=*/1, &WallClock()),
+LinkCommunicator::LinkCommunicator(std::shared_ptr<LiveLink> link, int workers_per_node)
+    : Communicator(link->process(), link->processes(), workers_per_node, &WallClock()),
       link_(std::move(link)) {}
 
 }  // namespace starling

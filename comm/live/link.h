@@ -78,7 +78,8 @@ class Links {
 // Gives a link group sums. Only one thread may use it.
 class LinkCommunicator final : public Communicator {
  public:
-  explicit LinkCommunicator(std::shared_ptr<LiveLink> link);
+  // With one worker per node, a sum adds in the order of the ranks.
+  explicit LinkCommunicator(std::shared_ptr<LiveLink> link, int workers_per_node = 1);
 
   LiveLink* link() const { return link_.get(); }
   void Abort(const absl::Status&) override {}

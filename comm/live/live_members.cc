@@ -26,8 +26,9 @@ class LiveGossip final : public AwaitedWork {
  public:
   // Without a link it has lapsed already.
   LiveGossip(Roster* roster, std::shared_ptr<LinkCommunicator> comm,
-             std::shared_ptr<Excuses> excuses, absl::Duration grace)
+             std::shared_ptr<Excuses> excuses, absl::Duration grace, int64_t round)
       : roster_(roster),
+        round_(round),
         comm_(std::move(comm)),
         excuses_(std::move(excuses)),
         patience_(std::min(grace, roster->options().rules.timeout)) {}
@@ -74,7 +75,7 @@ class LiveGossip final : public AwaitedWork {
     }
     absl::Status status;
     for (const auto& [site, work] : works_) status.Update(work->Wait());
-    if (roster_->CountWait(link)) return status;
+    if (roster_->CountWait(link, round_)) return status;
     RETURN_IF_ERROR(roster_->Poll());
     return absl::CancelledError("the members change");
   }
@@ -93,6 +94,7 @@ class LiveGossip final : public AwaitedWork {
   }
 
   Roster* const roster_;
+  const int64_t round_;
   const std::shared_ptr<LinkCommunicator> comm_;
   const std::shared_ptr<Excuses> excuses_;
   const absl::Duration patience_;
@@ -101,30 +103,35 @@ class LiveGossip final : public AwaitedWork {
   std::set<int> excused_;
 };
 
-class LiveMembers final : public Members {
+class RosterMembers final : public LiveMembers {
  public:
-  LiveMembers(RosterOptions options, std::unique_ptr<OnceStore> store, std::unique_ptr<Links> links)
+  RosterMembers(RosterOptions options, std::unique_ptr<OnceStore> store,
+                std::unique_ptr<Links> links)
       : roster_(std::move(options), std::move(store), std::move(links)) {}
-  ~LiveMembers() override { roster_.Stop(); }
+  ~RosterMembers() override { roster_.Stop(); }
+
+  Roster* roster() override { return &roster_; }
 
   absl::StatusOr<std::unique_ptr<Work>> Start(std::shared_ptr<Collective> collective) override {
+    if (!collective->measures) collective->number = numbers_.Take(step_);
     return averages_.Start(std::move(collective));
   }
 
   absl::StatusOr<std::unique_ptr<Work>> Start(const GossipExchange& gossip) override {
     const Roster::Era era = roster_.Now();
     if (era.role != Roster::Role::kMember || era.link == nullptr || !era.is_applied) {
-      return std::make_unique<LiveGossip>(&roster_, nullptr, nullptr, era.grace);
+      return std::make_unique<LiveGossip>(&roster_, nullptr, nullptr, era.grace, gossip.key.round);
     }
     if (gossip_ == nullptr || gossip_->link() != era.link.get()) {
-      gossip_ = std::make_shared<LinkCommunicator>(era.link);
+      gossip_ = std::make_shared<LinkCommunicator>(era.link, roster_.options().workers_per_node);
       std::vector<int> peers;
       for (const int site : era.entry->change().worker()) {
         if (site != roster_.options().name.site) peers.push_back(roster_.ProcessOf(site));
       }
       excuses_ = std::make_shared<Excuses>(era.link, std::move(peers));
     }
-    auto work = std::make_unique<LiveGossip>(&roster_, gossip_, excuses_, era.grace);
+    auto work =
+        std::make_unique<LiveGossip>(&roster_, gossip_, excuses_, era.grace, gossip.key.round);
     RETURN_IF_ERROR(work->Start(gossip));
     return work;
   }
@@ -133,6 +140,7 @@ class LiveMembers final : public Members {
 
   absl::StatusOr<Turn> Next(int64_t step, int64_t boundary) override {
     feeds_.Pump();
+    step_ = step;
     ASSIGN_OR_RETURN(Turn turn, roster_.Next(step, boundary, &change_));
     if (turn.kind != Turn::kChange) return turn;
     const live::Entry& entry = roster_.EntryOf(change_);
@@ -146,7 +154,10 @@ class LiveMembers final : public Members {
     return turn;
   }
 
-  void Apply(const Standing& standing) override { roster_.Apply(standing); }
+  void Apply(const Standing& standing) override {
+    numbers_ = {};
+    roster_.Apply(standing);
+  }
 
   std::vector<int> Downloaders() override { return feeds_.sites(); }
 
@@ -207,13 +218,16 @@ class LiveMembers final : public Members {
   std::shared_ptr<Excuses> excuses_;  // on the same link
   int64_t change_ = -1;               // that was applied last
   Admission admission_;
+  int64_t step_ = 0;
+  ExchangeNumbers numbers_;  // of collectives
 };
 
 }  // namespace
 
-std::unique_ptr<Members> MakeLiveMembers(RosterOptions options, std::unique_ptr<OnceStore> store,
-                                         std::unique_ptr<Links> links) {
-  return std::make_unique<LiveMembers>(std::move(options), std::move(store), std::move(links));
+std::unique_ptr<LiveMembers> MakeLiveMembers(RosterOptions options,
+                                             std::unique_ptr<OnceStore> store,
+                                             std::unique_ptr<Links> links) {
+  return std::make_unique<RosterMembers>(std::move(options), std::move(store), std::move(links));
 }
 
 }  // namespace starling

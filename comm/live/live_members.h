@@ -11,8 +11,14 @@
 
 namespace starling {
 
-std::unique_ptr<Members> MakeLiveMembers(RosterOptions options, std::unique_ptr<OnceStore> store,
-                                         std::unique_ptr<Links> links);
+class LiveMembers : public Members {
+ public:
+  virtual Roster* roster() = 0;
+};
+
+std::unique_ptr<LiveMembers> MakeLiveMembers(RosterOptions options,
+                                             std::unique_ptr<OnceStore> store,
+                                             std::unique_ptr<Links> links);
 
 }  // namespace starling
 

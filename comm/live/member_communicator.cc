@@ -4,6 +4,8 @@
 #include <vector>
 
 #include "absl/algorithm/container.h"
+#include "comm/streams.h"
+#include "comm/two_level_all_reduce.h"
 #include "core/clock.h"
 #include "core/device/device.h"
 #include "core/ops/ops.h"
@@ -16,6 +18,14 @@ namespace {
 class StagedWork final : public AwaitedWork {
  public:
   explicit StagedWork(Communicator* comm) : comm_(comm) {}
+  ~StagedWork() override {
+    if (recorded_) comm_->recorder().Ended(*recorded_);
+  }
+
+  // Records a sum or a gather, which does not pass Communicator::Exchange.
+  void Record(absl::Span<const Send> sends, Traffic traffic) {
+    if (!sends.empty()) recorded_ = comm_->recorder().Started(sends, {}, traffic);
+  }
 
   // Returns a buffer on the host in place of `values`.
   absl::StatusOr<Buffer> Stage(Buffer values, bool is_sent, bool is_received) {
@@ -29,12 +39,15 @@ class StagedWork final : public AwaitedWork {
   }
 
   absl::Status StartCollective(Members* members, absl::Span<const int> group, MessageKey key,
-                               Buffer own, absl::Span<const Buffer> parts) {
+                               Buffer own, absl::Span<const Buffer> parts, bool measures,
+                               absl::Duration patience) {
     collective_ = std::make_shared<Collective>();
     Collective& all = *collective_;
     all.gathers = !parts.empty();
     all.group.assign(group.begin(), group.end());
     all.key = key;
+    all.measures = measures;
+    if (measures) all.patience = patience;
     const int64_t results = own.count * (all.gathers ? static_cast<int64_t>(group.size()) : 1);
     ASSIGN_OR_RETURN(all.memory, comm_->TakeScratch(own.count + results, own.type, Place::kHost));
     all.own = all.memory.buffer().Slice(0, own.count);
@@ -67,7 +80,13 @@ class StagedWork final : public AwaitedWork {
   }
 
   absl::Status Await() override {
+    Recorder& recorder = comm_->recorder();
+    if (recorded_) recorder.WaitBegins([this] { return Missing(); });
     const absl::Status status = work_->Wait();
+    if (recorded_) {
+      recorder.WaitEnds();
+      recorder.Ended(*recorded_);
+    }
     lapsed_ = absl::IsCancelled(status);
     if (!lapsed_) RETURN_IF_ERROR(status);
     work_.reset();
@@ -89,21 +108,56 @@ class StagedWork final : public AwaitedWork {
   std::vector<Arrival> arrivals_;
   std::vector<int> lost_;
   bool lapsed_ = false;
+  std::optional<int64_t> recorded_;
   std::unique_ptr<Work> work_;  // destroyed before the memory
 };
+
+// Returns sends of the sizes that TwoLevelAllReduce has for each peer.
+std::vector<Send> SendsOfSum(const Communicator& comm, absl::Span<const int> group, MessageKey key,
+                             Buffer values) {
+  std::vector<Send> sends;
+  const auto add_level = [&](const std::vector<int>& members, int64_t count) {
+    const int size = static_cast<int>(members.size());
+    const int own = static_cast<int>(absl::c_find(members, comm.rank()) - members.begin());
+    const int64_t kept = PieceOf(count, size, own).count;
+    for (int i = 0; i < size; ++i) {
+      if (i != own)
+        sends.push_back(
+            {members[i], key, {nullptr, PieceOf(count, size, i).count + kept, values.type}});
+    }
+    return std::pair(own, kept);
+  };
+  const auto machines = MembersByMachine(group, comm.workers_per_node());
+  const auto has_own = [&](const auto& row) { return absl::c_linear_search(row, comm.rank()); };
+  const auto [column, chunk] = add_level(*absl::c_find_if(machines, has_own), values.count);
+  std::vector<int> across;
+  across.reserve(machines.size());
+  for (const std::vector<int>& machine : machines) across.push_back(machine[column]);
+  add_level(across, chunk);
+  return sends;
+}
 
 }  // namespace
 
 MemberCommunicator::MemberCommunicator(int rank, int size, Place place, Members* members)
     : Communicator(rank, size, /*workers_per_node=*/1, &WallClock(), place), members_(members) {}
 
+MemberCommunicator::MemberCommunicator(int rank, int size, int workers_per_node, Members* members,
+                                       Communicator* world)
+    : Communicator(rank, size, workers_per_node, world == nullptr ? &WallClock() : &world->clock(),
+                   world == nullptr ? Place::kHost : world->place()),
+      members_(members),
+      world_(world),
+      is_trainers_(true) {}
+
 absl::StatusOr<std::unique_ptr<Work>> MemberCommunicator::AllReduceSum(
     absl::Span<const int> group, MessageKey key, Buffer values, const ExchangeOptions& options) {
-  const auto members = static_cast<int64_t>(group.size());
-  recorder().Count(2 * (members - 1) * values.bytes() / members, options.traffic);
   auto work = std::make_unique<StagedWork>(this);
+  work->Record(SendsOfSum(*this, group, key, values), options.traffic);
   if (!options.may_lapse) {
-    RETURN_IF_ERROR(work->StartCollective(members_, group, key, values, {}));
+    RETURN_IF_ERROR(work->StartCollective(members_, group, key, values, {},
+                                          is_trainers_ && key.stream == kCollectivesStream,
+                                          options.deadline));
     return work;
   }
   GossipExchange gossip;
@@ -118,16 +172,24 @@ absl::StatusOr<std::unique_ptr<Work>> MemberCommunicator::AllGather(
     absl::Span<const int> group, MessageKey key, absl::Span<const Buffer> parts,
     const ExchangeOptions& options) {
   const Buffer own = parts[absl::c_find(group, rank()) - group.begin()];
-  recorder().Count(static_cast<int64_t>(group.size() - 1) * own.bytes(), options.traffic);
+  std::vector<Send> sends;
+  for (const int other : group) {
+    if (other != rank()) sends.push_back({other, key, own});
+  }
   auto work = std::make_unique<StagedWork>(this);
-  RETURN_IF_ERROR(work->StartCollective(members_, group, key, own, parts));
+  work->Record(sends, options.traffic);
+  RETURN_IF_ERROR(work->StartCollective(members_, group, key, own, parts, /*measures=*/false, {}));
   return work;
 }
 
 absl::StatusOr<std::unique_ptr<Work>> MemberCommunicator::StartExchange(
-    absl::Span<const Send> sends, absl::Span<const Receive> receives, const ExchangeOptions&) {
+    absl::Span<const Send> sends, absl::Span<const Receive> receives,
+    const ExchangeOptions& options) {
   auto work = std::make_unique<StagedWork>(this);
   GossipExchange gossip;
+  gossip.traffic = options.traffic;
+  if (!sends.empty() || !receives.empty())
+    gossip.key = sends.empty() ? receives[0].key : sends[0].key;
   gossip.sends.assign(sends.begin(), sends.end());
   gossip.receives.assign(receives.begin(), receives.end());
   for (size_t i = 0; i < sends.size(); ++i) {

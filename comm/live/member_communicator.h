@@ -16,7 +16,16 @@ class MemberCommunicator final : public Communicator {
   // `members` is not owned.
   MemberCommunicator(int rank, int size, Place place, Members* members);
 
-  void Abort(const absl::Status&) override { members_->Leave(/*waits=*/false); }
+  // For a trainer, whose sums in kCollectivesStream measure. `world` gives the clock, and may be
+  // null.
+  MemberCommunicator(int rank, int size, int workers_per_node, Members* members,
+                     Communicator* world);
+
+  Simulation* simulation() override { return world_ == nullptr ? nullptr : world_->simulation(); }
+
+  void Abort(const absl::Status& reason) override {
+    world_ == nullptr ? members_->Leave(/*waits=*/false) : world_->Abort(reason);
+  }
   void EndOfStep() override { members_->EndOfStep(); }
 
   // Unless a sum may lapse, its group must be all members. So must that of a gather.
@@ -34,6 +43,8 @@ class MemberCommunicator final : public Communicator {
                                                       const ExchangeOptions& options) override;
 
   Members* const members_;
+  Communicator* const world_ = nullptr;
+  const bool is_trainers_ = false;
 };
 
 }  // namespace starling

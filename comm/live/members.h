@@ -7,6 +7,7 @@
 #ifndef COMM_LIVE_MEMBERS_H_
 #define COMM_LIVE_MEMBERS_H_
 
+#include <algorithm>
 #include <cstdint>
 #include <memory>
 #include <optional>
@@ -15,12 +16,26 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "absl/time/time.h"
 #include "absl/types/span.h"
 #include "comm/communicator.h"
 #include "comm/faults.pb.h"
 #include "core/buffer.h"
 
 namespace starling {
+
+// Numbers exchanges as Faults::Change does, so that a resumed run and its replay agree on them.
+class ExchangeNumbers {
+ public:
+  static constexpr int64_t FirstOf(int64_t round) { return round << 20; }
+
+  int64_t Take(int64_t round) {
+    next = std::max(next, FirstOf(round));
+    return next++;
+  }
+
+  int64_t next = 0;
+};
 
 // A sum or a gather in memory of its own on the host, so that it can be repeated.
 struct Collective {
@@ -31,6 +46,9 @@ struct Collective {
   Buffer own;             // stays as it is
   Buffer result;          // the sum, or the members' parts one after the other
   std::vector<int> lost;  // as in Work
+  bool measures = false;  // It changes no worker's state, so a history does not count it.
+  int64_t number = -1;    // of one that counts
+  absl::Duration patience = absl::ZeroDuration();  // if the members may be busy for longer
 
   // Starts it without the workers in `without`. In `comm` worker w has rank w * stride + offset.
   absl::StatusOr<std::unique_ptr<Work>> Start(Communicator* comm, int stride, int offset,
@@ -44,14 +62,16 @@ struct GossipExchange {
   std::vector<Send> sends;
   std::vector<Receive> receives;
   std::vector<int> group;
-  MessageKey key;
+  MessageKey key;  // of the sum, or else of the first message
   Buffer values;
+  Traffic traffic = Traffic::kTraining;
 };
 
 // What a process has when it applies.
 struct Standing {
   int64_t step = 0;
   std::string state, frozen;  // digests, as in live::Report
+  std::string note = "";
 };
 
 // What a process has to do before a step.
@@ -86,7 +106,8 @@ class Members {
   virtual void EndOfStep() = 0;
 
   // Is called until it allows the step. Members change only before certain steps, which are the
-  // same for all workers, and `boundary` is the first of them after `step`.
+  // same for all workers, and `boundary` is the first of them after `step`. If it is `step` itself,
+  // live members allow no step, and wait for a change.
   virtual absl::StatusOr<Turn> Next(int64_t step, int64_t boundary) = 0;
   virtual void Apply(const Standing& standing) = 0;
 

@@ -2,6 +2,7 @@
 
 #include <functional>
 #include <map>
+#include <set>
 #include <utility>
 
 #include "absl/algorithm/container.h"
@@ -35,46 +36,61 @@ const Faults::Change::Join* JoinOf(const Faults::Change& change, int worker) {
 
 class ReplayedMembers final : public Members {
  public:
-  ReplayedMembers(const Faults& history, Communicator* world, int shard)
+  ReplayedMembers(const Faults& history, Communicator* world, int shard, bool has_started)
       : changes_(history.change().begin(), history.change().end()),
         world_(world),
         worker_(world->rank()),
         shard_(shard),
-        is_in_(absl::c_linear_search(changes_[0].worker(), worker_) &&
-               JoinOf(changes_[0], worker_) == nullptr) {}
+        may_end_early_(has_started),
+        next_(has_started ? 1 : 0) {}
 
   absl::StatusOr<std::unique_ptr<Work>> Start(std::shared_ptr<Collective> collective) override {
-    if (in_average_ == 0) ++averages_;
-    const MessageKey key{kAllOrNothingStream, averages_, in_average_++, 0};
-    const std::vector<int> lost = Lost(averages_ - 1);
+    MessageKey key = collective->key;
+    std::vector<int> lost;
+    ExchangeOptions options;
+    if (collective->measures) {
+      options.traffic = Traffic::kMeasurement;
+    } else {
+      key = {kAllOrNothingStream, sums_.Take(step_), 0, 0};
+      lost = Lost(key.round);
+    }
     std::unique_ptr<Work> work;
     if (!is_in_ || absl::c_linear_search(lost, worker_)) {
       collective->EndAlone(worker_);
     } else {
-      ASSIGN_OR_RETURN(work, collective->Start(world_, 1, 0, lost, key, {}));
+      ASSIGN_OR_RETURN(work, collective->Start(world_, 1, 0, lost, key, options));
     }
-    return std::make_unique<ReplayedWork>(std::move(work), [this, collective, number = averages_] {
-      if (number == averages_) EndOfStep();
-      return absl::OkStatus();
-    });
+    return std::make_unique<ReplayedWork>(std::move(work),
+                                          [collective] { return absl::OkStatus(); });
   }
 
   absl::StatusOr<std::unique_ptr<Work>> Start(const GossipExchange& gossip) override {
+    ExchangeOptions options;
+    options.traffic = gossip.traffic;
     ASSIGN_OR_RETURN(auto work,
                      gossip.group.empty()
-                         ? world_->Exchange(gossip.sends, gossip.receives, {})
-                         : world_->AllReduceSum(gossip.group, gossip.key, gossip.values, {}));
-    return std::make_unique<ReplayedWork>(std::move(work), [this] {
-      return Lapses(waits_++) ? absl::CancelledError("the members change") : absl::OkStatus();
+                         ? world_->Exchange(gossip.sends, gossip.receives, options)
+                         : world_->AllReduceSum(gossip.group, gossip.key, gossip.values, options));
+    if (gossip.traffic != Traffic::kTraining) return work;
+    return std::make_unique<ReplayedWork>(std::move(work), [this, round = gossip.key.round] {
+      return Lapses(waits_.Take(round)) ? absl::CancelledError("the members change")
+                                        : absl::OkStatus();
     });
   }
 
-  void EndOfStep() override { in_average_ = 0; }
+  void EndOfStep() override {}
 
   absl::StatusOr<Turn> Next(int64_t step, int64_t) override {
+    step_ = step;
+    if (!std::exchange(has_begun_, true)) {
+      is_in_ = absl::c_linear_search(changes_[0].worker(), worker_) &&
+               JoinOf(changes_[0], worker_) == nullptr;
+    }
     if (!is_in_) {
       while (next_ < changes_.size() && JoinOf(changes_[next_], worker_) == nullptr) ++next_;
-      return Turn{next_ < changes_.size() ? Turn::kDownload : Turn::kLeave};
+      int64_t comes = 0;
+      if (next_ < changes_.size()) RETURN_IF_ERROR(Call(next_, worker_, &comes));
+      return Turn{comes != 0 ? Turn::kDownload : Turn::kLeave};
     }
     if (next_ == 0 && step != changes_[0].at_step()) {
       return absl::InvalidArgumentError(
@@ -90,9 +106,13 @@ class ReplayedMembers final : public Members {
       return Next(step, 0);
     }
     ++next_;
+    waits_ = {};
     Turn turn{Turn::kChange, &change};
     for (const Faults::Change::Join& join : change.join()) {
-      if (join.donor() == worker_) turn.gifts.push_back({join.worker()});
+      if (join.donor() != worker_) continue;
+      int64_t comes = 1;
+      RETURN_IF_ERROR(Call(next_ - 1, join.worker(), &comes));
+      turn.gifts.push_back({join.worker()});
     }
     return turn;
   }
@@ -107,7 +127,7 @@ class ReplayedMembers final : public Members {
   }
 
   absl::Status Admit(int worker) override {
-    int64_t end = -1 - averages_;
+    int64_t end = -1;
     return Move(worker, {&end, 1, DType::kI64}, /*sends=*/true);
   }
 
@@ -115,10 +135,7 @@ class ReplayedMembers final : public Members {
     const int donor = JoinOf(changes_[next_], worker_)->donor();
     int64_t size = 0;
     RETURN_IF_ERROR(Move(donor, {&size, 1, DType::kI64}, /*sends=*/false));
-    if (size < 0) {
-      averages_ = -1 - size;
-      return std::nullopt;
-    }
+    if (size < 0) return std::nullopt;
     std::string item(size, '\0');
     RETURN_IF_ERROR(Move(donor, {item.data(), size, DType::kByte}, /*sends=*/false));
     return item;
@@ -126,13 +143,24 @@ class ReplayedMembers final : public Members {
 
   absl::StatusOr<const Faults::Change*> Enter() override {
     is_in_ = true;
-    waits_ = 0;
+    sums_ = waits_ = {};
     return &changes_[next_++];
   }
 
   bool IsMember() override { return is_in_; }
   std::vector<Faults::Change> History() override { return changes_; }
-  void Leave(bool) override {}
+
+  // With `waits`, tells those who wait to join that the replay ends before.
+  void Leave(bool waits) override {
+    if (!waits || !is_in_ || !may_end_early_ || changes_[next_ - 1].worker(0) != worker_) return;
+    std::set<int> told(changes_[next_ - 1].worker().begin(), changes_[next_ - 1].worker().end());
+    for (size_t n = next_; n < changes_.size(); ++n) {
+      for (const Faults::Change::Join& join : changes_[n].join()) {
+        int64_t comes = 0;
+        if (told.insert(join.worker()).second) Call(n, join.worker(), &comes).IgnoreError();
+      }
+    }
+  }
 
  private:
   std::vector<int> Lost(int64_t average) const {
@@ -150,20 +178,34 @@ class ReplayedMembers final : public Members {
     });
   }
 
+  // Tells `joiner` whether change number `n` comes, or in the joiner waits to be told.
+  absl::Status Call(size_t n, int joiner, int64_t* comes) {
+    const MessageKey key{kReturnStream, static_cast<int64_t>(n), 1, 0};
+    const int caller = may_end_early_ ? kAnyone : JoinOf(changes_[n], joiner)->donor();
+    return Pass(joiner != worker_ ? joiner : caller, key, {comes, 1, DType::kI64},
+                joiner != worker_);
+  }
+
   absl::Status Move(int other, Buffer bytes, bool sends) {
-    const MessageKey key{kHandOverStream, moved_[other * 2 + sends]++, 0, 0};
-    ASSIGN_OR_RETURN(const auto work, sends ? world_->Exchange({{other, key, bytes}}, {}, {})
-                                            : world_->Exchange({}, {{other, key, bytes}}, {}));
+    return Pass(other, {kHandOverStream, moved_[other * 2 + sends]++, 1, 0}, bytes, sends);
+  }
+
+  absl::Status Pass(int other, MessageKey key, Buffer bytes, bool sends) {
+    ExchangeOptions options;
+    options.traffic = Traffic::kMeasurement;
+    ASSIGN_OR_RETURN(const auto work, sends ? world_->Exchange({{other, key, bytes}}, {}, options)
+                                            : world_->Exchange({}, {{other, key, bytes}}, options));
     return work->Wait();
   }
 
   const std::vector<Faults::Change> changes_;
   Communicator* const world_;
   const int worker_, shard_;
-  bool is_in_, is_quiet_ = false;
-  size_t next_ = 0;  // the first change that is not applied
-  int64_t averages_ = 0, waits_ = 0;
-  int32_t in_average_ = 0;
+  const bool may_end_early_;  // A loop's backend cannot receive from kAnyone.
+  bool has_begun_ = false, is_in_ = true, is_quiet_ = false;
+  size_t next_;  // the first change that is not applied
+  int64_t step_ = 0;
+  ExchangeNumbers sums_, waits_;
   std::map<int, int64_t> moved_;  // messages of downloads, by peer and direction
 };
 
@@ -202,7 +244,8 @@ std::string ProblemOfChange(const Faults::Change& change, const Faults::Change* 
 }  // namespace
 
 absl::StatusOr<std::unique_ptr<Members>> MakeReplayedMembers(const Faults& history,
-                                                             Communicator* world, int shard) {
+                                                             Communicator* world, int shard,
+                                                             bool has_started) {
   if (history.change().empty()) return absl::InvalidArgumentError("the history is empty");
   for (int n = 0; n < history.change_size(); ++n) {
     const std::string problem = ProblemOfChange(
@@ -210,7 +253,7 @@ absl::StatusOr<std::unique_ptr<Members>> MakeReplayedMembers(const Faults& histo
     if (problem.empty()) continue;
     return absl::InvalidArgumentError(absl::StrCat("faults.change[", n, "]: ", problem));
   }
-  return std::make_unique<ReplayedMembers>(history, world, shard);
+  return std::make_unique<ReplayedMembers>(history, world, shard, has_started);
 }
 
 }  // namespace starling

@@ -15,8 +15,10 @@ namespace starling {
 
 // `world` is not owned, and must add in the order of the ranks. `shard` tells this process from
 // the others of its worker. Returns INVALID_ARGUMENT for changes that no run can have recorded.
+// With `has_started` the first change is applied already.
 absl::StatusOr<std::unique_ptr<Members>> MakeReplayedMembers(const Faults& history,
-                                                             Communicator* world, int shard);
+                                                             Communicator* world, int shard,
+                                                             bool has_started = false);
 
 }  // namespace starling
 

@@ -174,10 +174,11 @@ std::optional<live::Alarm> Roster::WantedAlarm() const {
     if (own == done.end()) continue;
     if (own->second.step() < step_ || own->second.averages() < tally_.begun) suspects.insert(site);
   }
-  if (!is_alarmed_ && suspects.empty()) return std::nullopt;
+  const bool wishes = wish_ != 0 && entry.wish().count(options_.name.site) == 0;
+  if (!is_alarmed_ && suspects.empty() && !wishes) return std::nullopt;
   alarm.mutable_suspect()->Add(suspects.begin(), suspects.end());
   const auto is_member = [&](int site) { return IsMemberBy(entry, site); };
-  alarm.set_is_calm(!suspects.empty() && absl::c_none_of(suspects, is_member));
+  alarm.set_is_calm(suspects.empty() ? !is_alarmed_ : absl::c_none_of(suspects, is_member));
   return alarm;
 }
 
@@ -212,9 +213,12 @@ void Roster::Freeze(Lock* lock) {
   report.mutable_agreement()->insert(options_.agreement.begin(), options_.agreement.end());
   report.set_is_member(role_ == Role::kMember);
   report.set_held(tally_.held);
-  report.set_waits(tally_.waits);
+  report.set_cut(tally_.cut);
+  report.set_waits(applied_ < change() ? 0 : tally_.waits.next);
+  report.set_wish(wish_);
+  report.set_note(standing_.note);
   report.set_promise(promise_);
-  report.set_step(tally_.is_overwritten ? -1 : standing_.step);
+  report.set_step(tally_.is_overwritten && !options_.rules.has_checkpoints ? -1 : standing_.step);
   report.set_state(standing_.state);
   report.set_frozen(standing_.frozen);
   report.set_feed(tally_.feed);
@@ -302,7 +306,8 @@ void Roster::Adopt(const live::Entry& entry, Lock* lock) {
       BecomeMember(change() - 1, 0);
       applied_ = change() - 1;
     } else {
-      tally_.held = entry.change().cut();
+      tally_.held = entry.held();
+      tally_.cut = entry.change().cut();
     }
   } else {
     CloseLink(lock);
@@ -339,7 +344,7 @@ void Roster::LeaveOut(const live::Entry& entry) {
 
 void Roster::BecomeMember(int64_t change, int64_t averages) {
   role_ = Role::kMember;
-  tally_ = {averages, averages, averages};
+  tally_ = {averages, averages, averages, entries_[change]->change().cut()};
   tally_.is_overwritten = true;
   promise_ = entries_[change]->change().at_step();
   step_ = promise_ - 1;
@@ -359,6 +364,7 @@ bool Roster::Enter(const LiveLink* link, int64_t change, int64_t averages) {
 void Roster::NoteApplied() {
   const live::Entry& entry = *entries_[applied_++];
   const Faults::Change& change = entry.change();
+  tally_.waits = {};
   if (change.join_size() > 0 || entry.starts_run()) {
     const int mixings = options_.gossips ? change.worker_size() : 1;
     settled_at_ = change.at_step() + mixings * options_.rules.interval;
@@ -422,9 +428,9 @@ void Roster::EndAverage() {
   news_.notify_all();
 }
 
-bool Roster::CountWait(const LiveLink* link) {
+bool Roster::CountWait(const LiveLink* link, int64_t round) {
   const Lock lock(mutex_);
-  ++tally_.waits;
+  tally_.waits.Take(round);
   return is_open_ && link == link_.get();
 }
 
@@ -441,8 +447,73 @@ void Roster::NoteFed(int64_t feed, const ProcessName& learner) {
   Put(LedgerKey(feed, "fed", learner), "1");
 }
 
+void Roster::Wish(int wish) {
+  const Lock lock(mutex_);
+  if (wish_ == 0) wish_ = wish;
+  has_news_ = true;
+  news_.notify_all();
+}
+
+bool Roster::IsChanging() {
+  const Lock lock(mutex_);
+  return has_reported_ || applied_ < change();
+}
+
+void Roster::SetNote(std::string note) {
+  const Lock lock(mutex_);
+  standing_.note = std::move(note);
+}
+
+std::map<int, std::string> Roster::NotesOf(int64_t change) {
+  const Lock lock(mutex_);
+  std::map<int, std::string> notes;
+  const auto& reports = ledger_.page(change).reports;
+  for (const auto& [site, place] : entries_[change]->place()) {
+    const auto found = reports.find({site, place.job()});
+    if (found != reports.end()) notes[site] = found->second.begin()->second.note();
+  }
+  return notes;
+}
+
+int64_t Roster::LastApplied() {
+  const Lock lock(mutex_);
+  return applied_ - 1;
+}
+
+int64_t Roster::LastStart() {
+  const Lock lock(mutex_);
+  int64_t start = change() - 1;
+  while (start >= 0 && !entries_[start]->starts_run()) --start;
+  return start;
+}
+
+void Roster::Say(int64_t start, const char* word, const std::string& value) {
+  const Lock lock(mutex_);
+  Put(LedgerKey(start, word), value);
+}
+
+std::optional<std::string> Roster::Heard(int64_t start, const char* word) {
+  const Lock lock(mutex_);
+  const auto& words = ledger_.page(start).words;
+  const auto found = words.find(word);
+  return found == words.end() ? std::nullopt : std::optional(found->second);
+}
+
+absl::Status Roster::AwaitStore() {
+  for (;; Pause()) {
+    RETURN_IF_ERROR(Poll());
+    const Lock lock(mutex_);
+    if (has_ledger_ && !page().entry) return absl::OkStatus();
+  }
+}
+
+void Roster::CountFrom(int64_t round) {
+  const Lock lock(mutex_);
+  tally_.waits.next = ExchangeNumbers::FirstOf(round);
+}
+
 std::string Roster::WhatIsAwaited() const {
-  if (role_ == Role::kApplicant || has_reported_ || (is_alarmed_ && !is_done_)) {
+  if (!has_ledger_ || role_ == Role::kApplicant || has_reported_ || (is_alarmed_ && !is_done_)) {
     if (!store_trouble_.empty()) return absl::StrCat("the store: ", store_trouble_);
     return awaited_.empty() ? "the store" : SitesText(awaited_);
   }
@@ -470,7 +541,8 @@ absl::Status Roster::CheckWait(absl::Time now) {
   const absl::Duration waited = now - waits_since_;
   const std::string text = absl::StrCat("site ", options_.name.site, " has waited ",
                                         absl::ToInt64Seconds(waited), " s for ", awaited);
-  if (role_ == Role::kApplicant && waited > options_.rules.timeout + options_.rules.silence) {
+  if (role_ == Role::kApplicant && !options_.rules.has_checkpoints &&
+      waited > options_.rules.timeout + options_.rules.silence) {
     return absl::DeadlineExceededError(absl::StrCat(text, " (mixing.timeout_seconds)"));
   }
   if (waited > absl::Seconds(10) && now - told_ > waited / 2) {
@@ -524,7 +596,7 @@ std::optional<Turn> Roster::TryNext(int64_t step, int64_t boundary, int64_t* ent
     NoteApplied();
     return Turn{Turn::kChange, &entries_[*entry]->change()};
   }
-  if (has_reported_ && step >= promise_) return turn;
+  if ((has_reported_ && step >= promise_) || boundary == step) return turn;
   if (entries_[applied_ - 1]->change().worker_size() < options_.rules.min_workers) return turn;
   step_ = step;
   promise_ = boundary;

@@ -34,6 +34,7 @@ namespace starling {
 struct RosterOptions {
   ProcessName name;
   int shards = 1;
+  int workers_per_node = 1;  // which decides on the order of additions
   ChangeRules rules;
   absl::Duration grace = absl::InfiniteDuration();
   bool gossips = false;
@@ -59,7 +60,8 @@ class Roster {
   // What a report tells. It is written only through WhileOpen, so a report is the last word.
   struct Tally {
     int64_t begun = 0, held = 0, ended = 0;  // averages
-    int64_t waits = 0;                       // for gossip
+    int64_t cut = 0;                         // as in live::Report
+    ExchangeNumbers waits = {};              // for gossip, since the last change
     int64_t feed = -1, fed = 0;
     bool is_overwritten = false;  // the state with which this process has applied
   };
@@ -96,13 +98,30 @@ class Roster {
   int64_t AveragesBegun();
 
   // Counts a wait for gossip over `link`, which may be null. Returns whether that is still open.
-  bool CountWait(const LiveLink* link);
+  bool CountWait(const LiveLink* link, int64_t round);
 
   // Raises an alarm, if `link` is still open. Without suspects it is a roll call.
   void Suspect(const LiveLink* link, const std::vector<int>& sites);
 
   // Lets a learner of this process become a member.
   void NoteFed(int64_t feed, const ProcessName& learner);
+
+  // Makes a change as soon as this process is a member. That entry and all later ones tell `wish`,
+  // which is not 0, to all. Only the first one counts.
+  void Wish(int wish);
+
+  // Returns whether a change may have cut off an exchange, and is not applied yet.
+  bool IsChanging();
+
+  // Replace Standing::note for later reports, and return those of the sites that an entry names.
+  void SetNote(std::string note);
+  std::map<int, std::string> NotesOf(int64_t change);
+
+  // Returns the number of the latest entry that starts a run, or -1. The first value that somebody
+  // says for a `word` about that run stands.
+  int64_t LastStart();
+  void Say(int64_t start, const char* word, const std::string& value);
+  std::optional<std::string> Heard(int64_t start, const char* word);
 
   // Hangs up for good.
   void Stop();
@@ -115,10 +134,16 @@ class Roster {
 
   // As in Members. Next leaves the gifts to its caller, and sets `entry` to the change's.
   absl::StatusOr<Turn> Next(int64_t step, int64_t boundary, int64_t* entry);
+  absl::Status AwaitStore();  // until all that stands in it is known
   void Apply(const Standing& standing);
+
+  // For a run that resumes, and does not record that as a change: no earlier round can lapse.
+  void CountFrom(int64_t round);
+
   void Finish();
   std::vector<Faults::Change> History();
   const live::Entry& EntryOf(int64_t change);
+  int64_t LastApplied();
 
   // Makes a learner a member, if `change` is the latest and `link` is open.
   bool Enter(const LiveLink* link, int64_t change, int64_t averages);
@@ -164,6 +189,7 @@ class Roster {
 
   Ledger ledger_;
   bool has_ledger_ = false;
+  int wish_ = 0;
   StoreKeys unsent_;
   std::set<std::string> sent_;
   std::vector<const live::Entry*> entries_;

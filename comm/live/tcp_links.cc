@@ -9,10 +9,14 @@
 
 #include <cerrno>
 #include <cstring>
+#include <map>
+#include <mutex>
 #include <string>
 #include <utility>
 #include <vector>
 
+#include "absl/algorithm/container.h"
+#include "absl/cleanup/cleanup.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
@@ -41,6 +45,12 @@ struct LinkAddress {
   int port = 0;
 };
 
+Network NetworkOf(const TcpLinkOptions& options) {
+  Network network = options.network;
+  if (!options.encrypts) network.secret.clear();
+  return network;
+}
+
 class TcpLinks final : public Links {
  public:
   TcpLinks(const TcpLinkOptions& options, int listener) : options_(options), listener_(listener) {
@@ -56,18 +66,43 @@ class TcpLinks final : public Links {
 
   bool IsRefused(const std::string& address) override {
     const LinkAddress other(address);
-    return Knock(HostOf(other), other.port, options_.network.secret, absl::Milliseconds(500)) ==
-           PortState::kClosed;
+    return KnockAt(HostOf(other), other.port) == PortState::kClosed;
   }
 
   std::string HostOf(const LinkAddress& other) const {
     const LinkAddress own(address_);
-    if (other.host != own.host || other.machine != own.machine) return other.host;
+    if (other.host != own.host || other.machine != own.machine) return Choose(other);
     const std::string& host = options_.network.listen_host;
     return host == "0.0.0.0" ? "127.0.0.1" : host;
   }
 
  private:
+  PortState KnockAt(const std::string& host, int port) const {
+    return Knock(host, port, options_.network.secret, absl::Milliseconds(500));
+  }
+
+  // Of several addresses takes the first at which the port is open. Those that this machine has
+  // too, such as that of a container bridge, lead nowhere.
+  std::string Choose(const LinkAddress& other) const {
+    const std::vector<std::string> own = absl::StrSplit(LinkAddress(address_).host, ',');
+    std::vector<std::string> hosts = absl::StrSplit(other.host, ',');
+    const auto is_foreign = [&](const std::string& host) {
+      return !absl::c_linear_search(own, host);
+    };
+    hosts.erase(std::max(hosts.begin() + 1, absl::c_stable_partition(hosts, is_foreign)),
+                hosts.end());
+    if (hosts.size() == 1) return hosts[0];
+    const std::lock_guard<std::mutex> lock(mutex_);
+    for (const std::string& host : hosts) {
+      if (chosen_.count(other.host) > 0) break;
+      const PortState state = KnockAt(host, other.port);
+      if (state != PortState::kNoAnswer && state != PortState::kClosed) chosen_[other.host] = host;
+    }
+    return chosen_.count(other.host) > 0 ? chosen_[other.host] : hosts[0];
+  }
+
+  mutable std::mutex mutex_;
+  mutable std::map<std::string, std::string> chosen_;  // by the list of addresses
   const TcpLinkOptions options_;
   // It outlives the links, since forked data loaders hold it and the port could not be bound again.
   const int listener_;
@@ -80,7 +115,7 @@ class TcpLink final : public LiveLink {
       : LiveLink(options.process, options.processes),
         links_(links),
         lost_(std::move(lost)),
-        transport_(options.process, options.processes, lost_, options.network) {}
+        transport_(options.process, options.processes, lost_, NetworkOf(options)) {}
 
   TcpTransport* transport() { return &transport_; }
 
@@ -119,7 +154,8 @@ absl::StatusOr<std::shared_ptr<LiveLink>> TcpLinks::Open(int64_t change,
   auto link = std::make_shared<TcpLink>(this, options_, std::move(lost));
   link->transport()->StandAlone(listener, options_.heartbeat);
   // A key ignores some bits of its first byte, so the number does not stand there.
-  const std::string word = absl::StrCat("change ", change);
+  const std::string word =
+      absl::StrCat("change ", change, options_.encrypts ? "" : options_.network.secret);
   RETURN_IF_ERROR(link->transport()
                       ->Listen(options_.network.listen_host, word, options_.address.port)
                       .status());
@@ -128,7 +164,7 @@ absl::StatusOr<std::shared_ptr<LiveLink>> TcpLinks::Open(int64_t change,
 
 }  // namespace
 
-absl::StatusOr<std::unique_ptr<Links>> OpenTcpLinks(const TcpLinkOptions& options) {
+absl::StatusOr<std::unique_ptr<Links>> OpenTcpLinks(TcpLinkOptions options) {
   const auto failure = [&](const std::string& why) {
     return absl::FailedPreconditionError(absl::StrCat(
         "cannot listen at ", options.network.listen_host, ":", options.address.port, ": ", why));
@@ -141,7 +177,7 @@ absl::StatusOr<std::unique_ptr<Links>> OpenTcpLinks(const TcpLinkOptions& option
   inet_pton(AF_INET, host.c_str(), &address.sin_addr);
   const int listener = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0), yes = 1;
   if (listener < 0) return failure(std::strerror(errno));
-  auto links = std::make_unique<TcpLinks>(options, listener);
+  absl::Cleanup closes = [listener] { close(listener); };
   setsockopt(listener, SOL_SOCKET, SO_REUSEADDR, &yes, sizeof(yes));
   // The data loaders of a killed process hold its port for some seconds.
   const absl::Time end = absl::Now() + absl::Seconds(10);
@@ -151,7 +187,11 @@ absl::StatusOr<std::unique_ptr<Links>> OpenTcpLinks(const TcpLinkOptions& option
     absl::SleepFor(absl::Milliseconds(100));
   }
   if (listen(listener, SOMAXCONN) != 0) return failure(std::strerror(errno));
-  return links;
+  socklen_t size = sizeof(address);
+  getsockname(listener, reinterpret_cast<sockaddr*>(&address), &size);
+  options.address.port = ntohs(address.sin_port);
+  std::move(closes).Cancel();
+  return std::make_unique<TcpLinks>(options, listener);
 }
 
 }  // namespace starling

@@ -13,15 +13,18 @@ namespace starling {
 
 struct TcpLinkOptions {
   int process = 0, processes = 1;
-  SiteAddress address;  // at which the others reach this process
-  Network network;      // with the secret; its sites are not used
+  // At which the others reach this process. The host may be several addresses with commas between
+  // them, and with port 0 the system picks one.
+  SiteAddress address;
+  Network network;       // with the secret; its sites are not used
+  bool encrypts = true;  // If not, the secret only keeps strangers out.
 
   // A process that answers no heartbeat for so long is lost.
   absl::Duration heartbeat = kSiteSilence;
 };
 
 // Returns FAILED_PRECONDITION if the port cannot be had.
-absl::StatusOr<std::unique_ptr<Links>> OpenTcpLinks(const TcpLinkOptions& options);
+absl::StatusOr<std::unique_ptr<Links>> OpenTcpLinks(TcpLinkOptions options);
 
 }  // namespace starling
 

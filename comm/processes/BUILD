@@ -58,8 +58,6 @@ starling_library(name = "key_check", deps = [":knock", ":network"])
 
 starling_library(name = "knock", deps = [":names", ":sockets", "//third_party/zeromq"])
 
-starling_library(name = "left_out")
-
 starling_library(
     name = "link_probe",
     deps = [":network", ":sockets", "//core:status", "//third_party/zeromq"],
@@ -105,11 +103,6 @@ starling_test(
 
 starling_test(name = "meeting_rules_test", deps = [":meeting"])
 
-starling_test(
-    name = "meeting_histories_test",
-    deps = [":meeting", ":meeting_cc_proto", "//core:status", "//core/random"],
-)
-
 starling_library(
     name = "meeting_place",
     deps = [":names", ":network", "//core:status", "//core/files:file_io"],
@@ -144,19 +137,10 @@ starling_library(
 starling_library(
     name = "process_group",
     visibility = ["//visibility:public"],
-    deps = [
-        ":control_channel",
-        ":left_out",
-        ":lost_lead",
-        "//comm:first_cause",
-        "//core:status",
-    ],
+    deps = [":control_channel", ":lost_lead", "//comm:first_cause", "//core:status"],
 )
 
-starling_test(
-    name = "process_group_test",
-    deps = [":left_out", ":process_group", "//core:status"],
-)
+starling_test(name = "process_group_test", deps = [":process_group", "//core:status"])
 
 starling_library(name = "sockets", deps = ["//third_party/zeromq"])
 

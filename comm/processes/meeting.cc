@@ -161,7 +161,9 @@ class RunMeeting final : public Meeting, private MeetingRules::Wire {
         gathering->channel,
         ControlChannel::ListenAt(OwnHost(), OwnPort(kControlPort), word,
                                  static_cast<int>(gathering->workers.size()), options_.network));
-    ASSIGN_OR_RETURN(gathering->text, options_.begin(rules_.newest(), gathering->workers));
+    if (options_.begin) {
+      ASSIGN_OR_RETURN(gathering->text, options_.begin(rules_.newest(), gathering->workers));
+    }
     lines_.clear();
     rules_.Begin(gathering->text, at_sites() ? word : gathering->channel->address(), Now());
     thread_ = std::thread([this] {

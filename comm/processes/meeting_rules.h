@@ -1,4 +1,4 @@
-// Decides for one worker whom it follows, when an era may begin and with whom. This is all that a
+// Decides for one worker when the run may begin. This is all that a
 // Meeting does apart from messages, files and clocks, so that tests can imagine these.
 #ifndef COMM_PROCESSES_MEETING_RULES_H_
 #define COMM_PROCESSES_MEETING_RULES_H_
@@ -55,7 +55,7 @@ class MeetingRules {
   // Invites all workers of the era. Others who say hello from now on must wait for its end.
   void Begin(const std::string& text, const std::string& channel, double now);
 
-  const MeetingAnswer& invitation() const { return others_[lead_].answer; }
+  const MeetingAnswer& invitation() const { return others_[0].answer; }
 
   absl::Status Failure();
 
@@ -76,19 +76,10 @@ class MeetingRules {
     double called = kNever;
   };
 
-  bool Answers(int worker, double now) const { return now - others_[worker].answered <= silence_; }
-  bool IsHere(int worker) const;
-  int ChooseLead(double now) const;
   void SayHello(double now);
   void SayHelloTo(int to);
   void Answer(int to, double now);
-  void AnswerAll(double now);
   Next Lead(double now);
-  bool ExpectsMore() const;
-  bool MayBegin(double now);
-  bool HasMostWriters(const std::vector<int>& workers) const;
-  bool HasFencedQuorum(const std::vector<int>& workers) const;
-  int64_t HighestStep(double since) const;
   bool IsTurnedAway(double now);
 
   const Meeting::Options& options_;
@@ -98,12 +89,9 @@ class MeetingRules {
   double next_beat_, gives_up_;
 
   std::vector<Other> others_;  // by worker; the own entry stays empty
-  int lead_;                   // whom this worker follows, or itself
   Writers newest_;
-  double looked_ = kNever;  // for newest_
 
   MeetingIdentities identities_;
-  int excluded_by_ = -1;     // the lead of an era that this worker does not fit
   double hopeful_;           // when those who fit could last have been enough
   double unknown_ = kNever;  // when somebody had last not been heard of
   bool turned_away_ = false;
@@ -112,8 +100,6 @@ class MeetingRules {
   std::vector<int> here_;               // who follows it, and itself
   int64_t question_;                    // whether all of them are ready to begin
   bool asked_ = false;                  // whether that question is open
-  double no_quorum_;                    // when HasFencedQuorum was last false
-  double too_few_;                      // when enough workers were missing the last time
   MeetingAnswer era_;                   // what its workers are told; ELSEWHERE until it begins
   std::atomic<double> waited_{kNever};  // when somebody who waits for its end last said hello
 };

@@ -98,18 +98,20 @@ TEST_F(MeetingRulesTest, IdentitiesMayDifferAndFit) {
   EXPECT_THAT(EraOf(0), ElementsAre(0, 1, 2));
 }
 
-TEST_F(MeetingRulesTest, TheMajorityBeginsWithoutAMisfitEvenIfThatIsWorker0) {
-  common_.min_workers = 2;
-  for (int i = 0; i < 3; ++i) Start(i, i == 0 ? "b" : "a");
+TEST_F(MeetingRulesTest, NobodyIsCountedWhoHasBeenLost) {
+  for (const int worker : {0, 1}) Start(worker, "a");
+  Pass(1);
+  workers_.erase(1);
+  Start(2, "a");
   Pass(5);
-  EXPECT_THAT(EraOf(1), ElementsAre(1, 2));
-  EXPECT_THAT(workers_[1].notices, ElementsAre("0 has b"));
-  EXPECT_EQ(EndOf(0),
-            absl::FailedPreconditionError("worker 0 cannot train with workers 1, 2: 1 has a"));
+  EXPECT_THAT(EraOf(0), ElementsAre());
+  Start(1, "a");
+  Pass(1);
+  EXPECT_THAT(EraOf(0), ElementsAre(0, 1, 2));
+  EXPECT_EQ(workers_[1].next, Next::kEnter);
 }
 
 TEST_F(MeetingRulesTest, WhereAllAreNeededAllLearnTheReasonEvenWhoComesLate) {
-  common_.min_workers = 3;
   Start(0, "a");
   Start(2, "b");
   Pass(20);
@@ -117,75 +119,6 @@ TEST_F(MeetingRulesTest, WhereAllAreNeededAllLearnTheReasonEvenWhoComesLate) {
   Pass(5);
   for (int i = 0; i < 3; ++i) EXPECT_TRUE(absl::IsFailedPrecondition(EndOf(i))) << i;
   EXPECT_THAT(workers_[1].notices, Contains("2 has b"));
-}
-
-TEST_F(MeetingRulesTest, AMisfitDoesNotDisturbAnEra) {
-  newest_.step = 10;
-  for (int i = 0; i < 2; ++i) Start(i, "a");
-  Pass(5);
-  ASSERT_THAT(EraOf(0), ElementsAre(0, 1));
-  Start(2, "b");
-  Pass(1);
-  EXPECT_FALSE(workers_[0].rules->somebody_waits(now_));
-  Pass(3);
-  EXPECT_EQ(EndOf(2),
-            absl::FailedPreconditionError("worker 2 cannot train with worker 0: 0 has a"));
-  Start(2, "a");
-  Pass(1);
-  EXPECT_TRUE(workers_[0].rules->somebody_waits(now_));
-}
-
-TEST_F(MeetingRulesTest, ARunThatHasBegunWaitsUntilAMistakeIsCorrected) {
-  common_.min_workers = 3;
-  newest_.step = 10;
-  for (int i = 0; i < 3; ++i) Start(i, i == 2 ? "b" : "a");
-  Pass(100);
-  EXPECT_TRUE(absl::IsFailedPrecondition(EndOf(2)));
-  Start(2, "a");
-  Pass(2);
-  EXPECT_THAT(EraOf(0), ElementsAre(0, 1, 2));
-}
-
-TEST_F(MeetingRulesTest, WithAStoreAMajorityOfAllWorkersNeedsOneWriter) {
-  newest_ = {10, {0, 1}};
-  for (const bool fenced : {false, true}) {
-    common_.fenced = fenced;
-    for (int i = 1; i < 3; ++i) Start(i, "a");
-    Pass(10);
-    EXPECT_EQ(EraOf(1).size(), fenced ? 2 : 0);
-  }
-}
-
-TEST_F(MeetingRulesTest, WithAStoreTheStartWaitsOnlySoLong) {
-  common_.fenced = true;
-  common_.start_patience = absl::Seconds(60);
-  for (int i = 0; i < 2; ++i) Start(i, "a");
-  Pass(59);
-  EXPECT_THAT(EraOf(0), ElementsAre());
-  Pass(7);
-  EXPECT_THAT(EraOf(0), ElementsAre(0, 1));
-}
-
-TEST_F(MeetingRulesTest, NobodyWaitsForAWorkerThatIsKnownToBeGone) {
-  newest_.step = 10;
-  common_.fenced = true;
-  for (const int gone : {1, 2}) {
-    common_.is_gone = [gone](int worker) { return worker == gone; };
-    for (int i = 0; i < 2; ++i) Start(i, "a");
-    Pass(0.5);
-    EXPECT_EQ(EraOf(0).size(), gone == 2 ? 2 : 0);
-  }
-}
-
-TEST_F(MeetingRulesTest, TheNewestCheckpointMayBePassedOver) {
-  common_.min_workers = 3;
-  newest_.step = 20;
-  for (int i = 0; i < 2; ++i) Start(i, "a");
-  Pass(3);
-  newest_.step = 10;
-  Start(2, "a");
-  Pass(3);
-  EXPECT_THAT(EraOf(0), ElementsAre(0, 1, 2));
 }
 
 }  // namespace

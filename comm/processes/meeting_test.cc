@@ -114,38 +114,6 @@ TEST_F(MeetingTest, OneWorkerMeetsItself) {
   ArriveTogether({0});
 }
 
-TEST_F(MeetingTest, TheOthersGoOnWithoutWorker0AndLetItInLater) {
-  newest_ = {100, {0, 1, 2, 3}};
-  auto arrivals = ArriveTogether({1, 2, 3});
-  EXPECT_FALSE(arrivals[1].meeting->somebody_waits());
-
-  auto late = Arrive(OptionsOf(0));
-  while (!arrivals[1].meeting->somebody_waits()) {
-    WallClock().SleepUntil(WallClock().NowSeconds() + 1e-3);
-  }
-  EXPECT_FALSE(arrivals[2].meeting->somebody_waits());  // Only the lead knows.
-  arrivals.clear();
-
-  // All who wrote this checkpoint come at once, and yet they wait for worker 0.
-  {
-    std::lock_guard<std::mutex> lock(mutex_);
-    newest_ = {200, {1, 2, 3}};
-  }
-  std::map<int, std::future<Arrival>> coming;
-  for (int worker : {1, 2, 3}) coming[worker] = Arrive(OptionsOf(worker));
-  coming[0] = std::move(late);
-  for (auto& [worker, arrival] : coming) arrivals[worker] = arrival.get();
-  for (auto& [worker, arrival] : arrivals) ExpectEra(arrival, worker, {0, 1, 2, 3});
-  EXPECT_EQ(eras_, 2);
-}
-
-TEST_F(MeetingTest, HalfOfThemGoOnOnlyWithTheLowest) {
-  newest_ = {100, {1, 2}};
-  ArriveTogether({1});
-  patience_ = absl::Seconds(1);
-  EXPECT_EQ(Arrive(OptionsOf(2)).get().status.code(), absl::StatusCode::kUnavailable);
-}
-
 TEST_F(MeetingTest, NamesWhoIsMissing) {
   patience_ = absl::Milliseconds(1200);
   auto highest = Arrive(OptionsOf(3));
@@ -153,46 +121,7 @@ TEST_F(MeetingTest, NamesWhoIsMissing) {
             absl::UnavailableError("worker 1 has waited 1.2s for workers 0, 2; the run begins when "
                                    "all 4 have come"));
   EXPECT_EQ(highest.get().status.code(), absl::StatusCode::kUnavailable);
-
-  newest_ = {100, {0, 1, 2}};
-  EXPECT_EQ(Arrive(OptionsOf(1)).get().status,
-            absl::UnavailableError(
-                "worker 1 has waited 1.2s for workers 0, 2; to go on after step 100, it needs at "
-                "least 1 workers, and more than half of those who were there: 0, 1, 2. Start "
-                "all workers again with --resume, on whatever machines there are"));
   EXPECT_EQ(eras_, 0);
-}
-
-TEST_F(MeetingTest, NoEraBeginsWithFewerThanMinWorkers) {
-  patience_ = absl::Milliseconds(1200);
-  newest_ = {100, {0, 1}};
-  Meeting::Options options = OptionsOf(0);
-  options.min_workers = 2;
-  EXPECT_THAT(std::string(Arrive(options).get().status.message()),
-              HasSubstr("for worker 1; to go on after step 100, it needs at least 2 workers"));
-}
-
-// NFS may show a new checkpoint to some machines later than to others.
-TEST_F(MeetingTest, NobodyGoesBackBehindACheckpointThatAnotherOneSees) {
-  newest_ = {200, {1, 2}};
-  Meeting::Options lead = OptionsOf(0);
-  lead.newest = [calls = 0]() mutable {
-    return ++calls < 100 ? Writers{100, {0, 1, 2}} : Writers{200, {1, 2}};
-  };
-  auto other = Arrive(OptionsOf(1));
-  ExpectEra(Arrive(lead).get(), 0, {0, 1});
-  ExpectEra(other.get(), 1, {0, 1});
-
-  patience_ = absl::Seconds(2);
-  lead.patience = patience_;
-  lead.newest = [] { return Writers{100, {0, 1, 2}}; };
-  other = Arrive(OptionsOf(1));
-  EXPECT_EQ(Arrive(lead).get().status,
-            absl::UnavailableError(absl::StrCat(
-                "worker 0 has waited 2s for the checkpoint after step 200, which another worker "
-                "sees; is ",
-                directory_, " the same directory on all machines?")));
-  other.wait();
 }
 
 TEST_F(MeetingTest, AnEraThatCannotBeginEndsTheLeadsMeeting) {

@@ -4,12 +4,9 @@
 #include <numeric>
 #include <utility>
 
-#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
-#include "absl/strings/str_split.h"
 #include "absl/time/clock.h"
 #include "comm/first_cause.h"
-#include "comm/processes/left_out.h"
 #include "comm/processes/lost_lead.h"
 #include "core/status.h"
 
@@ -17,23 +14,17 @@ namespace starling {
 namespace {
 
 // The first byte of a message says what it is. If it is a status, the second byte is its code, and
-// its text follows after who is LeftOut and a space.
+// its text follows.
 constexpr char kAbort = 'a', kEnd = 'e', kResult = 'r', kUser = 'u', kBackend = 'b';
 constexpr char kRecord = 'c', kProgress = 'p';
 
 std::string Encode(char kind, const absl::Status& status) {
-  return absl::StrCat(std::string{kind, static_cast<char>(status.code())}, LeftOut(status), " ",
-                      status.message());
+  return absl::StrCat(std::string{kind, static_cast<char>(status.code())}, status.message());
 }
 
 absl::Status Decode(const std::string& message) {
   if (message.size() < 2) return absl::InternalError("a message was cut short");
-  const std::pair<std::string, std::string> rest =
-      absl::StrSplit(message.substr(2), absl::MaxSplits(' ', 1));
-  const absl::Status status(static_cast<absl::StatusCode>(message[1]), rest.second);
-  int left_out = -1;
-  return absl::SimpleAtoi(rest.first, &left_out) && left_out >= 0 ? LeaveOut(left_out, status)
-                                                                  : status;
+  return {static_cast<absl::StatusCode>(message[1]), message.substr(2)};
 }
 
 }  // namespace

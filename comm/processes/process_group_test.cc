@@ -10,7 +10,6 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "comm/processes/left_out.h"
 #include "core/status.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
@@ -86,21 +85,6 @@ TEST(ProcessGroup, AnAbortReachesAllWithItsReasonAndOnce) {
       },
       &aborts);
   EXPECT_THAT(aborts, ElementsAre("enough", "enough", "enough"));
-}
-
-TEST(ProcessGroup, AllLearnWhoIsLeftOut) {
-  const absl::Status reason = absl::UnavailableError("worker 1 cannot reach worker 2");
-  const auto results = RunGroup(3, [&](ProcessGroup* group) {
-    if (group->process() == 1) group->Abort(LeaveOut(2, reason));
-    while (!group->aborted()) std::this_thread::yield();
-    return absl::AbortedError("because of another");
-  });
-  for (const absl::Status& result : results) {
-    EXPECT_EQ(result, LeaveOut(2, reason));
-    EXPECT_EQ(LeftOut(result), 2);
-  }
-  EXPECT_EQ(LeftOut(reason), -1);
-  EXPECT_EQ(LeftOut(absl::OkStatus()), -1);
 }
 
 TEST(ProcessGroup, MessagesWaitForTheirListener) {

@@ -13,6 +13,7 @@ starling_library(
         ":flow_control",
         "//comm:exchanging",
         "//comm:mailbox",
+        "//comm:streams",
         "//comm/processes:connection_watch",
         "//comm/processes:network",
         "//comm/processes:sockets",

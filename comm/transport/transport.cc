@@ -8,6 +8,7 @@
 #include <cstring>
 
 #include "absl/strings/str_cat.h"
+#include "comm/streams.h"
 #include "glog/logging.h"
 
 namespace starling {
@@ -310,6 +311,7 @@ void TcpTransport::TakeMessage() {
     arrived->elements = std::move(whole.elements);
     assemblies_.erase(place);
   }
+  if (header.stream == kProgressStream) return mailbox_.NoteProgress();
   const MessageKey key{header.stream, header.round, header.bucket, header.part};
   if (header.ready != 0) return OnReady(header.from, key);
   const DType type = static_cast<DType>(header.type);

@@ -9,7 +9,7 @@
 // message in.
 //
 // An exchange is overdue only when no byte has moved for as long as its patience. The kernel's
-// counters tell that (connection_watch.h).
+// counters tell that (connection_watch.h). A message of kProgressStream counts too, and is dropped.
 //
 // Between sites, small messages have a connection to themselves. Large ones are striped over as
 // many others as the round trip calls for (StreamsFor).

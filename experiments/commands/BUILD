@@ -124,24 +124,20 @@ starling_library(
 )
 
 starling_library(
-    name = "stopper",
-    deps = ["//experiments/launch", "//experiments/monitor", "//experiments/record:run_directory"],
-)
-
-starling_library(
     name = "train_command",
     hdrs = [],
     alwayslink = True,
     deps = [
         ":commands",
-        ":stopper",
         "//comm:backend_facts",
         "//core:events",
         "//core:status",
         "//core/config:text",
         "//core/files:file_io",
         "//core/memory:exhaustion",
+        "//experiments/fault_tolerance",
         "//experiments/launch",
+        "//experiments/launch:group_participant",
         "//experiments/launch:interrupt",
         "//experiments/launch:jobs",
         "//experiments/launch:local_workers",
@@ -151,8 +147,8 @@ starling_library(
         "//experiments/launch:own_site",
         "//experiments/launch:private_data",
         "//experiments/launch:recorded_cpu",
-        "//experiments/launch:recovery",
         "//experiments/launch:run_place",
+        "//experiments/launch:stopper",
         "//experiments/output:result_table",
         "//experiments/plan:plan_text",
         "//experiments/plan/migration:format",

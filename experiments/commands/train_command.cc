@@ -28,7 +28,8 @@
 #include "core/memory/exhaustion.h"
 #include "core/status.h"
 #include "experiments/commands/commands.h"
-#include "experiments/commands/stopper.h"
+#include "experiments/fault_tolerance/fault_tolerance.h"
+#include "experiments/launch/group_participant.h"
 #include "experiments/launch/interrupt.h"
 #include "experiments/launch/jobs.h"
 #include "experiments/launch/launch.h"
@@ -39,8 +40,8 @@
 #include "experiments/launch/own_site.h"
 #include "experiments/launch/private_data.h"
 #include "experiments/launch/recorded_cpu.h"
-#include "experiments/launch/recovery.h"
 #include "experiments/launch/run_place.h"
+#include "experiments/launch/stopper.h"
 #include "experiments/output/result_table.h"
 #include "experiments/plan/migration/format.h"
 #include "experiments/plan/plan_text.h"
@@ -224,33 +225,36 @@ std::string ComparisonText(const Jobs& arms, const RunPlace& place) {
 class Training {
  public:
   Training(const TrainOptions& options, const Call& call, const RunPlace& place, Stopper* stopper,
-           Recovery* recovery, PrivateData* private_data)
+           PrivateData* private_data)
       : options_(options),
         call_(call),
         place_(place),
         stopper_(stopper),
-        recovery_(recovery),
         private_data_(private_data) {}
 
   // Trains the only run. Returns the exit code.
   absl::StatusOr<int> RunOne(const Job& job) {
-    const auto run = Run(job, place_, [&](DiskLead* disks) -> absl::StatusOr<Output> {
-      absl::StatusOr<Output> output = OpenOutput(job, place_, disks, recovery_->news());
-      if (output.ok() || !place_.resume) return output;
-      return recovery_->PassOver(output.status(), *place_.resume, *job.plan);
-    });
-    if (const std::optional<int> restart = recovery_->RestartCode(run)) {
-      return stopper_->requested() ? stopper_->ExitCode() : *restart;
+    if (SurvivesFailures(*job.plan, place_)) {
+      const auto open = [&](const RunPlace& place, DiskLead* disks, const std::string& news) {
+        return OpenOutput(job, place, disks, news);
+      };
+      ASSIGN_OR_RETURN(
+          const ElasticOutcome outcome,
+          TrainThroughFailures({&job, stopper_, private_data_, place_, RunOptionsOf(), open, {}}));
+      return outcome.result ? Report(job, *outcome.result) : outcome.exit_code;
     }
-    ASSIGN_OR_RETURN(const RunResult result, run);
-    if (!IsLead() && OwnSite() != nullptr) {
-      std::printf("%s, state digest %016lx\n", RunDirectory::StatusAt(place_.directory).c_str(),
-                  static_cast<unsigned long>(result.state_digest));
-      return End(CodeOf(result.status));
+    if (MustMeet(job.config)) {
+      const absl::Status met = Meet(job);
+      if (!absl::IsUnavailable(met)) RETURN_IF_ERROR(met);
+      if (!met.ok()) {
+        Complain(met);
+        return kResumableExitCode;
+      }
     }
-    if (!IsLead()) return CodeOf(result.status);
-    PrintResult(result, *job.plan);
-    return End(CodeOf(result.status));
+    ASSIGN_OR_RETURN(const RunResult result, Run(job, place_, [&](DiskLead* disks) {
+                       return OpenOutput(job, place_, disks);
+                     }));
+    return Report(job, result);
   }
 
   // Trains all arms that are not finished yet, and compares all arms. If one arm fails, the next
@@ -314,33 +318,65 @@ class Training {
   }
 
  private:
-  absl::StatusOr<RunResult> Run(const Job& job, const RunPlace& place,
-                                const std::function<absl::StatusOr<Output>(DiskLead*)>& open) {
-    Progress progress(stderr, isatty(STDERR_FILENO) != 0);
+  absl::Status Meet(const Job& job) {
+    stopper_->set_can_end_now(true);
+    absl::StatusOr<std::unique_ptr<Meeting>> meeting = OpenMeeting(*job.plan, place_.directory);
+    absl::StatusOr<Gathering> met = meeting.ok() ? (*meeting)->Join() : meeting.status();
+    stopper_->set_can_end_now(false);
+    SetLead(!met.ok() || Launch()->rank == 0);  // After an error nobody else may be there to tell.
+    ASSIGN_OR_RETURN(gathering_, std::move(met));
+    meeting_ = *std::move(meeting);
+    if (OwnSite() != nullptr && !IsLead()) {
+      std::fprintf(stderr, "this site trains as worker %d; worker 0 shows the progress\n",
+                   Launch()->rank);
+    }
+    return absl::OkStatus();
+  }
+
+  RunOptions RunOptionsOf() {
+    progress_ = Progress(stderr, isatty(STDERR_FILENO) != 0);
     RunOptions options;
     options.cores = options_.workers.Cores();
     options.timeline = options_.timeline;
     options.command_line = call_.command_line;
-    options.progress = &progress;
-    options.failed = [&](const absl::Status&) { stopper_->Failed(); };
-    options.watch = [&](Monitor* monitor, const RunDirectory* directory) {
+    options.progress = &progress_;
+    options.watch = [this](Monitor* monitor, const RunDirectory* directory) {
       stopper_->Watch(monitor, directory);
     };
-    DiskLead* disks = nullptr;
-    // Without checkpoints, only sites need a directory of their own.
-    const bool on_several = Launch()->local_size != Launch()->size;
+    return options;
+  }
+
+  absl::StatusOr<RunResult> Run(const Job& job, const RunPlace& place,
+                                const std::function<absl::StatusOr<Output>(DiskLead*)>& open) {
+    GroupOptions group;
+    group.open = open;
+    if (gathering_) group.gathering = &*gathering_;
+    // Without checkpoints only sites need a directory of their own. Others that have met share one.
+    const bool on_several = Launch()->local_size != Launch()->size && !gathering_;
     if (OwnSite() != nullptr || (on_several && job.plan->config.checkpoint().keep() > 0)) {
-      options.disk = place.OnOwnDisk();
+      group.disk = place.OnOwnDisk();
     }
-    options.found_disks = [&](DiskLead* found) { disks = found; };
-    options.connected = [&](ProcessGroup* group) -> absl::Status {
-      const bool have_met = options.gathering != nullptr;
-      if (group != nullptr && !have_met) RETURN_IF_ERROR(CheckAllFit(*job.plan, group));
-      return private_data_->Complete(job, group);
+    group.connected = [&](ProcessGroup* processes) -> absl::Status {
+      meeting_ = nullptr;
+      if (processes != nullptr && !gathering_) RETURN_IF_ERROR(CheckAllFit(*job.plan, processes));
+      return private_data_->Complete(job, processes);
     };
-    recovery_->Attach(&options);
-    return RunTraining(
-        *job.plan, [&] { return open(disks); }, options);
+    group.failed = [this](const absl::Status& reason) {
+      stopper_->Failed();
+      Complain(reason);
+    };
+    return GroupParticipant(job.plan.get(), std::move(group), RunOptionsOf()).Run();
+  }
+
+  int Report(const Job& job, const RunResult& result) const {
+    if (!IsLead() && OwnSite() != nullptr) {
+      std::printf("%s, state digest %016lx\n", RunDirectory::StatusAt(place_.directory).c_str(),
+                  static_cast<unsigned long>(result.state_digest));
+      return End(CodeOf(result.status));
+    }
+    if (!IsLead()) return CodeOf(result.status);
+    PrintResult(result, *job.plan);
+    return End(CodeOf(result.status));
   }
 
   int CodeOf(RunStatus status) const {
@@ -358,8 +394,10 @@ class Training {
   const Call& call_;
   const RunPlace& place_;
   Stopper* const stopper_;
-  Recovery* const recovery_;
   PrivateData* const private_data_;
+  Progress progress_{stderr, false};
+  std::unique_ptr<Meeting> meeting_;  // until all are connected
+  std::optional<Gathering> gathering_;
 };
 
 // Returns whether --resume finds a checkpoint of an earlier part of this run.
@@ -463,7 +501,7 @@ absl::StatusOr<int> TrainOrPrint(const TrainOptions& options, const Call& call) 
   if (options.dry_run) return IsLead() ? DryRun(jobs) : 0;
   RETURN_IF_ERROR(CheckData(jobs));
   const Job& first = jobs.list[0];
-  ASSIGN_OR_RETURN(RunPlace place, FindPlace(options.place, first.config));
+  ASSIGN_OR_RETURN(const RunPlace place, FindPlace(options.place, first.config));
   const bool has_arms = !first.name.empty();
   if (std::all_of(jobs.list.begin(), jobs.list.end(), [&](const Job& job) {
         return IsFinished(has_arms ? place.Arm(job.name) : place, job);
@@ -473,13 +511,9 @@ absl::StatusOr<int> TrainOrPrint(const TrainOptions& options, const Call& call) 
     SendResultsEvent(place.directory);
     return 0;
   }
-  Recovery recovery;
-  ASSIGN_OR_RETURN(const std::optional<int> code,
-                   recovery.Rendezvous(options.place, jobs.config.arm_size(), first, &place,
-                                       [&](bool waits) { stopper.set_can_end_now(waits); }));
-  if (code) return *code;
-  if (recovery.leaves_alone()) stopper.LeaveAlone();
-  Training training(options, call, place, &stopper, &recovery, &private_data);
+  if (MustMeet(first.config))
+    RETURN_IF_ERROR(CheckCanMeet(options.place, place, first.config, jobs.config.arm_size()));
+  Training training(options, call, place, &stopper, &private_data);
   return has_arms ? training.RunArms(jobs) : training.RunOne(first);
 }
 

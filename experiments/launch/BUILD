@@ -114,107 +114,7 @@ starling_library(
     ],
 )
 
-starling_library(
-    name = "keep_worker",
-    deps = [
-        ":interrupt",
-        ":launch",
-        "//core:status",
-        "//core/files:file_io",
-        "//core/files:file_lock",
-        "//experiments/record:directory_store",
-        "//experiments/record:era_log",
-        "//experiments/record:run_directory",
-        "//experiments/record:run_store",
-    ],
-)
-
-starling_test(
-    name = "keep_worker_test",
-    deps = [
-        ":keep_worker",
-        "//core:status",
-        "//core/files:file_io",
-        "//core/files:test_files",
-        "//experiments/record:era_log",
-        "//experiments/record/checkpoints:checkpoint_directory",
-    ],
-)
-
 starling_library(name = "own_site", deps = [":launch", "//core:status", "//experiments/sites:site"])
-
-starling_library(
-    name = "restart_point",
-    deps = ["//comm/processes:meeting", "//experiments/record:run_store"],
-)
-
-starling_test(name = "restart_point_test", deps = [":restart_point"])
-
-starling_library(
-    name = "site_entry",
-    deps = [
-        ":restart_point",
-        "//core:status",
-        "//experiments/record:run_store",
-        "//experiments/sites:founding",
-        "//experiments/sites:https",
-        "//experiments/sites:site",
-        "//experiments/sites:site_store",
-    ],
-)
-
-starling_library(
-    name = "tcp_workers",
-    deps = [
-        ":launch",
-        ":meeting_terms",
-        ":own_site",
-        ":restart_point",
-        ":site_entry",
-        "//comm:faults_cc_proto",
-        "//comm/processes:gathering",
-        "//comm/processes:meeting",
-        "//core:status",
-        "//core/config:text",
-        "//core/config:worker_placeholder",
-        "//experiments/monitor:socket_bytes",
-        "//experiments/plan",
-        "//experiments/plan:experiment_cc_proto",
-        "//experiments/plan/faults:take_part",
-        "//experiments/record:directory_store",
-        "//experiments/record:era_log",
-        "//experiments/record:run_directory",
-        "//experiments/record:run_store",
-        "//experiments/sites:founding",
-        "//experiments/training/run:resume",
-    ],
-)
-
-starling_library(
-    name = "recovery",
-    deps = [
-        ":built_in_config",
-        ":jobs",
-        ":keep_worker",
-        ":launch",
-        ":options",
-        ":own_site",
-        ":run_place",
-        ":tcp_workers",
-        "//comm/processes:left_out",
-        "//core:events",
-        "//core:status",
-        "//experiments/plan:resolve_experiment",
-        "//experiments/record:era_log",
-        "//experiments/record:run_directory",
-        "//experiments/record/checkpoints:go_back",
-        "//experiments/sites:founding",
-        "//experiments/sites:member_starter",
-        "//experiments/sites:presence",
-        "//experiments/sites:site_store",
-        "//experiments/training/run",
-    ],
-)
 
 # What starling_experiment uses.
 starling_library(name = "built_in_config", srcs = [], visibility = ["//visibility:public"])
@@ -247,6 +147,7 @@ starling_library(
     name = "meeting_terms",
     deps = [
         ":launch",
+        ":own_site",
         ":roll_call",
         ":worker_identity_cc_proto",
         "//comm:backend_facts",
@@ -254,6 +155,7 @@ starling_library(
         "//comm/processes:network",
         "//comm/processes:process_group",
         "//core:status",
+        "//experiments/monitor:socket_bytes",
         "//experiments/plan",
         "//experiments/plan/identity:fingerprints",
         "//experiments/record:era_log",
@@ -263,3 +165,23 @@ starling_library(
 )
 
 starling_proto(name = "worker_identity")
+
+starling_library(
+    name = "stopper",
+    deps = [":launch", "//experiments/monitor", "//experiments/record:run_directory"],
+)
+
+starling_library(
+    name = "group_participant",
+    deps = [
+        "//comm/processes:gathering",
+        "//core:status",
+        "//experiments/record:summary",
+        "//experiments/record/origin:host",
+        "//experiments/training/disks:disk_lead",
+        "//experiments/training/disks:disk_place",
+        "//experiments/training/run",
+        "//experiments/training/run:run_disks",
+        "//experiments/training/run:run_start",
+    ],
+)

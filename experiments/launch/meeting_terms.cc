@@ -1,49 +1,45 @@
 #include "experiments/launch/meeting_terms.h"
 
-#include <algorithm>
 #include <cstdio>
-#include <string>
+#include <numeric>
+#include <utility>
+#include <vector>
 
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "absl/time/time.h"
+#include "absl/time/clock.h"
 #include "comm/backend_facts.h"
 #include "comm/processes/network.h"
 #include "core/status.h"
 #include "experiments/launch/launch.h"
+#include "experiments/launch/own_site.h"
 #include "experiments/launch/roll_call.h"
 #include "experiments/launch/worker_identity.pb.h"
+#include "experiments/monitor/socket_bytes.h"
 #include "experiments/plan/identity/fingerprints.h"
+#include "experiments/record/era_log.h"
 #include "experiments/record/origin/build_stamp.h"
 #include "experiments/training/run/run_start.h"
 
 namespace starling {
-namespace {
 
-// The network was blamed for the end of the era before, and yet everybody came back.
-bool FollowsFalseAlarm(const EraRecord& era) {
-  return era.lost.empty() && (absl::StrContains(era.reason, "network") ||
-                              absl::StrContains(era.reason, "have not come"));
-}
-
-absl::Duration SilenceOf(const Experiment& config, bool at_sites,
-                         const std::vector<EraRecord>& eras) {
-  const double chosen = BackendFactsOf(config.backend()).silence_seconds;
-  if (chosen > 0) return absl::Seconds(chosen);
-  if (!config.has_min_workers()) return at_sites ? kSiteSilence : kDefaultSilence;
-  absl::Duration silence = at_sites ? kSiteSilence : kElasticSilence;
-  for (const EraRecord& era : eras) {
-    if (FollowsFalseAlarm(era)) silence = std::min(4 * silence, kDefaultSilence);
+std::string IdentityOf(const Experiment& config, const Fingerprints& fingerprints) {
+  WorkerIdentity own;
+  own.set_commit(BuildCommit());
+  // Who has no checkpoint yet cannot know whether the run has begun.
+  own.set_config(SharedConfig(config, /*resumes=*/true).SerializeAsString());
+  for (const auto& [name, value] : fingerprints) {
+    WorkerIdentity::Fingerprint* fingerprint = own.add_fingerprints();
+    fingerprint->set_name(name);
+    fingerprint->set_value(value);
   }
-  // A broken link must be found before an exchange times out, or nobody is left out.
-  return std::clamp(absl::Seconds(config.mixing().timeout_seconds()) / 2, kElasticSilence, silence);
+  return own.SerializeAsString();
 }
 
-std::string Misfit(const WorkerIdentity& own, int me, const std::string& bytes, int worker) {
-  WorkerIdentity other;
+std::string Misfit(int worker, const std::string& identity, int me, const std::string& others) {
+  WorkerIdentity own, other;
   Experiment own_config, other_config;
-  if (!other.ParseFromString(bytes) || !other_config.ParseFromString(other.config()) ||
-      !own_config.ParseFromString(own.config())) {
+  if (!own.ParseFromString(others) || !other.ParseFromString(identity) ||
+      !other_config.ParseFromString(other.config()) || !own_config.ParseFromString(own.config())) {
     return absl::StrCat("worker ", worker, " runs another version of Starling than worker ", me);
   }
   std::string reason = CommitMismatch(worker, other.commit(), me, own.commit());
@@ -60,35 +56,49 @@ std::string Misfit(const WorkerIdentity& own, int me, const std::string& bytes, 
   return "";
 }
 
-WorkerIdentity IdentityOf(const Plan& plan) {
-  WorkerIdentity own;
-  own.set_commit(BuildCommit());
-  // Who has no checkpoint yet cannot know whether the run has begun.
-  own.set_config(SharedConfig(plan.config, /*resumes=*/true).SerializeAsString());
-  for (const auto& [name, value] : plan.fingerprints) {
-    WorkerIdentity::Fingerprint* fingerprint = own.add_fingerprints();
-    fingerprint->set_name(name);
-    fingerprint->set_value(value);
-  }
-  return own;
+absl::Duration SilenceOf(const Experiment& config, absl::Duration usual) {
+  const double chosen = BackendFactsOf(config.backend()).silence_seconds;
+  return chosen > 0 ? absl::Seconds(chosen) : usual;
 }
 
-}  // namespace
-
-absl::Status SetMeetingTerms(const Plan& plan, const std::vector<EraRecord>& eras,
-                             Meeting::Options* options) {
-  options->network.silence = SilenceOf(plan.config, !options->network.sites.empty(), eras);
-  const WorkerIdentity own = IdentityOf(plan);
-  if (!own.SerializeToString(&options->identity)) {
-    return absl::InvalidArgumentError("the config is too large to be compared");
+void SayThatStartWaits(const std::string& run_directory) {
+  if (OwnSite() != nullptr) {
+    std::fprintf(stderr,
+                 "waiting for other sites; `starling doctor --site=%s` checks the network\n",
+                 OwnSite()->folder.c_str());
+  } else if (IsLead()) {
+    std::fprintf(stderr, "waiting for other workers; all must see the same directory %s\n",
+                 run_directory.c_str());
   }
-  options->misfit = [own, me = options->worker](int worker, const std::string& identity) {
-    return Misfit(own, me, identity, worker);
+}
+
+absl::StatusOr<std::unique_ptr<Meeting>> OpenMeeting(const Plan& plan,
+                                                     const std::string& run_directory) {
+  Meeting::Options options;
+  options.directory = WorkersDirectory(run_directory);
+  options.worker = Launch()->rank;
+  options.workers = plan.config.workers();
+  // On a single machine nobody else needs to reach them.
+  if (Launch()->local_size == options.workers) options.host = "127.0.0.1";
+  if (OwnSite() != nullptr) options.network = OwnSite()->network;
+  options.network.silence =
+      SilenceOf(plan.config, OwnSite() != nullptr ? kSiteSilence : kDefaultSilence);
+  options.is_over = [run_directory, tells = absl::Now() + absl::Seconds(10)]() mutable {
+    NoteSocketBytes();  // The meeting closes its connections when the run begins.
+    if (absl::Now() < tells) return false;
+    tells = absl::InfiniteFuture();
+    SayThatStartWaits(run_directory);
+    return false;
   };
-  options->notice = [](const std::string& news) {
+  options.identity = IdentityOf(plan.config, plan.fingerprints);
+  options.misfit = [own = options.identity, me = options.worker](int worker,
+                                                                 const std::string& identity) {
+    return Misfit(worker, identity, me, own);
+  };
+  options.notice = [](const std::string& news) {
     if (HasListener()) std::fprintf(stderr, "note: %s\n", news.c_str());
   };
-  return absl::OkStatus();
+  return Meeting::Open(std::move(options));
 }
 
 absl::Status CheckAllFit(const Plan& plan, ProcessGroup* group) {
@@ -96,15 +106,11 @@ absl::Status CheckAllFit(const Plan& plan, ProcessGroup* group) {
   constexpr absl::Duration kPatience = absl::Minutes(10);
   RollCall roll_call(group);
   ASSIGN_OR_RETURN(const std::vector<std::string> identities,
-                   roll_call.Gather(IdentityOf(plan).SerializeAsString(), kPatience));
-  WorkerIdentity leads;
-  if (!leads.ParseFromString(identities[0])) {
-    return absl::FailedPreconditionError("the first worker runs another version of Starling");
-  }
+                   roll_call.Gather(IdentityOf(plan.config, plan.fingerprints), kPatience));
   for (size_t process = 1; process < identities.size(); ++process) {
     if (identities[process] == identities[0]) continue;
     const std::string reason =
-        Misfit(leads, group->workers()[0], identities[process], group->workers()[process]);
+        Misfit(group->workers()[process], identities[process], group->workers()[0], identities[0]);
     if (reason.empty()) continue;
     return absl::FailedPreconditionError(
         absl::StrCat(reason, ". If these are two jobs, each needs its own MASTER_PORT"));

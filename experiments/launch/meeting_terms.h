@@ -1,29 +1,36 @@
-// The terms on which a worker meets the others: what they must agree on, and how long a machine may
-// be silent.
+// What the workers of a run must have in common, and how those of backend "tcp" meet if all are
+// needed.
 #ifndef EXPERIMENTS_LAUNCH_MEETING_TERMS_H_
 #define EXPERIMENTS_LAUNCH_MEETING_TERMS_H_
 
-#include <vector>
+#include <memory>
+#include <string>
 
 #include "absl/status/status.h"
+#include "absl/status/statusor.h"
 #include "comm/processes/meeting.h"
 #include "comm/processes/process_group.h"
 #include "experiments/plan/plan.h"
-#include "experiments/record/era_log.h"
 
 namespace starling {
 
-// Sets `network.silence`, `identity`, `misfit` and `notice` of `options`, whose `worker` and
-// `network.sites` are set. Workers fit if their configs, their commits and the fingerprints that
-// both have are equal. Of `plan` only the config and the fingerprints are read.
-//
-// Unless the config sets the silence, each of `eras` that began after a false alarm makes it four
-// times as long.
-absl::Status SetMeetingTerms(const Plan& plan, const std::vector<EraRecord>& eras,
-                             Meeting::Options* options);
+// Workers fit if their configs, their commits and the fingerprints that both have are equal. Misfit
+// returns why `worker` does not fit `other`, or "".
+std::string IdentityOf(const Experiment& config, const Fingerprints& fingerprints);
+std::string Misfit(int worker, const std::string& identity, int other, const std::string& others);
 
-// Compares the same among processes that a launcher has started, which hold no meeting. All of
-// `group` call it before they write anything, and all get FAILED_PRECONDITION if one does not fit.
+// Returns for how long a machine may be silent, which is `usual` unless the config says otherwise.
+absl::Duration SilenceOf(const Experiment& config, absl::Duration usual);
+
+// Opens the meeting of all workers, in the run directory or at the sites.
+absl::StatusOr<std::unique_ptr<Meeting>> OpenMeeting(const Plan& plan,
+                                                     const std::string& run_directory);
+
+// Tells the user that a start waits for the other workers.
+void SayThatStartWaits(const std::string& run_directory);
+
+// Compares processes that a launcher has started, which hold no meeting. All of `group` call it
+// before they write anything, and all get FAILED_PRECONDITION if one does not fit.
 absl::Status CheckAllFit(const Plan& plan, ProcessGroup* group);
 
 }  // namespace starling

@@ -41,13 +41,13 @@ absl::StatusOr<std::shared_ptr<const JoinedDataset>> JoinOwn(const Experiment& c
 
 // Returns the parts by worker: as each process describes its own, and the others as the newest
 // record has them.
-absl::StatusOr<std::vector<DataPart>> PartsIn(const std::vector<std::string>& greetings,
-                                              const std::vector<int>& present, size_t workers) {
-  std::vector<PartsGreeting> told(greetings.size());
+absl::StatusOr<std::vector<DataPart>> PartsIn(const std::map<int, std::string>& greetings,
+                                              size_t workers) {
+  std::map<int, PartsGreeting> told;
   std::vector<DataPart> parts(workers);
   int64_t newest = -1;
-  for (size_t process = 0; process < told.size(); ++process) {
-    if (!told[process].ParseFromString(greetings[process])) {
+  for (const auto& [process, greeting] : greetings) {
+    if (!told[process].ParseFromString(greeting)) {
       return absl::DataLossError("a process of another version has joined the run");
     }
     std::vector<DataPart> recorded = PartsInRecord(told[process].record());
@@ -55,9 +55,7 @@ absl::StatusOr<std::vector<DataPart>> PartsIn(const std::vector<std::string>& gr
     newest = told[process].step();
     parts = std::move(recorded);
   }
-  for (size_t process = 0; process < told.size(); ++process) {
-    parts[present[process]] = told[process].own();
-  }
+  for (const auto& [worker, greeting] : told) parts[worker] = greeting.own();
   for (size_t worker = 0; worker < workers; ++worker) {
     if (parts[worker].examples_size() > 0) continue;
     return absl::FailedPreconditionError(
@@ -132,12 +130,6 @@ absl::Status PrivateData::OpenOwnPart(Job* job) {
   Fingerprints& shown = job->plan->fingerprints;
   shown.erase("data");
   shown.erase("partition");
-  if (!must_be_known) return absl::OkStatus();
-  const auto show = [&shown](size_t of, const DataPart& part) {
-    shown[absl::StrCat("the data of worker ", of)] = FingerprintText(part.fingerprint());
-  };
-  for (size_t other = 0; other < parts.size(); ++other) show(other, parts[other]);
-  show(worker, own);
   return absl::OkStatus();
 }
 
@@ -161,23 +153,23 @@ absl::Status PrivateData::PlanAnew(const Job& job, std::shared_ptr<const Dataset
   return absl::OkStatus();
 }
 
-absl::Status PrivateData::Complete(const Job& job, ProcessGroup* group) {
-  auto node = pending_.extract(job.name);
-  if (node.empty()) return absl::OkStatus();
-  Pending& pending = node.mapped();
-  if (group == nullptr || group->worker() != Launch()->rank) {
-    return absl::FailedPreconditionError(
-        absl::StrCat("{worker} in the data set needs a backend in which the launcher's process ",
-                     Launch()->rank, " is worker ", Launch()->rank));
-  }
-  Recall(job, &pending);  // A site with an empty disk may have got a manifest since.
+std::string PrivateData::GreetingOf(const Job& job) {
+  const auto found = pending_.find(job.name);
+  if (found == pending_.end()) return "";
+  Pending& pending = found->second;
+  if (!pending.is_complete) Recall(job, &pending);  // An empty disk may have got a manifest since.
   PartsGreeting greeting;
   *greeting.mutable_own() = pending.own.description;
-  if (group->processes() < job.config.workers()) greeting.set_record(pending.record);
+  if (BackendFactsOf(job.config.backend()).fault_tolerant) greeting.set_record(pending.record);
   greeting.set_step(pending.step);
-  RollCall roll_call(group);
-  ASSIGN_OR_RETURN(const auto greetings, roll_call.Gather(greeting.SerializeAsString(), kPatience));
-  ASSIGN_OR_RETURN(auto parts, PartsIn(greetings, group->workers(), job.config.workers()));
+  return greeting.SerializeAsString();
+}
+
+absl::Status PrivateData::Complete(const Job& job, const std::map<int, std::string>& greetings) {
+  const auto found = pending_.find(job.name);
+  if (found == pending_.end() || found->second.is_complete) return absl::OkStatus();
+  Pending& pending = found->second;
+  ASSIGN_OR_RETURN(auto parts, PartsIn(greetings, job.config.workers()));
   ASSIGN_OR_RETURN(const auto data,
                    JoinOwn(job.config, std::move(parts), std::move(pending.own.data)));
   if (job.plan->dataset != nullptr && RecordOfParts(*job.plan->dataset) == RecordOfParts(*data)) {
@@ -185,8 +177,42 @@ absl::Status PrivateData::Complete(const Job& job, ProcessGroup* group) {
   } else {
     RETURN_IF_ERROR(WithoutExamples(PlanAnew(job, data)));
   }
+  pending.is_complete = true;
+  pending.record = RecordOfParts(*data);
+  pending.step = INT64_MAX;  // It holds for whoever joins later.
+  return absl::OkStatus();
+}
+
+absl::Status PrivateData::Complete(const Job& job, ProcessGroup* group) {
+  if (pending_.count(job.name) == 0) return absl::OkStatus();
+  if (group == nullptr || group->worker() != Launch()->rank) {
+    return absl::FailedPreconditionError(
+        absl::StrCat("{worker} in the data set needs a backend in which the launcher's process ",
+                     Launch()->rank, " is worker ", Launch()->rank));
+  }
+  RollCall roll_call(group);
+  ASSIGN_OR_RETURN(const auto told, roll_call.Gather(GreetingOf(job), kPatience));
+  std::map<int, std::string> greetings;
+  for (size_t i = 0; i < told.size(); ++i) greetings[group->workers()[i]] = told[i];
+  RETURN_IF_ERROR(Complete(job, greetings));
   // No timeout of the training may run while a site still plans.
   return roll_call.Gather("ready", kPatience).status();
+}
+
+Fingerprints PrivateData::Shown(const Job& job) const {
+  Fingerprints shown = job.plan->fingerprints;
+  const auto found = pending_.find(job.name);
+  if (found == pending_.end()) return shown;
+  const Pending& pending = found->second;
+  const auto show = [&shown](size_t of, const DataPart& part) {
+    shown[absl::StrCat("the data of worker ", of)] = FingerprintText(part.fingerprint());
+  };
+  if (pending.is_complete || !options_.accept_changes) {
+    const std::vector<DataPart> parts = PartsInRecord(pending.record);
+    for (size_t other = 0; other < parts.size(); ++other) show(other, parts[other]);
+  }
+  show(Launch()->rank, pending.own.description);
+  return shown;
 }
 
 absl::Status PlanWithoutPrivateData(Job* job) {

@@ -38,12 +38,20 @@ class PrivateData {
   // Completes the plan of such a job in place. All processes of `group` call this together.
   absl::Status Complete(const Job& job, ProcessGroup* group);
 
+  // The same for processes without a group, which pass on each other's greetings, by worker.
+  std::string GreetingOf(const Job& job);
+  absl::Status Complete(const Job& job, const std::map<int, std::string>& greetings);
+
+  // Returns the fingerprints that this worker shows to those that it meets.
+  Fingerprints Shown(const Job& job) const;
+
  private:
   struct Pending {
     OpenedPart own;
     std::string record;  // of the newest checkpoint, which is after `step`
     int64_t step = 0;
     Fingerprints fingerprints;  // of the plan, if it could be made from the record
+    bool is_complete = false;
   };
 
   absl::Status OpenOwnPart(Job* job);

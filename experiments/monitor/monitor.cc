@@ -5,6 +5,7 @@
 #include <cmath>
 #include <utility>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
 #include "absl/time/time.h"
@@ -105,6 +106,17 @@ void Monitor::Detach(Communicator* comm) {
   if (leads() && --attached_ == 0) clock_.Simulate(nullptr);
 }
 
+RunMessage::Totals TotalsOf(const Communicator& comm, const OverheadBytes& overhead) {
+  RunMessage::Totals told;
+  told.set_worker(comm.rank());
+  told.set_communication_seconds(comm.recorder().communication_seconds());
+  for (int64_t bytes : comm.recorder().bytes_by_destination()) told.add_bytes_by_destination(bytes);
+  told.set_measurement_bytes(overhead.measurement);
+  told.set_checkpoint_bytes(overhead.checkpoints);
+  told.set_control_bytes(overhead.control);
+  return told;
+}
+
 void Monitor::ReportTotals(const Communicator& comm, const OverheadBytes& overhead) {
   const WorkerTotals totals{comm.recorder().bytes_by_destination(),
                             comm.recorder().communication_seconds()};
@@ -115,13 +127,7 @@ void Monitor::ReportTotals(const Communicator& comm, const OverheadBytes& overhe
   }
   SendReports();
   RunMessage message;
-  RunMessage::Totals& told = *message.mutable_totals();
-  told.set_worker(comm.rank());
-  told.set_communication_seconds(totals.communication_seconds);
-  for (int64_t bytes : totals.bytes_by_destination) told.add_bytes_by_destination(bytes);
-  told.set_measurement_bytes(overhead.measurement);
-  told.set_checkpoint_bytes(overhead.checkpoints);
-  told.set_control_bytes(overhead.control);
+  *message.mutable_totals() = TotalsOf(comm, overhead);
   options_.group->Tell(0, message.SerializeAsString());
 }
 
@@ -175,7 +181,7 @@ void Monitor::StopIfOutOfTime() {
     const double seconds = clock_.sim_seconds().value_or(clock_.wall_seconds());
     if (seconds < plan_->config.train().max_seconds()) return;
   }
-  stop_.Request(StopReason::kOutOfTime);
+  RequestStop(StopReason::kOutOfTime);
 }
 
 bool Monitor::Enter(int worker, int64_t step) {
@@ -207,12 +213,22 @@ void Monitor::SendReportsLocked() {
 }
 
 absl::Status Monitor::Report(int worker, int64_t step, const StepReport& report) {
+  // Between two mixings no message shows that a slow worker lives.
+  if (options_.group != nullptr &&
+      (plan_->config.mixing().every_steps() > 1 || plan_->config.train().has_sync_seconds())) {
+    options_.group->TellProgress();
+  }
   if (!leads()) {
     std::lock_guard<std::mutex> lock(unsent_mutex_);
     *unsent_.mutable_steps()->add_step() = Encode(worker, step, report);
     const double now = WallClock().NowSeconds();
     if (now - sent_seconds_ >= kReportSeconds) SendReportsLocked();
     return absl::OkStatus();
+  }
+  const Faults& faults = plan_->config.faults();
+  if (faults.change_size() > 0 &&
+      !absl::c_linear_search(ReportersOf(faults, plan_->eras, step), worker)) {
+    return absl::OkStatus();  // It is lost, and computes only until the others apply that.
   }
   std::unique_lock<std::mutex> lock(mutex_);
   clock_.Tick();
@@ -221,18 +237,20 @@ absl::Status Monitor::Report(int worker, int64_t step, const StepReport& report)
   absl::Status status = remote_error_;
   while (status.ok() && AllReported()) status = CompleteStep();
   lock.unlock();
-  if (diverges && !options_.end) stop_.Request(StopReason::kDiverged);
+  if (diverges && !options_.end) RequestStop(StopReason::kDiverged);
   return status;
 }
 
 bool Monitor::AllReported() const {
-  const std::vector<int> living = EraOf(plan_->eras, outcome_.steps()).membership.living();
-  return std::none_of(living.begin(), living.end(),
-                      [this](int worker) { return reported_[worker].empty(); });
+  const std::vector<int> living =
+      ReportersOf(plan_->config.faults(), plan_->eras, outcome_.steps());
+  return !living.empty() && std::none_of(living.begin(), living.end(),
+                                         [this](int worker) { return reported_[worker].empty(); });
 }
 
 absl::Status Monitor::CompleteStep() {
-  const std::vector<int> living = EraOf(plan_->eras, outcome_.steps()).membership.living();
+  const std::vector<int> living =
+      ReportersOf(plan_->config.faults(), plan_->eras, outcome_.steps());
   StepMeans means;
   means.lr = reported_[living[0]].front().lr;
   means.workers = static_cast<double>(living.size());
@@ -306,7 +324,10 @@ absl::Status Monitor::RecordSteps() {
     record.values.emplace_back(absl::StrCat("time/", PhaseName(phase), "_ms"),
                                means.phase_seconds[static_cast<int>(phase)] * 1e3);
   }
-  if (plan_->eras.size() > 1) record.values.emplace_back("train/alive", means.workers);
+  const auto& changes = plan_->config.faults().change();
+  if (plan_->eras.size() > 1 || (!changes.empty() && changes[0].at_step() < record.step)) {
+    record.values.emplace_back("train/alive", means.workers);
+  }
   RETURN_IF_ERROR(Emit(std::move(record)));
   if (!plan_->config.train().has_sync_seconds()) return absl::OkStatus();
   for (size_t worker = 0; worker < lap_steps_.size(); ++worker) {
@@ -328,7 +349,7 @@ MetricRecord Monitor::RecordAfter(int64_t step) const {
   MetricRecord record;
   record.step = step;
   record.epoch = static_cast<double>(step) / static_cast<double>(plan_->batches.steps_per_epoch);
-  record.wall_seconds = clock_.wall_seconds();
+  record.wall_seconds = backdated_.value_or(clock_.wall_seconds());
   return record;
 }
 
@@ -352,7 +373,7 @@ absl::Status Monitor::ReportEvaluation(int64_t step, Split split, const Evaluati
   std::lock_guard<std::mutex> lock(mutex_);
   progress_->Evaluated(step, split, evaluation, outcome_.consensus_distance());
   if (split == Split::kValidation) {
-    const double seconds = clock_.sim_seconds().value_or(clock_.wall_seconds());
+    const double seconds = clock_.sim_seconds().value_or(RecordAfter(step).wall_seconds);
     outcome_.AddValidation(step, Rounded(seconds), evaluation);
   }
   const std::string tag = split == Split::kTest ? "eval" : "validation";

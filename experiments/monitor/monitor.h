@@ -65,13 +65,16 @@ struct MonitorOptions {
   std::function<void(const std::string& page)> publish_page;
 };
 
+// Returns what a worker has sent so far, with `overhead`, as it travels to the lead.
+RunMessage::Totals TotalsOf(const Communicator& comm, const OverheadBytes& overhead);
+
 // Thread-safe. All workers of a process share one monitor.
 class Monitor {
  public:
   // `plan` and `progress` are not owned. The sinks receive their records in order of steps.
   Monitor(const Plan* plan, Progress* progress, std::vector<std::unique_ptr<MetricSink>> sinks,
           MonitorOptions options = {});
-  ~Monitor();
+  virtual ~Monitor();
 
   // A worker of this process calls Attach before its first step and Detach after its last one.
   // `comm` must live until then.
@@ -88,7 +91,7 @@ class Monitor {
   // `saved` are its totals if the checkpoint has a file of it.
   void CarryOver(int worker, std::optional<WorkerTotals> saved);
 
-  bool has_processes() const { return options_.group != nullptr; }
+  virtual bool has_processes() const { return options_.group != nullptr; }
   int64_t report_bytes() const { return report_bytes_; }  // that this process has sent to the lead
 
   // Every worker calls this before each step. Returns false if the run ends before this step; then
@@ -106,15 +109,15 @@ class Monitor {
   // Every worker calls this after each step, or after each lap. A loss that is not finite ends the
   // run. Returns the error of a metric sink that could not record what was reported. Reports of
   // other processes travel to the lead together, some milliseconds later.
-  absl::Status Report(int worker, int64_t step, const StepReport& report);
+  virtual absl::Status Report(int worker, int64_t step, const StepReport& report);
 
   // Sends the reports that have not left yet. Every worker calls this before it waits for anything
   // but the exchanges of a step, because the lead may wait for its reports.
   void SendReports();
 
   // The first living worker reports measurements of all workers together, made after `step` steps.
-  absl::Status ReportConsensus(int64_t step, double distance);
-  absl::Status ReportEvaluation(int64_t step, Split split, const Evaluation& evaluation);
+  virtual absl::Status ReportConsensus(int64_t step, double distance);
+  virtual absl::Status ReportEvaluation(int64_t step, Split split, const Evaluation& evaluation);
 
   // Prepares a checkpoint after `step` steps. The first living worker calls it before it begins the
   // next step. Waits until all workers have reported these steps and all records are on the disk.
@@ -127,7 +130,7 @@ class Monitor {
   absl::Status VisitState(StateVisitor* visitor);
 
   // Ends the run after the steps under way, so that all workers make the same number of steps.
-  void RequestStop(StopReason reason = StopReason::kRequested) { stop_.Request(reason); }
+  virtual void RequestStop(StopReason reason = StopReason::kRequested) { stop_.Request(reason); }
 
   // Publishes a page about who waits for whom, which begins with `reason`. Takes up to 5 s.
   void WriteHangReport(const std::string& reason) { hang_report_.Write(reason); }
@@ -155,7 +158,7 @@ class Monitor {
   // training has ended.
   absl::Status Flush();
 
- private:
+ protected:
   bool leads() const { return options_.group == nullptr || options_.group->process() == 0; }
   void SendReportsLocked();  // with unsent_mutex_ held
   void StopIfOutOfTime();
@@ -173,7 +176,7 @@ class Monitor {
   const Plan* plan_;
   Progress* progress_;
   std::vector<std::unique_ptr<MetricSink>> sinks_;
-  const MonitorOptions options_;
+  MonitorOptions options_;
   StopAgreement stop_;
   HangReport hang_report_;
 
@@ -188,13 +191,14 @@ class Monitor {
   Outcome outcome_;
   RecentSteps recent_;
   RunClock clock_;
-  double rest_ = 0;                 // what the laps come to beyond whole steps (Advance)
-  std::vector<int64_t> lap_steps_;  // of each worker in the last lap; empty before the first
-  int attached_ = 0;                // workers of this process that are training
-  bool time_only_ = false;          // the workers compute nothing, so there are no losses
-  bool has_distance_ = false;       // the workers' distance was measured in this session
-  bool failed_ = false;             // another process has failed or died
-  absl::Status remote_error_;       // of recording what another process has reported
+  std::optional<double> backdated_;  // the wall seconds of records that are made up for
+  double rest_ = 0;                  // what the laps come to beyond whole steps (Advance)
+  std::vector<int64_t> lap_steps_;   // of each worker in the last lap; empty before the first
+  int attached_ = 0;                 // workers of this process that are training
+  bool time_only_ = false;           // the workers compute nothing, so there are no losses
+  bool has_distance_ = false;        // the workers' distance was measured in this session
+  bool failed_ = false;              // another process has failed or died
+  absl::Status remote_error_;        // of recording what another process has reported
 };
 
 }  // namespace starling

@@ -49,11 +49,12 @@ starling_library(
     name = "check_experiment",
     deps = [
         ":experiment_cc_proto",
-        "//core/python:part_names",
+        "//comm:backend_facts",
         "//core:registry",
         "//core:status",
         "//core/config:plugin_ref_cc_proto",
         "//core/config:problem",
+        "//core/python:part_names",
         "//experiments/plan/batches:check_batches",
         "//experiments/plan/compatibility",
         "//experiments/plan/faults",

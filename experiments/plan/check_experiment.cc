@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "comm/backend_facts.h"
 #include "core/python/part_names.h"
 #include "core/registry.h"
 #include "core/status.h"
@@ -50,10 +51,11 @@ void CheckFieldsOfLoops(const Experiment& config, std::vector<Problem>* problems
     problems->push_back({"mixing.grace_seconds",
                          "mixing.grace_seconds is for a training loop with site=; leave it out"});
   }
-  if (config.faults().change_size() > 0) {
+  const BackendFacts backend = BackendFactsOf(config.backend());
+  if (config.faults().change_size() > 0 && backend.needs_launcher && !backend.fault_tolerant) {
     problems->push_back({"faults.change",
-                         "faults.change is the history of a training loop, and only such a loop "
-                         "replays it; use faults.leave"});
+                         "faults.change is the history of a run that has survived failures, which "
+                         "only backends \"threads\" and \"sim\" repeat; use one of them"});
   }
 }
 

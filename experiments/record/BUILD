@@ -103,39 +103,6 @@ starling_test(
 )
 
 starling_library(
-    name = "run_store",
-    srcs = [],
-    deps = [":era_log", ":run_directory", "//experiments/record/checkpoints:saved_step"],
-)
-
-starling_library(
-    name = "run_store_conformance",
-    testonly = True,
-    alwayslink = True,
-    deps = [":run_store", "//core/files:test_files", "//third_party/gtest"],
-)
-
-starling_library(
-    name = "directory_store",
-    deps = [
-        ":run_store",
-        "//core:status",
-        "//core/files:file_io",
-        "//experiments/record/checkpoints:go_back",
-    ],
-)
-
-starling_test(
-    name = "directory_store_test",
-    deps = [
-        ":directory_store",
-        ":run_store_conformance",
-        "//core/files:file_io",
-        "//core/files:test_files",
-    ],
-)
-
-starling_library(
     name = "digest_trail",
     deps = [
         ":json_lines",

@@ -106,6 +106,14 @@ absl::string_view RunStatusName(RunStatus status) {
   LOG(FATAL) << "no such status: " << static_cast<int>(status);
 }
 
+absl::Status RunDirectory::End(const std::string& path, RunStatus status, absl::string_view summary,
+                               Until until) {
+  absl::Status written = WriteFileAtomically(absl::StrCat(path, "/", kSummaryFile), summary, until);
+  written.Update(WriteFileAtomically(absl::StrCat(path, "/", kStatusName),
+                                     absl::StrCat(RunStatusName(status), "\n"), until));
+  return written;
+}
+
 std::string RunDirectory::StatusAt(const std::string& path) {
   const absl::StatusOr<std::string> status = ReadFile(absl::StrCat(path, "/", kStatusName));
   return status.ok() ? std::string(absl::StripAsciiWhitespace(*status)) : "";

@@ -23,6 +23,8 @@
 
 namespace starling {
 
+inline constexpr char kSummaryFile[] = "summary.json";
+
 enum class RunStatus { kRunning, kDone, kDiverged, kFailed, kInterrupted };
 
 // "running", "done", "diverged", "failed", "interrupted".
@@ -47,6 +49,10 @@ class RunDirectory {
   // Takes the lock from a process that has it but does not write any more, because it is frozen or
   // has lost its network.
   static void TakeLock(const std::string& path);
+
+  // Writes summary.json and then STATUS of the run at `path`, without its lock.
+  static absl::Status End(const std::string& path, RunStatus status, absl::string_view summary,
+                          Until until = Until::kOnDisk);
 
   // Returns the word in STATUS of the run at `path`, or "" if there is no such file.
   static std::string StatusAt(const std::string& path);

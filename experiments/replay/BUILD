@@ -71,6 +71,7 @@ starling_library(
         "//core:status",
         "//experiments/launch",
         "//experiments/launch:built_in_config",
+        "//experiments/launch:group_participant",
         "//experiments/launch:jobs",
         "//experiments/launch:options",
         "//experiments/monitor",

@@ -13,6 +13,7 @@
 #include "absl/strings/str_join.h"
 #include "comm/backend_facts.h"
 #include "core/status.h"
+#include "experiments/launch/group_participant.h"
 #include "experiments/launch/launch.h"
 #include "experiments/plan/identity/identity.h"
 #include "experiments/record/checkpoints/checkpoint_directory.h"
@@ -115,7 +116,6 @@ absl::StatusOr<Replayed> Replay(const RecordedRun& run, const ReplayOptions& opt
   how.cores = options.workers.Cores();
   how.command_line = options.command_line;
   how.end = EndOf(run, options.until_step);
-  how.failed = [](const absl::Status& reason) { Complain(reason); };
   Replayed replayed;
   replayed.backend = plan.config.backend().name();
   replayed.has_validation = plan.dataset->size(Split::kValidation) > 0;
@@ -138,14 +138,16 @@ absl::StatusOr<Replayed> Replay(const RecordedRun& run, const ReplayOptions& opt
         absl::StrJoin(run.changes, "\n  "),
         "\n  --from_step=N replays what comes after its checkpoint of step N"));
   }
-  const auto open = [&]() -> absl::StatusOr<Output> {
+  GroupOptions group;
+  group.failed = [](const absl::Status& reason) { Complain(reason); };
+  group.open = [&](DiskLead*) -> absl::StatusOr<Output> {
     if (!IsLead()) return Output();
     ASSIGN_OR_RETURN(auto directory, RunDirectory::Create(options.directory));
     return Output{std::move(directory), point};
   };
   Progress progress(stderr, isatty(STDERR_FILENO) != 0);
   how.progress = &progress;
-  ASSIGN_OR_RETURN(replayed.result, RunTraining(plan, open, how));
+  ASSIGN_OR_RETURN(replayed.result, GroupParticipant(&plan, group, how).Run());
   return replayed;
 }
 

@@ -176,55 +176,19 @@ starling_test(
     ],
 )
 
-starling_library(
-    name = "etcd_store",
-    deps = [
-        ":etcd_client",
-        "//comm/processes:names",
-        "//core:status",
-        "//core/files:json",
-        "//experiments/record:run_store",
-        "//experiments/record/checkpoints:checkpoint_marks",
-    ],
-)
-
-starling_library(
-    name = "history",
-    deps = ["//experiments/record:era_log", "//experiments/record/checkpoints:checkpoint_marks"],
-)
-
-starling_test(name = "history_test", deps = [":history"])
-
-starling_library(
-    name = "site_store",
-    deps = [
-        ":etcd_store",
-        ":history",
-        ":site",
-        "//core:status",
-        "//experiments/record:directory_store",
-        "//experiments/record:run_store",
-        "//experiments/record/checkpoints:checkpoint_marks",
-        "//experiments/record/checkpoints:go_back",
-    ],
-)
-
 starling_test(
     name = "site_folders_test",
     deps = [":site", ":site_folders", "//core/files:file_io", "//core/files:test_files"],
 )
 
 starling_test(
-    name = "etcd_store_test",
+    name = "etcd_member_test",
     size = "medium",
     deps = [
+        ":etcd_client",
         ":etcd_member",
-        ":etcd_store",
         ":founding",
         ":site_folders",
-        ":site_store",
         "//core/files:test_files",
-        "//experiments/record:directory_store",
-        "//experiments/record:run_store_conformance",
     ],
 )

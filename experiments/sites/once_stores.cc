@@ -1,9 +1,13 @@
 #include "experiments/sites/once_stores.h"
 
+#include <atomic>
+#include <future>
 #include <utility>
 
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
+#include "absl/synchronization/notification.h"
+#include "absl/time/clock.h"
 #include "comm/live/embedded_store.h"
 #include "comm/live/once_directory.h"
 #include "core/status.h"
@@ -25,7 +29,49 @@ struct TendedStore final : OnceStore {
   std::unique_ptr<OnceStore> client;
 };
 
+struct ServedStore final : OnceStore {
+  ~ServedStore() override {
+    client = nullptr;
+    ends = absl::ToUnixNanos(absl::Now() + absl::Seconds(3));  // The others may need the last keys.
+  }
+  void Listen(Listener listener) override { client->Listen(std::move(listener)); }
+  void Put(const std::string& key, const std::string& value) override { client->Put(key, value); }
+
+  std::atomic<int64_t> ends{INT64_MAX};
+  absl::Notification has_tried;
+  std::future<absl::Status> server;  // Its destructor waits.
+  std::unique_ptr<OnceStore> client;
+};
+
 }  // namespace
+
+absl::StatusOr<std::unique_ptr<OnceStore>> OpenStoreOfAllSites(const SiteFolder& site) {
+  SiteAddress address = site.StoreAddress(0);
+  address.port += kControlPort - kStoreClientPort;
+  auto store = std::make_unique<ServedStore>();
+  if (site.worker == 0) {
+    bool serves = false;
+    store->server =
+        std::async(std::launch::async, [&serves, site, port = address.port, self = store.get()] {
+          absl::Status status = ServeEmbeddedStore(
+              {site.network.listen_host, port}, site.network.secret, site.File("train-store-data"),
+              [&](int clients) {
+                if (!self->has_tried.HasBeenNotified()) {
+                  serves = true;
+                  self->has_tried.Notify();
+                }
+                return self->ends == INT64_MAX ||
+                       (clients > 0 && absl::ToUnixNanos(absl::Now()) < self->ends);
+              });
+          if (!self->has_tried.HasBeenNotified()) self->has_tried.Notify();
+          return status;
+        });
+    store->has_tried.WaitForNotification();
+    if (!serves) return store->server.get();
+  }
+  store->client = OpenEmbeddedStore(address, site.network.secret);
+  return store;
+}
 
 std::string SharedStoreFolder(const SiteFolder& site) {
   // Others can list the directory, so the name must not reveal the secret.

@@ -23,6 +23,10 @@ absl::StatusOr<std::unique_ptr<OnceStore>> OpenSiteStore(const SiteFolder& site,
                                                          const std::vector<std::string>& program,
                                                          bool may_start);
 
+// Opens a store for a run that needs all sites, and so no store that outlives one: an embedded one
+// at site 0's second port, which that site serves as long as the result lives.
+absl::StatusOr<std::unique_ptr<OnceStore>> OpenStoreOfAllSites(const SiteFolder& site);
+
 // Returns the subfolder of a shared directory that belongs to these sites.
 std::string SharedStoreFolder(const SiteFolder& site);
 

@@ -1,6 +1,7 @@
 #include "experiments/training/collectives.h"
 
 #include <algorithm>
+#include <cstring>
 #include <memory>
 #include <numeric>
 #include <utility>
@@ -15,8 +16,10 @@ Collectives::Collectives(Communicator* comm, absl::Duration deadline, uint16_t s
   std::iota(members_.begin(), members_.end(), 0);
 }
 
-void Collectives::SetMembers(std::vector<int> ranks) {
-  members_ = std::move(ranks);
+void Collectives::SetMembers(const std::vector<int>& ranks) {
+  members_ = ranks;
+  leader_ = members_.front();
+  lost_ = 0;
   round_ = 0;  // a worker that has been away has counted fewer
 }
 
@@ -47,8 +50,9 @@ absl::Status Collectives::SumPieces(absl::Span<const Range> pieces, size_t at_a_
   options.traffic = Traffic::kMeasurement;
   const int64_t round = round_++;
   std::vector<std::unique_ptr<Work>> sums;
-  for (size_t ended = 0; ended < pieces.size(); ++ended) {
-    while (sums.size() < std::min(pieces.size(), ended + at_a_time)) {
+  bool is_cut_short = false;
+  for (size_t ended = 0; ended < (is_cut_short ? sums.size() : pieces.size()); ++ended) {
+    while (!is_cut_short && sums.size() < std::min(pieces.size(), ended + at_a_time)) {
       const Range& piece = pieces[sums.size()];
       const MessageKey key{stream_, round, static_cast<int32_t>(sums.size()), 0};
       ASSIGN_OR_RETURN(
@@ -56,9 +60,11 @@ absl::Status Collectives::SumPieces(absl::Span<const Range> pieces, size_t at_a_
           comm_->AllReduceSum(members_, key, values.Slice(piece.offset, piece.count), options));
     }
     RETURN_IF_ERROR(sums[ended]->Wait());
+    lost_ = static_cast<int64_t>(sums[ended]->lost().size());
+    is_cut_short = lost_ > 0 && stream_ == kCollectivesStream;
     sums[ended] = nullptr;  // The next one can use its scratch memory.
   }
-  return absl::OkStatus();
+  return is_cut_short ? absl::UnavailableError("a worker was lost") : absl::OkStatus();
 }
 
 absl::StatusOr<std::vector<double>> Collectives::Gather(double own) {
@@ -80,6 +86,31 @@ absl::StatusOr<std::vector<uint64_t>> Collectives::GatherBits(uint64_t own,
     values.push_back(static_cast<uint64_t>(halves[k]) << 32 | static_cast<uint64_t>(halves[k + 1]));
   }
   return values;
+}
+
+absl::StatusOr<std::vector<std::string>> Collectives::GatherBytes(const std::string& own) {
+  constexpr size_t kBytes = 6;  // that a double holds exactly
+  const auto count_of = [](size_t bytes) { return (bytes + kBytes - 1) / kBytes; };
+  ASSIGN_OR_RETURN(const std::vector<double> sizes, Gather(static_cast<double>(own.size())));
+  std::vector<size_t> begin = {0};
+  for (const double size : sizes)
+    begin.push_back(begin.back() + count_of(static_cast<size_t>(size)));
+  std::vector<double> words(begin.back());
+  for (size_t i = 0; i < count_of(own.size()); ++i) {
+    uint64_t word = 0;
+    std::memcpy(&word, &own[i * kBytes], std::min(kBytes, own.size() - i * kBytes));
+    words[begin[position()] + i] = static_cast<double>(word);
+  }
+  RETURN_IF_ERROR(Sum(AsBuffer(absl::MakeSpan(words))));
+  std::vector<std::string> all(sizes.size());
+  for (size_t member = 0; member < all.size(); ++member) {
+    for (size_t i = begin[member]; i < begin[member + 1]; ++i) {
+      const auto word = static_cast<uint64_t>(words[i]);
+      all[member].append(reinterpret_cast<const char*>(&word), kBytes);
+    }
+    all[member].resize(static_cast<size_t>(sizes[member]));
+  }
+  return all;
 }
 
 // n numbers are equal if and only if n sum h^2 = (sum h)^2. With h of 16 bits and at most 2^16

@@ -4,6 +4,7 @@
 #define EXPERIMENTS_TRAINING_COLLECTIVES_H_
 
 #include <cstdint>
+#include <string>
 #include <vector>
 
 #include "absl/status/status.h"
@@ -25,16 +26,22 @@ class Collectives {
   // `stream` names the messages.
   Collectives(Communicator* comm, absl::Duration deadline, uint16_t stream = kCollectivesStream);
 
-  // From now on only these workers are members. This one is among them, and ranks are sorted.
-  void SetMembers(std::vector<int> ranks);
+  // From now on only these workers are members. This one is among them, and ranks are sorted. The
+  // first one leads, until SetLeader names another.
+  void SetMembers(const std::vector<int>& ranks);
+  void SetLeader(int rank) { leader_ = rank; }
 
   Communicator* comm() const { return comm_; }
   const std::vector<int>& members() const { return members_; }
   int64_t position() const;  // of this worker among the members
 
-  // Whether this worker is the first member. This one does for all what needs to be done once, such
+  // Whether this worker is the leader. This one does for all what needs to be done once, such
   // as to report a measurement.
-  bool leads() const { return comm_->rank() == members_.front(); }
+  bool leads() const { return comm_->rank() == leader_; }
+
+  // Where workers can be lost in mid-step (comm/live), a sum may be without some members. In
+  // kCollectivesStream it then fails with UNAVAILABLE in all that stay.
+  int64_t counted() const { return static_cast<int64_t>(members_.size()) - lost_; }  // in the last
 
   // Replaces `values` by their sum over the members. A long vector goes piece by piece, so that the
   // all-reduce needs little memory of its own.
@@ -52,6 +59,9 @@ class Collectives {
   absl::StatusOr<std::vector<uint64_t>> GatherBits(uint64_t own,
                                                    absl::Duration patience = absl::ZeroDuration());
 
+  // The same for texts of any length.
+  absl::StatusOr<std::vector<std::string>> GatherBytes(const std::string& own);
+
   // Returns, for each of `own`, whether all members have passed the same number there. The messages
   // do not grow with the number of members.
   absl::StatusOr<std::vector<bool>> AllEqual(absl::Span<const uint64_t> own);
@@ -65,6 +75,8 @@ class Collectives {
   const absl::Duration deadline_;
   const uint16_t stream_;
   std::vector<int> members_;
+  int leader_ = 0;
+  int64_t lost_ = 0;
   int64_t round_ = 0;  // counts the sums, to tell their messages apart
 };
 

@@ -54,7 +54,7 @@ Trainer::Trainer(const Plan* plan, Communicator* comm, Monitor* monitor, RunStar
       meter_(comm, monitor),
       ends_at_target_(start_.ends_at_target()) {}
 
-absl::Status Trainer::Start() {
+absl::Status Trainer::Build() {
   ASSIGN_OR_RETURN(model_, MakeWorkerModel(*plan_, &collectives_, start_.step(),
                                            /*resumes=*/!start_.source().empty()));
   Model* const model = model_.parts.model.get();
@@ -62,6 +62,7 @@ absl::Status Trainer::Start() {
   ASSIGN_OR_RETURN(source_, MakeStepSource());
   Engine::Parts parts = model_.TakeEngineParts(*plan_);
   source_->Serve(&parts.worker);
+  Equip(&parts);
   ASSIGN_OR_RETURN(engine_, Engine::Start(std::move(parts)));
   ASSIGN_OR_RETURN(average_, MakeAverage());
   Model* const evaluated = model_.parts.evaluated();
@@ -69,10 +70,15 @@ absl::Status Trainer::Start() {
                                            EvaluatorOptionsOf(*plan_));
   checkpointer_ = std::make_unique<Checkpointer>(
       Checkpointer::Parts{plan_, average_.get(), monitor_, &meter_, evaluated, &model->layout(),
-                          [this](StateVisitor* visitor) { return VisitState(visitor); }, commit_},
+                          [this](StateVisitor* visitor) { return VisitState(visitor); }, commit_,
+                          [this](CheckpointManifest* manifest) { Annotate(manifest); }},
       start_);
   // Also by a worker that is away, since nobody sends it these when it returns.
-  RETURN_IF_ERROR(LoadFrozenWeights(start_, comm_->rank(), evaluated));
+  return LoadFrozenWeights(start_, comm_->rank(), evaluated);
+}
+
+absl::Status Trainer::Join() {
+  Model* const model = model_.parts.model.get();
   attendance_ =
       std::make_unique<Attendance>(plan_, &collectives_, engine_.get(), model, source_.get());
   return attendance_->Join(start_.step(), [&](bool was_there) -> absl::Status {
@@ -90,7 +96,9 @@ absl::StatusOr<std::unique_ptr<StepSource>> Trainer::MakeStepSource() {
   parts.plan = plan_;
   parts.comm = comm_;
   const bool uneven = plan_->dataset->spec().uneven_targets || model->traits().uneven_targets;
-  if (uneven && plan_->facts.equals_mean_gradient) parts.averaging = model_.replicas;
+  if (uneven && plan_->facts.equals_mean_gradient) {
+    parts.averaging = in_steps_ != nullptr ? in_steps_ : model_.replicas;
+  }
   parts.model = model;
   parts.x = model_.x;
   parts.g = model_.g;
@@ -181,7 +189,7 @@ absl::Status Trainer::Measure(int64_t steps_done, bool exact) {
   const OverheadMeter::Scope scope(&meter_, &OverheadBytes::measurement);
   ASSIGN_OR_RETURN(const double distance,
                    exact ? average_->ConsensusDistance() : average_->EstimateConsensusDistance());
-  if (!collectives_.leads()) return absl::OkStatus();
+  if (!Reports()) return absl::OkStatus();
   return monitor_->ReportConsensus(steps_done, distance);
 }
 
@@ -197,7 +205,7 @@ absl::StatusOr<std::optional<Evaluation>> Trainer::Evaluate(int64_t steps_done, 
   const absl::Status bound = model_.parts.model->Bind(model_.x, model_.g);
   ASSIGN_OR_RETURN(std::optional<Evaluation> evaluation, std::move(evaluated));
   RETURN_IF_ERROR(bound);
-  if (evaluation && collectives_.leads()) {
+  if (evaluation && Reports()) {
     RETURN_IF_ERROR(monitor_->ReportEvaluation(steps_done, split, *evaluation));
   }
   return evaluation;
@@ -273,62 +281,86 @@ absl::StatusOr<TrainedState> Trainer::Run() {
   return trained;
 }
 
-absl::Status Trainer::BetweenSteps(int64_t before, int64_t steps_done) {
+absl::Status Trainer::Examine(int64_t before, int64_t steps_done) {
   if (!numeric_) return absl::OkStatus();
-  if (IsDue(plan_->eval_every_steps, before, steps_done)) {
-    const auto evaluation = Evaluate(steps_done, Split::kValidation);
-    RETURN_IF_ERROR(
-        WithContext(evaluation.status(), absl::StrCat("evaluation at step ", steps_done)));
-    const Train& train = plan_->config.train();
-    ends_at_target_ = train.stop_at_target() && *evaluation &&
-                      ReachesTarget(train, (*evaluation)->loss, (*evaluation)->score());
-  } else if (IsDue(plan_->config.train().consensus_every_steps(), before, steps_done)) {
-    RETURN_IF_ERROR(WithContext(Measure(steps_done, /*exact=*/false),
-                                absl::StrCat("measurement at step ", steps_done)));
+  if (!IsDue(plan_->eval_every_steps, before, steps_done)) {
+    if (!IsDue(plan_->config.train().consensus_every_steps(), before, steps_done)) {
+      return absl::OkStatus();
+    }
+    return WithContext(Measure(steps_done, /*exact=*/false),
+                       absl::StrCat("measurement at step ", steps_done));
   }
-  if (!IsDue(checkpointer_->every_steps(), before, steps_done)) {
+  const auto evaluation = Evaluate(steps_done, Split::kValidation);
+  const absl::Status status =
+      WithContext(evaluation.status(), absl::StrCat("evaluation at step ", steps_done));
+  if (evaluator_->failed()) {
+    absl::Status saved = Save(steps_done, Checkpointer::When::kAtTheEnd);
+    // The first worker completes the checkpoint. Whoever leaves the gather first ends the run for
+    // those still in it, which must not hide their own error.
+    if (saved.ok()) saved = collectives_.Gather(0).status();
+    return FirstCause(saved, status);
+  }
+  RETURN_IF_ERROR(status);
+  const Train& train = plan_->config.train();
+  ends_at_target_ = train.stop_at_target() && *evaluation &&
+                    ReachesTarget(train, (*evaluation)->loss, (*evaluation)->score());
+  return absl::OkStatus();
+}
+
+absl::Status Trainer::SaveIfDue(int64_t before, int64_t steps_done) {
+  if (!numeric_ || !IsDue(checkpointer_->every_steps(), before, steps_done)) {
     return absl::OkStatus();
   }
   ASSIGN_OR_RETURN(const bool diverged, AnyDiverged());
   return diverged ? absl::OkStatus() : Save(steps_done, Checkpointer::When::kOnTheWay);
 }
 
+absl::StatusOr<int64_t> Trainer::Lap(int64_t step) {
+  if (in_steps_ != nullptr) in_steps_->SetMembers(collectives_.members());
+  return pace_->Lap(
+      step, plan_->steps, engine_->lr(), [this](int64_t position) { Pause(position); },
+      [this](const StepInfo& info) { return Step(info); });
+}
+
 absl::StatusOr<TrainedState> Trainer::RunSteps() {
-  TrainedState state;
-  RETURN_IF_ERROR(Start());
-  int64_t step = start_.step();
-  const auto pause = [this](int64_t position) { Pause(position); };
-  const auto take_step = [this](const StepInfo& info) { return Step(info); };
+  RETURN_IF_ERROR(Build());
+  RETURN_IF_ERROR(Join());
+  ASSIGN_OR_RETURN(const int64_t step, Steps(start_.step()));
+  if (step < 0) return TrainedState();
+  RETURN_IF_ERROR(attendance_->Dismiss(step));
+  return Conclude(step);
+}
+
+absl::StatusOr<int64_t> Trainer::Steps(int64_t step, int64_t until) {
   for (;;) {
     if (!attendance_->present()) {
       RETURN_IF_ERROR(ReportLastStep());
       monitor_->SendReports();
       monitor_->ReportTotals(*comm_, meter_.Take());
       ASSIGN_OR_RETURN(step, attendance_->AwaitReturn(step));
-      if (step < 0) return state;
+      if (step < 0) return step;
     }
-    if (step >= plan_->steps || ends_at_target_ || !monitor_->Enter(comm_->rank(), step)) break;
+    if (step >= plan_->steps || ends_at_target_ || !monitor_->Enter(comm_->rank(), step)) {
+      return step;
+    }
     RETURN_IF_ERROR(
         WithContext(attendance_->Update(step), absl::StrCat("change before step ", step)));
     if (!attendance_->present()) {
       ++step;
       continue;
     }
+    if (step >= until) return step;
     const int64_t before = step;
-    ASSIGN_OR_RETURN(step, pace_->Lap(before, plan_->steps, engine_->lr(), pause, take_step));
-    if (step == plan_->steps) continue;  // the end comes below
-    const absl::Status between = BetweenSteps(before, step);
-    if (evaluator_->failed()) {
-      absl::Status saved = Save(step, Checkpointer::When::kAtTheEnd);
-      // The first worker completes the checkpoint. Whoever leaves the gather first ends the run for
-      // those still in it, which must not hide their own error.
-      if (saved.ok()) saved = collectives_.Gather(0).status();
-      RETURN_IF_ERROR(FirstCause(saved, between));
-    }
-    RETURN_IF_ERROR(between);
+    ASSIGN_OR_RETURN(step, Lap(before));
+    if (step == plan_->steps) continue;  // Conclude follows.
+    RETURN_IF_ERROR(Examine(before, step));
+    RETURN_IF_ERROR(SaveIfDue(before, step));
     average_->Release();
   }
-  RETURN_IF_ERROR(attendance_->Dismiss(step));
+}
+
+absl::StatusOr<TrainedState> Trainer::Conclude(int64_t step) {
+  TrainedState state;
   // All workers must do the same from here on. They know that they have stopped at the same step,
   // and they ask each other whether anybody's loss was not finite.
   ASSIGN_OR_RETURN(const bool diverged, AnyDiverged());
@@ -341,11 +373,11 @@ absl::StatusOr<TrainedState> Trainer::RunSteps() {
         Save(step, pauses ? Checkpointer::When::kOnTheWay : Checkpointer::When::kAtTheEnd));
   }
   // What follows uses the checkpoint's average, unless others take part in it.
-  if (step == plan_->steps && ChangesAt(plan_->eras, step)) {
+  if (attendance_ != nullptr && step == plan_->steps && ChangesAt(plan_->eras, step)) {
     average_->Release();
     RETURN_IF_ERROR(attendance_->Update(step));
+    if (!attendance_->present()) return state;
   }
-  if (!attendance_->present()) return state;
   ASSIGN_OR_RETURN(state.state_digest, Digest());
   if (diverged || !numeric_) return state;
   if (step < plan_->steps && !ends_at_target_ && !monitor_->out_of_time()) {

@@ -40,6 +40,13 @@ struct TrainedState {
   std::optional<Evaluation> test;
   // Whether a request has stopped the training before its end.
   bool interrupted = false;
+
+  void AddTo(RunResult* result) const {
+    result->goes_on = result->goes_on && interrupted;
+    result->state_digest = state_digest;
+    result->evaluated = test.has_value();
+    result->test = test.value_or(Evaluation());
+  }
 };
 
 class Trainer {
@@ -49,15 +56,29 @@ class Trainer {
   Trainer(const Plan* plan, Communicator* comm, Monitor* monitor, RunStart start = {},
           CommitStep commit = nullptr);
 
+  virtual ~Trainer() = default;
+
   // Trains from the beginning, or from the checkpoint that `start` names, to the end of the plan,
   // to the target if the run stops at it, or to the step at which the monitor stops the run.
   absl::StatusOr<TrainedState> Run();
 
- private:
-  absl::StatusOr<TrainedState> RunSteps();
+ protected:
+  virtual absl::StatusOr<TrainedState> RunSteps();
 
-  // Makes all that a worker trains with, and goes to where the run starts.
-  absl::Status Start();
+  // Trains from `step` on. Returns the step before which the run ends, or `until` if this worker is
+  // about to make that one, or -1 if it has left for good.
+  absl::StatusOr<int64_t> Steps(int64_t step, int64_t until = INT64_MAX);
+  absl::StatusOr<int64_t> Lap(int64_t step);  // returns the step that follows
+  absl::StatusOr<TrainedState> Conclude(int64_t step);
+
+  // A trainer whose members change in mid-step (history/elastic_trainer.h) adds to the parts.
+  virtual void Equip(Engine::Parts*) {}
+  virtual void Annotate(CheckpointManifest*) {}
+  virtual bool Reports() const { return collectives_.leads(); }  // measurements to the monitor
+
+  // Make all that a worker trains with, and go to where the run starts.
+  absl::Status Build();
+  absl::Status Join();
   absl::StatusOr<std::unique_ptr<StepSource>> MakeStepSource();
   absl::StatusOr<std::unique_ptr<AverageModel>> MakeAverage();
 
@@ -69,12 +90,13 @@ class Trainer {
   // Reports the last step to the monitor, unless that is done.
   absl::Status ReportLastStep();
 
-  // Evaluates, measures and saves a checkpoint, whichever is due after `steps_done` steps. There
-  // was the same opportunity after `before` steps.
-  absl::Status BetweenSteps(int64_t before, int64_t steps_done);
+  // Evaluate or measure, and save a checkpoint, if that is due after `steps_done` steps. There was
+  // the same opportunity after `before` steps.
+  absl::Status Examine(int64_t before, int64_t steps_done);
+  absl::Status SaveIfDue(int64_t before, int64_t steps_done);
   absl::Status Measure(int64_t steps_done, bool exact);
   absl::StatusOr<std::optional<Evaluation>> Evaluate(int64_t steps_done, Split split);
-  absl::Status Save(int64_t steps_done, Checkpointer::When when);
+  virtual absl::Status Save(int64_t steps_done, Checkpointer::When when);
 
   // Returns the digests of this worker's state after this step, or none if none are to be recorded
   // now. With train.sync_seconds they are recorded after every lap.
@@ -96,8 +118,9 @@ class Trainer {
   Monitor* const monitor_;
   const RunStart start_;
   const CommitStep commit_;
-  const bool numeric_;       // false in simulations without numbers (comm/simulation.h)
-  Collectives collectives_;  // between those who are there
+  const bool numeric_;               // false in simulations without numbers (comm/simulation.h)
+  Collectives collectives_;          // between those who are there
+  Collectives* in_steps_ = nullptr;  // takes its place within a step
   OverheadMeter meter_;
 
   // Each of these uses the ones above it.

@@ -26,8 +26,8 @@ FOLDERS = sorted(name for name in MAY_INCLUDE if "/" not in name) + ASSEMBLERS
 
 # The rooms of experiments/, from the ground up: each may include those before it. What lies in
 # experiments/ itself may include them all.
-ROOMS = ["output", "plan", "recipes", "record", "sites", "monitor", "training", "prediction", "launch", "report",
-         "sweep", "replay", "commands"]
+ROOMS = ["output", "plan", "recipes", "record", "sites", "monitor", "training", "prediction", "launch",
+         "fault_tolerance", "report", "sweep", "replay", "commands"]
 
 TORCH = ("torch/", "ATen/", "c10/", "caffe2/")
 

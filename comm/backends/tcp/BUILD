@@ -37,7 +37,6 @@ plugin_library(
         "//comm:mailbox",
         "//comm/processes:gathering",
         "//comm/processes:launch_environment",
-        "//comm/processes:left_out",
         "//comm/processes:names",
         "//comm/processes:network",
         "//comm/processes:process_group",

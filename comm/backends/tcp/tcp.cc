@@ -15,7 +15,6 @@
 #include "comm/backends/tcp/tcp.pb.h"
 #include "comm/processes/gathering.h"
 #include "comm/processes/launch_environment.h"
-#include "comm/processes/left_out.h"
 #include "comm/processes/names.h"
 #include "comm/processes/network.h"
 #include "comm/processes/process_group.h"
@@ -163,8 +162,7 @@ class Tcp final : public Backend {
     return introduction->Share("", kPatience).status();  // Nobody connects before all listen.
   }
 
-  // Both processes live, or the group would have known. The others can go on without the higher
-  // one, which is not the lead.
+  // Both processes live, or the group would have known.
   void OnLost(int worker) {
     std::string or_closed;
     if (!network_.sites.empty()) {
@@ -172,11 +170,9 @@ class Tcp final : public Backend {
       or_closed =
           absl::StrCat(", or port ", site.port + kDataPort, " of ", site.host, " is closed");
     }
-    group_.Abort(
-        LeaveOut(std::max(group_.worker(), worker),
-                 absl::UnavailableError(absl::StrCat(
-                     "worker ", group_.worker(), " cannot reach worker ", worker,
-                     " any more: the network between their machines is down", or_closed))));
+    group_.Abort(absl::UnavailableError(
+        absl::StrCat("worker ", group_.worker(), " cannot reach worker ", worker,
+                     " any more: the network between their machines is down", or_closed)));
   }
 
   Context context_;

@@ -23,6 +23,7 @@
 #include "core/python/part_names.h"
 #include "core/status.h"
 #include "experiments/commands/commands.h"
+#include "experiments/launch/group_participant.h"
 #include "experiments/launch/jobs.h"
 #include "experiments/launch/launch.h"
 #include "experiments/launch/options.h"
@@ -164,8 +165,10 @@ absl::StatusOr<Compared> CompareJob(const Job& job, const std::string& root,
   how.cores = options.workers.Cores();
   how.command_line = call.command_line;
   how.progress = &progress;
-  how.failed = [](const absl::Status& reason) { Complain(reason); };
-  ASSIGN_OR_RETURN(const RunResult result, RunTraining(plan, open, how));
+  GroupOptions group;
+  group.open = [&](DiskLead*) { return open(); };
+  group.failed = [](const absl::Status& reason) { Complain(reason); };
+  ASSIGN_OR_RETURN(const RunResult result, GroupParticipant(&plan, group, how).Run());
   if (!IsLead()) return row;
   if (result.time.step_ms.size() < 2) {
     return absl::InternalError(absl::StrCat(path, ": it has trained no steps to measure"));

@@ -152,6 +152,23 @@ const Era& EraOf(const std::vector<Era>& eras, int64_t step) {
   return eras[era];
 }
 
+std::vector<int> ReportersOf(const Faults& faults, const std::vector<Era>& eras, int64_t step) {
+  const auto& changes = faults.change();
+  const auto is_past = [step](const Faults::Change& change) { return change.at_step() <= step; };
+  auto next = std::partition_point(changes.begin(), changes.end(), is_past);
+  std::vector<int> workers = next == changes.begin() ? EraOf(eras, step).membership.living()
+                                                     : std::vector<int>(next[-1].worker().begin(),
+                                                                        next[-1].worker().end());
+  for (const auto first = next; next != changes.end() && next->at_step() == first->at_step();
+       ++next) {
+    for (int i = 0; i < std::min(next->lost_size(), next->reported_until_size()); ++i) {
+      if (step < next->reported_until(i)) continue;
+      workers.erase(std::remove(workers.begin(), workers.end(), next->lost(i)), workers.end());
+    }
+  }
+  return workers;
+}
+
 bool ChangesAt(const std::vector<Era>& eras, int64_t step) {
   // The first era has all workers. It is empty if one of them is away from the start.
   const Era& era = EraOf(eras, step);
@@ -187,8 +204,11 @@ void KeepFaultsBefore(int64_t step, Experiment* config) {
     *copy = leave;
     if (leave.return_at_step() >= step) copy->clear_return_at_step();
   }
+  for (const Faults::Change& change : config->faults().change()) {
+    if (change.at_step() < step) *kept.add_change() = change;
+  }
   config->clear_faults();
-  if (kept.leave_size() > 0) *config->mutable_faults() = kept;
+  if (kept.ByteSizeLong() > 0) *config->mutable_faults() = kept;
 }
 
 std::string FaultsText(const Faults& faults, const std::vector<Era>& eras, int64_t steps) {
@@ -203,6 +223,9 @@ std::string FaultsText(const Faults& faults, const std::vector<Era>& eras, int64
                      leave.has_return_at_step()
                          ? absl::StrCat(" and returns at ", leave.return_at_step())
                          : ""));
+  }
+  if (faults.change_size() > 0) {
+    absl::StrAppend(&text, "  changes of members to repeat: ", faults.change_size(), "\n");
   }
   for (const Faults::Pause& pause : faults.pause()) {
     add(pause.at_step(), absl::StrCat("at step ", pause.at_step(), " worker ", pause.worker(),

@@ -38,6 +38,9 @@ std::vector<Era> MakeEras(const Experiment& config, const Topology* topology,
 // Returns the era that `step` belongs to. A negative step belongs to the first one.
 const Era& EraOf(const std::vector<Era>& eras, int64_t step);
 
+// Returns the workers whose reports make the metrics of `step`, by the eras and `faults.change`.
+std::vector<int> ReportersOf(const Faults& faults, const std::vector<Era>& eras, int64_t step);
+
 // Returns whether workers leave or return just before `step`.
 bool ChangesAt(const std::vector<Era>& eras, int64_t step);
 

@@ -90,7 +90,7 @@ Checkpointer::Checkpointer(Parts parts, const RunStart& start)
       start_(start),
       directory_(start.run_directory()),
       every_steps_(plan_->config.checkpoint().every_steps()),
-      chooses_interval_(every_steps_ == 0 && plan_->config.has_min_workers() &&
+      chooses_interval_(every_steps_ == 0 && (plan_->config.has_min_workers() || start.is_live()) &&
                         BackendFactsOf(plan_->config.backend()).fault_tolerant) {
   if (chooses_interval_) every_steps_ = kFirstInterval;
   const auto frozen = start.frozen().find(FrozenFile(stage(), stages()));
@@ -99,7 +99,7 @@ Checkpointer::Checkpointer(Parts parts, const RunStart& start)
   }
 }
 
-absl::Status Checkpointer::Restore(bool was_there) {
+absl::Status Checkpointer::LoadOwn(bool was_there) {
   if (!start_.source().empty() && was_there) {
     const CheckpointDirectory directory(start_.source());
     RETURN_IF_ERROR(WithContext(Load(start_.step()),
@@ -108,20 +108,41 @@ absl::Status Checkpointer::Restore(bool was_there) {
   if (!start_.source().empty() && start_.source() == start_.run_directory()) {
     saved_step_ = start_.step();
   }
+  first_step_ = start_.step();
+  first_seconds_ = comm_->clock().NowSeconds();
+  return absl::OkStatus();
+}
+
+absl::Status Checkpointer::RestoreAlone() {
+  RETURN_IF_ERROR(LoadOwn(/*was_there=*/true));
+  return CheckRoom(/*alone=*/true);
+}
+
+void Checkpointer::Adopt(int64_t saved_step, int64_t every_steps, int64_t step) {
+  saved_step_ = saved_step;
+  every_steps_ = every_steps;
+  if (first_step_ >= 0) return;
+  first_step_ = step;
+  first_seconds_ = comm_->clock().NowSeconds();
+}
+
+absl::Status Checkpointer::Restore(bool was_there) {
+  RETURN_IF_ERROR(LoadOwn(was_there));
   // If the run goes back to an earlier checkpoint, its later ones are no longer valid.
   if (collectives_->leads() && !start_.run_directory().empty()) {
     RETURN_IF_ERROR(GoBackTo(start_.run_directory(), saved_step_));
   }
-  first_step_ = start_.step();
-  first_seconds_ = comm_->clock().NowSeconds();
   // All workers wait here, so that nobody writes a checkpoint before the old ones are removed.
-  return CheckRoom();
+  return CheckRoom(/*alone=*/false);
 }
 
-absl::Status Checkpointer::CheckRoom() {
+absl::Status Checkpointer::CheckRoom(bool alone) {
   SizeVisitor own;
   RETURN_IF_ERROR(parts_.visit(&own));
-  ASSIGN_OR_RETURN(const auto sizes, collectives_->Gather(static_cast<double>(own.bytes())));
+  std::vector<double> sizes(plan_->config.workers(), static_cast<double>(own.bytes()));
+  if (!alone) {
+    ASSIGN_OR_RETURN(sizes, collectives_->Gather(sizes[0]));
+  }
   // With several disks, each needs at least room for its keeper.
   const double bytes = start_.own_disks() ? static_cast<double>(own.bytes())
                                           : std::accumulate(sizes.begin(), sizes.end(), 0.0);
@@ -166,13 +187,13 @@ absl::Status Checkpointer::ChooseInterval(int64_t step, double began) {
   constexpr double kSecondsBetweenLosses = 600;
   const double now = comm_->clock().NowSeconds();
   const double seconds = std::sqrt(2 * (now - began) * kSecondsBetweenLosses);
-  const double step_seconds =
-      (began - first_seconds_) / static_cast<double>(std::max<int64_t>(step - first_step_, 1));
+  const double own = seconds * static_cast<double>(step - first_step_) / (began - first_seconds_);
   first_step_ = step;
   first_seconds_ = now;
-  // The first member decides, since all must save after the same step.
-  ASSIGN_OR_RETURN(const auto steps, collectives_->Gather(seconds / step_seconds));
-  every_steps_ = static_cast<int64_t>(std::clamp(steps[0], 1.0, 1e9));
+  // The first member that has made steps decides, since all must save after the same step.
+  ASSIGN_OR_RETURN(const auto steps, collectives_->Gather(own));
+  const auto first = std::find_if(steps.begin(), steps.end(), [](double one) { return one > 0; });
+  if (first != steps.end()) every_steps_ = static_cast<int64_t>(std::clamp(*first, 1.0, 1e9));
   return absl::OkStatus();
 }
 
@@ -203,6 +224,7 @@ absl::Status Checkpointer::Save(int64_t step, When when) {
   manifest.changes = {start_.changes().begin(), start_.changes().end()};
   for (Checksums* part : {&files, &workers, &average}) manifest.checksums.merge(*part);
   RETURN_IF_ERROR(WriteRecord(of_record, &manifest));
+  if (parts_.annotate) parts_.annotate(&manifest);
   return Commit(manifest);
 }
 
@@ -372,7 +394,7 @@ absl::Status Checkpointer::ReportOverhead() {
 
 absl::Status Checkpointer::GatherTotals(Metadata* metadata) {
   const bool may_leave = plan_->config.has_min_workers() || plan_->eras.size() > 1;
-  if (!start_.own_disks() || !may_leave) return absl::OkStatus();
+  if (!start_.own_disks() || !may_leave || start_.is_live()) return absl::OkStatus();
   const std::vector<int>& members = collectives_->members();
   const std::vector<int64_t> sent = comm_->recorder().bytes_by_destination();
   const size_t row = sent.size() + 1;

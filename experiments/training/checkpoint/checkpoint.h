@@ -65,6 +65,7 @@ class Checkpointer {
     const Layout* layout = nullptr;                    // of the parameters that this worker trains
     std::function<absl::Status(StateVisitor*)> visit;  // shows all state of this worker
     CommitStep commit;                                 // null: in the run's directory
+    std::function<void(CheckpointManifest*)> annotate = nullptr;  // adds to each manifest
   };
   Checkpointer(Parts parts, const RunStart& start);
 
@@ -74,6 +75,13 @@ class Checkpointer {
   // error if the run could not save a checkpoint later, and warns if the disk is too full for those
   // that it will keep.
   absl::Status Restore(bool was_there);
+
+  // The same for a worker that meets nobody meanwhile. It removes nothing.
+  absl::Status RestoreAlone();
+
+  // Where members change while a checkpoint is made, they learn afterwards which one is the latest,
+  // and how many steps lie between two. `step` is where they are.
+  void Adopt(int64_t saved_step, int64_t every_steps, int64_t step);
 
   // Returns whether the run keeps checkpoints.
   static bool IsUsed(const Plan& plan, const RunStart& start) {
@@ -94,7 +102,8 @@ class Checkpointer {
   using Checksums = std::map<std::string, uint64_t>;  // by file
 
   absl::Status Load(int64_t step);
-  absl::Status CheckRoom();
+  absl::Status LoadOwn(bool was_there);
+  absl::Status CheckRoom(bool alone);
   absl::Status ChooseInterval(int64_t step, double began);
 
   // Each of these returns the files for the manifest, once all workers have written their part.
@@ -136,7 +145,7 @@ class Checkpointer {
   uint64_t frozen_checksum_ = 0;  // of this stage's file, if this worker knows that it is there
   int64_t every_steps_;           // how many steps lie between checkpoints; 0 if none are due
   const bool chooses_interval_;
-  int64_t first_step_ = 0;  // of those that the next interval is chosen by, and when they began
+  int64_t first_step_ = -1;  // of those that the next interval is chosen by, and when they began
   double first_seconds_ = 0;
 };
 

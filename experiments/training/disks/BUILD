@@ -34,7 +34,6 @@ starling_library(
         "//comm/processes:lost_lead",
         "//comm/processes:process_group",
         "//core:status",
-        "//experiments/record:directory_store",
         "//experiments/record:run_directory",
         "//experiments/record/checkpoints:checkpoint_marks",
         "//experiments/record/checkpoints:go_back",

@@ -12,7 +12,6 @@
 #include "experiments/record/checkpoints/checkpoint_marks.h"
 #include "experiments/record/checkpoints/go_back.h"
 #include "experiments/record/checkpoints/saved_step.h"
-#include "experiments/record/directory_store.h"
 #include "glog/logging.h"
 
 namespace starling {
@@ -211,15 +210,16 @@ absl::Status DiskFollower::Change(const DiskRequest& request) {
   if (kept() == nullptr) return absl::FailedPreconditionError("this process keeps no record");
   for (const DiskFile& file : request.write().remove()) RETURN_IF_ERROR(files_.Remove(file));
   for (const FilePiece& piece : request.write().pieces()) RETURN_IF_ERROR(files_.Write(piece));
-  DirectoryStore store(place_.directory);
   if (request.has_commit()) {
     ASSIGN_OR_RETURN(const SavedStep saved, StepOf(request.commit()));
-    return store.Commit(saved, std::max(request.commit().keep(), 1), nullptr);
+    return InstallAndPrune(saved, CheckpointDirectory(place_.directory),
+                           std::max(request.commit().keep(), 1));
   }
   if (!request.has_end()) return absl::OkStatus();
   const int status =
       std::clamp(request.end().status(), 0, static_cast<int>(RunStatus::kInterrupted));
-  return store.End(static_cast<RunStatus>(status), request.end().summary(), nullptr);
+  return RunDirectory::End(place_.directory, static_cast<RunStatus>(status),
+                           request.end().summary());
 }
 
 }  // namespace starling

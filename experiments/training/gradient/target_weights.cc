@@ -27,7 +27,7 @@ absl::Status TargetWeights::WeighWorker(Buffer gradient) {
   if (share_ < 0) {
     double total = all_;
     RETURN_IF_ERROR(workers_->Sum(AsBuffer(absl::MakeSpan(&total, 1))));
-    const auto workers = static_cast<double>(workers_->members().size());
+    const auto workers = static_cast<double>(workers_->counted());
     share_ = total == 0 ? 1 : all_ * workers / total;
   }
   if (share_ != 1) ops::Scale(share_, gradient);

@@ -19,6 +19,7 @@
 #include "experiments/plan/resolve_experiment.h"
 #include "experiments/record/checkpoints/find_weights.h"
 #include "experiments/record/run_directory.h"
+#include "experiments/training/history/elastic_trainer.h"
 #include "experiments/training/run/state_fit.h"
 #include "google/protobuf/util/message_differencer.h"
 #include "optim/schedule.h"
@@ -296,7 +297,12 @@ bool IsFinished(const std::string& run_directory, const Plan& plan) {
 
 bool HasSameCourse(const CheckpointManifest& manifest, const Plan& plan) {
   if (manifest.step > plan.steps) return false;
-  const auto changes = ChangesSince(manifest, plan);
+  // A run that survives failures adds them to its config.
+  const Faults& faults = plan.config.faults();
+  const bool writes_faults =
+      faults.leave().empty() && faults.change().empty() &&
+      (plan.config.has_min_workers() || manifest.metrics.count(kHistoryPosition) > 0);
+  const auto changes = ChangesSince(manifest, plan, /*before_meeting=*/writes_faults);
   if (!changes.ok() || !changes->all.empty()) return false;
   const auto config = ConfigOf(manifest);
   const auto length = [](const Train& train) {

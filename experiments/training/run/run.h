@@ -1,4 +1,9 @@
 // Makes one run, which trains a plan on its backend and records it in a run directory.
+//
+// What a process does in that job is a Participant. It connects to the others, agrees with them on
+// where the run starts, trains, commits checkpoints, and ends the run. This class does so for a
+// process that has all workers. experiments/launch/group_participant.h derives the processes of a
+// launcher from it, and experiments/fault_tolerance those that survive failures.
 #ifndef EXPERIMENTS_TRAINING_RUN_RUN_H_
 #define EXPERIMENTS_TRAINING_RUN_RUN_H_
 
@@ -14,10 +19,10 @@
 #include "experiments/monitor/monitor.h"
 #include "experiments/plan/plan.h"
 #include "experiments/record/run_directory.h"
-#include "experiments/record/run_store.h"
-#include "experiments/training/disks/disk_lead.h"
-#include "experiments/training/disks/disk_place.h"
+#include "experiments/record/trace_file.h"
 #include "experiments/training/run/resume.h"
+#include "experiments/training/run/run_files.h"
+#include "experiments/training/trainer.h"
 
 namespace starling {
 
@@ -27,33 +32,11 @@ struct RunOptions {
   std::vector<std::string> command_line;  // what the user typed, for the run's record
   Progress* progress = nullptr;           // not owned
   std::optional<PlannedEnd> end;          // see MonitorOptions::end
-  Gathering* gathering = nullptr;         // who takes part, for backend "tcp"; not owned
-
-  // Whether the run goes on at once when it has lost a worker (min_workers). Its directory then
-  // does not say that it has failed.
-  bool survives_losses = false;
-
-  // Called once if a run of several processes fails or loses a worker, as soon as this process
-  // knows why. RunTraining returns much later, or never, because a launcher may kill this process
-  // before that.
-  std::function<void(const absl::Status& reason)> failed;
 
   // Called before the training with the run's monitor and its directory, so that the caller can
   // stop the run. Only the lead has a directory, and other processes get null for it. After the
   // training this is called again with two nulls.
   std::function<void(Monitor*, const RunDirectory*)> watch;
-
-  // Called in all processes once they have found each other. An error ends the run.
-  std::function<absl::Status(ProcessGroup*)> connected;
-
-  // With min_workers: where the lead commits, and the head with which its era began. Not owned.
-  RunStore* store = nullptr;
-  RunHead* head = nullptr;
-
-  // Set in all processes or in none. With it they need not share a disk. If they do not, the lead
-  // calls `found_disks` before `open`, with what checks their files until RunTraining returns.
-  std::optional<DiskPlace> disk;
-  std::function<void(DiskLead*)> found_disks;
 };
 
 // The directory into which a run writes, and the checkpoint that it goes on from.
@@ -63,26 +46,66 @@ struct Output {
 };
 
 // Makes the backend of the plan. If a run has several processes, all of them must call this
-// together. `gathering` is that of RunOptions.
+// together. `gathering` says who takes part in backend "tcp", and is not owned.
 absl::StatusOr<std::unique_ptr<Backend>> MakeBackend(const Plan& plan, int cores,
                                                      Gathering* gathering = nullptr);
 
-// Returns whether a run with min_workers goes on after this error of RunTraining: a worker was
-// lost, or has not answered in time.
-bool IsLoss(const absl::Status& status);
+class Participant {
+ public:
+  using Open = std::function<absl::StatusOr<Output>()>;
 
-// Trains the plan on its backend, from the beginning or from the checkpoint that the output names.
-// If the directory holds an earlier part of the run, metrics from after that checkpoint are cut
-// off. However the run ends, the directory tells it. STATUS has the outcome in one word, and
-// summary.json has the reason. An error means that the run has failed, or that it could not be
-// recorded.
-//
-// If a run has several processes, all of them must call this, and all get the same status. Only the
-// lead gets the whole result. `open` makes the output after the processes have found each other. If
-// it fails in the lead, the run ends in all processes.
-absl::StatusOr<RunResult> RunTraining(const Plan& plan,
-                                      const std::function<absl::StatusOr<Output>()>& open,
-                                      const RunOptions& options);
+  // `plan` is not owned. `open` makes the output once the processes have found each other.
+  Participant(const Plan* plan, Open open, RunOptions options)
+      : plan_(plan), open_(std::move(open)), options_(std::move(options)) {}
+  virtual ~Participant() = default;
+
+  // Trains the plan, from the beginning or from the checkpoint that the output names. If the
+  // directory holds an earlier part of the run, metrics from after that checkpoint are cut off.
+  // However the run ends, the directory tells it. STATUS has the outcome in one word, and
+  // summary.json has the reason. An error means that the run has failed, or that it could not be
+  // recorded. Call it once.
+  absl::StatusOr<RunResult> Run();
+
+ protected:
+  // Run calls these in order, Train on the thread of each worker.
+  virtual absl::Status Connect();  // makes backend_
+  virtual absl::Status Agree();    // makes output_, start_ and monitor_
+  virtual absl::StatusOr<TrainedState> Train(Communicator* comm);
+  virtual absl::Status Commit(const SavedStep& saved);
+  virtual absl::StatusOr<RunResult> End(absl::Status status, RunResult result);
+
+  // The second half of Agree, which begins the record in the output's directory, if it has one.
+  absl::Status Begin(MonitorOptions monitor);
+
+  absl::StatusOr<TrainedState> TrainFrom(const RunStart& start, Communicator* comm);
+
+  const Plan* const plan_;
+  const Open open_;
+  const RunOptions options_;
+  RunOrigin origin_{options_.command_line, options_.cores};
+
+  // Each of these may use the ones above it.
+  std::unique_ptr<Backend> backend_;
+  Output output_;
+  RunStart start_;
+  std::unique_ptr<TraceFile> timeline_;
+  std::unique_ptr<DigestTrailWriter> digests_;
+  std::unique_ptr<LapWriter> laps_;
+  std::unique_ptr<Monitor> monitor_;
+
+ private:
+  absl::Status OpenLogs(MonitorOptions* monitor);
+};
+
+// Makes a run whose workers are all in this process.
+inline absl::StatusOr<RunResult> RunTraining(const Plan& plan, const Participant::Open& open,
+                                             const RunOptions& options) {
+  return Participant(&plan, open, options).Run();
+}
+
+// Returns where workers start that go on from `resume`, and write into `directory`.
+RunStart StartOf(const Plan& plan, const std::string& directory,
+                 const std::optional<ResumePoint>& resume);
 
 }  // namespace starling
 

@@ -27,13 +27,6 @@ RunDisks::RunDisks(const Experiment& config, ProcessGroup* group,
   }
 }
 
-absl::Status RunDisks::Survey(const std::function<void(DiskLead*)>& found) {
-  if (!lead_) return absl::OkStatus();
-  RETURN_IF_ERROR(lead_->Survey());
-  if (lead_->has_other_disks() && found) found(&*lead_);
-  return absl::OkStatus();
-}
-
 absl::Status RunDisks::Propose(const std::optional<ResumePoint>& resume) {
   return lead_ ? lead_->Propose(resume ? &resume->manifest : nullptr) : absl::OkStatus();
 }
@@ -48,11 +41,8 @@ void RunDisks::End(RunStatus status, const std::string& summary) {
   if (lead_) lead_->End(status, summary);
 }
 
-absl::Status RunDisks::Commit(const SavedStep& saved, RunStore* store, RunHead* head) {
-  RETURN_IF_ERROR(SendLogs());
-  RETURN_IF_ERROR(store->Commit(saved, keep_, head));
+void RunDisks::Announce(const SavedStep& saved) {
   if (lead_) lead_->Announce(saved, keep_);
-  return absl::OkStatus();
 }
 
 absl::Status RunDisks::UseOwnPaths(RunStart* start) {

@@ -10,7 +10,6 @@
 #include "absl/status/status.h"
 #include "comm/processes/process_group.h"
 #include "experiments/plan/experiment.pb.h"
-#include "experiments/record/run_store.h"
 #include "experiments/training/checkpoint/run_start.pb.h"
 #include "experiments/training/disks/disk_follower.h"
 #include "experiments/training/disks/disk_lead.h"
@@ -25,16 +24,15 @@ class RunDisks {
   // `group` may be null, and must outlive this object.
   RunDisks(const Experiment& config, ProcessGroup* group, const std::optional<DiskPlace>& place);
 
-  // In the lead, as in DiskLead. `found` is called if there are other disks, and may be null.
-  absl::Status Survey(const std::function<void(DiskLead*)>& found);
-  bool are_several() const { return lead_ && lead_->has_other_disks(); }
+  // In the lead, as in DiskLead. `several` is null unless there are other disks.
+  absl::Status Survey() { return lead_ ? lead_->Survey() : absl::OkStatus(); }
+  DiskLead* several() { return lead_ && lead_->has_other_disks() ? &*lead_ : nullptr; }
   absl::Status Propose(const std::optional<ResumePoint>& resume);
   absl::Status Open(const std::optional<ResumePoint>& resume);
   absl::Status SendLogs();
   void End(RunStatus status, const std::string& summary);
 
-  // In the lead: sends the logs, commits in `store`, and then tells the other disks.
-  absl::Status Commit(const SavedStep& saved, RunStore* store, RunHead* head);
+  void Announce(const SavedStep& saved);
 
   // In a follower on another disk, replaces the lead's paths in `start` by its own.
   absl::Status UseOwnPaths(RunStart* start);

@@ -1,0 +1,203 @@
+# Runs of `starling train` that survive failures. fault_tolerance.h is the way in.
+
+load("//core:library.bzl", "starling_library", "starling_proto", "starling_test")
+
+package(default_visibility = ["//experiments:__subpackages__", "//tests:__subpackages__"])
+
+starling_proto(
+    name = "run_notes",
+    deps = [
+        "//comm:faults_proto",
+        "//experiments/monitor:run_message_proto",
+        "//experiments/training/disks:disk_message_proto",
+    ],
+)
+
+starling_library(
+    name = "elastic_job",
+    srcs = [],
+    deps = [
+        "//experiments/launch:jobs",
+        "//experiments/launch:private_data",
+        "//experiments/launch:run_place",
+        "//experiments/launch:stopper",
+        "//experiments/training/disks:disk_lead",
+        "//experiments/training/run",
+    ],
+)
+
+starling_library(
+    name = "own_checkpoints",
+    deps = [
+        ":elastic_job",
+        "//core:status",
+        "//core/config:text",
+        "//experiments/launch",
+        "//experiments/launch:own_site",
+        "//experiments/plan/faults",
+        "//experiments/record/checkpoints:checkpoint_directory",
+        "//experiments/training/history:elastic_trainer",
+        "//experiments/training/run:resume",
+        "//third_party/protobuf",
+    ],
+)
+
+starling_library(
+    name = "session",
+    deps = [
+        ":elastic_job",
+        ":own_checkpoints",
+        ":run_notes_cc_proto",
+        "//comm/live:live_members",
+        "//comm/live:once_directory",
+        "//comm/live:tcp_links",
+        "//comm/processes:key_check",
+        "//comm/processes:meeting_place",
+        "//comm/processes:names",
+        "//core:status",
+        "//core/config:worker_placeholder",
+        "//core/files:file_io",
+        "//experiments/launch",
+        "//experiments/launch:meeting_terms",
+        "//experiments/launch:own_site",
+        "//experiments/plan:make_plugin",
+        "//experiments/record:era_log",
+        "//experiments/record/checkpoints:checkpoint_marks",
+        "//experiments/sites:founding",
+        "//experiments/sites:once_stores",
+        "//experiments/training/history:elastic_trainer",
+    ],
+)
+
+starling_library(
+    name = "live_monitor",
+    deps = [
+        "//comm:streams",
+        "//comm/live:roster",
+        "//core:clock",
+        "//core:status",
+        "//experiments/monitor",
+        "//experiments/training/run:run_files",
+    ],
+)
+
+starling_library(
+    name = "live_record",
+    deps = [
+        ":elastic_job",
+        ":live_monitor",
+        ":own_checkpoints",
+        ":run_notes_cc_proto",
+        "//core:status",
+        "//core/files:file_io",
+        "//experiments/launch",
+        "//experiments/launch:own_site",
+        "//experiments/plan:plan_text",
+        "//experiments/record:era_log",
+        "//experiments/record/checkpoints:go_back",
+        "//experiments/record/checkpoints:saved_step",
+        "//experiments/training:collectives",
+        "//experiments/training/disks:disk_files",
+        "//experiments/training/run:earlier_record",
+        "//optim:item_visitor",
+    ],
+)
+
+starling_library(
+    name = "live_trainer",
+    deps = [
+        ":elastic_job",
+        ":live_monitor",
+        ":live_record",
+        ":session",
+        "//core:status",
+        "//data/parts:joined",
+        "//experiments/record:summary",
+        "//experiments/training/history:elastic_trainer",
+    ],
+)
+
+starling_library(
+    name = "live_participant",
+    deps = [
+        ":elastic_job",
+        ":live_monitor",
+        ":live_record",
+        ":live_trainer",
+        ":session",
+        "//comm/live:member_communicator",
+        "//core:status",
+        "//experiments/launch",
+        "//experiments/launch:own_site",
+        "//experiments/record:summary",
+        "//experiments/record:target",
+        "//experiments/training/run",
+    ],
+)
+
+starling_library(
+    name = "restarting_participant",
+    deps = [
+        ":elastic_job",
+        ":session",
+        "//comm/processes:gathering",
+        "//comm/processes:names",
+        "//core:status",
+        "//experiments/launch",
+        "//experiments/launch:group_participant",
+        "//experiments/launch:own_site",
+        "//experiments/launch:roll_call",
+        "//experiments/plan/faults:take_part",
+        "//experiments/record:era_log",
+        "//experiments/record:summary",
+        "//experiments/record/checkpoints:go_back",
+        "//experiments/sites:repeater",
+    ],
+)
+
+starling_library(
+    name = "keep_worker",
+    deps = [
+        "//core:status",
+        "//core/files:file_io",
+        "//core/files:file_lock",
+        "//experiments/launch",
+        "//experiments/launch:interrupt",
+        "//experiments/record:era_log",
+        "//experiments/record:run_directory",
+        "//experiments/record/checkpoints:checkpoint_directory",
+    ],
+)
+
+starling_test(
+    name = "keep_worker_test",
+    deps = [
+        ":keep_worker",
+        "//core:status",
+        "//core/files:file_io",
+        "//core/files:test_files",
+        "//experiments/record:era_log",
+    ],
+)
+
+starling_library(
+    name = "fault_tolerance",
+    deps = [
+        ":elastic_job",
+        ":keep_worker",
+        ":live_participant",
+        ":restarting_participant",
+        ":session",
+        "//core:events",
+        "//core:status",
+        "//experiments/launch",
+        "//experiments/launch:built_in_config",
+        "//experiments/launch:options",
+        "//experiments/launch:own_site",
+        "//experiments/launch:run_place",
+        "//experiments/plan:resolve_experiment",
+        "//experiments/sites:founding",
+        "//experiments/sites:once_stores",
+        "//experiments/training/history:elastic_trainer",
+    ],
+)

@@ -1,0 +1,42 @@
+// What `starling train` gives to a process that survives failures, and what it learns meanwhile.
+#ifndef EXPERIMENTS_FAULT_TOLERANCE_ELASTIC_JOB_H_
+#define EXPERIMENTS_FAULT_TOLERANCE_ELASTIC_JOB_H_
+
+#include <cstdint>
+#include <functional>
+#include <optional>
+#include <string>
+
+#include "absl/status/status.h"
+#include "absl/status/statusor.h"
+#include "experiments/launch/jobs.h"
+#include "experiments/launch/private_data.h"
+#include "experiments/launch/run_place.h"
+#include "experiments/launch/stopper.h"
+#include "experiments/training/disks/disk_lead.h"
+#include "experiments/training/run/run.h"
+
+namespace starling {
+
+struct ElasticJob {
+  const Job* job = nullptr;  // None of these is owned. The job's plan gets the run's history.
+  Stopper* stopper = nullptr;
+  PrivateData* private_data = nullptr;
+  RunPlace place;
+  RunOptions options;
+
+  // Opens the output as a run without failures does, but shows `news` if there are any.
+  std::function<absl::StatusOr<Output>(const RunPlace&, DiskLead*, const std::string& news)> open;
+
+  // The latest run that had ended when this process first read the store, or -1.
+  std::optional<int64_t> earlier_end;
+
+  Plan* plan() const { return job->plan.get(); }
+  int min_workers() const {
+    return job->config.has_min_workers() ? job->config.min_workers() : job->config.workers();
+  }
+};
+
+}  // namespace starling
+
+#endif  // EXPERIMENTS_FAULT_TOLERANCE_ELASTIC_JOB_H_

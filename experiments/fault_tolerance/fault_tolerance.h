@@ -1,0 +1,42 @@
+// How `starling train` survives failures, with min_workers on backend "tcp" or with --site.
+//
+// The workers agree on their members through a store (session.h). Most methods then go on without a
+// lost worker at once, and admit one that returns (live_participant.h). The others go back to their
+// latest checkpoint (restarting_participant.h). No process ends because another one has. With
+// min_workers a parent starts a worker again that was killed (keep_worker.h).
+#ifndef EXPERIMENTS_FAULT_TOLERANCE_FAULT_TOLERANCE_H_
+#define EXPERIMENTS_FAULT_TOLERANCE_FAULT_TOLERANCE_H_
+
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "absl/status/status.h"
+#include "absl/status/statusor.h"
+#include "experiments/fault_tolerance/elastic_job.h"
+#include "experiments/launch/built_in_config.h"
+#include "experiments/launch/options.h"
+#include "experiments/launch/run_place.h"
+
+namespace starling {
+
+// If the run has min_workers and this process is not supervised yet, supervises a worker that runs
+// `command_line`, and returns its exit code. Returns nothing if this process trains.
+absl::StatusOr<std::optional<int>> SuperviseIfNeeded(const ConfigOptions& config,
+                                                     const BuiltInConfig& built_in,
+                                                     const RunPlaceOptions& place,
+                                                     std::vector<std::string> command_line);
+
+// Returns whether this process has to call TrainThroughFailures.
+bool SurvivesFailures(const Plan& plan, const RunPlace& place);
+
+struct ElasticOutcome {
+  std::optional<RunResult> result;  // absent if this worker was not there at the end
+  int exit_code = 0;                // in that case
+};
+
+absl::StatusOr<ElasticOutcome> TrainThroughFailures(ElasticJob job);
+
+}  // namespace starling
+
+#endif  // EXPERIMENTS_FAULT_TOLERANCE_FAULT_TOLERANCE_H_

@@ -1,0 +1,98 @@
+// The monitor of a process whose run has live members.
+//
+// Each member keeps its own reports and the common measurements since the last snapshot of the
+// record (live_record.h). It also mails its reports to the coordinator, whose monitor alone records
+// and shows them. Mail may be lost in a change. The coordinator then gets the rest from these
+// journals, and a new coordinator gets all of it.
+#ifndef EXPERIMENTS_FAULT_TOLERANCE_LIVE_MONITOR_H_
+#define EXPERIMENTS_FAULT_TOLERANCE_LIVE_MONITOR_H_
+
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "absl/status/status.h"
+#include "absl/status/statusor.h"
+#include "comm/live/roster.h"
+#include "experiments/monitor/monitor.h"
+
+namespace starling {
+
+class LiveMonitor final : public Monitor {
+ public:
+  // Nothing is owned. `plan` gets the history of the run.
+  LiveMonitor(Plan* plan, Progress* progress, Roster* roster, MonitorOptions options);
+
+  bool has_processes() const override { return true; }
+  absl::Status Report(int worker, int64_t step, const StepReport& report) override;
+  absl::Status ReportConsensus(int64_t step, double distance) override;
+  absl::Status ReportEvaluation(int64_t step, Split split, const Evaluation& evaluation) override;
+
+  // A stop is a wish of the roster, and Stop follows when the members have agreed on its step.
+  void RequestStop(StopReason reason) override { roster_->Wish(static_cast<int>(reason) + 1); }
+  void Stop(StopReason reason) { Monitor::RequestStop(reason); }
+
+  void Abandon() { roster_->Stop(); }  // The run then starts again from a checkpoint.
+
+  // Makes this the coordinator's monitor, which goes on from the last snapshot.
+  void TakeOver(std::vector<std::unique_ptr<MetricSink>> sinks,
+                std::unique_ptr<DigestTrailWriter> digests);
+  void SetCoordinator(int worker) { coordinator_ = worker; }
+  bool writes() const { return writes_; }
+
+  int64_t WantedOf(int worker) const;  // the step of its next report
+  std::string ReportsFrom(int64_t step) const;
+  std::string TakeTrace();
+
+  // In the coordinator, completes all steps before `step` with what ReportsFrom has returned.
+  absl::Status CompleteUpTo(int64_t step, const std::vector<std::string>& reports);
+  void SetTotals(const RunMessage::Totals& totals);
+
+  void ForgetJournal();
+
+ private:
+  struct Measurement {
+    int64_t step = 0;
+    double wall_seconds = 0, distance = 0;
+    Split split = Split::kValidation;
+    std::optional<Evaluation> evaluation = std::nullopt;  // or else the distance
+  };
+
+  struct Inbox {
+    int64_t taken = 0;
+    std::string bytes;
+    std::unique_ptr<Work> next;
+  };
+
+  absl::Status Record(const Measurement& measurement);
+  absl::Status Take(const RunMessage::Step& report);
+  absl::Status PassMail();
+  absl::Status TakeMail(int worker, Inbox* inbox);
+
+  Roster* const roster_;
+  const int worker_;
+  int coordinator_ = -1;
+  bool writes_ = false;
+  std::unique_ptr<DigestTrailWriter> digests_;
+
+  std::vector<RunMessage::Step> reports_;
+  std::vector<double> report_seconds_;     // on the run's clock
+  std::vector<Measurement> measurements_;  // that this monitor has not recorded
+  size_t mailed_ = 0;                      // of the reports
+
+  std::shared_ptr<LiveLink> link_;
+  int64_t sent_ = 0;              // letters, on that link
+  std::map<int, Inbox> inboxes_;  // by worker
+  double next_mail_ = 0, next_sign_ = 0;
+
+  std::mutex trace_mutex_;
+  std::string trace_;
+};
+
+}  // namespace starling
+
+#endif  // EXPERIMENTS_FAULT_TOLERANCE_LIVE_MONITOR_H_

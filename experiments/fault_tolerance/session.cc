@@ -1,0 +1,335 @@
+#include "experiments/fault_tolerance/session.h"
+
+#include <algorithm>
+#include <cstdio>
+#include <filesystem>
+#include <numeric>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_format.h"
+#include "absl/strings/str_join.h"
+#include "absl/time/clock.h"
+#include "comm/live/once_directory.h"
+#include "comm/live/tcp_links.h"
+#include "comm/processes/meeting_place.h"
+#include "comm/processes/names.h"
+#include "core/config/worker_placeholder.h"
+#include "core/files/file_io.h"
+#include "core/status.h"
+#include "experiments/launch/launch.h"
+#include "experiments/launch/meeting_terms.h"
+#include "experiments/launch/own_site.h"
+#include "experiments/plan/make_plugin.h"
+#include "experiments/record/checkpoints/checkpoint_marks.h"
+#include "experiments/record/era_log.h"
+#include "experiments/sites/founding.h"
+#include "experiments/sites/once_stores.h"
+#include "experiments/training/history/elastic_trainer.h"
+
+namespace starling {
+namespace {
+
+constexpr char kEndWord[] = "end";
+
+// Keeps the changes of `train` apart from those of loops, whose sites may have the same store.
+class TrainStore final : public OnceStore {
+ public:
+  explicit TrainStore(std::unique_ptr<OnceStore> store) : store_(std::move(store)) {}
+
+  void Listen(Listener listener) override {
+    listener.on_keys = [on_keys = std::move(listener.on_keys)](const StoreKeys& all) {
+      StoreKeys own;
+      for (const auto& [key, value] : all) {
+        if (absl::StartsWith(key, kPrefix)) own.emplace(key.substr(kPrefix.size()), value);
+      }
+      on_keys(own);
+    };
+    store_->Listen(std::move(listener));
+  }
+  void Put(const std::string& key, const std::string& value) override {
+    store_->Put(absl::StrCat(kPrefix, key), value);
+  }
+
+ private:
+  static constexpr absl::string_view kPrefix = "train-";
+  const std::unique_ptr<OnceStore> store_;
+};
+
+std::string MisfitOfNotes(int site, const std::string& bytes, int lead, const std::string& leads) {
+  WorkerNote note, other;
+  note.ParseFromString(bytes);  // Misfit says so if they are of another version.
+  other.ParseFromString(leads);
+  std::string why = Misfit(site, note.identity(), lead, other.identity());
+  if (why.empty() && note.run_name() != other.run_name()) {
+    why = absl::StrCat("--run_dir ends in \"", other.run_name(), "\" at worker ", lead,
+                       " and in \"", note.run_name(), "\" at worker ", site,
+                       "; with min_workers that is the run's name, and must be equal");
+  }
+  return why.empty() ? why
+                     : absl::StrCat("worker ", site, " cannot train with worker ", lead, ": ", why);
+}
+
+}  // namespace
+
+std::string RunNameOf(const std::string& run_directory) {
+  const std::filesystem::path path = std::filesystem::absolute(run_directory).lexically_normal();
+  return (path.has_filename() ? path : path.parent_path()).filename().string();
+}
+
+RosterOptions Session::RosterOptionsOfJob() {
+  const Plan& plan = *job_->plan();
+  RosterOptions options;
+  options.name = {Launch()->rank,
+                  absl::StrFormat("%016xw%d", absl::ToUnixNanos(absl::Now()), Launch()->rank)};
+  options.workers_per_node = plan.config.workers_per_node();
+  options.gossips = plan.facts.needs_topology;
+  options.interruption = [this] { return Look(); };
+  options.tell = [this](const std::string& news) {
+    // The coordinator tells of changes, and the start of what it waits for.
+    if (absl::StartsWith(news, "from step") || (OwnSite() == nullptr && !IsLead())) return;
+    job_->options.progress->Finish();
+    std::fprintf(stderr, "%s\n", news.c_str());
+  };
+  ChangeRules& rules = options.rules;
+  rules.first_sites.resize(plan.config.workers());
+  std::iota(rules.first_sites.begin(), rules.first_sites.end(), 0);
+  rules.min_workers = job_->min_workers();
+  rules.silence = network_.silence;
+  rules.timeout = absl::Seconds(plan.config.mixing().timeout_seconds());
+  rules.resume_patience = absl::Seconds(5);
+  // The plan of private data needs every worker's description.
+  if (HasWorkerPlaceholder(plan.config.dataset()) && own_.usable.empty()) {
+    rules.start_patience = absl::InfiniteDuration();
+  }
+  rules.has_checkpoints = true;
+  rules.furthest_wins = is_live_;
+  rules.misfit = MisfitOfNotes;
+  // Members change at any step, and a download has no outer step that began after it.
+  const auto algorithm = MakePlugin<Algorithm>(plan.config.algorithm(), {}, {});
+  rules.catches_up = is_live_ && algorithm.ok() && (*algorithm)->catch_up() != nullptr &&
+                     plan.facts.steps_in_flight == 0;
+  return options;
+}
+
+absl::Status Session::Open() {
+  const Experiment& config = job_->plan()->config;
+  const SiteFolder* const site = OwnSite();
+  const std::string folder = WorkersDirectory(job_->place.directory);
+  TcpLinkOptions link;
+  std::unique_ptr<OnceStore> store;
+  if (site == nullptr) {
+    ASSIGN_OR_RETURN(link.network.secret, ReadOrMakeSecret(folder, Launch()->rank));
+    ASSIGN_OR_RETURN(store, OpenOnceDirectory(folder + "/store"));
+    link.encrypts = false;
+    // On a single machine nobody else needs to reach them.
+    if (Launch()->local_size == config.workers()) network_.listen_host = "127.0.0.1";
+    link.address.host =
+        network_.listen_host == "127.0.0.1" ? "127.0.0.1" : absl::StrJoin(OwnAddresses(), ",");
+  } else {
+    network_ = site->network;
+    link.network.secret = network_.secret;
+    link.address = network_.sites[site->worker];
+    ASSIGN_OR_RETURN(store, config.has_min_workers()
+                                ? OpenSiteStore(*site, {ProgramFile()}, /*may_start=*/false)
+                                : OpenStoreOfAllSites(*site));
+  }
+  network_.silence = SilenceOf(config, site != nullptr ? kSiteSilence : kElasticSilence);
+  link.process = Launch()->rank;
+  link.processes = config.workers();
+  link.network.silence = network_.silence;
+  link.network.listen_host = network_.listen_host;
+  // The kernel answers for a process that is merely short of processor time.
+  link.heartbeat =
+      SilenceOf(config, std::min(kSiteSilence, absl::Seconds(config.mixing().timeout_seconds())));
+  ASSIGN_OR_RETURN(auto links, OpenTcpLinks(link));
+  if (site != nullptr && !config.has_min_workers()) {
+    ASSIGN_OR_RETURN(doorbell_, links->Open(-1, [](int) {}));
+    keys_.emplace(&network_);
+  }
+  members_ = MakeLiveMembers(RosterOptionsOfJob(), std::make_unique<TrainStore>(std::move(store)),
+                             std::move(links));
+  return absl::OkStatus();
+}
+
+WorkerNote Session::Note() const {
+  Experiment config = job_->job->config;
+  *config.mutable_faults() = HistoryUpTo(nullptr, config);
+  WorkerNote note;
+  note.set_identity(IdentityOf(config, job_->private_data->Shown(*job_->job)));
+  if (OwnSite() != nullptr && config.has_min_workers())
+    note.set_run_name(RunNameOf(job_->place.directory));
+  note.set_greeting(job_->private_data->GreetingOf(*job_->job));
+  for (const CheckpointManifest& manifest : own_.usable) {
+    WorkerNote::Checkpoint* const checkpoint = note.add_checkpoint();
+    checkpoint->set_step(manifest.step);
+    checkpoint->set_mark(MarkOf(manifest).state);
+    for (const int writer : WritersOf(manifest)) checkpoint->add_writer(writer);
+  }
+  return note;
+}
+
+void Session::UpdateNote() { roster()->SetNote(Note().SerializeAsString()); }
+
+std::map<int, WorkerNote> Session::NotesOf(int64_t entry) {
+  std::map<int, WorkerNote> notes;
+  for (const auto& [worker, bytes] : roster()->NotesOf(entry)) notes[worker].ParseFromString(bytes);
+  return notes;
+}
+
+absl::StatusOr<int64_t> Session::Enter() {
+  ASSIGN_OR_RETURN(own_, FindOwnCheckpoints(*job_));
+  RETURN_IF_ERROR(Open());
+  RETURN_IF_ERROR(roster()->AwaitStore());
+  has_store_ = true;
+  doorbell_ = nullptr;
+  RETURN_IF_ERROR(LookForEnd(/*is_member=*/false));
+
+  Standing standing;
+  const CheckpointManifest* const latest = own_.usable.empty() ? nullptr : &own_.usable[0];
+  const bool has_state =
+      latest != nullptr && latest->checksums.count(WorkerFile(Launch()->rank)) > 0;
+  standing.step = has_state ? latest->step : own_.latest_step < 0 ? 0 : -1;
+  if (has_state) standing.state = absl::StrCat(MarkOf(*latest).state);
+  // Other frozen weights are those that the model is built with.
+  const bool has_weights = job_->job->config.train().has_init_from() ||
+                           (latest != nullptr && latest->fingerprints.count("train.init_from") > 0);
+  standing.frozen = has_weights ? "from a file" : "";
+  standing.note = Note().SerializeAsString();
+  members_->Apply(standing);
+  for (;; roster()->Pause()) {
+    if (const absl::Status status = roster()->Poll(); !status.ok()) {
+      if (!absl::IsInvalidArgument(status)) return status;
+      // Members also refuse if none of them has an intact checkpoint.
+      if (absl::StrContains(status.message(), " cannot train with ")) {
+        return absl::FailedPreconditionError(status.message());
+      }
+      return !own_.damage.ok() ? own_.damage
+                               : absl::DataLossError(absl::StrCat(
+                                     "the run in ", job_->place.directory,
+                                     " has begun, but no worker has its files of a checkpoint; "
+                                     "restore them, or name another directory"));
+    }
+    const Roster::Era era = roster()->Now();
+    const bool starts = era.role == Roster::Role::kMember;
+    if (era.role == Roster::Role::kDropped) return absl::AbortedError("the others have gone on");
+    if (!starts && (era.role != Roster::Role::kLearner || (!is_live_ && !era.entry->starts_run())))
+      continue;
+    has_been_placed_ = true;
+    if (OwnSite() != nullptr && job_->job->config.has_min_workers()) {
+      RETURN_IF_ERROR(NoteClusterInRun(*OwnSite(), job_->place.directory));
+    }
+    keys_.reset();
+    return starts ? roster()->LastStart() : era.change;
+  }
+}
+
+absl::Status Session::LookForEnd(bool is_member) {
+  const int64_t start = roster()->LastStart();
+  const std::optional<std::string> bytes = roster()->Heard(start, kEndWord);
+  const bool is_first_look = !job_->earlier_end;
+  if (is_first_look) job_->earlier_end = bytes ? start : -1;
+  RunEnd end;
+  if (!bytes || !end.ParseFromString(*bytes)) return absl::OkStatus();
+  const auto status = static_cast<RunStatus>(end.status());
+  const std::string& directory = job_->place.directory;
+  if (start != *job_->earlier_end) {
+    if (is_member && status != RunStatus::kFailed)
+      return absl::OkStatus();  // It is about to end too.
+  } else if (OwnSite() == nullptr) {
+    if (!is_first_look || !IsFinished(directory, *job_->plan())) return absl::OkStatus();
+  } else {
+    if (!is_first_look) return absl::OkStatus();
+    // A run that is done may go on for more steps, and another one may have begun since.
+    const auto manifest = ParseManifest(end.manifest(), "");
+    const bool is_ours = !end.run_name().empty() && end.run_name() == Note().run_name();
+    if (!is_ours || !manifest.ok()) return absl::OkStatus();
+    if (own_.latest_step < 0) {
+      RETURN_IF_ERROR(WithContext(
+          CheckBeforeMeeting(directory, *manifest, *job_->plan(), job_->place.resume->accept),
+          absl::StrCat("the sites already know a run \"", end.run_name(),
+                       "\", and a new run needs another last part of --run_dir")));
+    }
+    if (status != RunStatus::kDone || own_.latest_step > manifest->step ||
+        !HasSameCourse(*manifest, *job_->plan())) {
+      return absl::OkStatus();
+    }
+  }
+  end_ = std::move(end);
+  return absl::AbortedError("the run has ended");
+}
+
+absl::Status Session::LookForOtherKeys() {
+  for (int other = 0; keys_ && other < OwnSite()->sites(); ++other) {
+    const auto reason = other == OwnSite()->worker ? std::nullopt : keys_->Poll(other);
+    if (!reason) continue;
+    absl::SleepFor(absl::Seconds(5));  // so that the other site finds it out too
+    return absl::FailedPreconditionError(*reason);
+  }
+  return absl::OkStatus();
+}
+
+absl::Status Session::Look() {
+  const Roster::Era era = roster()->Now();
+  const bool is_member = era.role == Roster::Role::kMember;
+  if (has_store_) RETURN_IF_ERROR(LookForEnd(is_member));
+  RETURN_IF_ERROR(LookForOtherKeys());
+  // Too few members have saved a checkpoint. Time in which this process was suspended is no
+  // waiting.
+  const bool waits = is_member
+                         ? era.is_applied && era.entry->change().worker_size() < job_->min_workers()
+                         : era.role != Roster::Role::kLearner;
+  const absl::Time now = absl::Now();
+  waited_ = waits ? waited_ + std::min(now - looked_, absl::Seconds(1)) : absl::ZeroDuration();
+  looked_ = now;
+  if (!has_been_placed_ && waited_ > absl::Seconds(10) && !std::exchange(has_told_, true)) {
+    SayThatStartWaits(job_->place.directory);
+  }
+  if (!has_given_up()) return absl::OkStatus();
+  return absl::AbortedError(absl::StrCat(
+      "worker ", Launch()->rank, " has waited ", absl::FormatDuration(kPatience), " for ",
+      has_store_ ? absl::StrCat("others, as the run needs ", job_->min_workers(), " workers")
+                 : "the store: most sites are down or cut off, or the run has ended",
+      "; start it again to go on from the latest checkpoint"));
+}
+
+void Session::End(RunStatus status, const std::string& summary) {
+  RunEnd end;
+  end.set_run_name(Note().run_name());
+  end.set_status(static_cast<int>(status));
+  end.set_summary(summary);
+  const CheckpointDirectory checkpoints(job_->place.directory);
+  if (const std::vector<int64_t> steps = checkpoints.Steps(); !steps.empty()) {
+    end.set_manifest(ReadFile(checkpoints.Path(steps[0], kCheckpointManifestFile)).value_or(""));
+  }
+  if (status != RunStatus::kInterrupted)
+    roster()->Say(roster()->LastStart(), kEndWord, end.SerializeAsString());
+  members_->Leave(/*waits=*/true);
+}
+
+void Session::Fail(const absl::Status& reason) {
+  RunEnd end;
+  end.set_status(static_cast<int>(RunStatus::kFailed));
+  end.set_code(static_cast<int>(reason.code()));
+  end.set_error(std::string(reason.message()));
+  const int64_t start = roster()->LastStart();
+  // An error that only follows from another worker's must not be the first.
+  const absl::Time says = absl::Now() + absl::Seconds(absl::IsAborted(reason) ? 2 : 0);
+  while (!roster()->Heard(start, kEndWord) && absl::Now() < says + network_.silence) {
+    if (absl::Now() >= says) roster()->Say(start, kEndWord, end.SerializeAsString());
+    roster()->Pause();
+  }
+  members_->Leave(/*waits=*/false);
+}
+
+bool Session::MayTryAgain(const absl::Status& status) {
+  if (members_ == nullptr || end_ || has_given_up()) return false;
+  const Roster::Role role = roster()->Now().role;
+  if (has_been_placed_ && role != Roster::Role::kMember && role != Roster::Role::kLearner)
+    return true;
+  return role != Roster::Role::kMember && (absl::IsAborted(status) || absl::IsUnavailable(status));
+}
+
+}  // namespace starling

@@ -1,0 +1,83 @@
+// One try of a process to be a member of a run: its store, its connections and its roster
+// (comm/live), and what it hears there of the run's end.
+//
+// Workers that share the run directory have their store in it. Sites have the one that their
+// folders name, or without min_workers an embedded one in site 0's process.
+#ifndef EXPERIMENTS_FAULT_TOLERANCE_SESSION_H_
+#define EXPERIMENTS_FAULT_TOLERANCE_SESSION_H_
+
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "absl/status/status.h"
+#include "absl/status/statusor.h"
+#include "absl/time/time.h"
+#include "comm/live/live_members.h"
+#include "comm/processes/key_check.h"
+#include "experiments/fault_tolerance/elastic_job.h"
+#include "experiments/fault_tolerance/own_checkpoints.h"
+#include "experiments/fault_tolerance/run_notes.pb.h"
+
+namespace starling {
+
+// Returns the last component of the path, by which sites tell their runs apart.
+std::string RunNameOf(const std::string& run_directory);
+
+// The training thread uses it.
+class Session {
+ public:
+  // With `is_live`, workers join without a restart of the others.
+  Session(ElasticJob* job, bool is_live) : job_(job), is_live_(is_live) {}
+
+  // Waits until an entry names this worker, and returns its number.
+  absl::StatusOr<int64_t> Enter();
+
+  // These are valid after that.
+  LiveMembers* members() { return members_.get(); }
+  Roster* roster() { return members_->roster(); }
+  const OwnCheckpoints& checkpoints() const { return own_; }
+  const Network& network() const { return network_; }
+  std::map<int, WorkerNote> NotesOf(int64_t entry);
+  void UpdateNote();  // once the plan is complete
+
+  // Tells all workers, also those that come later, that the run has ended. Leaves it in any case.
+  void End(RunStatus status, const std::string& summary);
+  void Fail(const absl::Status& reason);
+
+  // Returns whether the next try may go better than this one, which has ended with `status`.
+  bool MayTryAgain(const absl::Status& status);
+
+  // Why this one has ended, if the run is over or nobody has come.
+  const std::optional<RunEnd>& end() const { return end_; }
+  bool has_been_placed() const { return has_been_placed_; }
+  bool has_given_up() const { return waited_ > kPatience; }
+
+ private:
+  static constexpr absl::Duration kPatience = absl::Minutes(10);
+
+  absl::Status Open();
+  RosterOptions RosterOptionsOfJob();
+  WorkerNote Note() const;
+  absl::Status Look();
+  absl::Status LookForEnd(bool is_member);
+  absl::Status LookForOtherKeys();
+
+  ElasticJob* const job_;
+  const bool is_live_;
+  OwnCheckpoints own_;
+  Network network_;
+  std::shared_ptr<LiveLink> doorbell_;  // answers other sites' checks of keys until the store does
+  std::optional<KeyCheck> keys_;
+  std::unique_ptr<LiveMembers> members_;
+  std::optional<RunEnd> end_;
+  bool has_store_ = false, has_been_placed_ = false, has_told_ = false;
+  absl::Time looked_ = absl::Now();
+  absl::Duration waited_;
+};
+
+}  // namespace starling
+
+#endif  // EXPERIMENTS_FAULT_TOLERANCE_SESSION_H_

@@ -1,0 +1,134 @@
+#include "experiments/training/history/elastic_trainer.h"
+
+#include <utility>
+
+#include "absl/algorithm/container.h"
+#include "absl/strings/numbers.h"
+#include "absl/strings/str_cat.h"
+#include "comm/streams.h"
+#include "core/status.h"
+#include "optim/item_visitor.h"
+
+namespace starling {
+namespace {
+
+constexpr char kFrozenPart = 'f', kOtherPart = 'o';
+
+}  // namespace
+
+std::string ObstacleToLiveMembers(const Plan& plan) {
+  const Train& train = plan.config.train();
+  if (!plan.facts.survives_cuts || !plan.facts.takes_membership) {
+    return absl::StrCat("algorithm \"", plan.config.algorithm().name(), "\"");
+  }
+  if (StagesOf(plan.config) > 1) return "pipeline.stages";
+  if (plan.config.mixing().staleness() > 0) return "mixing.staleness";
+  if (train.has_sync_seconds()) return "train.sync_seconds";
+  if (train.continue_from_average()) return "train.continue_from_average";
+  if (train.autocast() == Train::F16) return "train.autocast F16";
+  return plan.dataset != nullptr && plan.reads_together() ? "features on other workers" : "";
+}
+
+int ChangesAppliedIn(const CheckpointManifest& manifest, const Faults& faults) {
+  const auto position = manifest.metrics.find(kHistoryPosition);
+  int applied = 0;
+  if (position != manifest.metrics.end() && absl::SimpleAtoi(position->second, &applied)) {
+    return applied;
+  }
+  const auto is_before = [&](const auto& change) { return change.at_step() < manifest.step; };
+  return static_cast<int>(absl::c_count_if(faults.change(), is_before));
+}
+
+std::vector<int> WritersOf(const CheckpointManifest& manifest) {
+  std::vector<int> writers;
+  for (int worker = 0; worker < manifest.workers; ++worker) {
+    if (manifest.checksums.count(WorkerFile(worker)) > 0) writers.push_back(worker);
+  }
+  return writers;
+}
+
+ElasticTrainer::ElasticTrainer(const Plan* plan, Communicator* comm, Members* members,
+                               Monitor* monitor, RunStart start, CommitStep commit)
+    : Trainer(plan, comm, monitor, std::move(start), std::move(commit)),
+      agenda_{start_.step(), start_.step(), start_.changes_applied()},
+      members_(members),
+      elastic_(members, comm->size(), plan->topology.get()),
+      target_counts_(comm, absl::InfiniteDuration(), kTargetCountStream) {
+  in_steps_ = &target_counts_;
+}
+
+void ElasticTrainer::Equip(Engine::Parts* parts) {
+  parts->worker.on_outer_step = [this, algorithm = parts->algorithm.get()] {
+    return elastic_.OnOuterStep(algorithm);
+  };
+}
+
+void ElasticTrainer::Annotate(CheckpointManifest* manifest) {
+  if (agenda_.applied > 0) manifest->metrics[kHistoryPosition] = absl::StrCat(agenda_.applied);
+}
+
+void ElasticTrainer::AssumeMembers(const std::vector<int>& workers) {
+  collectives_.SetMembers(workers);
+  elastic_.Assume(workers);
+}
+
+absl::Status ElasticTrainer::RestoreMembers(const std::vector<int>& workers, bool have_changed) {
+  AssumeMembers(workers);
+  return have_changed ? engine_->RestoreMembers(elastic_.membership()) : absl::OkStatus();
+}
+
+absl::StatusOr<Turn> ElasticTrainer::TakeTurn(int64_t* step, bool may_step) {
+  ASSIGN_OR_RETURN(Turn turn, elastic_.TakeTurn(*step, may_step ? *step + 1 : *step, &loop_));
+  if (turn.change == nullptr) return turn;
+  *step = turn.change->at_step();
+  collectives_.SetMembers(elastic_.membership().living());
+  return turn;
+}
+
+absl::Status ElasticTrainer::CatchUpOnDuties(int64_t step) {
+  if (step == plan_->steps) return absl::OkStatus();  // Conclude follows.
+  absl::Status status = Examine(agenda_.examined, step);
+  if (status.ok()) {
+    agenda_.examined = step;
+    status = SaveIfDue(agenda_.saved, step);
+  }
+  if (status.ok()) agenda_.saved = step;
+  average_->Release();
+  return status;
+}
+
+absl::Status ElasticTrainer::VisitPart(bool frozen, StateVisitor* visitor) {
+  Model* const model = model_.parts.model.get();
+  if (frozen) return model->VisitFrozen(visitor);
+  RETURN_IF_ERROR(visitor->Visit("agenda", {&agenda_, sizeof(agenda_), DType::kByte}));
+  RETURN_IF_ERROR(visitor->Visit("at_target", {&ends_at_target_, 1, DType::kByte}));
+  RETURN_IF_ERROR(model->VisitState(visitor));
+  return VisitRun(visitor);
+}
+
+absl::StatusOr<Engine*> ElasticTrainer::Loop::GetEngine(bool anew) {
+  RETURN_IF_ERROR(trainer->ReportLastStep());
+  if (anew) RETURN_IF_ERROR(trainer->engine_->Restart());
+  return trainer->engine_.get();
+}
+
+absl::StatusOr<Standing> ElasticTrainer::Loop::Describe() {
+  return absl::AbortedError("the others have gone on without this worker");
+}
+
+absl::StatusOr<std::string> ElasticTrainer::Loop::Save(Part part) {
+  // In a replay all workers have the same frozen weights, and threads share their memory.
+  const bool frozen = part == Part::kFrozen;
+  ItemVisitor item(frozen ? kFrozenPart : kOtherPart);
+  if (!frozen || trainer->start_.is_live()) RETURN_IF_ERROR(trainer->VisitPart(frozen, &item));
+  return item.Release();
+}
+
+absl::Status ElasticTrainer::Loop::Load(std::string saved) {
+  if (saved.size() == 1) return absl::OkStatus();
+  const bool frozen = saved[0] == kFrozenPart;
+  ItemVisitor item(std::move(saved));
+  return trainer->VisitPart(frozen, &item);
+}
+
+}  // namespace starling
