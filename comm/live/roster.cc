@@ -507,11 +507,6 @@ absl::Status Roster::AwaitStore() {
   }
 }
 
-void Roster::CountFrom(int64_t round) {
-  const Lock lock(mutex_);
-  tally_.waits.next = ExchangeNumbers::FirstOf(round);
-}
-
 std::string Roster::WhatIsAwaited() const {
   if (!has_ledger_ || role_ == Role::kApplicant || has_reported_ || (is_alarmed_ && !is_done_)) {
     if (!store_trouble_.empty()) return absl::StrCat("the store: ", store_trouble_);

@@ -136,10 +136,6 @@ class Roster {
   absl::StatusOr<Turn> Next(int64_t step, int64_t boundary, int64_t* entry);
   absl::Status AwaitStore();  // until all that stands in it is known
   void Apply(const Standing& standing);
-
-  // For a run that resumes, and does not record that as a change: no earlier round can lapse.
-  void CountFrom(int64_t round);
-
   void Finish();
   std::vector<Faults::Change> History();
   const live::Entry& EntryOf(int64_t change);

@@ -1,5 +1,6 @@
 #include "experiments/fault_tolerance/live_trainer.h"
 
+#include <algorithm>
 #include <string>
 #include <utility>
 
@@ -82,13 +83,18 @@ absl::Status LiveTrainer::NoteChange(bool joins) {
   }
   *run_.mutable_member() = change.worker();
   if (plan->topology == nullptr) change.clear_lapse();
+  // Members count their gossip from the last start, and a replay from the last recorded change.
+  for (Faults::Change::Lapse& lapse : *change.mutable_lapse()) {
+    lapse.set_after(std::max(lapse.after(), ExchangeNumbers::FirstOf(run_.first_round())));
+  }
   if (agenda_.examined < change.at_step()) change.set_precedes_evaluation(true);
   const bool is_recorded = change.lost_size() + change.join_size() + change.lapse_size() > 0;
   if (is_recorded) {
     *plan->config.mutable_faults()->add_change() = change;
     ++agenda_.applied;
+    run_.clear_first_round();
   } else if (entry.starts_run() && change.at_step() < plan->steps) {
-    roster_->CountFrom(StepInfoOf(*plan, change.at_step(), plan->steps, engine_->lr()).round);
+    run_.set_first_round(StepInfoOf(*plan, change.at_step(), plan->steps, engine_->lr()).round);
   }
   record_->Note(change, entry.starts_run(), is_recorded, leavers_);
 
