@@ -202,8 +202,10 @@ class Decision {
           ", so joining would discard its progress. Start all sites again to go on from its "
           "checkpoint, or this one without the checkpoint to join them");
     }
-    if (!refusal.empty()) (*entry_.mutable_refusal())[reporter.job] = refusal;
-    return refusal.empty();
+    if (refusal.empty()) return true;
+    (*entry_.mutable_refusal())[reporter.job] = refusal;
+    if (rules_.misfit) entry_.add_news(Misfit(lead, site));
+    return false;
   }
 
   // Returns the download that `site` can go on with, or null.
@@ -308,10 +310,10 @@ class Decision {
     }
     // Those who fit would wait in vain for one that has been turned away.
     const size_t left = rules_.first_sites.size() - entry_.refusal_size();
-    if (rules_.misfit && !entry_.refusal().empty() && static_cast<int>(left) < rules_.min_workers) {
-      const std::string reason = entry_.refusal().begin()->second;
-      for (const auto& [site, reporter] : reporters_)
-        entry_.mutable_refusal()->insert({reporter.job, reason});
+    if (!entry_.news().empty() && static_cast<int>(left) < rules_.min_workers) {
+      for (const auto& [site, reporter] : reporters_) {
+        entry_.mutable_refusal()->insert({reporter.job, entry_.news(0)});
+      }
       return entry_;
     }
     return Finish(survivors, newcomers, /*may_catch_up=*/false);

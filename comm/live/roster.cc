@@ -300,6 +300,7 @@ void Roster::Adopt(const live::Entry& entry, Lock* lock) {
     Connect(entry, lock);
     entries_.push_back(&entry);
     is_open_ = true;
+    untold_.insert(untold_.end(), entry.news().begin(), entry.news().end());
     if (place->second.has_donor()) {
       role_ = Role::kLearner;
     } else if (entry.starts_run()) {

@@ -182,6 +182,8 @@ absl::Status RestartingParticipant::GoToCheckpoint(ProcessGroup* group) {
     for (const auto& [worker, end] : ends) ForgetEnd(path, worker);
     news_ = EraText(eras.back(), plan_->config.workers());
   }
+  // The lead has the others open their directories next, which must be unlocked by then.
+  RETURN_IF_ERROR(RollCall(group).Gather("", absl::Minutes(10)).status());
   return job_.private_data->Complete(*job_.job, group);
 }
 

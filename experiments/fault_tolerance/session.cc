@@ -62,7 +62,7 @@ std::string MisfitOfNotes(int site, const std::string& bytes, int lead, const st
   WorkerNote note, other;
   note.ParseFromString(bytes);  // Misfit says so if they are of another version.
   other.ParseFromString(leads);
-  std::string why = Misfit(site, note.identity(), lead, other.identity());
+  std::string why = Misfit(lead, other.identity(), site, note.identity());
   if (why.empty() && note.run_name() != other.run_name()) {
     why = absl::StrCat("--run_dir ends in \"", other.run_name(), "\" at worker ", lead,
                        " and in \"", note.run_name(), "\" at worker ", site,
@@ -89,7 +89,7 @@ RosterOptions Session::RosterOptionsOfJob() {
   options.interruption = [this] { return Look(); };
   options.tell = [this](const std::string& news) {
     // The coordinator tells of changes, and the start of what it waits for.
-    if (absl::StartsWith(news, "from step") || (OwnSite() == nullptr && !IsLead())) return;
+    if (absl::StartsWith(news, "from step") || !HasListener()) return;
     job_->options.progress->Finish();
     std::fprintf(stderr, "%s\n", news.c_str());
   };

@@ -90,7 +90,7 @@ Checkpointer::Checkpointer(Parts parts, const RunStart& start)
       start_(start),
       directory_(start.run_directory()),
       every_steps_(plan_->config.checkpoint().every_steps()),
-      chooses_interval_(every_steps_ == 0 && (plan_->config.has_min_workers() || start.is_live()) &&
+      chooses_interval_(every_steps_ == 0 && plan_->config.has_min_workers() &&
                         BackendFactsOf(plan_->config.backend()).fault_tolerant) {
   if (chooses_interval_) every_steps_ = kFirstInterval;
   const auto frozen = start.frozen().find(FrozenFile(stage(), stages()));
