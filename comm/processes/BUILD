@@ -67,21 +67,20 @@ starling_library(name = "lost_lead")
 
 starling_library(
     name = "meeting",
-    srcs = ["meeting.cc", "meeting_identities.cc", "meeting_rules.cc"],
+    srcs = ["meeting.cc", "meeting_identities.cc"],
     hdrs = ["meeting.h", "meeting_identities.h", "meeting_rules.h"],
     visibility = ["//visibility:public"],
     deps = [
-        ":control_channel",
         ":gathering",
         ":key_check",
         ":meeting_cc_proto",
         ":meeting_place",
         ":names",
         ":network",
+        ":process_group",
         ":sockets",
-        "//core:clock",
         "//core:status",
-        "//third_party/zeromq",
+        "//core/files:file_io",
     ],
 )
 
@@ -101,11 +100,9 @@ starling_test(
     ],
 )
 
-starling_test(name = "meeting_rules_test", deps = [":meeting"])
-
 starling_library(
     name = "meeting_place",
-    deps = [":names", ":network", "//core:status", "//core/files:file_io"],
+    deps = [":network", "//core:status", "//core/files:file_io"],
 )
 
 starling_test(

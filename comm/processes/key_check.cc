@@ -16,6 +16,16 @@ KeyCheck::KeyCheck(const Network* network) : network_(*network), sites_(network-
   for (Site& site : sites_) site.next = absl::Now() + kPause;
 }
 
+absl::Status KeyCheck::Look(int own) {
+  for (int other = 0; other < static_cast<int>(sites_.size()); ++other) {
+    const std::optional<std::string> reason = other == own ? std::nullopt : Poll(other);
+    if (!reason) continue;
+    absl::SleepFor(5 * kPause);
+    return absl::FailedPreconditionError(*reason);
+  }
+  return absl::OkStatus();
+}
+
 std::optional<std::string> KeyCheck::Poll(int worker) {
   Site& site = sites_[worker];
   const SiteAddress* const address = &network_.sites[worker];

@@ -9,6 +9,7 @@
 #include <string>
 #include <vector>
 
+#include "absl/status/status.h"
 #include "absl/time/time.h"
 #include "comm/processes/knock.h"
 #include "comm/processes/network.h"
@@ -21,11 +22,14 @@ class KeyCheck {
   explicit KeyCheck(const Network* network);
   ~KeyCheck() { stop_ = true; }
 
-  // Knocks at the site of `worker` in the background, every few seconds until its keys are known.
-  // Returns a sentence once, if they are those of another run. Never waits.
-  std::optional<std::string> Poll(int worker);
+  // Knocks at all sites but `own` in the background, every few seconds until their keys are known.
+  // Returns FAILED_PRECONDITION for those of another run, late enough for that site to find out
+  // too.
+  absl::Status Look(int own);
 
  private:
+  std::optional<std::string> Poll(int worker);
+
   struct Site {
     absl::Time next;  // knock
     std::future<PortState> answer;

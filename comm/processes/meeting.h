@@ -33,7 +33,7 @@ class Meeting {
  public:
   struct Options {
     // All workers of the run share this directory. In it lie the run's secret, which only the user
-    // can read, and for each worker a file that says where it listens.
+    // can read, and a file that says where worker 0 listens.
     std::string directory;
     int worker = 0;
     int workers = 1;      // how many the run has
@@ -56,8 +56,6 @@ class Meeting {
     // returns CANCELLED. May be null.
     std::function<bool()> is_over = nullptr;
 
-    // How often a worker says hello. Who is silent for 10 beats has gone. With a long
-    // `network.silence` that takes up to 3 s.
     absl::Duration beat = absl::Milliseconds(100);
 
     // With `network.sites`, workers meet at those addresses, and `directory` and `host` are unused.
@@ -69,11 +67,8 @@ class Meeting {
     std::string identity{};
     std::function<std::string(int worker, const std::string& identity)> misfit = nullptr;
 
-    // Gets sentences for the user, such as who does not fit or has the keys of another run. Other
-    // threads call this and `misfit` too, as long as the Meeting exists. May be null.
+    // These have no effect either. Join returns what a user must know.
     std::function<void(const std::string& news)> notice = nullptr;
-
-    // These three have no effect either.
     bool fenced = false;
     absl::Duration start_patience = absl::InfiniteDuration();
     std::function<bool(int worker)> is_gone = nullptr;
@@ -84,7 +79,6 @@ class Meeting {
   // process must not fork afterwards.
   static absl::StatusOr<std::unique_ptr<Meeting>> Open(Options options);
 
-  // In the lead, this ends an answering thread. Until then, the lead asks others to wait.
   virtual ~Meeting() = default;
 
   // Waits for all workers. Call it once, and start the channel that it returns without delay. If
@@ -92,7 +86,7 @@ class Meeting {
   // Returns FAILED_PRECONDITION if this worker does not fit, or has the keys of another run.
   virtual absl::StatusOr<Gathering> Join() = 0;
 
-  // After Join, in the lead: whether a worker has been started again. Any thread may call this.
+  // Returns false, since all have come.
   virtual bool somebody_waits() = 0;
 };
 

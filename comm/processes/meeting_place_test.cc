@@ -15,10 +15,6 @@
 namespace starling {
 namespace {
 
-using ::testing::ElementsAre;
-using ::testing::Key;
-using ::testing::MatchesRegex;
-
 TEST(MeetingPlace, AllWorkersReadTheSameSecretThatNobodyElseCan) {
   for (int round = 0; round < 20; ++round) {
     const std::string directory = NewDirectory() + "/workers";
@@ -50,19 +46,6 @@ TEST(MeetingPlace, SaysWhatIsWrongWithASecret) {
       ReadOrMakeSecret(directory, 0).status(),
       absl::DataLossError(directory + "/secret holds 5 characters where 40 are right; remove it"));
   EXPECT_EQ(ReadOrMakeSecret("/dev/null/workers", 0).status().code(), absl::StatusCode::kNotFound);
-}
-
-TEST(MeetingPlace, TellsWhereOthersListen) {
-  const std::string directory = NewDirectory();
-  CHECK_OK(WriteEndpoints(directory, 1, "tcp://0.0.0.0:4711"));
-  CHECK_OK(WriteEndpoints(directory, 12, "tcp://127.0.0.1:4712"));
-  CHECK_OK(WriteEndpoints(directory, 3, "tcp://0.0.0.0:4713"));
-  CHECK_OK(WriteFileAtomically(directory + "/secret", "not an address"));
-  const auto endpoints = ReadEndpoints(directory, {0, 1, 12});
-  EXPECT_THAT(endpoints, ElementsAre(Key(1), Key(12)));
-  EXPECT_THAT(endpoints.at(1), MatchesRegex("tcp://[0-9.]+:4711( tcp://[0-9.]+:4711)*"));
-  EXPECT_EQ(endpoints.at(12), "tcp://127.0.0.1:4712");
-  EXPECT_TRUE(ReadEndpoints(directory + "/none", {1}).empty());
 }
 
 }  // namespace

@@ -15,6 +15,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "absl/strings/str_split.h"
 #include "comm/processes/control_channel.h"
 #include "core/clock.h"
 #include "core/files/file_io.h"
@@ -116,12 +117,43 @@ TEST_F(MeetingTest, OneWorkerMeetsItself) {
 
 TEST_F(MeetingTest, NamesWhoIsMissing) {
   patience_ = absl::Milliseconds(1200);
-  auto highest = Arrive(OptionsOf(3));
   EXPECT_EQ(Arrive(OptionsOf(1)).get().status,
-            absl::UnavailableError("worker 1 has waited 1.2s for workers 0, 2; the run begins when "
+            absl::UnavailableError("worker 1 has waited 1.2s for worker 0; the run begins when "
                                    "all 4 have come"));
-  EXPECT_EQ(highest.get().status.code(), absl::StatusCode::kUnavailable);
+  EXPECT_EQ(Arrive(OptionsOf(0)).get().status,
+            absl::UnavailableError("worker 0 has waited 1.2s for workers 1, 2, 3; the run begins "
+                                   "when all 4 have come"));
   EXPECT_EQ(eras_, 0);
+}
+
+TEST_F(MeetingTest, AllAreToldWhoDoesNotFit) {
+  std::vector<std::future<Arrival>> coming;
+  for (int worker = 0; worker < 4; ++worker) {
+    Meeting::Options options = OptionsOf(worker);
+    options.identity = worker == 2 ? "other" : "usual";
+    options.misfit = [](int, const std::string& identity) { return "it is " + identity; };
+    coming.push_back(Arrive(options));
+  }
+  for (const int worker : {0, 1, 3}) {
+    EXPECT_EQ(coming[worker].get().status,
+              absl::FailedPreconditionError(
+                  absl::StrCat("worker ", worker, " cannot train with worker 2: it is other")));
+  }
+  EXPECT_THAT(coming[2].get().status.ToString(), HasSubstr("workers 0, 1, 3: it is usual"));
+  EXPECT_EQ(eras_, 0);
+}
+
+TEST_F(MeetingTest, AWorkerOutlastsALeadThatGivesUp) {
+  workers_ = 3;
+  newest_ = {0, {0, 1, 2}};
+  auto early = Arrive(OptionsOf(1));
+  Meeting::Options impatient = OptionsOf(0);
+  impatient.patience = absl::Milliseconds(300);
+  EXPECT_TRUE(absl::IsUnavailable(Arrive(impatient).get().status));
+  auto lead = Arrive(OptionsOf(0)), late = Arrive(OptionsOf(2));
+  ExpectEra(early.get(), 1, {0, 1, 2});
+  ExpectEra(lead.get(), 0, {0, 1, 2});
+  ExpectEra(late.get(), 2, {0, 1, 2});
 }
 
 TEST_F(MeetingTest, AnEraThatCannotBeginEndsTheLeadsMeeting) {
@@ -139,8 +171,8 @@ TEST_F(MeetingTest, StrangersNeitherGetInNorHoldAnybodyUp) {
   newest_ = {0, {0, 1}};
   auto lead = Meeting::Open(OptionsOf(0));
   ASSERT_EQ(lead.status(), absl::OkStatus());
-  const std::string endpoints = *ReadFile(directory_ + "/0");
-  const std::string port = endpoints.substr(endpoints.rfind(':') + 1);
+  const std::vector<std::string> address = absl::StrSplit(*ReadFile(directory_ + "/0"), ' ');
+  const std::string& port = address[2];
 
   sockaddr_in to{};
   to.sin_family = AF_INET;

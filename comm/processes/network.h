@@ -21,8 +21,8 @@ struct SiteAddress {
   int port = 0;      // the first
 };
 
-// Defaults of `backend.config.silence_seconds`. A false alarm ends a run without min_workers, and
-// costs one with min_workers only the steps since its checkpoint.
+// Defaults of `backend.config.silence_seconds`. A false alarm ends a run with fixed members, and
+// costs others only a change of members.
 inline constexpr absl::Duration kDefaultSilence = absl::Seconds(60);
 inline constexpr absl::Duration kElasticSilence = absl::Seconds(4);
 inline constexpr absl::Duration kSiteSilence = absl::Seconds(30);

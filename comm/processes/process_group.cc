@@ -4,6 +4,7 @@
 #include <numeric>
 #include <utility>
 
+#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
 #include "comm/first_cause.h"
@@ -16,7 +17,8 @@ namespace {
 // The first byte of a message says what it is. If it is a status, the second byte is its code, and
 // its text follows.
 constexpr char kAbort = 'a', kEnd = 'e', kResult = 'r', kUser = 'u', kBackend = 'b';
-constexpr char kRecord = 'c', kProgress = 'p';
+constexpr char kRecord = 'c', kProgress = 'p', kGather = 'g';
+constexpr size_t kMostGathered = 60 << 20;  // It is one message of the channel.
 
 std::string Encode(char kind, const absl::Status& status) {
   return absl::StrCat(std::string{kind, static_cast<char>(status.code())}, status.message());
@@ -96,6 +98,7 @@ void ProcessGroup::OnLost(int process, const std::string& who, const std::string
   {
     std::lock_guard<std::mutex> lock(mutex_);
     lead_is_lost_ |= process == 0;
+    lost_.Update(reason);
   }
   OnAbort(reason);
   OnEnd(process, reason);
@@ -120,6 +123,10 @@ void ProcessGroup::OnMessage(int from, const std::string& message) {
     std::lock_guard<std::mutex> lock(mutex_);
     if (!result_) result_ = Decode(message);
     changed_.notify_all();
+  } else if (kind == kGather) {
+    std::lock_guard<std::mutex> lock(mutex_);
+    gathered_[from] = message.substr(1);
+    changed_.notify_all();
   } else if (kind == kUser) {
     above_.Deliver(from, message.substr(1));
   } else if (kind == kBackend) {
@@ -130,6 +137,44 @@ void ProcessGroup::OnMessage(int from, const std::string& message) {
     if (advanced_) advanced_();
     if (process() == 0) TellProgress();
   }
+}
+
+absl::StatusOr<std::vector<std::string>> ProcessGroup::AllGather(
+    const std::string& own, absl::Duration patience, const std::function<absl::Status()>& check) {
+  const auto too_large = absl::InvalidArgumentError("the workers have too much to tell each other");
+  std::string all = absl::StrCat(own.size(), " ", own);
+  if (all.size() > kMostGathered) return too_large;
+  if (process() != 0) channel_->Send(0, kGather + all);
+  std::unique_lock<std::mutex> lock(mutex_);
+  const size_t awaited = process() == 0 ? processes() - 1 : 1;
+  // What has come counts, even if the group has ended since. This process's own freeze does not.
+  for (absl::Duration waited; !changed_.wait_for(lock, std::chrono::milliseconds(100),
+                                                 [&] { return gathered_.size() == awaited; });
+       waited += absl::Milliseconds(100)) {
+    RETURN_IF_ERROR(reason_.value_or(lost_));
+    if (check) RETURN_IF_ERROR(check());
+    if (waited < patience) continue;
+    int late = process() == 0 ? 1 : 0;
+    while (gathered_.count(late) > 0) ++late;
+    return absl::DeadlineExceededError(absl::StrCat(
+        "worker ", workers_[late], " is not ready after ", absl::FormatDuration(patience)));
+  }
+  if (process() != 0) all.clear();
+  for (const auto& [from, part] : std::exchange(gathered_, {})) all += part;
+  lock.unlock();
+  if (all.size() > kMostGathered) return too_large;
+  if (process() == 0) channel_->SendToAll(kGather + all);
+  std::vector<std::string> parts;
+  for (absl::string_view rest = all; static_cast<int>(parts.size()) < processes();) {
+    const size_t begin = rest.find(' ') + 1;
+    size_t size = 0;
+    if (!absl::SimpleAtoi(rest.substr(0, begin), &size) || size > rest.size() - begin) {
+      return absl::DataLossError("a process of another version has joined the run");
+    }
+    parts.emplace_back(rest.substr(begin, size));
+    rest.remove_prefix(begin + size);
+  }
+  return parts;
 }
 
 void ProcessGroup::TellProgress() {

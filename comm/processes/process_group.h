@@ -5,6 +5,7 @@
 
 #include <condition_variable>
 #include <functional>
+#include <map>
 #include <memory>
 #include <mutex>
 #include <optional>
@@ -13,6 +14,7 @@
 #include <vector>
 
 #include "absl/status/status.h"
+#include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
 #include "absl/time/time.h"
 #include "comm/processes/control_channel.h"
@@ -61,6 +63,14 @@ class ProcessGroup {
   // others (first_cause.h). After a failure nobody waits longer than kGrace.
   absl::Status Finish(const absl::Status& own);
 
+  // Returns what each process has passed as `own`, by process. All must call this equally often,
+  // from one thread each, and may do so after Finish too. It fails if the group has a reason to
+  // end, if a process is lost, after `patience`, or with the error of `check`, which it calls ten
+  // times a second under the group's lock.
+  absl::StatusOr<std::vector<std::string>> AllGather(
+      const std::string& own, absl::Duration patience,
+      const std::function<absl::Status()>& check = nullptr);
+
   // Messages between the lead, which is process 0, and the others. Whoever runs the group may use
   // them. `listener` gets one message at a time. As long as there is none, messages are kept.
   void Listen(std::function<void(int from, const std::string& message)> listener);
@@ -107,6 +117,8 @@ class ProcessGroup {
   std::vector<absl::Status> errors_;    // in the order in which the lead has heard of them
   std::optional<absl::Status> result_;  // of the whole group
   bool lead_is_lost_ = false;
+  absl::Status lost_;                                // names the first process that has died
+  std::map<int, std::string> gathered_;              // by sender, for the current AllGather
   absl::Time failed_ = absl::InfiniteFuture();       // when reason_ came
   absl::Time next_progress_ = absl::InfinitePast();  // before which TellProgress sends nothing
 

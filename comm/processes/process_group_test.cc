@@ -52,6 +52,29 @@ std::vector<absl::Status> RunGroup(int processes,
   return results;
 }
 
+TEST(ProcessGroup, AllGatherKeepsRoundsAndAnyBytesApart) {
+  const auto part = [](int process, int round) {
+    return process == 1 ? std::string() : absl::StrCat(round, " \n", std::string(process, '\0'));
+  };
+  const auto body = [&](ProcessGroup* group) -> absl::Status {
+    for (int round = 0; round < 50; ++round) {
+      ASSIGN_OR_RETURN(const auto all, group->AllGather(part(group->process(), round), kPatience));
+      EXPECT_THAT(all, ElementsAre(part(0, round), part(1, round), part(2, round)));
+    }
+    return absl::OkStatus();
+  };
+  EXPECT_THAT(RunGroup(3, body), testing::Each(absl::OkStatus()));
+}
+
+TEST(ProcessGroup, AllGatherNamesWhoDoesNotTakePart) {
+  const auto body = [](ProcessGroup* group) {
+    if (group->process() == 2) return absl::OkStatus();
+    return group->AllGather("", group->process() == 0 ? absl::Seconds(1) : kPatience).status();
+  };
+  EXPECT_THAT(RunGroup(3, body),
+              testing::Each(absl::DeadlineExceededError("worker 2 is not ready after 1s")));
+}
+
 TEST(ProcessGroup, AllEndWell) {
   EXPECT_THAT(RunGroup(3, [](ProcessGroup*) { return absl::OkStatus(); }),
               ElementsAre(absl::OkStatus(), absl::OkStatus(), absl::OkStatus()));

@@ -28,7 +28,7 @@ struct SitesOptions {
   void AddTo(Flags* flags) {
     flags->Add("out", &out, "where to write the folders; default: sites");
     flags->Add("store", &store,
-               "where loops agree on their members: etcd, embedded, or the path of a directory "
+               "where sites agree on their members: etcd, embedded, or the path of a directory "
                "that all sites share; default: etcd if it is installed here, else embedded");
     flags->Add("add", &add, "write folders for further sites of a loop, beside those in --out");
   }
@@ -52,12 +52,12 @@ std::string WhatTheStoreSurvives(const SiteFolder& site) {
   return absl::StrCat(
       site.store == kEmbeddedStore
           ? absl::StrCat("The store is embedded at site 0 (", site.network.sites[0].host,
-                         "). It survives that site's loop, but not its machine.")
+                         "). It survives that site's worker, but not its machine.")
           : absl::StrCat("The store is the directory ", site.store,
                          ", which all sites must share. It survives every site, but not its file "
                          "server."),
-      "\nWhile it is down, loops train on, but none can join and a lost site stalls the others."
-      "\n`starling train --site` with min_workers uses etcd all the same.");
+      "\nWhile it is down, the sites train on, but none can join and a lost one stalls the "
+      "others.");
 }
 
 void PrintPortsToOpen(const SiteFolder& site) {
@@ -106,12 +106,10 @@ absl::StatusOr<int> WriteSites(const SitesOptions& options, const Call& call) {
 
 struct StoreOptions {
   std::string site;
-  bool etcd = false;
   MemberOptions member;
 
   void AddTo(Flags* flags) {
     flags->Add("site", &site, "this site's folder, from `starling sites`");
-    flags->Add("etcd", &etcd, "run etcd, which `train` needs, although loops use another store");
     flags->Add("replace", &member.replace,
                "set this etcd member's data aside and rejoin, if they are damaged");
     flags->Add("while_needed", &member.while_needed,
@@ -124,14 +122,13 @@ absl::StatusOr<int> RunStoreMember(const StoreOptions& options, const Call&) {
     return absl::InvalidArgumentError("--site=FOLDER is missing; `starling sites` writes it");
   }
   ASSIGN_OR_RETURN(const SiteFolder site, ReadSite(UserPath(options.site)));
-  if (site.store == kEtcdStore || options.etcd || options.member.replace) {
+  if (site.store == kEtcdStore || options.member.replace) {
     RETURN_IF_ERROR(RunMember(site, options.member));
   } else if (site.store == kEmbeddedStore) {
     RETURN_IF_ERROR(RunEmbeddedStore(site, options.member.while_needed));
   } else {
-    return absl::InvalidArgumentError(
-        absl::StrCat("the store of these sites is the directory ", site.store,
-                     ", which needs no process; --etcd runs the member that `train` uses"));
+    return absl::InvalidArgumentError(absl::StrCat("the store of these sites is the directory ",
+                                                   site.store, ", which needs no process"));
   }
   return 0;
 }
@@ -140,7 +137,7 @@ const bool registered =
     RegisterVerb({"sites", "sites [--out=DIR] [--store=KIND | --add] HOST[:PORT]...",
                   "write keys and addresses for training across sites", "", Verb::kAnyNumber},
                  WriteSites) &&
-    RegisterVerb({"store", "store --site=FOLDER [--etcd] [--replace] [--while_needed]",
+    RegisterVerb({"store", "store --site=FOLDER [--replace] [--while_needed]",
                   "run a site's store as a service", "the folder is --site=FOLDER"},
                  RunStoreMember);
 

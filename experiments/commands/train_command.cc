@@ -137,7 +137,7 @@ absl::Status WritePrediction(const Plan& plan, const RunDirectory& directory) {
 // Makes the directory of a run, finds the checkpoint that it goes on from, and shows its plan. If
 // the run only goes on after a loss, it shows `news` instead. Only the lead does this. `disks` is
 // null if all processes see its directory.
-absl::StatusOr<Output> OpenOutput(const Job& job, const RunPlace& place, DiskLead* disks,
+absl::StatusOr<Output> OpenOutput(const Job& job, const RunPlace& place, RunDisks* disks,
                                   const std::string& news = "") {
   if (!IsLead()) return Output();
   Output output;
@@ -235,7 +235,7 @@ class Training {
   // Trains the only run. Returns the exit code.
   absl::StatusOr<int> RunOne(const Job& job) {
     if (SurvivesFailures(*job.plan, place_)) {
-      const auto open = [&](const RunPlace& place, DiskLead* disks, const std::string& news) {
+      const auto open = [&](const RunPlace& place, RunDisks* disks, const std::string& news) {
         return OpenOutput(job, place, disks, news);
       };
       ASSIGN_OR_RETURN(
@@ -251,7 +251,7 @@ class Training {
         return kResumableExitCode;
       }
     }
-    ASSIGN_OR_RETURN(const RunResult result, Run(job, place_, [&](DiskLead* disks) {
+    ASSIGN_OR_RETURN(const RunResult result, Run(job, place_, [&](RunDisks* disks) {
                        return OpenOutput(job, place_, disks);
                      }));
     return Report(job, result);
@@ -285,7 +285,7 @@ class Training {
         status = RunStatus::kInterrupted;
         break;
       }
-      const auto open = [&](DiskLead* disks) -> absl::StatusOr<Output> {
+      const auto open = [&](RunDisks* disks) -> absl::StatusOr<Output> {
         if (IsLead() && root == nullptr) {
           ASSIGN_OR_RETURN(root, MakeDirectory(place_));
         }
@@ -325,7 +325,6 @@ class Training {
     stopper_->set_can_end_now(false);
     SetLead(!met.ok() || Launch()->rank == 0);  // After an error nobody else may be there to tell.
     ASSIGN_OR_RETURN(gathering_, std::move(met));
-    meeting_ = *std::move(meeting);
     if (OwnSite() != nullptr && !IsLead()) {
       std::fprintf(stderr, "this site trains as worker %d; worker 0 shows the progress\n",
                    Launch()->rank);
@@ -347,7 +346,7 @@ class Training {
   }
 
   absl::StatusOr<RunResult> Run(const Job& job, const RunPlace& place,
-                                const std::function<absl::StatusOr<Output>(DiskLead*)>& open) {
+                                const std::function<absl::StatusOr<Output>(RunDisks*)>& open) {
     GroupOptions group;
     group.open = open;
     if (gathering_) group.gathering = &*gathering_;
@@ -357,8 +356,6 @@ class Training {
       group.disk = place.OnOwnDisk();
     }
     group.connected = [&](ProcessGroup* processes) -> absl::Status {
-      meeting_ = nullptr;
-      if (processes != nullptr && !gathering_) RETURN_IF_ERROR(CheckAllFit(*job.plan, processes));
       return private_data_->Complete(job, processes);
     };
     group.failed = [this](const absl::Status& reason) {
@@ -396,7 +393,6 @@ class Training {
   Stopper* const stopper_;
   PrivateData* const private_data_;
   Progress progress_{stderr, false};
-  std::unique_ptr<Meeting> meeting_;  // until all are connected
   std::optional<Gathering> gathering_;
 };
 

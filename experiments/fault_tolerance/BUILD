@@ -9,7 +9,7 @@ starling_proto(
     deps = [
         "//comm:faults_proto",
         "//experiments/monitor:run_message_proto",
-        "//experiments/training/disks:disk_message_proto",
+        "//experiments/launch/disks:disk_message_proto",
     ],
 )
 
@@ -21,7 +21,7 @@ starling_library(
         "//experiments/launch:private_data",
         "//experiments/launch:run_place",
         "//experiments/launch:stopper",
-        "//experiments/training/disks:disk_lead",
+        "//experiments/launch/disks:run_disks",
         "//experiments/training/run",
     ],
 )
@@ -92,12 +92,11 @@ starling_library(
         "//core/files:file_io",
         "//experiments/launch",
         "//experiments/launch:own_site",
+        "//experiments/launch/disks:disk_files",
         "//experiments/plan:plan_text",
         "//experiments/record:era_log",
         "//experiments/record/checkpoints:go_back",
-        "//experiments/record/checkpoints:saved_step",
         "//experiments/training:collectives",
-        "//experiments/training/disks:disk_files",
         "//experiments/training/run:earlier_record",
         "//optim:item_visitor",
     ],
@@ -146,7 +145,6 @@ starling_library(
         "//experiments/launch",
         "//experiments/launch:group_participant",
         "//experiments/launch:own_site",
-        "//experiments/launch:roll_call",
         "//experiments/plan/faults:take_part",
         "//experiments/record:era_log",
         "//experiments/record:summary",

@@ -9,11 +9,11 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "experiments/launch/disks/run_disks.h"
 #include "experiments/launch/jobs.h"
 #include "experiments/launch/private_data.h"
 #include "experiments/launch/run_place.h"
 #include "experiments/launch/stopper.h"
-#include "experiments/training/disks/disk_lead.h"
 #include "experiments/training/run/run.h"
 
 namespace starling {
@@ -26,7 +26,7 @@ struct ElasticJob {
   RunOptions options;
 
   // Opens the output as a run without failures does, but shows `news` if there are any.
-  std::function<absl::StatusOr<Output>(const RunPlace&, DiskLead*, const std::string& news)> open;
+  std::function<absl::StatusOr<Output>(const RunPlace&, RunDisks*, const std::string& news)> open;
 
   // The latest run that had ended when this process first read the store, or -1.
   std::optional<int64_t> earlier_end;

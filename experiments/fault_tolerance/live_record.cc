@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <cstdio>
-#include <filesystem>
 #include <utility>
 
 #include "absl/algorithm/container.h"
@@ -14,7 +13,6 @@
 #include "experiments/launch/own_site.h"
 #include "experiments/plan/plan_text.h"
 #include "experiments/record/checkpoints/go_back.h"
-#include "experiments/training/disks/disk_files.h"
 #include "experiments/training/run/earlier_record.h"
 #include "optim/item_visitor.h"
 
@@ -38,6 +36,7 @@ LiveRecord::LiveRecord(const ElasticJob* job, LiveMonitor* monitor,
     : job_(*job),
       plan_(job->plan()),
       path_(job->place.directory),
+      files_(path_, /*has_eras=*/false),
       is_site_(OwnSite() != nullptr),
       monitor_(monitor),
       resume_(std::move(resume)),
@@ -147,10 +146,7 @@ absl::Status LiveRecord::Collect(int64_t step, RecordHello own, Collectives* all
   for (int worker = 0; own.writes() && worker < plan_->config.workers(); ++worker) {
     own.add_wanted(monitor_->WantedOf(worker));
   }
-  const DiskFiles files(path_);
-  for (const DiskFile& log : is_site_&& serial_ <= 1 ? files.Logs() : std::vector<DiskFile>()) {
-    ASSIGN_OR_RETURN(*own.add_logs(), files.Describe(log));
-  }
+  if (is_site_ && serial_ <= 1) *own.mutable_logs() = files_.DescribeLogs();
   ASSIGN_OR_RETURN(const std::vector<std::string> said, all->GatherBytes(own.SerializeAsString()));
   hellos_.assign(said.size(), {});
   for (size_t i = 0; i < said.size(); ++i) {
@@ -191,33 +187,6 @@ absl::Status LiveRecord::Collect(int64_t step, RecordHello own, Collectives* all
   return absl::OkStatus();
 }
 
-absl::Status LiveRecord::AddLogs(RecordSnapshot* snapshot) const {
-  const DiskFiles files(path_);
-  for (const DiskFile& log : files.Logs()) {
-    if (log.name() == kEraFile) continue;
-    std::error_code error;
-    auto offset =
-        static_cast<int64_t>(std::filesystem::file_size(directory_->File(log.name()), error));
-    (*snapshot->mutable_log_sizes())[log.name()] = offset;
-    for (size_t i = 0; i < hellos_.size(); ++i) {
-      if (static_cast<int>(i) == coordinator_) continue;
-      const auto size = log_sizes_.find(log.name());
-      int64_t common = hellos_[i].serial() > 1 && size != log_sizes_.end() ? size->second : 0;
-      for (const FileBlocks& theirs : hellos_[i].logs()) {
-        if (theirs.file().name() != log.name()) continue;
-        ASSIGN_OR_RETURN(common, files.CommonBytes(theirs));
-      }
-      offset = std::min(offset, common);
-    }
-    for (bool last = false; !last; offset += kPieceBytes) {
-      ASSIGN_OR_RETURN(FilePiece piece, files.Read(log, offset));
-      last = piece.last();
-      *snapshot->add_pieces() = std::move(piece);
-    }
-  }
-  return absl::OkStatus();
-}
-
 absl::Status LiveRecord::Share(int64_t step, RecordSnapshot* snapshot, Collectives* all) {
   if (all->leads()) {
     ASSIGN_OR_RETURN(const auto positions, monitor_->Settle(step));
@@ -229,10 +198,15 @@ absl::Status LiveRecord::Share(int64_t step, RecordSnapshot* snapshot, Collectiv
       snapshot->set_eras(EraLines(eras_));
       *snapshot->mutable_faults() = plan_->config.faults();
     }
-    if (is_site_) RETURN_IF_ERROR(AddLogs(snapshot));
+    if (is_site_) {
+      std::vector<LogCopy> copies;
+      for (const RecordHello& hello : hellos_) {
+        if (!hello.writes()) copies.push_back(hello.serial() > 1 ? logs_ : hello.logs());
+      }
+      ASSIGN_OR_RETURN(*snapshot->mutable_logs(), files_.UpdateOf(copies));
+    }
     if (proposed_) {
-      snapshot->mutable_saved()->set_manifest(proposed_->text);
-      snapshot->mutable_saved()->set_record(proposed_->record);
+      *snapshot->mutable_saved() = FilesOf(*proposed_);
       snapshot->set_saved_step(proposed_->manifest.step);
     }
   }
@@ -246,7 +220,7 @@ absl::Status LiveRecord::Share(int64_t step, RecordSnapshot* snapshot, Collectiv
 absl::Status LiveRecord::Keep(const RecordSnapshot& snapshot) {
   serial_ = hellos_[coordinator_].serial() + 1;
   positions_ = {snapshot.positions().begin(), snapshot.positions().end()};
-  log_sizes_ = {snapshot.log_sizes().begin(), snapshot.log_sizes().end()};
+  logs_ = snapshot.logs().result();
   unlogged_.clear();
   logged_ = 0;
   proposed_.reset();
@@ -254,12 +228,7 @@ absl::Status LiveRecord::Keep(const RecordSnapshot& snapshot) {
     monitor_->ForgetJournal();
     ItemVisitor state(snapshot.monitor());
     RETURN_IF_ERROR(monitor_->VisitState(&state));
-    const DiskFiles files(path_);
-    for (const DiskFile& log : is_site_ ? files.Logs() : std::vector<DiskFile>()) {
-      if (log.name() != kEraFile && log_sizes_.count(log.name()) == 0)
-        RETURN_IF_ERROR(files.Remove(log));
-    }
-    for (const FilePiece& piece : snapshot.pieces()) RETURN_IF_ERROR(files.Write(piece));
+    if (is_site_) RETURN_IF_ERROR(files_.Apply(snapshot.logs()));
   }
   if (!snapshot.eras().empty()) {
     ASSIGN_OR_RETURN(eras_, ParseEras(snapshot.eras()));
@@ -270,9 +239,7 @@ absl::Status LiveRecord::Keep(const RecordSnapshot& snapshot) {
     }
   }
   if (!snapshot.has_saved()) return absl::OkStatus();
-  ASSIGN_OR_RETURN(committed_,
-                   ParseSavedStep(snapshot.saved().manifest(), snapshot.saved().record(),
-                                  "the coordinator's manifest"));
+  ASSIGN_OR_RETURN(committed_, StepOf(snapshot.saved()));
   if (directory_ == nullptr) return absl::OkStatus();
   return InstallAndPrune(*committed_, CheckpointDirectory(path_),
                          plan_->config.checkpoint().keep());

@@ -24,7 +24,7 @@
 #include "experiments/fault_tolerance/elastic_job.h"
 #include "experiments/fault_tolerance/live_monitor.h"
 #include "experiments/fault_tolerance/run_notes.pb.h"
-#include "experiments/record/checkpoints/saved_step.h"
+#include "experiments/launch/disks/disk_files.h"
 #include "experiments/record/era_log.h"
 #include "experiments/training/collectives.h"
 
@@ -73,12 +73,12 @@ class LiveRecord {
   absl::Status OpenDirectory();
   absl::Status TakeOver();
   absl::Status Log(const Unlogged& unlogged);
-  absl::Status AddLogs(RecordSnapshot* snapshot) const;
   absl::Status Keep(const RecordSnapshot& snapshot);
 
   const ElasticJob& job_;
   Plan* const plan_;
   const std::string path_;
+  const DiskFiles files_;
   const bool is_site_;
   LiveMonitor* const monitor_;
   std::optional<ResumePoint> resume_;
@@ -89,7 +89,7 @@ class LiveRecord {
   // As of the last snapshot.
   int64_t serial_ = 0;
   std::map<std::string, std::string> positions_;
-  std::map<std::string, int64_t> log_sizes_;
+  LogCopy logs_;
   std::vector<EraRecord> eras_;
   std::optional<SavedStep> committed_;
 

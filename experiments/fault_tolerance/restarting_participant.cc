@@ -12,7 +12,6 @@
 #include "core/status.h"
 #include "experiments/launch/launch.h"
 #include "experiments/launch/own_site.h"
-#include "experiments/launch/roll_call.h"
 #include "experiments/plan/faults/take_part.h"
 #include "experiments/record/checkpoints/go_back.h"
 #include "experiments/record/era_log.h"
@@ -40,7 +39,7 @@ RestartingParticipant::RestartingParticipant(const ElasticJob* job, Session* ses
   group_.gathering = &gathering_;
   if (OwnSite() != nullptr) group_.disk = place_.OnOwnDisk();
   group_.connected = [this](ProcessGroup* group) { return GoToCheckpoint(group); };
-  group_.open = [this](DiskLead* disks) { return job_.open(place_, disks, news_); };
+  group_.open = [this](RunDisks* disks) { return job_.open(place_, disks, news_); };
   group_.failed = [this](const absl::Status& reason) {
     if (!Survives(reason)) {
       job_.stopper->Failed();
@@ -145,17 +144,15 @@ absl::Status RestartingParticipant::GoToCheckpoint(ProcessGroup* group) {
     snapshot.set_eras(EraLines(eras));
     if (step > 0) {
       ASSIGN_OR_RETURN(const SavedStep saved, ReadSavedStep(checkpoints, step));
-      snapshot.mutable_saved()->set_manifest(saved.text);
-      snapshot.mutable_saved()->set_record(saved.record);
+      *snapshot.mutable_saved() = FilesOf(saved);
     }
   }
   ASSIGN_OR_RETURN(const auto told,
-                   RollCall(group).Gather(snapshot.SerializeAsString(), gathering_.patience));
+                   group->AllGather(snapshot.SerializeAsString(), gathering_.patience));
   snapshot.ParseFromString(told[holder - workers.begin()]);
   std::optional<SavedStep> saved;
   if (step > 0) {
-    ASSIGN_OR_RETURN(saved, ParseSavedStep(snapshot.saved().manifest(), snapshot.saved().record(),
-                                           "a peer's manifest"));
+    ASSIGN_OR_RETURN(saved, StepOf(snapshot.saved()));
     place_.resume->step = step;
   }
   const Faults history = HistoryUpTo(saved ? &saved->manifest : nullptr, plan_->config);
@@ -182,8 +179,6 @@ absl::Status RestartingParticipant::GoToCheckpoint(ProcessGroup* group) {
     for (const auto& [worker, end] : ends) ForgetEnd(path, worker);
     news_ = EraText(eras.back(), plan_->config.workers());
   }
-  // The lead has the others open their directories next, which must be unlocked by then.
-  RETURN_IF_ERROR(RollCall(group).Gather("", absl::Minutes(10)).status());
   return job_.private_data->Complete(*job_.job, group);
 }
 

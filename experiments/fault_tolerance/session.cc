@@ -79,6 +79,13 @@ std::string RunNameOf(const std::string& run_directory) {
   return (path.has_filename() ? path : path.parent_path()).filename().string();
 }
 
+// A change of members may wait for a slow one until the timeout.
+Session::Session(ElasticJob* job, bool is_live)
+    : job_(job),
+      is_live_(is_live),
+      patience_(std::max(absl::Minutes(10),
+                         2 * absl::Seconds(job->job->config.mixing().timeout_seconds()))) {}
+
 RosterOptions Session::RosterOptionsOfJob() {
   const Plan& plan = *job_->plan();
   RosterOptions options;
@@ -261,26 +268,18 @@ absl::Status Session::LookForEnd(bool is_member) {
   return absl::AbortedError("the run has ended");
 }
 
-absl::Status Session::LookForOtherKeys() {
-  for (int other = 0; keys_ && other < OwnSite()->sites(); ++other) {
-    const auto reason = other == OwnSite()->worker ? std::nullopt : keys_->Poll(other);
-    if (!reason) continue;
-    absl::SleepFor(absl::Seconds(5));  // so that the other site finds it out too
-    return absl::FailedPreconditionError(*reason);
-  }
-  return absl::OkStatus();
-}
-
 absl::Status Session::Look() {
   const Roster::Era era = roster()->Now();
   const bool is_member = era.role == Roster::Role::kMember;
   if (has_store_) RETURN_IF_ERROR(LookForEnd(is_member));
-  RETURN_IF_ERROR(LookForOtherKeys());
+  if (keys_) RETURN_IF_ERROR(keys_->Look(Launch()->rank));
   // Too few members have saved a checkpoint. Time in which this process was suspended is no
   // waiting.
-  const bool waits = is_member
-                         ? era.is_applied && era.entry->change().worker_size() < job_->min_workers()
-                         : era.role != Roster::Role::kLearner;
+  const bool lacks_store = !has_store_ || (is_member && era.link == nullptr);
+  const bool waits =
+      lacks_store ||
+      (is_member ? era.is_applied && era.entry->change().worker_size() < job_->min_workers()
+                 : era.role != Roster::Role::kLearner);
   const absl::Time now = absl::Now();
   waited_ = waits ? waited_ + std::min(now - looked_, absl::Seconds(1)) : absl::ZeroDuration();
   looked_ = now;
@@ -289,9 +288,9 @@ absl::Status Session::Look() {
   }
   if (!has_given_up()) return absl::OkStatus();
   return absl::AbortedError(absl::StrCat(
-      "worker ", Launch()->rank, " has waited ", absl::FormatDuration(kPatience), " for ",
-      has_store_ ? absl::StrCat("others, as the run needs ", job_->min_workers(), " workers")
-                 : "the store: most sites are down or cut off, or the run has ended",
+      "worker ", Launch()->rank, " has waited ", absl::FormatDuration(patience_), " for ",
+      !lacks_store ? absl::StrCat("others, as the run needs ", job_->min_workers(), " workers")
+                   : "the store: its sites are down or cut off, or the run has ended",
       "; start it again to go on from the latest checkpoint"));
 }
 

@@ -30,7 +30,7 @@ std::string RunNameOf(const std::string& run_directory);
 class Session {
  public:
   // With `is_live`, workers join without a restart of the others.
-  Session(ElasticJob* job, bool is_live) : job_(job), is_live_(is_live) {}
+  Session(ElasticJob* job, bool is_live);
 
   // Waits until an entry names this worker, and returns its number.
   absl::StatusOr<int64_t> Enter();
@@ -53,20 +53,18 @@ class Session {
   // Why this one has ended, if the run is over or nobody has come.
   const std::optional<RunEnd>& end() const { return end_; }
   bool has_been_placed() const { return has_been_placed_; }
-  bool has_given_up() const { return waited_ > kPatience; }
+  bool has_given_up() const { return waited_ > patience_; }
 
  private:
-  static constexpr absl::Duration kPatience = absl::Minutes(10);
-
   absl::Status Open();
   RosterOptions RosterOptionsOfJob();
   WorkerNote Note() const;
   absl::Status Look();
   absl::Status LookForEnd(bool is_member);
-  absl::Status LookForOtherKeys();
 
   ElasticJob* const job_;
   const bool is_live_;
+  const absl::Duration patience_;
   OwnCheckpoints own_;
   Network network_;
   std::shared_ptr<LiveLink> doorbell_;  // answers other sites' checks of keys until the store does

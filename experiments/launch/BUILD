@@ -109,7 +109,7 @@ starling_library(
         "//experiments/plan:experiment_cc_proto",
         "//experiments/record:run_directory",
         "//experiments/record/checkpoints:checkpoint_directory",
-        "//experiments/training/disks:disk_place",
+        "//experiments/launch/disks:disk_place",
         "//experiments/training/run:resume",
     ],
 )
@@ -119,15 +119,12 @@ starling_library(name = "own_site", deps = [":launch", "//core:status", "//exper
 # What starling_experiment uses.
 starling_library(name = "built_in_config", srcs = [], visibility = ["//visibility:public"])
 
-starling_library(name = "roll_call", deps = ["//comm/processes:process_group", "//core:status"])
-
 starling_library(
     name = "private_data",
     deps = [
         ":jobs",
         ":launch",
         ":memory_check",
-        ":roll_call",
         "//comm:backend_facts",
         "//comm/processes:process_group",
         "//core:status",
@@ -148,7 +145,6 @@ starling_library(
     deps = [
         ":launch",
         ":own_site",
-        ":roll_call",
         ":worker_identity_cc_proto",
         "//comm:backend_facts",
         "//comm/processes:meeting",
@@ -157,10 +153,10 @@ starling_library(
         "//core:status",
         "//experiments/monitor:socket_bytes",
         "//experiments/plan",
+        "//experiments/plan/identity",
         "//experiments/plan/identity:fingerprints",
         "//experiments/record:era_log",
         "//experiments/record/origin:build_stamp",
-        "//experiments/training/run:run_start",
     ],
 )
 
@@ -174,14 +170,12 @@ starling_library(
 starling_library(
     name = "group_participant",
     deps = [
+        ":meeting_terms",
         "//comm/processes:gathering",
         "//core:status",
+        "//experiments/launch/disks:run_disks",
         "//experiments/record:summary",
         "//experiments/record/origin:host",
-        "//experiments/training/disks:disk_lead",
-        "//experiments/training/disks:disk_place",
         "//experiments/training/run",
-        "//experiments/training/run:run_disks",
-        "//experiments/training/run:run_start",
     ],
 )

@@ -5,19 +5,22 @@
 
 #include "absl/strings/str_cat.h"
 #include "core/status.h"
+#include "experiments/launch/meeting_terms.h"
 #include "experiments/record/origin/host.h"
 #include "experiments/record/summary.h"
-#include "experiments/training/run/run_start.h"
 
 namespace starling {
 namespace {
 
-// Checks that this process has read the same files as the lead, whose start is `start`. On another
-// machine something else may lie under the same path.
+// Identities are compared before anybody knows whether the run has begun, and so whether it needs
+// its starting weights.
 absl::Status CheckSameFiles(const Plan& plan, const RunStart& start) {
-  for (const auto& [name, fingerprint] : plan.fingerprints) {
+  Fingerprints all = plan.fingerprints;
+  if (start.step() == 0) all.insert(start.fingerprints().begin(), start.fingerprints().end());
+  for (const auto& [name, fingerprint] : all) {
     const auto found = start.fingerprints().find(name);
-    if (found != start.fingerprints().end() && found->second == fingerprint) continue;
+    const bool both_have = found != start.fingerprints().end() && plan.fingerprints.count(name) > 0;
+    if (both_have && found->second == fingerprint) continue;
     return absl::FailedPreconditionError(
         absl::StrCat("on ", HostName(), " the contents of ", SubjectOf(name, plan.config),
                      " are not those that worker 0 has; all machines must have the same files"));
@@ -29,30 +32,32 @@ absl::Status CheckSameFiles(const Plan& plan, const RunStart& start) {
 
 GroupParticipant::GroupParticipant(const Plan* plan, GroupOptions group, RunOptions options)
     : Participant(
-          plan, [this] { return group_.open(disks_->several()); }, std::move(options)),
+          plan, [this] { return group_.open(disks_.get()); }, std::move(options)),
       group_(std::move(group)) {}
 
 GroupParticipant::~GroupParticipant() { monitor_ = nullptr; }  // It may call OnFailure.
 
 absl::Status GroupParticipant::Connect() {
   ASSIGN_OR_RETURN(backend_, MakeBackend(*plan_, options_.cores, group_.gathering));
-  disks_.emplace(plan_->config, backend_->processes(), group_.disk);
   return absl::OkStatus();
 }
 
 absl::Status GroupParticipant::AgreeOnStart() {
-  if (group_.connected) RETURN_IF_ERROR(group_.connected(backend_->processes()));
-  RETURN_IF_ERROR(disks_->Survey());
+  ProcessGroup* const group = backend_->processes();
+  if (group != nullptr && group_.gathering == nullptr) RETURN_IF_ERROR(CheckAllFit(*plan_, group));
+  if (group_.connected) RETURN_IF_ERROR(group_.connected(group));
+  if (group != nullptr && group_.disk) {
+    ASSIGN_OR_RETURN(disks_, RunDisks::Survey(plan_->config, group, *group_.disk));
+  }
   ASSIGN_OR_RETURN(Output output, open_());
-  RETURN_IF_ERROR(disks_->Propose(output.resume));  // A refusal writes nothing.
+  if (disks_) RETURN_IF_ERROR(disks_->Propose(output.resume));  // A refusal writes nothing.
   output_ = std::move(output);
-  RETURN_IF_ERROR(disks_->Open(output_.resume));
+  if (disks_) RETURN_IF_ERROR(disks_->Open(output_.resume));
   MonitorOptions monitor;
-  monitor.group = backend_->processes();
+  monitor.group = group;
   monitor.failed = [this](const absl::Status& reason) { OnFailure(reason); };
   RETURN_IF_ERROR(Begin(std::move(monitor)));
-  start_.set_own_disks(disks_->several() != nullptr);
-  return disks_->SendLogs();
+  return disks_ ? disks_->Send(nullptr) : absl::OkStatus();
 }
 
 absl::Status GroupParticipant::Agree() {
@@ -80,12 +85,14 @@ void GroupParticipant::OnFailure(const absl::Status& reason) {
 absl::StatusOr<TrainedState> GroupParticipant::Train(Communicator* comm) {
   ProcessGroup* const group = backend_->processes();
   if (group == nullptr) return Participant::Train(comm);
-  ASSIGN_OR_RETURN(RunStart start, ShareStart(start_, group->workers(), comm));
-  RETURN_IF_ERROR(disks_->UseOwnPaths(&start));
-  if (const RunDirectory* const kept = disks_->kept()) {
+  const absl::Duration patience = absl::Seconds(plan_->config.mixing().timeout_seconds());
+  ASSIGN_OR_RETURN(const auto starts, group->AllGather(start_.SerializeAsString(), patience));
+  RunStart start;
+  start.ParseFromString(starts[0]);
+  if (disks_) RETURN_IF_ERROR(disks_->UseOwnPaths(&start));
+  if (const RunDirectory* const kept = disks_ ? disks_->kept() : nullptr) {
     RETURN_IF_ERROR(BeginRecord(*plan_, *kept, disks_->resumed(), origin_));
   }
-  RETURN_IF_ERROR(CheckSameConfig(plan_->config, start.step() > 0, group->workers(), comm));
   if (group->process() == 0) {
     RETURN_IF_ERROR(CheckWriterStays(plan_->config.faults(), comm->rank(), start.step()));
   }
@@ -95,22 +102,22 @@ absl::StatusOr<TrainedState> GroupParticipant::Train(Communicator* comm) {
 }
 
 absl::Status GroupParticipant::Commit(const SavedStep& saved) {
-  RETURN_IF_ERROR(disks_->SendLogs());
   RETURN_IF_ERROR(Participant::Commit(saved));
-  disks_->Announce(saved);
-  return absl::OkStatus();
+  return disks_ ? disks_->Send(&saved) : absl::OkStatus();
 }
 
 absl::StatusOr<RunResult> GroupParticipant::End(absl::Status status, RunResult result) {
-  const RunDirectory* const kept = monitor_ == nullptr ? nullptr : disks_->kept();
-  if (kept != nullptr && status.ok()) status = disks_->AwaitEnd();
+  const RunDirectory* const kept = disks_ ? disks_->kept() : nullptr;
+  if (disks_ && output_.directory == nullptr && status.ok()) status = disks_->End({}, "");
   if (Survives(status)) return status;
   if (kept != nullptr && !status.ok()) WriteFailure(*plan_, status, kept->path());
   if (kept != nullptr && status.ok()) {
     status = WriteManifest(*plan_, *kept, disks_->resumed(), origin_, /*ended=*/true);
   }
   ASSIGN_OR_RETURN(result, Participant::End(status, std::move(result)));
-  if (output_.directory != nullptr) disks_->End(result.status, SummaryJson(*plan_, result));
+  if (disks_ && output_.directory != nullptr) {
+    RETURN_IF_ERROR(disks_->End(result.status, SummaryJson(*plan_, result)));
+  }
   return result;
 }
 

@@ -12,10 +12,8 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "comm/processes/gathering.h"
-#include "experiments/training/disks/disk_lead.h"
-#include "experiments/training/disks/disk_place.h"
+#include "experiments/launch/disks/run_disks.h"
 #include "experiments/training/run/run.h"
-#include "experiments/training/run/run_disks.h"
 
 namespace starling {
 
@@ -29,7 +27,7 @@ struct GroupOptions {
   std::function<absl::Status(ProcessGroup*)> connected;
 
   // Makes the output. The argument checks files on other disks, and is null if there are none.
-  std::function<absl::StatusOr<Output>(DiskLead*)> open;
+  std::function<absl::StatusOr<Output>(RunDisks*)> open;
 
   // Called once if the run fails, as soon as this process knows why. Run returns much later, or
   // never, because a launcher may kill this process before that.
@@ -60,7 +58,7 @@ class GroupParticipant : public Participant {
   absl::Status AgreeOnStart();
   void OnFailure(const absl::Status& reason);
 
-  std::optional<RunDisks> disks_;
+  std::unique_ptr<RunDisks> disks_;            // null if all share a directory
   std::promise<std::string> leads_directory_;  // in other processes, once it is known
   const std::shared_future<std::string> told_ = leads_directory_.get_future().share();
 };

@@ -1,32 +1,36 @@
 #include "experiments/launch/meeting_terms.h"
 
 #include <cstdio>
-#include <numeric>
 #include <utility>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
 #include "absl/time/clock.h"
 #include "comm/backend_facts.h"
 #include "comm/processes/network.h"
 #include "core/status.h"
 #include "experiments/launch/launch.h"
 #include "experiments/launch/own_site.h"
-#include "experiments/launch/roll_call.h"
 #include "experiments/launch/worker_identity.pb.h"
 #include "experiments/monitor/socket_bytes.h"
 #include "experiments/plan/identity/fingerprints.h"
+#include "experiments/plan/identity/identity.h"
 #include "experiments/record/era_log.h"
 #include "experiments/record/origin/build_stamp.h"
-#include "experiments/training/run/run_start.h"
 
 namespace starling {
 
-std::string IdentityOf(const Experiment& config, const Fingerprints& fingerprints) {
+std::string IdentityOf(Experiment config, const Fingerprints& fingerprints) {
   WorkerIdentity own;
   own.set_commit(BuildCommit());
-  // Who has no checkpoint yet cannot know whether the run has begun.
-  own.set_config(SharedConfig(config, /*resumes=*/true).SerializeAsString());
+  // Fingerprints stand for the files. Intervals of measurements and checkpoints stay: they change
+  // no result, but workers that disagree about them would deadlock.
+  ClearPaths(&config);
+  for (const char* path : {"name", "backend.config", "metric_sink", "mixing.timeout_seconds"}) {
+    ClearField(path, &config);
+  }
+  own.set_config(config.SerializeAsString());
   for (const auto& [name, value] : fingerprints) {
     WorkerIdentity::Fingerprint* fingerprint = own.add_fingerprints();
     fingerprint->set_name(name);
@@ -42,9 +46,22 @@ std::string Misfit(int worker, const std::string& identity, int me, const std::s
       !other_config.ParseFromString(other.config()) || !own_config.ParseFromString(own.config())) {
     return absl::StrCat("worker ", worker, " runs another version of Starling than worker ", me);
   }
-  std::string reason = CommitMismatch(worker, other.commit(), me, own.commit());
-  if (reason.empty()) reason = ConfigMismatch(worker, other_config, me, own_config);
-  if (!reason.empty()) return reason;
+  if (!own.commit().empty() && !other.commit().empty() && own.commit() != other.commit()) {
+    return absl::StrCat("worker ", worker, " runs Starling's commit ", other.commit(),
+                        ", and worker ", me, " runs ", own.commit(),
+                        "; install the same version on all machines");
+  }
+  std::vector<std::string> fields;
+  for (const ConfigDifference& difference : Differences(own_config, other_config)) {
+    fields.push_back(
+        absl::StrCat(difference.path.empty() ? "a field of another version" : difference.path,
+                     " is ", difference.now, " and not ", difference.before));
+  }
+  if (!fields.empty()) {
+    return absl::StrCat("the config of worker ", worker, " differs from that of worker ", me, ": ",
+                        absl::StrJoin(fields, ", "),
+                        "; start all workers with the same config and flags");
+  }
   for (const auto& mine : own.fingerprints()) {
     for (const auto& theirs : other.fingerprints()) {
       if (mine.name() != theirs.name() || mine.value() == theirs.value()) continue;
@@ -95,18 +112,14 @@ absl::StatusOr<std::unique_ptr<Meeting>> OpenMeeting(const Plan& plan,
                                                                  const std::string& identity) {
     return Misfit(worker, identity, me, own);
   };
-  options.notice = [](const std::string& news) {
-    if (HasListener()) std::fprintf(stderr, "note: %s\n", news.c_str());
-  };
   return Meeting::Open(std::move(options));
 }
 
 absl::Status CheckAllFit(const Plan& plan, ProcessGroup* group) {
   // All are connected and answer at once. The group notices a lost process sooner.
   constexpr absl::Duration kPatience = absl::Minutes(10);
-  RollCall roll_call(group);
   ASSIGN_OR_RETURN(const std::vector<std::string> identities,
-                   roll_call.Gather(IdentityOf(plan.config, plan.fingerprints), kPatience));
+                   group->AllGather(IdentityOf(plan.config, plan.fingerprints), kPatience));
   for (size_t process = 1; process < identities.size(); ++process) {
     if (identities[process] == identities[0]) continue;
     const std::string reason =

@@ -16,7 +16,7 @@ namespace starling {
 
 // Workers fit if their configs, their commits and the fingerprints that both have are equal. Misfit
 // returns why `worker` does not fit `other`, or "".
-std::string IdentityOf(const Experiment& config, const Fingerprints& fingerprints);
+std::string IdentityOf(Experiment config, const Fingerprints& fingerprints);
 std::string Misfit(int worker, const std::string& identity, int other, const std::string& others);
 
 // Returns for how long a machine may be silent, which is `usual` unless the config says otherwise.

@@ -11,7 +11,6 @@
 #include "data/parts/parts.pb.h"
 #include "data/parts/record.h"
 #include "experiments/launch/launch.h"
-#include "experiments/launch/roll_call.h"
 #include "experiments/plan/batches/batches.h"
 #include "experiments/plan/identity/file_fingerprint.h"
 #include "experiments/plan/make_plugin.h"
@@ -190,13 +189,12 @@ absl::Status PrivateData::Complete(const Job& job, ProcessGroup* group) {
         absl::StrCat("{worker} in the data set needs a backend in which the launcher's process ",
                      Launch()->rank, " is worker ", Launch()->rank));
   }
-  RollCall roll_call(group);
-  ASSIGN_OR_RETURN(const auto told, roll_call.Gather(GreetingOf(job), kPatience));
+  ASSIGN_OR_RETURN(const auto told, group->AllGather(GreetingOf(job), kPatience));
   std::map<int, std::string> greetings;
   for (size_t i = 0; i < told.size(); ++i) greetings[group->workers()[i]] = told[i];
   RETURN_IF_ERROR(Complete(job, greetings));
   // No timeout of the training may run while a site still plans.
-  return roll_call.Gather("ready", kPatience).status();
+  return group->AllGather("ready", kPatience).status();
 }
 
 Fingerprints PrivateData::Shown(const Job& job) const {

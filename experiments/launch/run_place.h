@@ -8,10 +8,10 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "experiments/launch/disks/disk_place.h"
 #include "experiments/launch/flags.h"
 #include "experiments/plan/experiment.pb.h"
 #include "experiments/record/run_directory.h"
-#include "experiments/training/disks/disk_place.h"
 #include "experiments/training/run/resume.h"
 
 namespace starling {

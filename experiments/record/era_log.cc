@@ -50,7 +50,9 @@ std::string WorkersDirectory(const std::string& run_directory) {
 absl::Status NoteEnd(const std::string& run_directory, int worker, const WorkerEnd& end) {
   std::error_code error;  // the write below fails, too, and says why
   std::filesystem::create_directories(WorkersDirectory(run_directory), error);
-  return WriteFileAtomically(EndPath(run_directory, worker), WorkerEndText(end), Until::kVisible);
+  const Json json = {
+      {"killed", end.killed}, {"reason", end.reason}, {"after_step", end.after_step}};
+  return WriteFileAtomically(EndPath(run_directory, worker), JsonText(json), Until::kVisible);
 }
 
 std::map<int, WorkerEnd> ReadEnds(const std::string& run_directory) {
@@ -61,7 +63,12 @@ std::map<int, WorkerEnd> ReadEnds(const std::string& run_directory) {
     const std::filesystem::path& path = entry->path();
     int worker = 0;
     if (path.extension() != ".end" || !absl::SimpleAtoi(path.stem().string(), &worker)) continue;
-    ends[worker] = ParseWorkerEnd(ReadFile(path.string()).value_or(""));
+    try {
+      const Json json = ParseJson(ReadFile(path.string()).value_or(""));
+      ends[worker] = {json.at("killed"), json.at("reason"), json.at("after_step")};
+    } catch (const Json::exception&) {
+      ends[worker] = {};  // the machine has crashed while it wrote the file
+    }
   }
   return ends;
 }
@@ -69,19 +76,6 @@ std::map<int, WorkerEnd> ReadEnds(const std::string& run_directory) {
 void ForgetEnd(const std::string& run_directory, int worker) {
   std::error_code error;
   std::filesystem::remove(EndPath(run_directory, worker), error);
-}
-
-std::string WorkerEndText(const WorkerEnd& end) {
-  return JsonText({{"killed", end.killed}, {"reason", end.reason}, {"after_step", end.after_step}});
-}
-
-WorkerEnd ParseWorkerEnd(const std::string& text) {
-  try {
-    const Json json = ParseJson(text);
-    return {json.at("killed"), json.at("reason"), json.at("after_step")};
-  } catch (const Json::exception&) {
-    return {};  // the machine has crashed while it wrote the file
-  }
 }
 
 EraRecord NextEra(const std::vector<EraRecord>& eras, std::map<int, WorkerEnd> ends, int lead,
@@ -131,11 +125,6 @@ absl::StatusOr<std::vector<EraRecord>> ParseEras(const std::string& text) {
     return absl::DataLossError(absl::StrCat("the log of eras is damaged: ", error.what()));
   }
   return eras;
-}
-
-absl::Status AppendEra(const std::string& run_directory, const EraRecord& era) {
-  ASSIGN_OR_RETURN(const auto file, AppendFile::Open(LogPath(run_directory)));
-  return file->Append(EraLines({era}));
 }
 
 absl::Status WriteEras(const std::string& run_directory, const std::vector<EraRecord>& eras) {

@@ -7,8 +7,9 @@
 //    "after_step": 47, "reason": "worker 2 has died: it was killed or crashed",
 //    "time": "2026-03-01T12:00:00Z"}
 //
-// The era goes on from the checkpoint after `step` steps. `lost` names those whose process was lost
-// since the era before, also if they are back. `after_step` is how far the run had come by then.
+// The era goes on after `step` steps. `lost` names those whose process was lost since the era
+// before, also if they are back. `after_step` is how far the run had come by then, which is more
+// than `step` only if it has gone back to a checkpoint.
 //
 // Until the next era begins, the reasons lie in files RUN_DIR/workers/<worker>.end. A worker writes
 // its own when it notices a loss, and its parent writes it when the worker has been killed.
@@ -58,10 +59,6 @@ absl::Status NoteEnd(const std::string& run_directory, int worker, const WorkerE
 std::map<int, WorkerEnd> ReadEnds(const std::string& run_directory);
 void ForgetEnd(const std::string& run_directory, int worker);
 
-// A note as JSON, and back. The reason is empty if the text is damaged.
-std::string WorkerEndText(const WorkerEnd& end);
-WorkerEnd ParseWorkerEnd(const std::string& text);
-
 // Returns the era of `members`, out of `workers`, that follows `eras` from `step` on. The reasons
 // that were noted since the era before go into it. `lead` is the one that calls this.
 EraRecord NextEra(const std::vector<EraRecord>& eras, std::map<int, WorkerEnd> ends, int lead,
@@ -71,8 +68,7 @@ EraRecord NextEra(const std::vector<EraRecord>& eras, std::map<int, WorkerEnd> e
 std::string EraLines(const std::vector<EraRecord>& eras);
 absl::StatusOr<std::vector<EraRecord>> ParseEras(const std::string& text);
 
-// Add to the log, and replace it.
-absl::Status AppendEra(const std::string& run_directory, const EraRecord& era);
+// Replaces the log.
 absl::Status WriteEras(const std::string& run_directory, const std::vector<EraRecord>& eras);
 
 // Returns all eras of a run in order, and none if it has no log.

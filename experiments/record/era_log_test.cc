@@ -17,8 +17,10 @@ using ::testing::IsEmpty;
 
 absl::StatusOr<EraRecord> LogEra(const std::string& run, int lead, int64_t step,
                                  const std::vector<int>& members, int workers) {
-  const EraRecord era = NextEra(*ReadEras(run), ReadEnds(run), lead, step, members, workers);
-  RETURN_IF_ERROR(AppendEra(run, era));
+  ASSIGN_OR_RETURN(std::vector<EraRecord> eras, ReadEras(run));
+  const EraRecord era = NextEra(eras, ReadEnds(run), lead, step, members, workers);
+  eras.push_back(era);
+  RETURN_IF_ERROR(WriteEras(run, eras));
   for (int worker = 0; worker < workers; ++worker) ForgetEnd(run, worker);
   return era;
 }

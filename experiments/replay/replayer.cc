@@ -140,7 +140,7 @@ absl::StatusOr<Replayed> Replay(const RecordedRun& run, const ReplayOptions& opt
   }
   GroupOptions group;
   group.failed = [](const absl::Status& reason) { Complain(reason); };
-  group.open = [&](DiskLead*) -> absl::StatusOr<Output> {
+  group.open = [&](RunDisks*) -> absl::StatusOr<Output> {
     if (!IsLead()) return Output();
     ASSIGN_OR_RETURN(auto directory, RunDirectory::Create(options.directory));
     return Output{std::move(directory), point};

@@ -66,7 +66,7 @@ absl::Status RunEmbeddedStore(const SiteFolder& site, bool while_needed) {
       needed = absl::Now();
       return true;
     }
-    return absl::Now() - needed < kEmbeddedLinger && !FileLock::IsHeld(site.File(kTrainLockFile)) &&
+    return absl::Now() - needed < kEmbeddedLinger &&
            access(site.File(kSiteFile).c_str(), F_OK) == 0;
   };
   return ServeEmbeddedStore(address, site.network.secret, site.File(kEmbeddedDataFile), goes_on);

@@ -9,7 +9,7 @@
 namespace starling {
 
 // Returns OK once a signal has stopped the store. With `while_needed` it also ends two minutes
-// after its last client has left, or as soon as it has none and `train` wants the port for etcd. If
+// after its last client has left. If
 // the store runs already, this waits to take over, or with `while_needed` returns. The process must
 // have no other threads that take signals.
 absl::Status RunEmbeddedStore(const SiteFolder& site, bool while_needed);

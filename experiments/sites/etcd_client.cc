@@ -34,7 +34,6 @@ absl::StatusOr<std::unique_ptr<EtcdClient>> EtcdClient::Open(const SiteFolder& s
 absl::StatusOr<Json> EtcdClient::Ask(const SiteAddress& member, const std::string& path,
                                      const std::string& request, absl::Duration timeout) const {
   ASSIGN_OR_RETURN(const HttpAnswer answer, https_->Post(member, path, request, timeout));
-  if (loses_ && loses_()) return absl::UnavailableError("no answer");
   try {
     Json json = ParseJson(answer.body);
     if (json.contains("header")) return json;

@@ -5,7 +5,6 @@
 #include <functional>
 #include <memory>
 #include <string>
-#include <utility>
 #include <vector>
 
 #include "absl/status/statusor.h"
@@ -39,9 +38,6 @@ class EtcdClient {
   // Makes Call return CANCELLED from now on. Any thread may call this.
   void Cancel() { https_->Cancel(); }
 
-  // For tests: an answer is discarded if `loses` returns true.
-  void LoseAnswers(std::function<bool()> loses) { loses_ = std::move(loses); }
-
  private:
   EtcdClient() = default;
   absl::StatusOr<Json> Ask(const SiteAddress& member, const std::string& path,
@@ -50,7 +46,6 @@ class EtcdClient {
   std::unique_ptr<HttpsClient> https_;
   std::vector<SiteAddress> members_;  // with their client ports
   size_t preferred_ = 0;              // which has answered last
-  std::function<bool()> loses_;
 };
 
 }  // namespace starling

@@ -41,7 +41,7 @@ absl::StatusOr<EtcdVersion> InstalledEtcd() {
   if (result.ok()) return ParseEtcdVersion(result->output + result->errors);
   if (absl::IsUnavailable(result.status())) return result.status();
   return absl::FailedPreconditionError(
-      absl::StrCat("sites with min_workers need etcd, which is not on the PATH", kHowToGetEtcd));
+      absl::StrCat("the store of these sites is etcd, which is not on the PATH", kHowToGetEtcd));
 }
 
 std::string EtcdConfigFor(EtcdVersion version, absl::string_view config) {

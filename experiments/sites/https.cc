@@ -165,13 +165,6 @@ absl::StatusOr<std::unique_ptr<HttpsClient>> HttpsClient::Open(const SiteFolder&
   return client;
 }
 
-bool HttpsClient::IsRefused(const SiteAddress& server, absl::Duration timeout) const {
-  CurlTransfer transfer(absl::StrCat("http://", server.host, ":", server.port));
-  transfer.Set(CURLOPT_CONNECT_ONLY, 1L);  // It sends nothing.
-  return !transfer.Perform(timeout, [this] { return cancelled_.load(); }).ok() &&
-         transfer.ConnectError() == ECONNREFUSED;
-}
-
 absl::StatusOr<HttpAnswer> HttpsClient::Post(const SiteAddress& server, const std::string& path,
                                              const std::string& json,
                                              absl::Duration timeout) const {

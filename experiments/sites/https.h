@@ -38,9 +38,6 @@ class HttpsClient {
               const std::function<void(absl::string_view line)>& on_line,
               const std::function<bool()>& gives_up) const;
 
-  // Returns whether the server's machine answers that nothing listens at the port.
-  bool IsRefused(const SiteAddress& server, absl::Duration timeout) const;
-
   // Ends the current Post and all later ones. Any thread may call this.
   void Cancel() { cancelled_ = true; }
 

@@ -143,11 +143,9 @@ TEST_F(HttpsTest, ACertificateFromTheFutureNamesTheClock) {
 
 TEST_F(HttpsTest, TellsARefusalFromSilence) {
   const auto client = HttpsClient::Open(site_).value();
-  EXPECT_TRUE(client->IsRefused(server_, kLongTimeout));
   EXPECT_EQ(client->Post(server_, "/", "{}", kLongTimeout).status(),
             absl::UnavailableError("Connection refused"));
   listen(socket_, 4);
-  EXPECT_FALSE(client->IsRefused(server_, kLongTimeout));
   EXPECT_EQ(client->Post(server_, "/", "{}", absl::Milliseconds(10)).status(),
             absl::UnavailableError("no answer"));
 }

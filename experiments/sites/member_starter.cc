@@ -38,17 +38,6 @@ absl::StatusOr<std::unique_ptr<MemberStarter>> MemberStarter::Open(
   if (site.worker >= site.store_members) return nullptr;
   if (!FileLock::IsHeld(site.File(kMemberLockFile))) RETURN_IF_ERROR(CheckEtcdIsInstalled());
   ASSIGN_OR_RETURN(auto train_lock, FileLock::Try(site.File(kTrainLockFile)));
-  // An embedded store that only lingers ends when it sees that lock.
-  for (const absl::Time end = absl::Now() + absl::Seconds(2);
-       FileLock::IsHeld(site.File(kEmbeddedLockFile)); absl::SleepFor(absl::Milliseconds(50))) {
-    if (train_lock == nullptr) {
-      ASSIGN_OR_RETURN(train_lock, FileLock::Try(site.File(kTrainLockFile)));
-    }
-    if (absl::Now() < end) continue;
-    return absl::FailedPreconditionError(absl::StrCat(
-        "the embedded store of ", site.folder,
-        " has etcd's port; end the loops that use it and `starling store`, or make other folders"));
-  }
   return std::unique_ptr<MemberStarter>(
       new MemberStarter(site, std::move(program), /*is_etcd=*/true, std::move(train_lock)));
 }
@@ -107,7 +96,6 @@ void MemberStarter::Look() {
 absl::Status MemberStarter::Start() {
   std::vector<std::string> command = program_;
   command.insert(command.end(), {"store", "--site=" + site_.folder, "--while_needed"});
-  if (is_etcd_) command.emplace_back("--etcd");
   const int log =
       open(log_.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_APPEND | O_CLOEXEC, S_IRUSR | S_IWUSR);
   if (log < 0) return FileError(errno, "write", log_);

@@ -24,8 +24,7 @@ namespace starling {
 // stderr.
 class MemberStarter {
  public:
-  // Returns null if the site has no member, and the error of CheckEtcdIsInstalled. Returns
-  // FAILED_PRECONDITION if the embedded store has etcd's port and keeps it.
+  // Returns null if the site has no member, and the error of CheckEtcdIsInstalled.
   static absl::StatusOr<std::unique_ptr<MemberStarter>> Open(const SiteFolder& site,
                                                              const std::string& program);
   static absl::StatusOr<std::unique_ptr<MemberStarter>> Open(const SiteFolder& site,

@@ -1,7 +1,7 @@
 # libFuzzer on our own parsers, five minutes each:  ./bazelw test //tests/fuzz
 load("//core:library.bzl", "starling_library")
 
-FUZZERS = ["config", "table", "topology", "libsvm", "npy", "safetensors", "manifest", "meeting"]
+FUZZERS = ["config", "table", "topology", "libsvm", "npy", "safetensors", "manifest"]
 
 test_suite(
     name = "fuzz",
@@ -102,15 +102,5 @@ starling_library(
         ":fuzzer",
         "//core/files:checksum",
         "//experiments/record/checkpoints:checkpoint_directory",
-    ],
-)
-
-starling_library(
-    name = "meeting_fuzzer",
-    testonly = True,
-    hdrs = [],
-    deps = [
-        ":fuzzer",
-        "//comm/processes:meeting",
     ],
 )

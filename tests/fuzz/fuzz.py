@@ -67,7 +67,6 @@ SAMPLES = {
     "safetensors": struct.pack("<Q", len(_TENSORS)) + _TENSORS + b"abcd",
     "manifest": b'{"format_version":3,"step":1,"workers":2,"data":"00","partition":"00",'
     b'"changes":["a"],"metrics":{"csv":"1"},"config":"","crc64":{"a":"0123456789abcdef"}',
-    "meeting": b"\x0c\x08\x01\x10\x02\x18\x01" + b"\x0d\x10\x03\x22\x02\x00\x01",
 }
 
 

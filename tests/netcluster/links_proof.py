@@ -49,8 +49,8 @@ class LinksProof(wide_area.WideAreaTest):
             self.await_step(net)
             net.unplug(2)
             begin = time.monotonic()
-            self.assertTrue(sites.wait_until(lambda: "is down" in net.log(0), 40), net.log(0))
-            self.assertRegex(net.log(0), r"worker 2 \(pid \d+ on host2\) does not answer")
+            is_named = sites.wait_until(lambda: "worker 2 was lost" in net.log(0), 40)
+            self.assertTrue(is_named, net.log(0))
             print(f"named after {time.monotonic() - begin:.1f} s")
 
     def test_the_packets_tell_nothing(self) -> None:

@@ -14,6 +14,9 @@ from tests.sites import site_run
 # With full mixing three workers would be equal, and every checkpoint would have their average.
 SETTINGS = "checkpoint { every_steps: 10 keep: 2 } mixing { gamma: 0.5 }"
 
+# Its members cannot change in mid-step.
+PUSH_SUM = site_run.CONFIG.replace('"gossip" config { order: ATC }', '"sgp"')
+
 # Overwrites one key repeatedly with 20 kB. It compacts at once, as etcd does every five minutes.
 OVERWRITE = """
 import http.client, json, ssl, sys
@@ -42,9 +45,9 @@ def contents(folder):
 
 
 class SitesTest(unittest.TestCase):
-    def sites(self, config, link=None, ports=site_run.PORTS, flags=()):
+    def sites(self, config, link=None, ports=site_run.PORTS, flags=(), base=site_run.CONFIG):
         net = self.enterContext(sites.Sites(3, link or sites.Link(), open_ports=ports))
-        return site_run.SiteRun(net, site_run.CONFIG + config, flags=flags)
+        return site_run.SiteRun(net, base + config, flags=flags)
 
     def test_no_site_is_indispensable(self):
         if shutil.which("etcd") is None:
@@ -122,10 +125,19 @@ class SitesTest(unittest.TestCase):
         command = ["train", "--config=mine.textproto", "--site=site", "--run_dir=run"]
         result = run.net.run(0, ["env", "PATH=/nowhere", run.binary, *command])
         self.assertEqual(result.returncode, 2, result.stderr)
-        self.assertIn("need etcd, which is not on the PATH", result.stderr)
+        self.assertIn("is etcd, which is not on the PATH", result.stderr)
+
+    def test_without_min_workers_a_peer_replaces_lost_files(self):
+        run = self.sites(SETTINGS)
+        self.assertEqual(run.train(steps(30)), [0] * 3, run.logs())
+        damage(run.path(1, "checkpoints/step_000030/worker_1.safetensors"))
+        shutil.rmtree(run.path(0))
+        self.assertEqual(run.train(steps(50)), [0] * 3, run.logs())
+        self.assertIn("all workers go on from step 30", run.logs())
+        run.check_record()
 
     def test_fixed_sites_need_no_etcd(self):
-        run = self.sites(SETTINGS)
+        run = self.sites(SETTINGS, base=PUSH_SUM)
         self.assertEqual(run.train(steps(30)), [0] * 3, run.logs())
         damage(run.path(1, "checkpoints/step_000030/worker_1.safetensors"))
         self.assertEqual(run.train(steps(50)), [0] * 3, run.logs())

@@ -48,9 +48,15 @@ class SituationsTest(unittest.TestCase):
         return site_run.SiteRun(net, config, binary)
 
     def test_frozen_weights_come_from_a_site_that_has_them(self) -> None:
+        self.check_frozen_weights("allreduce")
+
+    def test_frozen_weights_are_copied_between_fixed_sites_too(self) -> None:
+        self.check_frozen_weights("sgp")
+
+    def check_frozen_weights(self, algorithm: str) -> None:
         model = starling.write(MODEL, "net.py")
         run = self.sites(
-            CLASSES + 'algorithm { name: "allreduce" }'
+            CLASSES + f'algorithm {{ name: "{algorithm}" }}'
             f'model {{ name: "python" config {{ file: "{model}" net: "Net()" }} }}',
             starling.BINARY,
         )

@@ -1,10 +1,7 @@
 load("//core:library.bzl", "starling_library", "starling_test")
 load("//core:plugin.bzl", "plugin_library")
 
-starling_library(
-    name = "introduction",
-    deps = ["//comm/processes:names", "//comm/processes:process_group", "//core:status"],
-)
+starling_library(name = "introduction", deps = ["//comm/processes:names"])
 
 starling_test(name = "introduction_test", deps = [":introduction"])
 

@@ -1,41 +1,11 @@
-// How the processes of backend "tcp" learn where the others listen: by way of the lead, which all
-// of them can reach.
+// At which of their addresses the processes of backend "tcp" can reach each other.
 #ifndef COMM_BACKENDS_TCP_INTRODUCTION_H_
 #define COMM_BACKENDS_TCP_INTRODUCTION_H_
 
-#include <condition_variable>
-#include <deque>
-#include <mutex>
 #include <string>
-#include <utility>
 #include <vector>
 
-#include "absl/status/statusor.h"
-#include "absl/time/time.h"
-#include "comm/processes/process_group.h"
-
 namespace starling {
-
-class Introduction {
- public:
-  // Uses the messages of `group` that are the backend's. The group has been started, is not owned,
-  // and must live longer.
-  explicit Introduction(ProcessGroup* group);
-  ~Introduction();
-
-  // Tells all other processes one line, and returns what each of them has told, by process. All of
-  // them must call this equally often. Returns the reason for which the group ends meanwhile, or
-  // DEADLINE_EXCEEDED after `patience`.
-  absl::StatusOr<std::vector<std::string>> Share(const std::string& own, absl::Duration patience);
-
- private:
-  absl::StatusOr<std::pair<int, std::string>> Next(absl::Time end);
-
-  ProcessGroup* group_;
-  std::mutex mutex_;
-  std::condition_variable changed_;
-  std::deque<std::pair<int, std::string>> heard_;  // from which process, and what
-};
 
 // Says how this process reaches the lead at `lead_host`: "10.0.0.1 10.0.0.2", the second address
 // being this machine's own on that way.

@@ -127,26 +127,25 @@ class Tcp final : public Backend {
  private:
   // Learns where the others listen, and says where this worker does.
   absl::Status Introduce() {
-    Introduction introduction(&group_);
     const int process = group_.process();
     // The lead tells the word with which workers may come in, the others where they are.
     std::string own = RouteTo(lead_host_);
     if (process == 0) {
       ASSIGN_OR_RETURN(own, RandomWord());
     }
-    ASSIGN_OR_RETURN(std::vector<std::string> routes, introduction.Share(own, kPatience));
+    ASSIGN_OR_RETURN(std::vector<std::string> routes, group_.AllGather(own, kPatience));
     const std::string word = routes[0];
     routes.erase(routes.begin());
-    if (!network_.sites.empty()) return IntroduceSites(word, &introduction);
+    if (!network_.sites.empty()) return IntroduceSites(word);
     ASSIGN_OR_RETURN(own, transport_.Listen(HostsOf(routes)[process], word));
-    ASSIGN_OR_RETURN(const std::vector<std::string> listening, introduction.Share(own, kPatience));
+    ASSIGN_OR_RETURN(const std::vector<std::string> listening, group_.AllGather(own, kPatience));
     std::vector<std::string> addresses(context_.workers);
     for (int i = 0; i < group_.processes(); ++i) addresses[group_.workers()[i]] = listening[i];
     transport_.SetAddresses(std::move(addresses));
     return absl::OkStatus();
   }
 
-  absl::Status IntroduceSites(const std::string& word, Introduction* introduction) {
+  absl::Status IntroduceSites(const std::string& word) {
     const int own_port = network_.sites[group_.worker()].port + kDataPort;
     RETURN_IF_ERROR(transport_.Listen(network_.listen_host, word, own_port).status());
     std::vector<std::string> addresses(context_.workers);
@@ -159,7 +158,7 @@ class Tcp final : public Backend {
       addresses[worker] = absl::StrCat("tcp://", *host, ":", site.port + kDataPort);
     }
     transport_.SetAddresses(std::move(addresses));
-    return introduction->Share("", kPatience).status();  // Nobody connects before all listen.
+    return group_.AllGather("", kPatience).status();  // Nobody connects before all listen.
   }
 
   // Both processes live, or the group would have known.

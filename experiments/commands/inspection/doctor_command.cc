@@ -89,7 +89,7 @@ struct DoctorOptions {
   std::string site, out;
   double wait_seconds = 60;
   bool gpu = false;
-  SiteChecks checks;
+  int processes = 0;
 
   void AddTo(Flags* flags) {
     cpu.AddTo(flags);
@@ -99,9 +99,7 @@ struct DoctorOptions {
                "with --site: the cluster file to write; default: in the folder. With --gpu: the "
                "report to write");
     flags->Add("wait_seconds", &wait_seconds, "with --site: how long to wait for the other sites");
-    flags->Add("etcd", &checks.etcd,
-               "with --site: try etcd, which `train` needs, although loops use another store");
-    flags->Add("processes", &checks.processes,
+    flags->Add("processes", &processes,
                "with --site: also check the ports of a loop with so many processes per site");
   }
 };
@@ -117,10 +115,10 @@ absl::StatusOr<int> Doctor(const DoctorOptions& options, const Call& call) {
           absl::StrCat("--wait_seconds is ", options.wait_seconds, "; it must be at least 0"));
     }
     return DoctorSites(UserPath(options.site), options.out.empty() ? "" : UserPath(options.out),
-                       absl::Seconds(options.wait_seconds), options.checks);
+                       absl::Seconds(options.wait_seconds), options.processes);
   }
-  if (options.checks.etcd || options.checks.processes != 0) {
-    return absl::InvalidArgumentError("--etcd and --processes need --site");
+  if (options.processes != 0) {
+    return absl::InvalidArgumentError("--processes needs --site");
   }
   if (!options.out.empty()) return absl::InvalidArgumentError("--out needs --site or --gpu");
   RETURN_IF_ERROR(options.cpu.Fix(call.argv));

@@ -132,8 +132,6 @@ class SiteDoctor {
     if (!Judge(TryStore(site_, word, writers, std::max(patience, kLeastStorePatience)))) return;
     Row("store", absl::StrCat(site_.store, " takes the writes of ",
                               writers.size() == 1 ? "this site" : "all sites"));
-    if (site_.store == kEtcdStore || site_.added) return;
-    Row("etcd", "not tried; `train` with min_workers needs it, and --etcd checks it");
   }
 
   // The earlier sites do not know an added one, and train meanwhile. So it knocks at their loops.
@@ -331,16 +329,15 @@ class SiteDoctor {
 }  // namespace
 
 absl::StatusOr<int> DoctorSites(const std::string& folder, const std::string& out,
-                                absl::Duration patience, const SiteChecks& checks) {
+                                absl::Duration patience, int processes) {
   ASSIGN_OR_RETURN(SiteFolder site, ReadSite(folder));
   constexpr int kMostProcesses = 256;
-  if (checks.processes < 0 || checks.processes > kMostProcesses) {
-    return absl::InvalidArgumentError(absl::StrCat("--processes is ", checks.processes,
-                                                   "; it must be from 0 to ", kMostProcesses));
+  if (processes < 0 || processes > kMostProcesses) {
+    return absl::InvalidArgumentError(
+        absl::StrCat("--processes is ", processes, "; it must be from 0 to ", kMostProcesses));
   }
-  if (checks.etcd) site.store = kEtcdStore;
   const std::string file = out.empty() ? site.File("cluster.textproto") : out;
-  return SiteDoctor(std::move(site), checks.processes).Run(file, patience);
+  return SiteDoctor(std::move(site), processes).Run(file, patience);
 }
 
 }  // namespace starling

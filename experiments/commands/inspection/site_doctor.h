@@ -11,16 +11,11 @@
 
 namespace starling {
 
-struct SiteChecks {
-  bool etcd = false;  // Try etcd, which `train` needs, in place of the store that the folder names.
-  int processes = 0;  // Also check the ports of a loop with so many processes at each site.
-};
-
 // Waits up to `patience` for the other sites of `folder`, and prints what it finds. If every link
 // was measured, writes a cluster file to `out`, by default into the folder. Returns the exit code,
-// which is 1 if anything is wrong.
+// which is 1 if anything is wrong. It also checks the ports of a loop with `processes` per site.
 absl::StatusOr<int> DoctorSites(const std::string& folder, const std::string& out,
-                                absl::Duration patience, const SiteChecks& checks = {});
+                                absl::Duration patience, int processes = 0);
 
 }  // namespace starling
 

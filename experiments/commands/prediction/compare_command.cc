@@ -166,7 +166,7 @@ absl::StatusOr<Compared> CompareJob(const Job& job, const std::string& root,
   how.command_line = call.command_line;
   how.progress = &progress;
   GroupOptions group;
-  group.open = [&](DiskLead*) { return open(); };
+  group.open = [&](RunDisks*) { return open(); };
   group.failed = [](const absl::Status& reason) { Complain(reason); };
   ASSIGN_OR_RETURN(const RunResult result, GroupParticipant(&plan, group, how).Run());
   if (!IsLead()) return row;

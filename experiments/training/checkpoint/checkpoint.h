@@ -10,7 +10,7 @@
 // A checkpoint also holds the average of the workers' models. The last one of a run all-reduces it,
 // and the final evaluation uses the same average. Those on the way send no model: a worker forms
 // the average from the others' files, and leaves it out if it cannot see them. If the workers
-// have several disks (../disks/disk_lead.h), each disk gets the frozen weights and that last
+// have several disks (RunDisks), each disk gets the frozen weights and that last
 // average.
 //
 // A run that survives losses (min_workers) chooses itself how often it saves if

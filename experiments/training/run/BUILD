@@ -116,39 +116,6 @@ starling_test(
 )
 
 starling_library(
-    name = "run_disks",
-    deps = [
-        ":resume",
-        "//comm/processes:process_group",
-        "//core:status",
-        "//experiments/plan:experiment_cc_proto",
-        "//experiments/training/checkpoint:run_start_cc_proto",
-        "//experiments/training/disks:disk_follower",
-        "//experiments/training/disks:disk_lead",
-        "//experiments/training/disks:disk_place",
-    ],
-)
-
-starling_library(
-    name = "run_start",
-    deps = [
-        "//comm:communicator",
-        "//comm:streams",
-        "//core:buffer",
-        "//core:status",
-        "//experiments/plan:experiment_cc_proto",
-        "//experiments/plan/identity",
-        "//experiments/record/origin:build_stamp",
-        "//experiments/training/checkpoint:run_start_cc_proto",
-    ],
-)
-
-starling_test(
-    name = "run_start_test",
-    deps = [":run_start", "//core:status", "//optim/testing:algorithm_testing"],
-)
-
-starling_library(
     name = "run_files",
     deps = [
         ":resume",

@@ -1,4 +1,4 @@
-#include "experiments/training/disks/disk_files.h"
+#include "experiments/launch/disks/disk_files.h"
 
 #include <filesystem>
 #include <string>
@@ -21,31 +21,30 @@ TEST(DiskFiles, NoNameFromTheNetworkReachesOtherFiles) {
     *piece.mutable_file() = DiskFileOf(name);
     EXPECT_TRUE(absl::IsInvalidArgument(files.Write(piece))) << name;
     EXPECT_TRUE(absl::IsInvalidArgument(files.Read(piece.file(), 0).status())) << name;
-    EXPECT_TRUE(absl::IsInvalidArgument(files.Remove(piece.file()))) << name;
   }
   EXPECT_TRUE(std::filesystem::is_empty(run));
 }
 
 TEST(DiskFiles, CopiesFromTheFirstBlockThatDiffers) {
   const std::string from = NewDirectory(), to = NewDirectory();
-  const DiskFile log = DiskFileOf("metrics.csv");
   const std::string common(kBlockBytes + 5, 'a'), whole = common + std::string(kPieceBytes, 'b');
   ASSERT_TRUE(WriteFileAtomically(from + "/metrics.csv", whole).ok());
-  const auto common_bytes = [&] {
-    return *DiskFiles(from).CommonBytes(*DiskFiles(to).Describe(log));
-  };
-  EXPECT_EQ(common_bytes(), 0);
+  const auto update = [&] { return *DiskFiles(from).UpdateOf({DiskFiles(to).DescribeLogs()}); };
+  EXPECT_EQ(update().pieces(0).offset(), 0);
   ASSERT_TRUE(WriteFileAtomically(to + "/metrics.csv", common).ok());
-  EXPECT_EQ(common_bytes(), kBlockBytes + 5);
+  EXPECT_EQ(update().pieces(0).offset(), kBlockBytes + 5);
   ASSERT_TRUE(
       WriteFileAtomically(to + "/metrics.csv", common + std::string(2 * kPieceBytes, 'c')).ok());
-  ASSERT_EQ(common_bytes(), kBlockBytes);
-  for (const int64_t offset : {kBlockBytes, kBlockBytes + kPieceBytes}) {
-    const FilePiece piece = *DiskFiles(from).Read(log, offset);
-    EXPECT_EQ(piece.last(), offset > kBlockBytes);
-    ASSERT_EQ(DiskFiles(to).Write(piece), absl::OkStatus());
-  }
+  ASSERT_TRUE(WriteFileAtomically(to + "/metrics.jsonl", "of another history").ok());
+  const LogUpdate last = update();
+  ASSERT_EQ(last.pieces_size(), 2);
+  EXPECT_EQ(last.pieces(0).offset(), kBlockBytes);
+  ASSERT_EQ(DiskFiles(to).Apply(last), absl::OkStatus());
   EXPECT_TRUE(*ReadFile(to + "/metrics.csv") == whole);
+  EXPECT_FALSE(std::filesystem::exists(to + "/metrics.jsonl"));
+
+  ASSERT_TRUE(WriteFileAtomically(from + "/metrics.csv", whole + "new").ok());
+  EXPECT_EQ(DiskFiles(from).UpdateOf({last.result()})->pieces(0).data(), "new");
 }
 
 TEST(DiskMark, ShowsWhoSharesADirectoryAndLeavesNothing) {

@@ -17,6 +17,7 @@ starling_library(
         "//experiments/record:era_log",
         "//experiments/record:lap_log",
         "//experiments/record/checkpoints:checkpoint_directory",
+        "//experiments/record/checkpoints:saved_step",
     ],
 )
 
@@ -26,51 +27,22 @@ starling_test(
 )
 
 starling_library(
-    name = "disk_follower",
+    name = "run_disks",
     deps = [
         ":disk_files",
-        ":disk_message_cc_proto",
         ":disk_place",
         "//comm/processes:lost_lead",
-        "//comm/processes:process_group",
-        "//core:status",
-        "//experiments/record:run_directory",
-        "//experiments/record/checkpoints:checkpoint_marks",
-        "//experiments/record/checkpoints:go_back",
-        "//experiments/record/checkpoints:saved_step",
-        "//third_party/glog",
-    ],
-)
-
-starling_library(
-    name = "disk_link",
-    deps = [
-        ":disk_files",
-        ":disk_message_cc_proto",
-        "//comm/processes:process_group",
-        "//core:status",
-    ],
-)
-
-starling_library(
-    name = "disk_copier",
-    deps = [":disk_files", ":disk_link", ":disk_message_cc_proto", "//core:status"],
-)
-
-starling_library(
-    name = "disk_lead",
-    deps = [
-        ":disk_copier",
-        ":disk_files",
-        ":disk_link",
-        ":disk_place",
         "//comm/processes:names",
         "//comm/processes:process_group",
         "//core:status",
         "//experiments/record:era_log",
         "//experiments/record:run_directory",
         "//experiments/record/checkpoints:checkpoint_marks",
+        "//experiments/record/checkpoints:go_back",
         "//experiments/record/checkpoints:saved_step",
+        "//experiments/sites:repeater",
+        "//experiments/training/checkpoint:run_start_cc_proto",
+        "//experiments/training/run:resume",
         "//third_party/glog",
     ],
 )

@@ -1,6 +1,6 @@
 // Where one process of a run keeps its files if it cannot see the lead's run directory.
-#ifndef EXPERIMENTS_TRAINING_DISKS_DISK_PLACE_H_
-#define EXPERIMENTS_TRAINING_DISKS_DISK_PLACE_H_
+#ifndef EXPERIMENTS_LAUNCH_DISKS_DISK_PLACE_H_
+#define EXPERIMENTS_LAUNCH_DISKS_DISK_PLACE_H_
 
 #include <string>
 
@@ -15,4 +15,4 @@ struct DiskPlace {
 
 }  // namespace starling
 
-#endif  // EXPERIMENTS_TRAINING_DISKS_DISK_PLACE_H_
+#endif  // EXPERIMENTS_LAUNCH_DISKS_DISK_PLACE_H_

@@ -1,4 +1,4 @@
-#include "experiments/training/disks/disk_files.h"
+#include "experiments/launch/disks/disk_files.h"
 
 #include <fcntl.h>
 #include <unistd.h>
@@ -60,6 +60,19 @@ uint64_t ChecksumOf(const std::string& block) {
   return crc.value();
 }
 
+// Returns how many leading bytes the file has in common with `other`, in its blocks.
+int64_t CommonBytes(const std::string& path, const FileBlocks& other) {
+  std::ifstream in(path, std::ios::binary);
+  int64_t common = 0;
+  for (const uint64_t checksum : other.checksums()) {
+    const int64_t bytes = std::clamp<int64_t>(other.size() - common, 0, kBlockBytes);
+    const std::string block = ReadUpTo(&in, bytes);
+    if (static_cast<int64_t>(block.size()) != bytes || ChecksumOf(block) != checksum) break;
+    common += bytes;
+  }
+  return common;
+}
+
 std::string MarkPrefix(std::string word) {
   word.erase(
       std::remove_if(word.begin(), word.end(), [](char c) { return !absl::ascii_isalnum(c); }),
@@ -76,7 +89,19 @@ DiskFile DiskFileOf(const std::string& name, int64_t step) {
   return file;
 }
 
-DiskFiles::DiskFiles(std::string run_directory) : directory_(std::move(run_directory)) {}
+SavedStepFiles FilesOf(const SavedStep& saved) {
+  SavedStepFiles files;
+  files.set_manifest(saved.text);
+  files.set_record(saved.record);
+  return files;
+}
+
+absl::StatusOr<SavedStep> StepOf(const SavedStepFiles& files) {
+  return ParseSavedStep(files.manifest(), files.record(), "a peer's manifest");
+}
+
+DiskFiles::DiskFiles(std::string run_directory, bool has_eras)
+    : directory_(std::move(run_directory)), has_eras_(has_eras) {}
 
 absl::StatusOr<std::string> DiskFiles::PathOf(const DiskFile& file) const {
   if (IsLog(file.name())) return absl::StrCat(directory_, "/", file.name());
@@ -90,35 +115,56 @@ std::vector<DiskFile> DiskFiles::Logs() const {
   for (fs::directory_iterator entry(directory_, error), end; !error && entry != end;
        entry.increment(error)) {
     const std::string name = entry->path().filename().string();
-    if (IsLog(name)) logs.push_back(DiskFileOf(name));
+    if (IsLog(name) && (has_eras_ || name != kEraFile)) logs.push_back(DiskFileOf(name));
   }
   return logs;
 }
 
-absl::StatusOr<FileBlocks> DiskFiles::Describe(const DiskFile& file) const {
-  ASSIGN_OR_RETURN(const std::string path, PathOf(file));
-  FileBlocks blocks;
-  *blocks.mutable_file() = file;
-  for (std::ifstream in(path, std::ios::binary); in;) {
-    const std::string block = ReadUpTo(&in, kBlockBytes);
-    if (block.empty()) break;
-    blocks.add_checksums(ChecksumOf(block));
-    blocks.set_size(blocks.size() + static_cast<int64_t>(block.size()));
+LogCopy DiskFiles::DescribeLogs() const {
+  LogCopy copy;
+  for (const DiskFile& log : Logs()) {
+    FileBlocks& blocks = (*copy.mutable_logs())[log.name()];
+    for (std::ifstream in(*PathOf(log), std::ios::binary); in;) {
+      const std::string block = ReadUpTo(&in, kBlockBytes);
+      if (block.empty()) break;
+      blocks.add_checksums(ChecksumOf(block));
+      blocks.set_size(blocks.size() + static_cast<int64_t>(block.size()));
+    }
   }
-  return blocks;
+  return copy;
 }
 
-absl::StatusOr<int64_t> DiskFiles::CommonBytes(const FileBlocks& other) const {
-  ASSIGN_OR_RETURN(const std::string path, PathOf(other.file()));
-  std::ifstream in(path, std::ios::binary);
-  int64_t common = 0;
-  for (const uint64_t checksum : other.checksums()) {
-    const int64_t bytes = std::clamp<int64_t>(other.size() - common, 0, kBlockBytes);
-    const std::string block = ReadUpTo(&in, bytes);
-    if (static_cast<int64_t>(block.size()) != bytes || ChecksumOf(block) != checksum) break;
-    common += bytes;
+absl::StatusOr<LogUpdate> DiskFiles::UpdateOf(const std::vector<LogCopy>& copies) const {
+  LogUpdate update;
+  update.mutable_result()->set_is_current(true);
+  for (const DiskFile& log : Logs()) {
+    std::error_code ignored;  // Read says why.
+    auto offset = static_cast<int64_t>(fs::file_size(*PathOf(log), ignored));
+    for (const LogCopy& copy : copies) {
+      const auto theirs = copy.logs().find(log.name());
+      offset = std::min(offset, theirs == copy.logs().end() ? 0
+                                : copy.is_current()         ? theirs->second.size()
+                                                    : CommonBytes(*PathOf(log), theirs->second));
+    }
+    for (bool last = false; !last;) {
+      FilePiece& piece = *update.add_pieces();
+      ASSIGN_OR_RETURN(piece, Read(log, offset));
+      offset += static_cast<int64_t>(piece.data().size());
+      last = piece.last();
+    }
+    (*update.mutable_result()->mutable_logs())[log.name()].set_size(offset);
   }
-  return common;
+  return update;
+}
+
+absl::Status DiskFiles::Apply(const LogUpdate& update) const {
+  for (const DiskFile& log : Logs()) {
+    std::error_code error;
+    if (update.result().logs().count(log.name()) == 0) fs::remove(*PathOf(log), error);
+    if (error) return FileError(error.value(), "remove", *PathOf(log));
+  }
+  for (const FilePiece& piece : update.pieces()) RETURN_IF_ERROR(Write(piece));
+  return absl::OkStatus();
 }
 
 absl::StatusOr<FilePiece> DiskFiles::Read(const DiskFile& file, int64_t offset) const {
@@ -157,13 +203,6 @@ absl::Status DiskFiles::Write(const FilePiece& piece) const {
   }
   if (close(descriptor) != 0 && error == 0) error = errno;
   return error == 0 ? absl::OkStatus() : FileError(error, "write", path);
-}
-
-absl::Status DiskFiles::Remove(const DiskFile& file) const {
-  ASSIGN_OR_RETURN(const std::string path, PathOf(file));
-  std::error_code error;
-  fs::remove(path, error);
-  return error ? FileError(error.value(), "remove", path) : absl::OkStatus();
 }
 
 absl::Status DiskFiles::Check(const DiskFile& file, uint64_t checksum) const {

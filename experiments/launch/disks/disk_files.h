@@ -1,7 +1,7 @@
 // The files that the processes of a run copy between their disks, and the marks by which they find
 // out who shares one.
-#ifndef EXPERIMENTS_TRAINING_DISKS_DISK_FILES_H_
-#define EXPERIMENTS_TRAINING_DISKS_DISK_FILES_H_
+#ifndef EXPERIMENTS_LAUNCH_DISKS_DISK_FILES_H_
+#define EXPERIMENTS_LAUNCH_DISKS_DISK_FILES_H_
 
 #include <cstdint>
 #include <filesystem>
@@ -10,7 +10,8 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
-#include "experiments/training/disks/disk_message.pb.h"
+#include "experiments/launch/disks/disk_message.pb.h"
+#include "experiments/record/checkpoints/saved_step.h"
 
 namespace starling {
 
@@ -18,30 +19,32 @@ inline constexpr int64_t kBlockBytes = 64 << 10, kPieceBytes = 2 << 20;
 
 DiskFile DiskFileOf(const std::string& name, int64_t step = 0);
 
+SavedStepFiles FilesOf(const SavedStep& saved);
+absl::StatusOr<SavedStep> StepOf(const SavedStepFiles& files);
+
 // The files of one run directory. Only logs, averages and frozen weights can be read or written, so
 // a name from the network reaches neither a worker's state nor anything outside: any other name is
 // INVALID_ARGUMENT.
 class DiskFiles {
  public:
-  explicit DiskFiles(std::string run_directory);
+  // Without `has_eras`, eras.jsonl is not among the logs.
+  explicit DiskFiles(std::string run_directory, bool has_eras = true);
 
   // Returns the built-in sinks' files, digests.jsonl, laps.jsonl and eras.jsonl, as far as they
   // exist.
   std::vector<DiskFile> Logs() const;
 
-  // A missing file is an empty one.
-  absl::StatusOr<FileBlocks> Describe(const DiskFile& file) const;
-
-  // Returns how many leading bytes this disk's file has in common with `other`, in its blocks.
-  absl::StatusOr<int64_t> CommonBytes(const FileBlocks& other) const;
+  // UpdateOf returns what makes all of `copies` equal to the logs here, from the first block that
+  // one of them lacks.
+  LogCopy DescribeLogs() const;
+  absl::StatusOr<LogUpdate> UpdateOf(const std::vector<LogCopy>& copies) const;
+  absl::Status Apply(const LogUpdate& update) const;
 
   absl::StatusOr<FilePiece> Read(const DiskFile& file, int64_t offset) const;
 
   // Overwrites in place, so a crash never removes bytes that were right. A last piece also cuts the
   // file and waits for the disk.
   absl::Status Write(const FilePiece& piece) const;
-
-  absl::Status Remove(const DiskFile& file) const;
 
   // Returns DATA_LOSS if any file of a checkpoint is missing or has another checksum.
   absl::Status Check(const DiskFile& file, uint64_t checksum) const;
@@ -50,6 +53,7 @@ class DiskFiles {
   absl::StatusOr<std::string> PathOf(const DiskFile& file) const;
 
   const std::string directory_;
+  const bool has_eras_;
 };
 
 // An empty file in RUN_DIR/workers, which goes with this object, as do the directories made for it.
@@ -72,4 +76,4 @@ class DiskMark {
 
 }  // namespace starling
 
-#endif  // EXPERIMENTS_TRAINING_DISKS_DISK_FILES_H_
+#endif  // EXPERIMENTS_LAUNCH_DISKS_DISK_FILES_H_
