@@ -345,7 +345,10 @@ void Roster::LeaveOut(const live::Entry& entry) {
 
 void Roster::BecomeMember(int64_t change, int64_t averages) {
   role_ = Role::kMember;
-  tally_ = {averages, averages, averages, entries_[change]->change().cut()};
+  // The donor has waited for all sums of earlier steps, also for those above the change's cut.
+  const Faults::Change& entered = entries_[change]->change();
+  tally_ = {averages, averages, averages,
+            std::max(entered.cut(), ExchangeNumbers::FirstOf(entered.at_step()))};
   tally_.is_overwritten = true;
   promise_ = entries_[change]->change().at_step();
   step_ = promise_ - 1;
