@@ -37,7 +37,10 @@ RestartingParticipant::RestartingParticipant(const ElasticJob* job, Session* ses
       session_(session),
       place_(job->place) {
   group_.gathering = &gathering_;
-  if (OwnSite() != nullptr) group_.disk = place_.OnOwnDisk();
+  if (OwnSite() != nullptr) {
+    group_.disk = place_.OnOwnDisk();
+    group_.disk->least_kept = 2;  // Not all sites may have heard of the latest commit.
+  }
   group_.connected = [this](ProcessGroup* group) { return GoToCheckpoint(group); };
   group_.open = [this](RunDisks* disks) { return job_.open(place_, disks, news_); };
   group_.failed = [this](const absl::Status& reason) {

@@ -57,7 +57,7 @@ absl::Status GroupParticipant::AgreeOnStart() {
   monitor.group = group;
   monitor.failed = [this](const absl::Status& reason) { OnFailure(reason); };
   RETURN_IF_ERROR(Begin(std::move(monitor)));
-  return disks_ ? disks_->Send(nullptr) : absl::OkStatus();
+  return disks_ ? disks_->Commit(nullptr) : absl::OkStatus();
 }
 
 absl::Status GroupParticipant::Agree() {
@@ -102,8 +102,7 @@ absl::StatusOr<TrainedState> GroupParticipant::Train(Communicator* comm) {
 }
 
 absl::Status GroupParticipant::Commit(const SavedStep& saved) {
-  RETURN_IF_ERROR(Participant::Commit(saved));
-  return disks_ ? disks_->Send(&saved) : absl::OkStatus();
+  return disks_ ? disks_->Commit(&saved) : Participant::Commit(saved);
 }
 
 absl::StatusOr<RunResult> GroupParticipant::End(absl::Status status, RunResult result) {

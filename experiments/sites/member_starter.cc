@@ -28,11 +28,6 @@ constexpr absl::Duration kFirstPause = absl::Seconds(1), kLongestPause = absl::M
 
 }  // namespace
 
-absl::StatusOr<std::unique_ptr<MemberStarter>> MemberStarter::Open(const SiteFolder& site,
-                                                                   const std::string& program) {
-  return Open(site, std::vector<std::string>{program});
-}
-
 absl::StatusOr<std::unique_ptr<MemberStarter>> MemberStarter::Open(
     const SiteFolder& site, std::vector<std::string> program) {
   if (site.worker >= site.store_members) return nullptr;

@@ -26,8 +26,6 @@ class MemberStarter {
  public:
   // Returns null if the site has no member, and the error of CheckEtcdIsInstalled.
   static absl::StatusOr<std::unique_ptr<MemberStarter>> Open(const SiteFolder& site,
-                                                             const std::string& program);
-  static absl::StatusOr<std::unique_ptr<MemberStarter>> Open(const SiteFolder& site,
                                                              std::vector<std::string> program);
 
   // Returns null unless this is site 0.

@@ -41,7 +41,7 @@ struct SiteFolder {
   int worker = 0;
   Network network;                 // with the secret and all sites
   int store_members = 0;           // the first so many sites run etcd
-  std::string store = kEtcdStore;  // of loops: one of the two names, or an absolute path
+  std::string store = kEtcdStore;  // one of the two names, or an absolute path
   bool added = false;              // after the first sites, whose folders do not name it
 
   int sites() const { return static_cast<int>(network.sites.size()); }

@@ -88,10 +88,10 @@ class SitesTest(unittest.TestCase):
                 run.start(site)
             run.await_checkpoint([0, 1, 2])
 
+        run.wait("site 0's member", lambda: "new member of etcd has caught up" in run.net.log(0))
         self.assertEqual(run.finish(), [0] * 3, run.logs())
         run.check_record()
         self.assertIn("runs etcd as a new member", run.net.log(0))
-        self.assertIn("new member of etcd has caught up", run.net.log(0))
 
         # Another experiment under the same name is refused, and gets no directory.
         other = ["--run_dir=other/run", "--set=optimizer.config.lr=0.1"]

@@ -11,6 +11,7 @@ struct DiskPlace {
   std::string directory;
   std::string source;      // the run that it would resume from; empty if it was told of none
   bool are_sites = false;  // each process has a disk of its own, so nobody needs to look
+  int least_kept = 1;      // checkpoints, whatever checkpoint.keep says
 };
 
 }  // namespace starling

@@ -42,7 +42,7 @@ RunDisks::RunDisks(const Experiment& config, ProcessGroup* group, DiskPlace plac
       place_(std::move(place)),
       files_(place_.directory),
       me_(group->process()),
-      keep_(std::max(config.checkpoint().keep(), 1)),
+      keep_(std::max(config.checkpoint().keep(), place_.least_kept)),
       patience_(absl::Seconds(config.mixing().timeout_seconds()) + kExtraPatience),
       keeper_of_(group->processes()),
       silence_(group->processes()) {
@@ -360,7 +360,10 @@ absl::Status RunDisks::UseOwnPaths(RunStart* start) {
   return absl::OkStatus();
 }
 
-absl::Status RunDisks::Send(const SavedStep* committed) {
+absl::Status RunDisks::Commit(const SavedStep* committed) {
+  if (committed != nullptr) {
+    RETURN_IF_ERROR(InstallAndPrune(*committed, CheckpointDirectory(place_.directory), keep_));
+  }
   if (copies_.empty()) return absl::OkStatus();
   const auto tell = [this](const DiskNote& note) {
     for (const int peer : Peers()) {
@@ -388,7 +391,7 @@ absl::Status RunDisks::End(RunStatus status, const std::string& summary) {
   if (!steps.empty()) own = NoteOfFiles(checkpoints.ReadManifest(steps[0]).value_or(FilesIn(own)));
   own.set_status(static_cast<int>(status));
   if (leads()) own.set_summary(summary);
-  absl::Status copied = Send(nullptr);
+  absl::Status copied = Commit(nullptr);
   const absl::StatusOr<Notes> notes = Gather(own);
   copied.Update(notes.status());
   // Each keeper has written the average itself, unless it has another stage or was away.

@@ -56,9 +56,9 @@ class RunDisks {
   const RunDirectory* kept() const { return kept_.get(); }
   const std::optional<ResumePoint>& resumed() const { return resumed_; }
 
-  // In the lead: sends the new bytes of the logs, and then `committed` unless it is null. It waits
-  // for nobody, and a keeper that cannot write ends the group.
-  absl::Status Send(const SavedStep* committed);
+  // In the lead: installs `committed` unless it is null, and sends the new bytes of the logs and
+  // then that. It waits for nobody, and a keeper that cannot write ends the group.
+  absl::Status Commit(const SavedStep* committed);
 
   // Completes the last checkpoint, the logs and the lead's summary on each disk.
   absl::Status End(RunStatus status, const std::string& summary);

@@ -110,6 +110,8 @@ constexpr FieldChange kChanges[] = {
     {4, kAdded, "Faults.Change.join", ""},
     {4, kAdded, "Faults.Change.lapse", ""},
     {4, kAdded, "Faults.Change.lost", ""},
+    {4, kAdded, "Faults.Change.precedes_evaluation", ""},
+    {4, kAdded, "Faults.Change.reported_until", ""},
     {4, kAdded, "Faults.Change.worker", ""},
     {4, kAdded, "Faults.Change.Join.donor", ""},
     {4, kAdded, "Faults.Change.Join.worker", ""},
