@@ -48,16 +48,17 @@ class SituationsTest(unittest.TestCase):
         return site_run.SiteRun(net, config, binary)
 
     def test_frozen_weights_come_from_a_site_that_has_them(self) -> None:
-        self.check_frozen_weights("allreduce")
+        self.check_frozen_weights('algorithm { name: "allreduce" }')
 
     def test_frozen_weights_are_copied_between_fixed_sites_too(self) -> None:
-        self.check_frozen_weights("sgp")
+        self.check_frozen_weights('algorithm { name: "sgp" } topology { name: "ring" }')
 
-    def check_frozen_weights(self, algorithm: str) -> None:
+    def check_frozen_weights(self, method: str) -> None:
         model = starling.write(MODEL, "net.py")
         run = self.sites(
-            CLASSES + f'algorithm {{ name: "{algorithm}" }}'
-            f'model {{ name: "python" config {{ file: "{model}" net: "Net()" }} }}',
+            CLASSES
+            + method
+            + f'model {{ name: "python" config {{ file: "{model}" net: "Net()" }} }}',
             starling.BINARY,
         )
         self.assertEqual(run.train(), [0] * 3, run.logs())
