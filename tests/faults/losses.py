@@ -133,15 +133,15 @@ class Run:
 
         return self.wait_until(has_stepped)
 
-    def finish(self, lost):
-        """Waits for the end; checks the record, which must name the workers `lost`."""
+    def finish(self, *choices):
+        """Waits for the end; checks the record, which must name one choice of lost workers."""
         self.process.wait(timeout=600)
         assert self.process.returncode == 0, self.said()
         for worker, code in re.findall(r"worker (\d) ended with (\d+)", self.said()):
             assert int(code) == 0, "worker %s:\n%s" % (worker, self.said())
         summary = starling.summary(self.directory)
         assert summary["status"] == "done", summary
-        assert summary["lost_workers"] == sorted(lost), (summary["lost_workers"], lost)
+        assert summary["lost_workers"] in map(sorted, choices), (summary["lost_workers"], choices)
         if self.logs_every_step:
             logged = [line["step"] for line in starling.metrics(self.directory) if "train/loss" in line]
             assert logged == list(range(1, summary["steps"] + 1)), logged
@@ -211,7 +211,7 @@ def lose_machines():
     print("worker 0 froze and woke up: the others went on", flush=True)
     Run(config, in_cluster("at 8s split hosts 1,2,3 from 0")).finish([0])
     print("the network split: three of four went on, and the other one waited", flush=True)
-    Run(config, in_cluster("at 8s part host 1 from host 2", "at 30s join")).finish([2])
+    Run(config, in_cluster("at 8s part host 1 from host 2", "at 30s join")).finish([1], [2])
     print("two machines did not reach each other: the others went on without one of them", flush=True)
 
 
