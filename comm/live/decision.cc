@@ -66,11 +66,11 @@ class Decision {
     const live::Alarm& alarm = *page_.alarm;
     suspects_.assign(alarm.suspect().begin(), alarm.suspect().end());
     if (!MayBeCutOff()) return;
-    const auto lives = [this](int site) {
-      return reporters_.count(site) > 0 && reporters_.at(site).is_member();
+    const auto lives = [this](int site) {  // also one that has joined and still downloads
+      return reporters_.count(site) > 0 && reporters_.at(site).job == last_.place().at(site).job();
     };
     is_in_doubt_ = !absl::c_all_of(suspects_, lives);
-    if (!is_in_doubt_) suspects_ = {alarm.by()};
+    if (!is_in_doubt_ && !Members(/*suspected=*/true).empty()) suspects_ = {alarm.by()};
   }
 
   std::optional<live::Entry> Make(const std::set<std::string>& gone, absl::Time now,

@@ -65,6 +65,21 @@ TEST_F(DecisionTest, TheCutIsTheFewestAveragesAndTheStepTheLatestPromise) {
   EXPECT_EQ(After(0).value().held(), 4);
 }
 
+TEST_F(DecisionTest, WhoSuspectsSeveralThatLiveIsDroppedAlsoIfOneStillDownloads) {
+  Alarm("by: 0 suspect: [1, 2]");
+  for (const int site : {0, 1}) Report(site, "is_member: true");
+  EXPECT_FALSE(After(0));
+  Report(2, "");
+  EXPECT_THAT(After(0).value().change().worker(), ElementsAre(1, 2));
+}
+
+TEST_F(DecisionTest, WhoReachesNoNewcomerStaysAndTheyAreDropped) {
+  Alarm("by: 0 suspect: [1, 2]");
+  Report(0, "is_member: true");
+  for (const int site : {1, 2}) Report(site, "");
+  EXPECT_THAT(After(0).value().change().worker(), ElementsAre(0));
+}
+
 TEST_F(DecisionTest, NoChangeComesBeforeTheLastOne) {
   Alarm("suspect: 1");
   for (const int site : {0, 2}) Report(site, "is_member: true promise: 4");
