@@ -88,6 +88,7 @@ starling_proto(name = "meeting")
 
 starling_test(
     name = "meeting_test",
+    tags = ["zeromq"],
     deps = [
         ":control_channel",
         ":gathering",
