@@ -23,6 +23,7 @@
 
 namespace starling {
 
+class Colocation;
 class MessagePool;
 
 // An exchange under way. Whoever destroys it cancels the messages that have not found their other
@@ -157,6 +158,9 @@ class Communicator {
   // Returns where send buffers come from that other workers read in place (Send::shared), and null
   // unless all workers share this process's memory.
   virtual MessagePool* message_pool() { return nullptr; }
+
+  // Returns what the workers share if all run in this process, and null otherwise.
+  virtual Colocation* colocation() { return nullptr; }
 
   // Lends memory for at least `count` elements, whose contents are arbitrary. ReturnScratch keeps
   // it for reuse. On a device only the background queue may use it.

@@ -13,6 +13,8 @@ ComputeSlots::~ComputeSlots() {
   if (slots_of_thread == this) slots_of_thread = nullptr;
 }
 
+ComputeSlots* ComputeSlots::OfThisThread() { return slots_of_thread; }
+
 void ComputeSlots::Acquire() {
   std::unique_lock<std::mutex> lock(mutex_);
   if (free_ > 0) {
@@ -43,6 +45,24 @@ void ComputeSlots::Park(Waiter* waiter, std::chrono::steady_clock::time_point de
   waiter->turn.wait(lock, has_slot);
 }
 
+bool ComputeSlots::ParkUntilAllWait(Waiter* waiter) {
+  // A worker whose message has arrived needs some time to wake up and ask for a slot.
+  constexpr std::chrono::milliseconds kMoment(2);
+  std::unique_lock<std::mutex> lock(mutex_);
+  if (std::exchange(waiter->called, false)) return false;
+  waiter->has_slot = false;
+  waiter->parked = true;
+  GiveBack();
+  const auto has_slot = [waiter] { return waiter->has_slot; };
+  while (!waiter->turn.wait_for(lock, kMoment, has_slot) && waiter->parked) {
+    if (free_ < slots_ || std::chrono::steady_clock::now() < all_free_since_ + kMoment) continue;
+    Admit(waiter);
+    return true;
+  }
+  waiter->turn.wait(lock, has_slot);
+  return false;
+}
+
 void ComputeSlots::Unpark(Waiter* waiter) {
   const std::lock_guard<std::mutex> lock(mutex_);
   if (waiter->parked) {
@@ -54,7 +74,7 @@ void ComputeSlots::Unpark(Waiter* waiter) {
 
 void ComputeSlots::GiveBack() {
   if (waiting_.empty()) {
-    ++free_;
+    if (++free_ == slots_) all_free_since_ = std::chrono::steady_clock::now();
   } else {
     HandOver();
   }

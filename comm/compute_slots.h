@@ -23,10 +23,13 @@ class ComputeSlots {
     bool called = false;  // Unpark came while it was not parked
   };
 
-  explicit ComputeSlots(int slots) : free_(slots) {}
+  explicit ComputeSlots(int slots) : slots_(slots), free_(slots) {}
   ~ComputeSlots();
   void Acquire();
   void Release();
+
+  // Returns those of which the calling thread has one, or null.
+  static ComputeSlots* OfThisThread();
 
   // Hands the slot of the calling thread to the worker that waits longest for one, and waits for
   // the next. Returns at once if nobody waits, or if the thread has no slot.
@@ -38,6 +41,10 @@ class ComputeSlots {
   void Park(Waiter* waiter, std::chrono::steady_clock::time_point deadline);
   void Unpark(Waiter* waiter);
 
+  // As Park, but ends without Unpark once no worker has had a slot for a moment, so that all seem
+  // to wait for each other. It then returns true, in one waiter at a time.
+  bool ParkUntilAllWait(Waiter* waiter);
+
  private:
   // These are called with mutex_ held.
   void GiveBack();
@@ -47,7 +54,9 @@ class ComputeSlots {
 
   std::mutex mutex_;
   std::deque<Waiter*> waiting_;  // if anybody waits, no slot is free
+  const int slots_;
   int free_;
+  std::chrono::steady_clock::time_point all_free_since_;
 };
 
 }  // namespace scheduling

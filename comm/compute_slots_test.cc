@@ -95,5 +95,24 @@ TEST(ComputeSlots, ParkEndsByAnEarlierUnparkOrByItsDeadline) {
   slots.Release();
 }
 
+TEST(ComputeSlots, ParkUntilAllWaitEndsByUnparkOrWhenNobodyHasASlot) {
+  ComputeSlots slots(1);
+  ComputeSlots::Waiter waiter;
+  std::string seen;  // The one slot guards it.
+  slots.Acquire();
+  std::thread other([&] {
+    slots.Acquire();
+    seen += "parks, ";
+    seen += slots.ParkUntilAllWait(&waiter) ? "all wait, " : "unparked, ";
+    seen += slots.ParkUntilAllWait(&waiter) ? "all wait" : "unparked";
+    slots.Release();
+  });
+  while (seen.empty()) ComputeSlots::LetOthers();
+  slots.Unpark(&waiter);
+  slots.Release();
+  other.join();
+  EXPECT_EQ(seen, "parks, unparked, all wait");
+}
+
 }  // namespace
 }  // namespace starling

@@ -62,7 +62,7 @@ Phase Recorder::Enter(Phase phase) {
   const Phase left = std::exchange(phase_, phase);
   since_ = now;
   seconds_[static_cast<int>(left)] += now - began;
-  if (trace_ && left != Phase::kOutside) {
+  if (trace_ && left != Phase::kOutside && (left != phase || now > began)) {
     Emit(absl::StrFormat(R"({"ph":"X","pid":%d,"tid":0,"ts":%.1f,"dur":%.1f,"name":"%s",)"
                          R"("args":{"step":%d}})",
                          worker_, (began + trace_offset_) * 1e6, (now - began) * 1e6,

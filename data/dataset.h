@@ -116,6 +116,10 @@ struct DataSpec {
   std::vector<std::string> notes = {};  // for the user, before the first step
 
   Numbering numbering = {};  // needed only with Dataset::Context::is_part
+
+  // Whether a batch without Batch::object stands for a plain tuple of tensors, as a DataLoader
+  // gives it. A user's module then gets no names, and copies that it may keep.
+  bool has_tuples = false;
 };
 
 class GraphData;

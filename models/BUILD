@@ -126,3 +126,5 @@ starling_library(
 deprecated_aliases()
 
 starling_library(name = "model_size", deps = [":model", "//core/memory:fit"])
+
+starling_library(name = "model_wrapper", srcs = [], deps = [":model"])

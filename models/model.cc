@@ -69,6 +69,10 @@ absl::StatusOr<std::unique_ptr<LeastSquares>> Model::Layer(int64_t, const NextBa
   return absl::UnimplementedError("this model cannot be trained layer by layer");
 }
 
+absl::Status Model::StackedPass(absl::Span<StackedWorker>, const StackedVectors&) {
+  return absl::UnimplementedError(traits().why_not_stacked);
+}
+
 absl::Status Model::SetUnits(const DealtUnits&, bool scaled) {
   if (!scaled) return absl::OkStatus();
   return absl::UnimplementedError(

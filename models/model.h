@@ -20,6 +20,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
+#include "absl/types/span.h"
 #include "core/buffer.h"
 #include "core/clock.h"
 #include "core/dealt_units.h"
@@ -116,6 +117,31 @@ struct ModelTraits {
   std::map<std::string, std::string> exported_types;
 
   std::vector<std::string> notes;  // for the user, before the first step
+
+  // Whether another thread than the worker's may make its passes. They then use no Context::clock.
+  bool computes_on_any_thread = false;
+
+  // Why StackedPass would fail, or empty if only trying it can tell.
+  std::string why_not_stacked = "only the passes of model \"python\" can be batched";
+
+  // Whether its operators are so small that calling them takes longer than their arithmetic.
+  bool has_small_operators = false;
+};
+
+class Model;
+
+// One worker's part in Model::StackedPass.
+struct StackedWorker {
+  Model* model = nullptr;  // null if the worker takes no part in this pass
+  const Batch* batch = nullptr;
+  uint64_t stream = 0;
+  Forwarded forwarded;  // gets `targets` and `weight`
+};
+
+// The vectors of several workers, one after the other.
+struct StackedVectors {
+  Buffer x, g;    // layout().size elements for each
+  Buffer losses;  // one for each, of the same type
 };
 
 // A model overrides Forward, Backward and the Evaluate that takes an input. Overriding
@@ -164,6 +190,8 @@ class Model {
 
     // Whether Initialize is called at most once, so that starting values need not be kept.
     bool initializes_once = false;
+
+    int threads = 1;  // on which one pass may compute
   };
 
   virtual ~Model() = default;
@@ -208,6 +236,13 @@ class Model {
   // Makes both passes of a whole model, and returns the loss.
   virtual absl::StatusOr<StepResult> ForwardBackward(const Batch& batch, uint64_t stream,
                                                      const BucketReady& ready);
+
+  // Makes both passes of several workers as one. Their models are alike, this one is among them,
+  // and each is bound to its part of `vectors`. A worker's results depend on its place and on the
+  // number of places, but not on what the others have or whether they take part. Nothing is written
+  // for those that do not. The default returns UNIMPLEMENTED.
+  virtual absl::Status StackedPass(absl::Span<StackedWorker> workers,
+                                   const StackedVectors& vectors);
 
   // Adds the metrics of `batch` at x to `sums`. Changes no state. `input` is as in Forward. A stage
   // that is not the last one adds nothing and returns what the next stage takes.

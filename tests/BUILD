@@ -173,6 +173,7 @@ starling_library(
 
 starling_experiment(
     name = "starling_on_pretend_device",
+    visibility = ["//tests:__subpackages__"],
     testonly = True,
     plugins = DEFAULT_PLUGINS + [
         ":pretend_passes",

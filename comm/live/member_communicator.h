@@ -22,6 +22,7 @@ class MemberCommunicator final : public Communicator {
                      Communicator* world);
 
   Simulation* simulation() override { return world_ == nullptr ? nullptr : world_->simulation(); }
+  Colocation* colocation() override { return world_ == nullptr ? nullptr : world_->colocation(); }
 
   void Abort(const absl::Status& reason) override {
     world_ == nullptr ? members_->Leave(/*waits=*/false) : world_->Abort(reason);

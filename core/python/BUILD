@@ -33,6 +33,7 @@ starling_library(
     deps = [
         ":find_python",
         ":sources",
+        ":warm_up",
         "//core:status",
         "//core/files:file_io",
         "//third_party/pybind11",
@@ -60,3 +61,5 @@ starling_test(
         "//third_party/pybind11",
     ],
 )
+
+starling_library(name = "warm_up")

@@ -1,7 +1,9 @@
 """The random generators that users' code draws from. interpreter.h says who may use them when."""
 
 import contextlib
+import ctypes
 import functools
+import pickle
 import random
 import types
 from collections.abc import Callable, Iterable, Iterator
@@ -16,19 +18,55 @@ _ENTRIES = 1000  # larger containers hold data, not generators
 
 def begin(stream: int, gpus: bool = True) -> None:
     """Seeds the global generators of Python, NumPy and torch."""
+    begin_others(stream)
+    begin_torch(stream, gpus)
+
+
+def begin_others(stream: int) -> None:
+    """Seeds those of Python and NumPy, which takes twenty times as long as that of torch."""
     random.seed(stream)
     numpy.random.seed([stream & 0xFFFFFFFF, stream >> 32])
+
+
+def begin_torch(stream: int, gpus: bool = True) -> None:
     torch.default_generator.manual_seed(stream)
     if gpus and torch.cuda.is_initialized():
         torch.cuda.manual_seed_all(stream)
 
 
+def _twisters_in_place() -> Callable[[], Any] | None:
+    """Returns a quick way to tell where the generators of Python and NumPy stand, if it is sound.
+
+    Each is a Mersenne Twister: 624 words and an index. A draw moves the index, and a new block or
+    seed changes the first words, so these are read where they lie. get_state() takes 30 times as
+    long.
+    """
+    of_python, of_numpy = vars(random)["_inst"], numpy.random.mtrand._rand
+    bits, words = of_numpy._bit_generator, ctypes.c_uint32 * 625
+    if type(bits) is not numpy.random.MT19937:
+        return None
+    first = words.from_address(id(of_python) + object.__basicsize__)  # the index leads
+    second = words.from_address(bits.ctypes.state_address)
+    _, keys, used, *_ = of_numpy.get_state()
+    if (*first[1:], first[0]) != of_python.getstate()[1] or second[:] != [*keys.tolist(), used]:
+        return None
+    return lambda: of_numpy._bit_generator is bits and (*first[:4], *second[:3], second[624])
+
+
+_twisters = _twisters_in_place()
+
+
+def position_of_others() -> int:
+    """Returns a digest of where the generators of Python and NumPy stand."""
+    found = _twisters and _twisters()
+    return hash(found or (random.getstate(), pickle.dumps(numpy.random.get_state(legacy=False))))
+
+
 def position() -> int:
     """Returns a digest of where the global generators stand."""
-    _, keys, used, *_ = numpy.random.get_state()
     gpus = torch.cuda.get_rng_state_all() if torch.cuda.is_initialized() else []
     states = [state.numpy().tobytes() for state in [torch.default_generator.get_state(), *gpus]]
-    return hash((random.getstate(), keys.tobytes(), used, *states))
+    return hash((position_of_others(), *states))
 
 
 @contextlib.contextmanager

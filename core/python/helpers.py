@@ -210,7 +210,8 @@ for package, files, extension in offered:
     embed(package, files)
     Embedded.extensions.add(extension)
 generators = import_embedded("starling_interpreter", own_files, "generators")
-begin = generators.begin
+begin, position_of_others = generators.begin, generators.position_of_others
+begin_torch, begin_others = generators.begin_torch, generators.begin_others
 
 
 def in_fork(stream: int, body: Callable[[], None]) -> None:

@@ -18,6 +18,7 @@
 #include "core/files/file_io.h"
 #include "core/python/find_python.h"
 #include "core/python/sources.h"
+#include "core/python/warm_up.h"
 #include "core/status.h"
 
 namespace starling {
@@ -74,12 +75,32 @@ class Turn {
 
 Turn turn;
 
-// A run of RepeatedPython that has begun without a turn.
+// A run of RepeatedPython that has begun without seeding all generators.
 struct Turnless {
   uint64_t stream;
+  const char* seed_rest;  // a function of helpers.py
   std::unique_lock<Turn> claimed{turn, std::defer_lock};
 };
 thread_local Turnless* turnless = nullptr;
+
+// Keeps Python's state of a thread until the thread ends. Otherwise every call would make a new
+// one, and map and unmap the memory of its stack.
+class ThreadState {
+ public:
+  ThreadState() : is_own_(PyGILState_GetThisThreadState() == nullptr) {
+    if (!is_own_) return;
+    PyGILState_Ensure();
+    PyEval_SaveThread();
+  }
+  ~ThreadState() {
+    if (!is_own_) return;
+    if (PyGILState_Check() == 0) PyEval_RestoreThread(PyGILState_GetThisThreadState());
+    PyGILState_Release(PyGILState_UNLOCKED);
+  }
+
+ private:
+  const bool is_own_;
+};
 
 // Runs `body` and turns exceptions into a Status. The caller has the interpreter's lock.
 absl::Status Catch(const std::function<void()>& body) {
@@ -169,10 +190,15 @@ const absl::Status& Started() {
   return *known;
 }
 
+[[maybe_unused]] const bool offers_warm_up = OfferWarmUp([] { Started().IgnoreError(); });
+
 }  // namespace
 
 absl::Status RunPython(std::optional<uint64_t> stream, const std::function<void()>& body) {
   RETURN_IF_ERROR(Started());
+  if (!is_guest) {
+    thread_local const ThreadState kept;
+  }
   std::unique_lock<Turn> alone(turn, std::defer_lock);
   if (stream.has_value()) alone.lock();
   const py::gil_scoped_acquire interpreter;
@@ -188,6 +214,12 @@ absl::Status RunPython(std::optional<uint64_t> stream, const std::function<void(
     if (stream.has_value()) Helpers()["begin"](*stream);
     body();
   });
+}
+
+absl::Status RunPythonAlone(const std::function<void()>& body) {
+  RETURN_IF_ERROR(Started());
+  const std::lock_guard<Turn> alone(turn);
+  return RunPython(std::nullopt, body);
 }
 
 void CallEngine(const std::function<absl::Status()>& body) {
@@ -253,33 +285,50 @@ void ClaimGenerators() {
   if (turnless == nullptr || turnless->claimed.owns_lock()) return;
   turnless->claimed.lock();
   const py::gil_scoped_acquire interpreter;
-  Helpers()["begin"](turnless->stream);
+  Helpers()[turnless->seed_rest](turnless->stream);
 }
 
 absl::Status RepeatedPython::Run(uint64_t stream, const std::function<void()>& body) {
-  constexpr uint64_t kLookEvery = 64;
-  const Draws draws = draws_;
-  if (draws == kAlways) return RunPython(stream, body);
+  if (draws_ == kAlways) return RunPython(stream, body);
+  if (draws_ == kNever) return RunUnseeded(stream, /*alone=*/false, body);
   bool drew = false;
-  const std::function<void()> watched = [&] {
-    const int64_t turns = turn.changes();
+  RETURN_IF_ERROR(RunPython(stream, [&] {
     const uint64_t before = PythonGenerators();
     body();
-    // Without a turn, somebody else may have drawn who has one, up to the end of the second look.
-    drew = PythonGenerators() != before &&
-           (draws == kUnknown || (turns % 2 == 0 && turn.changes() == turns));
-    if (draws == kUnknown && !drew) Helpers()["announce_draws"]();
-  };
-  if (draws == kUnknown) {
-    RETURN_IF_ERROR(RunPython(stream, watched));
-    draws_ = drew ? kAlways : kNever;
-    return absl::OkStatus();
-  }
+    drew = PythonGenerators() != before;
+    if (!drew) Helpers()["announce_draws"]();
+  }));
+  draws_ = drew ? kAlways : kNever;
+  return absl::OkStatus();
+}
+
+absl::Status RepeatedPython::RunAlone(uint64_t stream, const std::function<void()>& body) {
+  if (draws_ != kNever) return Run(stream, body);
+  if (is_guest) return RunPython(stream, body);
+  const std::lock_guard<Turn> alone(turn);
+  return RunUnseeded(stream, /*alone=*/true, body);
+}
+
+absl::Status RepeatedPython::RunUnseeded(uint64_t stream, bool alone,
+                                         const std::function<void()>& body) {
+  constexpr uint64_t kLookEvery = 64;
   const uint64_t run = ++runs_;
-  Turnless own{stream};
+  const bool looks = run < kLookEvery || run % kLookEvery == 0;
+  const auto position = [alone] {
+    return alone ? Helpers()["position_of_others"]().cast<int64_t>()
+                 : static_cast<int64_t>(PythonGenerators());
+  };
+  bool drew = false;
+  Turnless own{stream, alone ? "begin_others" : "begin"};
   Turnless* const outer = std::exchange(turnless, &own);
-  const absl::Status status =
-      RunPython(std::nullopt, run < kLookEvery || run % kLookEvery == 0 ? watched : body);
+  const absl::Status status = RunPython(std::nullopt, [&] {
+    if (alone) Helpers()["begin_torch"](stream);
+    if (!looks) return body();
+    const int64_t turns = turn.changes(), before = position();
+    body();
+    // Without a turn, somebody else may have drawn who has one, up to the end of the second look.
+    drew = position() != before && (alone || (turns % 2 == 0 && turn.changes() == turns));
+  });
   turnless = outer;
   if (own.claimed.owns_lock()) draws_ = kAlways;
   if (!status.ok() || !drew || own.claimed.owns_lock()) return status;

@@ -44,6 +44,10 @@ namespace starling {
 // FAILED_PRECONDITION if there is no Python that fits (find_python.h).
 absl::Status RunPython(std::optional<uint64_t> stream, const std::function<void()>& body);
 
+// As RunPython with a turn, for code that draws nothing, so that no generator is seeded. Such a
+// turn keeps threads from handing the interpreter's lock back and forth at every operator.
+absl::Status RunPythonAlone(const std::function<void()>& body);
+
 // Runs engine code for a caller in Python, without the interpreter's lock: the engine may wait for
 // another worker, who needs it. An error is thrown as an exception of Python, which RunPython turns
 // back into the same status. Call it inside RunPython, without a turn.
@@ -97,13 +101,21 @@ class RepeatedPython {
  public:
   // Whether the next run may be one without a turn.
   bool skips_turns() const { return draws_ == kNever; }
+  bool draws() const { return draws_ == kAlways; }  // or may do so
   void TakeTurns() { draws_ = kAlways; }
 
   // As RunPython. FAILED_PRECONDITION if the body draws without a turn and without saying so. The
   // first runs look for that, and then one in 64.
   absl::Status Run(uint64_t stream, const std::function<void()>& body);
 
+  // As Run, for code that has the interpreter's lock most of the time, so that threads gain nothing
+  // by running it at the same time. It always has a turn. So torch's generators are simply seeded,
+  // and nobody needs to announce torch's operators.
+  absl::Status RunAlone(uint64_t stream, const std::function<void()>& body);
+
  private:
+  absl::Status RunUnseeded(uint64_t stream, bool alone, const std::function<void()>& body);
+
   enum Draws { kUnknown, kNever, kAlways };
   std::atomic<Draws> draws_{kUnknown};
   std::atomic<uint64_t> runs_{0};

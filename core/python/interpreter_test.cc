@@ -163,6 +163,11 @@ TEST(InterpreterTest, GeneratorsTellWhetherSomebodyHasDrawn) {
   EXPECT_TRUE(draws("torch.rand(1)"));
   EXPECT_TRUE(draws("random.random()"));
   EXPECT_TRUE(draws("numpy.random.rand()"));
+  // A whole block of the generator's words leaves its index where it was.
+  EXPECT_TRUE(draws("random.getrandbits(624 * 32)"));
+  EXPECT_TRUE(draws("numpy.random.rand(312)"));
+  EXPECT_TRUE(draws("random.seed(8)"));
+  EXPECT_TRUE(draws("numpy.random.seed([8, 0])"));
 }
 
 TEST(InterpreterTest, RepeatedCodeTakesTurnsIfItsFirstRunDraws) {
@@ -204,6 +209,31 @@ def draws_if(wanted):
   }
   EXPECT_EQ(number, *Number(file, "draws_if(True)", /*stream=*/5));
   EXPECT_FALSE(announced.skips_turns());
+}
+
+TEST(InterpreterTest, CodeThatRunsAloneGetsTheNumbersOfItsStreamWheneverItDraws) {
+  const std::string file = UserFile("alone.py", R"(
+import random, numpy, torch
+
+def draws(of_torch, of_others):
+    number = int(torch.randint(1 << 30, ())) if of_torch else 0
+    if of_others:
+        number += random.getrandbits(40) + int(numpy.random.randint(1 << 30))
+        number += int(torch.randint(1 << 30, ()))
+    return number
+)");
+  RepeatedPython code, hidden;
+  int64_t number = 0;
+  const auto run = [&](RepeatedPython* repeated, const char* expression) {
+    return repeated->RunAlone(5, [&] { number = Evaluate(file, expression).cast<int64_t>(); });
+  };
+  for (const char* expression : {"draws(0, 0)", "draws(0, 0)", "draws(1, 0)", "draws(1, 1)"}) {
+    CHECK_OK(run(&code, expression));
+    EXPECT_EQ(number, *Number(file, expression, /*stream=*/5)) << expression;
+  }
+  CHECK_OK(run(&hidden, "draws(0, 0)"));
+  EXPECT_THAT(std::string(run(&hidden, "random._inst.getrandbits(9)").message()),
+              HasSubstr("let it draw one in every pass"));
 }
 
 TEST(InterpreterTest, AFileThatDrawsIsRunOnceForEachSeed) {

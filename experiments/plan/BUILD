@@ -16,6 +16,7 @@ starling_proto(
 starling_library(
     name = "simulated_parts",
     deps = [
+        ":timed_model",
         "//comm:communicator",
         "//core:buffer",
         "//core:layout",
@@ -142,6 +143,7 @@ starling_library(
         ":make_plugin",
         ":mixing_plan",
         ":simulated_parts",
+        ":timed_model",
         "//comm:backend_facts",
         "//comm:communicator",
         "//core:buffer",
@@ -164,6 +166,7 @@ starling_library(
         "//experiments/plan/identity:fingerprints",
         "//experiments/plan/pace:position",
         "//experiments/plan/pipeline:stages",
+        "//experiments/plan/stacks:stacked_model",
         "//models:fixed_state",
         "//models:model",
         "//models:starting_weights",
@@ -256,5 +259,18 @@ starling_test(
         "//experiments:smallest_run",
         "//optim/algorithms/gossip",
         "//topology/ring",
+    ],
+)
+
+starling_library(
+    name = "timed_model",
+    deps = [
+        "//comm:colocation",
+        "//comm:communicator",
+        "//core:clock",
+        "//core:status",
+        "//experiments/plan/stacks:stacked_model",
+        "//models:model",
+        "//models:model_wrapper",
     ],
 )

@@ -23,6 +23,8 @@
 #include "experiments/plan/evaluation_traffic.h"
 #include "experiments/plan/make_plugin.h"
 #include "experiments/plan/simulated_parts.h"
+#include "experiments/plan/stacks/stacked_model.h"
+#include "experiments/plan/timed_model.h"
 #include "models/fixed_state.h"
 #include "models/starting_weights.h"
 #include "optim/bucket_messages.h"
@@ -46,6 +48,29 @@ absl::Status RefuseConflicts(const RunSetup& setup, const TextLocations& locatio
   std::vector<Problem> problems;
   CheckCompatibility(setup, &problems);
   return ProblemsStatus(problems, locations);
+}
+
+// Refuses train.workers_per_pass for a model that knows it cannot, and suggests it where it pays.
+absl::Status CheckStacking(const RunSetup& setup, const ModelTraits& traits,
+                           const TextLocations& locations, Plan* plan) {
+  constexpr int kFewWorkers = 16, kGoodStack = 32;
+  const Experiment& config = plan->config;
+  if (setup.time_only) return absl::OkStatus();
+  if (const int count = config.train().workers_per_pass(); count > 1) {
+    if (traits.why_not_stacked.empty()) return absl::OkStatus();
+    return CannotStack(count, traits.why_not_stacked, locations);
+  }
+  FeatureSet features(setup);
+  features.Add(Feature::kStackedPasses);
+  if (!config.train().has_workers_per_pass() && config.workers() >= kFewWorkers &&
+      traits.why_not_stacked.empty() && traits.has_small_operators && AreCompatible(features) &&
+      !features.Has(Feature::kSyncSeconds)) {
+    plan->notes.push_back(absl::StrCat(
+        "this model's operators are small, so it probably trains much faster if workers compute "
+        "their passes as one batch: set train.workers_per_pass=",
+        std::min(kGoodStack, config.workers()), ", which changes results only by rounding"));
+  }
+  return absl::OkStatus();
 }
 
 // Lets the workers see what the partition gives them of a graph, if it divides one.
@@ -106,6 +131,7 @@ Model::Context ModelContextOf(const Plan& plan, Communicator* comm) {
   context.read_examples = FirstExamplesOf(ExamplesAt(place.replica, *plan.dataset));
   context.init_from = train.init_from();
   context.initializes_once = true;
+  if (comm != nullptr) context.threads = std::max(1, train.threads_per_worker());
   return context;
 }
 
@@ -348,6 +374,7 @@ absl::StatusOr<std::unique_ptr<Plan>> MakePlan(const Experiment& config,
   setup.plain_optimizer = parts.optimizer->is_plain();
   RETURN_IF_ERROR(RefuseConflicts(setup, locations));
   RETURN_IF_ERROR(ShareStages(setup, locations, plan.get()));
+  RETURN_IF_ERROR(CheckStacking(setup, traits, locations, plan.get()));
   plan->steps = StepsOf(train, steps_per_epoch);
   if (plan->facts.solves_layers) {
     RETURN_IF_ERROR(CheckHasLayers(config, parts.model.get(), locations));
@@ -406,6 +433,15 @@ absl::StatusOr<std::unique_ptr<Plan>> MakePlan(const Experiment& config,
   return plan;
 }
 
+absl::Status CannotStack(int workers_per_pass, absl::string_view why,
+                         const TextLocations& locations) {
+  return ProblemsStatus(
+      {{"train.workers_per_pass",
+        absl::StrCat("train.workers_per_pass is ", workers_per_pass, ", but ", why,
+                     "; leave it out, and each worker makes its own passes")}},
+      locations);
+}
+
 std::string WhyNoValidation(const Plan& plan) {
   if (plan.dataset->size(Split::kValidation) == 0) return "the data set has no validation examples";
   if (plan.eval_every_steps > 0 && plan.eval_every_steps < plan.steps) return "";
@@ -418,6 +454,7 @@ absl::StatusOr<WorkerParts> MakeWorkerParts(const Plan& plan, Communicator* comm
   const Experiment& config = plan.config;
   Simulation* simulation = comm == nullptr ? nullptr : comm->simulation();
   WorkerParts parts;
+  TimedPasses passes;
   if (simulation != nullptr && simulation->time_only()) {
     const Layout* whole = simulation->layout();
     if (whole == nullptr) whole = &plan.layout;
@@ -436,6 +473,14 @@ absl::StatusOr<WorkerParts> MakeWorkerParts(const Plan& plan, Communicator* comm
       context.shares = context.workers;
     }
     ASSIGN_OR_RETURN(parts.model, MakePlugin<Model>(config.model(), context, locations));
+    if (const int count = config.train().workers_per_pass(); count > 1 && comm != nullptr) {
+      ASSIGN_OR_RETURN(auto stacked,
+                       StackedModel::Create(std::move(parts.model), count, plan.dtype, comm));
+      parts.x = stacked->x();
+      parts.g = stacked->g();
+      passes.stacked = stacked.get();
+      parts.model = std::move(stacked);
+    }
   }
   ASSIGN_OR_RETURN(parts.optimizer, MakePlugin<Optimizer>(config.optimizer(), {}, locations));
   ASSIGN_OR_RETURN(parts.algorithm, MakePlugin<Algorithm>(config.algorithm(), {}, locations));
@@ -458,7 +503,9 @@ absl::StatusOr<WorkerParts> MakeWorkerParts(const Plan& plan, Communicator* comm
     share = static_cast<double>(parts.model->layout().size) /
             static_cast<double>(plan.layout.whole_size);
   }
-  parts.model = MakeTimedModel(std::move(parts.model), config.train().micro_batches(), share, comm);
+  passes.back_to_back = stages == 1 && config.train().autocast() != Train::F16;
+  parts.model =
+      MakeTimedModel(std::move(parts.model), config.train().micro_batches(), share, comm, passes);
   parts.optimizer = MakeTimedOptimizer(std::move(parts.optimizer), comm);
   return parts;
 }

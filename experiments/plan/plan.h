@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
+#include "absl/strings/string_view.h"
 #include "comm/communicator.h"
 #include "core/buffer.h"
 #include "core/config/problem.h"
@@ -83,6 +84,10 @@ absl::StatusOr<std::unique_ptr<Plan>> MakePlan(const Experiment& config,
                                                const TextLocations& locations,
                                                std::shared_ptr<const Dataset> dataset);
 
+// Returns the error for a model whose passes cannot be batched. `why` can follow the word "but".
+absl::Status CannotStack(int workers_per_pass, absl::string_view why,
+                         const TextLocations& locations);
+
 // Returns why no validation data are evaluated before the run ends, or "" if some are. The text can
 // follow the word "because".
 std::string WhyNoValidation(const Plan& plan);
@@ -104,6 +109,9 @@ struct WorkerParts {
 
   std::unique_ptr<Optimizer> optimizer;
   std::unique_ptr<Algorithm> algorithm;
+
+  // Where parameters and gradients must lie if train.workers_per_pass stacks them. Otherwise empty.
+  Buffer x, g;
 };
 
 // Makes the parts of the worker that `comm` belongs to. They keep `comm`, and they take simulated

@@ -9,17 +9,11 @@
 #include "comm/simulation.h"
 #include "core/buffer.h"
 #include "core/layout.h"
+#include "experiments/plan/timed_model.h"
 #include "models/model.h"
 #include "optim/optimizer.h"
 
 namespace starling {
-
-// Returns a model that computes the same as `model`, in simulated time. A step has `passes` forward
-// and backward passes, which take equal parts of the step's time. If the model is a part of the one
-// that the simulation knows, it takes that `share` of the time. If `model` waits on the clock
-// itself, it does so within that time. `comm` must outlive the result.
-std::unique_ptr<Model> MakeTimedModel(std::unique_ptr<Model> model, int passes, double share,
-                                      Communicator* comm);
 
 // Returns an optimizer that computes the same as `optimizer`, in simulated time. `comm` must
 // outlive the result.

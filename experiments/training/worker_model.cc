@@ -86,7 +86,10 @@ absl::StatusOr<WorkerModel> MakeWorkerModel(const Plan& plan, Collectives* all, 
   if (StagesOf(plan.config) > 1) RETURN_IF_ERROR(JoinPipeline(plan, all, first_step, &model));
   const int64_t size = parts.model->layout().size;
   TrimHeap(*comm, size);
-  ASSIGN_OR_RETURN(model.x, comm->Allocate(size, plan.dtype));
+  const auto vector = [&](Buffer given) -> absl::StatusOr<Buffer> {
+    return given.count > 0 ? given : comm->Allocate(size, plan.dtype);
+  };
+  ASSIGN_OR_RETURN(model.x, vector(parts.x));
   // All workers start from the same values, because all draw them from the stream of worker 0.
   const uint64_t stream =
       StreamKey(plan.config.seed(), Purpose::kInitialization, /*worker=*/0, /*step=*/0);
@@ -104,7 +107,7 @@ absl::StatusOr<WorkerModel> MakeWorkerModel(const Plan& plan, Collectives* all, 
   // The model lets go of its own parameters before the gradient takes memory.
   RETURN_IF_ERROR(parts.model->Bind(model.x, /*g=*/{}));
   TrimHeap(*comm, size);
-  ASSIGN_OR_RETURN(model.g, comm->Allocate(size, plan.dtype));
+  ASSIGN_OR_RETURN(model.g, vector(parts.g));
   RETURN_IF_ERROR(parts.model->Bind(model.x, model.g));
   return model;
 }

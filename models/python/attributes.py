@@ -1,5 +1,6 @@
 """What a module keeps in Python, beside its parameters and buffers."""
 
+import collections
 import functools
 import io
 import pickle
@@ -82,6 +83,21 @@ def numbers(net: Module) -> dict[str, float]:
 
 def changed(before: dict[str, float], net: Module) -> list[str]:
     return [name for name, value in numbers(net).items() if before.get(name, value) != value]
+
+
+def histories(net: Module) -> dict[str, int]:
+    """Returns the lengths of the modules' lists, and how often their plain tensors have changed."""
+    return {
+        f"{path}.{name}".lstrip("."): value._version if torch.is_tensor(value) else len(value)
+        for path, module in net.named_modules()
+        for name, value in vars(module).items()
+        if isinstance(value, list | collections.deque)
+        or (torch.is_tensor(value) and value.is_leaf and not value.is_inference())
+    }
+
+
+def grown(before: dict[str, int], net: Module) -> list[str]:
+    return [name for name, value in histories(net).items() if before.get(name, value) != value]
 
 
 class _Pickler(pickle.Pickler):

@@ -149,6 +149,7 @@ class Caller:
         self.of_function = Signature("the loss function", loss, 1, self.notes)
         # Without a loss function the first pass shows which of the two forward returns.
         self.gives_logits, self.gives_loss = False, loss is not None
+        self.is_plain = False  # whether forward has turned a tensor into one, by position
         self.doubt: Exception | None = None  # why forward gave no logits
 
     def split(self, batch: Any) -> tuple[Any, Any]:
@@ -193,6 +194,10 @@ class Caller:
         """Returns logits and labels, or None if `loss` is to be called."""
         if self.gives_loss:
             return None
+        if self.is_plain and not other and type(batch) is tuple and len(batch) == 2:
+            output = self.net(batch[0])
+            logits = None if torch.is_tensor(output) else _entry(output, "logits")
+            return output if logits is None else logits, batch[1]
         inputs, labels = self.split(batch)
         may_give_loss = not self.gives_logits and self._takes_labels(batch)
         try:
@@ -216,6 +221,7 @@ class Caller:
             self.notes.clear()
             return None
         self.gives_logits = True
+        self.is_plain = output is logits and type(batch) is tuple and torch.is_tensor(batch[0])
         return logits, labels
 
     def _loss_of_forward(self, batch: Any, other: bool) -> tuple[Any, Any]:

@@ -202,3 +202,14 @@ def layers(net: Module, is_cut: bool) -> list[list[Any]]:
         groups[0].insert(0, before)
         groups[-1].append(after)
     return groups
+
+
+def why_not_stacked(net: Module) -> str:
+    """Returns what a pass on stand-ins for the net's tensors would miss, or ""."""
+    for name, parameter in net.named_parameters():
+        if parameter._backward_hooks or getattr(parameter, "_post_accumulate_grad_hooks", None):
+            return f'the parameter "{name}" has a hook'
+    for name, module in net.named_modules():
+        if isinstance(module, torch.nn.RNNBase):
+            return f'vmap cannot batch the {type(module).__name__} "{name}"'
+    return ""

@@ -100,6 +100,7 @@ class PlainPython final : public PlainModule {
                                                              data_.fields[f].given_type));
       names.append(data_.fields[f].name);
     }
+    if (data_.has_tuples) return py::tuple(values);
     return ImportOfModel("calls").attr("batch_of")(values, names, data_.has_keys);
   }
 

@@ -16,72 +16,37 @@
 #include "core/python/interpreter.h"
 #include "core/status.h"
 #include "models/python/python_tensors.h"
+#include "models/python/python_user.h"
 #include "models/python/users_file.h"
 #include "models/torch/op_watch.h"
 #include "models/torch/tensors.h"
+#include "models/torch/threads.h"
 #include "models/torch/torch_device.h"
 #include "models/torch/user_net.h"
 
 namespace starling {
-namespace {
 
 namespace py = pybind11;
+
+namespace {
 
 std::string Joined(const py::handle& names) {
   return py::str(", ").attr("join")(names).cast<std::string>();
 }
 
-// Runs the forward pass of one layer, or of the whole net.
-struct Runner {
-  RepeatedPython training, evaluation;
-};
-
-class PythonUser final : public UserNet {
- public:
-  // Called inside RunPython.
-  PythonUser(const PythonModelConfig& config, const Model::Context& context);
-
-  const std::shared_ptr<PythonTensors>& tensors() const { return tensors_; }
-  int layers() const { return static_cast<int>(layers_.size()); }
-
-  TorchOutput Losses(const std::vector<torch::Tensor>& fields, uint64_t stream);
-  torch::Tensor Layer(int layer, torch::Tensor x, uint64_t stream);
-  void EndTrainingPass();
-
-  bool has_other_call() const override { return layers_.empty(); }
-  std::function<void()> Remember() override;
-  absl::Status VisitExtraState(StateVisitor* visitor) override;
-
- private:
-  void MakeNet(const PythonModelConfig& config, const Model::Context& context);
-  void Materialize(const Batch& examples);  // the parameters of lazy layers
-  py::object BatchOf(const std::vector<torch::Tensor>& fields) const;
-  TorchOutput Call(const py::object& given);
-  TorchOutput CallLayers(const std::vector<torch::Tensor>& fields, uint64_t stream);
-  void Run(int layer, uint64_t stream, const std::function<void()>& body);
-  void TakeNotes();
-
-  const bool is_cut_, has_keys_;
-  const torch::Device device_;
-  std::vector<std::string> field_names_;
-  KeptPython net_, template_, caller_, calls_;
-  KeptPython of_files_;  // their generators; null if there are none
-  KeptPython extra_;     // null if there is no extra state
-  KeptPython numbers_;   // that its modules have as attributes; null after the first pass
-  std::vector<KeptPython> layers_;  // lists of modules, if the net is a torch.nn.Sequential
-  std::vector<Runner> runners_;     // one per layer, or one for the net
-  std::shared_ptr<PythonTensors> tensors_;
-  // The tensors of the extra state. A visitor may keep references beyond the next visit.
-  std::map<std::string, torch::Tensor> shown_;
-};
+}  // namespace
 
 PythonUser::PythonUser(const PythonModelConfig& config, const Model::Context& context)
     : UserNet(context, {config.as_state_dict(), config.share_frozen()}),
       is_cut_(context.stages > 1),
       has_keys_(context.data->has_keys),
+      has_tuples_(context.data->has_tuples),
       device_(context.place == Place::kDevice ? LinkedTorchDevice()->device() : torch::kCPU) {
   for (const FieldSpec& field : context.data->fields) field_names_.push_back(field.name);
   calls_ = Keep(ImportOfModel("calls"));
+  convert_ = Keep(py::cpp_function([this](py::handle values) {
+    return ToPython(Handed(FromPython(values, "a field").to(device_)));
+  }));
   MakeNet(config, context);
   const py::object modules = ImportOfModel("modules"), attributes = ImportOfModel("attributes");
   const py::tuple listed = modules.attr("entries")(*net_, config.as_state_dict());
@@ -95,6 +60,7 @@ PythonUser::PythonUser(const PythonModelConfig& config, const Model::Context& co
   }
   runners_ = std::vector<Runner>(std::max<size_t>(layers_.size(), 1));
   numbers_ = Keep(attributes.attr("numbers")(*net_));
+  histories_ = Keep(attributes.attr("histories")(*net_));
   const py::object of_files = GeneratorsOfFiles();
   if (py::bool_(of_files)) of_files_ = Keep(of_files);
   if (!config.as_state_dict()) return;
@@ -139,7 +105,7 @@ void PythonUser::Materialize(const Batch& examples) {
   for (const BatchField& field : examples.fields) {
     fields.append(ToPython(as_built(View(field.buffer(), field.shape))));
   }
-  py::object given = calls_->attr("batch_of")(fields, py::cast(field_names_), has_keys_);
+  py::object given = Named(fields);
   if (examples.object != nullptr) {
     const py::cpp_function convert(
         [&](py::handle values) { return ToPython(as_built(FromPython(values, "a field"))); });
@@ -150,26 +116,37 @@ void PythonUser::Materialize(const Batch& examples) {
   if (caller_->attr("logits")(given, false).is_none()) caller_->attr("loss")(given, false);
 }
 
+py::object PythonUser::HandedObject(const py::handle& object) const {
+  return calls_->attr("handed")(object, *convert_, device_name_);
+}
+
 py::object PythonUser::BatchOf(const std::vector<torch::Tensor>& fields) const {
   if (batch->object != nullptr) {
-    const py::cpp_function convert([this](py::handle values) {
-      return ToPython(Handed(FromPython(values, "a field").to(device_)));
-    });
-    return calls_->attr("handed")(*static_cast<const py::object*>(batch->object.get()), convert,
-                                  device_.str());
+    return HandedObject(*static_cast<const py::object*>(batch->object.get()));
   }
   py::list values;
-  for (const torch::Tensor& field : fields) values.append(ToPython(field));
-  return calls_->attr("batch_of")(values, py::cast(field_names_), has_keys_);
+  for (const torch::Tensor& field : fields) {
+    values.append(ToPython(has_tuples_ ? field.clone() : field));
+  }
+  return Named(values);
+}
+
+py::object PythonUser::Named(const py::list& fields) const {
+  if (has_tuples_) return py::tuple(fields);
+  return calls_->attr("batch_of")(fields, py::cast(field_names_), has_keys_);
 }
 
 void PythonUser::Run(int layer, uint64_t stream, const std::function<void()>& body) {
   RepeatedPython& code =
       tensors_->is_training() ? runners_[layer].training : runners_[layer].evaluation;
-  if (of_files_ != nullptr) code.TakeTurns();
-  ThrowUnlessOk(code.Run(stream, [&] {
+  // A backward pass that draws goes on from where the forward pass has left the generators.
+  const bool precedes_backward = &code == &runners_.back().training;
+  if (of_files_ != nullptr || (may_draw && precedes_backward)) code.TakeTurns();
+  const bool alone = has_small_operators && tensors_->is_training();
+  const std::function<void()> pass = [&] {
+    ComputeOnThreads(threads);
     std::optional<OpWatch> draws;
-    if (code.skips_turns()) {
+    if (code.skips_turns() && !alone) {
       draws.emplace(OpWatch::OnName([](absl::string_view name) {
         if (MayDraw(name)) ClaimGenerators();
       }));
@@ -181,7 +158,8 @@ void PythonUser::Run(int layer, uint64_t stream, const std::function<void()>& bo
       of_files_->attr("lend")(stream, py::cpp_function(body));
     }
     tensors_->TakeBackBuffers(/*passes_overlap=*/is_cut_);
-  }));
+  };
+  ThrowUnlessOk(alone ? code.RunAlone(stream, pass) : code.Run(stream, pass));
 }
 
 TorchOutput PythonUser::Call(const py::object& given) {
@@ -190,17 +168,18 @@ TorchOutput PythonUser::Call(const py::object& given) {
     return losses.OfLogits(FromPython(pair[py::int_(0)], "what forward returns"),
                            FromPython(pair[py::int_(1)], "the labels"));
   }
-  const auto compute = [&] {
-    const auto parts = caller_->attr("loss")(given, way.other_call).cast<py::tuple>();
-    UserLosses::Result result;
-    result.loss = FromPython(parts[0], "the loss");
-    if (!parts[1].is_none()) {
-      result.correct = FromPython(parts[1], "the loss function's second result");
-    }
-    if (!parts[2].is_none()) result.labels = FromPython(parts[2], "the labels");
-    return result;
-  };
-  return losses.Of(compute, batch->size, tensors_->is_training());
+  return losses.Of([&] { return OwnLoss(given); }, batch->size, tensors_->is_training());
+}
+
+UserLosses::Result PythonUser::OwnLoss(const py::object& given) const {
+  const auto parts = caller_->attr("loss")(given, way.other_call).cast<py::tuple>();
+  UserLosses::Result result;
+  result.loss = FromPython(parts[0], "the loss");
+  if (!parts[1].is_none()) {
+    result.correct = FromPython(parts[1], "the loss function's second result");
+  }
+  if (!parts[2].is_none()) result.labels = FromPython(parts[2], "the labels");
+  return result;
 }
 
 // Each layer has random numbers of its own, which are the same wherever the net is cut.
@@ -255,6 +234,17 @@ void PythonUser::TakeNotes() {
                                  ", which checkpoints do not have; use a buffer: "
                                  "register_buffer(\"steps\", torch.tensor(0))"));
   }
+  const py::object grown =
+      ImportOfModel("attributes").attr("grown")(*std::exchange(histories_, nullptr), *net_);
+  if (py::len(changed) + py::len(grown) > 0) {
+    why_not_stacked_ = absl::StrCat("forward changes the attribute ", Joined(changed + grown));
+  } else if (extra_ != nullptr) {
+    why_not_stacked_ = "the module has get_extra_state() or a random generator of its own";
+  } else if (!unset.empty()) {
+    why_not_stacked_ = absl::StrCat("the buffer \"", *unset.begin(), "\" begins as None");
+  } else {
+    why_not_stacked_ = ImportOfModel("modules").attr("why_not_stacked")(*net_).cast<std::string>();
+  }
   std::vector<std::string> unused;
   for (const auto& parameter : tensors_->named_parameters()) {
     if (!parameter.value().grad().defined()) unused.push_back(parameter.key());
@@ -304,8 +294,6 @@ absl::Status PythonUser::VisitExtraState(StateVisitor* visitor) {
   }));
   return visited;
 }
-
-}  // namespace
 
 TorchNet MakePythonNet(const PythonModelConfig& config, const Model::Context& context) {
   std::shared_ptr<PythonUser> user;

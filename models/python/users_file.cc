@@ -2,6 +2,7 @@
 
 #include <string>
 
+#include "core/python/warm_up.h"
 #include "models/python/sources.h"
 
 namespace starling {
@@ -11,6 +12,16 @@ namespace py = pybind11;
 py::object ImportOfModel(const char* name) {
   return ImportEmbedded("starling_model", ModelInPython(), name);
 }
+
+namespace {
+
+[[maybe_unused]] const bool warms_up_modules = OfferWarmUp([] {
+  RunPython(std::nullopt, [] {
+    for (const char* name : {"attributes", "calls", "modules"}) ImportOfModel(name);
+  }).IgnoreError();
+});
+
+}  // namespace
 
 UsersNet MakeUsersNet(const PythonModelConfig& config, uint64_t seed) {
   const auto evaluate = [&](const std::string& expression) {

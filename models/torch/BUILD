@@ -47,7 +47,8 @@ starling_library(
 starling_library(
     name = "reductions",
     tags = ["torch"],
-    deps = [":op_watch", "//third_party/torch"],
+    visibility = ["//models:__subpackages__"],
+    deps = [":op_watch", ":stacked_tensors", "//third_party/torch"],
 )
 
 starling_library(
@@ -56,6 +57,7 @@ starling_library(
     visibility = ["//models:__subpackages__"],
     deps = [
         ":reductions",
+        ":stacked_tensors",
         ":torch_net",
         "//models:classification",
         "//models:model",
@@ -184,6 +186,7 @@ starling_library(
 starling_library(
     name = "threads",
     tags = ["torch"],
+    visibility = ["//models:__subpackages__"],
     deps = ["//third_party/torch"],
 )
 
@@ -330,6 +333,7 @@ starling_library(
         ":exceptions",
         ":gradient_watch",
         ":net_state",
+        ":stacked_pass",
         ":stage_net",
         ":starting_values",
         ":tensors",
@@ -392,4 +396,25 @@ starling_library(
     tags = ["torch"],
     visibility = ["//tests:__subpackages__"],
     deps = ["//core:buffer", "//third_party/torch"],
+)
+
+starling_library(
+    name = "stacked_pass",
+    tags = ["torch"],
+    deps = [
+        ":stage_net",
+        ":tensors",
+        ":user_net",
+        "//core:layout",
+        "//models:model",
+        "//third_party/torch",
+    ],
+)
+
+starling_library(
+    name = "stacked_tensors",
+    srcs = [],
+    tags = ["torch"],
+    visibility = ["//models:__subpackages__"],
+    deps = ["//third_party/torch"],
 )

@@ -78,6 +78,12 @@ void NetState::CheckShapes() const {
   }
 }
 
+std::vector<torch::Tensor> NetState::tensors() const {
+  std::vector<torch::Tensor> tensors;
+  for (const Entry& entry : entries_) tensors.push_back(entry.tensor);
+  return tensors;
+}
+
 absl::Status NetState::Visit(StateVisitor* visitor, Place place) {
   const torch::NoGradGuard no_grad;
   for (Entry& entry : entries_) {

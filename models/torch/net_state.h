@@ -30,6 +30,8 @@ class NetState {
   // Throws std::invalid_argument if a tensor has a shape that a resumed run could not load.
   void CheckShapes() const;
 
+  std::vector<torch::Tensor> tensors() const;
+
  private:
   struct Entry {
     std::string name;

@@ -2,6 +2,7 @@
 #ifndef MODELS_TORCH_PASS_TRACE_H_
 #define MODELS_TORCH_PASS_TRACE_H_
 
+#include <cstdint>
 #include <functional>
 #include <map>
 #include <mutex>
@@ -24,6 +25,11 @@ struct PassFindings {
   std::map<std::string, torch::Tensor> reshaped;
 
   std::map<std::string, std::set<int>> stages;  // that have used a buffer
+
+  // How many operators the pass has called, and the multiplications of its matrix products.
+  int64_t operators = 0, multiplications = 0;
+  bool convolves = false;
+  bool may_draw = false;  // random numbers, forward or backward
 };
 
 class PassTrace {

@@ -8,6 +8,7 @@
 #include "ATen/core/Reduction.h"
 #include "absl/strings/match.h"
 #include "absl/strings/strip.h"
+#include "models/torch/stacked_tensors.h"
 
 namespace starling {
 namespace {
@@ -20,16 +21,18 @@ torch::Tensor TensorIn(const c10::IValue& value) {
   return value.isTensor() ? value.toTensor() : torch::Tensor();
 }
 
-// Returns nothing for a number on a device, which the host would have to wait for.
+// Returns nothing for a number on a device, which the host would have to wait for, or for one that
+// each worker of a stack has.
 std::optional<double> NumberIn(const c10::IValue& value) {
   if (value.isDouble() || value.isInt()) return value.toScalar().toDouble();
   const torch::Tensor tensor = TensorIn(value);
   const bool plain = tensor.defined() && tensor.numel() == 1 && !tensor.is_complex();
-  return plain && tensor.is_cpu() ? std::optional(tensor.item<double>()) : std::nullopt;
+  return plain && tensor.is_cpu() && !IsStacked(tensor) ? std::optional(tensor.item<double>())
+                                                        : std::nullopt;
 }
 
-std::function<double()> Constant(double value) {
-  return [value] { return value; };
+std::function<double(int)> Constant(double value) {
+  return [value](int) { return value; };
 }
 
 }  // namespace
@@ -58,12 +61,13 @@ std::optional<Reductions::Origin> Reductions::OfClassLoss(OpWatch::Values inputs
   }
   if (reduction == at::Reduction::Sum) return Origin{{}, {}, output, {}};
   const auto places = static_cast<double>(targets.numel());
-  const auto count = [=] {
+  const auto count = [=](int worker) {
     if (targets.is_floating_point()) return places;
-    const torch::Tensor kept = targets.ne(ignored);
+    const torch::Tensor own = OfWorker(targets, worker), kept = own.ne(ignored);
     if (!weights.defined()) return kept.sum().item<double>();
-    return weights.detach()
-        .take(targets.masked_select(kept).to(torch::kInt64))
+    return OfWorker(weights, worker)
+        .detach()
+        .take(own.masked_select(kept).to(torch::kInt64))
         .sum(torch::kFloat64)
         .item<double>();
   };
@@ -72,11 +76,13 @@ std::optional<Reductions::Origin> Reductions::OfClassLoss(OpWatch::Values inputs
 
 // Returns the mean that a division by mask.sum() or mask.mean() makes.
 std::optional<Reductions::Origin> Reductions::Over(const Origin& denominator) {
-  std::function<double()> count = [sum = denominator.sum] { return sum.item<double>(); };
+  std::function<double(int)> count = [sum = denominator.sum](int worker) {
+    return OfWorker(sum, worker).item<double>();
+  };
   if (!denominator.means.empty()) {
     if (denominator.means.size() > 1 || denominator.means[0].counts_targets) return std::nullopt;
-    count = [mean = denominator.value, elements = denominator.means[0].count] {
-      return mean.item<double>() * elements();
+    count = [mean = denominator.value, elements = denominator.means[0].count](int worker) {
+      return OfWorker(mean, worker).item<double>() * elements(worker);
     };
   }
   return Origin{{}, {{count, /*counts_targets=*/true}}, {}, {}};
@@ -147,7 +153,9 @@ void Reductions::Follow(absl::string_view name, OpWatch::Values inputs, OpWatch:
              normalized != normalized_.end() && (name == "sum" || name == "mean")) {
     origin = normalized->second;
   } else if (name == "nanmean") {
-    const auto count = [input] { return input.isnan().logical_not().sum().item<double>(); };
+    const auto count = [input](int worker) {
+      return OfWorker(input, worker).isnan().logical_not().sum().item<double>();
+    };
     origin = Origin{{}, {{count, /*counts_targets=*/true}}, {}, {}};
   } else if (absl::EndsWith(name, "_loss") || absl::StartsWith(name, "binary_cross_entropy") ||
              name == "kl_div") {
@@ -170,7 +178,7 @@ void Reductions::Follow(absl::string_view name, OpWatch::Values inputs, OpWatch:
   origins_[output.unsafeGetTensorImpl()] = *std::move(origin);
 }
 
-Reduction Reductions::Of(const torch::Tensor& number) const {
+Reduction Reductions::Of(const torch::Tensor& number, int worker) const {
   Reduction result;
   const Origin* const origin = Find(number);
   if (origin == nullptr) return result;
@@ -179,7 +187,7 @@ Reduction Reductions::Of(const torch::Tensor& number) const {
   std::vector<double> counts;
   int best = -1;
   for (const Mean& mean : origin->means) {
-    counts.push_back(mean.count());
+    counts.push_back(mean.count(worker));
     const int rank = !mean.counts_targets ? 0 : counts.back() == mean.places ? 1 : 2;
     if (rank <= best) continue;
     best = rank;
@@ -191,9 +199,10 @@ Reduction Reductions::Of(const torch::Tensor& number) const {
   return result;
 }
 
-torch::Tensor Reductions::IgnoredAmong(int64_t count) const {
+torch::Tensor Reductions::IgnoredAmong(int64_t count, int worker) const {
   for (auto loss = unreduced_.rbegin(); loss != unreduced_.rend(); ++loss) {
-    if (loss->first.numel() == count) return loss->first.flatten().eq(loss->second);
+    if (loss->first.numel() == count)
+      return OfWorker(loss->first, worker).flatten().eq(loss->second);
   }
   return {};
 }

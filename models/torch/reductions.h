@@ -30,16 +30,17 @@ class Reductions {
   // Runs `compute` and follows its operators.
   explicit Reductions(const std::function<void()>& compute);
 
-  // `number` has one element. The host waits until a device has counted.
-  Reduction Of(const torch::Tensor& number) const;
+  // `number` has one element. The host waits until a device has counted. If `compute` ran under
+  // vmap, the answers are for this `worker` (stacked_tensors.h).
+  Reduction Of(const torch::Tensor& number, int worker = 0) const;
 
   // Returns which of `count` losses are of ignored targets, if a loss with reduction "none" had so
   // many. Otherwise the result is undefined.
-  torch::Tensor IgnoredAmong(int64_t count) const;
+  torch::Tensor IgnoredAmong(int64_t count, int worker = 0) const;
 
  private:
   struct Mean {
-    std::function<double()> count;
+    std::function<double(int worker)> count;
     bool counts_targets = false;
     double places = -1;  // `count` if no target is skipped; -1 if unknown
   };

@@ -19,6 +19,7 @@
 #include "models/torch/exceptions.h"
 #include "models/torch/gradient_watch.h"
 #include "models/torch/net_state.h"
+#include "models/torch/stacked_pass.h"
 #include "models/torch/stage_net.h"
 #include "models/torch/starting_values.h"
 #include "models/torch/tensors.h"
@@ -42,6 +43,7 @@ class TorchModel final : public Model {
       : name_(name),
         title_(absl::StrCat("model \"", name, "\"")),
         dtype_(context.dtype),
+        threads_(context.threads),
         device_(device),
         own_pass_(context.stages == 1 && !context.autocast ? net.own_pass : nullptr),
         stage_(title_, std::move(net), context, this->device()) {}
@@ -56,6 +58,8 @@ class TorchModel final : public Model {
   absl::StatusOr<Forwarded> Forward(const Batch& batch, Buffer input, uint64_t stream,
                                     int pass) override;
   absl::StatusOr<Buffer> Backward(int pass, Buffer gradient, const BucketReady& ready) override;
+  absl::Status StackedPass(absl::Span<StackedWorker> workers,
+                           const StackedVectors& vectors) override;
   absl::StatusOr<Buffer> Evaluate(const Batch& batch, Buffer input, MetricSums* sums) override;
   absl::StatusOr<std::vector<std::vector<int64_t>>> Translate(const Batch& batch) override;
   absl::StatusOr<std::unique_ptr<LeastSquares>> Layer(int64_t layer,
@@ -67,7 +71,7 @@ class TorchModel final : public Model {
 
  private:
   void FindState(const Context& context);
-  void FindTraits();
+  void FindTraits(const Context& context);
 
   // Returns the fields of `batch` with `input`, unless that is empty, in place of field 0.
   absl::StatusOr<std::vector<torch::Tensor>> Fields(const Batch& batch, Buffer input) const;
@@ -126,6 +130,7 @@ class TorchModel final : public Model {
   const std::string name_;   // mlp
   const std::string title_;  // model "mlp"
   const DType dtype_;
+  const int threads_;
   TorchDevice* const device_;
   const TorchNet::OwnPass own_pass_;  // empty if autograd is to be used
   StageNet stage_;
@@ -212,9 +217,19 @@ void TorchModel::FindState(const Context& context) {
   }
 }
 
-void TorchModel::FindTraits() {
+void TorchModel::FindTraits(const Context& context) {
+  traits_.computes_on_any_thread = device_ == nullptr;
   const UserNet* const user = net().user.get();
   if (user == nullptr) return;
+  traits_.why_not_stacked = WhyNotStacked(stage_, tensors_);
+  // A call takes about as long as so many multiplications. The first pass has two examples.
+  constexpr int64_t kMultiplicationsPerCall = 100'000;
+  const PassFindings& pass = stage_.findings();
+  traits_.has_small_operators =
+      !pass.convolves &&
+      pass.multiplications * context.pass_examples / 2 < pass.operators * kMultiplicationsPerCall;
+  net().user->has_small_operators = traits_.has_small_operators;
+  net().user->may_draw = pass.may_draw;
   for (size_t i = 0; i < tensors_.size(); ++i) {
     const std::string type = ExportedType(tensors_[i].scalar_type());
     if (!type.empty()) traits_.exported_types[layout_.tensors[i].name] = type;
@@ -239,7 +254,7 @@ void TorchModel::FindTraits() {
 }
 
 absl::Status TorchModel::FindLayout(const Context& context) {
-  ComputeOnThisThreadOnly();
+  ComputeOnThreads(threads_);
   const auto scope = Enter();
   fields_ = context.data->fields.size();
   uneven_targets_ = context.data->uneven_targets;
@@ -264,7 +279,7 @@ absl::Status TorchModel::FindLayout(const Context& context) {
   }
   watch_ = std::make_unique<GradientWatch>(tensors_, [this](int tensor) { OnGradient(tensor); });
   RETURN_IF_ERROR(CatchExceptions(title_, [&] { FindState(context); }));
-  FindTraits();
+  FindTraits(context);
   if (net().start == TorchNet::Start::kAsBuilt) {
     // These are copies, because binding gives all but narrow parameters other memory.
     for (size_t i = 0; i < tensors_.size(); ++i) {
@@ -388,7 +403,7 @@ absl::StatusOr<Forwarded> TorchModel::Forward(const Batch& batch, Buffer input, 
     return absl::FailedPreconditionError(
         absl::StrCat(title_, ": no gradients are bound; Bind(x, g) comes before Forward"));
   }
-  ComputeOnThisThreadOnly();
+  ComputeOnThreads(threads_);
   const auto scope = Enter();
   ASSIGN_OR_RETURN(const auto fields, Fields(batch, input));
   if (pass >= static_cast<int>(passes_.size())) passes_.resize(pass + 1);
@@ -424,6 +439,7 @@ absl::StatusOr<Forwarded> TorchModel::Forward(const Batch& batch, Buffer input, 
 absl::StatusOr<Buffer> TorchModel::Backward(int pass, Buffer gradient, const BucketReady& ready) {
   // Autograd adds to existing gradients. If there were none, it would create tensors of its own.
   if (!own_pass_ && !zeroes_early()) ops::Zero(g_);
+  ComputeOnThreads(threads_);
   const auto scope = Enter();
   missing_.assign(layout_.buckets.size(), 0);
   for (const int bucket : buckets_) ++missing_[bucket];
@@ -473,13 +489,32 @@ absl::StatusOr<Buffer> TorchModel::Backward(int pass, Buffer gradient, const Buc
   return input_gradient_.defined() ? BufferAt(input_gradient_) : Buffer();
 }
 
+absl::Status TorchModel::StackedPass(absl::Span<StackedWorker> workers,
+                                     const StackedVectors& vectors) {
+  if (!traits_.why_not_stacked.empty()) return Model::StackedPass(workers, vectors);
+  ComputeOnThreads(threads_);
+  const auto scope = Enter();
+  std::vector<StackedInput> inputs(workers.size());
+  for (size_t w = 0; w < workers.size(); ++w) {
+    const auto* const model = static_cast<const TorchModel*>(workers[w].model);
+    if (model == nullptr) continue;
+    ASSIGN_OR_RETURN(inputs[w].fields, model->Fields(*workers[w].batch, /*input=*/{}));
+    inputs[w].buffers = model->state_.tensors();
+  }
+  return CatchExceptions(absl::StrCat(title_, ": batched pass"), [&] {
+    frozen_.CheckUnchanged();
+    ComputeStackedPass(stage_, layout_, tensors_, inputs, workers, vectors);
+    frozen_.CheckUnchanged();
+  });
+}
+
 absl::StatusOr<std::vector<torch::Tensor>> TorchModel::FieldsToEvaluate(const Batch& batch,
                                                                         Buffer input) const {
   if (x_.count == 0) {
     return absl::FailedPreconditionError(
         absl::StrCat(title_, ": no parameters are bound; Bind comes before Evaluate"));
   }
-  ComputeOnThisThreadOnly();
+  ComputeOnThreads(threads_);
   return Fields(batch, input);
 }
 

@@ -7,6 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "glog/logging.h"
 #include "models/classification.h"
+#include "models/torch/stacked_tensors.h"
 
 namespace starling {
 namespace {
@@ -46,10 +47,10 @@ TorchOutput UserLosses::OfLogits(const torch::Tensor& logits, const torch::Tenso
 }
 
 torch::Tensor UserLosses::PlacesAmong(const torch::Tensor& losses, const torch::Tensor& labels,
-                                      const Reductions& reductions) const {
+                                      const Reductions& reductions, int worker) const {
   const bool has_labels = uneven_targets_ && labels.defined() && labels.is_signed() &&
                           !labels.is_floating_point() && !labels.is_complex();
-  torch::Tensor ignored = reductions.IgnoredAmong(losses.numel());
+  torch::Tensor ignored = reductions.IgnoredAmong(losses.numel(), worker);
   if (!ignored.defined() && has_labels && losses.numel() == labels.numel()) {
     return PlacesWithTarget(labels);
   }
@@ -78,6 +79,40 @@ TorchOutput UserLosses::Of(const std::function<Result()>& compute, int64_t examp
                            bool training) {
   Result result;
   const Reductions reductions([&] { result = compute(); });
+  return Weigh(result, result.loss, reductions, /*worker=*/0, examples, training);
+}
+
+std::vector<TorchOutput> UserLosses::OfStackedLogits(const torch::Tensor& logits,
+                                                     const torch::Tensor& labels,
+                                                     int workers) const {
+  const torch::Tensor all = OfAllWorkers(logits, workers);
+  std::vector<TorchOutput> outputs;
+  if (!uneven_targets_) {
+    outputs.push_back(OfLogits(all, OfAllWorkers(labels, workers)));
+    outputs[0].losses = outputs[0].losses.view({workers, -1});
+    return outputs;
+  }
+  // The backward pass of unbind writes the gradient once, where each select would write all of it.
+  for (const torch::Tensor& own : all.unbind()) {
+    outputs.push_back(OfLogits(own, OfWorker(labels, static_cast<int64_t>(outputs.size()))));
+  }
+  return outputs;
+}
+
+std::vector<TorchOutput> UserLosses::OfStacked(const Result& result, const Reductions& reductions,
+                                               int64_t examples, int workers) {
+  std::vector<TorchOutput> outputs;
+  for (const torch::Tensor& own : OfAllWorkers(result.loss, workers).unbind()) {
+    const int worker = static_cast<int>(outputs.size());
+    outputs.push_back(Weigh({own, /*correct=*/{}, OfWorker(result.labels, worker)}, result.loss,
+                            reductions, worker, examples, /*training=*/true));
+  }
+  return outputs;
+}
+
+TorchOutput UserLosses::Weigh(const Result& result, const torch::Tensor& followed,
+                              const Reductions& reductions, int worker, int64_t examples,
+                              bool training) {
   const torch::Tensor &loss = result.loss, &correct = result.correct;
   if (!loss.is_floating_point()) {
     throw std::invalid_argument(absl::StrCat("the loss must be of a floating-point type; it is ",
@@ -91,7 +126,7 @@ TorchOutput UserLosses::Of(const std::function<Result()>& compute, int64_t examp
   TorchOutput output;
   torch::Tensor places;
   if (is_one(loss)) {
-    last_ = reductions.Of(loss);
+    last_ = reductions.Of(followed, worker);
     last_value_ = loss.detach();
     output.weight = WeightOf(*last_, examples);
     output.losses = InFullPrecision(loss).reshape({1});
@@ -99,7 +134,7 @@ TorchOutput UserLosses::Of(const std::function<Result()>& compute, int64_t examp
     if (is_sum()) output.losses = training ? output.losses * parts_ : output.losses / examples;
     if (output.weight == 0) output.losses = output.losses.narrow(0, 0, 0);
   } else {
-    places = PlacesAmong(loss, result.labels, reductions);
+    places = PlacesAmong(loss, result.labels, reductions, worker);
     output.losses = Select(loss, places);
   }
   output.judges = correct.defined();
@@ -108,7 +143,7 @@ TorchOutput UserLosses::Of(const std::function<Result()>& compute, int64_t examp
   } else if (is_one(correct)) {
     output.correct = correct.reshape({1}).expand(last_ ? examples : output.losses.numel());
   } else if (last_) {
-    output.correct = Select(correct, PlacesAmong(correct, result.labels, reductions));
+    output.correct = Select(correct, PlacesAmong(correct, result.labels, reductions, worker));
   } else if (correct.numel() == loss.numel()) {
     output.correct = Select(correct, places);
   } else {

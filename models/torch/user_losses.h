@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <functional>
 #include <optional>
+#include <vector>
 
 #include "models/model.h"
 #include "models/torch/reductions.h"
@@ -32,6 +33,14 @@ class UserLosses {
   // Throws std::invalid_argument if the parts of the result do not fit together.
   TorchOutput Of(const std::function<Result()>& compute, int64_t examples, bool training);
 
+  // These do the same under vmap, where each tensor stands for those of so many `workers`
+  // (stacked_tensors.h). They return the training losses of each, or, if all have equally many
+  // targets, one output with the workers on its first axis. Call them after vmap has ended.
+  std::vector<TorchOutput> OfStackedLogits(const torch::Tensor& logits, const torch::Tensor& labels,
+                                           int workers) const;
+  std::vector<TorchOutput> OfStacked(const Result& result, const Reductions& reductions,
+                                     int64_t examples, int workers);
+
   // Whether the operators of the last loss have left open what it is the mean of. Settle decides
   // that from `evaluate`, which calls Of for two examples, or with `twice` for each of them twice.
   bool is_unsettled() const;
@@ -48,9 +57,13 @@ class UserLosses {
 
   double WeightOf(const Reduction& reduction, int64_t examples) const;
 
+  // `result` is that of one `worker`, and `followed` its loss as `reductions` have seen it.
+  TorchOutput Weigh(const Result& result, const torch::Tensor& followed,
+                    const Reductions& reductions, int worker, int64_t examples, bool training);
+
   // Returns the places in `losses` that have a target, or an undefined tensor for all.
   torch::Tensor PlacesAmong(const torch::Tensor& losses, const torch::Tensor& labels,
-                            const Reductions& reductions) const;
+                            const Reductions& reductions, int worker) const;
 
   const int64_t classes_;
   const bool uneven_targets_, judges_logits_;

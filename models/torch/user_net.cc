@@ -8,6 +8,7 @@ namespace starling {
 
 UserNet::UserNet(const Model::Context& context, Options options)
     : options(options),
+      threads(context.threads),
       losses(context),
       has_own_types_(context.data->users_own),
       type_(ScalarTypeOf(context.dtype)) {}

@@ -6,6 +6,7 @@
 #include <functional>
 #include <optional>
 #include <set>
+#include <stdexcept>
 #include <string>
 #include <vector>
 
@@ -60,7 +61,29 @@ class UserNet {
   // Visits the state that is neither a parameter nor a buffer.
   virtual absl::Status VisitExtraState(StateVisitor* /*visitor*/) { return absl::OkStatus(); }
 
+  // Returns why Stacked would fail, as far as the first pass tells, or "".
+  virtual std::string WhyNotStacked() const { return ModelTraits().why_not_stacked; }
+
+  // The training pass of several workers as one (Model::StackedPass).
+  struct Stack {
+    struct Worker {
+      const Batch* batch;
+      std::vector<torch::Tensor> fields;
+      uint64_t stream;
+    };
+    std::vector<Worker> workers;
+
+    // Tensors of this net, and what stands in for each, with the workers on a first axis. A buffer
+    // that the pass sets anew is replaced here.
+    std::vector<torch::Tensor> own, stacked;
+  };
+  // Returns the losses as UserLosses::OfStacked does.
+  virtual std::vector<TorchOutput> Stacked(Stack* /*stack*/) {
+    throw std::logic_error(WhyNotStacked());
+  }
+
   const Options options;
+  const int threads;  // Model::Context::threads
   UserLosses losses;
   Way way;
   const Batch* batch = nullptr;  // of the current pass
@@ -70,6 +93,9 @@ class UserNet {
   std::set<std::string> frozen, unset;
 
   std::vector<std::string> notes;  // for ModelTraits
+
+  // What the first pass has shown: ModelTraits::has_small_operators, and PassFindings::may_draw.
+  bool has_small_operators = false, may_draw = false;
 
  private:
   const bool has_own_types_;  // whether the data set's types mean anything to the module

@@ -13,6 +13,7 @@
 #include "core/config/text.h"
 #include "core/create_from_text.h"
 #include "core/files/file_io.h"
+#include "core/ops/ops.h"
 #include "core/registry.h"
 #include "core/status.h"
 #include "experiments/plan/check_experiment.h"
@@ -25,6 +26,7 @@
 #include "google/protobuf/empty.pb.h"
 #include "gtest/gtest.h"
 #include "models/model.h"
+#include "models/model_wrapper.h"
 
 namespace starling {
 namespace {
@@ -67,6 +69,38 @@ struct AnyPrecision {
 };
 STARLING_REGISTER_PLUGIN(Model, AnyPrecision, google::protobuf::Empty,
                          PluginFacts{"any_precision", "for tests"});
+
+// Stands for a Python module. It makes the passes of a stack one after the other.
+class Stackable final : public ModelWrapper {
+ public:
+  using ModelWrapper::ModelWrapper;
+  static absl::StatusOr<std::unique_ptr<Model>> Create(const google::protobuf::Empty&,
+                                                       const Model::Context& context) {
+    ASSIGN_OR_RETURN(auto model, CreateFromText<Model>("mlp", "hidden: [8, 8]", context));
+    return std::make_unique<Stackable>(std::move(model));
+  }
+
+  ModelTraits traits() const override {
+    ModelTraits traits = model_->traits();
+    traits.why_not_stacked.clear();
+    return traits;
+  }
+
+  absl::Status StackedPass(absl::Span<StackedWorker> workers,
+                           const StackedVectors& vectors) override {
+    for (size_t w = 0; w < workers.size(); ++w) {
+      StackedWorker& worker = workers[w];
+      if (worker.model == nullptr) continue;
+      ASSIGN_OR_RETURN(worker.forwarded,
+                       worker.model->Forward(*worker.batch, {}, worker.stream, /*pass=*/0));
+      ops::Copy(worker.forwarded.values, vectors.losses.Slice(w, 1));
+      RETURN_IF_ERROR(worker.model->Backward(0, {}, [](int) { return absl::OkStatus(); }).status());
+    }
+    return absl::OkStatus();
+  }
+};
+STARLING_REGISTER_PLUGIN(Model, Stackable, google::protobuf::Empty,
+                         PluginFacts{"stackable", "for tests"});
 
 // What turns features on.
 struct Sample {
@@ -120,7 +154,8 @@ std::vector<Sample> Options() {
   const std::string stages = "pipeline.stages=2", sim = "backend={name: \"sim\"}";
   return {
       {{F::kGpu}, {R"(backend={name: "threads" config { device: "cuda:0" }})"}},
-      {{F::kOrderedBackend, F::kGpu, F::kRank0Writes}, {R"(backend={name: "ordered"})"}},
+      {{F::kOrderedBackend, F::kGpu, F::kRank0Writes, F::kOwnProcesses},
+       {R"(backend={name: "ordered"})"}},
       {{F::kTimeOnly}, {R"(backend={name: "sim" config { mode: TIME_ONLY }})"}},
       {{F::kStages}, {stages}},
       {{F::kUnequalReplicas}, {stages, "pipeline.replicas=2", PlacedOn({8, 2, 5, 5})}},
@@ -154,6 +189,7 @@ std::vector<Sample> Options() {
       {{F::kParamGroups}, {R"(param_group={match: "*" lr_factor: 0.5 weight_decay: 0.1})"}},
       {{F::kStatefulOptimizer}, {R"(optimizer={name: "muon"})"}},
       {{F::kPrivateData}, {PrivateData()}},
+      {{F::kStackedPasses}, {"train.workers_per_pass=3", R"(model={name: "stackable"})"}},
   };
 }
 

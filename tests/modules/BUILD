@@ -5,6 +5,7 @@ py_library(
     testonly = True,
     srcs = ["plain_loop.py"],
     data = ["habits.py"],
+    visibility = ["//tests:__subpackages__"],
     deps = ["//tests:starling"],
 )
 
@@ -13,3 +14,12 @@ driver_test(name = "habits_test", deps = [":plain_loop"], needs = ["python3-torc
 driver_test(name = "state_test", deps = [":plain_loop"], needs = ["python3-torch"])
 
 driver_test(name = "data_test", mpirun = True, deps = [":plain_loop"], needs = ["python3-torch"])
+
+driver_test(name = "cores_test", deps = [":plain_loop"], needs = ["python3-torch"])
+
+driver_test(
+    name = "stacked_test",
+    data = ["stackable.py", "//tests:starling_on_pretend_device"],
+    needs = ["python3-torch"],
+    deps = [":plain_loop"],
+)

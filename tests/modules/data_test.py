@@ -38,6 +38,18 @@ class DataTest(Case):
         self.assertEqual(digests(threads, habits), digests(processes, habits))
         self.assert_resumes(habits, "workers=2")
 
+    def test_tensors_are_gathered_to_the_batches_of_their_examples(self):
+        nested = "Subset(Subset(pixels(%d + 9, %d), torch.arange(2, 19)), [-1, *range(15)])"
+        arms = {}
+        for kind in ("pixels", "points"):  # Bytes are gathered by torch, and floats without it.
+            data = nested.replace("pixels", kind)
+            arms[kind] = Habit("Wrapping(5, 3)", data)
+            listed = f"(lambda data: [data[i] for i in range(16)])({data})"
+            arms[kind + "_listed"] = Habit("Wrapping(5, 3)", listed)
+        found = digests(self.train(arms, "workers=2", "train.global_batch_size=6")[1], arms)
+        for kind in ("pixels", "points"):
+            self.assertEqual(found[kind], found[kind + "_listed"])
+
     def test_workers_share_an_endless_stream(self):
         result, run = self.train(None, "model.config.net=Summing()", "workers=4",
                                  "dataset.config.train=numbered()", "train.max_steps=30")

@@ -84,6 +84,7 @@ plugin_library(
         ":world",
         "//cluster",
         "//cluster:simulation_facts",
+        "//comm:colocation",
         "//comm:first_cause",
         "//core:status",
         "//third_party/glog",

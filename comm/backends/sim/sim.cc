@@ -17,6 +17,7 @@
 #include "comm/backends/sim/sums.h"
 #include "comm/backends/sim/transfers.h"
 #include "comm/backends/sim/world.h"
+#include "comm/colocation.h"
 #include "comm/first_cause.h"
 #include "core/registry.h"
 #include "core/status.h"
@@ -43,15 +44,17 @@ class SimWork final : public Work {
 class SimCommunicator final : public Communicator {
  public:
   SimCommunicator(int rank, const Backend::Context& context, World* world, Simulation* simulation,
-                  Clock* clock)
+                  Colocation* colocation, Clock* clock)
       : Communicator(rank, context.workers, context.workers_per_node, clock,
                      simulation->time_only() ? Place::kVirtual : Place::kHost),
         world_(world),
-        simulation_(simulation) {}
+        simulation_(simulation),
+        colocation_(colocation) {}
 
   void Abort(const absl::Status& reason) override { world_->Abort(reason); }
 
   Simulation* simulation() override { return simulation_; }
+  Colocation* colocation() override { return colocation_; }
 
   absl::StatusOr<std::unique_ptr<Work>> AllReduceSum(absl::Span<const int> group, MessageKey key,
                                                      Buffer values,
@@ -105,6 +108,7 @@ class SimCommunicator final : public Communicator {
 
   World* world_;
   Simulation* simulation_;
+  Colocation* colocation_;
   std::unordered_map<int32_t, Repeated> repeated_;  // by bucket
 };
 
@@ -132,10 +136,11 @@ class Sim final : public Backend {
     const Transfers transfers(&cluster_, &context_.faults, context_.workers_per_node);
     World world(context_.workers, context_.workers_per_node, &transfers, &network, &clock,
                 computing_.bytes_per_byte());
+    Colocation colocation(context_.cores);
     absl::Status result;
     int ended = 0;
     const auto body = [&](int rank) {
-      SimCommunicator comm(rank, context_, &world, &computing_, &clock);
+      SimCommunicator comm(rank, context_, &world, &computing_, &colocation, &clock);
       absl::Status status = worker(&comm);
       ++ended;
       if (status.ok()) return;

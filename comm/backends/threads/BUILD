@@ -8,6 +8,7 @@ plugin_library(
     deps = [
         ":shared_sums",
         "//comm:backend_facts",
+        "//comm:colocation",
         "//comm:first_cause",
         "//comm:mailbox",
         "//comm:message_pool",

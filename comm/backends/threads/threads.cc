@@ -15,6 +15,7 @@
 #include "comm/backend_facts.h"
 #include "comm/backends/threads/shared_sums.h"
 #include "comm/backends/threads/threads.pb.h"
+#include "comm/colocation.h"
 #include "comm/first_cause.h"
 #include "comm/mailbox.h"
 #include "comm/message_pool.h"
@@ -51,7 +52,8 @@ struct Shared {
       : mailbox(world.workers),
         slots(cores),
         clock(&slots),
-        sums(world.workers, world.workers_per_node, cores, &slots) {}
+        sums(world.workers, world.workers_per_node, cores, &slots),
+        colocation(world.cores) {}
 
   void Abort(const absl::Status& reason) {
     const std::lock_guard<std::mutex> lock(aborting);  // so that both keep the same first reason
@@ -64,6 +66,7 @@ struct Shared {
   SlotClock clock;
   SharedSums sums;
   MessagePool pool;
+  Colocation colocation;
   std::mutex aborting;
 };
 
@@ -78,6 +81,7 @@ class ThreadsCommunicator final : public Communicator {
   void Abort(const absl::Status& reason) override { shared_->Abort(reason); }
   Queue* background_queue() override { return background_; }
   MessagePool* message_pool() override { return &shared_->pool; }
+  Colocation* colocation() override { return &shared_->colocation; }
 
   absl::StatusOr<std::unique_ptr<Work>> AllReduceSum(absl::Span<const int> group, MessageKey key,
                                                      Buffer values,

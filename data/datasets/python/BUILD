@@ -38,12 +38,16 @@ plugin_library(
     ],
     deps = [
         ":examples",
+        ":tensor_rows",
         ":validation_cut",
         "//core:state",
         "//core:status",
         "//core/random",
     ] + with_python([
         "//core/python:interpreter",
+        "//core/python:warm_up",
         "//third_party/pybind11",
     ]),
 )
+
+starling_library(name = "tensor_rows", srcs = [], deps = ["//data:dataset"])

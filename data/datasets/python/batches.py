@@ -2,7 +2,7 @@
 
 import copy
 import hashlib
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
 import numpy
@@ -94,9 +94,13 @@ def size_in_bytes(example: Any) -> int:
 
 
 def digest(example: Any) -> bytes:
+    return digest_of_arrays(leaves(example))
+
+
+def digest_of_arrays(arrays: Iterable[Any]) -> bytes:
     result = hashlib.blake2b(digest_size=12)
-    for leaf in leaves(example):
-        if isinstance(leaf, numpy.ndarray):
+    for leaf in arrays:
+        if isinstance(leaf, numpy.ndarray | numpy.generic) and not isinstance(leaf, str | bytes):
             leaf = leaf.tobytes()
         result.update(leaf if isinstance(leaf, bytes) else leaf.encode(errors="replace"))
     return result.digest()

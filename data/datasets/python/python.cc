@@ -20,6 +20,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "core/python/interpreter.h"
+#include "core/python/warm_up.h"
 #include "core/random/random.h"
 #include "core/registry.h"
 #include "core/state.h"
@@ -27,6 +28,7 @@
 #include "data/dataset.h"
 #include "data/datasets/python/examples.h"
 #include "data/datasets/python/python.pb.h"
+#include "data/datasets/python/tensor_rows.h"
 #include "data/datasets/python/validation_cut.h"
 
 namespace starling {
@@ -54,6 +56,8 @@ struct Examples {
   std::vector<int64_t> numbers;  // of the split's examples in it; empty for a stream
   std::vector<int32_t> labels;
   bool tells_labels = false;  // whether they come from an attribute, and not from reading
+  bool gathers = false;       // whether splits.Split.gather makes its batches
+  TensorRows plain;           // empty unless they need not even that
 
   int64_t size() const { return static_cast<int64_t>(numbers.size()); }
 };
@@ -98,19 +102,25 @@ class PythonDataset final : public Dataset {
   void FindFields();
   void FindClasses();
   void Probe();
+  void FindTensors(bool is_part);
+
+  std::vector<int64_t> NumbersOf(Split split, absl::Span<const int64_t> examples) const {
+    std::vector<int64_t> numbers(examples.begin(), examples.end());
+    if (!IsStream(split)) {
+      for (int64_t& number : numbers) number = of(split).numbers[number];
+    }
+    return numbers;
+  }
 
   // Calls a method of splits.Split that reads examples, inside RunPython.
   template <typename... Arguments>
   py::object CallWithExamples(const char* method, Split split, absl::Span<const int64_t> examples,
                               uint64_t stream, Arguments&&... arguments) const {
-    std::vector<int64_t> numbers(examples.begin(), examples.end());
-    if (!IsStream(split)) {
-      for (int64_t& number : numbers) number = of(split).numbers[number];
-    }
     const std::function<uint64_t(size_t)> seed_of = [&](size_t place) {
       return StreamKey(stream, Purpose::kAugmentation, /*worker=*/0, examples[place]);
     };
-    return of(split).split.attr(method)(numbers, seed_of, std::forward<Arguments>(arguments)...);
+    return of(split).split.attr(method)(NumbersOf(split, examples), seed_of,
+                                        std::forward<Arguments>(arguments)...);
   }
   void ReadArrays(Split split, absl::Span<const int64_t> examples, uint64_t stream,
                   Batch* out) const;
@@ -149,6 +159,16 @@ absl::Status PythonDataset::Read(Split split, absl::Span<const int64_t> examples
                                  Batch* out) const {
   if (!IsStream(split)) RETURN_IF_ERROR(CheckExamples(*this, split, examples));
   out->size = static_cast<int64_t>(examples.size());
+  if (!of(split).plain.tensors.empty() && !examples.empty()) {
+    of(split).plain.Read(spec_.fields, examples, out);
+    return absl::OkStatus();
+  }
+  if (gives_objects_ && of(split).gathers && !examples.empty()) {
+    const auto gather = [&] {
+      out->object = Keep(of(split).split.attr("gather")(NumbersOf(split, examples)));
+    };
+    return WithContext(RunPythonAlone(gather), kTitle);
+  }
   RETURN_IF_ERROR(WithContext(Run(stream,
                                   [&] {
                                     if (!gives_objects_)
@@ -190,6 +210,9 @@ py::object Import(const char* name) {
   return ImportEmbedded("starling_dataset", ExamplesInPython(), name);
 }
 
+[[maybe_unused]] const bool warms_up_splits =
+    OfferWarmUp([] { RunPython(std::nullopt, [] { Import("splits"); }).IgnoreError(); });
+
 absl::Status PythonDataset::Load(const PythonDatasetConfig& config,
                                  const Dataset::Context& context) {
   for (const auto& [field, value, meaning] :
@@ -213,7 +236,24 @@ absl::Status PythonDataset::Load(const PythonDatasetConfig& config,
     FindFields();
     FindClasses();
     Probe();
+    FindTensors(context.is_part);
   });
+}
+
+void PythonDataset::FindTensors(bool is_part) {
+  spec_.has_tuples = gives_objects_ && !spec_.has_keys;
+  for (Examples& examples : splits_) {
+    examples.gathers = examples.split && !examples.split.attr("tensors").is_none();
+    // A worker's private data may lie beside others that are objects.
+    if (!examples.gathers || !specs_ || spec_.has_keys || (is_part && gives_objects_)) continue;
+    const auto [addresses, rows] =
+        examples.split.attr("in_memory")(specs_, examples.numbers)
+            .cast<std::pair<std::vector<uintptr_t>, std::vector<int64_t>>>();
+    for (const uintptr_t address : addresses) {
+      examples.plain.tensors.push_back(reinterpret_cast<const char*>(address));  // NOLINT
+    }
+    examples.plain.rows = rows;
+  }
 }
 
 void PythonDataset::Open(const PythonDatasetConfig& config, const Dataset::Context& context) {

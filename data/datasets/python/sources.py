@@ -5,6 +5,7 @@ import itertools
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 
+import numpy
 import torch
 from starling_interpreter import generators
 
@@ -42,6 +43,38 @@ def unwrapped(name: str, data: Any) -> tuple[Any, Any]:
     if subset:
         return kinds.Subset(data.dataset, [int(i) for i in data.sampler.indices]), collate
     return data.dataset, collate
+
+
+def rows_of_tensors(data: Any) -> tuple[Any, Any] | None:
+    """Returns the tensors and the rows of a plain TensorDataset, or of a Subset of one.
+
+    The rows are None for all. Such data run none of the user's code when they are read.
+    """
+    kinds = torch.utils.data
+    if {"__getitem__", "__getitems__"} & getattr(data, "__dict__", {}).keys():
+        return None
+    if type(data) is kinds.TensorDataset:
+        plain = all(
+            type(tensor) is torch.Tensor
+            and tensor.layout == torch.strided
+            and tensor.device.type == "cpu"
+            and tensor.is_contiguous()
+            and not (tensor.requires_grad or tensor.is_quantized or tensor.is_neg())
+            and tensor.dim() > 0
+            and len(tensor) == len(data)
+            for tensor in data.tensors
+        )
+        return (tuple(t.detach() for t in data.tensors), None) if plain and data.tensors else None
+    inner = rows_of_tensors(data.dataset) if type(data) is kinds.Subset else None
+    if inner is None:
+        return None
+    rows = numpy.asarray(data.indices)
+    if rows.dtype.kind not in "iu" or rows.ndim != 1:
+        return None
+    all_rows = numpy.arange(len(inner[0][0])) if inner[1] is None else inner[1]
+    if not -len(all_rows) <= rows.min(initial=0) <= rows.max(initial=0) < len(all_rows):
+        return None
+    return inner[0], all_rows[rows]
 
 
 class Indexed:

@@ -3,6 +3,8 @@
 from collections.abc import Callable
 from typing import Any
 
+import numpy
+import torch
 from starling_interpreter import generators
 
 from . import batches, class_names, examples, sources, survey
@@ -18,21 +20,24 @@ class Split:
         self.own = generators.Own(collate)
         self.told: list[int] = []  # the labels in an attribute such as `targets`
         self.survey: survey.Survey | None = None
+        self.tensors: tuple[Any, Any] | None = None  # for `gather`, if it may be called
 
     def look(self, drew: bool, renumbered: list[int]) -> None:
         if self.is_stream:
             return
+        if self.collate is None and self.source.relabel is None:
+            self.tensors = sources.rows_of_tensors(self.source.data)
         told = examples.labels_of(self.source.data)
         if renumbered and told:
             told = [renumbered[label] for label in told] if max(told) < len(renumbered) else []
         self.told = told if told and survey.agrees(self.source, told) else []
         count = survey.affordable(self.source)
         if count == self.source.size or drew:
-            self.survey = survey.Survey(self.source, count)
+            self.survey = survey.Survey(self.source, count, self.tensors)
 
     def look_at_all(self) -> None:
         if not self.is_stream and not self.told and not self.is_known():
-            self.survey = survey.Survey(self.source, self.source.size)
+            self.survey = survey.Survey(self.source, self.source.size, self.tensors)
 
     def is_known(self) -> bool:
         return self.survey is not None and self.survey.is_complete
@@ -63,6 +68,13 @@ class Split:
             self.own.begin(seed)
             return self.collate(batches.loosened(read))
 
+    def gather(self, numbers: list[int]) -> Any:
+        """Returns the same as `batch`, with one operator for each field and no random numbers."""
+        assert self.tensors is not None
+        tensors, rows = self.tensors
+        index = torch.from_numpy(numpy.array(numbers) if rows is None else rows[numbers])
+        return tuple([tensor.index_select(0, index) for tensor in tensors])
+
     def specs(self) -> tuple[list[Any], bool]:
         """Returns examples.specs_of, with -1 for lengths that a collate_fn may change."""
         if self.collate is None:
@@ -89,6 +101,15 @@ class Split:
         else:
             batch = self.batch(numbers, seed_of)
             examples.write_batch(self.name, batch, len(numbers), specs, reserve)
+
+    def in_memory(self, specs: Any, numbers: list[int]) -> tuple[list[int], list[int]]:
+        """Returns the tensors' addresses and the examples' rows, unless they need converting."""
+        assert self.tensors is not None
+        tensors, rows = self.tensors
+        own = [[list(t.shape[1:]), examples.given_type(t), examples.given_type(t)] for t in tensors]
+        if own != [spec[1:] for spec in specs]:
+            return [], []
+        return [t.data_ptr() for t in tensors], numbers if rows is None else rows[numbers].tolist()
 
     def digest(self, numbers: list[int], seed_of: sources.SeedOf) -> bytes:
         return b"".join(map(batches.digest, self.source.read(numbers, seed_of)))

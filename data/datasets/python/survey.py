@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from typing import Any
 
 import numpy
+import torch
 
 from . import batches
 from .examples import fields_of
@@ -27,12 +28,18 @@ def affordable(source: Any) -> int:
 class Survey:
     """What `count` examples from all over a split show."""
 
-    def __init__(self, source: Any, count: int) -> None:
+    def __init__(self, source: Any, count: int, tensors: tuple[Any, Any] | None = None) -> None:
+        """`tensors` are those of sources.rows_of_tensors, which are looked at all at once."""
         self.is_complete = count == source.size
         self.lacks_targets = False
         self.digests: list[bytes] = []
+        numbers = [i * source.size // count for i in range(count)]
+        if tensors is not None:
+            values, rows = tensors
+            self._look_at_tensors(values, numbers if rows is None else rows[numbers])
+            return
         labels = []
-        for example in _read(source, [i * source.size // count for i in range(count)]):
+        for example in _read(source, numbers):
             if count <= _MOST:
                 self.digests.append(batches.digest(example))
             for array in batches.leaves(fields_of(example)[0][-1:]):
@@ -41,6 +48,17 @@ class Survey:
             labels.append(label_of(example))
         classes = [label for label in labels if label is not None]
         self.labels = classes if len(classes) == source.size else []
+
+    def _look_at_tensors(self, tensors: Any, rows: Any) -> None:
+        index = torch.as_tensor(rows)
+        if len(rows) <= _MOST:
+            arrays = [next(batches.leaves(tensor[index])) for tensor in tensors]
+            self.digests = [batches.digest_of_arrays(row) for row in zip(*arrays, strict=True)]
+        last = next(batches.leaves(tensors[-1][index]))
+        self.lacks_targets = last.dtype.kind == "i" and bool((last == NO_TARGET).any())
+        are_classes = last.ndim == 1 and last.dtype.kind in "biu"
+        are_classes = are_classes and 0 <= int(last.min()) <= int(last.max()) < 2**31
+        self.labels = last.astype(int).tolist() if are_classes and self.is_complete else []
 
 
 def label_of(example: Any) -> int | None:

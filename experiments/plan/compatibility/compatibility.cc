@@ -56,6 +56,11 @@ Problem CutsTheModelItself(S s) {
             " cuts the model in a way of its own: it must be 1");
 }
 
+Problem CannotBatch(S s, absl::string_view why) {
+  return Of("train.workers_per_pass", " is ", s.config.train().workers_per_pass(), ", but ", why,
+            "; leave it out, and each worker makes its own passes");
+}
+
 Problem ExamplesDiffer(S s) {
   return Of("pipeline.stages", " is ", Stages(s), "; the examples of \"", s.config.dataset().name(),
             "\" differ in size, and stages need examples that are alike");
@@ -311,6 +316,24 @@ constexpr Conflict kConflicts[] = {
        return Of("partition", " \"", ShownName(s.config.partition()),
                  "\" needs all examples in one place, and with {worker} in the dataset each worker "
                  "has only its own; leave the partition out");
+     }},
+
+    {F::kStackedPasses, F::kOwnProcesses,
+     [](S s) {
+       return CannotBatch(s,
+                          absl::StrCat(TheBackend(s), " has each worker in a process of its own"));
+     }},
+    {F::kStackedPasses, F::kStages,
+     [](S s) { return CannotBatch(s, "the stages of a pipeline compute different layers"); }},
+    {F::kStackedPasses, F::kAutocastF16,
+     [](S s) {
+       return CannotBatch(
+           s, "batched passes cannot scale the loss for train.autocast F16 (BF16 needs no scale)");
+     }},
+    {F::kStackedPasses, F::kUnevenExamples,
+     [](S s) {
+       return CannotBatch(s,
+                          "the batches of this dataset differ in shape, or have more than tensors");
      }},
 
     {F::kRank0Leaves, F::kRank0Writes, Rank0Leaves},

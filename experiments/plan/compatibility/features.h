@@ -68,10 +68,12 @@ enum class Feature {
   kStatefulOptimizer,
   kParamGroups,
   kPrivateData,
+  kStackedPasses,
 
   // Traits of the backend, the data, the model and the optimizer.
   kRank0Writes,
   kRealNetwork,
+  kOwnProcesses,
   kUnevenExamples,
   kUnevenTargets,
   kBatchNorm,

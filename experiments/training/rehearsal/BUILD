@@ -133,6 +133,7 @@ starling_test(
 starling_library(
     name = "trial",
     deps = [
+        ":stack_trial",
         "//cluster:simulation_facts",
         "//core:buffer",
         "//core:status",
@@ -176,5 +177,20 @@ starling_library(
         "//experiments/plan",
         "//experiments/plan:make_plugin",
         "//models:plain_module",
+    ],
+)
+
+starling_library(
+    name = "stack_trial",
+    deps = [
+        "//core:buffer",
+        "//core:status",
+        "//core/config:problem",
+        "//core/ops",
+        "//core/random",
+        "//data/parts:joined",
+        "//experiments/plan",
+        "//experiments/training/measure:on_host",
+        "//models:model",
     ],
 )

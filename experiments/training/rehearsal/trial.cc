@@ -16,6 +16,7 @@
 #include "data/dataset.h"
 #include "data/parts/joined.h"
 #include "experiments/training/measure/evaluation_plan.h"
+#include "experiments/training/rehearsal/stack_trial.h"
 #include "models/model.h"
 
 namespace starling {
@@ -160,7 +161,9 @@ absl::Status TryModel(const Plan& plan, const TextLocations& locations) {
   if (!plan.dataset->Available().ok()) return absl::OkStatus();
   ASSIGN_OR_RETURN(const auto simulated, SimulationFactsOf(plan.config.backend()));
   if (simulated && simulated->time_only) return absl::OkStatus();
-  return Trial(plan, locations).Run();
+  RETURN_IF_ERROR(Trial(plan, locations).Run());
+  if (plan.config.train().workers_per_pass() <= 1) return absl::OkStatus();
+  return TryStackedPass(plan, locations);
 }
 
 }  // namespace starling

@@ -52,6 +52,7 @@ const ResumePoint* TakeOverLaps(const Output& output) {
 absl::StatusOr<std::unique_ptr<Backend>> MakeBackend(const Plan& plan, int cores,
                                                      Gathering* gathering) {
   const Experiment& config = plan.config;
+  cores = std::max(1, cores / std::max(1, config.train().threads_per_worker()));
   return Registry<Backend>::Global().Create(
       config.backend(), {config.workers(), config.workers_per_node(), cores, config.seed(),
                          config.faults(), gathering});
