@@ -4,11 +4,14 @@
 #include <poll.h>
 #include <sched.h>
 #include <sys/prctl.h>
+#include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <cerrno>
+#include <cstdio>
+#include <cstdlib>
 #include <cstring>
 
 #include "absl/strings/match.h"
@@ -36,10 +39,9 @@ absl::Status NoSubprocess(int error) {
   return absl::UnavailableError(absl::StrCat("cannot start a process: ", std::strerror(error)));
 }
 
-// Returns only if it fails, with errno. The child borrows the parent's memory here, so it must
-// neither allocate nor lock. glibc's execvpe does neither.
-void ExecuteInChild(char* const* arguments, char* const* environment,
-                    const SubprocessOptions& options, pid_t parent, const sigset_t& mask) {
+// Returns false if it fails, with errno. The child may borrow the parent's memory here, so it must
+// neither allocate nor lock.
+bool PrepareChild(const SubprocessOptions& options, pid_t parent, const sigset_t& mask) {
   if (options.group == SubprocessOptions::Group::kOwn) setpgid(0, 0);
   if (options.group == SubprocessOptions::Group::kDetached) {
     setsid();
@@ -58,9 +60,10 @@ void ExecuteInChild(char* const* arguments, char* const* environment,
   const auto redirect = [](int from, int to) {
     return from < 0 || (dup2(from, to) >= 0 && fcntl(to, F_SETFD, 0) == 0);
   };
-  if (!redirect(options.output, STDOUT_FILENO) || !redirect(options.errors, STDERR_FILENO)) return;
+  if (!redirect(options.output, STDOUT_FILENO) || !redirect(options.errors, STDERR_FILENO))
+    return false;
   if (options.empty_input) redirect(open("/dev/null", O_RDONLY | O_CLOEXEC), STDIN_FILENO);
-  if (!options.directory.empty() && chdir(options.directory.c_str()) != 0) return;
+  if (!options.directory.empty() && chdir(options.directory.c_str()) != 0) return false;
   for (int number = 1; number < NSIG; ++number) {  // No handler of the parent may run here.
     struct sigaction action {};
     if (sigaction(number, nullptr, &action) != 0 || action.sa_handler == SIG_DFL) continue;
@@ -70,7 +73,18 @@ void ExecuteInChild(char* const* arguments, char* const* environment,
   }
   sigprocmask(SIG_SETMASK, &mask, nullptr);
   sigprocmask(SIG_UNBLOCK, &options.unblocked, nullptr);
-  execvpe(arguments[0], arguments, environment);
+  return true;
+}
+
+// Blocks all signals, so that no handler runs in a new child, and returns the mask until then.
+sigset_t PrepareParent() {
+  struct sigaction ended {};  // If this process has inherited it as ignored, exit codes are lost.
+  sigaction(SIGCHLD, nullptr, &ended);
+  if (ended.sa_handler == SIG_IGN) signal(SIGCHLD, SIG_DFL);
+  sigset_t all, mask;
+  sigfillset(&all);
+  pthread_sigmask(SIG_BLOCK, &all, &mask);
+  return mask;
 }
 
 // Unlike fork, vfork needs no memory for a copy of a large process, and runs no fork handlers of
@@ -80,9 +94,32 @@ void ExecuteInChild(char* const* arguments, char* const* environment,
                                    int report) {
   const pid_t parent = getpid(), child = vfork();
   if (child != 0) return child;
-  ExecuteInChild(arguments, environment, options, parent, mask);
+  // glibc's execvpe neither allocates nor locks.
+  if (PrepareChild(options, parent, mask)) execvpe(arguments[0], arguments, environment);
   const int error = errno;
   _exit(write(report, &error, sizeof(error)) < 0 ? 126 : 127);
+}
+
+absl::StatusOr<pid_t> ForkWith(const std::function<pid_t()>& split, pid_t parent,
+                               const std::function<int()>& body, const SubprocessOptions& options) {
+  CHECK(options.variables.empty());
+  std::fflush(nullptr);  // or both would write what is buffered
+  const sigset_t mask = PrepareParent();
+  const pid_t child = split();
+  if (child == 0) {
+    // Only the exit handlers that `body` adds are the child's to run, and those come first.
+    on_exit(
+        [](int code, void*) {
+          std::fflush(nullptr);
+          _exit(code);
+        },
+        nullptr);
+    std::exit(PrepareChild(options, parent, mask) ? body() : 127);
+  }
+  const int error = errno;
+  pthread_sigmask(SIG_SETMASK, &mask, nullptr);
+  if (child < 0) return NoSubprocess(error);
+  return child;
 }
 
 }  // namespace
@@ -104,15 +141,9 @@ absl::StatusOr<Subprocess> Subprocess::Start(const std::vector<std::string>& com
   }
   environment.push_back(nullptr);
 
-  struct sigaction ended {};  // If this process has inherited it as ignored, exit codes are lost.
-  sigaction(SIGCHLD, nullptr, &ended);
-  if (ended.sa_handler == SIG_IGN) signal(SIGCHLD, SIG_DFL);
-
   SubprocessPipe report;
   if (!report.Open()) return NoSubprocess(errno);
-  sigset_t all, mask;
-  sigfillset(&all);
-  pthread_sigmask(SIG_BLOCK, &all, &mask);
+  const sigset_t mask = PrepareParent();
   Subprocess child(SpawnChild(arguments.data(), environment.data(), options, mask, report.ends[1]));
   int error = errno;
   pthread_sigmask(SIG_SETMASK, &mask, nullptr);
@@ -121,6 +152,31 @@ absl::StatusOr<Subprocess> Subprocess::Start(const std::vector<std::string>& com
   if (TEMP_FAILURE_RETRY(read(report.ends[0], &error, sizeof(error))) <= 0) return child;
   child.Wait();
   return FileError(error, "start", command[0]);
+}
+
+absl::StatusOr<Subprocess> Subprocess::Fork(const std::function<int()>& body,
+                                            const SubprocessOptions& options) {
+  ASSIGN_OR_RETURN(const pid_t child, ForkWith(fork, getpid(), body, options));
+  return Adopt(child, options.group);
+}
+
+absl::StatusOr<pid_t> Subprocess::ForkSibling(const std::function<int()>& body,
+                                              const SubprocessOptions& options) {
+  // fork takes no flags. With one thread, all that glibc needs of it is the child's id in this
+  // place.
+  pid_t* own_id = nullptr;
+  if (prctl(PR_GET_TID_ADDRESS, &own_id) != 0) return NoSubprocess(errno);
+  const auto clone_sibling = [own_id] {
+    constexpr int64_t kFlags = CLONE_PARENT | CLONE_CHILD_SETTID | CLONE_CHILD_CLEARTID | SIGCHLD;
+    return static_cast<pid_t>(syscall(SYS_clone, kFlags, nullptr, nullptr, own_id, nullptr));
+  };
+  return ForkWith(clone_sibling, getppid(), body, options);
+}
+
+Subprocess Subprocess::Adopt(pid_t child, SubprocessOptions::Group group) {
+  // The group must exist before anybody signals it.
+  if (group == SubprocessOptions::Group::kOwn) setpgid(child, child);
+  return Subprocess(child);
 }
 
 absl::StatusOr<Subprocess::Result> Subprocess::Run(const std::vector<std::string>& command,

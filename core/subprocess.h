@@ -5,6 +5,7 @@
 #include <signal.h>
 #include <sys/types.h>
 
+#include <functional>
 #include <optional>
 #include <string>
 #include <vector>
@@ -39,6 +40,18 @@ class Subprocess {
   // and the error of FileError, such as NOT_FOUND, if the program cannot be executed.
   static absl::StatusOr<Subprocess> Start(const std::vector<std::string>& command,
                                           const SubprocessOptions& options = {});
+
+  // Forks, and ends the child with the exit code that `body` returns. It keeps all descriptors and
+  // the environment. No other thread may hold a lock that `body` needs.
+  static absl::StatusOr<Subprocess> Fork(const std::function<int()>& body,
+                                         const SubprocessOptions& options = {});
+
+  // As Fork, but the child is one of this process's parent, which takes its id to Adopt. This
+  // process must have a single thread. Returns UNAVAILABLE on a kernel without checkpoint and
+  // restore.
+  static absl::StatusOr<pid_t> ForkSibling(const std::function<int()>& body,
+                                           const SubprocessOptions& options = {});
+  static Subprocess Adopt(pid_t child, SubprocessOptions::Group group);
 
   // Starts `command`, collects what it prints, and waits for its end.
   struct Result {

@@ -32,6 +32,32 @@ bool ChildHas(const std::string& field, int signal, const SubprocessOptions& opt
   return ((std::stoull(line.substr(field.size() + 1), nullptr, 16) >> (signal - 1)) & 1) != 0;
 }
 
+TEST(SubprocessTest, ASiblingIsTheChildOfTheParentAndKnowsItsOwnThread) {
+  int ends[2];
+  ASSERT_EQ(pipe(ends), 0);
+  const pid_t parent = getpid();
+  const auto sibling = [parent] {
+    // glibc signals another thread by the id that it keeps for it.
+    sigset_t user;
+    sigemptyset(&user);
+    sigaddset(&user, SIGUSR1);
+    pthread_sigmask(SIG_BLOCK, &user, nullptr);
+    int error = 0;
+    std::thread([&error, own = pthread_self()] { error = pthread_kill(own, SIGUSR1); }).join();
+    return error == 0 && getppid() == parent ? 7 : 1;
+  };
+  const auto child = [&] {
+    const pid_t id = Subprocess::ForkSibling(sibling).value();
+    return write(ends[1], &id, sizeof(id)) == sizeof(id) ? 3 : 1;
+  };
+  ASSERT_EQ(Subprocess::Fork(child).value().Wait(), W_EXITCODE(3, 0));
+  pid_t id = 0;
+  ASSERT_EQ(read(ends[0], &id, sizeof(id)), sizeof(id));
+  EXPECT_EQ(Subprocess::Adopt(id, SubprocessOptions::Group::kParent).Wait(), W_EXITCODE(7, 0));
+  close(ends[0]);
+  close(ends[1]);
+}
+
 TEST(SubprocessTest, CollectsBothStreamsAndTheStatus) {
   // Each stream gets more than a pipe holds.
   const char script[] = "head -c 200000 /dev/zero >&2; head -c 300000 /dev/zero; exit 3";

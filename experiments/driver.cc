@@ -67,6 +67,7 @@ absl::Status UnknownVerb(const std::string& name) {
 int RunDriver(char** argv, const BuiltInConfig& built_in) {
   ExitCleanlyWhenOutOfMemory();
   Call call{{}, {}, built_in, argv};
+  call.main = [built_in](char** other) { return RunDriver(other, built_in); };
   for (char** word = argv; *word != nullptr; ++word) call.command_line.emplace_back(*word);
   std::vector<std::string> args(call.command_line.begin() + 1, call.command_line.end());
   std::string name = args.empty() ? "" : args[0];

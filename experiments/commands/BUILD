@@ -103,10 +103,13 @@ starling_library(
     deps = [
         ":commands",
         "//core:events",
+        "//core:part_loader",
         "//core:registry",
         "//core:status",
+        "//core/config:text",
         "//core/files:checksum",
         "//core/files:file_io",
+        "//core/python:warm_up",
         "//experiments/launch",
         "//experiments/launch:interrupt",
         "//experiments/launch:options",
@@ -120,6 +123,7 @@ starling_library(
         "//experiments/sweep:results",
         "//experiments/sweep:session",
         "//experiments/sweep/expansion",
+        "//experiments/sweep/queue:fork_server",
     ],
 )
 

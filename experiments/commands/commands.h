@@ -34,6 +34,8 @@ struct Call {
   std::vector<std::string> command_line;  // all words that the user typed, the program first
   BuiltInConfig built_in;
   char** argv;  // those of main, with which the program can execute itself again
+  // Runs this program with other arguments, in a process that was forked for it. May be empty.
+  std::function<int(char** argv)> main = nullptr;
 };
 
 struct Command {

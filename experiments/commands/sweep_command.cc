@@ -12,11 +12,15 @@
 #include <utility>
 #include <vector>
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "core/config/text.h"
 #include "core/events.h"
 #include "core/files/checksum.h"
 #include "core/files/file_io.h"
+#include "core/part_loader.h"
+#include "core/python/warm_up.h"
 #include "core/registry.h"
 #include "core/status.h"
 #include "experiments/commands/commands.h"
@@ -31,6 +35,7 @@
 #include "experiments/sweep/continuation.h"
 #include "experiments/sweep/expansion/expansion.h"
 #include "experiments/sweep/launcher.h"
+#include "experiments/sweep/queue/fork_server.h"
 #include "experiments/sweep/results.h"
 #include "experiments/sweep/session.h"
 
@@ -110,6 +115,15 @@ absl::StatusOr<std::unique_ptr<Launcher>> MakeLauncher(const Sweep& sweep,
   return Registry<Launcher>::Global().Create(launcher, {});
 }
 
+// Loads what runs will need, and keeps a copy of the process. Checking the runs comes later, since
+// it executes the user's files, which may start threads or CUDA. Returns null if there is no copy.
+std::unique_ptr<ForkServer> StartForkServer(const Sweep& sweep, const ForkServer::Main& main) {
+  LoadPart("torch", /*may_build=*/false).IgnoreError();  // a run that needs it will say so
+  if (absl::StrContains(PrintText(sweep), "python")) WarmUpPython();
+  absl::StatusOr<std::unique_ptr<ForkServer>> server = ForkServer::Start(main);
+  return server.ok() ? *std::move(server) : nullptr;
+}
+
 absl::Status Check(const SweepOptions& options) {
   if (options.jobs < 0) {
     return absl::InvalidArgumentError(
@@ -124,11 +138,10 @@ absl::Status Check(const SweepOptions& options) {
 }
 
 // Returns the exit code, or nothing if the sweep was stopped.
-absl::StatusOr<std::optional<int>> RunSweep(const SweepOptions& options,
-                                            const BuiltInConfig& built_in,
+absl::StatusOr<std::optional<int>> RunSweep(const SweepOptions& options, const Call& call,
                                             SessionOptions* session_options) {
   RETURN_IF_ERROR(Check(options));
-  ASSIGN_OR_RETURN(const SweepSource source, LoadSource(options.config, built_in));
+  ASSIGN_OR_RETURN(const SweepSource source, LoadSource(options.config, call.built_in));
   ASSIGN_OR_RETURN(const PlacedSweep placed,
                    PlaceSweep(source, options.sweep_dir.empty() ? "" : UserPath(options.sweep_dir),
                               UserPath("sweeps")));
@@ -136,6 +149,9 @@ absl::StatusOr<std::optional<int>> RunSweep(const SweepOptions& options,
   const SweepDirectory& directory = placed.directory;
   const Sweep& sweep = definition.sweep;
   ASSIGN_OR_RETURN(const auto launcher, MakeLauncher(sweep, options.launcher));
+  const bool forks = launcher->forks_runs() && call.main && !options.dry_run;
+  const std::unique_ptr<ForkServer> server = forks ? StartForkServer(sweep, call.main) : nullptr;
+  session_options->forks = server.get();
   ASSIGN_OR_RETURN(Expansion first, ExpandSweep(definition));
   PrintUpgradeNotes(placed, first);
   if (options.dry_run) {
@@ -204,8 +220,7 @@ absl::StatusOr<int> RunUntilStopped(const SweepOptions& options, const Call& cal
                               session_options.stop = true;
                             },
                             [] {}, [&] { _exit(stopped_code); }, [] {}});
-  ASSIGN_OR_RETURN(const std::optional<int> code,
-                   RunSweep(options, call.built_in, &session_options));
+  ASSIGN_OR_RETURN(const std::optional<int> code, RunSweep(options, call, &session_options));
   return code.value_or(stopped_code);
 }
 

@@ -23,6 +23,10 @@ class Launcher {
   // sweep is over or when the session is asked to stop. An error says why this launcher cannot
   // start runs. A run that fails is no error.
   virtual absl::StatusOr<QueueEnd> Launch(SweepSession* session) = 0;
+
+  // Whether all commands that it gives to SweepSession::Run are those of TrainCommand, with further
+  // flags. The session then forks them from a process that has imported torch.
+  virtual bool forks_runs() const { return false; }
 };
 
 }  // namespace starling

@@ -82,6 +82,7 @@ absl::StatusOr<QueueEnd> SweepSession::Run(
   options.retry_failed = options_.retry_failed;
   options.fail_fast = options_.fail_fast;
   options.command = command;
+  options.forks = options_.forks;
   options.stop = &options_.stop;
   options.run_ended = [this] { WriteResultsNowAndThen(); };
   QueueEnd end = QueueEnd::kFinished;  // the worst of all stages

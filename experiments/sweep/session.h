@@ -26,6 +26,7 @@ struct SessionOptions {
   int jobs = 0;         // how many runs go on at the same time; 0 lets the launcher choose
   bool resume = false, retry_failed = false, fail_fast = false;  // as in QueueOptions
   std::atomic<bool> stop{false};  // another thread sets it to end the session early
+  ForkServer* forks = nullptr;    // for Launcher::forks_runs; not owned
 };
 
 class SweepSession {

@@ -4,7 +4,7 @@ package(default_visibility = ["//experiments:__subpackages__", "//tests:__subpac
 
 starling_library(
     name = "child_process",
-    deps = ["//core:status", "//core:subprocess", "//core/files:file_io"],
+    deps = [":fork_server", "//core:status", "//core:subprocess", "//core/files:file_io"],
 )
 
 starling_library(name = "live_view")
@@ -33,3 +33,7 @@ starling_library(
         "//experiments/sweep/expansion",
     ],
 )
+
+starling_library(name = "fork_server", deps = [":process_title", "//core:subprocess"])
+
+starling_library(name = "process_title")

@@ -19,24 +19,19 @@
 namespace starling {
 
 absl::StatusOr<std::unique_ptr<ChildProcess>> ChildProcess::Start(
-    const std::vector<std::string>& command, const std::string& log,
-    const std::vector<int>& cores) {
+    const std::vector<std::string>& command, const std::string& log, const std::vector<int>& cores,
+    const ForkServer* forks) {
+  std::unique_ptr<ChildProcess> child(new ChildProcess);
+  if (forks != nullptr) child->process_ = forks->Fork(command, log, cores);
+  if (child->process_) return child;
   const int output = open(log.c_str(), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0666);
   if (output < 0) return FileError(errno, "write", log);
-  SubprocessOptions options;
-  options.group = SubprocessOptions::Group::kOwn;
-  options.death_signal = SIGKILL;
-  sigfillset(&options.unblocked);
-  options.empty_input = true;
-  options.output = options.errors = output;
-  options.cores = cores;
-  absl::StatusOr<Subprocess> process = Subprocess::Start(command, options);
+  absl::StatusOr<Subprocess> process = Subprocess::Start(command, OptionsOfRun(output, cores));
   if (!process.ok()) {
     dprintf(output, "starling: %s\n", std::string(process.status().message()).c_str());
   }
   close(output);
   if (absl::IsUnavailable(process.status())) return process.status();
-  std::unique_ptr<ChildProcess> child(new ChildProcess);
   if (process.ok()) child->process_ = *std::move(process);
   return child;
 }

@@ -9,6 +9,7 @@
 
 #include "absl/status/statusor.h"
 #include "core/subprocess.h"
+#include "experiments/sweep/queue/fork_server.h"
 
 namespace starling {
 
@@ -18,9 +19,10 @@ class ChildProcess {
   // that is empty, and its output is added to the file `log`. The system kills the child when the
   // thread that called this function ends, for whatever reason. So that thread must live as long as
   // the child may. A program that cannot be executed ends with exit code 127, as in a shell.
+  // If `forks` is not null, the command is this program's, and is forked if that works.
   static absl::StatusOr<std::unique_ptr<ChildProcess>> Start(
       const std::vector<std::string>& command, const std::string& log,
-      const std::vector<int>& cores);
+      const std::vector<int>& cores, const ForkServer* forks = nullptr);
 
   // Kills the child if it still runs, and waits for its end.
   ~ChildProcess();

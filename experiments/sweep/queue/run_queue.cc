@@ -213,8 +213,9 @@ absl::Status RunQueue::Start(const SweepRun& run, std::unique_ptr<FileLock> clai
     running.next_rung = sweep_.early_stopping().min_steps();
   }
   const std::vector<int> cores = TakeCores(&running.core_locks);
-  ASSIGN_OR_RETURN(running.process, ChildProcess::Start(options_.command(run, cores_per_run_),
-                                                        directory_.LogPath(run.id), cores));
+  ASSIGN_OR_RETURN(running.process,
+                   ChildProcess::Start(options_.command(run, cores_per_run_),
+                                       directory_.LogPath(run.id), cores, options_.forks));
   tried_.insert(run.id);
   running_.push_back(std::move(running));
   return absl::OkStatus();

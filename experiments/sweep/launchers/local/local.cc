@@ -13,10 +13,14 @@ namespace {
 
 class LocalLauncher final : public Launcher {
  public:
-  static absl::StatusOr<std::unique_ptr<Launcher>> Create(const LocalLauncherConfig&,
+  static absl::StatusOr<std::unique_ptr<Launcher>> Create(const LocalLauncherConfig& config,
                                                           const Context&) {
-    return std::make_unique<LocalLauncher>();
+    return std::make_unique<LocalLauncher>(!config.fresh_processes());
   }
+
+  explicit LocalLauncher(bool forks) : forks_(forks) {}
+
+  bool forks_runs() const override { return forks_; }
 
   absl::StatusOr<QueueEnd> Launch(SweepSession* session) override {
     const int cores = static_cast<int>(std::max(1u, std::thread::hardware_concurrency()));
@@ -27,6 +31,9 @@ class LocalLauncher final : public Launcher {
       return command;
     });
   }
+
+ private:
+  const bool forks_;
 };
 
 STARLING_REGISTER_PLUGIN(Launcher, LocalLauncher, LocalLauncherConfig,
