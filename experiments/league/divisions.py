@@ -189,14 +189,17 @@ def trouble(task: Task) -> tuple[Row, ...]:
 
 # The cheapest first, which is the order of training.
 DIVISIONS = (
-    Division("iid", "IID data", "Images, dealt at random.", IID, iid(IID)),
-    Division("non_iid", "Non-IID data", "Images, with one draw of Dirichlet label skew (0.1).",
+    Division("iid", "IID data", "The images are split over the workers at random.", IID, iid(IID)),
+    Division("non_iid", "Non-IID data",
+             "The images are split by one draw of Dirichlet label skew (0.1).",
              NON_IID, non_iid(NON_IID)),
     Division("trouble", "A straggler and wrong labels",
-             "IID images. One worker computes at half speed, and another has 9 - y for each label "
-             "y. Rows that end in `.fast` or `.slow` train on that network for as many seconds as "
-             "`diloco` takes there, whatever their steps.", TROUBLE, trouble(TROUBLE)),
-    Division("rare_exchanges", "Rare exchanges", "Text.", TEXT, rare_exchanges(TEXT)),
+             "The images are IID. One worker computes at half speed, and another has 9 - y for "
+             "each label y.\nRows that end in `.fast` or `.slow` train on that network for as many "
+             "seconds as `diloco` takes there, whatever their steps.", TROUBLE, trouble(TROUBLE)),
+    Division("rare_exchanges", "Rare exchanges",
+             "These methods train on the text, and take many local steps between exchanges.", TEXT,
+             rare_exchanges(TEXT)),
     Division("every_step", "An exchange in every step",
-             "Text, with the same controls. AER is the alternating exponential ring.", TEXT,
-             every_step(TEXT)))
+             "These methods train on the text, with the same controls. AER is the alternating "
+             "exponential ring.", TEXT, every_step(TEXT)))

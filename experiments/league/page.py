@@ -90,8 +90,9 @@ def tuning(division: Division, results: Results, order: Sequence[str]) -> str:
         return [f"`{name}`", str(len(trials)), score(own), score(best["validation"]), setting,
                 f"`{results[name]['seeds'][0]['digest']}`"]
 
-    return f"Tuning, by validation {division.task.metric}:\n\n" + table(
-        ("row", "trials", "authors' setting", "best", "its setting", "digest"), map(cells, order))
+    head = ("row", "trials", "authors' setting", "best", "its setting", "digest")
+    return (f'<details markdown="1">\n<summary>Tuning, by validation {division.task.metric}</summary>'
+            f"\n\n{table(head, map(cells, order))}\n\n</details>")
 
 
 def points(results: Results) -> list[tuple[str, float, float]]:

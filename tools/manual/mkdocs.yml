@@ -24,6 +24,7 @@ plugins:
 
 markdown_extensions:
   - tables
+  - md_in_html  # tables inside <details>
   - toc: {permalink: true}
   - pymdownx.betterem  # x* is no emphasis
   - pymdownx.highlight: {guess_lang: false}
