@@ -14,7 +14,13 @@ py_library(
     data = ["whole_job.textproto", "//tests/gpu:ddp_benchmark.py"],
 )
 
+py_library(
+    name = "many_workers",
+    testonly = True,
+    srcs = ["flower_fedavg.py", "many_workers.py", "one_process.py", "tiny_nets.py"],
+)
+
 driver_test(
     name = "peers_test",
-    deps = [":compare", ":whole_job"],
+    deps = [":compare", ":many_workers", ":whole_job", "//tests/modules:plain_loop"],
 )

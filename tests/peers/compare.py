@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """How long a training step takes here with what people use today, and with Starling, in turns.
 
-    tests/peers/compare.py                     # all three parts, as root
+    tests/peers/compare.py                     # both parts, as root
     tests/peers/compare.py hosts --mbit=300    # one part, one rate
 
   hosts   two emulated hosts (tests/netcluster) with a worker each: PyTorch's DistributedDataParallel
@@ -11,9 +11,6 @@
           carry the parameters. A second table has starling.Optimizer in PyTorch's own loop, with
           torch's Adam and over gloo, from the same processes as DDP and Decent-DP
   alone   one worker without anybody to talk to: PyTorch and Starling
-  many    8 and 64 small workers on this machine: a process for each, as EXO Gym and decentralizepy
-          start them, beside the threads of one Starling. The row `python` is gossip with PyTorch's
-          module as the model
 
 PyTorch is that of --python, which needs Decent-DP too: pip install torch decent-dp numpy. Each figure
 is the median over the steps of a run, and then over the turns.
@@ -23,7 +20,6 @@ import argparse
 import collections
 import json
 import os
-import re
 import statistics
 import subprocess
 import sys
@@ -55,18 +51,6 @@ arm { name: "allreduce" set: "algorithm.name=allreduce" }
 """
 GOSSIP = 'arm { name: "gossip" }\n'
 NO_MESSAGES = 'arm { name: "computing" set: "mixing.every_steps=1000" }\n'
-MANY = """
-name: "peers"
-workers: %d
-topology { name: "ring" }
-optimizer { name: "sgd" config { lr: 0.01 } }
-model { name: "mlp" config { hidden: [64] } }
-dataset { name: "synthetic_classification" config { shape: [784] test_examples: 64 } }
-arm { name: "allreduce" set: "algorithm.name=allreduce" }
-arm { name: "gossip" set: "algorithm.config.order=ATC" }
-train { local_batch_size: 16 max_steps: 400 }
-"""
-PYTHON_MODEL = 'model { name: "python" config { file: "%s" net: "small_net()" } }' % WORKER
 # Nothing but steps.
 ONLY_STEPS = ["--set=" + field for field in (
     "train.eval_every_steps=0", "train.consensus_every_steps=0", "train.evaluate_each_worker=false",
@@ -190,33 +174,13 @@ def alone(options):
         table.show(net, net + " plain", net, (net, net + " plain"))
 
 
-def many(options):
-    table = Table("a process each", "Starling", "ratio")
-    for workers in options.workers:
-        for _ in range(options.turns):
-            command = [options.python, WORKER, "many", str(workers), *options.loops]
-            times = pytorch(command) if options.loops else {}
-            ours = starling(MANY % workers, [options.starling])
-            in_python = re.sub("(?m)^model .*", PYTHON_MODEL, MANY % workers)
-            in_python = re.sub('(?m)^arm { name: "allreduce".*', "", in_python)
-            (ours["python"],) = starling(in_python, [options.starling]).values()
-            times.update((arm, step_ms(run)) for arm, run in ours.items())
-            table.add({"%d %s" % (workers, name): ms for name, ms in times.items()})
-        for theirs, ours in (("sums", "allreduce"), ("ring", "gossip"), ("ring", "python")):
-            names = ["%d %s" % (workers, name) for name in (theirs, ours)]
-            table.show("%d, %s" % (workers, ours), *names, (names[1], names[0]))
-
-
 def main():
     parser = argparse.ArgumentParser(description=__doc__,
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
-    parts = {"hosts": hosts, "alone": alone, "many": many}
+    parts = {"hosts": hosts, "alone": alone}
     parser.add_argument("part", nargs="*", help="which parts to measure; default: all")
     parser.add_argument("--mbit", type=int, nargs="+", default=[1000, 500, 300],
                         help="rates of the emulated hosts")
-    parser.add_argument("--workers", type=int, nargs="+", default=[8, 64], help="of the part many")
-    parser.add_argument("--loops", nargs="*", choices=["sums", "ring"], default=["sums", "ring"],
-                        help="PyTorch's in the part many, if any; sums takes most of the time")
     parser.add_argument("--turns", type=int, default=3, help="how often all are measured")
     parser.add_argument("--python", default=sys.executable, help="the Python that has PyTorch")
     parser.add_argument("--starling", default=os.path.join(ROOT, "bazel-bin/experiments/starling"))

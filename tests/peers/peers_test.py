@@ -24,13 +24,29 @@ class PeersTest(unittest.TestCase):
 
     def test_the_nets_are_as_large(self):
         from tests.peers import torch_worker
-        nets = dict(torch_worker.NETS, many=torch_worker.small_net)
+        nets = torch_worker.NETS
         configs = {net: "workers: 2" + compare.COMMON + compare.GOSSIP + model
                    for net, model in compare.MODELS.items()}
-        configs["many"] = compare.MANY % 8
         self.assertEqual({net: parameters(config) for net, config in configs.items()},
                          {net: sum(parameter.numel() for parameter in make().parameters())
                           for net, make in nets.items()})
+
+    def test_the_loop_over_workers_makes_the_steps_of_gossip(self):
+        import torch
+
+        from tests.modules.plain_loop import exported
+        from tests.peers import many_workers, one_process, tiny_nets
+        # Each batch is all of a worker's data, and these are all alike.
+        data = "TensorDataset(*(t.expand(64, *t.shape[1:]) for t in noise(1).tensors))"
+        result, run = starling.train(
+            many_workers.config("mlp", 4), "--set=train.max_steps=3",
+            "--set=dataset.config.train=" + data, "--set=dataset.config.validation_share=0")
+        self.assertEqual(result.code, 0, result.err)
+        torch.manual_seed(1)
+        loop = one_process.Loop(tiny_nets.mlp(), tiny_nets.noise(1), 4)
+        for _ in range(3):
+            loop.step()
+        torch.testing.assert_close(exported(run), loop.tensors(loop.x[0]))
 
     def test_the_whole_job_is_the_same_on_both_sides(self):
         from tests.peers import whole_job_torch as job

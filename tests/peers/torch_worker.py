@@ -3,7 +3,6 @@
     torch_worker.py alone                one process, without a library
     torch_worker.py hosts PACKAGE        one of the processes that mpirun starts on emulated hosts;
                                          PACKAGE is the folder of `starling`, unless it is installed
-    torch_worker.py many WORKERS LOOP... so many processes on this machine, each a worker
 """
 
 import json
@@ -16,9 +15,6 @@ import time
 
 import torch
 import torch.distributed as dist
-import torch.multiprocessing
-from torch import nn
-from torch.nn import functional
 
 HERE = os.path.dirname(os.path.realpath(__file__))
 sys.path.insert(0, os.path.join(os.path.dirname(HERE), "gpu"))
@@ -35,19 +31,13 @@ OWN_LOOPS = {
     "loop-gossip": {"algorithm": "gossip", "topology": "complete"},
 }
 WARM_UP, COUNTED = 4, 16  # steps
-MANY_COUNTED = 20
 PORT = 5000  # on an emulated host, where nobody else uses one
 
 
-def small_net():
-    """What each of many workers trains: 50,890 parameters, as Starling's mlp with 64 hidden units."""
-    return nn.Sequential(nn.Linear(784, 64), nn.ReLU(), nn.Linear(64, 10))
-
-
-def milliseconds(step, counted=COUNTED):
+def milliseconds(step):
     """Returns the median time of a step."""
     times = []
-    for _ in range(WARM_UP + counted):
+    for _ in range(WARM_UP + COUNTED):
         begin = time.perf_counter()
         step()
         times.append(1e3 * (time.perf_counter() - begin))
@@ -128,65 +118,9 @@ def on_hosts(package):
     os._exit(0)  # Decent-DP's groups are not made to be taken down
 
 
-def sum_gradients(net, optimizer):
-    """EXO Gym's way: each tensor's gradient is summed alone, and all wait for each other."""
-    for parameter in net.parameters():
-        dist.all_reduce(parameter.grad)
-        parameter.grad /= dist.get_world_size()
-    optimizer.step()
-    dist.barrier()
-
-
-def mix_with_neighbours(net, optimizer):
-    """decentralizepy's way: the whole model goes to both neighbours of a ring, then all are averaged."""
-    optimizer.step()
-    rank, world = dist.get_rank(), dist.get_world_size()
-    with torch.no_grad():
-        own = nn.utils.parameters_to_vector(net.parameters())
-        others = [torch.empty_like(own) for _ in range(2)]
-        works = []
-        for other, neighbour in zip(others, ((rank - 1) % world, (rank + 1) % world)):
-            works += [dist.isend(own, neighbour), dist.irecv(other, neighbour)]
-        for work in works:
-            work.wait()
-        nn.utils.vector_to_parameters((own + others[0] + others[1]) / 3, net.parameters())
-
-
-def one_of_many(rank, workers, port, loops):
-    torch.set_num_threads(1)
-    dist.init_process_group("gloo", init_method="tcp://127.0.0.1:%d" % port, rank=rank,
-                            world_size=workers)
-    images, labels = torch.randn(16, 784), torch.randint(10, (16,))
-    for name in loops:
-        exchange = {"sums": sum_gradients, "ring": mix_with_neighbours}[name]
-        torch.manual_seed(1)
-        net = small_net()
-        optimizer = torch.optim.SGD(net.parameters(), lr=0.01)
-
-        def step():
-            optimizer.zero_grad()
-            functional.cross_entropy(net(images), labels).backward()
-            exchange(net, optimizer)
-
-        dist.barrier()
-        report(name, milliseconds(step, MANY_COUNTED))
-    dist.barrier()
-
-
-def many(workers, loops):
-    with socket.socket() as free:
-        free.bind(("127.0.0.1", 0))
-        port = free.getsockname()[1]
-    # Forked processes share the memory of PyTorch itself.
-    torch.multiprocessing.start_processes(one_of_many, (workers, port, loops), workers,
-                                          start_method="fork")
-
-
 def main():
     torch.set_num_threads(1)
-    if sys.argv[1] == "many":
-        many(int(sys.argv[2]), sys.argv[3:])
-    elif sys.argv[1] == "hosts":
+    if sys.argv[1] == "hosts":
         on_hosts(sys.argv[2])
     else:
         train_nets(["plain"])
