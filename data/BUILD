@@ -11,6 +11,10 @@ starling_library(name = "class_coverage", deps = [":dataset"])
 
 starling_test(name = "class_coverage_test", deps = [":class_coverage"])
 
+starling_library(name = "group_splits", deps = [":class_coverage", "//core/random"])
+
+starling_test(name = "group_splits_test", deps = [":group_splits"])
+
 starling_library(name = "first_examples", deps = [":dataset"])
 
 starling_library(

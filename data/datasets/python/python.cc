@@ -30,6 +30,7 @@
 #include "data/datasets/python/python.pb.h"
 #include "data/datasets/python/tensor_rows.h"
 #include "data/datasets/python/validation_cut.h"
+#include "data/group_splits.h"
 
 namespace starling {
 namespace {
@@ -312,6 +313,13 @@ void PythonDataset::CutValidation(const PythonDatasetConfig& config) {
   ValidationCut cut;
   if (kind == Config::STRIDE) {
     cut = CutAtStride(train.size(), share);
+  } else if (kind == Config::GROUPS) {
+    if (groups_.empty()) {
+      throw std::invalid_argument("validation_cut is GROUPS, but group_by is not set");
+    }
+    const auto splits = SplitBetweenGroups(groups_, share, /*test_share=*/0, /*from_end=*/false);
+    if (!splits.ok()) throw std::invalid_argument(std::string(splits.status().message()));
+    cut = {(*splits)[0], (*splits)[1]};
   } else if (kind == Config::END || gap > 0) {
     cut = CutAtEnd(train.size(), share, gap, groups_);
   } else {

@@ -1,5 +1,6 @@
 #include <cstdint>
 #include <memory>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -197,6 +198,22 @@ TEST(PythonTest, NamesOfGroupsBecomeNumbers) {
   EXPECT_EQ(ErrorOf(config),
             "dataset \"python\": group_by gives 5 names, but train has 40 examples; each needs the "
             "name of its group");
+}
+
+TEST(PythonTest, EveryGroupTrainsUnlessGroupsAreHeldOut) {
+  PythonDatasetConfig config = Config("plain");
+  config.set_validation_share(0.3);
+  const auto trained = [&](PythonDatasetConfig::ValidationCut cut) {
+    config.set_validation_cut(cut);
+    const auto dataset = Make(config);
+    return std::set<int64_t>(dataset->groups().begin(), dataset->groups().end()).size();
+  };
+  config.set_group_by("[0] * 31 + list(range(1, 10))");
+  EXPECT_EQ(trained(PythonDatasetConfig::AUTO), 10u);
+  EXPECT_EQ(trained(PythonDatasetConfig::END), 10u);
+  EXPECT_EQ(trained(PythonDatasetConfig::GROUPS), 7u);
+  config.clear_group_by();
+  EXPECT_THAT(ErrorOf(config), HasSubstr("validation_cut is GROUPS, but group_by is not set"));
 }
 
 TEST(PythonTest, ExpressionsDrawOneAfterTheOtherFromTheSeed) {

@@ -26,12 +26,16 @@
 #include "data/datasets/tensor_file/stratified.h"
 #include "data/datasets/tensor_file/tensor_file.pb.h"
 #include "data/formats/array_store.h"
+#include "data/group_splits.h"
 
 namespace starling {
 namespace {
 
 constexpr Split kSplits[] = {Split::kTrain, Split::kValidation, Split::kTest};
 constexpr char kLabel[] = "label";
+constexpr char kSortedByClass[] =
+    "the examples seem to be sorted by class, so validation and test examples come from all "
+    "classes alike and not from the end (dataset.config.holdout)";
 
 // Without `classes` in the config. Larger labels are ids by mistake.
 constexpr int64_t kMostClasses = int64_t{1} << 24;
@@ -140,6 +144,12 @@ class TensorFile final : public Dataset {
   }
 
  private:
+  // The examples of the training arrays.
+  struct Pool {
+    std::vector<int32_t> labels;        // empty without classes
+    std::array<int64_t, 3> sizes = {};  // of the splits that come from there
+  };
+
   absl::Status Load(const TensorFileConfig& config);
   bool MayBeLabel(const TensorFileConfig& config, const TensorFileConfig::Field& field) const;
   absl::StatusOr<std::array<Buffer, 3>> NumberClassNames(const TensorFileConfig::Field& field);
@@ -149,7 +159,9 @@ class TensorFile final : public Dataset {
   absl::Status ReadLabels(const TensorFileConfig& config);
   void MapSignsToClasses(Column* column);
   absl::Status CountTokens(const TensorFileConfig& config);
-  absl::Status Stratify(const TensorFileConfig& config);
+  absl::Status HoldOut(const TensorFileConfig& config);
+  absl::StatusOr<RowsBySplit> Stratify(const TensorFileConfig& config, const Pool& pool);
+  absl::StatusOr<RowsBySplit> SplitByGroups(const TensorFileConfig& config, const Pool& pool);
   void ReadRow(const Buffer& from, const Buffer& to) const;
 
   ArrayStore store_;
@@ -161,7 +173,7 @@ class TensorFile final : public Dataset {
   std::vector<Column> columns_;
   std::array<std::vector<int32_t>, 3> labels_;  // by split
   std::vector<int64_t> groups_;                 // of the training split
-  std::array<std::vector<int64_t>, 3> rows_;    // in Column::whole, of splits that are stratified
+  std::array<std::vector<int64_t>, 3> rows_;  // in Column::whole, of splits that HoldOut has chosen
   DataSpec spec_;
   uint64_t fingerprint_ = 0;
 };
@@ -213,7 +225,7 @@ absl::Status TensorFile::Load(const TensorFileConfig& config) {
   for (const Column& column : columns_) spec_.fields.push_back(column.spec);
   RETURN_IF_ERROR(ReadLabels(config));
   RETURN_IF_ERROR(CountTokens(config));
-  RETURN_IF_ERROR(Stratify(config));
+  RETURN_IF_ERROR(HoldOut(config));
   if (!groups_.empty()) groups_.resize(size(Split::kTrain));
 
   const Layout no_layout;
@@ -411,38 +423,91 @@ void TensorFile::MapSignsToClasses(Column* column) {
   spec_.notes.emplace_back("the labels -1 and +1 are the classes 0 and 1");
 }
 
-// Divides the training arrays anew, into splits of the same sizes, if the config or their order
-// asks for that.
-absl::Status TensorFile::Stratify(const TensorFileConfig& config) {
-  if (config.holdout() == TensorFileConfig::END) return absl::OkStatus();
-  const bool asked = config.holdout() == TensorFileConfig::STRATIFIED;
-  if (spec_.classes == 0) {
-    return asked ? Wrong("holdout is STRATIFIED, but no field has labels") : absl::OkStatus();
+// Divides the training arrays anew if the config, their groups or their order ask for that.
+absl::Status TensorFile::HoldOut(const TensorFileConfig& config) {
+  if (groups_.empty() && config.group_holdout() == TensorFileConfig::WHOLE) {
+    return Wrong("group_holdout is WHOLE, but group_by is not set");
   }
-  std::vector<int32_t> all;           // as in the training arrays
-  std::array<int64_t, 3> sizes = {};  // of the splits that come from there
+  Pool pool;
+  std::vector<Split> cut;
   for (Split split : kSplits) {
     if (split != Split::kTrain && !PlaceOf(config.field(0), split).empty()) continue;
-    all.insert(all.end(), labels(split).begin(), labels(split).end());
-    sizes[static_cast<int>(split)] = size(split);
+    cut.push_back(split);
+    pool.labels.insert(pool.labels.end(), labels(split).begin(), labels(split).end());
+    pool.sizes[static_cast<int>(split)] = size(split);
   }
-  const auto train = labels(Split::kTrain), held_out = absl::MakeConstSpan(all).subspan(sizes[0]);
-  const bool sorted = !ClassesMissedByDesign(held_out, train).empty() ||
-                      !ClassesMissedByDesign(train, held_out).empty();
-  if (held_out.empty() || !(asked || sorted)) return absl::OkStatus();
-  if (!asked) {
-    spec_.notes.emplace_back(
-        "the examples seem to be sorted by class, so validation and test examples come from all "
-        "classes alike and not from the end (dataset.config.holdout)");
-  }
-  rows_ = StratifiedSplits(all, sizes[1], sizes[2]);
-  for (size_t split = 0; split < rows_.size(); ++split) {
-    for (size_t i = 0; i < rows_[split].size(); ++i) labels_[split][i] = all[rows_[split][i]];
+  const bool heeds_groups = !groups_.empty() && config.group_holdout() != TensorFileConfig::IGNORE;
+  ASSIGN_OR_RETURN(rows_, heeds_groups ? SplitByGroups(config, pool) : Stratify(config, pool));
+  if (rows_[0].empty()) return absl::OkStatus();
+  int64_t begin = 0;
+  for (Split split : cut) {
+    const std::vector<int64_t>& rows = rows_[static_cast<int>(split)];
+    // Read goes through rows_. The slices give the sizes, and all values to the fingerprint.
+    const auto count = static_cast<int64_t>(rows.size());
+    for (Column& column : columns_) {
+      column.of(split) = column.whole.Slice(begin * column.row, count * column.row);
+    }
+    begin += count;
+    if (pool.labels.empty()) continue;
+    std::vector<int32_t>& chosen = labels_[static_cast<int>(split)];
+    chosen.clear();
+    for (const int64_t row : rows) chosen.push_back(pool.labels[row]);
   }
   // Rows rise, so none is overwritten before it is read.
   for (size_t i = 0; i < rows_[0].size() && !groups_.empty(); ++i)
     groups_[i] = groups_[rows_[0][i]];
   return absl::OkStatus();
+}
+
+// This and SplitByGroups return no rows if the splits stay as SplitTrainingArrays has cut them.
+absl::StatusOr<RowsBySplit> TensorFile::Stratify(const TensorFileConfig& config, const Pool& pool) {
+  if (config.holdout() == TensorFileConfig::END) return RowsBySplit();
+  const bool asked = config.holdout() == TensorFileConfig::STRATIFIED;
+  if (spec_.classes == 0) {
+    if (asked) return Wrong("holdout is STRATIFIED, but no field has labels");
+    return RowsBySplit();
+  }
+  const auto train = labels(Split::kTrain);
+  const auto held_out = absl::MakeConstSpan(pool.labels).subspan(pool.sizes[0]);
+  const bool sorted = !ClassesMissedByDesign(held_out, train).empty() ||
+                      !ClassesMissedByDesign(train, held_out).empty();
+  if (held_out.empty() || !(asked || sorted)) return RowsBySplit();
+  if (!asked) spec_.notes.emplace_back(kSortedByClass);
+  return StratifiedSplits(pool.labels, pool.sizes[1], pool.sizes[2]);
+}
+
+absl::StatusOr<RowsBySplit> TensorFile::SplitByGroups(const TensorFileConfig& config,
+                                                      const Pool& pool) {
+  const TensorFileConfig::Holdout holdout = config.holdout();
+  if (config.group_holdout() == TensorFileConfig::WHOLE) {
+    if (holdout == TensorFileConfig::STRATIFIED) {
+      return Wrong("group_holdout WHOLE divides no group, so holdout cannot be STRATIFIED");
+    }
+    const TensorFileConfig::Field& field = config.field(0);
+    auto splits = SplitBetweenGroups(
+        groups_, field.validation().empty() ? config.validation_share() : 0,
+        field.test().empty() ? config.test_share() : 0, holdout == TensorFileConfig::END);
+    if (splits.ok()) return splits;
+    return Wrong(absl::StrCat(splits.status().message(),
+                              "; lower validation_share or test_share, or set group_holdout to "
+                              "WITHIN"));
+  }
+  const int64_t validation = pool.sizes[1], test = pool.sizes[2];
+  if (validation + test == 0) return RowsBySplit();
+  RowsBySplit splits = SplitAtEndsOfGroups(groups_, validation, test);
+  const bool sorted =
+      holdout == TensorFileConfig::AUTO && EndsOfGroupsAreBiased(splits, groups_, pool.labels);
+  if (sorted) spec_.notes.emplace_back(kSortedByClass);
+  if (sorted || holdout == TensorFileConfig::STRATIFIED) {
+    splits = SplitEvenlyInGroups(groups_, pool.labels, validation, test);
+  }
+  if (const auto held = static_cast<int64_t>(splits[1].size() + splits[2].size());
+      held < validation + test) {
+    spec_.notes.push_back(absl::StrCat(
+        "every group keeps a training example, so ", held, " examples are held out and not ",
+        validation + test, "; dataset.config.group_holdout: WHOLE holds out whole groups"));
+  }
+  return splits;
 }
 
 absl::Status TensorFile::ReadLabels(const TensorFileConfig& config) {

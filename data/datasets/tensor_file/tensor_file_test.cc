@@ -355,6 +355,7 @@ TEST_F(TensorFileTest, GroupsBelongToTheTrainingExamples) {
   EXPECT_TRUE(without->groups().empty());
   TensorFileConfig config = Labelled();
   config.set_group_by("writer.npy");
+  config.set_group_holdout(TensorFileConfig::IGNORE);
   Write("writer.npy", NpyOf({kExamples}, Counting<int32_t>(kExamples, 100)));
   const auto dataset = MakeDataset("tensor_file", config).value();
   const auto groups = dataset->groups();
@@ -364,6 +365,84 @@ TEST_F(TensorFileTest, GroupsBelongToTheTrainingExamples) {
   std::vector<std::string> paths;
   VisitPaths(&config, [&](const std::string& place, std::string*) { paths.push_back(place); });
   EXPECT_THAT(paths, testing::Contains("group_by"));
+}
+
+// 50 rows of four hospitals, one after the other.
+class HospitalsTest : public TensorFileTest {
+ protected:
+  HospitalsTest() {
+    std::string table = "row,hospital,ill,dose\n";
+    for (int row = 0; row < 50; ++row) {
+      absl::StrAppend(&table, row, ",h", HospitalOf(row), ",", row % 2, ",", row, ".5\n");
+    }
+    Write("t.csv", table);
+    config_.set_group_by("t.csv:hospital");
+  }
+
+  static int HospitalOf(int row) { return row < 20 ? 0 : row / 10 - 1; }
+
+  // Returns the rows of a split, whose labels and groups must be those of the table.
+  std::vector<float> Rows(Split split) const {
+    const auto dataset = MakeDataset("tensor_file", config_).value();
+    const std::vector<float> rows = All<float>(*dataset, split, 0);
+    EXPECT_EQ(dataset->labels(split).size(), dataset->spec().classes > 0 ? rows.size() : 0);
+    for (size_t i = 0; i < dataset->labels(split).size(); ++i) {
+      EXPECT_EQ(dataset->labels(split)[i], static_cast<int>(rows[i]) % 2);
+    }
+    if (split != Split::kTrain) return rows;
+    std::vector<int64_t> groups;
+    for (const float row : rows) groups.push_back(HospitalOf(static_cast<int>(row)));
+    EXPECT_THAT(dataset->groups(), testing::ElementsAreArray(groups));
+    return rows;
+  }
+
+  TensorFileConfig config_ = Labelled("t.csv:row", "t.csv:ill");
+};
+
+TEST_F(HospitalsTest, EachGivesItsEndWithAndWithoutClasses) {
+  for (const bool has_classes : {true, false}) {
+    if (!has_classes) {
+      config_.mutable_field(1)->set_name("dose");
+      config_.mutable_field(1)->set_train("t.csv:dose");
+    }
+    EXPECT_EQ(Rows(Split::kTrain).size(), 40u);
+    EXPECT_THAT(Rows(Split::kValidation), ElementsAre(16, 17, 28, 38, 48));
+    EXPECT_THAT(Rows(Split::kTest), ElementsAre(18, 19, 29, 39, 49));
+  }
+  config_.set_holdout(TensorFileConfig::STRATIFIED);
+  EXPECT_THAT(Rows(Split::kTest), ElementsAre(2, 12, 22, 32, 42));
+}
+
+TEST_F(HospitalsTest, ASplitWithArraysOfItsOwnStaysWhole) {
+  for (auto& field : *config_.mutable_field()) field.set_test(field.train());
+  EXPECT_EQ(Rows(Split::kTrain).size(), 45u);
+  EXPECT_THAT(Rows(Split::kValidation), ElementsAre(18, 19, 29, 39, 49));
+  EXPECT_EQ(Rows(Split::kTest), Counting<float>(50));
+}
+
+TEST_F(HospitalsTest, WholeOnesAreHeldOutOnRequest) {
+  config_.set_group_holdout(TensorFileConfig::WHOLE);
+  config_.set_holdout(TensorFileConfig::END);
+  EXPECT_EQ(Rows(Split::kTrain), Counting<float>(30));
+  EXPECT_EQ(Rows(Split::kValidation), Counting<float>(10, 30));
+  EXPECT_EQ(Rows(Split::kTest), Counting<float>(10, 40));
+  config_.set_test_share(0.7);
+  EXPECT_THAT(ErrorOf(config_), HasSubstr("4 of the 4 groups leaves none to train on; lower"));
+  config_.set_holdout(TensorFileConfig::STRATIFIED);
+  EXPECT_THAT(ErrorOf(config_), HasSubstr("so holdout cannot be STRATIFIED"));
+  config_.clear_group_by();
+  EXPECT_THAT(ErrorOf(config_), HasSubstr("group_holdout is WHOLE, but group_by is not set"));
+}
+
+TEST_F(TensorFileTest, GroupsOfOneExampleAllTrain) {
+  TensorFileConfig config = Labelled();
+  config.set_group_by("writer.npy");
+  Write("writer.npy", NpyOf({kExamples}, Counting<int32_t>(kExamples)));
+  const auto dataset = MakeDataset("tensor_file", config).value();
+  EXPECT_THAT(dataset->groups(), testing::ElementsAreArray(Counting<int64_t>(kExamples)));
+  EXPECT_EQ(dataset->size(Split::kTest), 0);
+  EXPECT_THAT(dataset->spec().notes,
+              testing::Contains(HasSubstr("so 0 examples are held out and not 8")));
 }
 
 TEST_F(TensorFileTest, SaysWhichFieldIsWrong) {
@@ -451,6 +530,7 @@ TEST_F(TensorFileTest, SortedExamplesAreHeldOutFromAllClasses) {
   Write("t.CSV", table);
   TensorFileConfig config = Labelled("t.CSV:row", "t.CSV:kind");
   config.set_group_by("t.CSV:row");
+  config.set_group_holdout(TensorFileConfig::IGNORE);
   const auto dataset = MakeDataset("tensor_file", config).value();
   EXPECT_THAT(dataset->spec().notes, ElementsAre(HasSubstr("sorted by class")));
   std::vector<int> seen(100);

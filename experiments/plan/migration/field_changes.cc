@@ -121,6 +121,7 @@ constexpr FieldChange kChanges[] = {
     {4, kAdded, "LocalLauncherConfig.fresh_processes", ""},
     {4, kAdded, "Mixing.grace_seconds", ""},
     {4, kAdded, "Mixing.reset_error_feedback", "true"},
+    {4, kAdded, "TensorFileConfig.group_holdout", "IGNORE"},
     {4, kAdded, "Train.threads_per_worker", ""},
     {4, kAdded, "Train.workers_per_pass", ""},
 };
