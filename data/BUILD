@@ -15,6 +15,14 @@ starling_library(name = "group_splits", deps = [":class_coverage", "//core/rando
 
 starling_test(name = "group_splits_test", deps = [":group_splits"])
 
+starling_library(name = "similar_names", deps = ["//core/files:plain_text"])
+
+starling_test(name = "similar_names_test", deps = [":similar_names"])
+
+starling_library(name = "group_notes", deps = [":similar_names", "//core/files:plain_text"])
+
+starling_test(name = "group_notes_test", deps = [":group_notes"])
+
 starling_library(name = "first_examples", deps = [":dataset"])
 
 starling_library(

@@ -43,6 +43,7 @@ plugin_library(
         "//core:state",
         "//core:status",
         "//core/random",
+        "//data:group_notes",
         "//data:group_splits",
     ] + with_python([
         "//core/python:interpreter",

@@ -166,9 +166,11 @@ def labels_of(data):
 
 
 def groups_of(groups, data):
-    """Returns the groups of the training examples as numbers, in the order of the groups' names."""
+    """Returns the groups of the training examples as places in their sorted names, and those."""
     groups = numpy.asarray(groups if hasattr(groups, "__array__") else list(groups))
     if groups.shape != (len(data),):
         raise Mistake(f"group_by gives {groups.size} names, but train has {len(data)} "
                       "examples; each needs the name of its group")
-    return numpy.unique(groups, return_inverse=True)[1].tolist()
+    names, places = numpy.unique(groups, return_inverse=True)
+    return places.tolist(), [name if isinstance(name, bytes) else str(name).encode(errors="replace")
+                             for name in names.tolist()]

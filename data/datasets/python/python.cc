@@ -30,6 +30,7 @@
 #include "data/datasets/python/python.pb.h"
 #include "data/datasets/python/tensor_rows.h"
 #include "data/datasets/python/validation_cut.h"
+#include "data/group_notes.h"
 #include "data/group_splits.h"
 
 namespace starling {
@@ -142,6 +143,7 @@ class PythonDataset final : public Dataset {
   py::object specs_;                // of examples.specs_of; null if batches are no arrays
   std::array<Examples, 3> splits_;  // by split
   std::vector<int64_t> groups_;     // of the training split
+  std::vector<std::string> group_names_;
   DataSpec spec_;
   bool gives_objects_ = false;
   int64_t stream_size_ = DataSpec::kEndless;
@@ -229,7 +231,11 @@ absl::Status PythonDataset::Load(const PythonDatasetConfig& config,
   return Run(context.seed, [&] {
     mistake_ = Import("examples").attr("Mistake");
     Open(config, context);
+    const std::vector<int64_t> all_groups = groups_;
     if (config.validation().empty()) CutValidation(config);
+    for (std::string& note : NotesOnGroups("group_by", all_groups, groups_, group_names_)) {
+      spec_.notes.push_back(std::move(note));
+    }
     // After the cut, so that it is the same for every partition.
     for (Examples& examples : splits_) {
       if (context.needs_labels && examples.size() > 0) examples.split.attr("look_at_all")();
@@ -291,10 +297,11 @@ void PythonDataset::Open(const PythonDatasetConfig& config, const Dataset::Conte
     throw std::invalid_argument("group_by needs examples with numbers, and train is a stream");
   }
   const py::object data = train.attr("data");
-  groups_ = Import("examples")
-                .attr("groups_of")(
-                    evaluate(absl::StrCat("lambda train: ", config.group_by()))(data), data)
-                .cast<std::vector<int64_t>>();
+  std::tie(groups_, group_names_) =
+      Import("examples")
+          .attr("groups_of")(evaluate(absl::StrCat("lambda train: ", config.group_by()))(data),
+                             data)
+          .cast<std::pair<std::vector<int64_t>, std::vector<std::string>>>();
 }
 
 void PythonDataset::CutValidation(const PythonDatasetConfig& config) {

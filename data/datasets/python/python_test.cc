@@ -200,6 +200,16 @@ TEST(PythonTest, NamesOfGroupsBecomeNumbers) {
             "name of its group");
 }
 
+TEST(PythonTest, GroupsAreListedAndTheirSpellingsCompared) {
+  PythonDatasetConfig config = Config("plain");
+  config.set_group_by("['Ann '] + ['ann'] * 39");
+  EXPECT_THAT(Make(config)->spec().notes,
+              ElementsAre("group_by has 2 groups, with these training examples: Ann  (1), ann (35)",
+                          HasSubstr("\"Ann \" beside \"ann\"")));
+  config.set_group_by("y * 5");
+  EXPECT_THAT(Make(config)->spec().notes, ElementsAre(HasSubstr("10 (10), 15 (8)")));
+}
+
 TEST(PythonTest, EveryGroupTrainsUnlessGroupsAreHeldOut) {
   PythonDatasetConfig config = Config("plain");
   config.set_validation_share(0.3);

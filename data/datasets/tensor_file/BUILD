@@ -25,6 +25,7 @@ plugin_library(
         "//core:status",
         "//core/files:file_io",
         "//data:class_coverage",
+        "//data:group_notes",
         "//data:group_splits",
         "//data/formats:array_store",
     ],

@@ -11,12 +11,14 @@
 namespace starling {
 
 absl::StatusOr<std::vector<int64_t>> ReadGroups(absl::string_view place, int64_t examples,
-                                                ArrayStore* store) {
+                                                ArrayStore* store,
+                                                std::vector<std::string>* names_of_groups) {
   constexpr char kNumbers[] =
       "in Python numpy.unique(names, return_inverse=True)[1] turns names into numbers";
   ASSIGN_OR_RETURN(const std::vector<std::string> names, store->Words(place));
   WordNumbers named;
   named.Add(names);
+  if (names_of_groups != nullptr) *names_of_groups = named.words();
   const Arena numbered = named.NumbersOf(names);
   // F32 cannot hold users' long numbers.
   const absl::StatusOr<ShapedBuffer> array =

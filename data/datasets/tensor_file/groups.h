@@ -3,6 +3,7 @@
 #define DATA_DATASETS_TENSOR_FILE_GROUPS_H_
 
 #include <cstdint>
+#include <string>
 #include <vector>
 
 #include "absl/status/statusor.h"
@@ -11,10 +12,12 @@
 
 namespace starling {
 
-// Returns the numbers in the array at `place`, one for each of `examples` examples.
+// Returns the numbers in the array at `place`, one for each of `examples` examples. If a table has
+// names there, the numbers are places in `names_of_groups`.
 // INVALID_ARGUMENT says what is there instead, and how Python turns names into numbers.
-absl::StatusOr<std::vector<int64_t>> ReadGroups(absl::string_view place, int64_t examples,
-                                                ArrayStore* store);
+absl::StatusOr<std::vector<int64_t>> ReadGroups(
+    absl::string_view place, int64_t examples, ArrayStore* store,
+    std::vector<std::string>* names_of_groups = nullptr);
 
 }  // namespace starling
 

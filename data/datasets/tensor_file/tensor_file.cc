@@ -26,6 +26,7 @@
 #include "data/datasets/tensor_file/stratified.h"
 #include "data/datasets/tensor_file/tensor_file.pb.h"
 #include "data/formats/array_store.h"
+#include "data/group_notes.h"
 #include "data/group_splits.h"
 
 namespace starling {
@@ -207,8 +208,9 @@ absl::Status TensorFile::Load(const TensorFileConfig& config) {
                     absl::StrCat("dataset \"tensor_file\": field \"", field.name(), "\"")));
   }
   RETURN_IF_ERROR(CheckSplits(config));
+  std::vector<std::string> group_names;
   if (!config.group_by().empty()) {
-    auto groups = ReadGroups(config.group_by(), size(Split::kTrain), &store_);
+    auto groups = ReadGroups(config.group_by(), size(Split::kTrain), &store_, &group_names);
     RETURN_IF_ERROR(WithContext(groups.status(), "dataset \"tensor_file\": group_by"));
     groups_ = *std::move(groups);
   }
@@ -225,8 +227,12 @@ absl::Status TensorFile::Load(const TensorFileConfig& config) {
   for (const Column& column : columns_) spec_.fields.push_back(column.spec);
   RETURN_IF_ERROR(ReadLabels(config));
   RETURN_IF_ERROR(CountTokens(config));
+  const std::vector<int64_t> all_groups = groups_;
   RETURN_IF_ERROR(HoldOut(config));
   if (!groups_.empty()) groups_.resize(size(Split::kTrain));
+  for (std::string& note : NotesOnGroups(config.group_by(), all_groups, groups_, group_names)) {
+    spec_.notes.push_back(std::move(note));
+  }
 
   const Layout no_layout;
   DigestVisitor digest(&no_layout);

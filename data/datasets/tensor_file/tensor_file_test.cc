@@ -413,6 +413,15 @@ TEST_F(HospitalsTest, EachGivesItsEndWithAndWithoutClasses) {
   EXPECT_THAT(Rows(Split::kTest), ElementsAre(2, 12, 22, 32, 42));
 }
 
+TEST_F(HospitalsTest, AreListed) {
+  EXPECT_THAT(MakeDataset("tensor_file", config_).value()->spec().notes,
+              ElementsAre("t.csv:hospital has 4 groups, with these training examples: h0 (16), "
+                          "h1 (8), h2 (8), h3 (8)"));
+  Write("t.csv", "row,hospital,ill\n0,NORTH,0\n1,north,1\n2,north,0\n");
+  EXPECT_THAT(MakeDataset("tensor_file", config_).value()->spec().notes,
+              testing::Contains(HasSubstr("\"NORTH\" beside \"north\"")));
+}
+
 TEST_F(HospitalsTest, ASplitWithArraysOfItsOwnStaysWhole) {
   for (auto& field : *config_.mutable_field()) field.set_test(field.train());
   EXPECT_EQ(Rows(Split::kTrain).size(), 45u);
@@ -532,7 +541,7 @@ TEST_F(TensorFileTest, SortedExamplesAreHeldOutFromAllClasses) {
   config.set_group_by("t.CSV:row");
   config.set_group_holdout(TensorFileConfig::IGNORE);
   const auto dataset = MakeDataset("tensor_file", config).value();
-  EXPECT_THAT(dataset->spec().notes, ElementsAre(HasSubstr("sorted by class")));
+  EXPECT_THAT(dataset->spec().notes, testing::Contains(HasSubstr("sorted by class")));
   std::vector<int> seen(100);
   for (const Split split : {Split::kTrain, Split::kValidation, Split::kTest}) {
     const std::vector<float> rows = All<float>(*dataset, split, 0);
