@@ -179,11 +179,12 @@ absl::StatusOr<DataSpec> CommonSpec(absl::Span<const DataPart> parts, const Data
     const DataPart& part = parts[worker];
     if (!TakeFields(part, own, &spec.fields)) {
       const bool one_has_classes = (part.classes() > 0) != (parts[0].classes() > 0);
+      const char* advice = part.numbering().end_feature() > 0
+                               ? "; for regression set dataset.config.targets to NUMBERS"
+                               : "; if the field holds classes, give it the name \"label\"";
       return Mismatch(worker, "an example is ", FieldsText(parts[0]), " at one and ",
                       FieldsText(part), " at the other",
-                      one_has_classes && !own.users_own
-                          ? "; if the field holds classes, give it the name \"label\""
-                          : "");
+                      one_has_classes && !own.users_own ? advice : "");
     }
     RETURN_IF_ERROR(CheckNumberedAlike(parts[0], part, worker));
     all_have_classes = all_have_classes && part.classes() > 0;

@@ -89,6 +89,14 @@ TEST(PartsTest, SparsePartsGetTheClassesAndFeaturesOfAll) {
   EXPECT_THAT(data->OwnExamples().owned, ElementsAre(ElementsAre(0, 1, 2), ElementsAre(3)));
 }
 
+TEST(PartsTest, SparsePartsKeepTheirNumbersToPredict) {
+  const auto open = [](const std::string& second) {
+    return OpenAllParts({Libsvm(Write({"0.5 1:1\n", second})), {/*seed=*/0, /*workers=*/2}});
+  };
+  EXPECT_THAT(Values<double>(*open("7.5 2:1\n").value(), 1, 1), ElementsAre(7.5));
+  EXPECT_THAT(open("7 2:1\n").status().ToString(), HasSubstr("targets to NUMBERS"));
+}
+
 TEST(PartsTest, TheRecordStandsForAnAbsentWorker) {
   const PartSource source = TwoSparseParts();
   const auto all = OpenAllParts(source).value();

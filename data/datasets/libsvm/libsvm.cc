@@ -12,6 +12,7 @@
 #include <utility>
 #include <vector>
 
+#include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
@@ -39,6 +40,7 @@ struct Examples {
   std::vector<int64_t> begins = {0};
   std::vector<int32_t> features;
   std::vector<double> values;
+  std::string first_fraction;  // says where the first label is no whole number; empty if all are
 };
 
 absl::StatusOr<std::string> Find(const std::string& path) {
@@ -60,9 +62,10 @@ absl::Status ReadLine(absl::string_view line, Examples* to) {
        absl::StrSplit(line, absl::ByAnyChar(" \t\r"), absl::SkipEmpty())) {
     double value = 0;
     if (!has_target) {
-      if (!absl::SimpleAtod(word, &value) || !std::isfinite(value) || value != std::floor(value)) {
-        return absl::InvalidArgumentError(absl::StrCat(
-            "the label is \"", word, "\"; it must be a whole number, the class of the example"));
+      if (!absl::SimpleAtod(word, &value) || !std::isfinite(value)) {
+        return absl::InvalidArgumentError(
+            absl::StrCat("the label is \"", word,
+                         "\"; it must be one number, the class or the value to predict"));
       }
       to->targets.push_back(value);
       has_target = true;
@@ -108,6 +111,12 @@ absl::Status ReadExamples(const std::string& path, Examples* to) {
     line = line.substr(0, line.find('#'));
     if (line.find_first_not_of(" \t\r") == absl::string_view::npos) continue;
     RETURN_IF_ERROR(WithContext(ReadLine(line, to), absl::StrCat(file, ":", number)));
+    if (const double target = to->targets.back();
+        to->first_fraction.empty() && target != std::floor(target)) {
+      line = absl::StripLeadingAsciiWhitespace(line);
+      to->first_fraction = absl::StrCat(file, ":", number, " has the label ",
+                                        line.substr(0, line.find_first_of(" \t")));
+    }
   }
   if (to->targets.size() > before) return absl::OkStatus();
   return absl::InvalidArgumentError(absl::StrCat(file, " has no examples"));
@@ -129,7 +138,7 @@ class Libsvm final : public Dataset {
   }
 
   const DataSpec& spec() const override { return spec_; }
-  int64_t size(Split split) const override { return static_cast<int64_t>(labels(split).size()); }
+  int64_t size(Split split) const override { return static_cast<int64_t>(Of(split).rows.size()); }
   uint64_t fingerprint() const override { return fingerprint_; }
   absl::Span<const int32_t> labels(Split split) const override { return Of(split).labels; }
 
@@ -141,7 +150,7 @@ class Libsvm final : public Dataset {
     out->fields.resize(spec_.fields.size());
     const auto values =
         ReserveField(out, 0, count, spec_.fields[0].shape, DType::kF64).as<double>();
-    const auto labels = ReserveField(out, 1, count, {}, DType::kI64).as<int64_t>();
+    const Buffer targets = ReserveField(out, 1, count, {}, spec_.fields[1].type);
     std::fill(values.begin(), values.end(), 0.0);
     for (int64_t i = 0; i < count; ++i) {
       const int64_t row = Of(split).rows[examples[i]];
@@ -149,23 +158,30 @@ class Libsvm final : public Dataset {
       for (int64_t k = all_.begins[row]; k < all_.begins[row + 1]; ++k) {
         example[all_.features[k]] = all_.values[k];
       }
-      labels[i] = Of(split).labels[examples[i]];
+      if (is_regression_) {
+        targets.as<double>()[i] = all_.targets[row];
+      } else {
+        targets.as<int64_t>()[i] = Of(split).labels[examples[i]];
+      }
     }
     return absl::OkStatus();
   }
 
  private:
   struct Part {
-    std::vector<int64_t> rows;  // in all_
-    std::vector<int32_t> labels;
+    std::vector<int64_t> rows;    // in all_
+    std::vector<int32_t> labels;  // empty in a regression
   };
   const Part& Of(Split split) const { return parts_[static_cast<int>(split)]; }
 
   absl::Status Load(const LibsvmConfig& config, const Context& context);
-  absl::Status Divide(const LibsvmConfig& config, const Context& context, int64_t from_path);
+  absl::Status ChooseTask(const LibsvmConfig& config);
+  absl::Status Divide(const LibsvmConfig& config, int64_t from_path);
+  absl::Status NumberClasses(const LibsvmConfig& config, const Context& context);
 
   Examples all_;
   Part parts_[3];  // by split
+  bool is_regression_ = false;
   DataSpec spec_;
   uint64_t fingerprint_ = 0;
 };
@@ -188,8 +204,13 @@ absl::Status Libsvm::Load(const LibsvmConfig& config, const Context& context) {
   spec_.numbering.first_feature = base;
   spec_.numbering.end_feature = base + width;
   for (int32_t& feature : all_.features) feature -= base;
-  RETURN_IF_ERROR(Divide(config, context, from_path));
-  spec_.fields = {{"features", {width}, DType::kF64}, {"label", {}, DType::kI64}};
+  RETURN_IF_ERROR(ChooseTask(config));
+  RETURN_IF_ERROR(Divide(config, from_path));
+  spec_.fields = {{"features", {width}, DType::kF64}, {"target", {}, DType::kF64}};
+  if (!is_regression_) {
+    RETURN_IF_ERROR(NumberClasses(config, context));
+    spec_.fields[1] = {"label", {}, DType::kI64};
+  }
 
   const Layout no_layout;
   DigestVisitor digest(&no_layout);
@@ -200,13 +221,30 @@ absl::Status Libsvm::Load(const LibsvmConfig& config, const Context& context) {
     RETURN_IF_ERROR(digest.Visit("rows", AsBuffer(absl::MakeSpan(part.rows))));
     RETURN_IF_ERROR(digest.Visit("labels", AsBuffer(absl::MakeSpan(part.labels))));
   }
+  if (is_regression_) {
+    RETURN_IF_ERROR(digest.Visit("targets", AsBuffer(absl::MakeSpan(all_.targets))));
+  }
   fingerprint_ = CombineDigests({digest.digest(), static_cast<uint64_t>(width)});
   return absl::OkStatus();
 }
 
-// Gives every example its class and its split. The first `from_path` of them are those of
-// config.path.
-absl::Status Libsvm::Divide(const LibsvmConfig& config, const Context& context, int64_t from_path) {
+absl::Status Libsvm::ChooseTask(const LibsvmConfig& config) {
+  is_regression_ = config.targets() == LibsvmConfig::NUMBERS;
+  if (is_regression_ || all_.first_fraction.empty()) return absl::OkStatus();
+  if (config.targets() == LibsvmConfig::CLASSES) {
+    return absl::InvalidArgumentError(absl::StrCat(
+        all_.first_fraction,
+        ", but classes are whole numbers; for regression set dataset.config.targets to "
+        "NUMBERS"));
+  }
+  is_regression_ = true;
+  spec_.notes.push_back(absl::StrCat(
+      all_.first_fraction,
+      ", so the labels are numbers to predict and no classes (dataset.config.targets)"));
+  return absl::OkStatus();
+}
+
+absl::Status Libsvm::NumberClasses(const LibsvmConfig& config, const Context& context) {
   std::map<double, int32_t> classes;  // by label
   for (const double target : all_.targets) classes[target] = 0;
   for (const std::string& name : context.numbering.classes) {
@@ -221,6 +259,26 @@ absl::Status Libsvm::Divide(const LibsvmConfig& config, const Context& context, 
     return absl::InvalidArgumentError(absl::StrCat("all examples have the label ", all_.targets[0],
                                                    "; there must be two classes"));
   }
+  for (Part& part : parts_) {
+    for (const int64_t row : part.rows) part.labels.push_back(classes[all_.targets[row]]);
+  }
+  const auto keeps_value = [](const auto& entry) { return entry.first == entry.second; };
+  if (std::all_of(classes.begin(), classes.end(), keeps_value)) return absl::OkStatus();
+  std::vector<std::string> labels = spec_.numbering.classes;
+  if (labels.size() > 10) {
+    labels.erase(labels.begin() + 4, labels.end() - 1);
+    labels[3] = "...";
+  }
+  spec_.notes.push_back(absl::StrCat(
+      "the labels ", absl::StrJoin(labels, ", "), " become the classes 0 to ", spec_.classes - 1,
+      config.targets() == LibsvmConfig::AUTO
+          ? "; if they are numbers to predict, set dataset.config.targets to NUMBERS"
+          : ""));
+  return absl::OkStatus();
+}
+
+// Gives every example its split. The first `from_path` of them are those of config.path.
+absl::Status Libsvm::Divide(const LibsvmConfig& config, int64_t from_path) {
   int64_t learned = 0;  // examples that are not for testing
   for (int64_t row = 0; row < static_cast<int64_t>(all_.targets.size()); ++row) {
     Split split = Split::kTrain;
@@ -230,7 +288,6 @@ absl::Status Libsvm::Divide(const LibsvmConfig& config, const Context& context, 
       split = Split::kValidation;
     }
     parts_[static_cast<int>(split)].rows.push_back(row);
-    parts_[static_cast<int>(split)].labels.push_back(classes[all_.targets[row]]);
   }
   if (size(Split::kTrain) > 0) return absl::OkStatus();
   return absl::InvalidArgumentError(absl::StrCat(

@@ -42,12 +42,12 @@ std::string ErrorOf(const LibsvmConfig& config) {
   return std::string(MakeDataset("libsvm", config).status().message());
 }
 
-std::vector<double> Values(const Dataset& dataset, Split split) {
+std::vector<double> Values(const Dataset& dataset, Split split, int field = 0) {
   std::vector<int64_t> ids(dataset.size(split));
   std::iota(ids.begin(), ids.end(), 0);
   Batch batch;
   EXPECT_TRUE(dataset.Read(split, ids, 0, &batch).ok());
-  const auto values = batch.fields[0].buffer().as<double>();
+  const auto values = batch.fields[field].buffer().as<double>();
   return {values.begin(), values.end()};
 }
 
@@ -63,6 +63,43 @@ std::string ManyLines() {
 INSTANTIATE_TEST_SUITE_P(File, DatasetConformance,
                          testing::Values(DatasetCase{DatasetRef("libsvm", Config(ManyLines()))}),
                          DatasetCaseName);
+
+INSTANTIATE_TEST_SUITE_P(Regression, DatasetConformance,
+                         testing::Values(DatasetCase{
+                             DatasetRef("libsvm", Config(ManyLines() + "0.5 1:2\n"))}),
+                         DatasetCaseName);
+
+TEST(LibsvmTest, FractionsAreNumbersToPredict) {
+  LibsvmConfig config = Config("24 1:1\n-21.6 1:2\n1e-3 2:1\n", "7 1:1\n");
+  const auto dataset = Make(config);
+  EXPECT_EQ(dataset->spec().classes, 0);
+  EXPECT_THAT(dataset->labels(Split::kTrain), ElementsAre());
+  EXPECT_THAT(Values(*dataset, Split::kTrain, 1), ElementsAre(24, -21.6, 0.001));
+  EXPECT_THAT(Values(*dataset, Split::kTest, 1), ElementsAre(7));
+  EXPECT_THAT(dataset->spec().notes,
+              ElementsAre(HasSubstr("a9a:2 has the label -21.6, so the labels are numbers")));
+  EXPECT_NE(Make(Config("0.5 1:1\n"))->fingerprint(), Make(Config("1.5 1:1\n"))->fingerprint());
+  config.set_targets(LibsvmConfig::CLASSES);
+  EXPECT_THAT(ErrorOf(config), HasSubstr("a9a:2 has the label -21.6, but classes are whole"));
+}
+
+TEST(LibsvmTest, WholeNumbersAreClassesWithANoteOrNumbersOnRequest) {
+  LibsvmConfig config = Config("400 1:1\n100 1:2\n200 1:3\n");
+  const auto classes = Make(config);
+  EXPECT_THAT(classes->labels(Split::kTrain), ElementsAre(2, 0, 1));
+  EXPECT_THAT(classes->spec().notes,
+              ElementsAre("the labels 100, 200, 400 become the classes 0 to 2; if they are numbers "
+                          "to predict, set dataset.config.targets to NUMBERS"));
+  config.set_targets(LibsvmConfig::NUMBERS);
+  const auto numbers = Make(config);
+  EXPECT_THAT(Values(*numbers, Split::kTrain, 1), ElementsAre(400, 100, 200));
+  EXPECT_THAT(numbers->spec().notes, ElementsAre());
+  EXPECT_THAT(Make(Config("0 1:1\n1 1:2\n"))->spec().notes, ElementsAre());
+  std::string years;
+  for (int year = 1922; year <= 2011; ++year) years += std::to_string(year) + " 1:1\n";
+  EXPECT_THAT(Make(Config(years))->spec().notes,
+              ElementsAre(HasSubstr("1922, 1923, 1924, ..., 2011 become the classes 0 to 89")));
+}
 
 TEST(LibsvmTest, ReadsFilesAsTheyAreWritten) {
   // The spaces at the ends are those of a9a. The test file knows fewer features.
@@ -100,9 +137,10 @@ TEST(LibsvmTest, SaysWhatIsWrong) {
   LibsvmConfig nowhere;
   nowhere.set_path("/nowhere/a9a");
   EXPECT_THAT(ErrorOf(nowhere), HasSubstr("there is no /nowhere/a9a; https://"));
-  EXPECT_THAT(ErrorOf(Config("1 1:1\n0.5 1:1\n")),
-              EndsWith("a9a:2: the label is \"0.5\"; it must be a whole number, the class of the "
-                       "example"));
+  EXPECT_THAT(
+      ErrorOf(Config("1 1:1\ncat 1:1\n")),
+      EndsWith(
+          "a9a:2: the label is \"cat\"; it must be one number, the class or the value to predict"));
   EXPECT_THAT(ErrorOf(Config("1,2 1:1\n")), HasSubstr("the label is \"1,2\""));
   EXPECT_THAT(ErrorOf(Config("inf 1:1\n")), HasSubstr("the label is \"inf\""));
   EXPECT_THAT(ErrorOf(Config("1 5.1,3.5\n")),
