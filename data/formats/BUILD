@@ -53,9 +53,11 @@ starling_test(
     deps = [":sentencepiece", "//core:status", "//core/files:file_io", "//core/files:test_files"],
 )
 
+starling_library(name = "table_titles", deps = ["//core/files:table"])
+
 starling_library(
     name = "table_columns",
-    deps = ["//core:buffer", "//core:status", "//core/files:table"],
+    deps = [":table_titles", "//core:buffer", "//core:status", "//core/files:table"],
 )
 
 starling_test(name = "table_columns_test", deps = [":table_columns", "//core:buffer"])

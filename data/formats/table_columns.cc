@@ -52,6 +52,26 @@ bool IsExample(const Row& first, TableReader rest) {
   return words.empty();
 }
 
+// Returns the title above the rows of `reader`. A row that is like the others is none.
+TableTitle TitleOf(const TableReader& reader) {
+  const TableTitle title = FindTableTitle(reader, [&](const std::string& cell) {
+    return IsMissing(cell) || NumberIn(reader, cell).ok();
+  });
+  TableReader rest = reader;
+  for (Row cells; title.last_line > 0 && rest.Next(&cells);) {
+    const bool is_title = rest.line() <= title.last_line;
+    if (!is_title) return !title.may_be_header || IsExample(cells, rest) ? title : TableTitle();
+    if (IsExample(cells, rest)) break;
+  }
+  return {};
+}
+
+Row CountedNames(size_t columns) {
+  Row counted;
+  for (size_t i = 0; i < columns; ++i) counted.push_back(absl::StrCat(i));
+  return counted;
+}
+
 // Returns whether `header` has as many numbers as an example would. Pandas counts columns from 0.
 bool MayBeExample(const Row& header) {
   size_t numbers = 0;
@@ -131,21 +151,32 @@ absl::StatusOr<std::vector<size_t>> PlacesOf(const Row& names, const std::string
 absl::StatusOr<NumberTable> NumberTable::Read(const std::string& path, absl::string_view text) {
   auto reader = TableReader::Open(text);
   RETURN_IF_ERROR(WithContext(reader.status(), path));
+  NumberTable table;
+  table.title_ = TitleOf(*reader);
+  std::string untitled;
+  if (const TableTitle& title = table.title_; title.last_line > 0 && !title.may_be_header) {
+    untitled = WithoutTableTitle(text, title);
+    reader = TableReader::Open(untitled);
+    RETURN_IF_ERROR(WithContext(reader.status(), path));
+    table.notes_.push_back(absl::StrCat(
+        path, ":", title.first_line, ": this line is taken for a title",
+        title.last_line > title.first_line ? absl::StrCat(" that ends in line ", title.last_line)
+                                           : "",
+        ", and gives no example"));
+  }
   Row cells;
   if (!reader->Next(&cells)) return absl::InvalidArgumentError(absl::StrCat(path, " is empty"));
   const auto about_line = [&](const auto&... what) {
     return absl::StrCat(path, ":", reader->line(), ": ", what...);
   };
 
-  Row counted;
-  for (size_t i = 0; i < cells.size(); ++i) counted.push_back(absl::StrCat(i));
+  const Row counted = CountedNames(cells.size());
   const bool has_names = !IsExample(cells, *reader);
   if (cells.size() > 1 && cells == counted) {
     return absl::InvalidArgumentError(
         about_line(absl::StrJoin(cells, ","),
                    " may be an example or the columns' names; give them names, such as x0"));
   }
-  NumberTable table;
   table.path_ = path;
   table.header_line_ = has_names ? reader->line() : 0;
   table.names_ = has_names ? cells : counted;
@@ -201,6 +232,11 @@ absl::StatusOr<std::vector<size_t>> NumberTable::Select(const std::string& selec
   if (places.ok()) return places;
   // The name of a column may have a comma or dots.
   if (const auto whole = Find(names_, selection); whole.ok()) return std::vector<size_t>{*whole};
+  // A spreadsheet pads a title to the table's width. Only the selection tells it from a header.
+  if (title_.may_be_header) {
+    if (auto counted = PlacesOf(CountedNames(names_.size()), selection); counted.ok())
+      return counted;
+  }
   const bool counts = header_line_ > 0 && !selection.empty() &&
                       selection.find_first_not_of("0123456789.,") == std::string::npos;
   std::string message = absl::StrCat(path_, " ", places.status().message());
@@ -210,6 +246,10 @@ absl::StatusOr<std::vector<size_t>> NumberTable::Select(const std::string& selec
                     " was taken for the columns' names, since \"", *word,
                     "\" is no number; put a line of names above an example, or # before a title)");
   }
+  if (title_.last_line > 0 && !title_.may_be_header) {
+    absl::StrAppend(&message, " (line ", title_.last_line,
+                    " was taken for a title, since it does not name every column)");
+  }
   return absl::InvalidArgumentError(message);
 }
 
@@ -218,6 +258,11 @@ absl::StatusOr<std::vector<std::string>> NumberTable::Words(const std::string& s
   ASSIGN_OR_RETURN(const std::vector<size_t> places, Select(selection));
   Row words;
   if (places.size() > 1 || problems_[places[0]].empty()) return words;
+  std::string untitled;
+  if (title_.last_line > 0 && !title_.may_be_header) {
+    untitled = WithoutTableTitle(text, title_);
+    text = untitled;
+  }
   ASSIGN_OR_RETURN(TableReader reader, TableReader::Open(text));
   size_t numbers = 0;
   absl::Status missing;

@@ -9,6 +9,7 @@
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
 #include "core/buffer.h"
+#include "data/formats/table_titles.h"
 
 namespace starling {
 
@@ -17,7 +18,8 @@ class NumberTable {
  public:
   // Reads `text`, the table in the file `path` (for messages). The first row has the names of the
   // columns, unless it is like the others: it has only numbers, gaps, and words that recur in their
-  // columns. Then columns are counted from 0. True and False are the numbers 1 and 0.
+  // columns. Then columns are counted from 0, also below a title (table_titles.h). True and
+  // False are the numbers 1 and 0.
   // INVALID_ARGUMENT says what is wrong with the table. Cells without a number are allowed here.
   static absl::StatusOr<NumberTable> Read(const std::string& path, absl::string_view text);
 
@@ -48,6 +50,7 @@ class NumberTable {
   absl::StatusOr<std::vector<size_t>> Select(const std::string& selection) const;
 
   std::string path_;
+  TableTitle title_;
   int64_t header_line_ = 0;  // 0 if there is no header
   std::vector<std::string> notes_;
   std::vector<std::string> names_;

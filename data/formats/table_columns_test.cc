@@ -91,6 +91,48 @@ TEST(TableColumnsTest, AFirstRowLikeTheOthersIsAnExample) {
               HasSubstr("line 1 was taken for the columns' names, since \"cat\" is no"));
 }
 
+TEST(TableColumnsTest, ATitleMayStandAboveATableWithoutHeader) {
+  for (const char* text : {
+           "Birds\n5,6,7\n8,9,10\n",
+           "\ufeffBirds of the north\r\n\r\n5,6,7\r\n8,9,10\r\n",
+           "Birds, 2024\r5,6,7\r8,9,10",
+           "Birds, north, south, east and west\n5,6,7\n8,9,10\n",
+           "Birds,,\n,,\n5,6,7\n8,9,10\n",
+           "Birds,,\n\"Counted in May,\nand June\",,\n5,6,7\n8,9,10\n",
+           "# saved today\nBirds\n=====\n5\t6\t7\n8\t9\t10\n",
+           "sep=;\nBirds\n5,0;6;7\n8;9;10\n",
+           "Birds\n5 6 7\n8 9 10\n",
+           "Birds of the north\n5 6 7\n8 9 10\n",
+       }) {
+    SCOPED_TRACE(text);
+    Expect(text, "0..2", {2, 3}, {5, 6, 7, 8, 9, 10});
+  }
+  Expect("Birds\n5\n8\n", "0", {2}, {5, 8});
+  Expect("mass,,\n5,6,7\n8,9,10\n", "mass", {2}, {5, 8});
+  const std::string text = "Birds\ncrow,1\nowl,2\ncrow,x\n";
+  const NumberTable table = NumberTable::Read("t.csv", text).value();
+  EXPECT_THAT(table.Words("0", text).value(), ElementsAre("crow", "owl", "crow"));
+  EXPECT_THAT(table.notes(),
+              ElementsAre("t.csv:1: this line is taken for a title, and gives no example"));
+  EXPECT_THAT(Error(text, "1"), HasSubstr("t.csv:4: column \"1\" is \"x\""));
+}
+
+TEST(TableColumnsTest, ADamagedExampleOrHeaderIsNoTitle) {
+  for (const char* first : {"5,6", "5,oops", "NA,6", "5;6;7", "5 6 7", "2024"}) {
+    EXPECT_THAT(Error(first + std::string("\n5,6,7\n8,9,10\n"), "0"),
+                HasSubstr("t.csv:2: there are 3 cells"))
+        << first;
+  }
+  EXPECT_THAT(Error("owl,6\ncrow,6,7\ncrow,9,10\n", "1"), HasSubstr("there are 3 cells"));
+  EXPECT_EQ(Error("crow,,\ncrow,6,7\nowl,9,10\n", "1"), "t.csv:1: column \"1\" is empty");
+  EXPECT_THAT(Error("owl\ncrow\ncrow\n", "0"), HasSubstr("line 1 was taken for the columns'"));
+  EXPECT_THAT(Error("a,b,c\n5,6,7\n8,9,10\n", "1"), HasSubstr("has no column \"1\""));
+  EXPECT_EQ(
+      Error("a,b\n5,6,7\n8,9,10\n", "a"),
+      "t.csv has no column \"a\"; it has 0, 1, 2 (line 1 was taken for a title, since it does "
+      "not name every column)");
+}
+
 TEST(TableColumnsTest, GivesTheWordsOfAColumn) {
   const auto words = [](const std::string& text) {
     return NumberTable::Read("t.csv", text)->Words("b", text);
