@@ -7,7 +7,9 @@ starling_library(name = "neighbour_lists", deps = [":lines"])
 
 starling_library(name = "matrix_market", deps = [":lines", "//core:status"])
 
-starling_library(name = "other_formats")
+starling_library(name = "conversion")
+
+starling_library(name = "other_formats", deps = [":conversion", ":lines"])
 
 starling_library(
     name = "edge_table",

@@ -39,8 +39,9 @@ std::string TableText(const std::vector<Line>& lines) {
   const bool aligned = std::all_of(lines.begin(), lines.end(), [&](const Line& line) {
     return line.words.size() == lines[0].words.size();
   });
+  // Commas and quotes in networkx' data separate nothing.
   const bool has_separators = std::any_of(lines.begin(), lines.end(), [&](const Line& line) {
-    return line.text.find_first_of(aligned ? ",;" : ",;\t") != absl::string_view::npos;
+    return line.text.find_first_of(aligned ? ",;" : ",;\t") < line.text.size() - line.data.size();
   });
   for (const Line& line : lines) {
     text.append(line.number - number, '\n');

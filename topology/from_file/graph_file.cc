@@ -12,6 +12,7 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_replace.h"
 #include "core/files/plain_text.h"
 #include "core/files/table.h"
 #include "core/status.h"
@@ -25,16 +26,15 @@ namespace starling {
 namespace {
 
 // Reads the weight from networkx' data. Without one it is 1. Numpy's numbers may look like
-// np.float64(0.5).
+// np.float64(0.5), and those from DOT like '"0.5"'.
 bool ReadWeight(absl::string_view data, double* weight) {
   *weight = 1;
   const size_t key = data.find("'weight':");
   if (key == absl::string_view::npos) return true;
   absl::string_view value = data.substr(key + 9);
   value = value.substr(0, value.find_first_of(",})"));
-  const size_t bracket = value.find('(');
-  return absl::SimpleAtod(bracket == absl::string_view::npos ? value : value.substr(bracket + 1),
-                          weight);
+  value.remove_prefix(value.find('(') + 1);
+  return absl::SimpleAtod(absl::StrReplaceAll(value, {{"'", ""}, {"\"", ""}}), weight);
 }
 
 bool IsName(absl::string_view word) {
@@ -273,8 +273,8 @@ absl::Status GraphReader::ReadEdges() {
       if (!IsName(line.words[i])) return NoEdge(line);
       return Error(line.number,
                    absl::StrCat(Quoted(line.words[i]),
-                                " is a name, but workers have numbers; in Python "
-                                "networkx.convert_node_labels_to_integers(G) gives them"));
+                                " is a name, but workers have numbers; number them in Python: ",
+                                LineThatNumbersNames(lines_, file_)));
     }
     double weight;
     if (!(weighted ? absl::SimpleAtod(line.words[2], &weight) : ReadWeight(line.data, &weight)) ||

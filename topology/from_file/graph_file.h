@@ -58,7 +58,7 @@ struct FileGraph {
 // symmetric.
 //
 // INVALID_ARGUMENT names `file`, where possible the line, what stands there and what would be
-// right. For files in formats of other programs it names the Python expression that writes an edge
+// right. For files in formats of other programs it has a line of Python that writes an edge
 // list.
 absl::StatusOr<FileGraph> ParseGraph(absl::string_view text, absl::string_view file, int workers,
                                      bool directed);

@@ -199,9 +199,9 @@ TEST(GraphFile, ErrorsNameFileLineAndWhatWouldBeRight) {
     EXPECT_EQ(ErrorOf(text),
               "g.txt: no edges; expected one per line, two worker numbers like \"0 1\"");
   }
-  EXPECT_EQ(ErrorOf("anna ben\nben carla\n"),
-            "g.txt:1: \"anna\" is a name, but workers have numbers; in Python "
-            "networkx.convert_node_labels_to_integers(G) gives them");
+  EXPECT_THAT(ErrorOf("anna ben\nben carla\n"),
+              HasSubstr("g.txt:1: \"anna\" is a name, but workers have numbers; number them in "
+                        "Python: import networkx; networkx.write_edgelist("));
 }
 
 TEST(GraphFile, RefusesWhatCouldBeAnotherGraph) {
@@ -285,28 +285,62 @@ TEST(GraphFile, AMissingWeightMakesNoOtherGraph) {
 }
 
 TEST(GraphFile, SaysHowPythonTurnsOtherFormatsIntoEdges) {
-  EXPECT_EQ(ErrorOf("graph [\n  node [\n    id 0\n"),
-            "g.txt is in GML, which is not read; write it as an edge list in Python: "
-            "networkx.write_edgelist(networkx.read_gml(\"g.txt\"), \"graph.txt\")");
-  const std::pair<const char*, const char*> cases[] = {
-      {"<?xml version='1.0'?>\n<graphml xmlns=", "read_graphml"},
+  EXPECT_EQ(ErrorOf("<?xml version='1.0'?>\n<graphml xmlns="),
+            "g.txt is in GraphML, which is not read; write it as an edge list in Python: import "
+            "networkx; networkx.write_edgelist(networkx.relabel_nodes(G := networkx.DiGraph("
+            "networkx.read_graphml(\"g.txt\")), {n: i for i, n in enumerate(sorted(G, key=lambda "
+            "n: int(n) if str(n).isdigit() else -1))}), \"graph.txt\")");
+  const std::pair<std::string, const char*> cases[] = {
+      {"graph [ node [ id 0 label \"{Hill}\" ] ]", "multigraph 1 \", 1), label=\"id\")"},
+      {"# ours\ngraph [ node [ id 0 label \"7\" ] ]", "multigraph 1 \", 1))"},
       {"<?xml version='1.0'?>\n<gexf xmlns=", "read_gexf"},
-      {"{\"directed\": false, \"nodes\": [], \"edges\": []}", "node_link_graph(json.load"},
-      {"{\"nodes\": [], \"adjacency\": []}", "adjacency_graph(json.load"},
-      {"*Vertices 4\n1 a\n*Edges\n1 2\n", "read_pajek"},
+      {R"({"nodes": [], "edges": [{"source": 0}]})", "import json, networkx; "},
+      {R"({"nodes": [], "links": [{"source": 0}]})", "edges=J[\"links\"]"},
+      {R"({"edges": [[0, 1]]})", "for a, b, *w in json.load"},
+      {"{\"nodes\": [" + std::string(2000, ' ') + "], \"adjacency\": []}", "adjacency_graph(json"},
+      {R"({"0": [1]})", "parse_int=str"},
+      {"{0: [1]}", "import ast, networkx; "},
+      {"*Vertices 4\n1 a\n*Edges\n1 2\n", "parse_pajek"},
+      {"*Vertices 4\n*Edges\n1 2\n", "read_edgelist"},
       {">>graph6<<E{OO", "read_graph6"},
-      {"# 0\n1 2\n3 3\n# 1\n2 1\n", "Read_Lgl"},
+      {"# 0\n1 2\n3 3\n# 1\n2 1\n", "import igraph, networkx; "},
       {"/* Created by igraph 1.0.0 */\ngraph {\n  0;\n  0 -- 1;\n}\n", "read_dot"},
+      {"graph {\n0 [name=a];\n}\n", "import io, networkx; "},
+      {R"([["New York", "Bonn"]])", "in ast.literal_eval("},
       {"strict graph {\n0 -- 1\n}\n", "read_dot"},
-      {"\x93NUMPY\x01", "numpy.load"},
-      {"\x80\x04\x95", "pickle.load"},
+      {"// ours\ndigraph G {\na -> b [weight=2]\n}\n", "read_dot"},
+      {"\x93NUMPY\x01 'shape': (4, 4)", "numpy.load(\"g.txt\").astype(float)"},
+      {"\x93NUMPY\x01 'shape': (2, 5)", ".T.astype(int)"},
+      {"PK\x03\x04 format.npy", "import networkx, scipy.sparse; "},
+      {"PK\x03\x04 arr_0.npy", "import networkx, numpy; "},
+      {"PK\x03\x04 xl/workbook.xml", "save it as CSV"},
+      {"\x80\x04\x95", "import networkx, pickle; "},
       {"\xff\xfe"
        "0",
-       "utf-16"},
-      {"[[0. 1.]\n [1. 0.]]\n", "from_numpy_array(matrix)"},
-      {"[(0, 1), (1, 2)]", "networkx.Graph(edges)"},
+       "read_text(\"utf-16\")"},
+      {"[[0. 1.]\n [1. 0.]]\n", "prints a matrix"},
+      {"[[0, 1], [1, 2], [2, 3]]", "prints a list of edges"},
+      {"[(0, 1), (1, 2)]", "ast.literal_eval(open(\"g.txt\""},
+      {"source,target\nanna,ben\n", "splitlines()[1:], skipinitialspace=True, delimiter=\",\")"},
+      {"anna ben 2\nben carla 3\n", "{\"weight\": r[2]}"},
   };
   for (const auto& [text, reader] : cases) EXPECT_THAT(ErrorOf(text), HasSubstr(reader));
+}
+
+TEST(GraphFile, TheLineOfPythonFindsTheFileAndKeepsIt) {
+  const auto error = [](const char* file) {
+    return std::string(ParseGraph(">>graph6<<E{OO", file, 4, false).status().message());
+  };
+  EXPECT_THAT(error("a\"b\\$1"), HasSubstr("read_graph6(\"a\\\"b\\\\$1\")"));
+  EXPECT_THAT(error("~/g"), HasSubstr("read_graph6(os.path.expanduser(\"~/g\"))"));
+  EXPECT_THAT(error("./graph.txt"), testing::EndsWith("\"edges.txt\")"));
+}
+
+TEST(GraphFile, ReadsWhatTheLineOfPythonWrites) {
+  EXPECT_THAT(EdgesOf("0 1 {'label': 'a,\"b', 'weight': '\"2.5\"'}\n1 0 {'weight': '2.5'}\n"
+                      "1 2 {'note': '1,5;;'}\n2 1 {}\n",
+                      3, /*directed=*/false),
+              ElementsAre(Pair(Pair(0, 1), 2.5), Pair(Pair(1, 2), 1)));
 }
 
 TEST(GraphFile, ShowsStrangeBytesReadablyAndCut) {
