@@ -23,4 +23,5 @@ PARTITION_PLUGINS = [
     "//data/partitions/natural",
     "//data/partitions/random_nodes",
     "//data/partitions/shards",
+    "//data/partitions/size_skew",
 ]
