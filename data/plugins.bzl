@@ -6,6 +6,7 @@ DATASET_PLUGINS = [
     "//data/datasets/fashion_mnist",
     "//data/datasets/graph_file",
     "//data/datasets/imagefolder",
+    "//data/datasets/leaf",
     "//data/datasets/libsvm",
     "//data/datasets/no_data",
     "//data/datasets/python",

@@ -33,7 +33,8 @@ std::vector<DatasetCase> Datasets() {
   std::vector<DatasetCase> cases;
   for (const auto& name : Registry<Dataset>::Global().Names()) {
     // These have no default, because everything depends on their files.
-    if (name == "tensor_file" || name == "graph_file" || name == "libsvm" || name == "python") {
+    if (name == "tensor_file" || name == "graph_file" || name == "libsvm" || name == "python" ||
+        name == "leaf") {
       continue;
     }
     cases.push_back({Ref(name)});

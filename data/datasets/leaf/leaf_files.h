@@ -1,0 +1,27 @@
+// Parses the JSON files of the LEAF benchmark. README.md shows what they hold.
+#ifndef DATA_DATASETS_LEAF_LEAF_FILES_H_
+#define DATA_DATASETS_LEAF_LEAF_FILES_H_
+
+#include <cstdint>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/status/status.h"
+
+namespace starling {
+
+struct LeafExamples {
+  std::vector<int64_t> shape;  // of one x
+  std::vector<float> x;
+  std::vector<double> y;
+  std::vector<std::pair<std::string, int64_t>> users;  // each with its next so many examples
+};
+
+// Appends the examples of a file, or of a directory's .json and .json.gz files in the order of
+// their names. Errors name the file, the user and the example.
+absl::Status ReadLeafExamples(const std::string& path, LeafExamples* to);
+
+}  // namespace starling
+
+#endif  // DATA_DATASETS_LEAF_LEAF_FILES_H_
