@@ -173,6 +173,7 @@ starling_library(
     deps = [
         ":json_lines",
         ":metrics",
+        ":own_models",
         "//core:status",
         "//core/files:file_io",
         "//core/files:json",
@@ -193,3 +194,9 @@ starling_library(
     srcs = [],
     deps = ["//core:status", "//core/files:file_io"],
 )
+
+starling_library(name = "metric_names")
+
+starling_test(name = "metric_names_test", deps = [":metric_names"])
+
+starling_library(name = "own_models", deps = [":metric_names", ":metrics"])

@@ -13,6 +13,7 @@
 #include "experiments/plan/migration/format.h"
 #include "experiments/plan/migration/upgrade.h"
 #include "experiments/record/json_lines.h"
+#include "experiments/record/own_models.h"
 
 namespace starling {
 namespace {
@@ -31,6 +32,7 @@ absl::StatusOr<std::string> ReadIfThere(const std::string& path) {
 void AddMetrics(const std::vector<MetricRecord>& lines, RunRecord* record) {
   std::map<int64_t, double> wall_seconds, sim_seconds, bytes;
   for (const MetricRecord& line : lines) {
+    wall_seconds.emplace(line.step, line.wall_seconds);
     if (line.worker >= 0) continue;
     wall_seconds[line.step] = line.wall_seconds;
     for (const auto& [name, value] : line.values) {
@@ -43,6 +45,7 @@ void AddMetrics(const std::vector<MetricRecord>& lines, RunRecord* record) {
       }
     }
   }
+  record->metrics.merge(WorkerCurves(lines));
   record->simulated = !sim_seconds.empty();
   for (auto* known : {&sim_seconds, &bytes}) {
     if (!known->empty()) known->emplace(0, 0.0);  // every run begins with 0
@@ -78,6 +81,19 @@ void AddNumbers(const Json& json, const std::string& path, std::map<std::string,
       double& most = numbers->emplace(absl::StrCat(path, name, "/most"), number).first->second;
       least = std::min(least, number);
       most = std::max(most, number);
+    }
+  }
+}
+
+// Adds the finite statistics of each list with a number for each worker, such as worker_accuracy.
+void AddWorkerStatistics(const Json& summary, std::map<std::string, double>* numbers) {
+  for (const auto& [list, entries] : summary.items()) {
+    if (!absl::StartsWith(list, "worker_") || !entries.is_array() || entries.empty()) continue;
+    std::vector<double> values;
+    for (const Json& entry : entries)
+      values.push_back(entry.is_number() ? entry.get<double>() : NAN);
+    for (const auto& [name, value] : WorkerStatistics(list, values)) {
+      if (std::isfinite(value)) numbers->emplace(name, value);
     }
   }
 }
@@ -133,6 +149,7 @@ absl::StatusOr<RunSummary> ReadRunSummary(const std::string& directory) {
   RunSummary summary;
   RETURN_IF_ERROR(UseJson(absl::StrCat(directory, "/summary.json"), [&](const Json& json) {
     AddNumbers(json, "", &summary.numbers);
+    AddWorkerStatistics(json, &summary.numbers);
     summary.status = json.value("status", "");
     summary.message = json.value("message", "");
     summary.weighting = json.value("private_data", Json::object()).value("weighting", "");

@@ -37,7 +37,8 @@ struct LinkTraffic {
 // What summary.json says of a run.
 struct RunSummary {
   // All numbers by their names. A number inside an object has a path as its name ("step_ms/p50").
-  // Of a list of numbers there are the extremes ("worker_loss/least", "worker_loss/most").
+  // Of a list of numbers there are the extremes ("worker_loss/least", "worker_loss/most"). The
+  // lists of the workers' own models also have the statistics of own_models.h ("worker_loss_mean").
   std::map<std::string, double> numbers;
   std::string status, message, state_digest;
   std::vector<LinkTraffic> links;
@@ -56,8 +57,8 @@ struct Progression {
 
 // All that a report shows of a run.
 struct RunRecord {
-  // The values that count for all workers together, by name and step. NaN if a value was not
-  // finite.
+  // The values that count for all workers together, by name and step, with the WorkerCurves of
+  // own_models.h. NaN if a value was not finite.
   std::map<std::string, std::map<int64_t, double>> metrics;
   std::map<int64_t, Progression> progress;  // at every step of `metrics`
   bool simulated = false;                   // whether time was simulated

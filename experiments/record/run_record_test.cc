@@ -39,6 +39,31 @@ TEST(RunRecordTest, ReadsMetricsOfTheWorldAndTheSummary) {
   EXPECT_EQ(record.config->workers(), 2);
 }
 
+TEST(RunRecordTest, HasStatisticsOfTheWorkersOwnModels) {
+  const std::string directory = NewDirectory();
+  WriteText(
+      directory + "/summary.json",
+      R"({"worker_accuracy":[0.25,0.75],"worker_loss":[1,5],"worker_phase_ms":[{"data":1}]})");
+  WriteText(directory + "/metrics.jsonl",
+            R"({"step":5,"worker":-1,"validation/accuracy":1}
+               {"step":5,"worker":0,"validation/accuracy":0.5,"validation/loss":2}
+               {"step":5,"worker":3,"validation/accuracy":1,"validation/loss":null})"
+            "\n");
+  const RunRecord record = *ReadRunRecord(directory);
+  EXPECT_EQ(ValueOf(record, "worker_accuracy_mean"), 0.5);
+  EXPECT_EQ(ValueOf(record, "worker_accuracy_worst"), 0.25);
+  EXPECT_EQ(ValueOf(record, "worker_accuracy_deviation"), 0.25);
+  EXPECT_EQ(ValueOf(record, "worker_loss_worst"), 5);
+  EXPECT_EQ(ValueOf(record, "validation/worker_accuracy_mean"), 0.75);
+  EXPECT_EQ(ValueOf(record, "validation/worker_accuracy_worst"), 0.5);
+  EXPECT_EQ(ValueOf(record, "validation/accuracy"), 1);
+  EXPECT_FALSE(ValueOf(record, "worker_phase_ms_mean").has_value());
+  // A worker that has diverged is not left out.
+  EXPECT_FALSE(ValueOf(record, "validation/worker_loss_mean").has_value());
+  WriteRun(directory, 8);
+  EXPECT_EQ(ReadRunSummary(directory)->numbers.count("worker_loss_mean"), 0u);
+}
+
 TEST(RunRecordTest, InterpolatesSimulatedSecondsAndBytes) {
   const std::string directory = NewDirectory();
   WriteText(directory + "/metrics.jsonl",

@@ -28,9 +28,8 @@ const Row& Last() {
   return *row;
 }
 
-absl::Status ReadRuns(const std::string& sweep_dir, ReportInput* input) {
+absl::Status ReadRuns(const std::string& sweep_dir, const std::string& text, ReportInput* input) {
   const std::string path = absl::StrCat(sweep_dir, "/runs.csv");
-  ASSIGN_OR_RETURN(const std::string text, ReadFile(path));
   const auto wrong = [&](size_t row, absl::string_view what) {
     return absl::DataLossError(absl::StrCat(path, ": row ", row + 1, ": ", what));
   };
@@ -45,8 +44,10 @@ absl::Status ReadRuns(const std::string& sweep_dir, ReportInput* input) {
     return wrong(0, absl::StrCat("the header must be ", absl::StrJoin(First(), ","), ",<columns>,",
                                  absl::StrJoin(Last(), ",")));
   }
-  const auto columns = static_cast<std::ptrdiff_t>(header.size() - around);
+  auto columns = static_cast<std::ptrdiff_t>(header.size() - around);
   const auto first = static_cast<std::ptrdiff_t>(First().size());
+  // The sweep's metric precedes the last columns if it is none of them. It is no varied field.
+  if (columns > 0 && header[first + columns - 1] == input->metric) --columns;
   input->columns.assign(header.begin() + first, header.begin() + first + columns);
   for (size_t r = 1; r < rows->size(); ++r) {
     const Row& row = (*rows)[r];
@@ -92,7 +93,7 @@ absl::Status ReadTrials(const std::string& sweep_dir, ReportInput* input) {
 absl::StatusOr<ReportInput> ReadSweep(const std::string& sweep_dir) {
   RETURN_IF_ERROR(FirstFormatOfSweep(sweep_dir).status());
   ReportInput input;
-  RETURN_IF_ERROR(ReadRuns(sweep_dir, &input));
+  ASSIGN_OR_RETURN(const std::string runs, ReadFile(absl::StrCat(sweep_dir, "/runs.csv")));
   RETURN_IF_ERROR(ReadTrials(sweep_dir, &input));
   ASSIGN_OR_RETURN(input.config_text, ReadFile(absl::StrCat(sweep_dir, "/sweep.textproto")));
   const std::string path = absl::StrCat(sweep_dir, "/sweep.json");
@@ -108,6 +109,7 @@ absl::StatusOr<ReportInput> ReadSweep(const std::string& sweep_dir) {
         path,
         " must hold \"title\", \"metric\", \"larger_is_better\" and \"commands\": ", error.what()));
   }
+  RETURN_IF_ERROR(ReadRuns(sweep_dir, runs, &input));
   return input;
 }
 

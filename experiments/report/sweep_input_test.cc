@@ -53,6 +53,17 @@ TEST(ReadSweepTest, ReadsRunsWithTheirColumns) {
   EXPECT_EQ(input.runs[1].seed, 2u);
 }
 
+TEST(ReadSweepTest, TheMetricIsNoVariedField) {
+  const std::string directory = Sweep(
+      "run_id,status,seed,arm,worker_loss_mean,eval_accuracy,eval_loss,wall_seconds,"
+      "state_digest\nr1,done,1,a,0.25,,,,\n");
+  WriteText(directory + "/sweep.json",
+            R"({"title":"","metric":"worker_loss_mean","larger_is_better":false,"commands":[]})");
+  const ReportInput input = *ReadSweep(directory);
+  EXPECT_THAT(input.columns, ElementsAre("arm"));
+  EXPECT_THAT(input.runs[0].values, ElementsAre("a"));
+}
+
 TEST(ReadSweepTest, NamesWhatIsWrong) {
   EXPECT_THAT(MessageOf(Sweep("run_id,status\n")),
               HasSubstr("runs.csv: row 1: the header must be run_id,status,seed,<columns>,"

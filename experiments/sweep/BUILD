@@ -66,6 +66,8 @@ starling_library(
         "//experiments/output:csv",
         "//experiments/output:result_table",
         "//experiments/output:statistics",
+        "//experiments/record:metric_names",
+        "//experiments/record:own_models",
         "//experiments/record:run_record",
         "//experiments/record:target",
         "//experiments/sweep/expansion",

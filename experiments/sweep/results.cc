@@ -14,6 +14,8 @@
 #include "experiments/output/csv.h"
 #include "experiments/output/result_table.h"
 #include "experiments/output/statistics.h"
+#include "experiments/record/metric_names.h"
+#include "experiments/record/own_models.h"
 #include "experiments/record/run_record.h"
 #include "experiments/record/target.h"
 
@@ -37,8 +39,17 @@ std::optional<double> Find(const std::map<std::string, double>& numbers, const s
 // Returns the finite values of `metric` that count for all workers together, by step.
 std::map<int64_t, double> ValuesByStep(const std::string& path, const std::string& metric) {
   std::map<int64_t, double> values;
-  const auto records = ReadMetrics(path, metric);
+  const WorkerStatisticName name = ParseWorkerStatistic(metric);
+  const bool of_workers = !name.statistic.empty();
+  const auto records = ReadMetrics(path, of_workers ? name.split + name.quantity : metric);
   if (!records.ok()) return values;
+  if (of_workers) {
+    auto curves = WorkerCurves(*records);
+    for (const auto& [step, value] : curves[metric]) {
+      if (std::isfinite(value)) values[step] = value;
+    }
+    return values;
+  }
   for (const MetricRecord& record : *records) {
     const double value = ValueIn(record, metric);
     if (record.worker < 0 && std::isfinite(value)) values[record.step] = value;

@@ -143,6 +143,29 @@ TEST_F(ResultsTest, MetricsOfARunAreThoseOfTheWholeWorld) {
   EXPECT_EQ(ReadMetric(path, "eval_loss"), std::nullopt);
 }
 
+TEST_F(ResultsTest, OwnModelsAreSummarizedAndTunedFor) {
+  const double second_worker[] = {0.25, 0.25, 0.75, 0.75};
+  for (int i = 0; i < 4; ++i) {
+    Finish(i, 1);
+    Write(expansion_.runs[i].id, "summary.json", R"({"worker_accuracy":[0.5,1]})");
+    Write(expansion_.runs[i].id, "metrics.jsonl",
+          absl::StrCat("{\"step\":5,\"worker\":0,\"validation/accuracy\":1}\n"
+                       "{\"step\":5,\"worker\":1,\"validation/accuracy\":",
+                       second_worker[i], "}\n"));
+  }
+  const std::string csv = SummaryCsv(sweep_, expansion_, Rows());
+  EXPECT_THAT(csv, HasSubstr(",worker_accuracy_mean_high,worker_accuracy_worst_mean,"));
+  EXPECT_THAT(csv, HasSubstr(",0.25,0.25,0.25,0.75,0.75,0.75,0.5,0.5,0.5\n"));
+  SweepDefinition definition;
+  definition.sweep.add_tune()->set_path("optimizer.config.lr");
+  expansion_.combinations[1].values = {"plain", "0.2"};
+  for (const char* statistic : {"mean", "worst", "deviation"}) {
+    definition.sweep.set_tune_metric(absl::StrCat("validation/worker_accuracy_", statistic));
+    EXPECT_THAT(ChooseTuned(definition, directory_, expansion_, 1).value(),
+                ::testing::ElementsAre(1));
+  }
+}
+
 TEST_F(ResultsTest, ProgressIsTheLastLossThatIsWritten) {
   const std::string path = directory_.RunPath("run0");
   EXPECT_EQ(ReadProgress(path), "");

@@ -16,6 +16,7 @@ starling_library(
         "//experiments/plan/migration:format",
         "//experiments/plan/migration:upgrade",
         "//experiments/recipes",
+        "//experiments/record:metric_names",
         "//experiments/sweep:origin",
         "//experiments/sweep:sweep_cc_proto",
         "//third_party/glog",
@@ -112,7 +113,11 @@ starling_library(
 
 starling_library(
     name = "metric_check",
-    deps = ["//experiments/plan", "//experiments/record:target"],
+    deps = [
+        "//experiments/plan",
+        "//experiments/record:metric_names",
+        "//experiments/record:target",
+    ],
 )
 
 starling_test(name = "metric_check_test", deps = [":metric_check"])

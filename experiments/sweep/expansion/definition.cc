@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <filesystem>
-#include <iterator>
 #include <map>
 #include <set>
 #include <utility>
@@ -265,14 +264,6 @@ class Checker {
 };
 
 }  // namespace
-
-// sweep.proto tells users the same.
-constexpr absl::string_view kLargerIsBetter[] = {"accuracy", "bleu", "mrr", "hits"};
-
-bool LargerIsBetter(absl::string_view metric) {
-  return std::any_of(std::begin(kLargerIsBetter), std::end(kLargerIsBetter),
-                     [&](absl::string_view name) { return absl::StrContains(metric, name); });
-}
 
 std::vector<std::string> TunedPaths(const Sweep& sweep) {
   std::vector<std::string> paths;

@@ -8,6 +8,7 @@
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
 #include "core/config/problem.h"
+#include "experiments/record/metric_names.h"
 #include "experiments/sweep/expansion/stored_runs.h"
 #include "experiments/sweep/origin.h"
 #include "experiments/sweep/sweep.pb.h"
@@ -60,9 +61,6 @@ int ExtensionTrials(const Sweep& sweep);
 
 // Returns what tuning adds to base.seed. The final runs have smaller seeds.
 int FirstTuningSeed(const Sweep& sweep);
-
-// Returns whether larger values of the metric with this name are better.
-bool LargerIsBetter(absl::string_view metric);
 
 }  // namespace starling
 

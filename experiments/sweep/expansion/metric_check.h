@@ -11,7 +11,8 @@ namespace starling {
 
 // Returns INVALID_ARGUMENT if `metric` comes from an evaluation and the run that `plan` describes
 // will have nothing to evaluate, or if it is a number such as steps_to_target and the run has no
-// target. The error says why. Other metrics are not looked at.
+// target, or if it names no statistic that the workers' own models will have. The error says why.
+// Other metrics are not looked at.
 absl::Status CheckMetric(const Plan& plan, absl::string_view metric);
 
 }  // namespace starling

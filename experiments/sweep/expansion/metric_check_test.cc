@@ -57,6 +57,22 @@ TEST(CheckMetricTest, OnlyRunsWithATargetHaveStepsToIt) {
   EXPECT_EQ(CheckMetric(plan, "steps_to_target"), absl::OkStatus());
 }
 
+TEST(CheckMetricTest, OwnModelsAreComparedByAStatistic) {
+  EXPECT_EQ(Problem(1, 1, 5, "validation/worker_accuracy_worst"), "");
+  EXPECT_EQ(Problem(1, 1, 5, "worker_accuracy/least"), "");
+  EXPECT_EQ(Problem(1, 1, 5, "worker_loss_std"),
+            "worker_loss_std is no single number of a run; the workers' own models are compared by "
+            "worker_loss_mean, worker_loss_worst or worker_loss_deviation");
+  EXPECT_EQ(Problem(1, 0, 5, "worker_loss_mean"),
+            "runs will have no worker_loss_mean, because the data set has no test examples; "
+            "compare them by another metric, such as train_loss");
+  Plan plan;
+  plan.config.mutable_train()->set_evaluate_each_worker(false);
+  EXPECT_EQ(CheckMetric(plan, "worker_loss_mean").message(),
+            "runs will have no worker_loss_mean, because train.evaluate_each_worker is false; "
+            "compare them by another metric, such as train_loss");
+}
+
 TEST(CheckMetricTest, WhatThereWillBeIsRight) {
   EXPECT_EQ(Problem(0, 1, 0, "eval_loss"), "");
   EXPECT_EQ(Problem(1, 0, 9, "validation/loss"), "");
