@@ -10,8 +10,8 @@ load(":testing.bzl", "package_test")
 
 package(default_visibility = ["//:__subpackages__"])
 
-# The program carries its text.
-exports_files(["starling/fetch.py"])
+# The program carries their text.
+exports_files(["starling/_drawing.py", "starling/fetch.py"])
 
 # The module starling._engine, which needs no LibTorch.
 starling_shared_library(

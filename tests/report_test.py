@@ -2,9 +2,11 @@
 
 import csv
 import glob
+import importlib.util
 import itertools
 import json
 import os
+import sys
 import unittest
 import xml.etree.ElementTree
 
@@ -38,8 +40,8 @@ ALGORITHMS = {"gossip": [], "allreduce": ['--set=algorithm={name:"allreduce"}']}
 RATES = ("0.05", "0.2")
 
 
-def report(*args):
-    return starling.run("report", *args, binary=starling.LIGHT_BINARY)
+def report(*args, **options):
+    return starling.run("report", *args, binary=starling.LIGHT_BINARY, **options)
 
 
 def make_sweep():
@@ -133,6 +135,24 @@ class FiguresTest(unittest.TestCase):
             self.assertEqual({len(row) for row in rows}, {len(rows[0])}, path)
         with open(os.path.join(sweep, "figures", "results.tex"), encoding="utf-8") as file:
             self.assertIn("\\bottomrule", file.read())
+
+    @unittest.skipUnless(importlib.util.find_spec("matplotlib"), "not installed: python3-matplotlib")
+    def test_figures_as_pdf_have_embedded_fonts(self):
+        result, directory = starling.train(
+            starling.QUADRATIC, "--set=train.evaluate_each_worker=false", binary=starling.LIGHT_BINARY)
+        self.assertEqual(result.code, 0, result.err)
+        result = report("--run=" + directory, "--pdf", env={"STARLING_PYTHON": sys.executable})
+        self.assertEqual(result.code, 0, result.err)
+        figures = glob.glob(os.path.join(directory, "figures", "*.svg"))
+        self.assertIn("ranking.svg", map(os.path.basename, figures))
+        for path in figures:
+            with open(path[:-len("svg")] + "pdf", "rb") as file:
+                self.assertIn(b"/FontFile2", file.read(), path)
+        # A later report leaves no outdated PDF behind.
+        result = report("--run=" + directory, "--pdf", env={"STARLING_PYTHON": "/nonexistent"})
+        self.assertNotEqual(result.code, 0)
+        self.assertIn("figures as PDF need Python 3 with matplotlib", result.err)
+        self.assertEqual(glob.glob(os.path.join(directory, "figures", "*.pdf")), [])
 
 
 @unittest.skipIf(MISSING, "not installed: " + ", ".join(MISSING))

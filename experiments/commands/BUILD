@@ -76,6 +76,7 @@ starling_library(
         "//core:status",
         "//core/files:file_io",
         "//experiments/report",
+        "//experiments/report:pdf_figures",
         "//experiments/report:run_input",
         "//experiments/report:sweep_input",
     ],

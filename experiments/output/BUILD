@@ -8,7 +8,7 @@ starling_test(name = "statistics_test", deps = [":statistics"])
 
 starling_library(name = "svg", deps = ["//core/files:plain_text"])
 
-starling_library(name = "combination_label")
+starling_library(name = "combination_label", deps = [":short_values"])
 
 starling_test(name = "combination_label_test", deps = [":combination_label"])
 
@@ -41,3 +41,13 @@ py_test(
 starling_library(name = "tex")
 
 starling_test(name = "tex_test", deps = [":tex"])
+
+starling_library(name = "loose_text")
+
+starling_library(name = "short_values", deps = [":loose_text"])
+
+starling_test(name = "short_values_test", deps = [":short_values"])
+
+starling_library(name = "task_grid", deps = [":combination_label", ":loose_text"])
+
+starling_test(name = "task_grid_test", deps = [":task_grid"])

@@ -13,6 +13,13 @@ TEST(CombinationLabelTest, SaysWhatIsClearWithoutItsPath) {
   EXPECT_EQ(CombinationLabel({}, {}), "");
 }
 
+TEST(CombinationLabelTest, PluginsAndBlocksStandAlone) {
+  EXPECT_EQ(CombinationLabel({"algorithm", "topology", "mixing", "dataset.config.path"},
+                             {"{name: 'python' config {file: '/a/b.py' make: 'Damped(0.5)'}}",
+                              "ring", "{gamma: 0.5}", "/home/ann/x.svm"}),
+            "Damped(0.5), ring, gamma=0.5, path=x.svm");
+}
+
 TEST(CombinationLabelTest, PathsThatEndAlikeStandInFull) {
   EXPECT_EQ(CombinationLabel({"optimizer.config.warmup.steps", "schedule.config.warmup.steps"},
                              {"1", "2"}),

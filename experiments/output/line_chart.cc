@@ -2,10 +2,13 @@
 
 #include <algorithm>
 #include <cmath>
+#include <map>
+#include <set>
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
+#include "absl/strings/str_split.h"
 #include "experiments/output/csv.h"
 #include "experiments/output/svg.h"
 
@@ -13,6 +16,8 @@ namespace starling {
 namespace {
 
 constexpr double kWidth = 420, kHeight = 260, kLeft = 66, kTop = 16, kRight = 16;
+constexpr double kPanelWidth = 160, kPanelHeight = 130, kPanelGap = 52, kTextRow = 16;
+constexpr double kLetterWidth = 6.6;     // at size 11, with room for wide fonts
 constexpr double kLogarithmicFrom = 20;  // ratio of the largest to the smallest mean
 
 std::string Number(double value) { return absl::StrFormat("%.6g", value); }
@@ -34,12 +39,14 @@ class Scale {
     return from_ + share * (to_ - from_);
   }
 
-  std::vector<double> Marks() const {
-    if (!logarithmic_) return Ticks(low_, high_, 5);
-    const bool many = std::log10(high_ / low_) > 3;
+  std::vector<double> Marks(int count) const {
+    if (!logarithmic_) return Ticks(low_, high_, count);
+    const double decades = std::log10(high_) - std::log10(low_);
+    const bool many = decades > 3;
+    const double stride = std::pow(10, std::max(1.0, std::ceil(decades / (count + 2))));
     std::vector<double> marks;
-    for (double decade = std::pow(10, std::floor(std::log10(low_))); decade <= high_;
-         decade *= 10) {
+    for (double decade = std::pow(10, std::floor(std::log10(low_))); decade > 0 && decade <= high_;
+         decade *= stride) {
       for (const double factor : {1.0, 2.0, 5.0}) {
         const double mark = decade * factor;
         if ((factor == 1 || !many) && mark >= low_ && mark <= high_) marks.push_back(mark);
@@ -80,28 +87,163 @@ std::vector<std::pair<size_t, size_t>> Pieces(const ChartSeries& series) {
   return pieces;
 }
 
-std::string Drawn(const ChartSeries& series, const char* colour, const Scale& x, const Scale& y) {
-  std::string svg;
-  const auto place = [&](size_t i, double value) {
-    return absl::StrFormat("%.1f,%.1f", x.At(series.x[i]), y.At(value));
+double BandEnd(const LineChart& chart, double mean, double offset) {
+  return WithinLimits({chart.least, chart.most}, mean, mean + offset);
+}
+
+size_t StyleOf(const LineChart& chart, size_t index) {
+  return chart.series[index].style.value_or(index);
+}
+
+std::string Polyline(const std::string& points, const char* colour, double width,
+                     absl::string_view dashes) {
+  return absl::StrCat("<polyline fill=\"none\" stroke=\"", colour, "\" stroke-width=\"", width,
+                      dashes.empty() ? "" : "\" stroke-dasharray=\"", dashes,
+                      "\" stroke-linejoin=\"round\" points=\"", points, "\"/>\n");
+}
+
+const char* DashesOf(size_t style) { return style < kLineStyles / 2 ? "" : "5 3"; }
+
+std::string Dot(double x, double y, const char* colour, bool open) {
+  return absl::StrFormat(
+      "<circle cx=\"%.1f\" cy=\"%.1f\" r=\"2.8\" fill=\"%s\" stroke=\"%s\" "
+      "stroke-width=\"1.3\"/>\n",
+      x, y, open ? "#ffffff" : colour, colour);
+}
+
+// Adds the band of a series to `bands`, and the rest to `lines`.
+void DrawSeries(const LineChart& chart, size_t index, const Scale& x, const Scale& y,
+                std::string* bands, std::string* lines) {
+  const ChartSeries& series = chart.series[index];
+  const size_t style = StyleOf(chart, index);
+  const char* colour = SvgColour(style);
+  const auto place = [&](double at, double value) {
+    return absl::StrFormat("%.1f,%.1f", x.At(at), y.At(value));
   };
   for (const auto& [first, last] : Pieces(series)) {
     std::vector<std::string> band, line;
-    for (size_t i = first; i < last; ++i) line.push_back(place(i, series.mean[i]));
+    for (size_t i = first; i < last; ++i) line.push_back(place(series.x[i], series.mean[i]));
     if (!series.half_width.empty()) {
       for (size_t i = first; i < last; ++i) {
-        band.push_back(place(i, series.mean[i] + series.half_width[i]));
+        band.push_back(place(series.x[i], BandEnd(chart, series.mean[i], series.half_width[i])));
       }
       for (size_t i = last; i-- > first;) {
-        band.push_back(place(i, series.mean[i] - series.half_width[i]));
+        band.push_back(place(series.x[i], BandEnd(chart, series.mean[i], -series.half_width[i])));
       }
-      absl::StrAppend(&svg, "<polygon fill=\"", colour, "\" fill-opacity=\"0.18\" points=\"",
+      absl::StrAppend(bands, "<polygon fill=\"", colour, "\" fill-opacity=\"0.18\" points=\"",
                       absl::StrJoin(band, " "), "\"/>\n");
     }
-    absl::StrAppend(&svg, "<polyline fill=\"none\" stroke=\"", colour,
-                    "\" stroke-width=\"1.6\" stroke-linejoin=\"round\" points=\"",
-                    absl::StrJoin(line, " "), "\"/>\n");
+    *lines += Polyline(absl::StrJoin(line, " "), colour, 1.6, DashesOf(style));
+    if (line.size() == 1)
+      *lines += Dot(x.At(series.x[first]), y.At(series.mean[first]), colour, false);
   }
+  if (!series.test || !std::isfinite(series.test->mean)) return;
+  if (!series.mean.empty() && std::isfinite(series.mean.back())) {
+    *lines += Polyline(absl::StrCat(place(series.x.back(), series.mean.back()), " ",
+                                    place(series.test->x, series.test->mean)),
+                       colour, 1.2, "1.5 2");
+  }
+  *lines += Dot(x.At(series.test->x), y.At(series.test->mean), colour, true);
+}
+
+struct PlotArea {
+  double left, top, width, height;
+};
+
+std::string PanelSvg(const LineChart& chart, size_t panel, const PlotArea& area) {
+  std::vector<size_t> shown;
+  Range xs, means, ys;
+  xs.Add(0);
+  const auto add = [&](double at, double mean, double half) {
+    if (!std::isfinite(mean)) return;
+    xs.Add(at);
+    means.Add(mean);
+    for (const double offset : {0.0, -half, half}) ys.Add(BandEnd(chart, mean, offset));
+  };
+  for (size_t s = 0; s < chart.series.size(); ++s) {
+    const ChartSeries& series = chart.series[s];
+    if (series.panel != panel || StyleOf(chart, s) >= kLineStyles) continue;
+    shown.push_back(s);
+    for (size_t i = 0; i < series.mean.size(); ++i) {
+      add(series.x[i], series.mean[i], series.half_width.empty() ? 0 : series.half_width[i]);
+    }
+    if (series.test) add(series.test->x, series.test->mean, 0);
+  }
+  const std::string frame = absl::StrFormat(
+      "<rect x=\"%.1f\" y=\"%.1f\" width=\"%.1f\" height=\"%.1f\" fill=\"none\" "
+      "stroke=\"#9aa0a6\"/>\n",
+      area.left, area.top, area.width, area.height);
+  if (!(means.low <= means.high)) return frame;
+  const bool logarithmic = means.low > 0 && means.high / means.low > kLogarithmicFrom;
+  if (logarithmic) ys.low = std::max(ys.low, means.low / 2);  // a band may reach below zero
+  if (IsOneValue(ys.low, ys.high) && std::isfinite(chart.most) && means.low >= chart.least &&
+      means.high <= chart.most) {
+    ys = {chart.least, chart.most};
+  }
+  const double right = area.left + area.width, bottom = area.top + area.height;
+  const Scale x(0, xs.high > 0 ? xs.high : 1, false, area.left, right);
+  const Scale y(ys.low, ys.high, logarithmic, bottom, area.top);
+  std::string svg, lines;
+  for (const double mark : y.Marks(5)) {
+    absl::StrAppend(&svg,
+                    absl::StrFormat("<line x1=\"%.1f\" x2=\"%.1f\" y1=\"%.1f\" y2=\"%.1f\" "
+                                    "stroke=\"#e3e5e8\"/>\n",
+                                    area.left, right, y.At(mark), y.At(mark)),
+                    SvgText(area.left - 6, y.At(mark) + 4, "end", 11, absl::StrFormat("%g", mark)));
+  }
+  for (const double mark : x.Marks(area.width < kWidth ? 4 : 5)) {
+    svg += SvgText(x.At(mark), bottom + 16, "middle", 11, absl::StrFormat("%g", mark));
+  }
+  // The first line is on top.
+  for (auto s = shown.rbegin(); s != shown.rend(); ++s) DrawSeries(chart, *s, x, y, &svg, &lines);
+  return absl::StrCat(svg, frame, lines);
+}
+
+// Breaks a text at its commas if it is wider than `width`.
+std::vector<std::string> LinesWithin(const std::string& text, double width) {
+  if (kLetterWidth * static_cast<double>(text.size()) <= width) return {text};
+  return absl::StrSplit(text, ", ");
+}
+
+// Draws the legend from `top` down, and moves `top` below it. It widens `width` if a label needs
+// that.
+std::string LegendSvg(const LineChart& chart, double* top, double* width) {
+  std::map<size_t, std::string> entries;
+  std::set<size_t> omitted;
+  bool has_test = false;
+  for (size_t s = 0; s < chart.series.size(); ++s) {
+    const ChartSeries& series = chart.series[s];
+    if (StyleOf(chart, s) >= kLineStyles) {
+      omitted.insert(StyleOf(chart, s));
+      continue;
+    }
+    entries[StyleOf(chart, s)] = series.legend.empty() ? series.label : series.legend;
+    has_test = has_test || series.test;
+  }
+  constexpr size_t kTestEntry = kLineStyles, kOmittedEntry = kLineStyles + 1;
+  if (has_test) entries[kTestEntry] = "final test";
+  if (!omitted.empty()) entries[kOmittedEntry] = absl::StrCat(omitted.size(), " more not drawn");
+  size_t longest = 0;
+  for (const auto& [style, text] : entries) longest = std::max(longest, text.size());
+  const double column = 36 + kLetterWidth * static_cast<double>(longest);
+  *width = std::max(*width, kLeft + column);
+  double left = kLeft;
+  std::string svg;
+  for (const auto& [style, text] : entries) {
+    if (left > kLeft && left + column > *width) {
+      left = kLeft;
+      *top += kTextRow;
+    }
+    if (style == kTestEntry) {
+      svg += Dot(left + 9, *top, "#5f6368", true);
+    } else if (style != kOmittedEntry) {
+      svg += Polyline(absl::StrFormat("%.1f,%.1f %.1f,%.1f", left, *top, left + 18, *top),
+                      SvgColour(style), 2.5, DashesOf(style));
+    }
+    svg += SvgText(left + 24, *top + 4, "start", 11, text);
+    left += column;
+  }
+  *top += kTextRow;
   return svg;
 }
 
@@ -123,66 +265,78 @@ std::vector<double> Ticks(double low, double high, int count) {
   return ticks;
 }
 
+double WithinLimits(std::pair<double, double> limits, double mean, double end) {
+  const auto [least, most] = limits;
+  return mean < least || mean > most ? end : std::clamp(end, least, most);
+}
+
 std::string LineChartSvg(const LineChart& chart) {
-  Range xs, means, ys;
-  for (const ChartSeries& series : chart.series) {
-    for (size_t i = 0; i < series.mean.size(); ++i) {
-      const double half = series.half_width.empty() ? 0 : series.half_width[i];
-      if (!std::isfinite(series.mean[i])) continue;
-      xs.Add(series.x[i]);
-      means.Add(series.mean[i]);
-      ys.Add(series.mean[i] - half);
-      ys.Add(series.mean[i] + half);
+  const size_t panels = std::max<size_t>(chart.panels.size(), 1);
+  const size_t across = panels == 4 ? 2 : std::min<size_t>(panels, 3);
+  PlotArea area = {kLeft, kTop, kWidth, kHeight};
+  if (panels > 1) area = {kLeft + 8, kTop, across == 2 ? 200 : kPanelWidth, kPanelHeight};
+  std::vector<std::vector<std::string>> titles;
+  size_t title_rows = 0;
+  for (const std::string& panel : chart.panels) {
+    title_rows = std::max(title_rows, titles.emplace_back(LinesWithin(panel, area.width)).size());
+    for (const std::string& line : titles.back()) {
+      area.width = std::max(area.width, kLetterWidth * static_cast<double>(line.size()));
     }
   }
-  const bool logarithmic = means.low > 0 && means.high / means.low > kLogarithmicFrom;
-  if (logarithmic) ys.low = std::max(ys.low, means.low / 2);  // a band may reach below zero
-  const double row = 18;
-  const double height =
-      kTop + kHeight + 52 + row * static_cast<double>((chart.series.size() + 1) / 2);
-  std::string svg = SvgHead(kLeft + kWidth + kRight, height);
-  if (!(means.low <= means.high)) return absl::StrCat(svg, "</svg>\n");
-  const Scale x(xs.low, xs.high, false, kLeft, kLeft + kWidth);
-  const Scale y(ys.low, ys.high, logarithmic, kTop + kHeight, kTop);
-  for (const double mark : y.Marks()) {
-    absl::StrAppend(&svg,
-                    absl::StrFormat("<line x1=\"%.1f\" x2=\"%.1f\" y1=\"%.1f\" y2=\"%.1f\" "
-                                    "stroke=\"#e3e5e8\"/>\n",
-                                    kLeft, kLeft + kWidth, y.At(mark), y.At(mark)),
-                    SvgText(kLeft - 6, y.At(mark) + 4, "end", 11, absl::StrFormat("%g", mark)));
+  const double head = kTextRow * static_cast<double>(title_rows);
+  std::string svg;
+  double right = 0, bottom = 0;
+  for (size_t panel = 0; panel < panels; ++panel) {
+    const size_t row = panel / across;
+    PlotArea own = area;
+    own.left += static_cast<double>(panel % across) * (area.width + kPanelGap);
+    own.top += head + static_cast<double>(row) * (head + area.height + 2 * kTextRow);
+    svg += PanelSvg(chart, panel, own);
+    for (size_t i = 0; panel < titles.size() && i < titles[panel].size(); ++i) {
+      svg +=
+          SvgText(own.left + own.width / 2, own.top - head + 9 + kTextRow * static_cast<double>(i),
+                  "middle", 11, titles[panel][i]);
+    }
+    right = std::max(right, own.left + own.width);
+    bottom = own.top + own.height;
   }
-  for (const double mark : x.Marks()) {
-    absl::StrAppend(
-        &svg, SvgText(x.At(mark), kTop + kHeight + 16, "middle", 11, absl::StrFormat("%g", mark)));
+  svg += SvgText((area.left + right) / 2, bottom + 34, "middle", 12, chart.x_label);
+  const double top = kTop + head;
+  double at = 14;
+  for (const std::string& line : LinesWithin(chart.y_label, bottom - top)) {
+    svg += SvgTextUpwards(at, (top + bottom) / 2, 12, line);
+    at += 13;
   }
-  for (size_t s = 0; s < chart.series.size(); ++s) {
-    absl::StrAppend(&svg, Drawn(chart.series[s], SvgColour(s), x, y));
-    const double left = kLeft + (s % 2) * kWidth / 2;
-    const double top = kTop + kHeight + 52 + row * static_cast<double>(s / 2);
-    absl::StrAppend(&svg,
-                    absl::StrFormat("<line x1=\"%.1f\" x2=\"%.1f\" y1=\"%.1f\" y2=\"%.1f\" "
-                                    "stroke=\"%s\" stroke-width=\"2.5\"/>\n",
-                                    left, left + 18, top, top, SvgColour(s)),
-                    SvgText(left + 24, top + 4, "start", 11, chart.series[s].label));
-  }
-  absl::StrAppend(&svg,
-                  absl::StrFormat("<rect x=\"%.1f\" y=\"%.1f\" width=\"%.1f\" height=\"%.1f\" "
-                                  "fill=\"none\" stroke=\"#9aa0a6\"/>\n",
-                                  kLeft, kTop, kWidth, kHeight),
-                  SvgText(kLeft + kWidth / 2, kTop + kHeight + 34, "middle", 12, chart.x_label),
-                  SvgTextUpwards(14, kTop + kHeight / 2, 12, chart.y_label));
-  return absl::StrCat(svg, "</svg>\n");
+  double width = right + kRight, height = bottom + 52;
+  svg += LegendSvg(chart, &height, &width);
+  return absl::StrCat(SvgHead(width, height), svg, "</svg>\n");
 }
 
 std::string LineChartCsv(const LineChart& chart) {
-  std::string text = CsvRow({"series", "x", "mean", "low", "high"});
+  std::vector<std::string> header = {"series", "x", "mean", "low", "high"};
+  if (!chart.panels.empty()) header.insert(header.end(), {"method", "task"});
+  if (std::any_of(chart.series.begin(), chart.series.end(),
+                  [](const ChartSeries& series) { return series.test.has_value(); })) {
+    header.insert(header.end(), {"test_x", "test_mean", "test_low", "test_high"});
+  }
+  std::string text = CsvRow(header);
   for (const ChartSeries& series : chart.series) {
     for (size_t i = 0; i < series.mean.size(); ++i) {
+      std::vector<std::string> row = {series.label};
+      const auto add = [&](double x, double mean, bool band, double half) {
+        row.insert(row.end(),
+                   {Number(x), Number(mean), band ? Number(BandEnd(chart, mean, -half)) : "",
+                    band ? Number(BandEnd(chart, mean, half)) : ""});
+      };
       const bool band = !series.half_width.empty();
-      const double half = band ? series.half_width[i] : 0;
-      absl::StrAppend(&text, CsvRow({series.label, Number(series.x[i]), Number(series.mean[i]),
-                                     band ? Number(series.mean[i] - half) : "",
-                                     band ? Number(series.mean[i] + half) : ""}));
+      add(series.x[i], series.mean[i], band, band ? series.half_width[i] : 0);
+      if (!chart.panels.empty()) row.insert(row.end(), {series.legend, chart.panels[series.panel]});
+      if (series.test && i + 1 == series.mean.size()) {
+        const ChartSeries::Test& test = *series.test;
+        add(test.x, test.mean, !std::isnan(test.half_width), test.half_width);
+      }
+      row.resize(header.size());
+      text += CsvRow(row);
     }
   }
   return text;

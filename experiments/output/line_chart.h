@@ -3,30 +3,57 @@
 #ifndef EXPERIMENTS_OUTPUT_LINE_CHART_H_
 #define EXPERIMENTS_OUTPUT_LINE_CHART_H_
 
+#include <cmath>
+#include <cstddef>
+#include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 namespace starling {
+
+// So many lines can be told apart: ten colours, solid and dashed.
+inline constexpr size_t kLineStyles = 20;
 
 // One line of a chart. It has a gap wherever a value is not finite.
 struct ChartSeries {
   std::string label;
   std::vector<double> x, mean;
   std::vector<double> half_width;  // half the height of the band at each point; empty for no band
+
+  size_t panel = 0;  // its index in LineChart::panels
+  // Lines of one style share their entry in the legend. Absent: the line's index in the chart.
+  // Lines beyond kLineStyles are only in the table, and the legend counts them.
+  std::optional<size_t> style = std::nullopt;
+  std::string legend = "";  // if it differs from `label`
+
+  // A result on test data after the line's end. It is an open circle, which a dotted line leads to.
+  struct Test {
+    double x = 0, mean = 0, half_width = NAN;
+  };
+  std::optional<Test> test = std::nullopt;
 };
 
 struct LineChart {
   std::string x_label, y_label;
   std::vector<ChartSeries> series;
+  std::vector<std::string> panels = {};       // their titles; empty for a single plot
+  double least = -INFINITY, most = INFINITY;  // where bands are cut
 };
 
-// Returns the figure. Its y axis is logarithmic if all means are positive and the largest is more
-// than 20 times the smallest.
+// Returns the figure. The y axis of each panel is logarithmic if all means are positive and the
+// largest is more than 20 times the smallest.
 std::string LineChartSvg(const LineChart& chart);
 
 // Returns a table with the columns series,x,mean,low,high and a row for each point. `low` and
-// `high` are the ends of the band and empty if there is none.
+// `high` are the ends of the band and empty if there is none. A chart with panels adds the columns
+// method and task, for legend and panel. One with test results adds
+// test_x,test_mean,test_low,test_high to each line's last row.
 std::string LineChartCsv(const LineChart& chart);
+
+// Returns an end of the interval around `mean`, cut at the least and the largest possible value. A
+// mean beyond these shows that they do not apply.
+double WithinLimits(std::pair<double, double> limits, double mean, double end);
 
 // Returns whether numbers between `low` and `high` differ by rounding errors at most. Means of
 // equal numbers do. An axis must not be stretched over them.

@@ -57,6 +57,25 @@ TEST(LineChartTest, DrawsNumbersThatDifferByRoundingAsOne) {
   EXPECT_THAT(svg, HasSubstr("points=\"66.0,146.0 486.0,146.0\""));
 }
 
+TEST(LineChartTest, BandsAreCutAtTheLimits) {
+  LineChart chart{"", "", {{"a", {0, 1}, {0.25, 0.75}, {0.5, 0.5}}}};
+  chart.least = 0;
+  chart.most = 1;
+  EXPECT_EQ(LineChartCsv(chart), "series,x,mean,low,high\na,0,0.25,0,0.75\na,1,0.75,0.25,1\n");
+  EXPECT_THAT(LineChartSvg(chart), HasSubstr("\"66.0,81.0 486.0,16.0 486.0,211.0 66.0,276.0\""));
+  EXPECT_EQ(WithinLimits({0, 1}, /*mean=*/90, /*end=*/95), 95);  // in percent
+}
+
+TEST(LineChartTest, SaysHowManyLinesItLeavesOut) {
+  LineChart chart;
+  for (size_t i = 0; i < kLineStyles + 2; ++i) {
+    chart.series.push_back({"line " + std::to_string(i), {0, 1}, {1, 2}, {}});
+  }
+  EXPECT_THAT(LineChartSvg(chart), HasSubstr(">line 19<"));
+  EXPECT_THAT(LineChartSvg(chart), HasSubstr(">2 more not drawn<"));
+  EXPECT_THAT(LineChartCsv(chart), HasSubstr("\nline 21,1,2,,\n"));
+}
+
 TEST(LineChartTest, DrawsNothingOfNothing) {
   EXPECT_THAT(LineChartSvg({"", "", {}}), HasSubstr("</svg>\n"));
 }

@@ -1,4 +1,4 @@
-load("//core:library.bzl", "starling_library", "starling_test")
+load("//core:library.bzl", "embedded_texts", "starling_library", "starling_test")
 
 package(default_visibility = [
     "//experiments:__subpackages__",
@@ -13,8 +13,9 @@ starling_library(
     deps = [
         ":report_input",
         "//core:status",
-        "//experiments/output:combination_label",
+        "//experiments/output:short_values",
         "//experiments/output:statistics",
+        "//experiments/output:task_grid",
         "//experiments/plan:experiment_cc_proto",
         "//experiments/record:run_record",
         "//experiments/record:target",
@@ -36,11 +37,16 @@ starling_library(
     name = "figures",
     deps = [
         ":analysis",
+        ":curve_figures",
+        ":named_text",
+        ":paper_tables",
         ":report_input",
+        "//experiments/output:combination_label",
         "//experiments/output:csv",
         "//experiments/output:line_chart",
         "//experiments/output:svg",
         "//experiments/output:tex",
+        "//experiments/record:metric_names",
     ],
 )
 
@@ -104,4 +110,49 @@ starling_library(
 starling_test(
     name = "sweep_input_test",
     deps = [":report", ":sweep_input", "//core/files:test_files", "//experiments/record:test_runs"],
+)
+
+embedded_texts(
+    name = "drawing_script",
+    srcs = ["//python:starling/_drawing.py"],
+    below = "python/starling",
+    function = "DrawingScript",
+    header = "experiments/report/pdf_figures.h",
+)
+
+starling_library(
+    name = "pdf_figures",
+    srcs = ["drawing_script.cc", "pdf_figures.cc"],
+    deps = ["//core:installed", "//core:subprocess"],
+)
+
+starling_library(
+    name = "curve_figures",
+    deps = [
+        ":analysis",
+        ":named_text",
+        "//experiments/output:line_chart",
+        "//experiments/record:metric_names",
+    ],
+)
+
+starling_test(
+    name = "figures_test",
+    deps = [":figures", "//core/files:test_files", "//experiments/record:test_runs"],
+)
+
+starling_library(name = "named_text", srcs = [])
+
+starling_library(
+    name = "paper_tables",
+    deps = [
+        ":analysis",
+        ":named_text",
+        ":report_input",
+        "//experiments/output:csv",
+        "//experiments/output:line_chart",
+        "//experiments/output:tex",
+        "//experiments/record:metric_names",
+        "//experiments/record:target",
+    ],
 )

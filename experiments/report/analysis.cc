@@ -7,9 +7,10 @@
 #include <utility>
 
 #include "absl/status/status.h"
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "core/status.h"
-#include "experiments/output/combination_label.h"
+#include "experiments/output/short_values.h"
 #include "experiments/record/target.h"
 
 namespace starling {
@@ -142,6 +143,20 @@ std::map<std::string, double> MeanNumbers(const std::vector<const RunRecord*>& r
   return means;
 }
 
+// Returns estimates of the test results among `numbers`, which all records have.
+std::map<std::string, MeanEstimate> TestEstimates(const std::vector<const RunRecord*>& records,
+                                                  const std::map<std::string, double>& numbers) {
+  std::map<std::string, MeanEstimate> estimates;
+  for (const auto& [name, mean] : numbers) {
+    if (!absl::StartsWith(name, "eval_") && !absl::StartsWith(name, "worker_")) continue;
+    std::vector<double> values;
+    values.reserve(records.size());
+    for (const RunRecord* record : records) values.push_back(record->summary.numbers.at(name));
+    estimates[name] = EstimateMean(values);
+  }
+  return estimates;
+}
+
 std::vector<LinkTraffic> MeanLinks(const std::vector<const RunRecord*>& records) {
   std::map<std::pair<int, int>, double> sums;
   double runs = 0;
@@ -199,14 +214,17 @@ absl::Status Fill(const ReportInput& input, size_t points, Combination* combinat
   if (shown.empty()) return absl::OkStatus();
   combination->curves = CurvesOf(shown, points);
   combination->numbers = MeanNumbers(shown);
+  if (!counted.empty()) combination->estimates = TestEstimates(counted, combination->numbers);
   combination->links = MeanLinks(shown);
   return absl::OkStatus();
 }
 
-std::vector<Comparison> Compare(const std::vector<Combination>& combinations, bool all_pairs) {
+// Compares the combinations from `begin` until before `end`.
+std::vector<Comparison> Compare(const std::vector<Combination>& combinations, size_t begin,
+                                size_t end, bool all_pairs) {
   std::vector<Comparison> comparisons;
-  for (size_t a = 0; a < combinations.size() && (all_pairs || a == 0); ++a) {
-    for (size_t b = a + 1; b < combinations.size(); ++b) {
+  for (size_t a = begin; a < end && (all_pairs || a == begin); ++a) {
+    for (size_t b = a + 1; b < end; ++b) {
       if (combinations[a].scores.empty() || combinations[b].scores.empty()) continue;
       comparisons.push_back(
           {a, b, ComparePaired(combinations[a].scores, combinations[b].scores), std::nullopt});
@@ -217,6 +235,41 @@ std::vector<Comparison> Compare(const std::vector<Combination>& combinations, bo
   const auto adjusted = HolmAdjusted(p_values);
   for (size_t i = 0; i < comparisons.size(); ++i) comparisons[i].p = adjusted[i];
   return comparisons;
+}
+
+// Gives the combinations their short values, labels, methods and tasks.
+void NameCombinations(const ReportInput& input, Analysis* analysis) {
+  std::vector<std::vector<std::string>> rows;
+  rows.reserve(analysis->combinations.size());
+  for (const Combination& combination : analysis->combinations) rows.push_back(combination.values);
+  analysis->grid = ArrangeByTask(input.columns, rows, input.config_text);
+  const std::string title = ShortNames({input.title})[0];
+  for (size_t c = 0; c < rows.size(); ++c) {
+    const TaskGrid::Cell& cell = analysis->grid.cells[c];
+    Combination& combination = analysis->combinations[c];
+    combination.values = cell.values;
+    combination.label = cell.label.empty() ? title : cell.label;
+    combination.method = cell.method;
+    combination.task = cell.task;
+  }
+  if (rows.size() == 1 && analysis->grid.methods[0].empty()) analysis->grid.methods[0] = title;
+}
+
+void CompareInEachTask(Analysis* analysis) {
+  const std::vector<Combination>& combinations = analysis->combinations;
+  std::vector<size_t> sizes(analysis->grid.tasks.size()), scored(sizes.size());
+  for (const Combination& combination : combinations) {
+    ++sizes[combination.task];
+    if (combination.score.count > 0) ++scored[combination.task];
+  }
+  analysis->all_pairs = *std::max_element(scored.begin(), scored.end()) <= kMostForAllPairs;
+  size_t begin = 0;
+  for (const size_t size : sizes) {
+    const std::vector<Comparison> more =
+        Compare(combinations, begin, begin + size, analysis->all_pairs);
+    analysis->comparisons.insert(analysis->comparisons.end(), more.begin(), more.end());
+    begin += size;
+  }
 }
 
 }  // namespace
@@ -236,12 +289,11 @@ absl::StatusOr<Analysis> Analyze(const ReportInput& input) {
     if (fresh) {
       Combination combination;
       combination.values = run.values;
-      combination.label =
-          run.values.empty() ? input.title : CombinationLabel(input.columns, run.values);
       analysis.combinations.push_back(std::move(combination));
     }
     analysis.combinations[place->second].runs.push_back(r);
   }
+  NameCombinations(input, &analysis);
   const size_t combinations = std::max<size_t>(analysis.combinations.size(), 1);
   const size_t points = std::clamp(kPointsOfAll / combinations, kFewestPoints, kMostPoints);
   for (Combination& combination : analysis.combinations) {
@@ -249,24 +301,23 @@ absl::StatusOr<Analysis> Analyze(const ReportInput& input) {
   }
   std::stable_sort(analysis.combinations.begin(), analysis.combinations.end(),
                    [&](const Combination& a, const Combination& b) {
+                     if (a.task != b.task) return a.task < b.task;
                      if (a.score.count == 0 || b.score.count == 0) {
                        return a.score.count > 0 && b.score.count == 0;
                      }
                      return input.larger_is_better ? a.score.mean > b.score.mean
                                                    : a.score.mean < b.score.mean;
                    });
-  const auto scored =
-      std::count_if(analysis.combinations.begin(), analysis.combinations.end(),
-                    [](const Combination& combination) { return combination.score.count > 0; });
-  analysis.all_pairs = static_cast<size_t>(scored) <= kMostForAllPairs;
-  analysis.comparisons = Compare(analysis.combinations, analysis.all_pairs);
+  CompareInEachTask(&analysis);
   return analysis;
 }
 
-bool BestIsDistinguishable(const Analysis& analysis, bool larger_is_better) {
+bool BestIsDistinguishable(const Analysis& analysis, bool larger_is_better, size_t task) {
+  size_t best = 0;
+  while (best < analysis.combinations.size() && analysis.combinations[best].task != task) ++best;
   bool compared = false;
   for (const Comparison& comparison : analysis.comparisons) {
-    if (comparison.a != 0) continue;
+    if (comparison.a != best) continue;
     compared = true;
     if (VerdictOf(comparison.difference, comparison.p, larger_is_better) !=
         Verdict::kFirstIsBetter) {

@@ -1,5 +1,5 @@
-// The numbers that a report shows. Runs are grouped into combinations with means and curves, the
-// best combination first, and the combinations are compared with each other.
+// The numbers that a report shows. Runs are grouped into combinations with means and curves, and
+// the combinations of each task are ranked and compared with each other.
 #ifndef EXPERIMENTS_REPORT_ANALYSIS_H_
 #define EXPERIMENTS_REPORT_ANALYSIS_H_
 
@@ -11,14 +11,15 @@
 
 #include "absl/status/statusor.h"
 #include "experiments/output/statistics.h"
+#include "experiments/output/task_grid.h"
 #include "experiments/plan/experiment.pb.h"
 #include "experiments/record/run_record.h"
 #include "experiments/report/report_input.h"
 
 namespace starling {
 
-// Up to this many combinations, each is compared with each. If there are more, only the best one is
-// compared with all others.
+// Up to this many combinations in a task, each is compared with each. If there are more, only the
+// best one is compared with all others.
 inline constexpr size_t kMostForAllPairs = 8;
 
 // The course of one metric. A value that is missing or not finite is NaN.
@@ -38,7 +39,8 @@ struct CurveGroup {
 // Runs that differ only in their seeds.
 struct Combination {
   std::string label;                      // "gossip, lr=0.1"
-  std::vector<std::string> values;        // one for each column
+  std::vector<std::string> values;        // one for each column, in its short form
+  size_t method = 0, task = 0;            // indices in the lists of Analysis::grid
   std::vector<size_t> runs;               // indices in ReportInput::runs
   std::map<uint64_t, double> scores;      // the metric of each run that counts, by seed
   MeanEstimate score;                     // the mean of these
@@ -46,15 +48,16 @@ struct Combination {
   bool unfinished = false;                // no run counts, so curves and numbers are of begun runs
   std::vector<CurveGroup> curves;         // with fewer points than were recorded, if there are many
   std::map<std::string, double> numbers;  // means of the numbers that all summaries have
-  std::vector<LinkTraffic> links;         // means over the runs that have any
-  std::optional<Experiment> config;       // the config of one of the runs
+  std::map<std::string, MeanEstimate> estimates;  // of those that describe the final models
+  std::vector<LinkTraffic> links;                 // means over the runs that have any
+  std::optional<Experiment> config;               // the config of one of the runs
 };
 
 // How two combinations compare.
 struct Comparison {
   size_t a = 0, b = 0;  // indices in Analysis::combinations
   PairedDifference difference;
-  std::optional<double> p;  // after Holm's correction
+  std::optional<double> p;  // after Holm's correction within the task
 };
 
 // What one run adds to the table of runs.
@@ -65,7 +68,8 @@ struct RunOutcome {
 
 struct Analysis {
   std::vector<RunOutcome> runs;           // in the order of ReportInput::runs
-  std::vector<Combination> combinations;  // the best first, those without a score last
+  std::vector<Combination> combinations;  // by task; the best first, those without a score last
+  TaskGrid grid;                          // its cells are in the order of the sweep
   bool all_pairs = true;                  // whether each combination is compared with each
   std::vector<Comparison> comparisons;
   bool any_simulated = false, any_measured = false;  // which kinds of seconds the curves have
@@ -78,8 +82,8 @@ struct Analysis {
 // INVALID_ARGUMENT if a run does not have one value for each column.
 absl::StatusOr<Analysis> Analyze(const ReportInput& input);
 
-// Returns whether the first combination is better than every other combination that has a score.
-bool BestIsDistinguishable(const Analysis& analysis, bool larger_is_better);
+// Returns whether the first combination of `task` is better than every other one that has a score.
+bool BestIsDistinguishable(const Analysis& analysis, bool larger_is_better, size_t task = 0);
 
 }  // namespace starling
 

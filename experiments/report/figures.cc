@@ -3,47 +3,25 @@
 #include <algorithm>
 #include <cmath>
 #include <set>
+#include <utility>
 
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
-#include "absl/strings/str_replace.h"
+#include "experiments/output/combination_label.h"
 #include "experiments/output/csv.h"
 #include "experiments/output/line_chart.h"
 #include "experiments/output/svg.h"
 #include "experiments/output/tex.h"
+#include "experiments/record/metric_names.h"
+#include "experiments/report/curve_figures.h"
+#include "experiments/report/paper_tables.h"
 
 namespace starling {
 namespace {
 
-// A figure has at most this many curves and a ranking this many rows, so that one can tell them
-// apart.
-constexpr size_t kMostCurves = 8, kMostRows = 40;
-
-struct Axis {
-  const char *name, *label;
-  std::vector<double> (*of)(const CurveGroup& group);
-};
-
-std::vector<double> Steps(const CurveGroup& group) {
-  return {group.step.begin(), group.step.end()};
-}
-
-// Returns the curves of `metric` of the best combinations that have at least two points.
-LineChart ChartOf(const Analysis& analysis, const std::string& metric, const Axis& axis) {
-  LineChart chart{axis.label, metric, {}};
-  for (const Combination& combination : analysis.combinations) {
-    if (chart.series.size() == kMostCurves) break;
-    for (const CurveGroup& group : combination.curves) {
-      const auto curve = group.curves.find(metric);
-      if (curve == group.curves.end() || group.step.size() < 2) continue;
-      chart.series.push_back(
-          {combination.label, axis.of(group), curve->second.mean, curve->second.half_width});
-    }
-  }
-  return chart;
-}
+// A ranking draws at most this many rows of each task.
+constexpr size_t kMostRows = 40;
 
 // Returns a mean with as many decimals as its interval needs for two significant digits.
 struct MeanDigits {
@@ -58,26 +36,37 @@ MeanDigits DigitsOf(const MeanEstimate& score) {
   return {absl::StrFormat("%.*f", decimals, score.mean), absl::StrFormat("%.*f", decimals, half)};
 }
 
-std::string RankingSvg(const ReportInput& input, const std::vector<const Combination*>& ranked) {
+// Returns the interval of a score as far as the metric can reach, or else the mean twice.
+Interval PossibleInterval(const ReportInput& input, const MeanEstimate& score) {
+  if (!score.interval) return {score.mean, score.mean};
+  const std::pair<double, double> limits = LimitsOfMetric(input.metric);
+  return {WithinLimits(limits, score.mean, score.interval->low),
+          WithinLimits(limits, score.mean, score.interval->high)};
+}
+
+std::string RankingSvg(const ReportInput& input, const TaskGrid& grid,
+                       const std::vector<const Combination*>& ranked) {
   constexpr double kRow = 24, kTop = 44, kPlot = 340, kValue = 150;
   size_t longest = 0;
+  std::set<size_t> tasks;  // each has a row for its title
   double low = INFINITY, high = -INFINITY;
   for (const Combination* combination : ranked) {
-    const MeanEstimate& score = combination->score;
-    longest = std::max(longest, combination->label.size());
-    low = std::min(low, score.interval ? score.interval->low : score.mean);
-    high = std::max(high, score.interval ? score.interval->high : score.mean);
+    const Interval interval = PossibleInterval(input, combination->score);
+    longest = std::max(
+        {longest, grid.methods[combination->method].size(), grid.tasks[combination->task].size()});
+    low = std::min(low, interval.low);
+    high = std::max(high, interval.high);
+    if (grid.has_tasks()) tasks.insert(combination->task);
   }
   if (IsOneValue(low, high)) {
     low -= 0.5;
     high += 0.5;
   }
-  const double left = 24 + 6.6 * static_cast<double>(longest);
-  const double bottom = kTop + kRow * static_cast<double>(ranked.size());
+  const double left = 32 + 7.2 * static_cast<double>(longest);
+  const double bottom = kTop + kRow * static_cast<double>(ranked.size() + tasks.size());
   const auto at = [&](double value) { return left + kPlot * (value - low) / (high - low); };
   std::string svg = SvgHead(left + kPlot + kValue, bottom + 48);
-  absl::StrAppend(&svg, SvgText(16, 24, "start", 14,
-                                absl::StrCat(input.metric, ": mean and 95 % interval over seeds")));
+  absl::StrAppend(&svg, SvgText(16, 24, "start", 14, "Mean and 95 % interval over seeds"));
   for (const double tick : Ticks(low, high, 6)) {
     absl::StrAppend(&svg,
                     absl::StrFormat("<line x1=\"%.1f\" x2=\"%.1f\" y1=\"%.1f\" y2=\"%.1f\" "
@@ -85,17 +74,27 @@ std::string RankingSvg(const ReportInput& input, const std::vector<const Combina
                                     at(tick), at(tick), kTop, bottom),
                     SvgText(at(tick), bottom + 16, "middle", 11, absl::StrFormat("%g", tick)));
   }
-  for (size_t i = 0; i < ranked.size(); ++i) {
-    const MeanEstimate& score = ranked[i]->score;
-    const double y = kTop + kRow * (static_cast<double>(i) + 0.5);
-    absl::StrAppend(&svg, SvgText(left - 10, y + 4, "end", 12, ranked[i]->label));
+  double y = kTop - kRow / 2;
+  for (const Combination* combination : ranked) {
+    const MeanEstimate& score = combination->score;
+    const Interval interval = PossibleInterval(input, score);
+    y += kRow;
+    if (tasks.erase(combination->task) > 0) {
+      absl::StrAppend(&svg,
+                      absl::StrFormat("<line x1=\"8\" x2=\"%.1f\" y1=\"%.1f\" y2=\"%.1f\" "
+                                      "stroke=\"#9aa0a6\"/>\n",
+                                      left + kPlot + kValue - 8, y - 10, y - 10),
+                      SvgText(8, y + 6, "start", 12, grid.tasks[combination->task]));
+      y += kRow;
+    }
+    absl::StrAppend(&svg, SvgText(left - 10, y + 4, "end", 12, grid.methods[combination->method]));
     const MeanDigits digits = DigitsOf(score);
     std::string value = digits.mean;
     if (score.interval) {
-      absl::StrAppend(&svg, absl::StrFormat("<line x1=\"%.1f\" x2=\"%.1f\" y1=\"%.1f\" y2=\"%.1f\" "
-                                            "stroke=\"%s\" stroke-width=\"2\"/>\n",
-                                            at(score.interval->low), at(score.interval->high), y, y,
-                                            SvgColour(0)));
+      absl::StrAppend(&svg,
+                      absl::StrFormat("<line x1=\"%.1f\" x2=\"%.1f\" y1=\"%.1f\" y2=\"%.1f\" "
+                                      "stroke=\"%s\" stroke-width=\"2\"/>\n",
+                                      at(interval.low), at(interval.high), y, y, SvgColour(0)));
       absl::StrAppend(&value, " ± ", digits.half_width);
     }
     absl::StrAppend(&svg,
@@ -103,7 +102,8 @@ std::string RankingSvg(const ReportInput& input, const std::vector<const Combina
                                     at(score.mean), y, SvgColour(0)),
                     SvgText(left + kPlot + 12, y + 4, "start", 12, value));
   }
-  absl::StrAppend(&svg, SvgText(left + kPlot / 2, bottom + 36, "middle", 12, input.metric));
+  absl::StrAppend(&svg,
+                  SvgText(left + kPlot / 2, bottom + 36, "middle", 12, MetricTitle(input.metric)));
   return absl::StrCat(svg, "</svg>\n");
 }
 
@@ -118,8 +118,10 @@ std::string RankingCsv(const ReportInput& input, const Analysis& analysis) {
     row.push_back(absl::StrCat(score.count));
     row.push_back(absl::StrFormat("%.10g", score.mean));
     row.push_back(score.deviation ? absl::StrFormat("%.10g", *score.deviation) : "");
-    row.push_back(score.interval ? absl::StrFormat("%.10g", score.interval->low) : "");
-    row.push_back(score.interval ? absl::StrFormat("%.10g", score.interval->high) : "");
+    row.push_back(score.interval ? absl::StrFormat("%.10g", PossibleInterval(input, score).low)
+                                 : "");
+    row.push_back(score.interval ? absl::StrFormat("%.10g", PossibleInterval(input, score).high)
+                                 : "");
     absl::StrAppend(&text, CsvRow(row));
   }
   return text;
@@ -142,60 +144,41 @@ std::string TexNumber(const Combination& combination, const std::string& name, d
 }  // namespace
 
 std::vector<NamedText> Figures(const ReportInput& input, const Analysis& analysis) {
-  std::set<std::string> metrics;
-  for (const Combination& combination : analysis.combinations) {
-    for (const CurveGroup& group : combination.curves) {
-      for (const auto& [metric, curve] : group.curves) metrics.insert(metric);
-    }
-  }
-  const char* seconds = !analysis.any_simulated  ? "seconds"
-                        : !analysis.any_measured ? "simulated seconds"
-                                                 : "seconds, simulated where the run is";
-  const Axis axes[] = {
-      {"steps", "steps", Steps},
-      {"seconds", seconds, [](const CurveGroup& group) { return group.seconds; }},
-      {"megabytes", "MB sent per worker", [](const CurveGroup& group) { return group.megabytes; }}};
-  std::vector<NamedText> files;
-  for (const std::string& metric : metrics) {
-    if (absl::StartsWith(metric, "time/"))
-      continue;  // these say more about the machine than about the method
-    for (const Axis& axis : axes) {
-      const LineChart chart = ChartOf(analysis, metric, axis);
-      if (chart.series.empty()) continue;
-      const std::string name =
-          absl::StrCat(absl::StrReplaceAll(metric, {{"/", "_"}}), "_over_", axis.name);
-      files.push_back({name + ".svg", LineChartSvg(chart)});
-      files.push_back({name + ".csv", LineChartCsv(chart)});
-    }
-  }
+  std::vector<NamedText> files = CurveFigures(analysis);
   std::vector<const Combination*> ranked;
+  std::vector<size_t> rows(analysis.grid.tasks.size());
   for (const Combination& combination : analysis.combinations) {
-    if (combination.score.count > 0 && ranked.size() < kMostRows) ranked.push_back(&combination);
+    if (combination.score.count > 0 && ++rows[combination.task] <= kMostRows)
+      ranked.push_back(&combination);
   }
   if (!ranked.empty()) {
-    files.push_back({"ranking.svg", RankingSvg(input, ranked)});
+    files.push_back({"ranking.svg", RankingSvg(input, analysis.grid, ranked)});
     files.push_back({"ranking.csv", RankingCsv(input, analysis)});
   }
   files.push_back({"results.tex", ResultsTex(input, analysis)});
+  files.push_back({"comparison.tex", ComparisonTex(input, analysis)});
+  for (NamedText& table : OwnModelTables(input, analysis)) files.push_back(std::move(table));
   return files;
 }
 
 std::string ResultsTex(const ReportInput& input, const Analysis& analysis) {
   const bool bold = BestIsDistinguishable(analysis, input.larger_is_better);
   std::vector<std::string> heads;
-  for (const std::string& column : input.columns) heads.push_back(TexEscaped(column));
+  for (const std::string& column : ColumnTitles(input.columns)) heads.push_back(TexEscaped(column));
   if (heads.empty()) heads.push_back("run");
   std::string text = absl::StrCat(
       "% Needs \\usepackage{booktabs}. Mean over seeds and 95 % interval (Student's t)",
-      bold ? "; bold: better than\n% every other row (paired t tests, Holm's correction).\n"
-           : "; no row is\n% better than every other one (paired t tests, Holm's correction).\n");
+      analysis.grid.has_tasks() ? "; bold: better than\n% every other row of its task (paired t "
+                                  "tests, Holm's correction).\n"
+      : bold ? "; bold: better than\n% every other row (paired t tests, Holm's correction).\n"
+             : "; no row is\n% better than every other one (paired t tests, Holm's correction).\n");
   const char* seconds =
       analysis.any_simulated && !analysis.any_measured ? "sim_seconds" : "wall_seconds";
   absl::StrAppend(&text, "\\begin{tabular}{", std::string(heads.size(), 'l'), "rrrr}\n\\toprule\n",
                   absl::StrJoin(heads, " & "), " & ", TexEscaped(input.metric), " & seeds & ",
                   analysis.any_simulated && !analysis.any_measured ? "simulated s" : "s",
                   " & MB per worker \\\\\n\\midrule\n");
-  bool first = true;
+  std::set<size_t> begun;  // the tasks that have a row
   for (const Combination& combination : analysis.combinations) {
     if (combination.score.count == 0) {
       const std::string label = TexEscaped(combination.label);
@@ -206,15 +189,18 @@ std::string ResultsTex(const ReportInput& input, const Analysis& analysis) {
           "\n");
       continue;
     }
+    const bool first = begun.insert(combination.task).second;
+    if (first && begun.size() > 1) absl::StrAppend(&text, "\\midrule\n");
     std::vector<std::string> cells;
     for (const std::string& value : combination.values) cells.push_back(TexEscaped(value));
     if (cells.empty()) cells.push_back(TexEscaped(combination.label));
-    cells.push_back(TexMean(combination.score, bold && first));
+    cells.push_back(TexMean(
+        combination.score,
+        first && BestIsDistinguishable(analysis, input.larger_is_better, combination.task)));
     cells.push_back(absl::StrCat(combination.score.count));
     cells.push_back(TexNumber(combination, seconds, 1));
     cells.push_back(TexNumber(combination, "bytes_sent_per_worker", 1e-6));
     absl::StrAppend(&text, absl::StrJoin(cells, " & "), " \\\\\n");
-    first = false;
   }
   return absl::StrCat(text, "\\bottomrule\n\\end{tabular}\n");
 }

@@ -6,21 +6,17 @@
 #include <vector>
 
 #include "experiments/report/analysis.h"
+#include "experiments/report/named_text.h"
 #include "experiments/report/report_input.h"
 
 namespace starling {
 
-// The name and the contents of a file.
-struct NamedText {
-  std::string name, text;
-};
-
-// Returns all files: <metric>_over_<steps|seconds|megabytes>.svg with the curves of the best
-// combinations, ranking.svg with the scores, a .csv file with the numbers of each, and results.tex.
+// Returns all files: those of curve_figures.h, ranking.svg and ranking.csv with the scores,
+// results.tex, and the tables of paper_tables.h.
 std::vector<NamedText> Figures(const ReportInput& input, const Analysis& analysis);
 
-// Returns the text of results.tex, a booktabs table. The best mean is bold if it is distinguishable
-// from all others.
+// Returns the text of results.tex, a booktabs table with a row for each combination. The best mean
+// of a task is bold if it is distinguishable from all others there.
 std::string ResultsTex(const ReportInput& input, const Analysis& analysis);
 
 }  // namespace starling

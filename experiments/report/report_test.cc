@@ -68,7 +68,7 @@ TEST(FiguresTest, AreCurvesARankingAndATable) {
                          "train_loss_over_steps.svg", "train_loss_over_steps.csv",
                          "train_loss_over_seconds.svg", "train_loss_over_seconds.csv",
                          "train_loss_over_megabytes.svg", "train_loss_over_megabytes.csv",
-                         "ranking.svg", "ranking.csv", "results.tex"));
+                         "ranking.svg", "ranking.csv", "results.tex", "comparison.tex"));
 }
 
 TEST(ResultsTexTest, EmphasizesWhatIsDistinguishable) {
@@ -117,11 +117,15 @@ TEST(WriteReportTest, ReplacesAnEarlierReport) {
   const ReportInput input = TwoArms(root, 1);
   WriteText(root + "/figures/other_over_steps.svg", "old");
   WriteText(root + "/figures/for_my_paper.svg", "mine");
+  WriteText(root + "/figures/ranking.pdf", "converted by the user");
+  WriteText(root + "/figures/other_over_steps.pdf", "<< /Creator (Starling report) >>");
   CHECK_OK(WriteReport(input, root));
   EXPECT_EQ(ReadFile(root + "/figures/for_my_paper.svg").value_or(""), "mine");
   EXPECT_TRUE(std::filesystem::exists(root + "/report.html"));
   EXPECT_TRUE(std::filesystem::exists(root + "/figures/results.tex"));
   EXPECT_FALSE(std::filesystem::exists(root + "/figures/other_over_steps.svg"));
+  EXPECT_FALSE(std::filesystem::exists(root + "/figures/other_over_steps.pdf"));
+  EXPECT_TRUE(std::filesystem::exists(root + "/figures/ranking.pdf"));
 }
 
 TEST(WriteReportTest, TwoHundredRunsFitIntoFiveMegabytes) {

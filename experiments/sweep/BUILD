@@ -61,11 +61,13 @@ starling_library(
     deps = [
         ":sweep_directory",
         "//core:status",
+        "//core/config:text",
         "//experiments/output:columns",
         "//experiments/output:combination_label",
         "//experiments/output:csv",
         "//experiments/output:result_table",
         "//experiments/output:statistics",
+        "//experiments/output:task_grid",
         "//experiments/record:metric_names",
         "//experiments/record:own_models",
         "//experiments/record:run_record",

@@ -8,12 +8,14 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "core/config/text.h"
 #include "core/status.h"
 #include "experiments/output/columns.h"
 #include "experiments/output/combination_label.h"
 #include "experiments/output/csv.h"
 #include "experiments/output/result_table.h"
 #include "experiments/output/statistics.h"
+#include "experiments/output/task_grid.h"
 #include "experiments/record/metric_names.h"
 #include "experiments/record/own_models.h"
 #include "experiments/record/run_record.h"
@@ -102,12 +104,24 @@ std::string NameOf(const Expansion& expansion, size_t combination) {
   return text.empty() ? "base" : text;
 }
 
+TaskGrid GridOfSweep(const Sweep& sweep, const Expansion& expansion) {
+  std::vector<std::vector<std::string>> rows;
+  rows.reserve(expansion.combinations.size());
+  for (const SweepCombination& combination : expansion.combinations) {
+    rows.push_back(combination.values);
+  }
+  TaskGrid grid = ArrangeByTask(expansion.columns, rows, PrintText(sweep));
+  for (TaskGrid::Cell& cell : grid.cells) {
+    if (cell.label.empty()) cell.label = "base";
+  }
+  return grid;
+}
+
 // Returns the means over the finished runs of a combination.
 VariantResult MeansOf(const Sweep& sweep, const Expansion& expansion,
                       const std::vector<RunResultRow>& rows, int combination) {
   std::map<std::string, std::vector<double>> values;
   VariantResult result;
-  result.name = NameOf(expansion, combination);
   for (size_t i = 0; i < rows.size(); ++i) {
     if (expansion.runs[i].combination != combination) continue;
     result.status = std::string(RunStateName(rows[i].state));
@@ -129,27 +143,35 @@ VariantResult MeansOf(const Sweep& sweep, const Expansion& expansion,
   return result;
 }
 
-// How each combination but the first compares with the first.
-struct Comparisons {
-  std::vector<PairedDifference> differences;
-  std::vector<std::optional<double>> adjusted;
+// How a combination compares with the first one of its task.
+struct AgainstFirst {
+  size_t combination = 0, first = 0;
+  PairedDifference difference;
+  std::optional<double> adjusted;  // p after Holm's correction within the task
 };
 
-Comparisons Compare(const Sweep& sweep, const Expansion& expansion,
-                    const std::vector<RunResultRow>& rows) {
-  Comparisons comparisons;
-  std::vector<std::optional<double>> p_values;
+std::vector<AgainstFirst> CompareWithinTasks(const Sweep& sweep, const Expansion& expansion,
+                                             const std::vector<RunResultRow>& rows,
+                                             const TaskGrid& grid) {
   const auto values = [&](size_t combination) -> std::map<uint64_t, double> {
     const int index = static_cast<int>(combination);
     if (HasMissed(expansion, rows, index, sweep.metric())) return {};
     return BySeed(expansion, rows, index, sweep.metric());
   };
-  const std::map<uint64_t, double> first = values(0);
-  for (size_t i = 1; i < expansion.combinations.size(); ++i) {
-    comparisons.differences.push_back(ComparePaired(values(i), first));
-    p_values.push_back(comparisons.differences.back().p);
+  std::map<size_t, std::vector<size_t>> tasks;
+  for (size_t c = 0; c < grid.cells.size(); ++c) tasks[grid.cells[c].task].push_back(c);
+  std::vector<AgainstFirst> comparisons;
+  for (const auto& [task, members] : tasks) {
+    const size_t begin = comparisons.size();
+    const std::map<uint64_t, double> first = values(members[0]);
+    std::vector<std::optional<double>> p_values;
+    for (size_t i = 1; i < members.size(); ++i) {
+      comparisons.push_back({members[i], members[0], ComparePaired(values(members[i]), first), {}});
+      p_values.push_back(comparisons.back().difference.p);
+    }
+    const std::vector<std::optional<double>> adjusted = HolmAdjusted(p_values);
+    for (size_t i = 0; i < adjusted.size(); ++i) comparisons[begin + i].adjusted = adjusted[i];
   }
-  comparisons.adjusted = HolmAdjusted(p_values);
   return comparisons;
 }
 
@@ -276,19 +298,29 @@ std::string SummaryCsv(const Sweep& sweep, const Expansion& expansion,
 
 std::string DifferencesCsv(const Sweep& sweep, const Expansion& expansion,
                            const std::vector<RunResultRow>& rows) {
-  const Comparisons comparisons = Compare(sweep, expansion, rows);
-  std::string csv;
-  csv += CsvRow({"combination", "compared_with", "metric", "n", "difference", "low", "high", "p",
-                 "p_holm", "distinguishable"});
-  for (size_t i = 0; i < comparisons.differences.size(); ++i) {
-    const PairedDifference& paired = comparisons.differences[i];
+  const TaskGrid grid = GridOfSweep(sweep, expansion);
+  std::vector<std::string> header = {
+      "combination", "compared_with", "metric", "n",      "difference",
+      "low",         "high",          "p",      "p_holm", "distinguishable"};
+  if (grid.has_tasks()) header.push_back("task");
+  std::string csv = CsvRow(header);
+  for (const AgainstFirst& comparison : CompareWithinTasks(sweep, expansion, rows, grid)) {
+    const PairedDifference& paired = comparison.difference;
+    const TaskGrid::Cell& cell = grid.cells[comparison.combination];
     const MeanEstimate& mean = paired.difference;
-    const auto adjusted = comparisons.adjusted[i];
-    csv += CsvRow({NameOf(expansion, i + 1), NameOf(expansion, 0), sweep.metric(),
-                   absl::StrCat(mean.count), mean.count > 0 ? Number(mean.mean) : "",
-                   mean.interval ? Number(mean.interval->low) : "",
-                   mean.interval ? Number(mean.interval->high) : "", Number(paired.p),
-                   Number(adjusted), adjusted ? (*adjusted < kSignificance ? "yes" : "no") : ""});
+    const auto adjusted = comparison.adjusted;
+    std::vector<std::string> fields = {cell.label,
+                                       grid.cells[comparison.first].label,
+                                       sweep.metric(),
+                                       absl::StrCat(mean.count),
+                                       mean.count > 0 ? Number(mean.mean) : "",
+                                       mean.interval ? Number(mean.interval->low) : "",
+                                       mean.interval ? Number(mean.interval->high) : "",
+                                       Number(paired.p),
+                                       Number(adjusted),
+                                       adjusted ? (*adjusted < kSignificance ? "yes" : "no") : ""};
+    if (grid.has_tasks()) fields.push_back(grid.tasks[cell.task]);
+    csv += CsvRow(fields);
   }
   return csv;
 }
@@ -298,27 +330,33 @@ std::string ResultsText(const Sweep& sweep, const Expansion& expansion,
   std::string text =
       absl::StrCat(sweep.metric(), sweep.larger_is_better() ? " (larger" : " (smaller",
                    " is better)", sweep.seeds() > 1 ? ", means over seeds\n" : "\n");
+  const TaskGrid grid = GridOfSweep(sweep, expansion);
   std::vector<VariantResult> results;
   for (size_t c = 0; c < expansion.combinations.size(); ++c) {
     results.push_back(MeansOf(sweep, expansion, rows, static_cast<int>(c)));
+    results.back().name = grid.cells[c].label;
   }
   absl::StrAppend(&text, ResultTable(sweep.metric(), results), TrafficTable(results),
                   TargetTable(results));
-  const Comparisons comparisons = Compare(sweep, expansion, rows);
-  const bool several = sweep.seeds() > 1 && !comparisons.differences.empty();
-  if (several)
-    absl::StrAppend(&text, "compared with the first, seed by seed, with Holm's correction:\n");
+  if (sweep.seeds() <= 1) return text;
+  const std::vector<AgainstFirst> comparisons = CompareWithinTasks(sweep, expansion, rows, grid);
+  if (!comparisons.empty()) {
+    absl::StrAppend(&text, "compared with the first", grid.has_tasks() ? " of its task" : "",
+                    ", seed by seed, with Holm's correction:\n");
+  }
   const auto missed = [&](size_t combination) {
     return HasMissed(expansion, rows, static_cast<int>(combination), sweep.metric());
   };
-  for (size_t i = 0; several && i < comparisons.differences.size(); ++i) {
-    const std::string name = NameOf(expansion, i + 1);
+  for (const AgainstFirst& comparison : comparisons) {
+    const std::string& name = grid.cells[comparison.combination].label;
+    const std::string first =
+        grid.has_tasks() ? grid.methods[grid.cells[comparison.first].method] : "the first";
     const std::string verdict =
-        missed(0) || missed(i + 1)
-            ? absl::StrCat(name,
-                           " and the first cannot be compared: ", missed(0) ? "the first" : name,
+        missed(comparison.first) || missed(comparison.combination)
+            ? absl::StrCat(name, " and ", first,
+                           " cannot be compared: ", missed(comparison.first) ? first : name,
                            " has not reached the target with every seed")
-            : VerdictText(name, "the first", comparisons.differences[i], comparisons.adjusted[i],
+            : VerdictText(name, first, comparison.difference, comparison.adjusted,
                           sweep.larger_is_better());
     absl::StrAppend(&text, RowText("", verdict, /*column=*/4));
   }

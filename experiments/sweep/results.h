@@ -52,9 +52,10 @@ std::string RunsCsv(const Expansion& expansion, const std::vector<RunResultRow>&
 std::string SummaryCsv(const Sweep& sweep, const Expansion& expansion,
                        const std::vector<RunResultRow>& rows);
 
-// Returns differences.csv, a table with a row for each combination but the first. It tells how the
-// combination differs from the first one in the sweep's metric, seed by seed, with an interval, a p
-// value and the p value after Holm's correction.
+// Returns differences.csv, a table with a row for each combination but the first of each task
+// (experiments/output/task_grid.h). It tells how the combination differs from that first one in the
+// sweep's metric, seed by seed, with an interval, a p value and the p value after Holm's correction
+// within the task. If there are tasks, a last column names them.
 std::string DifferencesCsv(const Sweep& sweep, const Expansion& expansion,
                            const std::vector<RunResultRow>& rows);
 

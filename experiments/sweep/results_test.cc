@@ -122,6 +122,24 @@ TEST_F(ResultsTest, AMeanIsNotOverThoseOnlyThatHaveReachedTheTarget) {
   EXPECT_THAT(DifferencesCsv(sweep_, expansion_, rows), HasSubstr("steps_to_target,0,,,,,,\n"));
 }
 
+TEST_F(ResultsTest, MethodsAreComparedWithinTheirTask) {
+  expansion_.columns = {"topology.name", "partition.config.alpha"};
+  expansion_.combinations = {{{"ring", "1"}, {}, {}},
+                             {{"ring", "9"}, {}, {}},
+                             {{"star", "1"}, {}, {}},
+                             {{"star", "9"}, {}, {}}};
+  for (int i = 0; i < 4; ++i) {
+    expansion_.runs[i].combination = i;
+    expansion_.runs[i].seed = 1;
+    Finish(i, i * i);
+  }
+  EXPECT_EQ(DifferencesCsv(sweep_, expansion_, Rows()),
+            "combination,compared_with,metric,n,difference,low,high,p,p_holm,distinguishable,task\n"
+            "\"star, alpha=1\",\"ring, alpha=1\",eval_loss,1,4,,,,,,alpha=1\n"
+            "\"star, alpha=9\",\"ring, alpha=9\",eval_loss,1,8,,,,,,alpha=9\n");
+  EXPECT_THAT(ResultsText(sweep_, expansion_, Rows()), HasSubstr("star, alpha=9 and ring cannot"));
+}
+
 TEST_F(ResultsTest, LeftTextNamesTheFlag) {
   Finish(0, 1);
   ASSERT_EQ(directory_.WriteOutcome("run3", {RunState::kFailed, "why", 1}), absl::OkStatus());

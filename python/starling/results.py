@@ -11,7 +11,7 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal
 
-from starling import _program
+from starling import _drawing, _program
 from starling._errors import ConfigError, Error, RunError
 
 if TYPE_CHECKING:
@@ -51,13 +51,18 @@ class Figure:
         self.svg = svg
 
     def save(self, path: StrPath) -> None:
-        """Writes the figure to an SVG file."""
-        if Path(path).suffix.lower() != ".svg":
-            raise ConfigError(f"{os.fspath(path)}: a figure is saved as .svg")
-        Path(path).write_text(self.svg, encoding="utf-8")
+        """Writes the figure as SVG, PDF or PNG, by the suffix. The last two need matplotlib."""
+        kind = Path(path).suffix.lower().removeprefix(".")
+        if kind not in ("svg", "pdf", "png"):
+            raise ConfigError(f"{os.fspath(path)}: a figure is saved as .svg, .pdf or .png")
+        try:
+            data = self.svg.encode() if kind == "svg" else _drawing.redraw(self.svg, kind)
+        except (ImportError, ValueError) as error:
+            raise ConfigError(f"{os.fspath(path)}: {error}") from None
+        Path(path).write_bytes(data)
 
     def __repr__(self) -> str:
-        return "<starling.Figure; save() writes it as SVG>"
+        return "<starling.Figure; save() writes it as SVG, PDF or PNG>"
 
     def _repr_svg_(self) -> str:
         return self.svg
@@ -75,10 +80,11 @@ class _Results:
     def plot(
         self, metric: str = "train/loss", over: Literal["steps", "seconds", "megabytes"] = "steps"
     ) -> Figure:
-        """Returns the curves of a metric; for a sweep those of its best eight combinations.
+        """Returns the curves of a metric; for a sweep with a panel per task and up to 20 methods.
 
         Args:
-            metric: A name such as `validation/loss`, which needs at least two values.
+            metric: A name such as `validation/loss` or `validation/worker_accuracy_worst`, which
+                needs at least two values.
             over: The x axis. Seconds are simulated on backend `sim`, and megabytes are sent per
                 worker.
         """
@@ -270,7 +276,7 @@ class Sweep(_Results):
 
     @property
     def differences(self) -> "pandas.DataFrame":
-        """Paired comparisons of each combination with the first."""
+        """Paired comparisons of each combination with the first of its task."""
         return self._table("differences.csv")
 
     @property

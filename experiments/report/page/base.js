@@ -2,10 +2,10 @@
 // The report's data, and what all its parts use. PageJson in page.cc writes:
 //
 //   title, columns, metric, larger_is_better, any_simulated, any_measured, any_own_pace, phases,
-//   config, commands
-//   combinations  best first: label, values, runs (indices), score {count, mean, deviation, low,
+//   config, commands, limits (of the metric), methods, tasks (labels; one task if there are none)
+//   combinations  by task, best first: label, values, method, task, runs (indices), score {count, mean, deviation, low,
 //                 high}, scores (of the seeds), left_out {status: count}, unfinished, numbers,
-//                 curves [{step, seconds, megabytes, curves: {metric: {mean, half}}}], links,
+//                 curves [{step, seconds, megabytes, curves: {metric: {mean, half, limits}}}], links,
 //                 topology (index), workers
 //   runs          id, status, seed, values, score, numbers, message, state_digest
 //   trials        the rows of trials.csv with its header, or none
@@ -63,6 +63,12 @@ function meanText(score) {
   if (!(half > 0)) return number(score.mean, 5) + ' ± 0';
   const decimals = Math.min(8, Math.max(0, 1 - Math.floor(Math.log10(half))));
   return score.mean.toFixed(decimals).replace('-', '−') + ' ± ' + half.toFixed(decimals);
+}
+
+// An end of the interval around `mean`, cut at the metric's limits [least, most], which may be null.
+function within(limits, mean, end) {
+  const least = limits?.[0] ?? -Infinity, most = limits?.[1] ?? Infinity;
+  return mean < least || mean > most ? end : Math.min(Math.max(end, least), most);
 }
 
 function bytesText(bytes) {

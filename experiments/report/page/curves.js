@@ -1,10 +1,11 @@
 // The sections with curves and their bands, over steps, seconds or bytes.
 
-// Which combinations are drawn, and against what: the same in all charts. At first the best; one
-// that diverged would leave nothing of the others to see.
+// Which combinations are drawn, and against what: the same in all charts. At first the best of
+// the first task; one that diverged would leave nothing of the others to see.
 const view = {
   shown: new Set(data.combinations.map((c, i) => i).filter((i) =>
-    i < 8 && (!data.combinations[i].unfinished || data.combinations[0].unfinished))),
+    i < 8 && data.combinations[i].task === 0 &&
+    (!data.combinations[i].unfinished || data.combinations[0].unfinished))),
   axis: data.any_own_pace ? 'seconds' : 'step',
   charts: [],
   refresh() {
@@ -20,11 +21,11 @@ function axisLabel() {
   return {step: 'steps', seconds: secondsLabel(), megabytes: 'MB sent per worker'}[view.axis];
 }
 
-// The curve of a metric: {x, mean, half}, or null.
+// The curve of a metric: {x, mean, half, limits}, or null.
 function curveOf(combination, metric) {
   for (const group of combination.curves) {
     const curve = group.curves[metric];
-    if (curve) return {x: group[view.axis], mean: curve.mean, half: curve.half};
+    if (curve) return {x: group[view.axis], mean: curve.mean, half: curve.half, limits: curve.limits};
   }
   return null;
 }

@@ -150,7 +150,9 @@ class CurveChart extends Chart {
       if (mean === null || curve.x[k] === null || (this.content.logarithmic && mean <= 0)) {
         pieces.push([]);
       } else {
-        pieces.at(-1).push({x: curve.x[k], mean, half: curve.half?.[k] ?? null});
+        const half = curve.half?.[k] ?? null;
+        const band = [mean - half, mean + half].map((end) => within(curve.limits, mean, end));
+        pieces.at(-1).push({x: curve.x[k], mean, half, band});
       }
     });
     return pieces.filter((piece) => piece.length > 0);
@@ -159,7 +161,7 @@ class CurveChart extends Chart {
   verticalScale(points) {
     const [least, most] = extent(points.map((point) => point.mean));
     if (least === undefined) return linearScale(0, 1, 6, true);
-    const [low, high] = extent(points.flatMap(({mean, half}) => [mean - half, mean + half]));
+    const [low, high] = extent(points.flatMap(({band}) => band));
     // A band may reach below zero, so a logarithmic axis begins below the means.
     if (this.content.logarithmic) return logarithmicScale(least * 0.8, high * 1.1, 6);
     // A metric that never changes is drawn in the middle of an axis of its own size.
@@ -186,9 +188,9 @@ class CurveChart extends Chart {
     const pen = Object.assign(this.pen, {lineWidth: 2, lineJoin: 'round'});
     pen.globalAlpha = curves.length > 4 ? 0.1 : 0.17;
     for (const {curve, points} of pieces) {
-      const edge = (sign) => points.map((point) => [point.x, point.mean + sign * point.half]);
+      const edge = (side) => points.map((point) => [point.x, point.band[side]]);
       pen.fillStyle = curve.colour;
-      if (curve.half) pen.fill(pathOf([...edge(1), ...edge(-1).reverse()]));
+      if (curve.half) pen.fill(pathOf([...edge(1), ...edge(0).reverse()]));
     }
     pen.globalAlpha = 1;
     for (const {curve, points} of [...pieces].reverse()) {  // The best is on top.

@@ -1,5 +1,6 @@
 #include "experiments/report/page/page.h"
 
+#include <algorithm>
 #include <cmath>
 #include <cstdlib>
 #include <map>
@@ -9,8 +10,10 @@
 #include "absl/strings/str_replace.h"
 #include "comm/recorder.h"
 #include "core/files/json.h"
+#include "experiments/output/combination_label.h"
 #include "experiments/output/statistics.h"
 #include "experiments/output/svg.h"
+#include "experiments/record/metric_names.h"
 #include "experiments/report/page/network.h"
 #include "experiments/report/page/page_parts.h"
 
@@ -29,6 +32,12 @@ Json RoundedList(const std::vector<double>& values) {
   return list;
 }
 
+// An infinite limit is null.
+Json LimitsJson(const std::string& metric) {
+  const auto [least, most] = LimitsOfMetric(metric);
+  return RoundedList({least, most});
+}
+
 Json EstimateJson(const MeanEstimate& estimate) {
   Json json = {{"count", estimate.count}, {"mean", Rounded(estimate.mean, 8)}};
   if (estimate.deviation) json["deviation"] = Rounded(*estimate.deviation);
@@ -45,7 +54,9 @@ Json CurvesJson(const std::vector<CurveGroup>& groups) {
     Json curves;
     for (const auto& [metric, curve] : group.curves) {
       curves[metric] = {{"mean", RoundedList(curve.mean)}};
-      if (!curve.half_width.empty()) curves[metric]["half"] = RoundedList(curve.half_width);
+      if (curve.half_width.empty()) continue;
+      curves[metric]["half"] = RoundedList(curve.half_width);
+      curves[metric]["limits"] = LimitsJson(metric);
     }
     list.push_back({{"step", group.step},
                     {"seconds", RoundedList(group.seconds)},
@@ -67,6 +78,8 @@ Json CombinationsJson(const Analysis& analysis, Json* topologies) {
   for (const Combination& combination : analysis.combinations) {
     Json json = {{"label", combination.label},
                  {"values", combination.values},
+                 {"method", combination.method},
+                 {"task", combination.task},
                  {"runs", combination.runs},
                  {"score", EstimateJson(combination.score)},
                  {"left_out", combination.left_out},
@@ -92,12 +105,15 @@ Json CombinationsJson(const Analysis& analysis, Json* topologies) {
 }
 
 Json RunsJson(const ReportInput& input, const Analysis& analysis) {
+  std::vector<std::vector<std::string>> values(input.runs.size());
+  for (const Combination& combination : analysis.combinations) {
+    for (const size_t r : combination.runs) values[r] = combination.values;
+  }
   Json list = Json::array();
   for (size_t r = 0; r < input.runs.size(); ++r) {
     const ReportRun& run = input.runs[r];
     const RunOutcome& outcome = analysis.runs[r];
-    Json json = {
-        {"id", run.id}, {"status", run.status}, {"seed", run.seed}, {"values", run.values}};
+    Json json = {{"id", run.id}, {"status", run.status}, {"seed", run.seed}, {"values", values[r]}};
     if (outcome.score) json["score"] = Rounded(*outcome.score, 8);
     if (!outcome.summary.message.empty()) json["message"] = outcome.summary.message;
     if (!outcome.summary.state_digest.empty()) json["state_digest"] = outcome.summary.state_digest;
@@ -136,6 +152,17 @@ Json RunsJson(const ReportInput& input, const Analysis& analysis) {
     list.push_back(std::move(json));
   }
   return list;
+}
+
+// Returns the trials with short values in the columns that name their method and task.
+Json TrialsJson(const ReportInput& input) {
+  if (input.trials.empty()) return Json::array();
+  const std::vector<std::string>& header = input.trials[0];
+  const std::vector<std::string> fixed(header.begin(),
+                                       std::find(header.begin(), header.end(), "trial"));
+  Json rows = ShortRows(fixed, {input.trials.begin() + 1, input.trials.end()});
+  rows.insert(rows.begin(), Json(header));
+  return rows;
 }
 
 const char* VerdictName(Verdict verdict) {
@@ -184,6 +211,9 @@ std::string PageJson(const ReportInput& input, const Analysis& analysis) {
   const Json json = {{"title", input.title},
                      {"columns", input.columns},
                      {"metric", input.metric},
+                     {"limits", LimitsJson(input.metric)},
+                     {"methods", analysis.grid.methods},
+                     {"tasks", analysis.grid.tasks},
                      {"larger_is_better", input.larger_is_better},
                      {"any_simulated", analysis.any_simulated},
                      {"any_measured", analysis.any_measured},
@@ -191,7 +221,7 @@ std::string PageJson(const ReportInput& input, const Analysis& analysis) {
                      {"phases", phases},
                      {"combinations", combinations},
                      {"runs", RunsJson(input, analysis)},
-                     {"trials", input.trials},
+                     {"trials", TrialsJson(input)},
                      {"topologies", topologies},
                      {"all_pairs", analysis.all_pairs},
                      {"comparisons", ComparisonsJson(input, analysis)},

@@ -48,9 +48,19 @@ function statusCounts() {
   return counts;
 }
 
-// The best combination in a sentence, as far as that is decided.
-function verdictText() {
-  const scored = data.combinations.filter((combination) => combination.score.count > 0);
+function scoredIn(task) {
+  return data.combinations.filter((combination) =>
+    combination.task === task && combination.score.count > 0);
+}
+
+// The name of a combination among those of its task.
+function methodOf(combination) {
+  return data.tasks.length > 1 ? data.methods[combination.method] : combination.label;
+}
+
+// The best combination of a task in a sentence, as far as that is decided.
+function verdictText(task) {
+  const scored = scoredIn(task);
   if (scored.length === 0) {
     return (data.runs.some((run) => run.status === 'done') ?
         'No combination has ' + data.metric + ' with every seed' : 'No run is done yet') +
@@ -58,30 +68,31 @@ function verdictText() {
   }
   const best = scored[0];
   const result = data.metric + ' ' + meanText(best.score);
-  if (scored.length === 1) return best.label + ': ' + result + '.';
-  const against = data.comparisons.filter((comparison) => comparison.a === 0);
+  if (scored.length === 1) return methodOf(best) + ': ' + result + '.';
+  const against = data.comparisons.filter(({a}) => data.combinations[a] === best);
   const equals = against.filter((comparison) => comparison.verdict !== 'first');
   const unknown = equals.filter((comparison) => comparison.verdict === 'unknown').length;
-  let text = best.label + ' has the ' + (data.larger_is_better ? 'highest ' : 'lowest ') + result;
+  let text = methodOf(best) + ' has the ' + (data.larger_is_better ? 'highest ' : 'lowest ') + result;
   if (equals.length === 0) return text + ', distinguishably better than every other combination.';
   if (unknown === against.length) {
     return text + '; with fewer than two common seeds that may be chance.';
   }
   if (equals.length === 1) {
-    return text + ', but is not distinguishable from ' + data.combinations[equals[0].b].label + '.';
+    return text + ', but is not distinguishable from ' + methodOf(data.combinations[equals[0].b]) + '.';
   }
   return text + ', but ' + (equals.length === against.length ? 'none' : equals.length) + ' of the ' +
       against.length + ' others ' + (equals.length === against.length ? 'is distinguishable' :
       'are not distinguishable') + ' from it.';
 }
 
-function ranking() {
-  const scored = data.combinations.filter((combination) => combination.score.count > 0);
+function ranking(task) {
+  const scored = scoredIn(task);
+  const ends = ({mean, low, high}) => [low, high].map((end) => within(data.limits, mean, end));
   if (scored.length === 0 || (data.combinations.length === 1 && scored[0].score.count === 1)) {
     return '';
   }
   const values = scored.flatMap(({score, scores}) => [...scores, score.mean,
-    ...(score.low === undefined ? [] : [score.low, score.high])]);
+    ...(score.low === undefined ? [] : ends(score))]);
   let low = Math.min(...values), high = Math.max(...values);
   const margin = (high - low) * 0.04 || Math.abs(high) * 0.1 || 1;
   low -= margin;
@@ -90,15 +101,17 @@ function ranking() {
   const marks = linearScale(low, high, 6).marks.map((mark) => mark.value);
   const grid = h('div', {class: 'ranking'});
   const most = 12;
-  function row(combination, i) {
-    const {score, scores, label} = combination;
+  function row(combination) {
+    const {score, scores} = combination;
+    const label = methodOf(combination), i = data.combinations.indexOf(combination);
     const left = leftOutText(combination);
     const track = h('div', {class: 'track', style: 'color: ' + colourVariable(i),
       title: label + ': ' + scores.map((value) => number(value, 5)).join(', ')},
     ...marks.map((mark) => h('i', {style: 'left: ' + at(mark)})));
     if (score.low !== undefined) {
-      track.append(h('span', {class: 'band', style: 'left: ' + at(score.low) + '; width: ' +
-          (100 * (score.high - score.low) / (high - low)).toFixed(2) + '%'}));
+      const [from, to] = ends(score);
+      track.append(h('span', {class: 'band', style: 'left: ' + at(from) + '; width: ' +
+          (100 * (to - from) / (high - low)).toFixed(2) + '%'}));
     }
     if (scores.length > 1) {
       track.append(...scores.map((value) => h('span', {class: 'seed', style: 'left: ' + at(value)})));
@@ -118,7 +131,7 @@ function ranking() {
   if (scored.length > most) {
     const button = h('button', {type: 'button', class: 'more', onclick: () => {
       button.remove();
-      scored.slice(most).forEach((combination, i) => scale.before(row(combination, most + i)));
+      scored.slice(most).forEach((combination) => scale.before(row(combination)));
     }}, 'Show all ' + scored.length + ' combinations');
     box.append(button);
   }
@@ -166,7 +179,8 @@ function overviewSection() {
     'ranked by ' + data.metric + ', ' + (data.larger_is_better ? 'larger' : 'smaller') +
         ' is better', data.any_simulated ? 'time is simulated' : null].filter(Boolean).join(' · ');
   const parent = section('overview');
-  parent.append(h('p', {class: 'verdict'}, verdictText()));
+  const hasTasks = data.tasks.length > 1;
+  if (!hasTasks) parent.append(h('p', {class: 'verdict'}, verdictText(0)));
   const tile = (name, ...value) => h('div', {class: 'tile'}, h('dt', {}, name),
       h('dd', {}, ...value));
   const others = Object.entries(counts).filter(([status]) => status !== 'done');
@@ -175,7 +189,7 @@ function overviewSection() {
   others.forEach(([status, count]) => tiles.push(tile(status,
       h('span', {class: ['diverged', 'failed'].includes(status) ? 'left' : null}, String(count)))));
   const best = data.combinations[0];
-  if (best) {
+  if (best && !hasTasks) {
     if (best.numbers.stages !== undefined) {
       tiles.push(tile('replicas', String(best.numbers.replicas),
           h('small', {}, ' in ' + best.numbers.stages + ' stages')));
@@ -191,7 +205,11 @@ function overviewSection() {
           format(best.numbers[name])));
     }
   }
-  parent.append(h('dl', {class: 'tiles'}, ...tiles), ranking());
+  parent.append(h('dl', {class: 'tiles'}, ...tiles));
+  data.tasks.forEach((label, task) => {
+    if (hasTasks) parent.append(h('h3', {}, label), h('p', {}, verdictText(task)));
+    parent.append(ranking(task));
+  });
   if (data.combinations.some((combination) => combination.score.count > 1)) {
     parent.append(h('p', {class: 'note'},
         'Large dots are means, small dots are single seeds, and bars are 95 % intervals of the ' +
@@ -299,7 +317,8 @@ function statisticsSection() {
   parent.append(h('details', {open: data.comparisons.length <= 10},
       h('summary', {}, 'All comparisons as a table'), table), h('p', {class: 'note'}, 'Two-sided paired t tests compare ' + data.metric + ' over ' +
       'the seeds that both combinations have. Holm’s correction adjusts the p values for ' +
-      plural(data.comparisons.length, 'comparison') + '. A difference is significant if its ' +
+      (data.tasks.length > 1 ? 'the comparisons within each task, and tasks are not compared' :
+        plural(data.comparisons.length, 'comparison')) + '. A difference is significant if its ' +
       'adjusted p value is below 0.05. ' + (data.all_pairs ? 'Each combination is compared with ' +
       'each.' : 'The best combination is compared with every other one. Nothing corrects for the ' +
       'fact that the same numbers chose the best one.')));

@@ -197,10 +197,16 @@ std::vector<std::vector<int>> TuningGroups(const SweepDefinition& definition,
 }
 
 std::string ExpansionText(const Expansion& expansion) {
+  std::vector<std::vector<std::string>> rows;
+  rows.reserve(expansion.combinations.size() + expansion.dropped.size());
+  for (const SweepCombination& combination : expansion.combinations)
+    rows.push_back(combination.values);
+  for (const Dropped& dropped : expansion.dropped) rows.push_back(dropped.values);
+  rows = ShortRows(expansion.columns, std::move(rows));
   std::string text;
   for (size_t i = 0; i < expansion.combinations.size(); ++i) {
     const SweepCombination& combination = expansion.combinations[i];
-    const std::string point = CombinationLabel(expansion.columns, combination.values);
+    const std::string point = LabelOfShortRow(expansion.columns, rows[i]);
     absl::StrAppend(&text, point.empty() ? "base" : point, "\n");
     for (const std::string& note : combination.notes)
       absl::StrAppend(&text, "  note: ", note, "\n");
@@ -210,8 +216,9 @@ std::string ExpansionText(const Expansion& expansion) {
     }
   }
   std::map<std::string, std::vector<std::string>> reasons;
+  size_t row = expansion.combinations.size();
   for (const Dropped& dropped : expansion.dropped) {
-    reasons[dropped.reason].push_back(CombinationLabel(expansion.columns, dropped.values));
+    reasons[dropped.reason].push_back(LabelOfShortRow(expansion.columns, rows[row++]));
   }
   for (const auto& [reason, points] : reasons) {
     absl::StrAppend(&text, points.size(), points.size() == 1 ? " combination" : " combinations",
