@@ -154,20 +154,22 @@ std::string PanelSvg(const LineChart& chart, size_t panel, const PlotArea& area)
   std::vector<size_t> shown;
   Range xs, means, ys;
   xs.Add(0);
-  const auto add = [&](double at, double mean, double half) {
+  const auto add = [&](const ChartSeries& series, double at, double mean, double half) {
     if (!std::isfinite(mean)) return;
-    xs.Add(at);
+    if (series.panel == panel) xs.Add(at);
     means.Add(mean);
     for (const double offset : {0.0, -half, half}) ys.Add(BandEnd(chart, mean, offset));
   };
   for (size_t s = 0; s < chart.series.size(); ++s) {
     const ChartSeries& series = chart.series[s];
-    if (series.panel != panel || StyleOf(chart, s) >= kLineStyles) continue;
-    shown.push_back(s);
+    if (StyleOf(chart, s) >= kLineStyles) continue;
+    if (series.panel == panel) shown.push_back(s);
+    if (series.panel != panel && !std::isfinite(chart.most)) continue;
     for (size_t i = 0; i < series.mean.size(); ++i) {
-      add(series.x[i], series.mean[i], series.half_width.empty() ? 0 : series.half_width[i]);
+      add(series, series.x[i], series.mean[i],
+          series.half_width.empty() ? 0 : series.half_width[i]);
     }
-    if (series.test) add(series.test->x, series.test->mean, 0);
+    if (series.test) add(series, series.test->x, series.test->mean, 0);
   }
   const std::string frame = absl::StrFormat(
       "<rect x=\"%.1f\" y=\"%.1f\" width=\"%.1f\" height=\"%.1f\" fill=\"none\" "

@@ -41,8 +41,8 @@ struct LineChart {
   double least = -INFINITY, most = INFINITY;  // where bands are cut
 };
 
-// Returns the figure. The y axis of each panel is logarithmic if all means are positive and the
-// largest is more than 20 times the smallest.
+// Returns the figure. Panels share their y axis if `most` is finite. The y axis of each panel is
+// logarithmic if all means are positive and the largest is more than 20 times the smallest.
 std::string LineChartSvg(const LineChart& chart);
 
 // Returns a table with the columns series,x,mean,low,high and a row for each point. `low` and

@@ -66,6 +66,16 @@ TEST(LineChartTest, BandsAreCutAtTheLimits) {
   EXPECT_EQ(WithinLimits({0, 1}, /*mean=*/90, /*end=*/95), 95);  // in percent
 }
 
+TEST(LineChartTest, PanelsOfABoundedMetricShareTheirAxis) {
+  LineChart chart{
+      "", "", {{"a", {0, 1}, {0.25, 0.5}, {}}, {"a", {0, 1}, {0.5, 0.75}, {}}}, {"x", "y"}};
+  chart.series[1].panel = 1;
+  // The first panel is 200 x 130 at 74, 32.
+  EXPECT_THAT(LineChartSvg(chart), HasSubstr("points=\"74.0,162.0 274.0,32.0\""));
+  chart.most = 1;
+  EXPECT_THAT(LineChartSvg(chart), HasSubstr("points=\"74.0,162.0 274.0,97.0\""));
+}
+
 TEST(LineChartTest, SaysHowManyLinesItLeavesOut) {
   LineChart chart;
   for (size_t i = 0; i < kLineStyles + 2; ++i) {

@@ -207,7 +207,9 @@ function overviewSection() {
   }
   parent.append(h('dl', {class: 'tiles'}, ...tiles));
   data.tasks.forEach((label, task) => {
-    if (hasTasks) parent.append(h('h3', {}, label), h('p', {}, verdictText(task)));
+    if (hasTasks) {
+      parent.append(h('h3', {style: 'margin-top: 1.4rem'}, label), h('p', {}, verdictText(task)));
+    }
     parent.append(ranking(task));
   });
   if (data.combinations.some((combination) => combination.score.count > 1)) {
