@@ -22,6 +22,10 @@ constexpr double kTolerance = 1e-6, kCompressedTolerance = 0.01;
 // than 200 mixings to come ten times closer.
 constexpr double kSlow = 0.99;
 
+// How many smaller values of mixing.gamma are tried for a method in Python, whose dry runs are
+// slow.
+constexpr int kGammasInPython = 3;
+
 // Marks the errors of CheckAgreement, which carry the factor.
 constexpr char kGrowthPayload[] = "starling/disagreement_growth";
 
@@ -31,12 +35,24 @@ absl::StatusOr<std::optional<double>> GrowthWith(const MixingPlan& plan, double 
   return DisagreementGrowth(plan.config.algorithm(), plan.topology.get(), mixing);
 }
 
-// Returns what a user can do about workers that never come together.
-std::string WayOut(const MixingPlan& plan) {
+// Returns what a user can do about workers whose differences grow by the factor `refused`.
+std::string WayOut(const MixingPlan& plan, double refused) {
+  const Mixing& mixing = plan.config.mixing();
+  const bool in_python =
+      plan.config.algorithm().name() == "python" || mixing.compressor().name() == "python";
   std::string way = "use another topology";
-  for (double gamma = plan.config.mixing().gamma() / 2; gamma > 0.01; gamma /= 2) {
+  int tried = 0;
+  for (double gamma = mixing.gamma() / 2; gamma > 0.01; gamma /= 2) {
     const auto growth = GrowthWith(plan, gamma);
-    if (!growth.ok() || !*growth || NeverAgree(**growth, plan.config.mixing())) continue;
+    if (growth.ok() && !*growth) {
+      way = absl::StrFormat("use mixing { gamma: %.4g }, with which no growth is found", gamma);
+      break;
+    }
+    if (!growth.ok() || NeverAgree(**growth, mixing)) {
+      const bool helps = growth.ok() && **growth < refused - kTolerance;
+      if (in_python && (!helps || ++tried == kGammasInPython)) break;
+      continue;
+    }
     way = absl::StrFormat("use mixing { gamma: %.4g }, which makes it %.4f", gamma, **growth);
     break;
   }
@@ -73,8 +89,9 @@ absl::StatusOr<std::string> CheckAgreement(MixingPlan* plan, const TextLocations
     const std::string never =
         absl::StrCat(algorithm, "without gradients, ", found, ", so they never come together");
     if (!mixing.allow_divergence()) {
-      absl::Status refused =
-          ProblemsStatus({{"algorithm", absl::StrCat(never, "; ", WayOut(*plan))}}, locations);
+      const std::string text = absl::StrCat(never, "; ", WayOut(*plan, *growth),
+                                            ". To train all the same, set mixing.allow_divergence");
+      absl::Status refused = ProblemsStatus({{"algorithm", text}}, locations);
       refused.SetPayload(kGrowthPayload, absl::Cord(absl::StrFormat("%.17g", *growth)));
       return refused;
     }

@@ -77,17 +77,19 @@ TEST(CheckAgreement, RefusesWhatNeverComesTogetherAndNamesAGammaThatDoes) {
   // A ring of four has the eigenvalue -1/3, at which D2 oscillates for ever.
   const auto d2 = Check(absl::StrCat(kRing, "\nalgorithm { name: \"d2\" }"));
   EXPECT_TRUE(absl::IsInvalidArgument(d2.status()));
-  EXPECT_EQ(d2.status().message(),
-            "e.txt:3:1: algorithm \"d2\": without gradients, over \"ring\" each mixing multiplies "
-            "the differences between workers by 1.0000, so they never come together; use mixing { "
-            "gamma: 0.5 }, which makes it 0.8165");
+  EXPECT_EQ(
+      d2.status().message(),
+      "e.txt:3:1: algorithm \"d2\": without gradients, over \"ring\" each mixing multiplies "
+      "the differences between workers by 1.0000, so they never come together; use mixing { "
+      "gamma: 0.5 }, which makes it 0.8165. To train all the same, set mixing.allow_divergence");
   EXPECT_TRUE(Check(absl::StrCat(kRing, "algorithm { name: \"d2\" } mixing { gamma: 0.5 }")).ok());
 
   const auto stale = Check(absl::StrCat(kRing, "mixing { staleness: 1 }"));
-  EXPECT_EQ(stale.status().message(),
-            "e.txt: algorithm \"gossip\": without gradients, over \"ring\" each mixing multiplies "
-            "the differences between workers by 1.1547, so they never come together; use mixing { "
-            "gamma: 0.5 }, which makes it 0.8165");
+  EXPECT_EQ(
+      stale.status().message(),
+      "e.txt: algorithm \"gossip\": without gradients, over \"ring\" each mixing multiplies "
+      "the differences between workers by 1.1547, so they never come together; use mixing { "
+      "gamma: 0.5 }, which makes it 0.8165. To train all the same, set mixing.allow_divergence");
   EXPECT_NEAR(*RefusedGrowth(stale.status()), 1.1547, 1e-4);
   EXPECT_EQ(RefusedGrowth(absl::InvalidArgumentError("another")), std::nullopt);
 }
@@ -102,7 +104,8 @@ TEST(CheckAgreement, NamesMomentumWhereThereIsSome) {
       refused.status().message(),
       HasSubstr("over \"one_peer_exp\" each mixing multiplies the differences between workers "
                 "by 1.07"));
-  EXPECT_THAT(std::string(refused.status().message()), EndsWith(", or less momentum"));
+  EXPECT_THAT(std::string(refused.status().message()),
+              EndsWith(", or less momentum. To train all the same, set mixing.allow_divergence"));
 }
 
 TEST(CheckAgreement, AllowsWhatItIsToldToAllow) {
