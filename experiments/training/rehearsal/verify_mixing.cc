@@ -35,6 +35,8 @@ namespace {
 // Either takes about a second.
 constexpr int64_t kMaxMessages = 200'000;
 constexpr int64_t kMaxSteps = 16'384;
+// A single worker never sends a message, and in Python so many steps would take several seconds.
+constexpr int64_t kMaxStepsAloneInPython = 64;
 
 // How many steps a rehearsal lasts beyond the topology's period: two before the first measurement
 // and two after it.
@@ -50,13 +52,13 @@ class Course {
  public:
   // The era goes from step `first` to the step before `last`. In `period` steps every round of the
   // topology is used once.
-  Course(int64_t first, int64_t last, int64_t period, int workers,
+  Course(int64_t first, int64_t last, int64_t period, int64_t most_steps,
          const RehearsedWorkers* rehearsal)
       : first_(first),
         last_(last),
         period_(period),
         rehearsal_(rehearsal),
-        end_(std::min(last, first + kMaxSteps / workers)),
+        end_(std::min(last, first + most_steps)),
         furthest_(first) {}
 
   // Called by a worker before `step`. Returns whether it shall take this step. If a worker was told
@@ -179,6 +181,8 @@ absl::StatusOr<std::string> Rehearse(const MixingPlan& plan, bool waits_at_once 
                         " that are played through\n");
   }
   RehearsedWorkers rehearsal(workers, plan.config.workers_per_node(), waits_at_once);
+  const bool alone_in_python = workers == 1 && plan.config.algorithm().name() == "python";
+  const int64_t most_steps = alone_in_python ? kMaxStepsAloneInPython : kMaxSteps / workers;
   std::vector<Course> courses;
   for (size_t era = 0; era < plan.eras.size() && plan.eras[era].begin < plan.steps; ++era) {
     const Topology* topology = plan.eras[era].membership.topology;
@@ -188,7 +192,7 @@ absl::StatusOr<std::string> Rehearse(const MixingPlan& plan, bool waits_at_once 
     const int64_t last = era + 1 < plan.eras.size() ? plan.eras[era + 1].begin : plan.steps;
     courses.emplace_back(plan.eras[era].begin, std::min(last, plan.steps),
                          rounds * std::llround(std::ceil(plan.mixing_steps.mean_interval())),
-                         workers, &rehearsal);
+                         most_steps, &rehearsal);
   }
   RETURN_IF_ERROR(
       rehearsal.Run([&](Communicator* comm) { return RehearseWorker(plan, comm, &courses); }));
