@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "core/digest.h"
 
@@ -48,6 +49,9 @@ absl::Status DigestVisitor::Visit(absl::string_view name, Buffer state) {
 }
 
 absl::Status DigestVisitor::VisitBytes(absl::string_view name, std::string* state) {
+  // The attributes of an algorithm in Python include scratch memory and caches. What matters of
+  // them shows in the parameters.
+  if (absl::EndsWith(name, "python_attributes")) return absl::OkStatus();
   entries_.emplace_back(name, DigestOf(state->data(), static_cast<int64_t>(state->size())));
   return absl::OkStatus();
 }

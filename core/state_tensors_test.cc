@@ -109,5 +109,18 @@ TEST(StateTensorsTest, SaysWhatDoesNotFit) {
   EXPECT_EQ(problem(tensors), "state losses has 3 bytes, no multiple of 8");
 }
 
+TEST(StateTensors, AttributesOfPythonMayBeAbsent) {
+  TensorSaver saver(/*layout=*/nullptr);
+  std::string bytes;
+  CHECK_OK(saver.VisitBytes("algorithm/python_attributes", &bytes));
+  EXPECT_TRUE(saver.tensors().empty());
+
+  TensorLoader loader(/*layout=*/nullptr, &saver.tensors());
+  bytes = "as they were";
+  EXPECT_EQ(loader.VisitBytes("algorithm/python_attributes", &bytes), absl::OkStatus());
+  EXPECT_EQ(bytes, "as they were");
+  EXPECT_TRUE(absl::IsDataLoss(loader.VisitBytes("algorithm/other", &bytes)));
+}
+
 }  // namespace
 }  // namespace starling

@@ -28,6 +28,10 @@ namespace py = pybind11;
 // draw from them too.
 constexpr int64_t kWatchedSteps = 8;
 
+// The state that the user's object keeps beside w.state(). Digests leave out what has this name,
+// and checkpoints may lack it (core/state.cc, core/state_tensors.cc).
+constexpr char kAttributeState[] = "python_attributes";
+
 class PythonAlgorithm final : public AlgorithmBase {
  public:
   static absl::StatusOr<std::unique_ptr<Algorithm>> Create(const PythonPartConfig& config,
@@ -94,7 +98,7 @@ class PythonAlgorithm final : public AlgorithmBase {
       RETURN_IF_ERROR(channel.mixer ? channel.mixer->VisitState(&own, "mixer")
                                     : channel.average->VisitState(&own));
     }
-    return absl::OkStatus();
+    return VisitAttributes(visitor);
   }
 
  private:
@@ -103,6 +107,20 @@ class PythonAlgorithm final : public AlgorithmBase {
     std::unique_ptr<Mixer> mixer;
     std::unique_ptr<ExactAverage> average;
   };
+
+  // Shows what has changed in the user's object since start(), and takes back what was loaded.
+  absl::Status VisitAttributes(StateVisitor* visitor) {
+    std::string own;
+    RETURN_IF_ERROR(part_.Call("step", [&](const py::object& adapter) {
+      own = adapter.attr("save_attributes")().cast<std::string>();
+    }));
+    std::string visited = own;
+    RETURN_IF_ERROR(visitor->VisitBytes(kAttributeState, &visited));
+    if (visited.empty() || visited == own) return absl::OkStatus();
+    return part_.Call("start", [&](const py::object& adapter) {
+      adapter.attr("load_attributes")(py::bytes(visited));
+    });
+  }
 
   absl::Status ReadFacts() {
     facts_.host_only = facts_.needs_numbers = true;

@@ -126,7 +126,8 @@ struct PythonTopology {
       return part.Call("matrices", [](const py::object& adapter) {
         adapter.attr("refuse")(
             "two calls return different matrices, so workers would disagree; draw random numbers "
-            "from a generator that starts with `seed`");
+            "from a generator that each call starts with `seed`. A topology keeps no state, which "
+            "belongs in an algorithm's w.state()");
       });
     }
     CutToShortestPeriod(&rounds);

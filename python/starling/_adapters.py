@@ -1,6 +1,8 @@
 """Calls users' parts for the plug-ins "python" (python/parts), and checks what they return."""
 
+import hashlib
 import inspect
+import itertools
 import math
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any, NoReturn
@@ -8,7 +10,8 @@ from typing import Any, NoReturn
 import numpy
 import torch
 
-from starling import _parts
+from starling import _parts, _shared_state
+from starling._attribute_state import AttributeState
 from starling._worker import Generators, Worker
 
 Memory = tuple[memoryview, str]  # of the engine, and the name of its type
@@ -93,15 +96,20 @@ class AlgorithmAdapter:
             _needs_topology=self._algorithm.needs_topology,
         )
         self._memory = [(n, t, t.data_ptr(), t.shape) for n, t in (("w.x", w.x), ("w.g", w.g))]
+        self._attributes: AttributeState | None = None
+        AttributeState.starts += 1
         self._call("start", -1, math.nan, False, streams)
+        AttributeState.starts += 1
         for name, state in w._states.items():
             if state.dtype != w.x.dtype or state.shape not in ((), w.x.shape):
                 _refuse(self._algorithm.start, f"state {name!r} has changed its type or shape")
             self._memory.append((f"state {name!r}", state, state.data_ptr(), state.shape))
         own["_starling_frozen"] = (
-            "and no checkpoint would hold it; make it with w.state() in start() and change it in "
-            "place"
+            "but attributes are fixed after start(); make it with w.state() in start() and change "
+            "it in place"
         )
+        if rank == 0 or not dry_run:
+            self._attributes = AttributeState(self._algorithm, w)
         return [(name, state.data_ptr(), state.numel()) for name, state in w._states.items()]
 
     def begin(self, step: int, lr: float, mixes: bool, streams: Streams) -> None:
@@ -119,6 +127,13 @@ class AlgorithmAdapter:
                 "without parameter groups allows that",
             )
 
+    def save_attributes(self) -> bytes:
+        return self._attributes.save() if self._attributes else b""
+
+    def load_attributes(self, saved: bytes) -> None:
+        if self._attributes:
+            self._attributes.load(saved)
+
     def refuse_global_generators(self, method: str) -> NoReturn:
         _refuse(
             getattr(self._algorithm, method),
@@ -132,6 +147,9 @@ class AlgorithmAdapter:
             w["_generators"] = Generators(shared=streams[1], own=streams[0])
         w.update(step=step, lr=lr, mixes=mixes, _method=method)
         function = getattr(self._algorithm, method)
+        attributes = self._attributes
+        if attributes:
+            attributes.before(step, mixes)
         try:
             with torch.no_grad():
                 function(self._worker)
@@ -140,6 +158,8 @@ class AlgorithmAdapter:
         for name, tensor, address, shape in self._memory:
             if tensor.data_ptr() != address or tensor.shape != shape:
                 _refuse(function, f"{name} has got other memory; change it in place, as by copy_()")
+        if attributes and (problem := attributes.after(step, mixes, ends_step=method == "step")):
+            _refuse(function, problem)
 
 
 class TopologyAdapter:
@@ -191,9 +211,11 @@ class CompressorAdapter:
         self._compressor = compressor
         # By the type and shape of a tensor, those of its message's parts.
         self._forms: dict[tuple[Any, ...], list[tuple[torch.dtype, list[int], int]]] = {}
-        vars(compressor)["_starling_frozen"] = (
-            "but a compressor serves all workers and keeps no state"
-        )
+        vars(compressor)["_starling_frozen"] = f"but {_KEEPS_NO_STATE}"
+        self._shared = _shared_state.SharedState(compressor)
+        self._first = self._shared.snapshot()
+        self._outcomes: dict[tuple[Any, ...], bytes] = {}  # of the trials, by the keys of _forms
+        self._calls = itertools.count(1)
 
     def try_encode(self, shape: list[int], type_name: str) -> int:
         """Learns the form of messages for such a tensor, and returns their length in bytes."""
@@ -201,6 +223,7 @@ class CompressorAdapter:
         if not sum(part.numel() for part in parts):
             _refuse(self._compressor.encode, f"the message for shape {shape} is empty")
         if not torch.equal(_packed(parts), _packed(again)):
+            self._refuse_state(self._compressor.encode, self._changed())
             _refuse(self._compressor.encode, _NOT_REPEATABLE + "random.own or random.shared")
         self._forms[(type_name, *shape)] = _form_of(parts)
         return len(_packed(parts))
@@ -209,7 +232,19 @@ class CompressorAdapter:
         message = _packed(self._trial(shape, type_name))
         first, second = (self._decode(shape, type_name, message, 0) for _ in range(2))
         if not torch.equal(_packed([first]), _packed([second])):
+            self._refuse_state(self._compressor.decode, self._changed())
             _refuse(self._compressor.decode, _NOT_REPEATABLE + "random.shared")
+        is_first = not self._outcomes  # Later, other workers may be calling it too.
+        self._outcomes[(type_name, *shape)] = _digest(message, first)
+        if is_first and self._changed():
+            # Equal calls leave scratch memory and caches as they were, unlike a counter.
+            before = self._shared.snapshot()
+            self._repeat_trial(shape, type_name)
+            changed = _shared_state.changes(before, self._shared.snapshot())
+            self._refuse_state(self._compressor.encode, changed)
+            # Other values show what remembers its inputs, such as a running maximum.
+            self._trial(shape, type_name, seed=1, scale=16)
+            self._repeat_trial(shape, type_name)
 
     def encode(
         self, shape: list[int], values: Memory, shared: int, own: int, message: Memory
@@ -224,16 +259,39 @@ class CompressorAdapter:
                 f"{shape}; the size of a message must not depend on the values",
             )
         _view(message).copy_(_packed(parts))
+        calls = next(self._calls)
+        if calls & (calls - 1) == 0:  # State may take effect late.
+            own = "self" * _shared_state.in_own_loop()
+            if any(path.startswith(own) for path in self._changed()):
+                self._repeat_trial(shape, values[1])
 
     def add(
         self, shape: list[int], message: Memory, weight: float, shared: int, out: Memory
     ) -> None:
         _view(out).add_(self._decode(shape, out[1], _view(message), shared) * weight)
 
-    def _trial(self, shape: list[int], type_name: str) -> list[torch.Tensor]:
-        generator = torch.Generator().manual_seed(0)
+    def _changed(self) -> list[str]:
+        return _shared_state.changes(self._first, self._shared.snapshot(), with_growth=True)
+
+    def _refuse_state(self, method: Callable[..., Any], changed: list[str]) -> None:
+        if changed:
+            _refuse(method, f"it changes {changed[0]} from call to call, but {_KEEPS_NO_STATE}")
+
+    def _repeat_trial(self, shape: list[int], type_name: str) -> None:
+        """Refuses a compressor whose earlier calls have changed the outcome of the trial."""
+        key, parts = (type_name, *shape), self._trial(shape, type_name)
+        if _form_of(parts) == self._forms[key]:
+            message = _packed(parts)
+            if _digest(message, self._decode(shape, type_name, message, 0)) == self._outcomes[key]:
+                return
+        self._refuse_state(self._compressor.encode, self._changed())
+
+    def _trial(
+        self, shape: list[int], type_name: str, seed: int = 0, scale: float = 1
+    ) -> list[torch.Tensor]:
+        generator = torch.Generator().manual_seed(seed)
         values = torch.randn(shape, dtype=_TYPES[type_name], generator=generator, device="cpu")
-        return self._encode(values, Generators(shared=0, own=1))
+        return self._encode(values.mul_(scale), Generators(shared=0, own=1))
 
     def _encode(self, values: torch.Tensor, random: Generators) -> list[torch.Tensor]:
         with torch.no_grad():
@@ -272,6 +330,14 @@ _NOT_REPEATABLE = (
     "two calls with equal arguments differ, so workers would disagree; draw random numbers with "
     "generator="
 )
+_KEEPS_NO_STATE = (
+    "a compressor serves all workers and keeps no state; the engine does the error feedback, and "
+    "other state belongs in an algorithm's w.state()"
+)
+
+
+def _digest(*tensors: torch.Tensor) -> bytes:
+    return hashlib.sha256(_packed(list(tensors)).numpy()).digest()
 
 
 def _form_of(parts: list[torch.Tensor]) -> list[tuple[torch.dtype, list[int], int]]:

@@ -18,6 +18,7 @@ _OF_OUTER_STEP = {
     for name in "anchor due_step outer_momentum slow_momentum under_way under_way_round".split()
 }
 COUNTERS = {"steps", "lr_max"}
+_ATTRIBUTES = "algorithm/python_attributes"  # absent if the algorithm has none to save
 
 
 def entries(engine: _engine.LoopWorker) -> Entries:
@@ -26,7 +27,8 @@ def entries(engine: _engine.LoopWorker) -> Entries:
 
     def visit(name: str, state: _device.Buffer | bytes) -> bytes | None:
         if isinstance(state, bytes):
-            found[name] = state.hex()  # which torch.load takes with weights_only
+            if state or name != _ATTRIBUTES:
+                found[name] = state.hex()  # which torch.load takes with weights_only
             return state
         found[name] = _device.view(state, owner=engine)
         return None
@@ -48,7 +50,7 @@ def restore(engine: _engine.LoopWorker, saved: Mapping[str, Any], whole: bool) -
     left = dict(saved)
 
     def visit(name: str, state: _device.Buffer | bytes) -> bytes | None:
-        if name not in left and not whole:
+        if name not in left and (not whole or name == _ATTRIBUTES):
             return state if isinstance(state, bytes) else None
         entry = left.pop(name, None)
         if isinstance(state, bytes):

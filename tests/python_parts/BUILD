@@ -3,11 +3,13 @@ load("//python:testing.bzl", "package_test")
 py_library(
     name = "support",
     testonly = True,
-    srcs = ["samples.py", "support.py"],
+    srcs = ["samples.py", "stateful.py", "support.py"],
     data = ["//docs:methods/tracking.py"],
     imports = ["."],
     tags = ["torch"],
 )
+
+package_test(name = "attributes_test", size = "medium", program = False, deps = [":support"])
 
 package_test(name = "in_process_test", size = "medium", program = False, deps = [":support"])
 

@@ -14,6 +14,7 @@ from unittest import mock
 
 import numpy
 import starling
+import stateful
 from starling import _config, _launcher
 from support import LR, STEPS, place_of, samples, signed, tracked, tracking
 
@@ -74,6 +75,10 @@ class RunsTest(unittest.TestCase):
         self.assertEqual(arms["signs"].summary["bytes_sent_per_worker"], STEPS * 3 * (6 + 8))
         numpy.testing.assert_array_equal(weights(arms["mine"]), weights(arms["gossip"]))
 
+    def test_noise_does_not_hide_the_contraction(self):
+        run = train({"algorithm": samples.Private(), "topology": "ring"})
+        self.assertAlmostEqual(run.summary["disagreement_growth"], 1 / 3, places=4)
+
     def test_every_backend_gives_the_same_bits(self):
         changes = {"mixing.compressor": samples.Mask(), "mixing.gamma": 0.1, "mixing.memory": 0}
         changes |= {"workers": 2, "dataset.config.group_by": "[0, 1, 0, 1]"}
@@ -93,6 +98,19 @@ class RunsTest(unittest.TestCase):
         with contextlib.redirect_stderr(io.StringIO()) as said:
             self.assertTrue(whole.replay())
         self.assertRegex(said.getvalue(), "executes Python.*/python/mine.py")
+
+    def test_attributes_survive_a_resume(self):
+        method = {"algorithm": stateful.Everything(), "topology": "complete"}
+        whole = train(method)
+        train({**method, "train.max_steps": 4}, run_dir="with_attributes")
+        resumed = train(method, run_dir="with_attributes", resume=True)
+        self.assertEqual(resumed.summary["state_digest"], whole.summary["state_digest"])
+
+    def test_scratch_memory_is_in_no_digest(self):
+        arms = train_arms(
+            scratch={"algorithm": stateful.Scratch()}, plain={"algorithm": stateful.Gossip()}
+        )
+        self.assertEqual(*(arms[name].summary["state_digest"] for name in ("scratch", "plain")))
 
     def test_by_hand_without_pythonpath_and_without_numbers(self):
         config = {**tracking.TASK, "algorithm": "gossip", "topology": samples.LikeRing()}

@@ -1,5 +1,6 @@
 """A task and parts for the tests. A line with `# here` is the one that an error must name."""
 
+import functools
 import os
 
 import numpy
@@ -52,6 +53,18 @@ class Noisy(starling.Algorithm):
         w.x += torch.randn(w.x.shape, generator=w.shared_random) / self.count
 
 
+class Private(starling.Algorithm):
+    """Clips the gradient and adds noise to it, and to its messages."""
+
+    def start(self, w):
+        self.mix = w.mixer()
+
+    def step(self, w):
+        noise = 0.01 * torch.randn(2, len(w.x), generator=w.random, dtype=w.x.dtype)
+        w.update(w.g / w.g.norm().clamp(min=1) + noise[0])
+        self.mix(w.x.add_(noise[1]))
+
+
 class LikeRing(starling.Topology):
     def matrices(self, workers, workers_per_node, seed):
         return starling.topology("ring", workers)  # the program's own engine
@@ -79,12 +92,14 @@ class Mask(starling.Compressor):
 
 
 class Forgets(Overlapped):
+    """Hides its momentum in an object of C, into which no checkpoint can look."""
+
     def start(self, w):
-        self.mix, self.momentum = w.mixer(), torch.zeros_like(w.x)
+        self.mix, self.momentum = w.mixer(), functools.cache(lambda: torch.zeros_like(w.x))
 
     def step(self, w):
         self.mix.end()
-        w.update(self.momentum.lerp_(w.g, 0.5))
+        w.update(self.momentum().lerp_(w.g, 0.5))
 
 
 class Deadlocks(starling.Algorithm):

@@ -27,6 +27,7 @@ std::set<std::string> KeptIn(const TensorMap& tensors) {
   for (const auto& [name, tensor] : tensors) {
     if (absl::StartsWith(name, kScale)) kept.insert(kScale);
     if (!absl::StartsWith(name, kOptimizer) && !absl::StartsWith(name, kAlgorithm)) continue;
+    if (name == "algorithm/python_attributes") continue;  // A checkpoint may lack them.
     kept.insert(name.substr(0, name.find('/', name.find('/') + 1)));
   }
   return kept;
