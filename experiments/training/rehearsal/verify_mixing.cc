@@ -181,7 +181,9 @@ absl::StatusOr<std::string> Rehearse(const MixingPlan& plan, bool waits_at_once 
                         " that are played through\n");
   }
   RehearsedWorkers rehearsal(workers, plan.config.workers_per_node(), waits_at_once);
-  const bool alone_in_python = workers == 1 && plan.config.algorithm().name() == "python";
+  const bool alone_in_python =
+      workers == 1 && (plan.config.algorithm().name() == "python" ||
+                       plan.config.mixing().compressor().name() == "python");
   const int64_t most_steps = alone_in_python ? kMaxStepsAloneInPython : kMaxSteps / workers;
   std::vector<Course> courses;
   for (size_t era = 0; era < plan.eras.size() && plan.eras[era].begin < plan.steps; ++era) {
