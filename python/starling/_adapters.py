@@ -261,8 +261,8 @@ class CompressorAdapter:
         _view(message).copy_(_packed(parts))
         calls = next(self._calls)
         if calls & (calls - 1) == 0:  # State may take effect late.
-            own = "self" * _shared_state.in_own_loop()
-            if any(path.startswith(own) for path in self._changed()):
+            prefix = "self" if _shared_state.in_own_loop() else ""
+            if any(path.startswith(prefix) for path in self._changed()):
                 self._repeat_trial(shape, values[1])
 
     def add(

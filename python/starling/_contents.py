@@ -50,11 +50,11 @@ class Content:
     plain: Any = None
 
     def is_same(self, other: "Content") -> bool:
-        return self.plain == other.plain and all(
-            len(mine) == len(theirs) and all(map(operator.is_, mine, theirs))
-            for mine, theirs in itertools.zip_longest(
-                self.parts.values(), other.parts.values(), fillvalue=[]
-            )
+        if self.plain != other.plain or self.parts.keys() != other.parts.keys():
+            return False
+        return all(
+            len(mine) == len(other.parts[role]) and all(map(operator.is_, mine, other.parts[role]))
+            for role, mine in self.parts.items()
         )
 
     def children(self) -> Iterator[tuple[str, Any]]:
