@@ -77,6 +77,7 @@ TEST_F(WorkerStackTest, InASimulationAPassHasAllWhoHaveBegun) {
 TEST_F(WorkerStackTest, ThreadsWaitForEachOtherButNotForOneThatHasEnded) {
   ComputeSlots slots(3);
   std::vector<std::thread> threads;
+  threads.reserve(3);
   slots.Acquire();  // for a worker that still runs, so that nobody gives up
   std::vector<int> steps = {50, 50, 52};
   for (int index = 0; index < 3; ++index) {
