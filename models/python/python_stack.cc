@@ -2,6 +2,7 @@
 #include <pybind11/stl.h>
 
 #include <algorithm>
+#include <functional>
 #include <optional>
 #include <stdexcept>
 #include <vector>
@@ -11,6 +12,7 @@
 #include "models/torch/reductions.h"
 #include "models/torch/stacked_tensors.h"
 #include "models/torch/threads.h"
+#include "torch/version.h"
 
 namespace starling {
 
@@ -63,7 +65,7 @@ std::vector<TorchOutput> PythonUser::Stacked(Stack* stack) {
   const bool draws = std::any_of(runners_.begin(), runners_.end(),
                                  [](const Runner& runner) { return runner.training.draws(); });
   if (draws) stacked_code_.TakeTurns();
-  ThrowUnlessOk(stacked_code_.Run(stack->workers[0].stream, [&] {
+  const std::function<void()> pass = [&] {
     ComputeOnThreads(threads);
     if (stacked_pass_ == nullptr) {
       stacked_pass_ = Keep(ImportOfModel("stacked").attr("Pass")(*net_, list(stack->own)));
@@ -77,7 +79,11 @@ std::vector<TorchOutput> PythonUser::Stacked(Stack* stack) {
     for (const auto& [number, buffer] : replaced) {
       stack->stacked[number.cast<size_t>()] = OfAllWorkers(FromPython(buffer, "a buffer"), workers);
     }
-  }));
+  };
+  // In torch 1.13 only one thread at a time may be inside vmap.
+  const uint64_t stream = stack->workers[0].stream;
+  ThrowUnlessOk(TORCH_VERSION_MAJOR < 2 ? stacked_code_.RunAlone(stream, pass)
+                                        : stacked_code_.Run(stream, pass));
   if (!draws && stacked_code_.draws()) {
     throw std::invalid_argument("it draws random numbers, but did not in its first pass");
   }

@@ -14,7 +14,8 @@ POINTS = "points(4 * %d, %d)"
 ON_DEVICE = os.path.join(os.path.dirname(starling.LIGHT_BINARY), "starling_on_pretend_device")
 
 
-def of_tokens(loss, data="padded(4 * %d, %d)"):
+# Under the vmap of torch 1.13, an ignored label must be one of the classes.
+def of_tokens(loss, data="padded(4 * %d, %d, 0)"):
     return Habit("bigrams()", data, loss)
 
 
@@ -26,8 +27,8 @@ RANDOM = {"normalized": module("normalized"), "sampling": module("Sampling")}
 BATCHED = RANDOM | {
     "tied": module("tied", "padded(4 * %d, %d)"),
     "attending": module("attending", "padded(4 * %d, %d)"),
-    "shifted": of_tokens("shifted"),
-    "unreduced": of_tokens("lambda *a: shifted(*a, reduction='none')"),
+    "shifted": of_tokens("lambda *a: shifted(*a, ignore_index=0)"),
+    "unreduced": of_tokens("lambda *a: shifted(*a, ignore_index=0, reduction='none')"),
     "no_targets": of_tokens("masked_mean", "mostly_padding(4 * %d, %d)"),
     "class_weights": Habit("mlp()", POINTS, "nn.CrossEntropyLoss(torch.tensor([0.1, 1, 7]))"),
     "sum": Habit("mlp()", POINTS, "lambda net, x, y: (net(x) - x[:, :3]).square().sum() / 20"),
