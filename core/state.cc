@@ -17,6 +17,8 @@ uint64_t DigestOf(const void* data, int64_t bytes) {
 
 }  // namespace
 
+bool IsOptionalState(absl::string_view name) { return absl::EndsWith(name, kOptionalState); }
+
 absl::Status StateVisitor::VisitTensor(absl::string_view name, absl::Span<const int64_t>,
                                        Buffer state) {
   return Visit(name, state);
@@ -49,9 +51,7 @@ absl::Status DigestVisitor::Visit(absl::string_view name, Buffer state) {
 }
 
 absl::Status DigestVisitor::VisitBytes(absl::string_view name, std::string* state) {
-  // The attributes of an algorithm in Python include scratch memory and caches. What matters of
-  // them shows in the parameters.
-  if (absl::EndsWith(name, "python_attributes")) return absl::OkStatus();
+  if (IsOptionalState(name)) return absl::OkStatus();
   entries_.emplace_back(name, DigestOf(state->data(), static_cast<int64_t>(state->size())));
   return absl::OkStatus();
 }

@@ -39,6 +39,13 @@ class StateVisitor {
   virtual absl::Status VisitBytes(absl::string_view name, std::string* state) = 0;
 };
 
+// Names bytes that digests ignore, and that a file lacks if they are empty. They hold the
+// attributes of an algorithm in Python, among which are scratch memory and caches.
+inline constexpr char kOptionalState[] = "python_attributes";
+
+// Returns whether `name` is that one, behind any prefix.
+bool IsOptionalState(absl::string_view name);
+
 // Passes everything on to another visitor and puts `prefix` in front of each name, so that several
 // owners may use the same names.
 class PrefixVisitor final : public StateVisitor {

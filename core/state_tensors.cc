@@ -2,7 +2,6 @@
 
 #include <cstring>
 
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "core/status.h"
@@ -13,10 +12,6 @@ namespace {
 bool IsInLayout(const Layout* layout, const Buffer& state) {
   return layout != nullptr && state.count == layout->size;
 }
-
-// Files lack the attributes of an algorithm in Python if it has none that could change, or if an
-// earlier release has written them.
-bool MayBeAbsent(absl::string_view name) { return absl::EndsWith(name, "python_attributes"); }
 
 std::string Describe(DType type, absl::Span<const int64_t> shape) {
   return absl::StrCat(DTypeName(type), " [", absl::StrJoin(shape, ", "), "]");
@@ -49,7 +44,7 @@ absl::Status TensorSaver::VisitTensor(absl::string_view name, absl::Span<const i
 }
 
 absl::Status TensorSaver::VisitBytes(absl::string_view name, std::string* state) {
-  if (state->empty() && MayBeAbsent(name)) return absl::OkStatus();
+  if (state->empty() && IsOptionalState(name)) return absl::OkStatus();
   Keep(name, {state->data(), static_cast<int64_t>(state->size()), DType::kByte});
   return absl::OkStatus();
 }
@@ -87,7 +82,7 @@ absl::Status TensorLoader::VisitTensor(absl::string_view name, absl::Span<const 
 
 absl::Status TensorLoader::VisitBytes(absl::string_view name, std::string* state) {
   const auto found = tensors_->find(std::string(name));
-  if (found == tensors_->end() && MayBeAbsent(name)) return absl::OkStatus();
+  if (found == tensors_->end() && IsOptionalState(name)) return absl::OkStatus();
   if (found != tensors_->end() && found->second.values.type == DType::kByte) {
     state->resize(found->second.values.count);
   }

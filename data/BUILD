@@ -109,3 +109,7 @@ starling_library(
 )
 
 deprecated_aliases()
+
+starling_library(name = "flip_labels", deps = [":dataset"])
+
+starling_library(name = "own_examples", deps = [":dataset", ":partition", "//core/random"])

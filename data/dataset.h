@@ -184,6 +184,12 @@ class Dataset {
   // Returns what data have in addition whose examples are nodes or edges of a graph (data/graph.h),
   // or null for other data.
   virtual const GraphData* graph() const { return nullptr; }
+
+  // Returns the groups of a split's examples, numbered as in groups(), or nothing if they are not
+  // known. A worker is evaluated on the groups that it trains on (own_examples.h).
+  virtual absl::Span<const int64_t> groups_in(Split split) const {
+    return split == Split::kTrain ? groups() : absl::Span<const int64_t>();
+  }
 };
 
 // For implementations of Read. Returns OUT_OF_RANGE with the first wrong id and the split, unless

@@ -171,6 +171,14 @@ struct AlgorithmFacts {
 
   // If it waits for an average some steps after the one that mixes, set how many.
   int64_t steps_in_flight = 0;
+
+  // If it exchanges only through Mixer, ExactAverage and Gatherer, and does not count on hearing
+  // from every worker, set this. It then takes client sampling, lost messages and forged ones.
+  bool takes_conditions = false;
+
+  // If mixing is not meant to keep the workers' mean, as with a median or a server's optimizer, set
+  // false. Its contraction factor is then not measured.
+  bool keeps_average = true;
 };
 
 // Lets a worker that is about to join follow a run whose shared state changes in outer steps alone.

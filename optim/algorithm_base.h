@@ -59,6 +59,7 @@ class AlgorithmBase : public Algorithm {
     update.x = x(bucket);
     update.gradient = g(bucket);
     update.lr = info.lr;
+    update.idle = !info.sampled;
     return update;
   }
 
@@ -73,7 +74,9 @@ class AlgorithmBase : public Algorithm {
     }
     for (int b = 0; b < buckets(); ++b) {
       if (!clips) RETURN_IF_ERROR(await_mean(b));
-      RETURN_IF_ERROR(worker_.optimizer->Update(UpdateOf(info, b)));
+      UpdateArgs update = UpdateOf(info, b);
+      update.idle = false;  // The mean is that of the sampled workers.
+      RETURN_IF_ERROR(worker_.optimizer->Update(update));
     }
     return absl::OkStatus();
   }

@@ -4,8 +4,11 @@
 
 #include "absl/memory/memory.h"
 #include "absl/strings/str_cat.h"
+#include "core/ops/ops.h"
 #include "core/status.h"
+#include "optim/idle_optimizer.h"
 #include "optim/membership.h"
+#include "optim/personalized.h"
 
 namespace starling {
 namespace {
@@ -30,6 +33,13 @@ absl::Status CheckParts(const Engine::Parts& parts) {
     return absl::InvalidArgumentError(absl::StrCat(
         "the algorithm needs the same tensors on all workers: ", facts.needs_same_layout));
   }
+  if (parts.conditions.affects_messages() && !facts.takes_conditions) {
+    return absl::InvalidArgumentError(
+        "the algorithm takes no client sampling, lost messages or forged ones");
+  }
+  if (!parts.local_parameters.empty() && parts.local_optimizer == nullptr) {
+    return absl::InvalidArgumentError("local parameters need an optimizer of their own");
+  }
   if (parts.param_groups.empty()) return absl::OkStatus();
   if (!facts.TakesParamGroups()) {
     return absl::InvalidArgumentError("the algorithm takes no parameter groups");
@@ -49,6 +59,13 @@ absl::Status Provide(const char* name, const Worker& worker, DType type, Buffer*
                                                  worker.layout->size, " of ", DTypeName(type)));
 }
 
+// The gradients of a dry run are zero everywhere.
+absl::Status NoSecondGradient(bool dry_run, Buffer gradient) {
+  if (!dry_run) return absl::UnimplementedError("this training loop computes no second gradient");
+  ops::Zero(gradient);
+  return absl::OkStatus();
+}
+
 }  // namespace
 
 Engine::Engine(Parts parts)
@@ -57,11 +74,29 @@ Engine::Engine(Parts parts)
       g_(parts.g),
       param_groups_(std::move(parts.param_groups)),
       optimizer_(std::move(parts.optimizer)),
+      local_optimizer_(std::move(parts.local_optimizer)),
       algorithm_(std::move(parts.algorithm)) {
   const AlgorithmFacts facts = algorithm_->facts();
   needs_gradients_ = !facts.solves_layers;
   worker_.id = worker_.comm->rank();
   worker_.count = worker_.comm->size();
+  if (parts.conditions.sampled_workers > 0) {
+    optimizer_ = std::make_unique<IdleOptimizer>(std::move(optimizer_));
+  }
+  if (parts.conditions.affects_messages()) {
+    conditions_ = std::make_unique<RoundConditions>(std::move(parts.conditions), worker_);
+  }
+  if (!parts.local_parameters.empty()) {
+    algorithm_ = Personalize(std::move(algorithm_), std::move(parts.local_parameters),
+                             local_optimizer_.get());
+  }
+  if (!worker_.gradient_at) {
+    worker_.gradient_at = [dry_run = worker_.dry_run](Buffer, Buffer gradient) {
+      return NoSecondGradient(dry_run, gradient);
+    };
+  }
+  if (!worker_.log) worker_.log = [](absl::string_view, double) {};
+  worker_.conditions = conditions_.get();
   worker_.optimizer = optimizer_.get();
   worker_.param_groups = param_groups_;
   if (!facts.needs_topology) worker_.topology = nullptr;
@@ -76,8 +111,9 @@ absl::StatusOr<std::unique_ptr<Engine>> Engine::Start(Parts parts) {
       parts.worker.clip_mean_gradient,
       MakeMeanClipper(parts.clipping, parts.worker, parts.algorithm->facts(), parts.g));
   auto engine = absl::WrapUnique(new Engine(std::move(parts)));
-  if (!engine->param_groups_.empty()) {
-    RETURN_IF_ERROR(engine->optimizer_->SetGroups(engine->param_groups_));
+  for (Optimizer* const optimizer : {engine->optimizer_.get(), engine->local_optimizer_.get()}) {
+    if (optimizer == nullptr || engine->param_groups_.empty()) continue;
+    RETURN_IF_ERROR(optimizer->SetGroups(engine->param_groups_));
   }
   RETURN_IF_ERROR(engine->algorithm_->Start(engine->worker_, engine->x_, engine->g_));
   return engine;
@@ -94,6 +130,10 @@ absl::Status Engine::BeginStep(const StepInfo& info) {
   in_step_ = true;
   step_ = info;
   next_bucket_ = 0;
+  if (conditions_ != nullptr) {
+    conditions_->set_mixing(info.mixing);
+    step_.sampled = conditions_->IsSampled(info.mixing, worker_.id);
+  }
   return algorithm_->OnStepBegin(step_);
 }
 
@@ -135,6 +175,11 @@ absl::Status Engine::Quiesce() {
 absl::Status Engine::ChangeMembers(const Membership& before, const Membership& after,
                                    const VisitOtherState& other_state) {
   RETURN_IF_ERROR(CheckBetweenSteps("ChangeMembers"));
+  if (conditions_ != nullptr) {
+    // Exchanges in flight were drawn among the old members.
+    if (before.alive[worker_.id]) RETURN_IF_ERROR(algorithm_->Quiesce());
+    conditions_->SetMembers(after.living());
+  }
   return ChangeMembership(before, after, worker_, algorithm_.get(), x_, g_,
                           [&other_state](StateVisitor* visitor) {
                             return other_state ? other_state(visitor) : absl::OkStatus();
@@ -143,6 +188,7 @@ absl::Status Engine::ChangeMembers(const Membership& before, const Membership& a
 
 absl::Status Engine::RestoreMembers(const Membership& members) {
   RETURN_IF_ERROR(CheckBetweenSteps("RestoreMembers"));
+  if (conditions_ != nullptr && members.epoch > 0) conditions_->SetMembers(members.living());
   return members.epoch == 0 ? absl::OkStatus() : algorithm_->OnMembership(members);
 }
 
@@ -151,6 +197,10 @@ absl::Status Engine::VisitState(StateVisitor* visitor) {
   RETURN_IF_ERROR(visitor->Visit("parameters", x_));
   PrefixVisitor of_optimizer("optimizer/", visitor), of_algorithm("algorithm/", visitor);
   RETURN_IF_ERROR(optimizer_->VisitState(&of_optimizer));
+  if (local_optimizer_ != nullptr) {
+    PrefixVisitor of_local("local_optimizer/", visitor);
+    RETURN_IF_ERROR(local_optimizer_->VisitState(&of_local));
+  }
   return algorithm_->VisitState(&of_algorithm);
 }
 

@@ -20,6 +20,7 @@
 #include <functional>
 #include <memory>
 #include <optional>
+#include <string>
 #include <vector>
 
 #include "absl/functional/function_ref.h"
@@ -28,9 +29,11 @@
 #include "core/buffer.h"
 #include "core/state.h"
 #include "optim/algorithm.h"
+#include "optim/condition_options.h"
 #include "optim/mean_clipping.h"
 #include "optim/optimizer.h"
 #include "optim/param_groups.h"
+#include "optim/round_conditions.h"
 #include "optim/take_step.h"
 #include "optim/worker.h"
 
@@ -42,8 +45,8 @@ class Engine {
  public:
   struct Parts {
     // `comm` and `layout` are required, and `topology` if the algorithm needs one. What they point
-    // to must outlive the engine. It fills in `id`, `count`, `optimizer`, `param_groups` and
-    // `clip_mean_gradient`.
+    // to must outlive the engine. It fills in `id`, `count`, `optimizer`, `param_groups`,
+    // `clip_mean_gradient` and `conditions`, and `gradient_at` and `log` if they are empty.
     Worker worker;
 
     std::unique_ptr<Algorithm> algorithm;
@@ -60,6 +63,13 @@ class Engine {
 
     // Clips the mean gradient between the all-reduce and the update, if the algorithm forms one.
     MeanClipping clipping = {};
+
+    // Those that affect messages need AlgorithmFacts::takes_conditions.
+    ConditionOptions conditions = {};
+
+    // Patterns of the parameters that are never sent, and their optimizer (personalized.h).
+    std::vector<std::string> local_parameters = {};
+    std::unique_ptr<Optimizer> local_optimizer = nullptr;
   };
 
   // Starts the algorithm and its optimizer. INVALID_ARGUMENT names a part that is missing or does
@@ -71,6 +81,9 @@ class Engine {
   absl::Status BeginStep(const StepInfo& info);
   absl::Status BucketReady(int bucket);
   absl::Status EndStep();
+
+  // Returns whether this worker is sampled in the step that has begun. If not, g must be zero.
+  bool is_sampled() const { return step_.sampled; }
 
   // Replaces the learning rates of the step that has begun, for its remaining calls. A training
   // loop may set them after its forward pass.
@@ -103,8 +116,8 @@ class Engine {
   // Tells a fresh engine who took part when the state that it is about to load was saved.
   absl::Status RestoreMembers(const Membership& members);
 
-  // Shows "parameters" and the state below "optimizer/" and "algorithm/", to save or to load it.
-  // Quiesce comes first, unless no step has been taken.
+  // Shows "parameters" and the state below "optimizer/", "local_optimizer/" and "algorithm/", to
+  // save or to load it. Quiesce comes first, unless no step has been taken.
   absl::Status VisitState(StateVisitor* visitor);
 
   Buffer x() const { return x_; }
@@ -124,7 +137,8 @@ class Engine {
   Worker worker_;
   Buffer x_, g_;
   const std::vector<ParamGroup> param_groups_;
-  std::unique_ptr<Optimizer> optimizer_;
+  std::unique_ptr<RoundConditions> conditions_;
+  std::unique_ptr<Optimizer> optimizer_, local_optimizer_;
   std::unique_ptr<Algorithm> algorithm_;  // destroyed first: it uses the optimizer
   bool needs_gradients_ = true;
 

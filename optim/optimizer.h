@@ -31,6 +31,10 @@ struct UpdateArgs {
   absl::Span<const Source> mix;  // added up in this order; x may be one of them
   Buffer copy_to;                // if not empty, it gets the new x too; may be one of `mix`
   double lr = 0;                 // the learning rate of this step
+
+  // Set for the own gradient of a worker that is not sampled. The engine then only mixes, and no
+  // optimizer sees the update.
+  bool idle = false;
 };
 
 class Optimizer {

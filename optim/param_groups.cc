@@ -40,7 +40,21 @@ absl::Status Invalid(size_t group, const Words&... words) {
   return absl::InvalidArgumentError(absl::StrCat("param_group[", group, "]", words...));
 }
 
-absl::Status MatchesNothing(size_t group, const std::string& pattern, const Layout& layout) {
+std::string Share(const std::vector<std::string>& names, const Layout& layout) {
+  return absl::StrCat(names.size(), " of ", layout.tensors.size(), " tensors: ", Some(names, 4));
+}
+
+}  // namespace
+
+bool MatchesAny(absl::Span<const std::string> patterns, const std::string& name) {
+  return std::any_of(patterns.begin(), patterns.end(),
+                     [&](const std::string& pattern) { return Matches(pattern, name); });
+}
+
+absl::Status CheckPatternMatches(const std::string& field, const std::string& pattern,
+                                 const Layout& layout) {
+  const auto matches = [&](const TensorInfo& tensor) { return Matches(pattern, tensor.name); };
+  if (std::any_of(layout.tensors.begin(), layout.tensors.end(), matches)) return absl::OkStatus();
   const std::vector<std::string> similar = NamesOf(
       layout, [&](const TensorInfo& tensor) { return absl::StrContains(tensor.name, pattern); });
   const std::string advice =
@@ -48,17 +62,18 @@ absl::Status MatchesNothing(size_t group, const std::string& pattern, const Layo
           ? absl::StrCat("the model has ",
                          Some(NamesOf(layout, [](const TensorInfo&) { return true; }), 8))
           : absl::StrCat("\"*", pattern, "*\" would match ", Some(similar, 4));
-  return Invalid(group, ".match is \"", pattern, "\", which matches no trained parameter; ",
-                 advice);
+  return absl::InvalidArgumentError(
+      absl::StrCat(field, " is \"", pattern, "\", which matches no trained parameter; ", advice));
 }
 
-}  // namespace
+std::string DescribeMatches(absl::Span<const std::string> patterns, const Layout& whole_model) {
+  const auto matches = [&](const TensorInfo& tensor) { return MatchesAny(patterns, tensor.name); };
+  return Share(NamesOf(whole_model, matches), whole_model);
+}
 
 const ParamGroup* GroupOf(absl::Span<const ParamGroup> groups, const std::string& tensor) {
   for (const ParamGroup& group : groups) {
-    for (const std::string& pattern : group.match) {
-      if (Matches(pattern, tensor)) return &group;
-    }
+    if (MatchesAny(group.match, tensor)) return &group;
   }
   return nullptr;
 }
@@ -92,7 +107,9 @@ absl::Status CheckGroupsMatch(absl::Span<const ParamGroup> groups, const Layout&
     for (const std::string& pattern : groups[i].match) {
       const std::vector<std::string> names = NamesOf(
           whole_model, [&](const TensorInfo& tensor) { return Matches(pattern, tensor.name); });
-      if (names.empty()) return MatchesNothing(i, pattern, whole_model);
+      if (names.empty())
+        return CheckPatternMatches(absl::StrCat("param_group[", i, "].match"), pattern,
+                                   whole_model);
       const auto is_taken = [&](const std::string& name) {
         return GroupOf(groups.first(i), name) != nullptr;
       };
@@ -112,8 +129,7 @@ std::vector<std::string> DescribeGroups(absl::Span<const ParamGroup> groups,
     const std::vector<std::string> names = NamesOf(whole_model, [&](const TensorInfo& tensor) {
       return GroupOf(groups, tensor.name) == &groups[i];
     });
-    sentences.push_back(absl::StrCat("param_group[", i, "] has ", names.size(), " of ",
-                                     whole_model.tensors.size(), " tensors: ", Some(names, 4)));
+    sentences.push_back(absl::StrCat("param_group[", i, "] has ", Share(names, whole_model)));
   }
   return sentences;
 }

@@ -25,6 +25,16 @@ struct ParamGroup {
   std::optional<double> weight_decay = {};
 };
 
+// Returns whether any of `patterns`, which are as in ParamGroup::match, matches `name`.
+bool MatchesAny(absl::Span<const std::string> patterns, const std::string& name);
+
+// Returns INVALID_ARGUMENT, in the name of the config's `field`, if `pattern` matches no tensor.
+absl::Status CheckPatternMatches(const std::string& field, const std::string& pattern,
+                                 const Layout& whole_model);
+
+// Returns how many of the model's tensors `patterns` match, and the names of some.
+std::string DescribeMatches(absl::Span<const std::string> patterns, const Layout& whole_model);
+
 // Returns the group of the tensor with this name, or null.
 const ParamGroup* GroupOf(absl::Span<const ParamGroup> groups, const std::string& tensor);
 

@@ -30,10 +30,13 @@ enum class Purpose : uint32_t {
   kSynthetic = 7,  // generated data
   kCompression = 8,
   kTest = 9,
-  kCompute = 10,      // how long a simulated worker computes
-  kSweep = 11,        // which values a random search tries
-  kPlacement = 12,    // which worker has which stage
-  kAlgorithm = 13,    // what an algorithm in Python draws
+  kCompute = 10,         // how long a simulated worker computes
+  kSweep = 11,           // which values a random search tries
+  kPlacement = 12,       // which worker has which stage
+  kAlgorithm = 13,       // what an algorithm in Python draws
+  kClientSampling = 14,  // which workers take part in a round
+  kMessageLoss = 15,
+  kAttack = 16,       // which workers are Byzantine, and the noise that they send
   kMeasurement = 20,  // sketches of models, and the examples that a sample has
 };
 

@@ -18,6 +18,7 @@ starling_library(
         "//core/files:file_io",
         "//core/files:safetensors",
         "//experiments/record:record_files",
+        "//experiments/record/checkpoints:average_of_files",
         "//experiments/record/checkpoints:checkpoint_directory",
         "//experiments/record/checkpoints:find_weights",
         "//experiments/record/checkpoints:stored_model",

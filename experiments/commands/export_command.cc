@@ -12,6 +12,7 @@
 #include "core/files/safetensors.h"
 #include "core/status.h"
 #include "experiments/commands/commands.h"
+#include "experiments/record/checkpoints/average_of_files.h"
 #include "experiments/record/checkpoints/checkpoint_directory.h"
 #include "experiments/record/checkpoints/find_weights.h"
 #include "experiments/record/checkpoints/stored_model.h"
@@ -43,6 +44,10 @@ std::string WhatIs(const ExportOptions& options, const StoredModel& model) {
     const auto place = model.metadata.find(kPlace);
     if (place == model.metadata.end()) return absl::StrCat("the model of worker ", options.worker);
     return absl::StrCat("only ", place->second, ", which worker ", options.worker, " has,");
+  }
+  if (const auto local = model.metadata.find(kLocalParameters); local != model.metadata.end()) {
+    return absl::StrCat("the average of all workers without their local parameters (",
+                        local->second, "), which --worker=R includes,");
   }
   if (model.stages == 1) return "the average of all workers";
   return absl::StrCat("all ", model.stages, " stages of the average model");

@@ -17,8 +17,9 @@ enum class ColumnRole { kMethod, kTask, kTuned };
 
 // `path` may be followed by "=value". docs/results.md lists these fields.
 bool BelongsToTask(absl::string_view path) {
-  constexpr absl::string_view kTaskFields[] = {"dataset",          "partition", "model", "workers",
-                                               "workers_per_node", "backend",   "faults"};
+  constexpr absl::string_view kTaskFields[] = {"dataset", "partition",        "model",
+                                               "workers", "workers_per_node", "backend",
+                                               "faults",  "conditions"};
   return absl::c_linear_search(
       kTaskFields, absl::StripAsciiWhitespace(path.substr(0, path.find_first_of(".[="))));
 }

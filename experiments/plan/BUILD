@@ -59,6 +59,7 @@ starling_library(
         "//experiments/plan/batches:check_batches",
         "//experiments/plan/compatibility",
         "//experiments/plan/faults",
+        "//experiments/plan/faults:conditions",
         "//experiments/plan/pipeline:stages",
         "//optim:algorithm",
         "//topology",
@@ -120,8 +121,10 @@ starling_library(
         "//core:status",
         "//core/config:problem",
         "//experiments/plan/faults",
+        "//experiments/plan/faults:conditions",
         "//experiments/plan/pipeline:stages",
         "//optim:algorithm",
+        "//optim:condition_options",
         "//optim:engine",
         "//optim:schedule",
         "//optim:worker",
@@ -142,6 +145,7 @@ starling_library(
         ":experiment_cc_proto",
         ":make_plugin",
         ":mixing_plan",
+        ":personalization",
         ":simulated_parts",
         ":timed_model",
         "//comm:backend_facts",
@@ -155,6 +159,7 @@ starling_library(
         "//data:class_coverage",
         "//data:dataset",
         "//data:first_examples",
+        "//data:flip_labels",
         "//data:graph",
         "//data:graph_parts",
         "//data:partition",
@@ -163,6 +168,7 @@ starling_library(
         "//data/parts:joined",
         "//experiments/plan/batches",
         "//experiments/plan/compatibility",
+        "//experiments/plan/faults:conditions",
         "//experiments/plan/identity:fingerprints",
         "//experiments/plan/pace:position",
         "//experiments/plan/pipeline:stages",
@@ -245,6 +251,7 @@ starling_library(
         "//data/parts:joined",
         "//data/parts:record",
         "//experiments/plan/faults",
+        "//experiments/plan/faults:conditions",
     ],
 )
 
@@ -272,5 +279,21 @@ starling_library(
         "//experiments/plan/stacks:stacked_model",
         "//models:model",
         "//models:model_wrapper",
+    ],
+)
+
+starling_library(
+    name = "personalization",
+    deps = [
+        ":experiment_cc_proto",
+        "//core:layout",
+        "//core:status",
+        "//core/config:problem",
+        "//data:dataset",
+        "//data:own_examples",
+        "//data:partition",
+        "//data/parts:joined",
+        "//experiments/plan/pipeline:stages",
+        "//optim:param_groups",
     ],
 )

@@ -9,6 +9,7 @@
 #include "core/status.h"
 #include "experiments/plan/batches/check_batches.h"
 #include "experiments/plan/compatibility/compatibility.h"
+#include "experiments/plan/faults/conditions.h"
 #include "experiments/plan/faults/faults.h"
 #include "experiments/plan/pipeline/stages.h"
 
@@ -114,6 +115,7 @@ void CheckExperiment(const Experiment& config, const AlgorithmFacts& facts,
   CheckPrecision(config, problems);
   CheckMixingLimits(config.mixing(), problems);
   CheckFaults(config, problems);
+  CheckConditions(config, problems);
   if (!facts.needs_topology || config.has_topology()) return;
   problems->push_back(
       {"topology",

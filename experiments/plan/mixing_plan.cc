@@ -6,6 +6,7 @@
 #include "absl/time/time.h"
 #include "core/status.h"
 #include "experiments/plan/check_experiment.h"
+#include "experiments/plan/faults/conditions.h"
 #include "experiments/plan/make_plugin.h"
 #include "experiments/plan/pipeline/stages.h"
 
@@ -32,6 +33,7 @@ absl::Status PlanExchanges(const Experiment& config, const TextLocations& locati
   plan->dtype = config.train().dtype() == Train::F64 ? DType::kF64 : DType::kF32;
   plan->precision = PrecisionOf(config.mixing());
   plan->param_groups = ParamGroupsOf(config);
+  plan->conditions = ConditionOptionsOf(config);
   ASSIGN_OR_RETURN(plan->facts, WithField(locations, "algorithm", FactsOf(config.algorithm())));
   if (plan->facts.needs_topology) {
     auto topology = MakePlugin<Topology>(config.topology(), TopologyContextOf(config), locations);
@@ -120,6 +122,10 @@ Worker WorkerOf(const MixingPlan& plan, Communicator* comm) {
   worker.topology = plan.topology.get();
   worker.same_layout = plan.same_layout;
   worker.mixing = MixingOptionsOf(plan.config.mixing(), plan.compressor.get());
+  worker.examples = plan.examples;
+  if (!plan.second_gradient.ok()) {
+    worker.gradient_at = [refusal = plan.second_gradient](Buffer, Buffer) { return refusal; };
+  }
   return worker;
 }
 
@@ -131,6 +137,7 @@ absl::StatusOr<Engine::Parts> EnginePartsOf(const MixingPlan& plan, Communicator
   parts.dtype = plan.dtype;
   parts.clipping = MeanClippingOf(plan.config.train());
   parts.param_groups = plan.param_groups;
+  parts.conditions = plan.conditions;
   ASSIGN_OR_RETURN(parts.optimizer, MakePlugin<Optimizer>(plan.config.optimizer(), {}, {}));
   ASSIGN_OR_RETURN(parts.algorithm, MakePlugin<Algorithm>(plan.config.algorithm(), {}, {}));
   return parts;
@@ -143,6 +150,7 @@ StepInfo StepInfoOf(const MixingPlan& plan, int64_t step, int64_t steps, double 
   const std::optional<int64_t> mixing = plan.mixing_steps.MixingIn(step);
   info.mixes = mixing.has_value();
   info.round = mixing.value_or(0) * rounds;
+  info.mixing = plan.mixing_steps.MixingsBefore(step);
   if (step + 1 < steps && !ChangesAt(plan.eras, step + 1)) {
     const std::optional<int64_t> next = plan.mixing_steps.MixingIn(step + 1);
     if (next) info.next_round = *next * rounds;

@@ -20,6 +20,7 @@
 #include "experiments/plan/faults/faults.h"
 #include "experiments/plan/mixing_steps.h"
 #include "optim/algorithm.h"
+#include "optim/condition_options.h"
 #include "optim/engine.h"
 #include "optim/schedule.h"
 #include "optim/worker.h"
@@ -55,6 +56,12 @@ struct MixingPlan {
   std::vector<std::string> notes;  // what the user should know before the run starts
 
   std::vector<ParamGroup> param_groups;  // from PlanExchanges
+  ConditionOptions conditions;           // the same
+
+  // Whoever knows the data and the model fills these in: Worker::examples, and the error with which
+  // Worker::gradient_at is refused.
+  std::vector<int64_t> examples;
+  absl::Status second_gradient;
 };
 
 // The two halves of planning, which are apart because a run's length may follow from its data.

@@ -42,6 +42,12 @@ std::optional<int64_t> MixingSteps::MixingIn(int64_t step) const {
   return start_ + (found - chosen_.begin());
 }
 
+int64_t MixingSteps::MixingsBefore(int64_t step) const {
+  if (step < start_) return step;
+  if (chosen_.empty()) return start_ + (step - start_ + every_ - 1 - phase_) / every_;
+  return start_ + (std::lower_bound(chosen_.begin(), chosen_.end(), step) - chosen_.begin());
+}
+
 double MixingSteps::mean_interval() const {
   if (chosen_.empty() && start_ == 0) return static_cast<double>(every_);
   if (start_ >= steps_) return 1;

@@ -38,6 +38,9 @@ class MixingSteps {
   // Returns the number of mixings before `step` if workers mix in it, and nothing otherwise.
   std::optional<int64_t> MixingIn(int64_t step) const;
 
+  // Returns that number for any step.
+  int64_t MixingsBefore(int64_t step) const;
+
   // Returns the mean number of steps from one mixing to the next.
   double mean_interval() const;
 

@@ -14,6 +14,7 @@
 #include "core/status.h"
 #include "data/class_coverage.h"
 #include "data/first_examples.h"
+#include "data/flip_labels.h"
 #include "data/graph.h"
 #include "data/partition.h"
 #include "data/parts/joined.h"
@@ -21,6 +22,7 @@
 #include "experiments/plan/bucket_size.h"
 #include "experiments/plan/compatibility/compatibility.h"
 #include "experiments/plan/evaluation_traffic.h"
+#include "experiments/plan/faults/conditions.h"
 #include "experiments/plan/make_plugin.h"
 #include "experiments/plan/simulated_parts.h"
 #include "experiments/plan/stacks/stacked_model.h"
@@ -276,6 +278,30 @@ absl::Status TryParamGroups(Optimizer* optimizer, const TextLocations& locations
   return absl::OkStatus();
 }
 
+// Workers that share all examples count alike.
+std::vector<int64_t> ExamplesByWorker(const Plan& plan) {
+  const int workers = ReplicasOf(plan.config);
+  const int64_t share = std::max<int64_t>(1, plan.dataset->size(Split::kTrain) / workers);
+  std::vector<int64_t> examples(workers, share);
+  for (size_t worker = 0; worker < plan.assignment.owned.size(); ++worker) {
+    examples[worker] = static_cast<int64_t>(plan.assignment.owned[worker].size());
+  }
+  return examples;
+}
+
+absl::Status CheckSecondGradient(const Plan& plan) {
+  const Train& train = plan.config.train();
+  const char* const obstacle = StagesOf(plan.config) > 1        ? "pipeline.stages"
+                               : train.workers_per_pass() > 1   ? "train.workers_per_pass"
+                               : train.autocast() == Train::F16 ? "train.autocast F16"
+                               : plan.reads_together()          ? "partition.config.whole_graph"
+                                                                : nullptr;
+  if (obstacle == nullptr) return absl::OkStatus();
+  return absl::FailedPreconditionError(
+      absl::StrCat("a worker computes a second gradient on its own, and with ", obstacle,
+                   " its passes depend on other workers; leave that out"));
+}
+
 // Notes how much memory compressed mixing takes (optim/known_copies.h), if that is much.
 void AddNoteOnCopies(Plan* plan) {
   if (plan->compressor == nullptr || plan->topology == nullptr) return;
@@ -340,6 +366,14 @@ absl::StatusOr<std::unique_ptr<Plan>> MakePlan(const Experiment& config,
   setup.whole_graph = plan->reads_together();
   RETURN_IF_ERROR(RefuseConflicts(setup, locations));
   RETURN_IF_ERROR(DivideGraph(plan.get(), locations));
+  if (FlipsLabels(config) && !LabelFieldOf(plan->dataset->spec())) {
+    return ProblemsStatus({{"conditions.attack",
+                            "conditions.attack is LABEL_FLIP, but the dataset has no classes; "
+                            "choose an attack on the messages"}},
+                          locations);
+  }
+  plan->examples = ExamplesByWorker(*plan);
+  plan->second_gradient = CheckSecondGradient(*plan);
   if (plan->facts.solves_layers) {
     if (plan->dataset->spec().is_stream && AsJoined(*plan->dataset) != nullptr) {
       return ProblemsStatus({{"dataset",
@@ -389,6 +423,9 @@ absl::StatusOr<std::unique_ptr<Plan>> MakePlan(const Experiment& config,
     RETURN_IF_ERROR(TryStartingWeights(parts.evaluated(), locations, plan.get()));
   }
   RETURN_IF_ERROR(TryParamGroups(parts.optimizer.get(), locations, plan.get()));
+  ASSIGN_OR_RETURN(plan->personalization,
+                   PlanPersonalization(config, plan->layout, *plan->dataset, plan->assignment,
+                                       locations, &plan->notes));
   if (std::string note = parts.optimizer->Note(plan->layout); !note.empty()) {
     plan->notes.push_back(std::move(note));
   }
@@ -435,11 +472,7 @@ absl::StatusOr<std::unique_ptr<Plan>> MakePlan(const Experiment& config,
 
 absl::Status CannotStack(int workers_per_pass, absl::string_view why,
                          const TextLocations& locations) {
-  return ProblemsStatus(
-      {{"train.workers_per_pass",
-        absl::StrCat("train.workers_per_pass is ", workers_per_pass, ", but ", why,
-                     "; leave it out, and each worker makes its own passes")}},
-      locations);
+  return ProblemsStatus({CannotBatch(workers_per_pass, why)}, locations);
 }
 
 std::string WhyNoValidation(const Plan& plan) {
@@ -484,7 +517,14 @@ absl::StatusOr<WorkerParts> MakeWorkerParts(const Plan& plan, Communicator* comm
   }
   ASSIGN_OR_RETURN(parts.optimizer, MakePlugin<Optimizer>(config.optimizer(), {}, locations));
   ASSIGN_OR_RETURN(parts.algorithm, MakePlugin<Algorithm>(config.algorithm(), {}, locations));
+  if (config.local_parameters_size() > 0) {
+    ASSIGN_OR_RETURN(parts.local_optimizer,
+                     MakePlugin<Optimizer>(config.optimizer(), {}, locations));
+  }
   if (simulation == nullptr) return parts;
+  if (parts.local_optimizer != nullptr) {
+    parts.local_optimizer = MakeTimedOptimizer(std::move(parts.local_optimizer), comm);
+  }
   // The simulation is told of the whole model, even if this worker has one stage of it.
   const int stages = StagesOf(config);
   Layout whole = stages == 1 ? parts.evaluated()->layout() : plan.layout;

@@ -25,6 +25,7 @@
 #include "experiments/plan/identity/fingerprints.h"
 #include "experiments/plan/mixing_plan.h"
 #include "experiments/plan/pace/position.h"
+#include "experiments/plan/personalization.h"
 #include "experiments/plan/pipeline/stages.h"
 #include "models/model.h"
 #include "optim/algorithm.h"
@@ -47,6 +48,7 @@ struct Plan : MixingPlan {
   Assignment assignment;                  // of the training examples to the workers
   std::optional<GraphParts> graph_parts;  // if it divides a graph
   BatchPlan batches;
+  Personalization personalization;
   Fingerprints fingerprints;  // of all that is read from files
 
   // If this run repeats a recorded one with train.sync_seconds: its laps. Workers then follow this
@@ -112,6 +114,8 @@ struct WorkerParts {
 
   // Where parameters and gradients must lie if train.workers_per_pass stacks them. Otherwise empty.
   Buffer x, g;
+
+  std::unique_ptr<Optimizer> local_optimizer;  // null without local_parameters
 };
 
 // Makes the parts of the worker that `comm` belongs to. They keep `comm`, and they take simulated

@@ -9,6 +9,7 @@
 #include "data/partition.h"
 #include "data/parts/joined.h"
 #include "data/parts/record.h"
+#include "experiments/plan/faults/conditions.h"
 #include "experiments/plan/faults/faults.h"
 
 namespace starling {
@@ -92,7 +93,8 @@ std::string PlanText(const Plan& plan) {
   if (plan.dataset->size(Split::kTest) == 0) {
     absl::StrAppend(&text, "  no test examples, so there will be no test loss\n");
   }
-  absl::StrAppend(&text, FaultsText(config.faults(), plan.eras, plan.steps));
+  absl::StrAppend(&text, FaultsText(config.faults(), plan.eras, plan.steps),
+                  ConditionsText(config));
   if (const JoinedDataset* joined = AsJoined(*plan.dataset)) {
     absl::StrAppend(&text, PartsText(*joined, /*sums_examples=*/by_layers));
   } else if (!plan.assignment.shared && plan.dataset->spec().classes > 0) {

@@ -209,6 +209,7 @@ absl::Status ResolveWhole(std::vector<Problem> problems, const TextLocations& lo
     if (facts.deals_units) train->set_evaluate_each_worker(false);
     CheckExperiment(*config, facts, &problems);
     DropUnused(facts, config, notes);
+    if (config->conditions().ByteSizeLong() == 0) config->clear_conditions();
     DropIntervalStart(facts, config->mutable_mixing(), notes);
     FixBucketsThatMatter(train);
     NoteLocalSteps(facts, *config, notes);

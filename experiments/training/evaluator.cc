@@ -69,13 +69,24 @@ double Evaluator::LossOf(Split split, double sum, double denominator) const {
   return model_->traits().loss_is_sum ? mean * static_cast<double>(dataset_->size(split)) : mean;
 }
 
+bool Evaluator::OnOwnData() const {
+  return AsJoined(*dataset_) != nullptr || options_.own_test != nullptr;
+}
+
 std::vector<int64_t> Evaluator::Share(Split split) const {
   const Collectives& replicas = *average_->replicas();
+  if (!average_->is_honest()) return {};
+  if (const OwnExamples* own =
+          split == Split::kTest ? options_.own_test : options_.own_validation) {
+    return own->of_worker[replicas.comm()->rank()];
+  }
   if (const JoinedDataset* joined = AsJoined(*dataset_)) {
     return joined->ExamplesOf(split, replicas.comm()->rank());
   }
-  return ShareOfSplit(dataset_->size(split), replicas.position(),
-                      static_cast<int64_t>(replicas.members().size()));
+  const std::vector<int> honest = average_->Honest();
+  const auto self = std::find(honest.begin(), honest.end(), replicas.comm()->rank());
+  return ShareOfSplit(dataset_->size(split), self - honest.begin(),
+                      static_cast<int64_t>(honest.size()));
 }
 
 absl::StatusOr<std::optional<Evaluation>> Evaluator::Evaluate(Split split, bool bleu) {
@@ -125,15 +136,16 @@ absl::StatusOr<std::optional<Evaluation>> Evaluator::EvaluateAverage(
 }
 
 absl::Status Evaluator::EvaluateWorkers(Split split, Evaluation* evaluation) {
-  const std::vector<int>& members = average_->replicas()->members();
+  const std::vector<int> members = average_->Honest();
   const int64_t size = dataset_->size(split), workers = static_cast<int64_t>(members.size());
-  const bool is_private = AsJoined(*dataset_) != nullptr;
+  const bool is_private = OnOwnData();
   const WorkerSample sample = is_private ? WorkerSample{ShareOfSplit(workers, 0, 1), Share(split)}
                                          : SampleOf(options_, size, workers);
   constexpr size_t kSums = 4;  // of each worker; of several stages only the last one counts any
   std::vector<double> sums(kSums * sample.workers.size(), 0.0);
-  const auto self =
-      std::find(sample.workers.begin(), sample.workers.end(), average_->replicas()->position());
+  const int rank = average_->replicas()->comm()->rank();
+  const auto self = std::find_if(sample.workers.begin(), sample.workers.end(),
+                                 [&](int64_t position) { return members[position] == rank; });
   if (self != sample.workers.end()) {
     // On a copy, because some modules change their weights in the forward pass.
     ASSIGN_OR_RETURN(const Buffer copy, average_->OwnModel(options_.keep_average));

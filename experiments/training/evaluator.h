@@ -10,6 +10,7 @@
 #include "absl/status/statusor.h"
 #include "absl/types/span.h"
 #include "data/dataset.h"
+#include "data/own_examples.h"
 #include "experiments/record/run_result.h"
 #include "experiments/training/measure/average_model.h"
 #include "experiments/training/measure/evaluation_batches.h"
@@ -30,6 +31,9 @@ struct EvaluatorOptions {
   uint64_t seed = 0;
 
   bool keep_average = false;  // whether AverageModel::values() is needed after an evaluation
+
+  // If these are not null, each worker evaluates the average and its own model on its own examples.
+  const OwnExamples *own_validation = nullptr, *own_test = nullptr;
 };
 
 // Returns on what the own models of `workers` are evaluated, if they are, in a split of `size`.
@@ -55,7 +59,10 @@ class Evaluator {
   bool failed() const { return failed_; }
 
  private:
-  // Returns on what this worker evaluates the average model: with private data its own examples.
+  // Returns whether workers have examples of their own, as they do with private data.
+  bool OnOwnData() const;
+
+  // Returns on what this worker evaluates the average model. An attacker evaluates nothing.
   std::vector<int64_t> Share(Split split) const;
 
   // Reads the next batch into batch_, and drops its examples from `examples`.

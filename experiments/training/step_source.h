@@ -23,6 +23,11 @@ class StepSource {
   // Does the work between Engine::BeginStep and EndStep. Steps come one after the other.
   virtual absl::Status Compute(int64_t step, HandOverBucket hand_over) = 0;
 
+  // Takes its place for a worker that is not sampled: the gradient is zero, and has no targets.
+  virtual absl::Status SitOut(int64_t /*step*/, HandOverBucket /*hand_over*/) {
+    return absl::UnimplementedError("no worker can sit out a step of this algorithm");
+  }
+
   // The mean loss of a step that has ended, and how many targets it is the mean of. Loss waits for
   // the GPU.
   virtual int64_t Targets(int64_t step) const = 0;

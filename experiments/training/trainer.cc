@@ -62,6 +62,9 @@ absl::Status Trainer::Build() {
   ASSIGN_OR_RETURN(source_, MakeStepSource());
   Engine::Parts parts = model_.TakeEngineParts(*plan_);
   source_->Serve(&parts.worker);
+  second_gradient_ =
+      std::make_unique<SecondGradient>(plan_, &collectives_, model, model_.x, model_.g);
+  parts.worker.gradient_at = absl::bind_front(&SecondGradient::Compute, second_gradient_.get());
   Equip(&parts);
   ASSIGN_OR_RETURN(engine_, Engine::Start(std::move(parts)));
   ASSIGN_OR_RETURN(average_, MakeAverage());
@@ -120,6 +123,8 @@ absl::StatusOr<std::unique_ptr<AverageModel>> Trainer::MakeAverage() {
   parts.same_layout = plan_->same_layout;
   parts.exact = plan_->config.train().exact_consensus();
   parts.seed = plan_->config.seed();
+  parts.attackers = plan_->conditions.attackers;
+  parts.local = plan_->personalization.local;
   if (!numeric_ || model_.parts.whole != nullptr) return std::make_unique<AverageModel>(parts);
   // The gradient's memory is free between steps, unless an algorithm keeps state in it.
   const Buffer g = parts.spare = model_.g;
@@ -142,6 +147,13 @@ void Trainer::Pause(int64_t step) {
   }
 }
 
+absl::Status Trainer::FeedEngine(int64_t step, HandOverBucket hand_over) {
+  const bool sampled = engine_->is_sampled();
+  RETURN_IF_ERROR(sampled ? source_->Compute(step, hand_over) : source_->SitOut(step, hand_over));
+  second_gradient_->Open(step, sampled);
+  return absl::OkStatus();
+}
+
 absl::Status Trainer::Step(const StepInfo& info) {
   const int64_t step = info.step;
   const double begin = comm_->clock().NowSeconds();
@@ -149,8 +161,9 @@ absl::Status Trainer::Step(const StepInfo& info) {
   Recorder& recorder = comm_->recorder();
   recorder.BeginStep(step);
   recorder.Enter(Phase::kUpdate);
-  RETURN_IF_ERROR(engine_->Step(
-      info, [&](HandOverBucket hand_over) { return source_->Compute(step, hand_over); }));
+  RETURN_IF_ERROR(
+      engine_->Step(info, [&](HandOverBucket hand_over) { return FeedEngine(step, hand_over); }));
+  second_gradient_->Close();
   if (unreported_) {
     recorder.Enter(Phase::kBackward);  // the host waits here while the card computes
     RETURN_IF_ERROR(ReportLastStep());
@@ -172,6 +185,10 @@ absl::Status Trainer::ReportLastStep() {
   if (!unreported_) return absl::OkStatus();
   auto& [info, report] = *unreported_;
   ASSIGN_OR_RETURN(report.loss, source_->Loss(info.step));
+  if (plan_->conditions.IsAttacker(comm_->rank())) {  // Its loss is no score.
+    report.loss = 0;
+    report.targets = 0;
+  }
   // Nobody comes back from such a loss, but in F64 it could grow for long before it is infinite.
   if (report.loss > 1e12) report.loss = INFINITY;
   diverged_ = diverged_ || !std::isfinite(report.loss);

@@ -25,6 +25,7 @@
 #include "experiments/training/checkpoint/run_start.pb.h"
 #include "experiments/training/collectives.h"
 #include "experiments/training/evaluator.h"
+#include "experiments/training/gradient/second_gradient.h"
 #include "experiments/training/measure/average_model.h"
 #include "experiments/training/pace/pace.h"
 #include "experiments/training/step_source.h"
@@ -86,6 +87,7 @@ class Trainer {
   void Pause(int64_t step);
 
   absl::Status Step(const StepInfo& info);
+  absl::Status FeedEngine(int64_t step, HandOverBucket hand_over);
 
   // Reports the last step to the monitor, unless that is done.
   absl::Status ReportLastStep();
@@ -127,6 +129,7 @@ class Trainer {
   WorkerModel model_;
   std::unique_ptr<Pace> pace_;
   std::unique_ptr<StepSource> source_;
+  std::unique_ptr<SecondGradient> second_gradient_;
   std::unique_ptr<Engine> engine_;
   std::unique_ptr<AverageModel> average_;
   std::unique_ptr<Evaluator> evaluator_;

@@ -5,7 +5,9 @@
 #include "cluster/pipeline/half_passes.h"
 #include "core/random/random.h"
 #include "core/status.h"
+#include "data/flip_labels.h"
 #include "data/sampler.h"
+#include "experiments/plan/faults/conditions.h"
 #include "experiments/training/features/remote_features.h"
 
 namespace starling {
@@ -24,6 +26,7 @@ absl::StatusOr<std::unique_ptr<BatchLoader>> LoadTrainingBatches(const Plan* pla
     remote = std::make_shared<RemoteFeatures>(plan->dataset.get(), &plan->assignment.part, all,
                                               absl::Seconds(config.mixing().timeout_seconds()));
   }
+  const bool flips = FlipsLabels(config) && plan->conditions.IsAttacker(place.replica);
   const auto read = [=](int64_t step, int part, Batch* batch) -> absl::Status {
     const absl::Span<const int64_t> ids = sampler->Next(step);
     const size_t size = ids.size() / parts;
@@ -33,6 +36,7 @@ absl::StatusOr<std::unique_ptr<BatchLoader>> LoadTrainingBatches(const Plan* pla
         StreamKey(plan->config.seed(), Purpose::kAugmentation, place.replica, step);
     RETURN_IF_ERROR(
         plan->dataset->Read(Split::kTrain, ids.subspan(part * size, size), stream, batch));
+    if (flips) FlipLabels(plan->dataset->spec(), batch);
     return remote == nullptr ? absl::OkStatus() : remote->Fetch(step * parts + part, batch);
   };
   return BatchLoader::Create(read, parts, steps, PassesUnderWay(WorkOf(config, place), place.stage),

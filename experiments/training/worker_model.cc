@@ -70,6 +70,10 @@ Engine::Parts WorkerModel::TakeEngineParts(const MixingPlan& plan) {
   engine.g = g;
   engine.dtype = plan.dtype;
   engine.clipping = clipping;
+  engine.conditions = plan.conditions;
+  const auto& local = plan.config.local_parameters();
+  engine.local_parameters.assign(local.begin(), local.end());
+  engine.local_optimizer = std::move(parts.local_optimizer);
   // A simulation of time alone may have another model's layout, and updates nothing.
   if (x.place != Place::kVirtual) engine.param_groups = plan.param_groups;
   return engine;

@@ -273,6 +273,7 @@ TEST_P(AlgorithmConformanceTest, CompressedMessagesKeepBitsAndSurviveARestart) {
 // Without gradients nothing but mixing happens, and that keeps the average.
 TEST_P(AlgorithmConformanceTest, KeepsTheAverage) {
   if (FactsOf(GetParam()).solves_layers) GTEST_SKIP() << kSolvesAnew;
+  if (!FactsOf(GetParam()).keeps_average) GTEST_SKIP() << "not claimed";
   for (int n : {1, 2, 3, 8}) {
     std::vector<NamedTopology> topologies = TestTopologies(n);
     for (const NamedTopology& topology : RegisteredTopologies(n)) topologies.push_back(topology);

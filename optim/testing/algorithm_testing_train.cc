@@ -7,6 +7,7 @@
 #include <tuple>
 #include <utility>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/string_view.h"
 #include "absl/time/time.h"
@@ -230,6 +231,12 @@ class TestTrainer {
     ForEachParameter(whole_, [&](int64_t k, int64_t at) {
       whole_x.buffer().as<T>()[at] = start.empty() ? T(1) : static_cast<T>(start[k]);
     });
+    examples_.assign(comm_->size(), 1);
+    worker_.examples = examples_;
+    worker_.gradient_at = [this](Buffer point, Buffer gradient) {
+      absl::c_copy(GradientAt(point.as<T>()), gradient.as<T>().begin());
+      return absl::OkStatus();
+    };
     parts.worker = worker_;
     parts.x = x_.buffer();
     parts.g = g_.buffer();
@@ -296,9 +303,7 @@ class TestTrainer {
     return count;
   }
 
-  // The gradient at x as it is now; each bucket's appears just before the bucket is ready.
-  absl::Status ForwardBackward(HandOverBucket hand_over) {
-    const std::vector<T> x_then(x().begin(), x().end());
+  std::vector<T> GradientAt(absl::Span<const T> point) const {
     std::vector<T> gradient(layout_.size);
     ForEachParameter(layout_, [&](int64_t k, int64_t at) {
       double curvature = run_.objective.curvature[comm_->rank()][parameters_[k]];
@@ -307,8 +312,15 @@ class TestTrainer {
         center *= std::sqrt(curvature / comm_->size());
         curvature = 1;
       }
-      gradient[at] = static_cast<T>(curvature) * (x_then[at] - static_cast<T>(center));
+      gradient[at] = static_cast<T>(curvature) * (point[at] - static_cast<T>(center));
     });
+    return gradient;
+  }
+
+  // The gradient at x as it is now; each bucket's appears just before the bucket is ready.
+  absl::Status ForwardBackward(HandOverBucket hand_over) {
+    const std::vector<T> x_then(x().begin(), x().end());
+    const std::vector<T> gradient = GradientAt(x_then);
     result_->trained = parameters_;
     for (T& value : g()) value = std::numeric_limits<T>::quiet_NaN();
     for (size_t b = 0; b < layout_.buckets.size(); ++b) {
@@ -379,6 +391,7 @@ class TestTrainer {
   std::unique_ptr<Engine> engine_;
   std::unique_ptr<LeastSquares> layer_;  // the last one that the algorithm has asked for
   Worker worker_;
+  std::vector<int64_t> examples_;
   int64_t next_record_ = 0;  // number of the first exchange not yet counted
   std::set<std::tuple<uint16_t, int64_t, int32_t>> started_;  // exchanges: stream, round, bucket
 };

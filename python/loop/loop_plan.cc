@@ -182,6 +182,9 @@ absl::Status Fill(const LoopRequest& request, LoopPlan* plan) {
 
   const int64_t steps = config.train().max_steps();
   RETURN_IF_ERROR(PlanSteps(steps, {steps, steps}, optimizer->lr(), method.locations, plan));
+  plan->second_gradient = absl::FailedPreconditionError(
+      "a second gradient needs another pass through the model, which your loop makes; "
+      "starling.train supports it");
   if (request.rehearse) RETURN_IF_ERROR(VerifyMixing(plan, method.locations).status());
 
   plan->replicated = config.algorithm().name() == "allreduce" && plan->compressor == nullptr;

@@ -164,6 +164,10 @@ std::vector<Problem> Unsupported(const Experiment& config, const MethodRequest& 
                                                 "processes form ", request.workers)});
   }
   if (config.faults().ByteSizeLong() > 0) refuse("faults", kTrain);
+  if (config.conditions().ByteSizeLong() > 0) refuse("conditions", kTrain);
+  if (config.local_parameters_size() > 0) {
+    refuse("local_parameters", "give those parameters to a torch optimizer of their own");
+  }
   if (config.has_min_workers()) refuse("min_workers", "give site=, or use starling.train");
   if (config.pipeline().stages() > 1) refuse("pipeline.stages", kTrain);
   if (train.continue_from_average()) refuse("train.continue_from_average", kTrain);

@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <numeric>
 #include <string>
 #include <tuple>
 #include <utility>
@@ -16,7 +17,9 @@
 #include "core/registry.h"
 #include "optim/algorithm_base.h"
 #include "optim/exact_average.h"
+#include "optim/gatherer.h"
 #include "optim/mixer.h"
+#include "optim/round_conditions.h"
 #include "python/parts/part.h"
 
 namespace starling {
@@ -27,10 +30,6 @@ namespace py = pybind11;
 // So many steps of a dry run are watched for draws from the global generators. In training, models
 // draw from them too.
 constexpr int64_t kWatchedSteps = 8;
-
-// The state that the user's object keeps beside w.state(). Digests leave out what has this name,
-// and checkpoints may lack it (core/state.cc, core/state_tensors.cc).
-constexpr char kAttributeState[] = "python_attributes";
 
 class PythonAlgorithm final : public AlgorithmBase {
  public:
@@ -95,8 +94,8 @@ class PythonAlgorithm final : public AlgorithmBase {
     for (size_t i = 0; i < channels_.size(); ++i) {
       PrefixVisitor own(absl::StrCat("channel_", i, "/"), visitor);
       const Channel& channel = channels_[i];
-      RETURN_IF_ERROR(channel.mixer ? channel.mixer->VisitState(&own, "mixer")
-                                    : channel.average->VisitState(&own));
+      if (channel.mixer) RETURN_IF_ERROR(channel.mixer->VisitState(&own, "mixer"));
+      if (channel.average) RETURN_IF_ERROR(channel.average->VisitState(&own));
     }
     return VisitAttributes(visitor);
   }
@@ -106,6 +105,7 @@ class PythonAlgorithm final : public AlgorithmBase {
   struct Channel {
     std::unique_ptr<Mixer> mixer;
     std::unique_ptr<ExactAverage> average;
+    std::unique_ptr<Gatherer> gatherer;
   };
 
   // Shows what has changed in the user's object since start(), and takes back what was loaded.
@@ -115,7 +115,7 @@ class PythonAlgorithm final : public AlgorithmBase {
       own = adapter.attr("save_attributes")().cast<std::string>();
     }));
     std::string visited = own;
-    RETURN_IF_ERROR(visitor->VisitBytes(kAttributeState, &visited));
+    RETURN_IF_ERROR(visitor->VisitBytes(kOptionalState, &visited));
     if (visited.empty() || visited == own) return absl::OkStatus();
     return part_.Call("start", [&](const py::object& adapter) {
       adapter.attr("load_attributes")(py::bytes(visited));
@@ -124,7 +124,7 @@ class PythonAlgorithm final : public AlgorithmBase {
 
   absl::Status ReadFacts() {
     facts_.host_only = facts_.needs_numbers = true;
-    facts_.takes_rounds = true;
+    facts_.takes_conditions = true;
     facts_.needs_same_layout = "it sees all tensors of a worker as one vector";
     return part_.Call("__init__", [&](const py::object& adapter) {
       const py::dict facts = adapter.attr("facts")();
@@ -137,7 +137,10 @@ class PythonAlgorithm final : public AlgorithmBase {
       facts_.needs_topology = facts["needs_topology"].cast<bool>();
       facts_.needs_symmetric = facts["needs_symmetric"].cast<bool>();
       facts_.needs_static = facts["needs_static"].cast<bool>();
-      facts_.takes_compressor = facts["takes_compressor"].cast<bool>();
+      const bool gathers = facts_.exchange.groups_as_edges = facts["gathers"].cast<bool>();
+      facts_.takes_rounds = !gathers;
+      facts_.takes_compressor = facts["takes_compressor"].cast<bool>() && !gathers;
+      facts_.keeps_average = facts["keeps_average"].cast<bool>() && !gathers;
       facts_.own_local_rule = facts["own_local_rule"].cast<bool>();
     });
   }
@@ -145,13 +148,42 @@ class PythonAlgorithm final : public AlgorithmBase {
   // Returns what the adapter may ask for. Vectors are named by their addresses.
   py::dict Services() {
     py::dict services;
-    services["open"] = py::cpp_function([this](bool mixes) { Serve([&] { return Open(mixes); }); });
+    services["open"] =
+        py::cpp_function([this](const std::string& kind, const std::vector<double>& weights) {
+          Serve([&] { return Open(kind, weights); });
+        });
     services["begin"] = py::cpp_function([this](int channel, uintptr_t vector) {
       Serve([&] { return Begin(channels_[channel], VectorAt(vector)); });
     });
     services["end"] = py::cpp_function([this](int channel, uintptr_t vector) {
       Serve([&] { return End(channels_[channel], VectorAt(vector)); });
     });
+    services["messages"] = py::cpp_function([this](int channel) {
+      std::vector<std::pair<int, double>> messages;
+      for (const Gatherer::Message& message : channels_[channel].gatherer->messages(0)) {
+        messages.emplace_back(message.sender, message.weight);
+      }
+      return messages;
+    });
+    services["read"] = py::cpp_function([this](int channel, int message, uintptr_t vector) {
+      for (int b = 0; b < buckets(); ++b) {
+        ops::Convert(channels_[channel].gatherer->messages(b)[message].values,
+                     Part(VectorAt(vector), b));
+      }
+    });
+    services["gradient_at"] = py::cpp_function([this](uintptr_t point, uintptr_t gradient) {
+      Serve([&] {
+        ZeroPadding(VectorAt(point));
+        return worker().gradient_at(VectorAt(point), VectorAt(gradient));
+      });
+    });
+    services["log"] = py::cpp_function(
+        [this](const std::string& name, double value) { worker().log(name, value); });
+    services["examples"] = py::cpp_function([this] {
+      return std::vector<int64_t>(worker().examples.begin(), worker().examples.end());
+    });
+    services["sampled"] = py::cpp_function([this] { return info_.sampled; });
+    services["contributors"] = py::cpp_function([this] { return Contributors(); });
     services["update"] = py::cpp_function(
         [this](uintptr_t vector) { Serve([&] { return Update(VectorAt(vector)); }); });
     services["needs_update"] = py::cpp_function(
@@ -167,17 +199,27 @@ class PythonAlgorithm final : public AlgorithmBase {
     });
   }
 
-  absl::Status Open(bool mixes) {
+  std::vector<int> Contributors() const {
+    if (worker().conditions != nullptr) return worker().conditions->Counted(info_.mixing);
+    std::vector<int> all(worker().count);
+    std::iota(all.begin(), all.end(), 0);
+    return all;
+  }
+
+  absl::Status Open(const std::string& kind, const std::vector<double>& weights) {
     if (channels_.size() == kLastAlgorithmStream) {
-      return absl::InvalidArgumentError(
-          absl::StrCat("an algorithm has at most ", kLastAlgorithmStream, " mixers and averagers"));
+      return absl::InvalidArgumentError(absl::StrCat(
+          "an algorithm has at most ", kLastAlgorithmStream, " mixers, averagers and gatherers"));
     }
     const auto stream = static_cast<uint16_t>(channels_.size() + 1);
     Channel channel;
-    if (mixes) {
+    if (kind == "mixer") {
       ASSIGN_OR_RETURN(channel.mixer, Mixer::Create(worker(), x_.type, stream));
+    } else if (kind == "gatherer") {
+      ASSIGN_OR_RETURN(channel.gatherer, Gatherer::Create(worker(), x_.type, stream));
     } else {
       ASSIGN_OR_RETURN(channel.average, ExactAverage::Create(worker(), x_.type, stream));
+      channel.average->SetWeights(weights);
     }
     channels_.push_back(std::move(channel));
     return absl::OkStatus();
@@ -186,16 +228,19 @@ class PythonAlgorithm final : public AlgorithmBase {
   absl::Status Begin(const Channel& channel, Buffer vector) {
     ZeroPadding(vector);
     for (int b = 0; b < buckets(); ++b) {
-      RETURN_IF_ERROR(channel.mixer ? channel.mixer->Begin(info_.round, b, {Part(vector, b)})
-                                    : channel.average->Begin(info_.round, b, Part(vector, b)));
+      const Buffer part = Part(vector, b);
+      RETURN_IF_ERROR(channel.mixer     ? channel.mixer->Begin(info_.round, b, {part})
+                      : channel.average ? channel.average->Begin(info_.round, b, part)
+                                        : channel.gatherer->Begin(info_.round, b, part));
     }
     return absl::OkStatus();
   }
 
   absl::Status End(const Channel& channel, Buffer vector) {
     for (int b = 0; b < buckets(); ++b) {
-      RETURN_IF_ERROR(channel.mixer ? channel.mixer->Mix(b, Part(vector, b))
-                                    : channel.average->End(b));
+      RETURN_IF_ERROR(channel.mixer     ? channel.mixer->Mix(b, Part(vector, b))
+                      : channel.average ? channel.average->End(b)
+                                        : channel.gatherer->End(b));
     }
     return absl::OkStatus();
   }
@@ -203,9 +248,12 @@ class PythonAlgorithm final : public AlgorithmBase {
   absl::Status Update(Buffer gradient) {
     updated_ = true;
     ZeroPadding(gradient);
+    // A worker that is not sampled still applies what the others have sent.
+    const bool idle = !info_.sampled && ops::Dot(gradient, gradient) == 0;
     for (int b = 0; b < buckets(); ++b) {
       UpdateArgs update = UpdateOf(info_, b);
       update.gradient = Part(gradient, b);
+      update.idle = idle;
       RETURN_IF_ERROR(worker().optimizer->Update(update));
     }
     return absl::OkStatus();

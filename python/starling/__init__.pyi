@@ -1,6 +1,7 @@
 from starling import accelerate as accelerate
 from starling import hf as hf
 from starling import lightning as lightning
+from starling import methods as methods
 from starling._check import check as check
 from starling._data_parallel import DataParallel as DataParallel
 from starling._errors import ConfigError as ConfigError
@@ -10,7 +11,9 @@ from starling._optimizer import Optimizer as Optimizer
 from starling._parts import Algorithm as Algorithm
 from starling._parts import Compressor as Compressor
 from starling._parts import Topology as Topology
+from starling._worker import Gatherer as Gatherer
 from starling._worker import Generators as Generators
+from starling._worker import Messages as Messages
 from starling._worker import Mixer as Mixer
 from starling._worker import Worker as Worker
 from starling.results import Arms as Arms

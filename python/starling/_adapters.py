@@ -10,7 +10,7 @@ from typing import Any, NoReturn
 import numpy
 import torch
 
-from starling import _parts, _shared_state
+from starling import _parts, _shared_state, methods
 from starling._attribute_state import AttributeState
 from starling._worker import Generators, Worker
 
@@ -22,9 +22,9 @@ _LONGEST_PERIOD = 65536  # A generator of matrices may never end.
 
 
 def made_here(make: str) -> Any:
-    """Returns the value of `make` if its class has no file and lives in this process, else None."""
-    known = make.partition("(")[0] in _parts.without_file
-    return eval(make, dict(_parts.without_file)) if known else None
+    """Returns the value of `make` if its class is built in or has no file, and otherwise None."""
+    classes = {name: getattr(methods, name) for name in methods.__all__} | _parts.without_file
+    return eval(make, classes) if make.partition("(")[0].strip() in classes else None
 
 
 def adapt(part: Any, make: str) -> "AlgorithmAdapter | TopologyAdapter | CompressorAdapter":
@@ -58,7 +58,10 @@ class AlgorithmAdapter:
 
     def facts(self) -> dict[str, float]:
         algorithm = self._algorithm
-        names = "needs_topology needs_symmetric needs_static takes_compressor own_local_rule"
+        names = (
+            "needs_topology needs_symmetric needs_static takes_compressor own_local_rule gathers "
+            "keeps_average"
+        )
         facts = {name: getattr(algorithm, name) for name in names.split()}
         for name, value in facts.items():
             if not isinstance(value, bool):
@@ -94,6 +97,7 @@ class AlgorithmAdapter:
             _layout=layout,
             _services=services,
             _needs_topology=self._algorithm.needs_topology,
+            _gathers=self._algorithm.gathers,
         )
         self._memory = [(n, t, t.data_ptr(), t.shape) for n, t in (("w.x", w.x), ("w.g", w.g))]
         self._attributes: AttributeState | None = None

@@ -52,8 +52,9 @@ class Part(metaclass=_RecordsCall):
         arguments, options = own["_starling_call"]
         words = [_literal(value, kind) for value in arguments]
         words += [f"{name}={_literal(value, kind)}" for name, value in options.items()]
-        file = _importable_file(kind)
-        if file is None:
+        is_built_in = kind.__module__ == "starling.methods"
+        file = None if is_built_in else _importable_file(kind)
+        if file is None and not is_built_in:
             without_file[kind.__name__] = kind
         make = f"{kind.__qualname__ if file else kind.__name__}({', '.join(words)})"
         return {"name": "python", "config": {"file": file, "make": make}}
@@ -78,9 +79,13 @@ class Algorithm(Part):
     """Whether it works with `mixing.compressor`."""
     own_local_rule: bool = False
     """Whether it brings its own momentum, so that the optimizer must be plain SGD."""
+    gathers: bool = False
+    """Whether it uses `w.gatherer()`. It then takes neither a compressor nor `mixing.rounds`."""
+    keeps_average: bool = True
+    """False if mixing is not meant to keep the workers' mean. `gathers` implies that."""
 
     def start(self, w: Worker) -> None:
-        """Makes state, mixers and averagers. A resumed run loads the state afterwards."""
+        """Makes state, mixers, averagers and gatherers. A resumed run loads the state then."""
 
     def begin(self, w: Worker) -> None:
         """Runs before the forward pass, to start exchanges that overlap with it."""

@@ -7,7 +7,7 @@ import math
 import re
 import weakref
 from collections.abc import Callable, Mapping, Sequence
-from typing import Any
+from typing import Any, NamedTuple, TypeVar
 
 import torch
 
@@ -31,16 +31,51 @@ class Generators:
         return torch.Generator().manual_seed(self._own)
 
 
-class Mixer:
-    """Mixes or averages one vector per step, in place. In steps that do not mix it does nothing."""
+class _Channel:
+    """Carries one vector per step."""
 
-    def __init__(self, worker: Worker, index: int, averages: bool) -> None:
+    def __init__(self, worker: Worker, index: int) -> None:
         # Weak, so that the state is freed as soon as the engine drops the algorithm.
         self._worker: Worker = weakref.proxy(worker)
-        self._index, self._averages = index, averages
+        self._index = index
         self._vector: torch.Tensor | None = None  # between begin() and end()
         self._version = 0
         self._last_step = -1
+
+    def _begin(self, vector: torch.Tensor) -> None:
+        w = self._worker
+        w._only_in("mixing", "begin", "step")
+        if self._last_step == w.step:
+            raise ValueError("a mixer carries one vector per step; make another one in start()")
+        address = w._address(vector)
+        if w._method == "begin" and address == w.g.data_ptr():
+            raise ValueError("w.g is not computed yet in begin()")
+        self._last_step, self._vector, self._version = w.step, vector, vector._version
+        if w.mixes:
+            w._services["begin"](self._index, address)
+
+    def _end(self) -> torch.Tensor:
+        w, vector = self._worker, self._vector
+        w._only_in("end()", "begin", "step")
+        if vector is None:
+            raise ValueError("end() needs a begin() before it")
+        if vector._version != self._version:
+            raise ValueError("the vector has changed between begin() and end()")
+        if w.mixes:
+            w._services["end"](self._index, vector.data_ptr())
+        self._vector = None
+        return vector
+
+
+_C = TypeVar("_C", bound=_Channel)
+
+
+class Mixer(_Channel):
+    """Mixes or averages one vector per step, in place. In steps that do not mix it does nothing."""
+
+    def __init__(self, worker: Worker, index: int, averages: bool) -> None:
+        super().__init__(worker, index)
+        self._averages = averages
 
     def __call__(self, vector: torch.Tensor) -> torch.Tensor:
         """Replaces `vector` by its weighted sum over the workers, and returns it."""
@@ -58,28 +93,42 @@ class Mixer:
 
     def end(self) -> torch.Tensor:
         """Waits for the exchange, writes the result into the vector of `begin`, and returns it."""
-        w, vector = self._worker, self._vector
-        w._only_in("end()", "begin", "step")
-        if vector is None:
-            raise ValueError("end() needs a begin() before it")
-        if vector._version != self._version:
-            raise ValueError("the vector has changed between begin() and end()")
-        if w.mixes:
-            w._services["end"](self._index, vector.data_ptr())
-        self._vector = None
-        return vector
+        return self._end()
 
-    def _begin(self, vector: torch.Tensor) -> None:
-        w = self._worker
-        w._only_in("mixing", "begin", "step")
-        if self._last_step == w.step:
-            raise ValueError("a mixer carries one vector per step; make another one in start()")
-        address = w._address(vector)
-        if w._method == "begin" and address == w.g.data_ptr():
-            raise ValueError("w.g is not computed yet in begin()")
-        self._last_step, self._vector, self._version = w.step, vector, vector._version
-        if w.mixes:
-            w._services["begin"](self._index, address)
+
+class Messages(NamedTuple):
+    """The vectors that have reached a worker in one round, by the ranks of their senders."""
+
+    senders: list[int]
+    """Their ranks. Over a topology the worker's own is always among them."""
+    weights: torch.Tensor
+    """Each sender's weight. `weights @ values` is what a mixer or an averager would give."""
+    values: torch.Tensor
+    """One row for each sender. It is a copy that the algorithm may keep and change."""
+
+
+class Gatherer(_Channel):
+    """Delivers each neighbour's vector. In steps that do not mix, only the worker's own arrives."""
+
+    def __call__(self, vector: torch.Tensor) -> Messages:
+        """Sends `vector`, which it leaves as it is, and returns what has arrived."""
+        self._begin(vector)
+        return self.end()
+
+    def begin(self, vector: torch.Tensor) -> None:
+        """Starts the exchange. `vector` must stay as it is until `end`."""
+        self._begin(vector)
+
+    def end(self) -> Messages:
+        """Waits for the exchange, and returns what has arrived."""
+        w, own = self._worker, self._end()
+        if not w.mixes:
+            return Messages([w.rank], own.new_ones(1), own.clone()[None])
+        senders, weights = zip(*w._services["messages"](self._index), strict=True)
+        values = own.new_empty(len(senders), len(own))
+        for number, row in enumerate(values):
+            w._services["read"](self._index, number, row.data_ptr())
+        return Messages(list(senders), own.new_tensor(weights), values)
 
 
 class Worker:
@@ -109,10 +158,11 @@ class Worker:
     _method: str | None  # of the algorithm, while it runs
     _generators: Generators
     _needs_topology: bool
+    _gathers: bool
     _layout: Sequence[tuple[str, Sequence[int], int]]
     _services: Mapping[str, Callable[..., Any]]
     _states: dict[str, torch.Tensor]
-    _mixers: list[Mixer]
+    _mixers: list[_Channel]
     _updated_in: int
 
     def __init__(self, **attributes: Any) -> None:
@@ -133,6 +183,27 @@ class Worker:
         """A generator for this step that gives all workers the same numbers."""
         return self._generators.shared
 
+    @functools.cached_property
+    def examples(self) -> tuple[int, ...]:
+        """How many training examples each worker has, by rank."""
+        counts = tuple(self._services["examples"]())
+        if not counts:
+            raise ValueError(
+                "w.examples is unknown, because your loop reads the data; pass the numbers to the "
+                "algorithm's constructor"
+            )
+        return counts
+
+    @property
+    def sampled(self) -> bool:
+        """False if `conditions.sampled_workers` leaves this worker out. `g` is then zero."""
+        return bool(self._services["sampled"]())
+
+    @property
+    def contributors(self) -> list[int]:
+        """The ranks that count in this round's averages: those sampled, less the lost messages."""
+        return list(self._services["contributors"]())
+
     def state(self, name: str, scalar: bool = False) -> torch.Tensor:
         """Returns zeros like `x`, or a single one, which checkpoints hold. Change them in place."""
         self._only_in("w.state()", "start")
@@ -147,14 +218,46 @@ class Worker:
         """Returns a mixer over the topology, which applies the config's `mixing` block."""
         if not self._needs_topology:
             raise ValueError("w.mixer() needs a topology, but needs_topology is False")
-        return self._open(averages=False)
+        return self._open("mixer", Mixer(self, len(self._mixers), averages=False))
 
-    def averager(self) -> Mixer:
+    def averager(self, weights: Sequence[float] | None = None) -> Mixer:
         """Returns a mixer that takes the mean over all workers.
 
         With a compressor it applies error feedback, so average updates then, not parameters.
+
+        Args:
+            weights: A positive number for each rank, such as `w.examples`. All workers give the
+                same ones.
         """
-        return self._open(averages=True)
+        shares = [] if weights is None else [float(weight) for weight in weights]
+        if weights is not None and (
+            len(shares) != self.workers or not all(0 < share < math.inf for share in shares)
+        ):
+            raise ValueError(f"expected {self.workers} positive weights, one for each worker")
+        total = math.fsum(shares)
+        shares = [share * self.workers / total for share in shares]  # A narrow type holds those.
+        return self._open("averager", Mixer(self, len(self._mixers), averages=True), shares)
+
+    def gatherer(self) -> Gatherer:
+        """Returns a gatherer of the neighbours' vectors, or without a topology of everybody's."""
+        if not self._gathers:
+            raise ValueError("w.gatherer() needs the class attribute gathers = True")
+        return self._open("gatherer", Gatherer(self, len(self._mixers)))
+
+    def gradient_at(self, point: torch.Tensor) -> torch.Tensor:
+        """Returns what `g` would be at `point`: of this step's batch, with the same dropout."""
+        self._only_in("w.gradient_at()", "step")
+        gradient = torch.zeros_like(self.x)
+        with torch.enable_grad():  # The model's passes run on this thread.
+            self._services["gradient_at"](self._address(point), gradient.data_ptr())
+        return gradient
+
+    def log(self, name: str, value: float | torch.Tensor) -> None:
+        """Reports a metric of this step. The run records its mean over the workers."""
+        self._only_in("w.log()", "begin", "step")
+        if not isinstance(name, str) or not re.fullmatch(r"[A-Za-z]\w*", name, re.ASCII):
+            raise ValueError(f"a metric's name has letters, digits and '_' only, unlike {name!r}")
+        self._services["log"](name, float(value))
 
     def update(self, gradient: torch.Tensor | None = None) -> None:
         """Lets the config's optimizer update `x` by `gradient`, or by `g`. Once per step."""
@@ -181,11 +284,11 @@ class Worker:
         if self._method not in methods:
             raise ValueError(f"{what} belongs in {' or '.join(m + '()' for m in methods)}")
 
-    def _open(self, averages: bool) -> Mixer:
+    def _open(self, kind: str, channel: _C, weights: Sequence[float] = ()) -> _C:
         self._only_in("making a mixer or averager", "start")
-        self._services["open"](not averages)
-        self._mixers.append(Mixer(self, len(self._mixers), averages))
-        return self._mixers[-1]
+        self._services["open"](kind, list(weights))
+        self._mixers.append(channel)
+        return channel
 
     def _address(self, vector: torch.Tensor) -> int:
         """Returns the address of a vector that the engine may read and write."""

@@ -190,6 +190,12 @@ std::vector<Sample> Options() {
       {{F::kStatefulOptimizer}, {R"(optimizer={name: "muon"})"}},
       {{F::kPrivateData}, {PrivateData()}},
       {{F::kStackedPasses}, {"train.workers_per_pass=3", R"(model={name: "stackable"})"}},
+      {{F::kSampling}, {"conditions.sampled_workers=2"}},
+      {{F::kMessageLoss}, {"conditions.message_loss=0.3"}},
+      {{F::kForgedMessages},
+       {"conditions.byzantine_ranks=[1]", "conditions.attack=A_LITTLE_IS_ENOUGH"}},
+      {{F::kLabelFlip}, {"conditions.byzantine_ranks=[1]", "conditions.attack=LABEL_FLIP"}},
+      {{F::kLocalParameters}, {R"(local_parameters=["*.bias"])"}},
   };
 }
 

@@ -16,6 +16,7 @@ starling_library(
         "//data/parts:joined",
         "//data/parts:open",
         "//experiments/plan:experiment_cc_proto",
+        "//experiments/plan/faults:conditions",
         "//experiments/plan/pipeline:stages",
     ],
 )

@@ -15,6 +15,7 @@
 #include "data/parts/joined.h"
 #include "data/parts/open.h"
 #include "data/token_sampler.h"
+#include "experiments/plan/faults/conditions.h"
 #include "experiments/plan/pipeline/stages.h"
 
 namespace starling {
@@ -25,13 +26,14 @@ Dataset::Context DatasetContextOf(const Experiment& config) {
   const std::string &model = config.model().name(), &partition = config.partition().name();
   const bool is_users_model = model == "python" || model == "torchscript";
   // A user's loss may take a table's column of 0 and 1 as floating-point numbers.
-  if (config.dataset().name() == "tensor_file") context.needs_labels = !is_users_model;
+  const bool reads_labels = !is_users_model || FlipsLabels(config);
+  if (config.dataset().name() == "tensor_file") context.needs_labels = reads_labels;
   // Other data sets know their labels and their size, and stay shared between runs that differ.
   if (config.dataset().name() != "python") return context;
-  context.python_objects = model == "python" && StagesOf(config) == 1;
+  context.python_objects = model == "python" && StagesOf(config) == 1 && !FlipsLabels(config);
   // Built-in models are made for a number of classes, and unequal replicas refuse labels of -100.
   context.needs_labels =
-      !is_users_model || (partition != "iid" && partition != "natural") ||
+      reads_labels || (partition != "iid" && partition != "natural") ||
       (StagesOf(config) > 1 &&
        (config.pipeline().has_replicas() || config.pipeline().placement().name() != "in_order"));
   context.needs_size = config.train().has_epochs();

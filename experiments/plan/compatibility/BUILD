@@ -10,6 +10,7 @@ starling_library(
         "//core:layout",
         "//core/config:worker_placeholder",
         "//experiments/plan:experiment_cc_proto",
+        "//experiments/plan/faults:conditions",
         "//optim:algorithm",
     ],
 )

@@ -56,9 +56,41 @@ Problem CutsTheModelItself(S s) {
             " cuts the model in a way of its own: it must be 1");
 }
 
-Problem CannotBatch(S s, absl::string_view why) {
-  return Of("train.workers_per_pass", " is ", s.config.train().workers_per_pass(), ", but ", why,
-            "; leave it out, and each worker makes its own passes");
+Problem NoBatches(S s, absl::string_view why) {
+  return CannotBatch(s.config.train().workers_per_pass(), why);
+}
+
+Problem NoConditions(absl::string_view why) {
+  return Of("conditions", ": ", why, "; leave out one of the two");
+}
+
+Problem NeedsStaticWeights(S s) {
+  return NoConditions(absl::StrCat("sampling and lost messages change the mixing matrix, and ",
+                                   TheAlgorithm(s), " needs one that is equal in all steps"));
+}
+
+Problem StagesHaveNoConditions(S) {
+  return NoConditions(
+      "they apply to workers with whole models, and pipeline.stages cuts the model");
+}
+
+Problem NoLabelFlip(S s) {
+  return NoConditions(absl::StrCat("scores cannot leave out the Byzantine workers of ",
+                                   TheAlgorithm(s), ", which builds one model from all workers"));
+}
+
+Problem NotLocal(absl::string_view why) {
+  return Of("local_parameters", ": ", why, "; leave out one of the two");
+}
+
+Problem NeedsWholeModel(S s) {
+  return NotLocal(absl::StrCat(TheAlgorithm(s), " works on the whole model"));
+}
+
+Problem ReturnsWithPeersModel(S s) {
+  return NotLocal(absl::StrCat("with ", s.config.has_min_workers() ? "min_workers" : "faults.leave",
+                               " a worker that returns takes over a peer's parameters, and would "
+                               "get the peer's local ones"));
 }
 
 Problem ExamplesDiffer(S s) {
@@ -138,6 +170,18 @@ constexpr Conflict kConflicts[] = {
     {F::kTimeOnly, F::kSolvesLayers, NeedsNumbers},
     {F::kTimeOnly, F::kDealsUnits, NeedsNumbers},
     {F::kTimeOnly, F::kNeedsNumbers, NeedsNumbers},
+    {F::kMessageConditions, F::kNoConditions,
+     [](S s) {
+       return NoConditions(absl::StrCat(
+           TheAlgorithm(s), " as configured needs every worker's messages as they were made"));
+     }},
+    {F::kSampling, F::kStaticWeights, NeedsStaticWeights, F::kNoConditions},
+    {F::kMessageLoss, F::kStaticWeights, NeedsStaticWeights, F::kNoConditions},
+    {F::kLabelFlip, F::kSolvesLayers, NoLabelFlip},
+    {F::kLabelFlip, F::kDealsUnits, NoLabelFlip},
+    {F::kLocalParameters, F::kSolvesLayers, NeedsWholeModel},
+    {F::kLocalParameters, F::kDealsUnits, NeedsWholeModel},
+    {F::kLocalParameters, F::kNeverWaits, NeedsWholeModel},
     {F::kStaleness, F::kNoStaleness,
      [](S s) {
        return Of("mixing.staleness", " is ", s.config.mixing().staleness(), "; ", TheAlgorithm(s),
@@ -320,21 +364,53 @@ constexpr Conflict kConflicts[] = {
 
     {F::kStackedPasses, F::kOwnProcesses,
      [](S s) {
-       return CannotBatch(s,
-                          absl::StrCat(TheBackend(s), " has each worker in a process of its own"));
+       return NoBatches(s, absl::StrCat(TheBackend(s), " has each worker in a process of its own"));
      }},
     {F::kStackedPasses, F::kStages,
-     [](S s) { return CannotBatch(s, "the stages of a pipeline compute different layers"); }},
+     [](S s) { return NoBatches(s, "the stages of a pipeline compute different layers"); }},
     {F::kStackedPasses, F::kAutocastF16,
      [](S s) {
-       return CannotBatch(
+       return NoBatches(
            s, "batched passes cannot scale the loss for train.autocast F16 (BF16 needs no scale)");
      }},
     {F::kStackedPasses, F::kUnevenExamples,
      [](S s) {
-       return CannotBatch(s,
-                          "the batches of this dataset differ in shape, or have more than tensors");
+       return NoBatches(s,
+                        "the batches of this dataset differ in shape, or have more than tensors");
      }},
+
+    {F::kMessageConditions, F::kStages, StagesHaveNoConditions},
+    {F::kLabelFlip, F::kStages, StagesHaveNoConditions},
+    {F::kMessageConditions, F::kSyncSeconds,
+     [](S) {
+       return NoConditions(
+           "they are drawn for rounds of fixed steps, and with train.sync_seconds the clock ends a "
+           "round");
+     }},
+    {F::kMessageConditions, F::kCompressor,
+     [](S) {
+       return NoConditions(
+           "gossip with mixing.compressor keeps copies at both ends of an edge, which must get the "
+           "same messages");
+     },
+     F::kNoTopology},
+    {F::kSampling, F::kWholeGraph,
+     [](S) {
+       return NoConditions(
+           "with partition.config.whole_graph every worker sends features in every step, so none "
+           "can sit out");
+     }},
+
+    {F::kLocalParameters, F::kStages,
+     [](S) {
+       return NotLocal("pipeline.stages cuts the model, and a stage may have none to share");
+     }},
+    {F::kLocalParameters, F::kTimeOnly,
+     [](S) { return NotLocal("a simulation with mode TIME_ONLY has no named parameters"); }},
+    {F::kLocalParameters, F::kLeave, ReturnsWithPeersModel},
+    {F::kLocalParameters, F::kFewerWorkers, ReturnsWithPeersModel},
+    {F::kLocalParameters, F::kClipMean,
+     [](S) { return NotLocal("train.grad_clip_per MEAN needs the mean of the whole gradient"); }},
 
     {F::kRank0Leaves, F::kRank0Writes, Rank0Leaves},
     {F::kSlowLink, F::kRealNetwork,
@@ -345,6 +421,11 @@ constexpr Conflict kConflicts[] = {
 };
 
 }  // namespace
+
+Problem CannotBatch(int workers_per_pass, absl::string_view why) {
+  return Of("train.workers_per_pass", " is ", workers_per_pass, ", but ", why,
+            "; leave it out, and each worker makes its own passes");
+}
 
 absl::Span<const Conflict> AllConflicts() { return kConflicts; }
 

@@ -6,6 +6,7 @@
 #include <optional>
 #include <vector>
 
+#include "absl/strings/string_view.h"
 #include "absl/types/span.h"
 #include "core/config/problem.h"
 #include "experiments/plan/compatibility/features.h"
@@ -26,6 +27,9 @@ struct Conflict {
 };
 
 absl::Span<const Conflict> AllConflicts();
+
+// Returns the problem of a run whose passes cannot be batched. `why` can follow the word "but".
+Problem CannotBatch(int workers_per_pass, absl::string_view why);
 
 // Returns whether no two of the features exclude each other.
 bool AreCompatible(const FeatureSet& features);

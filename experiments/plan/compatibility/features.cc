@@ -5,6 +5,7 @@
 
 #include "cluster/simulation_facts.h"
 #include "core/config/worker_placeholder.h"
+#include "experiments/plan/faults/conditions.h"
 
 namespace starling {
 namespace {
@@ -16,6 +17,8 @@ constexpr auto kTrait = FeatureInfo::Kind::kTrait;
 constexpr auto kAlgorithm = FeatureInfo::Kind::kAlgorithmTrait;
 
 bool HasStages(S s) { return s.config.pipeline().stages() > 1; }
+
+bool LosesMessages(S s) { return s.config.conditions().message_loss() > 0; }
 
 bool Rank0Leaves(S s) {
   const auto& leaves = s.config.faults().leave();
@@ -78,6 +81,17 @@ constexpr FeatureInfo kFeatures[] = {
      [](S s) { return HasWorkerPlaceholder(s.config.dataset()); }},
     {F::kStackedPasses, kOption, "train.workers_per_pass",
      [](S s) { return s.config.train().workers_per_pass() > 1; }},
+    {F::kMessageConditions, kOption, "conditions other than LABEL_FLIP",
+     [](S s) { return SamplesWorkers(s.config) || LosesMessages(s) || ForgesMessages(s.config); }},
+    {F::kSampling, kOption, "conditions.sampled_workers",
+     [](S s) { return SamplesWorkers(s.config); }, F::kMessageConditions},
+    {F::kMessageLoss, kOption, "conditions.message_loss", LosesMessages, F::kMessageConditions},
+    {F::kForgedMessages, kOption, "attacks on messages",
+     [](S s) { return ForgesMessages(s.config); }, F::kMessageConditions},
+    {F::kLabelFlip, kOption, "conditions.attack LABEL_FLIP",
+     [](S s) { return FlipsLabels(s.config); }},
+    {F::kLocalParameters, kOption, "local_parameters",
+     [](S s) { return s.config.local_parameters_size() > 0; }},
 
     {F::kRank0Writes, kTrait, "backends mpi and nccl",
      [](S s) { return s.backend.writes_at_rank_0; }},
@@ -131,6 +145,10 @@ constexpr FeatureInfo kFeatures[] = {
      [](S s) { return !s.algorithm.TakesParamGroups(); }},
     {F::kNeedsNumbers, kAlgorithm, "computes with the values",
      [](S s) { return s.algorithm.needs_numbers; }},
+    {F::kNoConditions, kAlgorithm, "needs every message",
+     [](S s) { return !s.algorithm.takes_conditions; }},
+    {F::kNoTopology, kAlgorithm, "takes no topology",
+     [](S s) { return !s.algorithm.needs_topology; }},
 };
 
 constexpr bool FollowsTheEnum() {

@@ -69,6 +69,12 @@ enum class Feature {
   kParamGroups,
   kPrivateData,
   kStackedPasses,
+  kMessageConditions,
+  kSampling,
+  kMessageLoss,
+  kForgedMessages,
+  kLabelFlip,
+  kLocalParameters,
 
   // Traits of the backend, the data, the model and the optimizer.
   kRank0Writes,
@@ -99,6 +105,8 @@ enum class Feature {
   kOwnMessages,
   kNoParamGroups,
   kNeedsNumbers,
+  kNoConditions,
+  kNoTopology,
 
   kCount
 };

@@ -41,3 +41,13 @@ starling_test(
 starling_library(name = "take_part", deps = ["//comm:faults_cc_proto"])
 
 starling_test(name = "take_part_test", deps = [":take_part"])
+
+starling_library(
+    name = "conditions",
+    deps = [
+        "//core/config:problem",
+        "//core/random",
+        "//experiments/plan:experiment_cc_proto",
+        "//optim:condition_options",
+    ],
+)

@@ -103,7 +103,15 @@ constexpr FieldChange kChanges[] = {
     {3, kAdded, "MpiConfig.silence_seconds", "60"},
     {3, kAdded, "NcclConfig.silence_seconds", "60"},
 
+    {4, kAdded, "Conditions.attack", ""},
+    {4, kAdded, "Conditions.attack_scale", ""},
+    {4, kAdded, "Conditions.byzantine_ranks", ""},
+    {4, kAdded, "Conditions.byzantine_workers", ""},
+    {4, kAdded, "Conditions.message_loss", ""},
+    {4, kAdded, "Conditions.sampled_workers", ""},
     {4, kAdded, "DilocoConfig.reject_above", ""},
+    {4, kAdded, "Experiment.conditions", ""},
+    {4, kAdded, "Experiment.local_parameters", ""},
     {4, kAdded, "Faults.change", ""},
     {4, kAdded, "Faults.Change.at_step", ""},
     {4, kAdded, "Faults.Change.cut", ""},
@@ -123,6 +131,7 @@ constexpr FieldChange kChanges[] = {
     {4, kAdded, "Mixing.grace_seconds", ""},
     {4, kAdded, "Mixing.reset_error_feedback", "true"},
     {4, kAdded, "TensorFileConfig.group_holdout", "IGNORE"},
+    {4, kAdded, "Train.evaluate_on_own_data", ""},
     {4, kAdded, "Train.threads_per_worker", ""},
     {4, kAdded, "Train.workers_per_pass", ""},
 };

@@ -17,6 +17,9 @@ namespace starling {
 inline constexpr char kEstimate[] = "estimate/";
 inline constexpr char kEstimateWeight[] = "estimate_weight";
 
+// In the metadata of an average: the patterns of the local parameters, which it lacks.
+inline constexpr char kLocalParameters[] = "local_parameters";
+
 using WorkerFiles = std::vector<std::unique_ptr<SafetensorsFile>>;
 
 // Returns the tensors that `file` adds to the average, under the model's names.

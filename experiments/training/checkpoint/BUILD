@@ -32,6 +32,7 @@ starling_library(
         "//experiments/training/measure:average_model",
         "//experiments/training/measure:on_host",
         "//models:model",
+        "//optim:param_groups",
     ],
 )
 

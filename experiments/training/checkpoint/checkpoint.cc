@@ -11,6 +11,7 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
 #include "absl/time/time.h"
 #include "comm/backend_facts.h"
@@ -27,6 +28,7 @@
 #include "experiments/training/checkpoint/frozen_weights.h"
 #include "experiments/training/checkpoint/worker_file.h"
 #include "experiments/training/measure/on_host.h"
+#include "optim/param_groups.h"
 
 namespace starling {
 namespace {
@@ -207,7 +209,8 @@ absl::Status Checkpointer::Save(int64_t step, When when) {
   ASSIGN_OR_RETURN(Checksums files, SaveFrozen());
   const double began = comm_->clock().NowSeconds();  // Frozen weights are written only once.
   const Metadata metadata = MetadataOfModel(step, files);
-  bool from_files = when == When::kOnTheWay && !plan_->config.checkpoint().all_reduce_average();
+  bool from_files = when == When::kOnTheWay && !plan_->config.checkpoint().all_reduce_average() &&
+                    parts_.average->is_complete();
   if (from_files) {
     ASSIGN_OR_RETURN(const bool equal, parts_.average->WorkersAreEqual());
     from_files = !equal;
@@ -346,7 +349,13 @@ absl::StatusOr<uint64_t> Checkpointer::WriteAllReduced(const std::string& path,
       RETURN_IF_ERROR(host.VisitTensor(tensor.name, tensor.shape,
                                        average.values().Slice(tensor.offset, tensor.count)));
     }
-    ASSIGN_OR_RETURN(checksum, WriteSafetensors(path, saver.tensors(), metadata));
+    TensorMap shared;
+    for (const auto& tensor : saver.tensors()) {
+      if (!MatchesAny(average.local(), tensor.first)) shared.insert(tensor);
+    }
+    Metadata of_file = metadata;
+    if (!average.local().empty()) of_file[kLocalParameters] = absl::StrJoin(average.local(), ", ");
+    ASSIGN_OR_RETURN(checksum, WriteSafetensors(path, shared, of_file));
     return absl::OkStatus();
   }));
   return replicas_->leads() ? checksum : 0;

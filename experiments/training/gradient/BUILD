@@ -96,3 +96,18 @@ starling_library(
         "//models:model",
     ],
 )
+
+starling_library(
+    name = "second_gradient",
+    deps = [
+        ":step_gradient",
+        "//core:buffer",
+        "//core:status",
+        "//core/ops",
+        "//experiments/plan",
+        "//experiments/training:collectives",
+        "//experiments/training:training_batches",
+        "//models:model",
+        "//optim:item_visitor",
+    ],
+)

@@ -61,7 +61,8 @@ absl::StatusOr<std::unique_ptr<StepGradient>> StepGradient::Create(Parts given) 
       ASSIGN_OR_RETURN(gradient->stash_.emplace_back(), MakeArena(g.count, g.type, g.place));
     }
   }
-  if (parts.averaging != nullptr) gradient->target_weights_ = TargetWeights(parts.averaging);
+  gradient->target_weights_ =
+      TargetWeights(parts.averaging, parts.plan->conditions.sampled_workers);
   const Train& train = gradient->train_;
   if (train.autocast() == Train::F16) {
     ASSIGN_OR_RETURN(gradient->loss_scale_,
@@ -233,6 +234,20 @@ absl::Status StepGradient::Compute(int64_t step, HandOverBucket hand_over) {
   if (!stash_.empty() && next_ == half_passes_.size()) {
     RETURN_IF_ERROR(parts_.model->Bind(parts_.x, parts_.g));
   }
+  return EndStep(step);
+}
+
+absl::Status StepGradient::SitOut(int64_t step, HandOverBucket hand_over) {
+  target_weights_.BeginStep();
+  for (MicroBatchLoss& loss : LossesOf(step)) loss.targets = 0;
+  ops::Zero(parts_.g);
+  for (size_t bucket = 0; bucket < layout_.buckets.size(); ++bucket) {
+    RETURN_IF_ERROR(WeighAndHandOver(static_cast<int>(bucket), hand_over));
+  }
+  return EndStep(step);
+}
+
+absl::Status StepGradient::EndStep(int64_t step) {
   if (loss_scale_ == nullptr) return absl::OkStatus();
   return loss_scale_->EndStep(step, EraOf(parts_.plan->eras, step).membership.living());
 }

@@ -59,6 +59,7 @@ class StepGradient final : public StepSource {
   // Computes the gradient of `step` into g and hands over its buckets, as the engine takes them.
   // Steps come one after the other.
   absl::Status Compute(int64_t step, HandOverBucket hand_over) override;
+  absl::Status SitOut(int64_t step, HandOverBucket hand_over) override;
 
   // The mean loss of a step over its targets, and how many these are. There are none if this worker
   // has a stage that is not the last one. A user's loss may weigh its targets, and they are then
@@ -85,6 +86,7 @@ class StepGradient final : public StepSource {
   };
 
   void BeginWork(int64_t step);
+  absl::Status EndStep(int64_t step);
   absl::Status Forward(const HalfPass& half);
   absl::Status Backward(const HalfPass& half, HandOverBucket hand_over);
 

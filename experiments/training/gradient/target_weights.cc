@@ -1,5 +1,7 @@
 #include "experiments/training/gradient/target_weights.h"
 
+#include <algorithm>
+
 #include "absl/types/span.h"
 #include "core/ops/ops.h"
 #include "core/status.h"
@@ -27,7 +29,8 @@ absl::Status TargetWeights::WeighWorker(Buffer gradient) {
   if (share_ < 0) {
     double total = all_;
     RETURN_IF_ERROR(workers_->Sum(AsBuffer(absl::MakeSpan(&total, 1))));
-    const auto workers = static_cast<double>(workers_->counted());
+    const auto workers = static_cast<double>(sampled_ > 0 ? std::min(sampled_, workers_->counted())
+                                                          : workers_->counted());
     share_ = total == 0 ? 1 : all_ * workers / total;
   }
   if (share_ != 1) ops::Scale(share_, gradient);

@@ -23,8 +23,10 @@ namespace starling {
 class TargetWeights {
  public:
   // `workers` are those whose gradients are averaged. It is not owned. It is null if workers do not
-  // average gradients, or if all of them always have equally many targets.
-  explicit TargetWeights(Collectives* workers = nullptr) : workers_(workers) {}
+  // average gradients, or if all of them always have equally many targets. If only some of
+  // them are `sampled` in each step, the mean is over so many.
+  explicit TargetWeights(Collectives* workers = nullptr, int sampled = 0)
+      : workers_(workers), sampled_(sampled) {}
 
   void BeginStep();
 
@@ -48,6 +50,7 @@ class TargetWeights {
 
  private:
   Collectives* workers_;
+  int64_t sampled_;
   // The targets of the first micro-batch that has any, of the last one (-1 before the first) and of
   // all.
   double first_ = 0, last_ = -1, all_ = 0;

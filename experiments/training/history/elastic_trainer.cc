@@ -22,6 +22,8 @@ std::string ObstacleToLiveMembers(const Plan& plan) {
     return absl::StrCat("algorithm \"", plan.config.algorithm().name(), "\"");
   }
   if (StagesOf(plan.config) > 1) return "pipeline.stages";
+  if (plan.conditions.affects_messages()) return "conditions";
+  if (plan.config.local_parameters_size() > 0) return "local_parameters";
   if (plan.config.mixing().staleness() > 0) return "mixing.staleness";
   if (train.has_sync_seconds()) return "train.sync_seconds";
   if (train.continue_from_average()) return "train.continue_from_average";

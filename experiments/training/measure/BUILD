@@ -20,6 +20,7 @@ starling_library(
         "//core/ops",
         "//experiments/training:collectives",
         "//optim:algorithm",
+        "//optim:param_groups",
     ],
 )
 
@@ -55,6 +56,7 @@ starling_library(
         "//experiments/training:collectives",
         "//models:fixed_state",
         "//models:model",
+        "//optim:param_groups",
     ],
 )
 

@@ -16,9 +16,11 @@ class AverageModel : public AverageParameters {
 
   // Calls `use` while `model` has the mean of the workers' statistics, which are its floating-point
   // state, such as the running means of batch norm. Afterwards it has its own again, bit for bit.
-  // Tensors that are equal on all workers are neither sent nor changed.
+  // Tensors that are equal on all workers are neither sent nor changed, nor are local ones.
   absl::Status WithMeanStatistics(Model* model, absl::FunctionRef<absl::Status()> use) {
-    return starling::WithMeanStatistics(replicas(), /*skip_equal=*/!exact(), model, use);
+    const auto honest = static_cast<int64_t>(Honest().size());
+    return starling::WithMeanStatistics(replicas(), /*skip_equal=*/!exact(), model, use,
+                                        {is_honest(), honest, local()});
   }
 };
 

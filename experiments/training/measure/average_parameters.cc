@@ -2,8 +2,10 @@
 
 #include <algorithm>
 #include <cmath>
+#include <iterator>
 #include <vector>
 
+#include "absl/algorithm/container.h"
 #include "absl/base/casts.h"
 #include "absl/types/span.h"
 #include "core/ops/ops.h"
@@ -11,6 +13,7 @@
 #include "core/status.h"
 #include "experiments/training/measure/consensus_sketch.h"
 #include "experiments/training/measure/on_host.h"
+#include "optim/param_groups.h"
 
 namespace starling {
 namespace {
@@ -21,6 +24,36 @@ constexpr int64_t kSmallModel = 16 * kSketchSize;
 Buffer Number(double* value) { return AsBuffer(absl::MakeSpan(value, 1)); }
 
 }  // namespace
+
+AverageParameters::AverageParameters(const Parts& parts) : parts_(parts), memory_(parts.spare) {
+  int64_t end = 0;  // of the last local tensor
+  for (size_t t = 0; !parts.local.empty() && t < parts.layout->tensors.size(); ++t) {
+    const TensorInfo& tensor = parts.layout->tensors[t];
+    if (!MatchesAny(parts.local, tensor.name)) continue;
+    if (tensor.offset - end >= kTensorPadding) shared_.push_back({end, tensor.offset - end});
+    local_.push_back({tensor.offset, tensor.count});
+    end = tensor.offset + tensor.count;
+  }
+  if (end == 0 || parts.x.count - end >= kTensorPadding)
+    shared_.push_back({end, parts.x.count - end});
+}
+
+std::vector<int> AverageParameters::Honest() const {
+  std::vector<int> honest;
+  absl::c_set_difference(replicas()->members(), parts_.attackers, std::back_inserter(honest));
+  return honest;
+}
+
+bool AverageParameters::is_honest() const {
+  return !absl::c_binary_search(parts_.attackers, replicas()->comm()->rank());
+}
+
+absl::Status AverageParameters::SumShared() {
+  for (const Range& range : shared_) {
+    RETURN_IF_ERROR(replicas()->Sum(memory_.Slice(range.offset, range.count)));
+  }
+  return absl::OkStatus();
+}
 
 absl::Status AverageParameters::Provide(Buffer* memory) {
   const Buffer& x = parts_.x;
@@ -35,6 +68,11 @@ absl::StatusOr<AverageParameters::Share> AverageParameters::OwnShare() {
   is_current_ = false;
   Share share{memory_};
   RETURN_IF_ERROR(parts_.algorithm->Estimate(memory_, &share.weight));
+  for (const Range& range : local_) ops::Zero(memory_.Slice(range.offset, range.count));
+  if (!is_honest()) {
+    ops::Zero(memory_);
+    share.weight = 0;
+  }
   share.is_x = share.weight == 1 && ops::SquaredDistance(memory_, parts_.x) == 0;
   return share;
 }
@@ -84,11 +122,17 @@ absl::Status AverageParameters::Update() {
       // All stages of a replica have the same weight, so that of the first one counts.
       if (parts_.layout->stage > 0) total = 0;
     } else {
-      RETURN_IF_ERROR(replicas()->Sum(memory_));
+      RETURN_IF_ERROR(SumShared());
     }
     RETURN_IF_ERROR(all()->Sum(Number(&total)));
   }
+  if (total == 0 && !parts_.attackers.empty()) {
+    return absl::FailedPreconditionError("only Byzantine workers are left, so there is no model");
+  }
   ops::Scale(1.0 / total, memory_);
+  for (const Range& range : local_) {
+    ops::Copy(parts_.x.Slice(range.offset, range.count), memory_.Slice(range.offset, range.count));
+  }
   own_is_x_ = own.is_x;
   is_current_ = true;
   return absl::OkStatus();
@@ -100,8 +144,9 @@ absl::Status AverageParameters::ContinueFromAverage() {
 }
 
 absl::StatusOr<double> AverageParameters::RootOfMean(double squares) {
+  if (!is_honest()) squares = 0;
   RETURN_IF_ERROR(all()->Sum(Number(&squares)));
-  return std::sqrt(squares / static_cast<double>(replicas()->members().size()));
+  return std::sqrt(squares / static_cast<double>(Honest().size()));
 }
 
 absl::StatusOr<double> AverageParameters::ConsensusDistance() {

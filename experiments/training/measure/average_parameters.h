@@ -2,10 +2,15 @@
 //
 // The average is the sum of all workers' numerators divided by the sum of their weights
 // (Algorithm::Estimate). It is formed in the gradient's memory, which is free between steps.
+//
+// Byzantine workers have the weight 0. Local parameters are not sent: in the average each worker
+// has its own.
 #ifndef EXPERIMENTS_TRAINING_MEASURE_AVERAGE_PARAMETERS_H_
 #define EXPERIMENTS_TRAINING_MEASURE_AVERAGE_PARAMETERS_H_
 
 #include <cstdint>
+#include <string>
+#include <vector>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
@@ -36,8 +41,11 @@ class AverageParameters {
 
     bool exact = true;  // train.exact_consensus
     uint64_t seed = 0;
+
+    std::vector<int> attackers = {};      // sorted ranks
+    std::vector<std::string> local = {};  // local_parameters
   };
-  explicit AverageParameters(const Parts& parts) : parts_(parts), memory_(parts.spare) {}
+  explicit AverageParameters(const Parts& parts);
 
   // Computes the average, unless that was done since the last Release. Equal workers send no model
   // for it. RESOURCE_EXHAUSTED: a GPU has no memory for it.
@@ -81,14 +89,24 @@ class AverageParameters {
   Collectives* replicas() const { return parts_.replicas; }
   bool exact() const { return parts_.exact; }
   bool in_stages() const { return parts_.replicas != parts_.all; }
+  const std::vector<std::string>& local() const { return parts_.local; }
+
+  // Returns whether the average has all parameters of all workers.
+  bool is_complete() const { return parts_.attackers.empty() && parts_.local.empty(); }
+
+  // Return the members of replicas() that are no attackers, and whether this worker is one of them.
+  std::vector<int> Honest() const;
+  bool is_honest() const;
 
  private:
   absl::Status Provide(Buffer* memory);
+  absl::Status SumShared();
   absl::StatusOr<bool> AreEqual(const Share& own);
   absl::StatusOr<double> RootOfMean(double squares);  // of what each worker contributes
 
   const Parts parts_;
-  Buffer memory_;         // of the average
+  std::vector<Range> shared_, local_;  // together they cover x
+  Buffer memory_;                      // of the average
   Buffer own_;            // allocated only if x_i is needed beside the average and is not x
   bool is_used_ = false;  // whether memory_ was written since the last Release
   bool is_current_ = false;

@@ -22,6 +22,10 @@ EvaluatorOptions EvaluatorOptionsOf(const Plan& plan) {
   if (train.has_evaluate_each_worker()) options.each_worker = train.evaluate_each_worker();
   options.seed = plan.config.seed();
   options.keep_average = train.continue_from_average();
+  if (!plan.personalization.test.of_worker.empty()) {
+    options.own_validation = &plan.personalization.validation;
+    options.own_test = &plan.personalization.test;
+  }
   return options;
 }
 

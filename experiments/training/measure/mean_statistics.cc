@@ -11,6 +11,7 @@
 #include "core/status.h"
 #include "experiments/training/measure/on_host.h"
 #include "models/fixed_state.h"
+#include "optim/param_groups.h"
 
 namespace starling {
 namespace {
@@ -41,17 +42,21 @@ absl::Status ForEachStatistic(Model* model, const std::vector<bool>& skipped, Ac
 }  // namespace
 
 absl::Status WithMeanStatistics(Collectives* replicas, bool skip_equal, Model* model,
-                                absl::FunctionRef<absl::Status()> use) {
+                                absl::FunctionRef<absl::Status()> use,
+                                const CountedStatistics& counted) {
   std::vector<uint64_t> digests;
+  std::vector<bool> skipped;
   EachArray digest([&](absl::string_view name, Buffer state) -> absl::Status {
     if (!IsStatistic(name, state)) return absl::OkStatus();
-    ASSIGN_OR_RETURN(digests.emplace_back(), DigestOnHost(state));
+    skipped.push_back(MatchesAny(counted.local, std::string(name)));
+    digests.push_back(0);
+    if (skipped.back()) return absl::OkStatus();
+    ASSIGN_OR_RETURN(digests.back(), DigestOnHost(state));
     return absl::OkStatus();
   });
   RETURN_IF_ERROR(model->VisitState(&digest));
   if (digests.empty()) return use();
-  std::vector<bool> skipped(digests.size(), false);
-  if (skip_equal) {
+  if (skip_equal) {  // Local ones count as equal.
     ASSIGN_OR_RETURN(skipped, replicas->AllEqual(digests));
   }
 
@@ -70,8 +75,10 @@ absl::Status WithMeanStatistics(Collectives* replicas, bool skip_equal, Model* m
   };
   std::vector<double> mean = own;
   const Buffer sums = AsBuffer(absl::MakeSpan(mean));
+  if (!counted.own) ops::Zero(sums);
   RETURN_IF_ERROR(replicas->Sum(sums));
-  ops::Scale(1.0 / static_cast<double>(replicas->members().size()), sums);
+  const auto members = static_cast<int64_t>(replicas->members().size());
+  ops::Scale(1.0 / static_cast<double>(counted.workers > 0 ? counted.workers : members), sums);
   RETURN_IF_ERROR(set(&mean));
   absl::Status status = use();
   status.Update(set(&own));

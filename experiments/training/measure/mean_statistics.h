@@ -2,17 +2,29 @@
 #ifndef EXPERIMENTS_TRAINING_MEASURE_MEAN_STATISTICS_H_
 #define EXPERIMENTS_TRAINING_MEASURE_MEAN_STATISTICS_H_
 
+#include <cstdint>
+#include <string>
+
 #include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
+#include "absl/types/span.h"
 #include "experiments/training/collectives.h"
 #include "models/model.h"
 
 namespace starling {
 
+// Whose statistics count, and which.
+struct CountedStatistics {
+  bool own = true;                           // whether this worker's do
+  int64_t workers = 0;                       // how many workers'; 0 stands for all
+  absl::Span<const std::string> local = {};  // patterns of those that are never sent
+};
+
 // Implements AverageModel::WithMeanStatistics. With `skip_equal` the workers first compare digests,
 // so that constants such as masks and rotary tables are not sent.
 absl::Status WithMeanStatistics(Collectives* replicas, bool skip_equal, Model* model,
-                                absl::FunctionRef<absl::Status()> use);
+                                absl::FunctionRef<absl::Status()> use,
+                                const CountedStatistics& counted = {});
 
 }  // namespace starling
 

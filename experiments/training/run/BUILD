@@ -26,6 +26,7 @@ starling_library(
         "//comm/rehearsal",
         "//core:buffer",
         "//core:layout",
+        "//core:state",
         "//core:state_tensors",
         "//core:status",
         "//core/files:safetensors",

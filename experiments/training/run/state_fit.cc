@@ -11,6 +11,7 @@
 #include "comm/rehearsal/rehearsal.h"
 #include "core/buffer.h"
 #include "core/layout.h"
+#include "core/state.h"
 #include "core/state_tensors.h"
 #include "core/status.h"
 #include "experiments/training/rehearsal/dry_engine.h"
@@ -27,7 +28,7 @@ std::set<std::string> KeptIn(const TensorMap& tensors) {
   for (const auto& [name, tensor] : tensors) {
     if (absl::StartsWith(name, kScale)) kept.insert(kScale);
     if (!absl::StartsWith(name, kOptimizer) && !absl::StartsWith(name, kAlgorithm)) continue;
-    if (name == "algorithm/python_attributes") continue;  // A checkpoint may lack them.
+    if (IsOptionalState(name)) continue;
     kept.insert(name.substr(0, name.find('/', name.find('/') + 1)));
   }
   return kept;

@@ -37,6 +37,7 @@ class Allreduce final : public AlgorithmBase {
     facts.needs_topology = false;
     facts.takes_membership = true;
     facts.survives_cuts = true;
+    facts.takes_conditions = true;
     facts.state_is_shared = true;
     facts.equals_mean_gradient = true;
     facts.takes_mean_clipping = true;

@@ -69,6 +69,7 @@ class Diloco final : public AlgorithmBase, private CatchUp {
     facts.takes_new_parameters = true;
     facts.takes_membership = true;
     facts.survives_cuts = true;
+    facts.takes_conditions = !weighs();  // Norms travel in messages of their own.
     facts.own_pace = config_.delay() == 0 && start_step_ == 0;  // Both count steps of all workers.
     facts.state_is_shared = true;
     facts.takes_shards = facts.takes_tokens = true;

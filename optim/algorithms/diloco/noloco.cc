@@ -39,6 +39,7 @@ class Noloco final : public AlgorithmBase {
     facts.takes_new_parameters = true;
     facts.takes_membership = true;
     facts.survives_cuts = true;
+    facts.takes_conditions = true;
     facts.own_pace = true;
     facts.usual_every_steps = "30 to 500";
     return facts;

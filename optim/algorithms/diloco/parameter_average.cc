@@ -18,6 +18,7 @@ class ParameterAverage final : public AlgorithmBase {
     facts.needs_topology = false;
     facts.takes_membership = true;
     facts.survives_cuts = true;
+    facts.takes_conditions = true;
     facts.usual_every_steps = "4 or more";
     return facts;
   }

@@ -48,6 +48,7 @@ class Gossip final : public AlgorithmBase {
     facts.takes_new_parameters = true;
     facts.takes_membership = true;
     facts.survives_cuts = true;
+    facts.takes_conditions = true;
     // With consensus_power gamma follows the learning rate, which then differs between workers.
     facts.own_pace = consensus_power_ == 0;
     facts.variants = GossipConfig::descriptor()->FindFieldByNumber(GossipConfig::kOrderFieldNumber);

@@ -55,6 +55,7 @@ class GradientTracking final : public AlgorithmBase {
     facts.exchange.vectors = 2;
     facts.takes_membership = true;
     facts.survives_cuts = true;
+    facts.takes_conditions = true;
     facts.variants = GradientTrackingConfig::descriptor()->FindFieldByNumber(
         GradientTrackingConfig::kOrderFieldNumber);
     return facts;

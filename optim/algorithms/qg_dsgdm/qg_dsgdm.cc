@@ -72,6 +72,7 @@ class QgDsgdm final : public AlgorithmBase {
     facts.exchange = {Moment::kBucketReady, Moment::kStepEnd};
     facts.takes_membership = true;
     facts.survives_cuts = true;
+    facts.takes_conditions = true;
     facts.own_local_rule = true;
     facts.takes_param_groups = true;
     return facts;

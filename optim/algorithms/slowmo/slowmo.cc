@@ -48,6 +48,7 @@ class SlowMo final : public AlgorithmBase {
     facts.needs_topology = false;
     facts.takes_membership = true;
     facts.survives_cuts = true;
+    facts.takes_conditions = true;
     facts.usual_every_steps = "48";
     facts.state_is_shared = true;
     facts.own_local_rule = true;

@@ -1,0 +1,3 @@
+"""Federated and Byzantine-robust baselines."""
+
+__all__: list[str] = []
