@@ -168,7 +168,11 @@ py_library(
     testonly = True,
     srcs = ["workers.py"],
     imports = ["."],
-    visibility = ["//python:__subpackages__", "//tests/releases/stored:__pkg__"],
+    visibility = [
+        "//python:__subpackages__",
+        "//tests/references:__pkg__",
+        "//tests/releases/stored:__pkg__",
+    ],
 )
 
 package_test(name = "optimizer_test", size = "medium", program = False, deps = [":workers"])
