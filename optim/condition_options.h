@@ -17,9 +17,9 @@ enum class Forgery {
 
 // The block `conditions { ... }` of a config. It is equal on all workers.
 struct ConditionOptions {
-  int sampled_workers = 0;     // in each communication round; 0 stands for all
-  double message_loss = 0;     // the probability with which each message is lost
-  std::vector<int> attackers;  // sorted ranks
+  int sampled_workers = 0;          // in each communication round; 0 stands for all
+  double message_loss = 0;          // the probability with which each message is lost
+  std::vector<int> attackers = {};  // sorted ranks
   Forgery forgery = Forgery::kNone;
   double scale = 1;
 

@@ -100,5 +100,22 @@ TEST(MixingSteps, KnowTheirMeanDistance) {
   EXPECT_EQ(MixingSteps(mixing, RisesAndFalls(), 0.1, 20).mean_interval(), 4);
 }
 
+TEST(MixingStepsTest, EachStepKnowsHowManyMixingsCameBefore) {
+  struct Halving final : Schedule {
+    double Factor(int64_t step) const override { return step < 12 ? 1 : 0.5; }
+  };
+  for (int variant = 0; variant < 8; ++variant) {
+    Mixing mixing;
+    mixing.set_every_steps(3);
+    mixing.set_at_interval_start(variant % 2 == 1);
+    mixing.set_qsr_alpha(variant / 2 % 2 * 1.2);
+    const MixingSteps steps(mixing, Halving(), /*lr=*/1, /*steps=*/40, /*start=*/variant / 4 * 5);
+    int64_t mixings = 0;
+    for (int step = 0; step < 40; mixings += steps.MixingIn(step++).has_value()) {
+      EXPECT_EQ(steps.MixingsBefore(step), mixings) << "variant " << variant << ", step " << step;
+    }
+  }
+}
+
 }  // namespace
 }  // namespace starling

@@ -287,3 +287,18 @@ starling_test(
         "//topology/ring",
     ],
 )
+
+starling_test(
+    name = "conditions_test",
+    tags = ["torch"],
+    deps = [
+        ":try_training",
+        "//data/datasets/synthetic_classification",
+        "//data/partitions/shards",
+        "//experiments:smallest_run",
+        "//experiments/plan:plan_text",
+        "//models/mlp",
+        "//optim/algorithms/gossip",
+        "//topology/ring",
+    ],
+)

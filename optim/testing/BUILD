@@ -188,3 +188,15 @@ starling_test(
         "//core:registry",
     ],
 )
+
+starling_library(
+    name = "engine_run",
+    testonly = True,
+    deps = [
+        ":algorithm_testing",
+        "//core:create_from_text",
+        "//core:status",
+        "//core/ops",
+        "//optim:engine",
+    ],
+)

@@ -3,7 +3,7 @@ load("//python:testing.bzl", "package_test")
 py_library(
     name = "support",
     testonly = True,
-    srcs = ["samples.py", "stateful.py", "support.py"],
+    srcs = ["samples.py", "seeing.py", "stateful.py", "support.py"],
     data = ["//docs:methods/tracking.py"],
     imports = ["."],
     tags = ["torch"],
@@ -14,3 +14,5 @@ package_test(name = "attributes_test", size = "medium", program = False, deps = 
 package_test(name = "in_process_test", size = "medium", program = False, deps = [":support"])
 
 package_test(name = "in_runs_test", size = "large", tags = ["mpi"], deps = [":support", "//tools:quick_start"])
+
+package_test(name = "seeing_test", size = "medium", deps = [":support", "//tools:quick_start"])
