@@ -49,7 +49,11 @@ driver_test(name = "measuring_test", deps = [":safetensors"])
 driver_test(name = "mistakes_test", size = "small")
 
 # Reads the whole tree, so it runs outside the sandbox and is never cached.
-driver_test(name = "docs_test", tags = ["external", "local", "no-sandbox"])
+driver_test(
+    name = "docs_test",
+    tags = ["external", "local", "no-sandbox"],
+    deps = ["//tools/manual:library"],
+)
 
 driver_test(name = "optimum_test", deps = [":safetensors"])
 

@@ -1,20 +1,25 @@
 """What the README and the pages of docs/ show is what the tree and the program hold."""
 
+import difflib
 import functools
 import glob
 import os
+import pathlib
 import re
 import shlex
 import textwrap
 import unittest
 
 from tests import starling
+from tools.manual import reference
+from tools.packages import needs
 
 # The real folder of the tree: this file in the runfiles is a link to it.
 ROOT = os.path.dirname(os.path.dirname(os.path.realpath(__file__)))
 TRAINING = ("train", "verify", "sweep")  # verbs that need the model of mine.textproto
 ROOMS = "cluster|comm|core|data|docs|experiments|models|optim|python|tests|third_party|tools|topology"
 TARGET = r"(?<![\w:/])//([\w/]*)(?:/\.\.\.|:([\w.]+))?"
+SENT = "bytes_sent_per_worker"  # in a summary
 # The plug-in that docs/plugins.md has its readers write: only the finished example is there.
 UNWRITTEN = re.compile(r"(?<!docs/example/)late_gossip\b")
 
@@ -31,8 +36,9 @@ READMES = [page for room in ROOMS.split("|") if room != "tools"  # which has tem
 
 @functools.lru_cache(maxsize=None)
 def read(path):
+    """Returns a file, without the generated part of a page."""
     with open(os.path.join(ROOT, path), encoding="utf-8") as file:
-        return file.read()
+        return file.read().partition(reference.MARK)[0]
 
 
 def blocks(page):
@@ -85,6 +91,39 @@ class DocsTest(unittest.TestCase):
         if "dataset-fashion-mnist" in result.err:
             self.skipTest("Fashion-MNIST is not installed")
         return result
+
+    @needs.packages("python3-protobuf")
+    def test_generated_pages_are_current(self):
+        def output(*arguments):
+            result = starling.run(*arguments)
+            self.assertEqual(result.code, 0, result.err)
+            return result.out
+
+        differences = []
+        for page, text in reference.changes(pathlib.Path(ROOT), output).items():
+            path = pathlib.Path(ROOT, page)
+            old = path.read_text(encoding="utf-8") if path.exists() else ""
+            differences += difflib.unified_diff(old.splitlines(True), (text or "").splitlines(True),
+                                                page, "generated", n=0)
+        if differences:
+            self.fail("run %s\n%s" % (reference.COMMAND, "".join(differences[:40])))
+
+    def trained_arms(self, page, name):
+        """Trains the config `name` of a page. Returns the summary of each arm."""
+        config = block_starting(page, 'name: "%s"' % name)
+        result, directory = starling.train(config)
+        self.assertEqual(result.code, 0, result.err)
+        return {arm: starling.summary(os.path.join(directory, arm))
+                for arm in re.findall(r'^arm \{ name: "(\w+)"', config, re.MULTILINE)}
+
+    def test_local_steps_save_what_their_page_says(self):
+        arms = self.trained_arms("docs/local_sgd.md", "diloco")
+        for arm in "diloco", "local_sgd":
+            self.assertAlmostEqual(arms["allreduce"][SENT] / arms[arm][SENT], 30, delta=0.1)
+
+    def test_four_bits_save_what_their_page_says(self):
+        arms = self.trained_arms("docs/compression.md", "compressed")
+        self.assertAlmostEqual(arms["four_bits"][SENT] / arms["dense"][SENT], 0.25, delta=0.02)
 
     def test_links_lead_somewhere(self):
         for page in PAGES + READMES:
@@ -150,6 +189,10 @@ class DocsTest(unittest.TestCase):
         names = set(re.findall(r"`(\w+)`", table)) - {"nccl"}  # in programs with CUDA only
         self.assertGreater(len(names), 20)
         self.assertLessEqual(names, listed)
+
+    def test_the_readme_counts_the_method_recipes(self):
+        count = len(find("experiments/recipes/methods/*.textproto"))
+        self.assertIn("There are %d method recipes" % count, read("README.md"))
 
     def test_commands_run(self):
         """Trainings are only planned. What needs files of a run or of a cluster is left out."""

@@ -19,7 +19,7 @@ import tempfile
 from pathlib import Path
 
 from tools import debian_python
-from tools.manual import check, pages, python_api, reference
+from tools.manual import check, pages
 from tools.manual.pages import ManualError
 
 HERE = Path(__file__).resolve().parent  # in the source tree, also under Bazel
@@ -46,10 +46,10 @@ def search_only(out: Path, written: set[str]) -> None:
     file.write_text(json.dumps(index), encoding="utf-8")
 
 
-def build(root: Path, generated: dict[str, str], out: Path) -> int:
+def build(root: Path, out: Path) -> int:
     """Builds the site of the tree `root` into `out`. Returns the number of pages."""
     check_replaceable(out)
-    files = pages.collect(root, generated)
+    files = pages.collect(root)
     with tempfile.TemporaryDirectory() as scratch:
         folder, config = Path(scratch, "pages"), Path(scratch, "mkdocs.yml")
         shutil.copytree(HERE / "theme", Path(scratch, "theme"))
@@ -69,7 +69,7 @@ def build(root: Path, generated: dict[str, str], out: Path) -> int:
         raise ManualError("MkDocs failed:\n" + mkdocs.stderr + mkdocs.stdout)
     if problems := check.problems(out):
         raise ManualError("\n".join(problems))
-    search_only(out, {path for path in files if path in generated or (root / path).exists()})
+    search_only(out, {path for path in files if (root / path).exists()})
     return sum(path.endswith(".md") for path in files)
 
 
@@ -84,7 +84,6 @@ def server(site: Path, port: int) -> http.server.ThreadingHTTPServer:
 def main(arguments: list[str]) -> None:
     parser = argparse.ArgumentParser(description=__doc__, allow_abbrev=False,
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--starling", required=True, type=Path, help=argparse.SUPPRESS)
     parser.add_argument("--out", default=ROOT / "site", help="the site's folder; default: site/")
     parser.add_argument("--serve", nargs="?", type=int, const=8000, metavar="PORT",
                         help="serve the site on 127.0.0.1; default port: 8000, 0 takes a free one")
@@ -92,10 +91,7 @@ def main(arguments: list[str]) -> None:
     out = Path(os.environ.get("BUILD_WORKING_DIRECTORY", "."), flags.out).resolve()
     if not has_packages():
         raise ManualError("the packages of third_party/debian-packages-docs.txt are missing")
-    check_replaceable(out)
-    generated = reference.generate(ROOT, flags.starling.absolute())
-    generated["docs/python_reference.md"] = python_api.reference(ROOT)
-    count = build(ROOT, generated, out)
+    count = build(ROOT, out)
     print(f"{count} pages: {out / 'index.html'}", flush=True)
     if flags.serve is not None:
         with server(out, flags.serve) as running:

@@ -1,12 +1,13 @@
 """The site of a small tree: its references, its refusals, and its search in a browser."""
 
+import functools
 import shutil
 import tempfile
 import threading
 import unittest
 from pathlib import Path
 
-from tools.manual import check, manual, pages, reference
+from tools.manual import check, manual, pages, reference, write_reference
 from tools.manual.pages import ManualError
 
 try:
@@ -20,9 +21,11 @@ PROTO = 'syntax = "proto3"; package starling; import "core/config/options.proto"
 TREE = {
     "README.md": "# Tiny\n\n| part of the manual | pages |\n|---|---|\n"
                  "| Start | [Guide](docs/guide.md), [Flags](docs/cli.md), "
-                 "[Fields](docs/fields.md) |\n",
-    "docs/cli.md": "# Flags\n",
-    "docs/fields.md": "# Fields\n",
+                 "[Fields](docs/fields.md), [Python](docs/python_reference.md) |\n",
+    "docs/cli.md": "# Flags\n\n" + reference.MARK,
+    "docs/fields.md": "# Fields\n\n" + reference.MARK,
+    "docs/python_reference.md": "# Python\n\n" + reference.MARK,
+    "python/starling/__init__.pyi": "",
     "docs/guide.md": "# Guide\n\n[A recipe](../optim/a.textproto) and `f[i](x)`.\n\n    g[i](x)\n\n"
                      "## Recovery\n\nIt needs a quorum.\n\n| name | MB |\n|---|---|\n"
                      "| a | 10 ± 1 |\n| b | – |\n| c | 9 |\n| d | 1,100 |\n",
@@ -74,11 +77,10 @@ class TreeTest(unittest.TestCase):
 class PagesTest(TreeTest):
 
     def test_source_files_become_pages_and_code_stays(self):
-        files = pages.collect(self.root, {"docs/cli.md": "## More\n"})
+        files = pages.collect(self.root)
         self.assertIn(b"(../optim/a.textproto.md) and `f[i](x)`.\n\n    g[i](x)",
                       files["docs/guide.md"])
         self.assertIn(b"workers: 8", files["optim/a.textproto.md"])
-        self.assertEqual(files["docs/cli.md"], b"# Flags\n\n## More\n")
 
     def test_lists_are_indented_by_four_columns(self):
         self.assertEqual(pages.widen_lists(
@@ -88,12 +90,12 @@ class PagesTest(TreeTest):
     def test_a_broken_link_is_refused(self):
         self.write("docs/guide.md", "[gone](gone.md)")
         with self.assertRaisesRegex(ManualError, "^docs/guide.md links to gone.md, which is not"):
-            pages.collect(self.root, {})
+            pages.collect(self.root)
 
     def test_a_page_outside_the_navigation_is_refused(self):
         self.write("docs/new.md", "# New\n")
         with self.assertRaisesRegex(ManualError, "^docs/new.md is missing from the table"):
-            pages.navigation(pages.collect(self.root, {}))
+            pages.navigation(pages.collect(self.root))
 
     def test_missing_headings_and_foreign_assets_are_found(self):
         self.write("out/a.html", '<h2 id="x"></h2><a href="https://example.org">fine</a>')
@@ -106,18 +108,21 @@ class PagesTest(TreeTest):
 
     def test_a_folder_of_the_user_is_not_emptied(self):
         with self.assertRaisesRegex(ManualError, "is not a site of this command"):
-            manual.build(self.root, {}, self.root / "optim")
+            manual.build(self.root, self.root / "optim")
         self.assertTrue((self.root / "optim/a.textproto").exists())
 
 
 @unittest.skipUnless(manual.has_packages(), "needs third_party/debian-packages-docs.txt")
 class SiteTest(TreeTest):
 
-    def generate(self):
-        return reference.generate(self.root, self.root / "starling")
+    def rewrite(self):
+        """Returns the pages that have changed and are still there, with their text."""
+        program = functools.partial(write_reference.output, self.root / "starling")
+        return {page: (self.root / page).read_text(encoding="utf-8")
+                for page in reference.rewrite(self.root, program) if (self.root / page).exists()}
 
     def test_references_have_what_the_program_and_the_protos_say(self):
-        generated = self.generate()
+        generated = self.rewrite()
         self.assertIn("| `--set PATH=VALUE` | one field |\n"
                       "| `--workers_per_node=NUMBER` | so many |",
                       generated["docs/cli.md"])
@@ -128,15 +133,40 @@ class SiteTest(TreeTest):
                      "| `lr` | number, >\u00a00 | `1e-3` | a \\|step\\| of &lt;size> |"):
             self.assertIn(text, generated["docs/fields/metric_sink.md"])
 
+    def test_only_what_is_generated_and_out_of_date_is_rewritten(self):
+        self.assertTrue(self.rewrite()["docs/cli.md"].startswith(TREE["docs/cli.md"]))
+        self.assertEqual(self.rewrite(), {})
+        self.write("optim/sgd/sgd.proto", TREE["optim/sgd/sgd.proto"].replace("1e-3", "1e-2"))
+        self.write("docs/fields/gone.md", reference.MARK)
+        self.write("docs/fields/mine.md", "# Mine\n")
+        self.assertEqual(list(self.rewrite()), ["docs/fields/metric_sink.md"])
+        self.assertEqual(sorted(path.name for path in self.root.glob("docs/fields/*")),
+                         ["metric_sink.md", "mine.md"])
+        self.write("docs/cli.md", "# By hand\n")
+        with self.assertRaisesRegex(ManualError, "^docs/cli.md lacks the line <!--"):
+            self.rewrite()
+
+    def test_a_build_with_cuda_gives_the_same_pages(self):
+        self.write("comm/nccl/nccl.cc",
+                   'STARLING_REGISTER_PLUGIN(Backend, Nccl, SgdConfig, Facts{"nccl", "on GPUs"});')
+        self.write("comm/tcp/tcp.cc",
+                   'STARLING_REGISTER_PLUGIN(Backend, Tcp, SgdConfig, Facts{"tcp", "sockets"});')
+        script = TREE["starling"].replace("recipe", "backend\\n  tcp  sockets\\nrecipe")
+        self.write("starling", script)
+        self.assertIn("## nccl\n\non GPUs", self.rewrite()["docs/fields/backend.md"])
+        self.write("starling", script.replace("  tcp", "  nccl  on GPUs\\n  tcp"))
+        self.assertEqual(self.rewrite(), {})
+
     def test_a_missing_heading_fails_the_build(self):
         self.write("docs/cli.md", "# Flags\n\n[there](guide.md#gone)\n")
         with self.assertRaisesRegex(ManualError, "guide.html#gone, but there is no such heading"):
-            manual.build(self.root, {}, self.root / "site")
+            manual.build(self.root, self.root / "site")
 
     @unittest.skipUnless(webdriver and shutil.which("chromedriver"),
                          "needs chromium-driver and python3-selenium")
     def test_search_and_sorting_work_in_a_browser(self):
-        manual.build(self.root, self.generate(), self.root / "site")
+        self.rewrite()
+        manual.build(self.root, self.root / "site")
         server = self.enterContext(manual.server(self.root / "site", 0))
         threading.Thread(target=server.serve_forever, daemon=True).start()
         self.addCleanup(server.shutdown)

@@ -44,13 +44,10 @@ def widen_lists(text: str) -> str:
                   flags=re.MULTILINE)
 
 
-def collect(root: Path, generated: dict[str, str]) -> dict[str, bytes]:
-    """Returns the files of the site by path: the manual and all that it links to.
-
-    `generated` has Markdown by path. It is appended to the tree's page of that path, if any.
-    """
+def collect(root: Path) -> dict[str, bytes]:
+    """Returns the files of the site by path: the manual and all that it links to."""
     files: dict[str, bytes] = {}
-    waiting = ["README.md", *generated]
+    waiting = ["README.md"]
     for pattern in ("docs/*.md", *(package + "/**/README.md" for package in PACKAGES)):
         waiting += sorted(str(path.relative_to(root)) for path in root.glob(pattern))
 
@@ -59,7 +56,7 @@ def collect(root: Path, generated: dict[str, str]) -> dict[str, bytes]:
         if not link or ":" in link:
             return found[0]
         path = posixpath.normpath(posixpath.join(posixpath.dirname(page), link))
-        if path.startswith(("..", "/")) or not (path in generated or (root / path).exists()):
+        if path.startswith(("..", "/")) or not (root / path).exists():
             raise ManualError(f"{page} links to {link}, which is not in the tree")
         if (root / path / "README.md").exists():
             path = posixpath.normpath(path + "/README.md")
@@ -77,8 +74,7 @@ def collect(root: Path, generated: dict[str, str]) -> dict[str, bytes]:
         page = waiting.pop()
         if page in files:
             continue
-        written = (root / page).read_text(encoding="utf-8") if (root / page).exists() else ""
-        text = "\n".join(filter(None, (written, generated.get(page))))
+        text = (root / page).read_text(encoding="utf-8")
         files[page] = widen_lists(CODE_OR_LINK.sub(functools.partial(follow, page), text)).encode()
     return files
 

@@ -1,6 +1,6 @@
 """Generates the Python reference from the package's docstrings.
 
-It reads the sources without importing them, so the site needs neither torch nor the engine.
+It reads the sources without importing them, so it needs neither torch nor the engine.
 """
 
 import ast
