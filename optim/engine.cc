@@ -59,10 +59,10 @@ absl::Status Provide(const char* name, const Worker& worker, DType type, Buffer*
                                                  worker.layout->size, " of ", DTypeName(type)));
 }
 
-// The gradients of a dry run are zero everywhere.
-absl::Status NoSecondGradient(bool dry_run, Buffer gradient) {
+// The made-up gradient g of a dry run is the same at every point.
+absl::Status NoSecondGradient(bool dry_run, Buffer g, Buffer gradient) {
   if (!dry_run) return absl::UnimplementedError("this training loop computes no second gradient");
-  ops::Zero(gradient);
+  ops::Copy(g, gradient);
   return absl::OkStatus();
 }
 
@@ -91,8 +91,8 @@ Engine::Engine(Parts parts)
                              local_optimizer_.get());
   }
   if (!worker_.gradient_at) {
-    worker_.gradient_at = [dry_run = worker_.dry_run](Buffer, Buffer gradient) {
-      return NoSecondGradient(dry_run, gradient);
+    worker_.gradient_at = [this](Buffer, Buffer gradient) {
+      return NoSecondGradient(worker_.dry_run, g_, gradient);
     };
   }
   if (!worker_.log) worker_.log = [](absl::string_view, double) {};

@@ -28,15 +28,15 @@ std::vector<Problem> ProblemsOfLocal(const std::vector<std::string>& local, cons
   return problems;
 }
 
-int WorkersWithout(const OwnExamples& own) {
+int WorkersWithout(const DealtExamples& own) {
   return static_cast<int>(
       std::count_if(own.of_worker.begin(), own.of_worker.end(),
                     [](const std::vector<int64_t>& ids) { return ids.empty(); }));
 }
 
-std::string NoteOnOwnData(const OwnExamples& own, Split split) {
-  const char* const which = own.by == OwnExamples::By::kGroup ? "of its own groups"
-                            : own.by == OwnExamples::By::kClass
+std::string NoteOnOwnData(const DealtExamples& own, Split split) {
+  const char* const which = own.by == DealtExamples::By::kGroup ? "of its own groups"
+                            : own.by == DealtExamples::By::kClass
                                 ? "with the class proportions of its training examples"
                                 : "that are drawn at random, whatever it has trained on";
   const int without = WorkersWithout(own);
@@ -63,7 +63,7 @@ absl::StatusOr<Personalization> PlanPersonalization(const Experiment& config, co
   if (!on_own_data || AsJoined(dataset) != nullptr) return plan;
   const int workers = ReplicasOf(config);
   for (const Split split : {Split::kValidation, Split::kTest}) {
-    OwnExamples& own = split == Split::kTest ? plan.test : plan.validation;
+    DealtExamples& own = split == Split::kTest ? plan.test : plan.validation;
     own = DealOwnExamples(dataset, split, assignment, workers,
                           /*by_group=*/config.partition().name() == "natural", config.seed());
     if (dataset.size(split) == 0) continue;
@@ -71,7 +71,7 @@ absl::StatusOr<Personalization> PlanPersonalization(const Experiment& config, co
       return ProblemsStatus(
           {{"train.evaluate_on_own_data",
             absl::StrCat("no ", SplitName(split), " example is of a ",
-                         own.by == OwnExamples::By::kGroup ? "group" : "class",
+                         own.by == DealtExamples::By::kGroup ? "group" : "class",
                          " that a worker trains on; hold out examples of every one, or set "
                          "train.evaluate_on_own_data to false")}},
           locations);

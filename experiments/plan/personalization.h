@@ -19,7 +19,7 @@ struct Personalization {
   std::vector<std::string> local;  // local_parameters
 
   // Empty unless workers are evaluated on their own data. Private data need no dealing.
-  OwnExamples validation, test;
+  DealtExamples validation, test;
 };
 
 // Checks local_parameters against the model, and adds to `notes` what it has decided.

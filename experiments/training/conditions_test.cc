@@ -27,7 +27,9 @@ constexpr char kTask[] = R"(
     train { local_batch_size: 8 max_steps: 60 eval_every_steps: 0 })";
 
 RunResult ResultOf(const std::vector<std::string>& settings) {
-  return TryTraining(*TryPlan(kTask, settings).value()).value().result;
+  Trained trained = TryTraining(*TryPlan(kTask, settings).value()).value();
+  trained.states[0].AddTo(&trained.result);
+  return trained.result;
 }
 
 std::string Refusal(const std::vector<std::string>& settings) {
@@ -65,11 +67,8 @@ TEST(ConditionsTest, TheSeedChoosesAttackersThatMoreAttackersInclude) {
 }
 
 TEST(ConditionsTest, ConditionsThatChangeNothingKeepTheBits) {
-  const auto digest = [](const std::vector<std::string>& settings) {
-    return TryTraining(*TryPlan(kTask, settings).value()).value().states[0].state_digest;
-  };
-  EXPECT_EQ(digest({"conditions={sampled_workers: 4 message_loss: 0 byzantine_workers: 0}"}),
-            digest({}));
+  const std::string none = "conditions={sampled_workers: 4 message_loss: 0 byzantine_workers: 0}";
+  EXPECT_EQ(ResultOf({none}).state_digest, ResultOf({}).state_digest);
 }
 
 TEST(ConditionsTest, EachWorkerIsScoredOnItsOwnClassesWithItsOwnHead) {
