@@ -1,0 +1,152 @@
+"""The complete scripts of the manual, and its guides, do what their pages say."""
+
+import contextlib
+import io
+import json
+import multiprocessing
+import os
+import pathlib
+import re
+import runpy
+import shutil
+import socket
+import sys
+import tempfile
+import unittest
+
+import site_jobs
+import torch
+import torch.distributed as dist
+
+DOCS = pathlib.Path(__file__).parents[2] / "docs"
+
+
+def fenced(page, language):
+    return re.findall(rf"```{language}\n(.*?)```", (DOCS / page).read_text(), re.DOTALL)
+
+
+def patched(script, diff):
+    """Applies a diff of the manual, whose hunks are separated by blank lines."""
+    for hunk in diff.split("\n\n"):
+        old, new = (
+            "".join(line[1:] + "\n" for line in hunk.splitlines() if line[0] in signs)
+            for signs in ("- ", "+ ")
+        )
+        assert script.count(old) == 1, old
+        script = script.replace(old, new)
+    return script
+
+
+def as_main(arguments, **replaced):
+    """Runs a script of the current folder in this process, and returns what it prints."""
+    sys.argv = arguments
+    sys.path.insert(0, os.getcwd())
+    with contextlib.redirect_stdout(io.StringIO()) as printed:
+        runpy.run_path(arguments[0], replaced, "__main__")
+    return printed.getvalue()
+
+
+def torchrun(script):
+    """Returns what rank 0 of two prints. Forking spares the seconds of importing torch."""
+    pathlib.Path("train.py").write_text(script)
+    with socket.socket() as free:
+        free.bind(("127.0.0.1", 0))
+        port = str(free.getsockname()[1])
+
+    def work(rank):
+        os.environ.update(MASTER_ADDR="127.0.0.1", MASTER_PORT=port, GLOO_SOCKET_IFNAME="lo")
+        os.environ.update(WORLD_SIZE="2", LOCAL_WORLD_SIZE="2", RANK=rank, LOCAL_RANK=rank)
+        torch.set_num_threads(1)
+        pathlib.Path(f"{rank}.out").write_text(as_main(["train.py"]))
+
+    processes = [multiprocessing.get_context("fork").Process(target=work, args=r) for r in "01"]
+    for process in processes:
+        process.start()
+    for process in processes:
+        process.join(240)
+        process.kill()
+    assert [process.exitcode for process in processes] == [0, 0]
+    return pathlib.Path("0.out").read_text()
+
+
+def numbers(text):
+    return [float(number) for number in re.findall(r"\d+(?:\.\d+)?", text)]
+
+
+class GuidesTest(unittest.TestCase):
+    def setUp(self):
+        os.environ["CUDA_VISIBLE_DEVICES"] = ""
+        folder = tempfile.TemporaryDirectory()
+        self.addCleanup(folder.cleanup)
+        self.addCleanup(os.chdir, os.getcwd())
+        os.chdir(folder.name)
+
+    def test_the_script_of_the_own_loop(self):
+        script = fenced("own_loop.md", "python")[0]
+        accuracy, by_gossip = numbers(torchrun(script))
+        self.assertGreater(accuracy, 0.8)  # Guessing has 0.5.
+        self.assertIn("0.weight", torch.load("model.pt"))
+        accuracy, by_diloco = numbers(torchrun(script.replace("methods/gossip", "methods/diloco")))
+        self.assertGreater(accuracy, 0.8)
+        self.assertLess(by_diloco, by_gossip / 10)
+
+    def test_the_script_of_diloco(self):
+        step, loss, kilobytes = numbers(torchrun(fenced("local_sgd.md", "python")[0]))[-3:]
+        self.assertLess(loss, 0.5)  # Predicting 0 has 1.
+        model_bytes = 4 * sum(tensor.numel() for tensor in torch.load("model.pt").values())
+        self.assertEqual(kilobytes * 1e3 // model_bytes, step // 30)  # The rest is padding.
+
+    def test_the_script_of_compression(self):
+        loss, sent, dense = numbers(torchrun(fenced("compression.md", "python")[0]))
+        self.assertLess(loss, 0.5)
+        self.assertLess(sent, dense / 8)
+
+    def test_from_ddp_to_diloco(self):
+        shutil.copy(DOCS / "own_loop/gpt.py", ".")
+        (script,) = fenced("ddp_to_diloco.md", "python")
+        script = patched(script, "-STEPS = 320\n+STEPS = 32")
+        results = [numbers(torchrun(script))]
+        for diff in fenced("ddp_to_diloco.md", "diff"):
+            script = patched(script, diff)
+            results.append(numbers(torchrun(script)))
+        ddp, allreduce, diloco, sparseloco = results
+        self.assertEqual(allreduce[0], ddp[0])
+        self.assertLess(max(loss for loss, *_ in results), 5)  # Guessing has ln 256 = 5.5.
+        self.assertAlmostEqual(allreduce[1] / diloco[1], 16, delta=0.2)
+        self.assertLess(sparseloco[1], diloco[1] / 50)
+
+    def test_across_sites(self):
+        """A site dies after its first outer step. sites_test.py has those that return and join."""
+
+        def site(number, hear):
+            def say(line, **_):
+                print(line)
+                hear(line)
+
+            def work():
+                dist.init_process_group = lambda *_: None  # site_jobs has made the group.
+                return as_main(["sites.py", sites.folder(number), "--steps=64"], print=say)
+
+            return work
+
+        def die(_):
+            os._exit(1)
+
+        with site_jobs.sites(3) as sites:
+            for name in "gpt.py", "sites.py":
+                shutil.copy(DOCS / "own_loop" / name, ".")
+            sites.start("a", 1, site(0, lambda _: None))
+            sites.start("b", 1, site(1, lambda _: None))
+            sites.start("c", 1, site(2, die))
+            printed = [sites.results(name)[0] for name in "ab"]
+        self.assertRegex(printed[0], r"(?s)step 16: .*sites \[0, 1, 2\].*step 64: .*sites \[0, 1\]")
+        ends = [text[text.index("validation loss") :] for text in printed]
+        self.assertEqual(ends[0], ends[1])
+        loss, history = ends[0].splitlines()
+        self.assertLess(numbers(loss)[0], 5)
+        changes = json.loads(history.removeprefix("history "))["change"]
+        self.assertEqual([change["worker"] for change in changes], [[0, 1, 2], [0, 1]])
+
+
+if __name__ == "__main__":
+    unittest.main()
