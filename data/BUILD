@@ -108,8 +108,28 @@ starling_library(
     ],
 )
 
-deprecated_aliases()
+starling_library(
+    name = "cifar_images",
+    deps = [
+        ":data_directory",
+        ":dataset",
+        "//core:state",
+        "//core:status",
+        "//core/files:file_io",
+        "//core/random",
+    ],
+)
 
 starling_library(name = "flip_labels", deps = [":dataset"])
 
+starling_test(name = "flip_labels_test", deps = [":flip_labels"])
+
 starling_library(name = "own_examples", deps = [":dataset", ":partition", "//core/random"])
+
+starling_test(name = "own_examples_test", deps = [":own_examples"])
+
+starling_library(name = "group_numbers")
+
+starling_test(name = "group_numbers_test", deps = [":group_numbers"])
+
+deprecated_aliases()

@@ -16,7 +16,7 @@ struct Stratum {
 };
 
 // Cuts the shuffled examples at a random offset, so that rounding favours no worker.
-void DealStratum(Stratum* stratum, Random* random, OwnExamples* own) {
+void DealStratum(Stratum* stratum, Random* random, DealtExamples* own) {
   int64_t total = 0;
   for (const auto& [worker, count] : stratum->trained) total += count;
   std::vector<int64_t>& examples = stratum->evaluated;
@@ -33,21 +33,35 @@ void DealStratum(Stratum* stratum, Random* random, OwnExamples* own) {
   }
 }
 
+// Returns whether the partition follows the groups, which `split` shares: none has two owners.
+bool KeepsGroupsWhole(const Dataset& dataset, Split split, const Assignment& assignment) {
+  const absl::Span<const int64_t> trained = dataset.groups(), evaluated = dataset.groups_in(split);
+  std::map<int64_t, size_t> owners;
+  for (size_t worker = 0; worker < assignment.owned.size(); ++worker) {
+    for (const int64_t id : assignment.owned[worker]) {
+      if (owners.emplace(trained[id], worker).first->second != worker) return false;
+    }
+  }
+  return std::any_of(evaluated.begin(), evaluated.end(),
+                     [&](int64_t group) { return owners.count(group) > 0; });
+}
+
 }  // namespace
 
-OwnExamples DealOwnExamples(const Dataset& dataset, Split split, const Assignment& assignment,
-                            int workers, bool by_group, uint64_t seed) {
-  OwnExamples own;
+DealtExamples DealOwnExamples(const Dataset& dataset, Split split, const Assignment& assignment,
+                              int workers, bool by_group, uint64_t seed) {
+  DealtExamples own;
   own.of_worker.resize(workers);
-  if (!assignment.shared && by_group && !dataset.groups_in(split).empty()) {
-    own.by = OwnExamples::By::kGroup;
+  if (!assignment.shared && !dataset.groups_in(split).empty() &&
+      (by_group || KeepsGroupsWhole(dataset, split, assignment))) {
+    own.by = DealtExamples::By::kGroup;
   } else if (!assignment.shared && !dataset.labels(split).empty() &&
              !dataset.labels(Split::kTrain).empty()) {
-    own.by = OwnExamples::By::kClass;
+    own.by = DealtExamples::By::kClass;
   }
   const auto stratum_of = [&](Split in, int64_t id) -> int64_t {
-    if (own.by == OwnExamples::By::kGroup) return dataset.groups_in(in)[id];
-    return own.by == OwnExamples::By::kClass ? dataset.labels(in)[id] : 0;
+    if (own.by == DealtExamples::By::kGroup) return dataset.groups_in(in)[id];
+    return own.by == DealtExamples::By::kClass ? dataset.labels(in)[id] : 0;
   };
   std::map<int64_t, Stratum> strata;
   for (int worker = 0; worker < workers; ++worker) {

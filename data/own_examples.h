@@ -11,7 +11,7 @@
 
 namespace starling {
 
-struct OwnExamples {
+struct DealtExamples {
   // What a worker's examples have in common with those that it trains on.
   enum class By { kGroup, kClass, kNothing };
   By by = By::kNothing;
@@ -20,10 +20,10 @@ struct OwnExamples {
 };
 
 // Each worker gets the share of a group's examples that it has of the group's training examples.
-// Classes take the place of groups unless `by_group` is set and the data set knows the split's
-// groups. A group or class on which nobody trains is left out.
-OwnExamples DealOwnExamples(const Dataset& dataset, Split split, const Assignment& assignment,
-                            int workers, bool by_group, uint64_t seed);
+// That needs the split's groups, and `by_group` or an assignment that divides no group. Otherwise
+// classes take the place of groups. A group or class on which nobody trains is left out.
+DealtExamples DealOwnExamples(const Dataset& dataset, Split split, const Assignment& assignment,
+                              int workers, bool by_group, uint64_t seed);
 
 }  // namespace starling
 

@@ -3,6 +3,7 @@
 DATASET_PLUGINS = [
     "//data/datasets/block_model",
     "//data/datasets/cifar10",
+    "//data/datasets/cifar100",
     "//data/datasets/fashion_mnist",
     "//data/datasets/graph_file",
     "//data/datasets/imagefolder",

@@ -204,6 +204,14 @@ TEST_P(DatasetConformance, LabelsAgreeWithWhatIsRead) {
   }
 }
 
+TEST_P(DatasetConformance, GroupsAreKnownForAllExamplesOfASplitOrForNone) {
+  EXPECT_TRUE(dataset_->groups_in(Split::kTrain) == dataset_->groups());
+  for (Split split : kSplits) {
+    EXPECT_THAT(static_cast<int64_t>(dataset_->groups_in(split).size()),
+                testing::AnyOf(0, dataset_->size(split)));
+  }
+}
+
 TEST_P(DatasetConformance, SplitsShareNoExample) {
   if (!GetParam().distinct_examples || dataset_->spec().fields.empty()) {
     GTEST_SKIP() << "examples of this data set are not distinct";

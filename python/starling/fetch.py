@@ -70,6 +70,10 @@ DATASETS = {
         "CIFAR-10, 170 MB", "cifar10", ("https://www.cs.toronto.edu/~kriz",),
         (File("cifar-10-binary.tar.gz", ("md5:c32a1d4ab5d03f1284b67883e8d87530",),
               (*(f"data_batch_{batch}.bin" for batch in range(1, 6)), "test_batch.bin")),)),
+    "cifar100": Dataset(
+        "CIFAR-100, 169 MB", "cifar100", ("https://www.cs.toronto.edu/~kriz",),
+        (File("cifar-100-binary.tar.gz", ("md5:03b5dce01913d631647c71ecec9e9cb8",),
+              ("train.bin", "test.bin")),)),
     "tiny_imagenet": Dataset(
         "Tiny ImageNet, 248 MB, for the dataset imagefolder", "imagefolder",
         ("http://cs231n.stanford.edu",),

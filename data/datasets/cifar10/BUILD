@@ -9,11 +9,5 @@ plugin_library(
         "//data/testing:dataset_conformance",
         "//third_party/gtest",
     ],
-    deps = [
-        "//core:state",
-        "//core:status",
-        "//core/files:file_io",
-        "//core/random",
-        "//data:data_directory",
-    ],
+    deps = ["//data:cifar_images"],
 )

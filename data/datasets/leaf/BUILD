@@ -22,5 +22,10 @@ plugin_library(
 
 starling_library(
     name = "leaf_files",
-    deps = ["//core:status", "//core/files:json", "//data/formats:gzip_reader"],
+    deps = [
+        "//core:status",
+        "//core/files:plain_text",
+        "//data/formats:gzip_reader",
+        "//third_party/nlohmann_json",
+    ],
 )

@@ -3,6 +3,7 @@
 #define DATA_DATASETS_LEAF_LEAF_FILES_H_
 
 #include <cstdint>
+#include <map>
 #include <string>
 #include <utility>
 #include <vector>
@@ -12,10 +13,17 @@
 namespace starling {
 
 struct LeafExamples {
+  int64_t size = 0;
   std::vector<int64_t> shape;  // of one x
   std::vector<float> x;
   std::vector<double> y;
   std::vector<std::pair<std::string, int64_t>> users;  // each with its next so many examples
+
+  // In place of x and y if these are text: the characters of each x, followed by that of its y.
+  std::vector<uint16_t> text;
+  std::map<std::string, uint16_t> characters;  // their numbers in `text`
+
+  std::string miscounted;  // describes the first user whose num_samples is wrong
 };
 
 // Appends the examples of a file, or of a directory's .json and .json.gz files in the order of

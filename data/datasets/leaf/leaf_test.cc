@@ -89,6 +89,20 @@ TEST(LeafTest, EveryUserTrainsUnlessUsersAreHeldOut) {
   EXPECT_GE(dataset->size(Split::kTest), 10);
 }
 
+TEST(LeafTest, UsersHaveOneNumberInAllSplits) {
+  EXPECT_THAT(MakeDataset("leaf", ThreeUsers()).value()->groups_in(Split::kTest),
+              ElementsAre(0, 0, 1, 2));
+  const auto dataset = MakeDataset("leaf", Folder({{"train/0.json", OneUser("b", 0, 10)},
+                                                   {"train/1.json", OneUser("a", 10, 10)},
+                                                   {"test/0.json", OneUser("new", 20, 1)},
+                                                   {"test/1.json", OneUser("a", 30, 2)},
+                                                   {"val/0.json", OneUser("a", 40, 2)}}))
+                           .value();
+  EXPECT_THAT(dataset->groups_in(Split::kValidation), ElementsAre(0, 1));
+  EXPECT_THAT(dataset->groups_in(Split::kTest), ElementsAre(2, 1, 1));
+  EXPECT_THAT(dataset->spec().notes[0], HasSubstr("val is not read"));
+}
+
 TEST(LeafTest, TakesTheFoldersTrainAndTest) {
   const auto dataset = MakeDataset("leaf", Folder({{"train/a.json", OneUser("a", 0, 10)},
                                                    {"test/a.json", OneUser("b", 50, 2)}}))
@@ -100,6 +114,37 @@ TEST(LeafTest, TakesTheFoldersTrainAndTest) {
 
 LeafConfig Edited(const char* from, const char* to) {
   return Folder({{"a.json", absl::StrReplaceAll(kTwoUsers, {{from, to}})}});
+}
+
+TEST(LeafTest, WrongCountsAreNoted) {
+  const auto dataset = MakeDataset("leaf", Edited("[2, 1]", "[2, 80]")).value();
+  EXPECT_EQ(dataset->size(Split::kTrain), 3);
+  EXPECT_THAT(dataset->spec().notes[0],
+              HasSubstr("user \"7\" has 1 examples, which is not num_samples[1]"));
+}
+
+LeafConfig Play(const char* from = "", const char* to = "") {
+  constexpr char kPlay[] = R"({"users": ["LEAR"],
+      "user_data": {"LEAR": {"x": [" a\u00e9", "aéb"], "y": ["b", " "]}}})";
+  return Folder({{"a.json", absl::StrReplaceAll(kPlay, {{from, to}})}});
+}
+
+INSTANTIATE_TEST_SUITE_P(Text, DatasetConformance,
+                         testing::Values(DatasetCase{DatasetRef("leaf", Play())}), DatasetCaseName);
+
+TEST(LeafTest, TextHasItsNextCharacterAsTheOnlyTarget) {
+  const auto dataset = MakeDataset("leaf", Play()).value();
+  EXPECT_THAT(dataset->spec().numbering.tokens, ElementsAre(" ", "a", "b", "é"));
+  EXPECT_THAT(Field<int64_t>(*dataset, Split::kTrain, 0), ElementsAre(0, 1, 3, 1, 3, 2));
+  EXPECT_THAT(Field<int64_t>(*dataset, Split::kTrain, 1),
+              ElementsAre(kNoTarget, kNoTarget, 2, kNoTarget, kNoTarget, 0));
+  EXPECT_NE(MakeDataset("leaf", Play("\" \"", "\"a\"")).value()->fingerprint(),
+            dataset->fingerprint());
+  Dataset::Context part;
+  part.is_part = true;
+  part.numbering.tokens = {" ", "!", "a", "b", "é"};
+  EXPECT_THAT(Field<int64_t>(*MakeDataset("leaf", Play(), part).value(), Split::kTrain, 0),
+              ElementsAre(0, 2, 4, 2, 4, 3));
 }
 
 TEST(LeafTest, FractionsAreNumbersToPredict) {
@@ -121,10 +166,15 @@ TEST(LeafTest, SaysWhatIsWrong) {
       {Edited("4.5", "NaN"), "a.json is no JSON in UTF-8: parse error at line 2"},
       {Edited("4.5", "null"), "a.json: user \"zoe\": x[1] is no array of numbers of the shape [2]"},
       {Edited("[5, 6]", "[5]"), "user \"7\": x[0] is no array of numbers of the shape [2]"},
-      {Edited("[1, 2]", "\"To be\""), "dataset \"python\" reads text"},
+      {Edited("[1, 2]", "\"To be\""), "x[0] is text, but y[0] is not one character"},
+      {Edited("[1, 2]", "\"000001.jpg\""), "x[0] is the name of an image"},
+      {Edited("[1, 2]", R"(["17", "so tired"])"), "x[0] is a list of texts, as in Sent140"},
+      {Edited("[1, 2]", R"([["<BOS>", "so"]])"), "dataset \"python\" with group_by"},
+      {Play("\"aéb\"", "\"ab\""), "x[1] has 2 characters, but the first example has 3"},
+      {Play("\"aéb\"", "[1, 2, 3]"), "x[1] is no text"},
+      {Play("\"b\"", "\"bb\""), "y[0] is not one character"},
       {Edited("[0, 1]", "[0]"), "x has 2 examples, but y has 1"},
       {Edited("[0, 1]", "[0, [0, 1]]"), "y[1] is of type array"},
-      {Edited("[2, 1]", "[2, 3]"), "user \"7\" has 1 examples, which is not num_samples[1]"},
       {Edited(", 7]", ", 8]"), "user \"8\" is not in user_data"},
       {Edited(", 7]", ", \"zoe\"]"), "user \"zoe\" is listed twice"},
       {Edited("{\"7\"", "{\"ann\": {}, \"7\""), "user \"ann\" is in user_data, but not in users"}};

@@ -44,6 +44,7 @@ plugin_library(
         "//core:status",
         "//core/random",
         "//data:group_notes",
+        "//data:group_numbers",
         "//data:group_splits",
     ] + with_python([
         "//core/python:interpreter",

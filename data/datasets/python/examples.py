@@ -165,11 +165,11 @@ def labels_of(data):
     return targets.tolist() if 0 <= targets.min() <= targets.max() < 2**31 else []
 
 
-def groups_of(groups, data):
-    """Returns the groups of the training examples as places in their sorted names, and those."""
+def groups_of(groups, size, field, split):
+    """Returns the groups of a split's examples as places in their sorted names, and those."""
     groups = numpy.asarray(groups if hasattr(groups, "__array__") else list(groups))
-    if groups.shape != (len(data),):
-        raise Mistake(f"group_by gives {groups.size} names, but train has {len(data)} "
+    if groups.shape != (size,):
+        raise Mistake(f"{field} gives {groups.size} names, but {split} has {size} "
                       "examples; each needs the name of its group")
     names, places = numpy.unique(groups, return_inverse=True)
     return places.tolist(), [name if isinstance(name, bytes) else str(name).encode(errors="replace")

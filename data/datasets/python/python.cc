@@ -31,6 +31,7 @@
 #include "data/datasets/python/tensor_rows.h"
 #include "data/datasets/python/validation_cut.h"
 #include "data/group_notes.h"
+#include "data/group_numbers.h"
 #include "data/group_splits.h"
 
 namespace starling {
@@ -57,6 +58,7 @@ struct Examples {
   py::object split;              // a splits.Split
   std::vector<int64_t> numbers;  // of the split's examples in it; empty for a stream
   std::vector<int32_t> labels;
+  std::vector<int64_t> groups;
   bool tells_labels = false;  // whether they come from an attribute, and not from reading
   bool gathers = false;       // whether splits.Split.gather makes its batches
   TensorRows plain;           // empty unless they need not even that
@@ -87,7 +89,8 @@ class PythonDataset final : public Dataset {
   }
   uint64_t fingerprint() const override { return fingerprint_; }
   absl::Span<const int32_t> labels(Split split) const override { return of(split).labels; }
-  absl::Span<const int64_t> groups() const override { return groups_; }
+  absl::Span<const int64_t> groups() const override { return of(Split::kTrain).groups; }
+  absl::Span<const int64_t> groups_in(Split split) const override { return of(split).groups; }
 
   absl::Status Read(Split split, absl::Span<const int64_t> examples, uint64_t stream,
                     Batch* out) const override;
@@ -100,6 +103,8 @@ class PythonDataset final : public Dataset {
 
   absl::Status Load(const PythonDatasetConfig& config, const Dataset::Context& context);
   void Open(const PythonDatasetConfig& config, const Dataset::Context& context);
+  void FindGroups(const PythonDatasetConfig& config,
+                  const std::function<py::object(const std::string&)>& evaluate);
   void CutValidation(const PythonDatasetConfig& config);
   void FindFields();
   void FindClasses();
@@ -142,8 +147,7 @@ class PythonDataset final : public Dataset {
   py::object mistake_;              // the class of that name
   py::object specs_;                // of examples.specs_of; null if batches are no arrays
   std::array<Examples, 3> splits_;  // by split
-  std::vector<int64_t> groups_;     // of the training split
-  std::vector<std::string> group_names_;
+  NamedGroups all_groups_;          // of the expression `train`
   DataSpec spec_;
   bool gives_objects_ = false;
   int64_t stream_size_ = DataSpec::kEndless;
@@ -231,9 +235,9 @@ absl::Status PythonDataset::Load(const PythonDatasetConfig& config,
   return Run(context.seed, [&] {
     mistake_ = Import("examples").attr("Mistake");
     Open(config, context);
-    const std::vector<int64_t> all_groups = groups_;
     if (config.validation().empty()) CutValidation(config);
-    for (std::string& note : NotesOnGroups("group_by", all_groups, groups_, group_names_)) {
+    for (std::string& note :
+         NotesOnGroups("group_by", all_groups_.of_example, groups(), all_groups_.names)) {
       spec_.notes.push_back(std::move(note));
     }
     // After the cut, so that it is the same for every partition.
@@ -244,6 +248,14 @@ absl::Status PythonDataset::Load(const PythonDatasetConfig& config,
     FindClasses();
     Probe();
     FindTensors(context.is_part);
+    // Groups that are cut from the training examples stay out, as stored runs have it.
+    if (!config.validation_group_by().empty() || !config.test_group_by().empty()) {
+      std::vector<uint64_t> digests = {fingerprint_};
+      for (const Examples& examples : splits_) {
+        digests.insert(digests.end(), examples.groups.begin(), examples.groups.end());
+      }
+      fingerprint_ = CombineDigests(digests);
+    }
   });
 }
 
@@ -292,16 +304,39 @@ void PythonDataset::Open(const PythonDatasetConfig& config, const Dataset::Conte
     train.attr("count")();
     stream_size_ = train.attr("size").cast<int64_t>();
   }
-  if (config.group_by().empty()) return;
-  if (spec_.is_stream) {
-    throw std::invalid_argument("group_by needs examples with numbers, and train is a stream");
+  FindGroups(config, evaluate);
+}
+
+void PythonDataset::FindGroups(const PythonDatasetConfig& config,
+                               const std::function<py::object(const std::string&)>& evaluate) {
+  const auto read = [&](Split split, const std::string& field, const std::string& expression) {
+    const std::string name(SplitName(split));
+    const py::object data = of(split).split.attr("source").attr("data");
+    const py::object found = evaluate(absl::StrCat("lambda ", name, ": ", expression))(data);
+    NamedGroups groups;
+    std::tie(groups.of_example, groups.names) =
+        Import("examples")
+            .attr("groups_of")(found, of(split).size(), field, name)
+            .cast<std::pair<std::vector<int64_t>, std::vector<std::string>>>();
+    return groups;
+  };
+  if (!config.group_by().empty()) {
+    if (spec_.is_stream) {
+      throw std::invalid_argument("group_by needs examples with numbers, and train is a stream");
+    }
+    all_groups_ = read(Split::kTrain, "group_by", config.group_by());
+    of(Split::kTrain).groups = all_groups_.of_example;
   }
-  const py::object data = train.attr("data");
-  std::tie(groups_, group_names_) =
-      Import("examples")
-          .attr("groups_of")(evaluate(absl::StrCat("lambda train: ", config.group_by()))(data),
-                             data)
-          .cast<std::pair<std::vector<int64_t>, std::vector<std::string>>>();
+  for (const Split split : {Split::kValidation, Split::kTest}) {
+    const std::string& expression =
+        split == Split::kTest ? config.test_group_by() : config.validation_group_by();
+    if (expression.empty()) continue;
+    const std::string field = absl::StrCat(SplitName(split), "_group_by");
+    if (config.group_by().empty() || !of(split).split) {
+      throw std::invalid_argument(absl::StrCat(field, " needs group_by and ", SplitName(split)));
+    }
+    of(split).groups = NumberedAsIn(all_groups_, read(split, field, expression));
+  }
 }
 
 void PythonDataset::CutValidation(const PythonDatasetConfig& config) {
@@ -314,6 +349,7 @@ void PythonDataset::CutValidation(const PythonDatasetConfig& config) {
     return;
   }
   using Config = PythonDatasetConfig;
+  const std::vector<int64_t>& groups = all_groups_.of_example;
   const Config::ValidationCut kind = config.validation_cut();
   const bool heeds_windows = kind == Config::AUTO || kind == Config::END;
   const int64_t gap = heeds_windows ? train.split.attr("window_gap")().cast<int64_t>() : 0;
@@ -321,17 +357,17 @@ void PythonDataset::CutValidation(const PythonDatasetConfig& config) {
   if (kind == Config::STRIDE) {
     cut = CutAtStride(train.size(), share);
   } else if (kind == Config::GROUPS) {
-    if (groups_.empty()) {
+    if (groups.empty()) {
       throw std::invalid_argument("validation_cut is GROUPS, but group_by is not set");
     }
-    const auto splits = SplitBetweenGroups(groups_, share, /*test_share=*/0, /*from_end=*/false);
+    const auto splits = SplitBetweenGroups(groups, share, /*test_share=*/0, /*from_end=*/false);
     if (!splits.ok()) throw std::invalid_argument(std::string(splits.status().message()));
     cut = {(*splits)[0], (*splits)[1]};
   } else if (kind == Config::END || gap > 0) {
-    cut = CutAtEnd(train.size(), share, gap, groups_);
+    cut = CutAtEnd(train.size(), share, gap, groups);
   } else {
     cut = CutAtRandom(train.size(), share,
-                      train.split.attr("labels")().cast<std::vector<int32_t>>(), groups_);
+                      train.split.attr("labels")().cast<std::vector<int32_t>>(), groups);
   }
   if (gap > 0 && !cut.validation.empty()) {
     spec_.notes.push_back(absl::StrCat(
@@ -341,11 +377,11 @@ void PythonDataset::CutValidation(const PythonDatasetConfig& config) {
   of(Split::kValidation).split = train.split;
   of(Split::kValidation).numbers = std::move(cut.validation);
   train.numbers = std::move(cut.train);
-  if (groups_.empty()) return;
-  std::vector<int64_t> groups;
-  groups.reserve(train.numbers.size());
-  for (const int64_t number : train.numbers) groups.push_back(groups_[number]);
-  groups_ = std::move(groups);
+  if (groups.empty()) return;
+  for (Examples* examples : {&train, &of(Split::kValidation)}) {
+    examples->groups.clear();
+    for (const int64_t number : examples->numbers) examples->groups.push_back(groups[number]);
+  }
 }
 
 void PythonDataset::FindFields() {
@@ -399,7 +435,7 @@ void PythonDataset::FindClasses() {
 // Computes the fingerprint. To read every example could take as long as an epoch, so it covers a
 // few of each split, and all groups and the classes that the data sets tell.
 void PythonDataset::Probe() {
-  std::vector<uint64_t> digests(groups_.begin(), groups_.end());
+  std::vector<uint64_t> digests(groups().begin(), groups().end());
   const auto add = [&](const void* data, int64_t bytes) {
     digests.push_back(DigestBytes({static_cast<const char*>(data), static_cast<size_t>(bytes)}));
   };

@@ -200,6 +200,24 @@ TEST(PythonTest, NamesOfGroupsBecomeNumbers) {
             "name of its group");
 }
 
+TEST(PythonTest, OtherSplitsHaveTheGroupsOfTheTrainingSplit) {
+  PythonDatasetConfig config = Config("plain", "others");
+  config.set_group_by("[f'g{c}' for c in y.tolist()]");
+  const auto cut = Make(config);
+  EXPECT_THAT(cut->groups_in(Split::kValidation),
+              testing::ElementsAreArray(cut->labels(Split::kValidation)));
+  EXPECT_THAT(cut->groups_in(Split::kValidation), SizeIs(4));
+  EXPECT_THAT(cut->groups_in(Split::kTest), IsEmpty());
+  config.set_test_group_by("['g2', 'a'] * (len(test) // 2)");
+  const auto named = Make(config);
+  EXPECT_THAT(named->groups_in(Split::kTest).subspan(0, 3), ElementsAre(2, 4, 2));
+  EXPECT_NE(named->fingerprint(), cut->fingerprint());
+  config.set_test_group_by("['g2']");
+  EXPECT_THAT(ErrorOf(config), HasSubstr("test_group_by gives 1 names, but test has 40"));
+  config.set_validation_group_by("y");
+  EXPECT_THAT(ErrorOf(config), HasSubstr("validation_group_by needs group_by and validation"));
+}
+
 TEST(PythonTest, GroupsAreListedAndTheirSpellingsCompared) {
   PythonDatasetConfig config = Config("plain");
   config.set_group_by("['Ann '] + ['ann'] * 39");

@@ -18,16 +18,40 @@ plugin_library(
         "//third_party/gtest",
     ],
     deps = [
+        ":columns",
         ":groups",
-        ":labels",
-        ":stratified",
+        ":holdout",
         "//core:state",
         "//core:status",
         "//core/files:file_io",
-        "//data:class_coverage",
         "//data:group_notes",
+        "//data:group_numbers",
         "//data:group_splits",
         "//data/formats:array_store",
+    ],
+)
+
+starling_library(
+    name = "columns",
+    deps = [
+        ":labels",
+        ":tensor_file_cc_proto",
+        "//core:buffer",
+        "//core:status",
+        "//data:dataset",
+        "//data/formats:array_store",
+    ],
+)
+
+starling_library(
+    name = "holdout",
+    deps = [
+        ":columns",
+        ":stratified",
+        ":tensor_file_cc_proto",
+        "//data:class_coverage",
+        "//data:dataset",
+        "//data:group_splits",
     ],
 )
 

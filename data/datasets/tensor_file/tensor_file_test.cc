@@ -360,6 +360,7 @@ TEST_F(TensorFileTest, GroupsBelongToTheTrainingExamples) {
   const auto dataset = MakeDataset("tensor_file", config).value();
   const auto groups = dataset->groups();
   EXPECT_EQ(std::vector<int64_t>(groups.begin(), groups.end()), Counting<int64_t>(32, 100));
+  EXPECT_THAT(dataset->groups_in(Split::kTest), ElementsAre(136, 137, 138, 139));
   EXPECT_EQ(dataset->spec().fields.size(), 2u);
   EXPECT_NE(dataset->fingerprint(), without->fingerprint());
   std::vector<std::string> paths;
@@ -389,10 +390,9 @@ class HospitalsTest : public TensorFileTest {
     for (size_t i = 0; i < dataset->labels(split).size(); ++i) {
       EXPECT_EQ(dataset->labels(split)[i], static_cast<int>(rows[i]) % 2);
     }
-    if (split != Split::kTrain) return rows;
     std::vector<int64_t> groups;
     for (const float row : rows) groups.push_back(HospitalOf(static_cast<int>(row)));
-    EXPECT_THAT(dataset->groups(), testing::ElementsAreArray(groups));
+    EXPECT_THAT(dataset->groups_in(split), testing::ElementsAreArray(groups));
     return rows;
   }
 
@@ -424,6 +424,7 @@ TEST_F(HospitalsTest, AreListed) {
 
 TEST_F(HospitalsTest, ASplitWithArraysOfItsOwnStaysWhole) {
   for (auto& field : *config_.mutable_field()) field.set_test(field.train());
+  config_.set_test_group_by(config_.group_by());
   EXPECT_EQ(Rows(Split::kTrain).size(), 45u);
   EXPECT_THAT(Rows(Split::kValidation), ElementsAre(18, 19, 29, 39, 49));
   EXPECT_EQ(Rows(Split::kTest), Counting<float>(50));
@@ -523,6 +524,20 @@ TEST_F(TensorFileTest, SaysWhichArraysDoNotFit) {
                                          "40 examples to train on"));
 }
 
+TEST_F(HospitalsTest, TestArraysHaveGroupsIfTheyAreNamed) {
+  Write("test.csv", "row,hospital,ill\n0,h3,0\n1,elsewhere,1\n2,h1,0\n");
+  config_.set_test_group_by("test.csv:hospital");
+  EXPECT_THAT(ErrorOf(config_), HasSubstr("test_group_by needs group_by, and fields with test"));
+  config_.mutable_field(0)->set_test("test.csv:row");
+  config_.mutable_field(1)->set_test("test.csv:ill");
+  const auto named = MakeDataset("tensor_file", config_).value();
+  EXPECT_THAT(named->groups_in(Split::kTest), ElementsAre(3, 4, 1));
+  config_.clear_test_group_by();
+  const auto unnamed = MakeDataset("tensor_file", config_).value();
+  EXPECT_TRUE(unnamed->groups_in(Split::kTest).empty());
+  EXPECT_NE(named->fingerprint(), unnamed->fingerprint());
+}
+
 TEST_F(TensorFileTest, FingerprintTellsTheSplitsAndFields) {
   const auto dataset = MakeDataset("tensor_file", Labelled()).value();
   TensorFileConfig config = Labelled();
@@ -553,8 +568,7 @@ TEST_F(TensorFileTest, SortedExamplesAreHeldOutFromAllClasses) {
       ++by_class[labels[i]];
       EXPECT_EQ(labels[i], row / 20);
       EXPECT_EQ(dataset->labels(split)[i], row / 20);
-      if (split != Split::kTrain) continue;
-      EXPECT_EQ(dataset->groups()[i], row);
+      EXPECT_EQ(dataset->groups_in(split)[i], row);
     }
     EXPECT_EQ(by_class, std::vector<int>(5, split == Split::kTrain ? 16 : 2));
   }
