@@ -5,7 +5,7 @@ namespace starling {
 namespace {
 
 [[maybe_unused]] const bool noted = [] {
-  for (const char* kind : {"algorithm", "compressor", "topology"}) {
+  for (const char* kind : {"algorithm", "compressor", "partition", "topology"}) {
     PluginTable::Global().AddAbsent(kind, "python",
                                     "needs a program built with Python, as model \"python\" does");
   }

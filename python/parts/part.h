@@ -19,19 +19,21 @@ namespace starling {
 
 using built_in::PythonPartConfig;
 
-// Hidden, as pybind11's types are.
+// Hidden, as pybind11's types are. The partition calls its functions from another shared library.
 struct __attribute__((visibility("hidden"))) PythonPart {
   KeptPython adapter;
   std::string name;  // of the user's class
 
   // Makes the object that `config` names. If it is a part of another `kind`, the error has the
   // payload kPartKindPayload.
-  static absl::StatusOr<PythonPart> Make(const PythonPartConfig& config, absl::string_view kind);
+  PYBIND11_EXPORT static absl::StatusOr<PythonPart> Make(const PythonPartConfig& config,
+                                                         absl::string_view kind);
 
   // Runs `body` with the adapter, without a turn at the generators, because a part may wait for
   // other workers. Errors begin with "Class.method".
-  absl::Status Call(absl::string_view method,
-                    const std::function<void(const pybind11::object& adapter)>& body) const;
+  PYBIND11_EXPORT absl::Status Call(
+      absl::string_view method,
+      const std::function<void(const pybind11::object& adapter)>& body) const;
 };
 
 // Returns the host memory of `buffer` and the name of its type. Call it inside RunPython.

@@ -18,6 +18,7 @@ _MODULES: dict[str, str] = {
     "Messages": "_worker",
     "Mixer": "_worker",
     "Optimizer": "_optimizer",
+    "Partition": "_parts",
     "Run": "results",
     "Sweep": "results",
     "Topology": "_parts",

@@ -10,6 +10,7 @@ from starling._errors import RunError as RunError
 from starling._optimizer import Optimizer as Optimizer
 from starling._parts import Algorithm as Algorithm
 from starling._parts import Compressor as Compressor
+from starling._parts import Partition as Partition
 from starling._parts import Topology as Topology
 from starling._worker import Gatherer as Gatherer
 from starling._worker import Generators as Generators

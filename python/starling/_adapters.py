@@ -27,16 +27,20 @@ def made_here(make: str) -> Any:
     return eval(make, classes) if make.partition("(")[0].strip() in classes else None
 
 
-def adapt(part: Any, make: str) -> "AlgorithmAdapter | TopologyAdapter | CompressorAdapter":
+def adapt(
+    part: Any, make: str
+) -> "AlgorithmAdapter | TopologyAdapter | CompressorAdapter | PartitionAdapter":
     if isinstance(part, _parts.Algorithm):
         return AlgorithmAdapter(part)
     if isinstance(part, _parts.Topology):
         return TopologyAdapter(part)
     if isinstance(part, _parts.Compressor):
         return CompressorAdapter(part)
+    if isinstance(part, _parts.Partition):
+        return PartitionAdapter(part)
     if isinstance(part, type) and issubclass(part, _parts.Part):
         raise TypeError(f"{make} is a class; write {make}()")
-    raise TypeError(f"{make} is no starling.Algorithm, Topology or Compressor")
+    raise TypeError(f"{make} is no starling.Algorithm, Topology, Compressor or Partition")
 
 
 def _refuse(method: Callable[..., Any], problem: str) -> NoReturn:
@@ -204,6 +208,80 @@ class TopologyAdapter:
 
     def refuse(self, problem: str) -> NoReturn:
         _refuse(self._topology.matrices, problem)
+
+
+class PartitionAdapter:
+    kind = "partition"
+
+    def __init__(self, partition: _parts.Partition) -> None:
+        self._partition = partition
+
+    def assign(
+        self, examples: int, labels: bytes, groups: bytes, workers: int, seed: int
+    ) -> list[bytes]:
+        """Returns each worker's sorted indices as int64. Labels are int32, and groups int64."""
+        partition = self._partition
+        shares = partition.assign(
+            examples,
+            numpy.frombuffer(labels, numpy.int32).astype(numpy.int64) if labels else None,
+            numpy.frombuffer(groups, numpy.int64).copy() if groups else None,
+            workers,
+            numpy.random.default_rng(seed),
+        )
+        if isinstance(shares, Mapping):
+            if set(shares) != set(range(workers)):
+                self.refuse(f"the keys of the dict must be the workers, 0 to {workers - 1}")
+            shares = [shares[worker] for worker in range(workers)]
+        shares = self._first(shares, workers + 1, "the result")
+        if len(shares) != workers:
+            found = len(shares) if len(shares) < workers else "more"
+            self.refuse(f"expected a list of indices for each of {workers} workers, not {found}")
+        owned = [self._indices(share, worker, examples) for worker, share in enumerate(shares)]
+        owners = numpy.bincount(numpy.concatenate(owned), minlength=examples)
+        for name, wrong, whose in (
+            ("allows_overlap", owners > 1, "several workers"),
+            ("allows_unused", owners == 0, "no worker"),
+        ):
+            if wrong.any() and not getattr(partition, name):
+                self.refuse(
+                    f"{wrong.sum()} of {examples} examples belong to {whose}, such as example "
+                    f"{wrong.argmax()}; if that is meant, set {name} = True in the class"
+                )
+        return [indices.tobytes() for indices in owned]
+
+    def refuse(self, problem: str) -> NoReturn:
+        _refuse(self._partition.assign, problem)
+
+    def _first(self, values: Any, most: int, what: str) -> list[Any]:
+        """Returns at most `most` values, because a generator may never end."""
+        if not hasattr(values, "__iter__") or getattr(values, "ndim", None) == 0:
+            self.refuse(f"{what} must be a list, not {type(values).__name__}")
+        return list(itertools.islice(values, most))
+
+    def _indices(self, share: Any, worker: int, examples: int) -> Any:
+        whose = f"worker {worker}'s indices"
+        if not getattr(share, "ndim", 0):
+            share = self._first(share, examples + 1, whose)
+        try:
+            indices = numpy.asarray(share)
+        except (TypeError, ValueError, RuntimeError):
+            self.refuse(f"{whose} are no flat list of integers")
+        if indices.size == 0:
+            self.refuse(f"worker {worker} gets no example, and every worker needs one")
+        if indices.ndim != 1:
+            self.refuse(f"{whose} have shape {list(indices.shape)}; they must be a flat list")
+        if indices.dtype.kind not in "iu":
+            advice = {"b": "; use numpy.flatnonzero(mask)", "f": "; use astype(int)"}
+            self.refuse(
+                f"{whose} are {indices.dtype}, not integers{advice.get(indices.dtype.kind, '')}"
+            )
+        indices = numpy.sort(indices)
+        for index in int(indices[0]), int(indices[-1]):
+            if not 0 <= index < examples:
+                self.refuse(f"{whose} include {index}; training examples are 0 to {examples - 1}")
+        if (repeated := indices[1:][indices[1:] == indices[:-1]]).size:
+            self.refuse(f"{whose} include {repeated[0]} twice")
+        return indices.astype(numpy.int64)
 
 
 class CompressorAdapter:

@@ -21,7 +21,7 @@ def check(part: Part, *, unbiased: bool = False, quiet: bool = False) -> dict[st
         "OK", "SKIPPED" or "FAILED" by the name of the test.
 
     Raises:
-        ConfigError: The part cannot be built.
+        ConfigError: The part cannot be built, or is a `Partition`, for which there is no suite.
     """
     if not isinstance(part, Part):
         raise ConfigError(f"expected an Algorithm, Topology or Compressor object, not {part!r}")

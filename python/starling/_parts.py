@@ -1,4 +1,4 @@
-"""The classes that users derive their algorithms, topologies and compressors from."""
+"""The classes that users derive their algorithms, topologies, compressors and partitions from."""
 
 from __future__ import annotations
 
@@ -15,7 +15,9 @@ from typing import TYPE_CHECKING, Any
 from starling._errors import ConfigError
 
 if TYPE_CHECKING:
+    import numpy
     import torch
+    from numpy.typing import NDArray
 
     from starling._worker import Generators, Worker
 
@@ -124,6 +126,30 @@ class Compressor(Part):
     ) -> torch.Tensor:
         """Returns the tensor of `shape` that `parts`, the result of `encode`, stand for."""
         raise NotImplementedError("a compressor defines decode(self, parts, shape, random)")
+
+
+class Partition(Part):
+    """An assignment of the training examples to the workers. Define `assign`."""
+
+    allows_overlap: bool = False
+    """Whether several workers may own an example. Each then trains on it as on its others."""
+    allows_unused: bool = False
+    """Whether an example may belong to no worker. Nobody then trains on it."""
+
+    def assign(
+        self,
+        examples: int,
+        labels: NDArray[numpy.int64] | None,
+        groups: NDArray[numpy.int64] | None,
+        workers: int,
+        random: numpy.random.Generator,
+    ) -> Iterable[Any]:
+        """Returns each worker's indices, from 0 to `examples` - 1, in a list or a dict by rank.
+
+        `labels` and `groups` have an entry per example, or are None if the dataset has none.
+        `random` follows the run's seed. The order of a worker's indices has no effect.
+        """
+        raise NotImplementedError("define assign(self, examples, labels, groups, workers, random)")
 
 
 def _literal(value: Any, kind: type) -> str:

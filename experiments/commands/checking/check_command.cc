@@ -71,10 +71,18 @@ absl::Status TryToMake(const CheckedPlugin& plugin) {
   return absl::OkStatus();
 }
 
+absl::Status NoSuiteForPartitions() {
+  return absl::InvalidArgumentError(
+      "check has no suite for partitions, whose results depend on the data; to check and see one, "
+      "run `starling describe partition python --set file=mine.py --set 'make=Mine()' "
+      "--dataset=NAME --workers=N`");
+}
+
 absl::StatusOr<CheckedPlugin> PluginOf(const std::vector<std::string>& words,
                                        std::vector<std::string> assignments) {
   const std::vector<std::string> kinds = {Algorithm::kKind, Topology::kKind, Compressor::kKind};
   const bool names_kind = !words.empty() && std::count(kinds.begin(), kinds.end(), words[0]) > 0;
+  if (!words.empty() && words[0] == "partition") return NoSuiteForPartitions();
   if (words.size() != 2 || !(names_kind || words[0].empty() || absl::EndsWith(words[0], ".py"))) {
     return absl::InvalidArgumentError(
         absl::StrCat("usage: starling ", kUsage,
@@ -88,6 +96,7 @@ absl::StatusOr<CheckedPlugin> PluginOf(const std::vector<std::string>& words,
                    Configured(Algorithm::kKind, kPythonPart, assignments));
   const absl::Status made = TryToMake(guess);
   if (const auto kind = made.GetPayload(kPartKindPayload)) {
+    if (*kind == "partition") return NoSuiteForPartitions();
     return Configured(std::string(*kind), kPythonPart, assignments);
   }
   RETURN_IF_ERROR(made);
