@@ -3,7 +3,6 @@
 #include <fstream>
 #include <string>
 
-#include "absl/strings/match.h"
 #include "absl/strings/string_view.h"
 #include "gtest/gtest.h"
 
@@ -27,7 +26,8 @@ TEST(Recipes, SayInOneSentenceWhatTheyAre) {
 TEST(Recipes, OfMethodsSayWhatTheyWereCheckedAgainstAndWhereTheyDepart) {
   int methods = 0;
   for (const Recipe& recipe : Recipes()) {
-    if (!absl::StartsWith(recipe.name, "methods/")) continue;
+    const std::string folder = recipe.name.substr(0, recipe.name.find('/'));
+    if (folder != "methods" && folder != "federated" && folder != "robust") continue;
     ++methods;
     for (const absl::string_view label : {"\n# Checked: ", "\n# Departs: "}) {
       const size_t begin = absl::string_view(recipe.text).find(label);
