@@ -128,3 +128,7 @@ deprecated_aliases()
 starling_library(name = "model_size", deps = [":model", "//core/memory:fit"])
 
 starling_library(name = "model_wrapper", srcs = [], deps = [":model"])
+
+starling_library(name = "predictions", deps = [":classification", "//core:buffer"])
+
+starling_library(name = "user_metric", deps = [":model", ":predictions", "//core:status"])

@@ -64,6 +64,8 @@ struct StepResult {
   };
 };
 
+struct Predictions;  // predictions.h
+
 // Sums over targets, so that the sums of batches and workers can be added up. Each target has one
 // loss. A target is an example, or a token of a sequence. Padding (kNoTarget) is not a target.
 struct MetricSums {
@@ -84,6 +86,9 @@ struct MetricSums {
   // How many predictions `correct` is about, if the model knows the accuracy whatever the data set
   // says of its classes. Otherwise 0.
   int64_t judged = 0;
+
+  // If this is not null, a model that has predictions appends those of each batch. Not owned.
+  Predictions* predictions = nullptr;
 
   void Add(const MetricSums& other) {
     loss += other.loss;

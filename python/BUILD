@@ -34,7 +34,12 @@ starling_library(
     name = "embedded",
     srcs = ["embedded.cc", "sources.cc"],
     target_compatible_with = PYTHON_ONLY,
-    deps = ["//core/python:interpreter", "//python/engine"],
+    deps = [
+        "//core/python:interpreter",
+        "//python/engine",
+        "//python/parts:metric",
+        "//python/parts:partition",
+    ],
     alwayslink = True,
 )
 

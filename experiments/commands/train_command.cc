@@ -92,7 +92,11 @@ void PrintResult(const RunResult& result, const Plan& plan) {
         *result.sim_seconds * 1e3 / static_cast<double>(std::max<int64_t>(result.steps, 1)));
   }
   // Simulations that compute nothing but time have no training loss.
-  if (result.status != RunStatus::kDone || std::isnan(result.train_loss)) return;
+  if (result.status != RunStatus::kDone) return;
+  if (std::isnan(result.train_loss) && !result.evaluated) return;
+  for (const Evaluation::UserScore& score : result.test.user_scores) {
+    std::printf("test %s %.5g\n", score.name.c_str(), score.value);
+  }
   if (result.test.bleu) std::printf("test BLEU %.2f, ", *result.test.bleu);
   if (result.test.accuracy) std::printf("test accuracy %.4f, ", *result.test.accuracy);
   if (result.test.mrr) {
@@ -204,7 +208,7 @@ int DryRun(const Jobs& jobs) {
 // Compares the arms that have been trained at `place`, now or before.
 std::string ComparisonText(const Jobs& arms, const RunPlace& place) {
   std::vector<VariantResult> rows;
-  std::string metric = "eval_loss", what = "Loss";
+  std::string metric = "eval_loss", what = "Loss", own;
   for (const Job& job : arms.list) {
     auto summary = ReadRunSummary(place.Arm(job.name).directory);
     if (!summary.ok() || summary->status.empty()) continue;
@@ -214,7 +218,12 @@ std::string ComparisonText(const Jobs& arms, const RunPlace& place) {
       metric = score;
       what = name;
     }
+    if (job.config.metric_size() > 0) own = job.config.metric(0).name();
     rows.push_back({job.name, summary->status, std::move(summary->numbers), std::nullopt});
+  }
+  if (!own.empty()) {
+    metric = "eval_" + own;
+    what = own;
   }
   return absl::StrCat(ResultTable(metric, rows), TrafficTable(rows), TargetTable(rows), what,
                       " is the averaged model's. All workers share this machine's cores, so\n"

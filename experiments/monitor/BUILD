@@ -21,6 +21,7 @@ starling_library(
     name = "monitor",
     deps = [
         ":hang_report",
+        ":method_log",
         ":outcome",
         ":progress",
         ":recent_steps",
@@ -38,7 +39,9 @@ starling_library(
         "//experiments/plan/pace:position",
         "//experiments/record:digest_trail",
         "//experiments/record:lap_log",
+        "//experiments/record:metric_names",
         "//experiments/record:metrics",
+        "//experiments/record:own_models",
         "//experiments/record:run_result",
         "//experiments/record:target",
     ],
@@ -133,3 +136,15 @@ starling_library(
 starling_test(name = "time_ledger_test", deps = [":time_ledger"])
 
 starling_proto(name = "run_message")
+
+starling_library(
+    name = "method_log",
+    deps = [
+        ":step_report",
+        "//core:state",
+        "//core:status",
+        "//experiments/record:logged_values",
+        "//experiments/record:metric_names",
+        "//experiments/record:metrics",
+    ],
+)

@@ -15,6 +15,8 @@
 #include "core/clock.h"
 #include "core/status.h"
 #include "experiments/plan/pace/position.h"
+#include "experiments/record/metric_names.h"
+#include "experiments/record/own_models.h"
 #include "experiments/record/target.h"
 
 namespace starling {
@@ -284,6 +286,7 @@ absl::Status Monitor::CompleteStep() {
       report.phase_seconds[phase] *= share;
     }
     outcome_.AddReport(worker, report);
+    method_log_.Add(report.logged);
     if (!report.digests.empty() && options_.digests != nullptr) {
       RETURN_IF_ERROR(options_.digests->Record(steps, worker, report.digests));
     }
@@ -294,14 +297,16 @@ absl::Status Monitor::CompleteStep() {
   means.seconds /= all_steps;
   if (options_.laps != nullptr) RETURN_IF_ERROR(options_.laps->Record(before, lap_steps_));
   outcome_.EndStep(means.loss, means.seconds, steps - before);
-  // What is shown and recorded in the meantime counts the last loss again.
+  // What is shown and recorded in the meantime counts the last loss again. But a sample may have
+  // only attackers for many steps, from the first one on.
   if (weights == 0) means.loss = outcome_.last_loss();
+  means.has_loss = weights > 0 || plan_->conditions.attackers.empty();
   recent_.Add(means, steps - before);
   changed_.notify_all();
 
   const StepMeans shown = recent_.Shown();
   std::optional<double> loss;
-  if (!time_only_) loss = shown.loss;
+  if (!time_only_ && shown.has_loss) loss = shown.loss;
   progress_->Step({steps, plan_->steps, loss, shown.lr, ExamplesPerSecond(shown),
                    shown.seconds * 1e3, shown.phase_seconds[static_cast<int>(Phase::kWait)] * 1e3,
                    has_distance_ ? std::optional(outcome_.consensus_distance()) : std::nullopt});
@@ -313,7 +318,9 @@ absl::Status Monitor::CompleteStep() {
 absl::Status Monitor::RecordSteps() {
   const StepMeans means = recent_.EndWindow();
   MetricRecord record = RecordAfter(outcome_.steps());
-  if (!time_only_) record.values = {{"train/loss", means.loss}, {"train/lr", means.lr}};
+  if (!time_only_ && means.has_loss) record.values.emplace_back("train/loss", means.loss);
+  if (!time_only_) record.values.emplace_back("train/lr", means.lr);
+  method_log_.EndWindow(&record);
   record.values.insert(record.values.end(),
                        {{"time/step_ms", means.seconds * 1e3},
                         {"time/samples_per_second", ExamplesPerSecond(means)},
@@ -341,7 +348,9 @@ absl::Status Monitor::RecordSteps() {
 }
 
 double Monitor::ExamplesPerSecond(const StepMeans& steps) const {
-  const double examples = plan_->examples_per_step() * steps.workers / plan_->config.workers();
+  const int sampled = plan_->conditions.sampled_workers;
+  const double training = sampled > 0 ? std::min<double>(sampled, steps.workers) : steps.workers;
+  const double examples = plan_->examples_per_step() * training / plan_->config.workers();
   return examples / std::max(steps.seconds, 1e-9);
 }
 
@@ -372,7 +381,7 @@ absl::Status Monitor::ReportConsensus(int64_t step, double distance) {
 absl::Status Monitor::ReportEvaluation(int64_t step, Split split, const Evaluation& evaluation) {
   std::lock_guard<std::mutex> lock(mutex_);
   progress_->Evaluated(step, split, evaluation, outcome_.consensus_distance());
-  if (split == Split::kValidation) {
+  if (split == Split::kValidation && step > 0) {  // The starting model reaches no target.
     const double seconds = clock_.sim_seconds().value_or(RecordAfter(step).wall_seconds);
     outcome_.AddValidation(step, Rounded(seconds), evaluation);
   }
@@ -387,6 +396,14 @@ absl::Status Monitor::ReportEvaluation(int64_t step, Split split, const Evaluati
   if (evaluation.hits_at_10) {
     record.values.emplace_back(tag + "/hits_at_10", *evaluation.hits_at_10);
   }
+  for (const Evaluation::UserScore& score : evaluation.user_scores) {
+    const std::string name = absl::StrCat(tag, "/", score.name);
+    record.values.emplace_back(name, score.value);
+    if (score.of_workers.empty()) continue;
+    const auto statistics = WorkerStatistics(absl::StrCat(tag, "/worker_", score.name),
+                                             score.of_workers, LargerIsBetter(name, plan_->config));
+    record.values.insert(record.values.end(), statistics.begin(), statistics.end());
+  }
   RETURN_IF_ERROR(Emit(record));
   for (size_t worker = 0; worker < evaluation.worker_loss.size(); ++worker) {
     record.worker = evaluation.workers[worker];
@@ -396,6 +413,9 @@ absl::Status Monitor::ReportEvaluation(int64_t step, Split split, const Evaluati
     }
     if (evaluation.perplexity) {
       record.values.emplace_back(tag + "/perplexity", std::exp(evaluation.worker_loss[worker]));
+    }
+    for (const Evaluation::UserScore& score : evaluation.user_scores) {
+      record.values.emplace_back(absl::StrCat(tag, "/", score.name), score.of_workers[worker]);
     }
     RETURN_IF_ERROR(Emit(record));
   }
@@ -436,6 +456,7 @@ absl::Status Monitor::VisitState(StateVisitor* visitor) {
   std::lock_guard<std::mutex> lock(mutex_);
   RETURN_IF_ERROR(outcome_.VisitState(HasTarget(plan_->config.train()), visitor));
   RETURN_IF_ERROR(recent_.VisitState(visitor));
+  RETURN_IF_ERROR(method_log_.VisitState(visitor));
   if (plan_->config.train().has_sync_seconds()) {
     RETURN_IF_ERROR(visitor->Visit("rest", AsBuffer(absl::MakeSpan(&rest_, 1))));
   }
@@ -446,6 +467,7 @@ RunResult Monitor::Result() const {
   std::lock_guard<std::mutex> lock(mutex_);
   RunResult result = outcome_.Result(stop_.reason());
   if (time_only_) result.train_loss = NAN;
+  result.logged = method_log_.Latest();
   result.wall_seconds = clock_.wall_seconds();
   result.sim_seconds = clock_.sim_seconds();
   if (result.sim_seconds) result.sim_seconds = Rounded(*result.sim_seconds);

@@ -26,6 +26,7 @@
 #include "comm/recorder.h"
 #include "core/state.h"
 #include "experiments/monitor/hang_report.h"
+#include "experiments/monitor/method_log.h"
 #include "experiments/monitor/outcome.h"
 #include "experiments/monitor/progress.h"
 #include "experiments/monitor/recent_steps.h"
@@ -190,6 +191,7 @@ class Monitor {
   std::vector<std::deque<StepReport>> reported_;  // by worker, of steps that have not ended
   Outcome outcome_;
   RecentSteps recent_;
+  MethodLog method_log_;
   RunClock clock_;
   std::optional<double> backdated_;  // the wall seconds of records that are made up for
   double rest_ = 0;                  // what the laps come to beyond whole steps (Advance)

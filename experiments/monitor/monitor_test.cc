@@ -119,6 +119,27 @@ TEST_F(MonitorTest, StepsAreCompleteWithoutThoseWhoAreAway) {
   EXPECT_EQ(records_.back().worker, 0);
 }
 
+TEST_F(MonitorTest, StepsInWhichOnlyAttackersAreSampledHaveNoLoss) {
+  plan_.conditions.attackers = {1};
+  plan_.conditions.sampled_workers = 1;
+  const auto monitor = Make();
+  StepReport none = Loss(NAN), honest = Loss(3);
+  none.targets = 0;
+  none.seconds = honest.seconds = 1;
+  for (int64_t step = 0; step < 3; ++step) Step(monitor.get(), step, none, none);
+  Step(monitor.get(), 3, honest, none);
+  Step(monitor.get(), 4, none, none);
+  honest.loss = 1;
+  Step(monitor.get(), 5, honest, none);
+  ASSERT_EQ(records_.size(), 3u);
+  EXPECT_EQ(records_[0].values[0].first, "train/lr");
+  EXPECT_EQ(Value(records_[1], "train/loss"), 3);
+  EXPECT_EQ(Value(records_[2], "train/loss"), 1);
+  EXPECT_EQ(Value(records_[2], "time/samples_per_second"), 3);
+  EXPECT_EQ(monitor->Result().status, RunStatus::kDone);
+  EXPECT_EQ(monitor->Result().train_loss, 2);
+}
+
 TEST_F(MonitorTest, ALapCountsAsTheMeanOfItsSteps) {
   plan_.config.mutable_train()->set_sync_seconds(2);
   plan_.config.mutable_train()->set_log_every_steps(5);

@@ -19,7 +19,7 @@ bool Outcome::Diverges(int worker, int64_t step, double loss) {
 
 void Outcome::AddReport(int worker, const StepReport& report) {
   bytes_sent_[worker] = carried_bytes_[worker] + report.bytes_sent;
-  times_.AddStep(worker, report.phase_seconds);
+  times_.AddStep(worker, report.phase_seconds, report.sits_out);
 }
 
 void Outcome::CarryOver(int worker) {

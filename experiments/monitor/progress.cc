@@ -20,6 +20,19 @@ std::string SampleText(const Evaluation& evaluation) {
                       " of ", of_examples, " examples)");
 }
 
+std::string UserScoresText(const Evaluation& evaluation) {
+  std::string text;
+  for (const Evaluation::UserScore& score : evaluation.user_scores) {
+    absl::StrAppendFormat(&text, "\n  %s %.5g%s", score.name, score.value,
+                          evaluation.user_scores_are_means ? " (mean over private parts)" : "");
+    if (score.of_workers.empty()) continue;
+    const auto [low, high] = std::minmax_element(score.of_workers.begin(), score.of_workers.end());
+    absl::StrAppendFormat(&text, ", over the %s %.5g to %.5g",
+                          evaluation.of_replicas ? "replicas" : "workers", *low, *high);
+  }
+  return text;
+}
+
 }  // namespace
 
 std::string StepText(const ProgressLine& line, bool with_bar) {
@@ -64,7 +77,7 @@ std::string EvaluationText(int64_t step, Split split, const Evaluation& evaluati
                     ", ");
   }
   absl::StrAppendFormat(&text, "consensus distance %.3g", consensus_distance);
-  return text + SampleText(evaluation);
+  return text + UserScoresText(evaluation) + SampleText(evaluation);
 }
 
 void Progress::Step(const ProgressLine& line) {

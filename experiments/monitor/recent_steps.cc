@@ -9,7 +9,11 @@
 namespace starling {
 
 void RecentSteps::Window::Add(const StepMeans& step, double weight, int64_t count) {
-  sum.loss += weight * step.loss;
+  if (step.has_loss) {
+    sum.loss += weight * step.loss;
+  } else {
+    steps_without_loss += count;
+  }
   sum.seconds += weight * step.seconds;
   sum.lr = step.lr;
   sum.workers += weight * step.workers;
@@ -22,7 +26,9 @@ void RecentSteps::Window::Add(const StepMeans& step, double weight, int64_t coun
 StepMeans RecentSteps::Window::Mean() const {
   StepMeans mean = sum;
   const auto count = static_cast<double>(steps);
-  for (double* total : {&mean.loss, &mean.seconds, &mean.workers}) *total /= count;
+  mean.has_loss = steps > steps_without_loss;
+  if (mean.has_loss) mean.loss /= static_cast<double>(steps - steps_without_loss);
+  for (double* total : {&mean.seconds, &mean.workers}) *total /= count;
   for (double& total : mean.phase_seconds) total /= count;
   return mean;
 }
@@ -35,7 +41,10 @@ absl::Status RecentSteps::Window::VisitState(StateVisitor* visitor) {
     RETURN_IF_ERROR(visitor->Visit(name, AsBuffer(absl::MakeSpan(number, 1))));
   }
   RETURN_IF_ERROR(visitor->Visit("phase_seconds", AsBuffer(absl::MakeSpan(sum.phase_seconds))));
-  return visitor->Visit("steps", AsBuffer(absl::MakeSpan(&steps, 1)));
+  RETURN_IF_ERROR(visitor->Visit("steps", AsBuffer(absl::MakeSpan(&steps, 1))));
+  const absl::Status status =
+      visitor->Visit("steps_without_loss", AsBuffer(absl::MakeSpan(&steps_without_loss, 1)));
+  return absl::IsDataLoss(status) ? absl::OkStatus() : status;  // Formats 1 to 3 lack it.
 }
 
 void RecentSteps::Add(const StepMeans& mean, int64_t steps) {
@@ -45,6 +54,7 @@ void RecentSteps::Add(const StepMeans& mean, int64_t steps) {
 StepMeans RecentSteps::Shown() const {
   Window both = last_window_;
   both.Add(window_.sum, 1, window_.steps);
+  both.steps_without_loss += window_.steps_without_loss;
   return both.Mean();
 }
 

@@ -18,6 +18,7 @@ struct StepMeans {
   double lr = 0;       // of the last step: learning rates are not averaged
   double workers = 0;  // that took part
   PhaseSeconds phase_seconds{};
+  bool has_loss = true;  // A step without one is left out of the mean loss.
 };
 
 // Not thread-safe: the monitor uses it under its lock.
@@ -44,6 +45,7 @@ class RecentSteps {
   struct Window {
     StepMeans sum;
     int64_t steps = 0;
+    int64_t steps_without_loss = 0;
 
     // Adds `count` steps, which come to `weight` times `step`.
     void Add(const StepMeans& step, double weight, int64_t count);

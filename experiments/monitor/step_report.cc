@@ -17,6 +17,13 @@ RunMessage::Step Encode(int worker, int64_t step, const StepReport& report) {
     encoded.add_tensors(tensor);
     encoded.add_digests(digest);
   }
+  encoded.set_sits_out(report.sits_out);
+  for (const auto& [name, sum] : report.logged) {
+    RunMessage::Logged& logged = *encoded.add_logged();
+    logged.set_name(name);
+    logged.set_sum(sum.sum);
+    logged.set_count(sum.count);
+  }
   return encoded;
 }
 
@@ -33,6 +40,10 @@ StepReport Decode(const RunMessage::Step& encoded) {
   }
   for (int i = 0; i < encoded.tensors_size() && i < encoded.digests_size(); ++i) {
     report.digests.emplace_back(encoded.tensors(i), encoded.digests(i));
+  }
+  report.sits_out = encoded.sits_out();
+  for (const RunMessage::Logged& logged : encoded.logged()) {
+    report.logged[logged.name()] = {logged.sum(), logged.count()};
   }
   return report;
 }

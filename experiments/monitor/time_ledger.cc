@@ -48,8 +48,11 @@ absl::Status VisitTotals(absl::string_view name, std::vector<WorkerTotals>* all,
 
 }  // namespace
 
-void TimeLedger::AddStep(int worker, const PhaseSeconds& phases) {
+void TimeLedger::AddStep(int worker, const PhaseSeconds& phases, bool sits_out) {
   for (int phase = 0; phase < kPhases; ++phase) phases_[worker][phase] += phases[phase];
+  if (!sits_out) return;
+  ++sat_out_[worker].steps;
+  sat_out_[worker].compute_seconds += ComputeOf(phases);
 }
 
 void TimeLedger::EndStep(double seconds) { step_ms_.push_back(static_cast<float>(seconds * 1e3)); }
@@ -62,6 +65,9 @@ absl::Status TimeLedger::VisitState(StateVisitor* visitor) {
   RETURN_IF_ERROR(VisitTotals("worker_totals", &totals_, visitor));
   RETURN_IF_ERROR(VisitTotals("carried_totals", &carried_, visitor));
   RETURN_IF_ERROR(VisitVector("phase_seconds", &phases_, visitor));
+  const absl::Status status = VisitVector("sat_out", &sat_out_, visitor);
+  if (!absl::IsDataLoss(status)) RETURN_IF_ERROR(status);  // Formats 1 to 3 lack it.
+  sat_out_.resize(phases_.size());
   return VisitVector("step_ms", &step_ms_, visitor);
 }
 
@@ -93,10 +99,20 @@ TimeSplit TimeLedger::Split() const {
       communicating > 0 ? std::clamp(1 - waiting / communicating, 0.0, 1.0) : NAN;
 
   std::vector<float> compute;
-  for (const PhaseSeconds& ms : split.worker_phase_ms)
-    compute.push_back(static_cast<float>(ComputeOf(ms)));
+  std::vector<int> trained;  // the workers that `compute` is about
+  for (int worker = 0; worker < workers; ++worker) {
+    const SatOut& sat_out = sat_out_[worker];
+    if (sat_out.steps >= steps) continue;
+    double ms = ComputeOf(split.worker_phase_ms[worker]);
+    if (sat_out.steps > 0) {
+      ms = (ms * steps - sat_out.compute_seconds * 1e3) / (steps - sat_out.steps);
+    }
+    compute.push_back(static_cast<float>(ms));
+    trained.push_back(worker);
+  }
+  if (trained.empty()) return split;
   const auto slowest = std::max_element(compute.begin(), compute.end());
-  split.slowest.worker = static_cast<int>(slowest - compute.begin());
+  split.slowest.worker = trained[slowest - compute.begin()];
   split.slowest.compute_ms = *slowest;
   split.slowest.median_compute_ms = Percentile(compute, 0.5);
   if (workers > 1) {

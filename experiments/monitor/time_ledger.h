@@ -23,11 +23,12 @@ struct WorkerTotals {
 // Not thread-safe: the monitor uses it under its lock.
 class TimeLedger {
  public:
-  explicit TimeLedger(int workers) : phases_(workers), totals_(workers), carried_(workers) {}
+  explicit TimeLedger(int workers)
+      : phases_(workers), sat_out_(workers), totals_(workers), carried_(workers) {}
 
   // A step is added in two parts: first the phases of every worker that took part in it, then how
-  // long it took them on average.
-  void AddStep(int worker, const PhaseSeconds& phases);
+  // long it took them on average. Steps that a worker sits out say nothing about its speed.
+  void AddStep(int worker, const PhaseSeconds& phases, bool sits_out = false);
   void EndStep(double seconds);
 
   void SetTotals(int worker, WorkerTotals totals) { totals_[worker] = std::move(totals); }
@@ -42,7 +43,12 @@ class TimeLedger {
   absl::Status VisitState(StateVisitor* visitor);
 
  private:
+  struct SatOut {
+    double steps = 0, compute_seconds = 0;
+  };
+
   std::vector<PhaseSeconds> phases_;  // by worker, added up over the steps
+  std::vector<SatOut> sat_out_;       // by worker
   std::vector<float> step_ms_;
   std::vector<WorkerTotals> totals_, carried_;
 };

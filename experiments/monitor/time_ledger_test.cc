@@ -11,6 +11,20 @@ namespace {
 // outside, data, forward, backward, update, wait
 PhaseSeconds Phases(double forward, double wait) { return {100, 0, forward, 0, 0, wait}; }
 
+TEST(TimeLedger, TheStragglerIsNotWhoIsSampledMostOften) {
+  TimeLedger ledger(3);
+  for (int step = 0; step < 10; ++step) {
+    ledger.AddStep(0, Phases(0.001, 0), /*sits_out=*/true);
+    ledger.AddStep(1, Phases(step == 0 ? 0.001 : 0.010, 0), /*sits_out=*/step == 0);
+    ledger.AddStep(2, Phases(step == 0 ? 0.030 : 0.001, 0), /*sits_out=*/step > 0);
+    ledger.EndStep(0.010);
+  }
+  const SlowestWorker slowest = ledger.Split().slowest;
+  EXPECT_EQ(slowest.worker, 2);
+  EXPECT_NEAR(slowest.compute_ms, 30, 1e-4);
+  EXPECT_NEAR(slowest.median_compute_ms, 10, 1e-4);
+}
+
 TEST(TimeLedger, SplitsStepsByPhaseAndWorker) {
   TimeLedger ledger(3);
   for (int step = 1; step <= 100; ++step) {

@@ -49,6 +49,7 @@ starling_test(
 starling_library(
     name = "check_experiment",
     deps = [
+        ":check_metrics",
         ":experiment_cc_proto",
         "//comm:backend_facts",
         "//core:registry",
@@ -297,3 +298,5 @@ starling_library(
         "//optim:param_groups",
     ],
 )
+
+starling_library(name = "check_metrics", deps = [":experiment_cc_proto", "//core/config:problem"])

@@ -8,6 +8,7 @@
 #include "core/registry.h"
 #include "core/status.h"
 #include "experiments/plan/batches/check_batches.h"
+#include "experiments/plan/check_metrics.h"
 #include "experiments/plan/compatibility/compatibility.h"
 #include "experiments/plan/faults/conditions.h"
 #include "experiments/plan/faults/faults.h"
@@ -116,6 +117,7 @@ void CheckExperiment(const Experiment& config, const AlgorithmFacts& facts,
   CheckMixingLimits(config.mixing(), problems);
   CheckFaults(config, problems);
   CheckConditions(config, problems);
+  CheckUserMetrics(config, problems);
   if (!facts.needs_topology || config.has_topology()) return;
   problems->push_back(
       {"topology",

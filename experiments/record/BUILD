@@ -74,7 +74,10 @@ starling_test(
 
 starling_library(name = "record_files", deps = ["//core:status", "//core/files:file_io"])
 
-starling_library(name = "reported_step", deps = [":digest_trail", "//comm:communicator"])
+starling_library(
+    name = "reported_step",
+    deps = [":digest_trail", ":logged_values", "//comm:communicator"],
+)
 
 starling_library(
     name = "trace_file",
@@ -148,6 +151,8 @@ starling_test(name = "target_test", deps = [":target"])
 starling_library(
     name = "summary",
     deps = [
+        ":metric_names",
+        ":own_models",
         ":run_result",
         ":target",
         "//core/files:json",
@@ -172,6 +177,7 @@ starling_library(
     name = "run_record",
     deps = [
         ":json_lines",
+        ":metric_names",
         ":metrics",
         ":own_models",
         "//core:status",
@@ -195,8 +201,10 @@ starling_library(
     deps = ["//core:status", "//core/files:file_io"],
 )
 
-starling_library(name = "metric_names")
+starling_library(name = "metric_names", deps = ["//experiments/plan:experiment_cc_proto"])
 
 starling_test(name = "metric_names_test", deps = [":metric_names"])
 
 starling_library(name = "own_models", deps = [":metric_names", ":metrics"])
+
+starling_library(name = "logged_values", srcs = [])

@@ -7,8 +7,12 @@
 #include <utility>
 
 #include "absl/strings/string_view.h"
+#include "experiments/plan/experiment.pb.h"
 
 namespace starling {
+
+// The beginning of the names under which a run has what its method logs.
+inline constexpr char kLoggedPrefix[] = "method/";
 
 // The endings of statistics over the workers' own models, as in "worker_accuracy_worst" and
 // "validation/worker_loss_mean".
@@ -23,9 +27,16 @@ struct WorkerStatisticName {
 };
 WorkerStatisticName ParseWorkerStatistic(absl::string_view metric);
 
+// Returns what an evaluation has measured for `metric`: "loss" for "eval_loss", "validation/loss"
+// and "worker_loss_worst". It is empty for a name that comes from no evaluation.
+std::string EvaluatedQuantity(absl::string_view metric);
+
 // Returns whether larger values are better, as for accuracy, BLEU, MRR and hits. A deviation over
 // workers is better if it is smaller.
 bool LargerIsBetter(absl::string_view metric);
+
+// The same for runs of `config`, whose own metrics say it themselves.
+bool LargerIsBetter(absl::string_view metric, const Experiment& config);
 
 // Returns the least and the largest value that `metric` can have, which may be infinite.
 std::pair<double, double> LimitsOfMetric(absl::string_view metric);

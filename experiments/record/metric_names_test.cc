@@ -10,6 +10,20 @@ namespace {
 
 using ::testing::Pair;
 
+TEST(MetricNamesTest, AUsersMetricHasItsOwnDirection) {
+  Experiment config;
+  config.add_metric()->set_name("f1");
+  config.add_metric()->set_name("accuracy_gap");
+  config.mutable_metric(1)->set_larger_is_better(false);
+  for (const char* name : {"eval_f1", "validation/worker_f1_worst", "eval_accuracy"}) {
+    EXPECT_TRUE(LargerIsBetter(name, config)) << name;
+  }
+  for (const char* name : {"worker_f1_deviation", "validation/accuracy_gap", "method/f1"}) {
+    EXPECT_FALSE(LargerIsBetter(name, config)) << name;
+  }
+  EXPECT_THAT(LimitsOfMetric("validation/macro_F1"), Pair(0, 1));
+}
+
 TEST(MetricNamesTest, ASmallerDeviationIsBetter) {
   EXPECT_TRUE(LargerIsBetter("worker_accuracy_mean"));
   EXPECT_TRUE(LargerIsBetter("validation/worker_accuracy_worst"));

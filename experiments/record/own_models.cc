@@ -12,14 +12,15 @@
 namespace starling {
 
 std::map<std::string, double> WorkerStatistics(const std::string& name,
-                                               const std::vector<double>& values) {
+                                               const std::vector<double>& values,
+                                               bool larger_is_better) {
   double mean = NAN, worst = NAN, deviation = NAN;
   if (std::all_of(values.begin(), values.end(), [](double v) { return std::isfinite(v); })) {
     const auto count = static_cast<double>(values.size());
     const auto [least, most] = std::minmax_element(values.begin(), values.end());
     // Rounding must not give equal models a deviation.
     mean = std::clamp(std::accumulate(values.begin(), values.end(), 0.0) / count, *least, *most);
-    worst = LargerIsBetter(name) ? *least : *most;
+    worst = larger_is_better ? *least : *most;
     double squares = 0;
     for (const double value : values) squares += (value - mean) * (value - mean);
     deviation = std::sqrt(squares / count);
@@ -46,7 +47,8 @@ std::map<std::string, std::map<int64_t, double>> WorkerCurves(
     std::vector<double> values;
     values.reserve(by_worker.size());
     for (const auto& [worker, value] : by_worker) values.push_back(value);
-    for (const auto& [name, value] : WorkerStatistics(evaluation.first, values)) {
+    const std::string& list = evaluation.first;
+    for (const auto& [name, value] : WorkerStatistics(list, values, LargerIsBetter(list))) {
       curves[name][evaluation.second] = value;
     }
   }

@@ -16,6 +16,7 @@ void StepReport::Add(const StepReport& next) {
   for (int phase = 0; phase < kPhases; ++phase) phase_seconds[phase] += next.phase_seconds[phase];
   digests = next.digests;
   steps += next.steps;
+  for (const auto& [name, sum] : next.logged) AddLogged(name, sum, &logged);
 }
 
 }  // namespace starling

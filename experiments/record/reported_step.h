@@ -7,6 +7,7 @@
 
 #include "comm/recorder.h"
 #include "experiments/record/digest_trail.h"
+#include "experiments/record/logged_values.h"
 
 namespace starling {
 
@@ -19,6 +20,8 @@ struct StepReport {
   PhaseSeconds phase_seconds{};
   TensorDigests digests;  // of the worker's state after the step; empty if none are to be recorded
   int64_t steps = 1;      // how many steps these are
+  bool sits_out = false;  // whether client sampling has left the worker out
+  LoggedSums logged = {};
 
   // Adds the worker's next step. Times are summed, and the loss is the mean over all targets.
   void Add(const StepReport& next);

@@ -13,6 +13,7 @@
 #include "experiments/plan/migration/format.h"
 #include "experiments/plan/migration/upgrade.h"
 #include "experiments/record/json_lines.h"
+#include "experiments/record/metric_names.h"
 #include "experiments/record/own_models.h"
 
 namespace starling {
@@ -45,7 +46,7 @@ void AddMetrics(const std::vector<MetricRecord>& lines, RunRecord* record) {
       }
     }
   }
-  record->metrics.merge(WorkerCurves(lines));
+  record->metrics.merge(WorkerCurves(lines));  // Curves that the run has recorded stay.
   record->simulated = !sim_seconds.empty();
   for (auto* known : {&sim_seconds, &bytes}) {
     if (!known->empty()) known->emplace(0, 0.0);  // every run begins with 0
@@ -86,13 +87,14 @@ void AddNumbers(const Json& json, const std::string& path, std::map<std::string,
 }
 
 // Adds the finite statistics of each list with a number for each worker, such as worker_accuracy.
+// Those that the summary has itself stay.
 void AddWorkerStatistics(const Json& summary, std::map<std::string, double>* numbers) {
   for (const auto& [list, entries] : summary.items()) {
     if (!absl::StartsWith(list, "worker_") || !entries.is_array() || entries.empty()) continue;
     std::vector<double> values;
     for (const Json& entry : entries)
       values.push_back(entry.is_number() ? entry.get<double>() : NAN);
-    for (const auto& [name, value] : WorkerStatistics(list, values)) {
+    for (const auto& [name, value] : WorkerStatistics(list, values, LargerIsBetter(list))) {
       if (std::isfinite(value)) numbers->emplace(name, value);
     }
   }

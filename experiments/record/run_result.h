@@ -4,6 +4,7 @@
 
 #include <cmath>
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
 #include <vector>
@@ -35,6 +36,18 @@ struct Evaluation {
     int of_workers = 0;
   };
   std::optional<Sample> sample;
+
+  // One for each `metric { ... }` of the config, in its order.
+  struct UserScore {
+    std::string name;
+    double value = 0;
+    std::vector<double> of_workers = {};  // as worker_loss
+  };
+  std::vector<UserScore> user_scores;
+
+  // Whether their `value` is the mean of what the average model scores on each worker's examples,
+  // weighted by the numbers of targets, because predictions on private data are not pooled.
+  bool user_scores_are_means = false;
 
   // Returns what a target other than a loss is compared with: the accuracy or, if edges are
   // predicted, the mean reciprocal rank. NaN if there is neither.
@@ -113,6 +126,8 @@ struct RunResult {
   uint64_t state_digest = 0;  // of the state of all workers at the end
   TimeSplit time;
   OverheadBytes overhead;  // the sums over all workers
+
+  std::map<std::string, double> logged;  // by the method: the last record of each name
 };
 
 }  // namespace starling

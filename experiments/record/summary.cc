@@ -9,6 +9,8 @@
 #include "core/files/json.h"
 #include "data/parts/joined.h"
 #include "data/parts/record.h"
+#include "experiments/record/metric_names.h"
+#include "experiments/record/own_models.h"
 #include "experiments/record/target.h"
 
 namespace starling {
@@ -21,6 +23,27 @@ Json PhasesJson(const PhaseSeconds& ms) {
     json[std::string(PhaseName(phase))] = ms[static_cast<int>(phase)];
   }
   return json;
+}
+
+Json NumbersOrNulls(const std::vector<double>& values) {
+  Json list = Json::array();
+  for (double value : values) list.push_back(NumberOrNull(value));
+  return list;
+}
+
+void AddUserScores(const Experiment& config, const Evaluation& test, Json* json) {
+  for (const Experiment::Metric& metric : config.metric())
+    (*json)["eval_" + metric.name()] = Json();
+  for (const Evaluation::UserScore& score : test.user_scores) {
+    const std::string of_average = "eval_" + score.name, list = "worker_" + score.name;
+    (*json)[of_average] = NumberOrNull(score.value);
+    (*json)[list] = NumbersOrNulls(score.of_workers);
+    if (score.of_workers.empty()) continue;
+    for (const auto& [name, value] :
+         WorkerStatistics(list, score.of_workers, LargerIsBetter(of_average, config))) {
+      (*json)[name] = NumberOrNull(value);
+    }
+  }
 }
 
 void AddTimes(const TimeSplit& time, Json* json) {
@@ -70,6 +93,9 @@ void AddPrivateData(const Plan& plan, const RunResult& result, Json* json) {
   }
   to["tested_workers"] = result.test.workers;
   to["weighting"] = absl::StrJoin(WeightingOf(*data, plan.facts.solves_layers), "; ");
+  if (plan.config.metric_size() > 0) {
+    to["metrics"] = "means of the values on each worker's examples, weighted by their targets";
+  }
   to["classes"] = data->spec().numbering.classes;
   to["tokens"] = data->spec().numbering.tokens;
 }
@@ -96,13 +122,10 @@ std::string SummaryJson(const Plan& plan, const RunResult& result) {
   json["eval_mrr"] = NumberOrNull(result.test.mrr);
   json["eval_hits_at_10"] = NumberOrNull(result.test.hits_at_10);
   json["eval_loss"] = result.evaluated ? NumberOrNull(result.test.loss) : Json();
-  const auto numbers = [](const std::vector<double>& values) {
-    Json list = Json::array();
-    for (double value : values) list.push_back(NumberOrNull(value));
-    return list;
-  };
-  json["worker_accuracy"] = numbers(result.test.worker_accuracy);
-  json["worker_loss"] = numbers(result.test.worker_loss);
+  json["worker_accuracy"] = NumbersOrNulls(result.test.worker_accuracy);
+  json["worker_loss"] = NumbersOrNulls(result.test.worker_loss);
+  AddUserScores(config, result.test, &json);
+  for (const auto& [name, value] : result.logged) json["method"][name] = NumberOrNull(value);
   if (const auto& sample = result.test.sample) {
     json["worker_sample"] = {{"workers", result.test.workers},
                              {"examples", sample->examples},

@@ -106,7 +106,11 @@ starling_library(
 
 starling_library(
     name = "metric_comparison",
-    deps = ["//core:status", "//experiments/record:run_record"],
+    deps = [
+        "//core:status",
+        "//experiments/record:metric_names",
+        "//experiments/record:run_record",
+    ],
 )
 
 starling_test(

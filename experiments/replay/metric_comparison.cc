@@ -8,6 +8,7 @@
 
 #include "absl/strings/match.h"
 #include "core/status.h"
+#include "experiments/record/metric_names.h"
 #include "experiments/record/run_record.h"
 
 namespace starling {
@@ -17,6 +18,10 @@ constexpr char kSimSeconds[] = "time/sim_seconds";
 
 bool IsTime(const std::string& name) {
   return absl::StartsWith(name, "time/") && name != kSimSeconds;
+}
+
+bool IsOfWindow(const std::string& name) {
+  return absl::StartsWith(name, "train/") || absl::StartsWith(name, kLoggedPrefix);
 }
 
 bool IsCost(const std::string& name) {
@@ -56,8 +61,7 @@ MetricComparison Compare(const Metrics& a, const Metrics& b,
                          const MetricComparisonOptions& options) {
   const auto compared = [&](const MetricKey& key) {
     return key.step >= options.from && key.step <= options.until &&
-           (options.costs || !IsCost(key.name)) &&
-           (options.windows || !absl::StartsWith(key.name, "train/"));
+           (options.costs || !IsCost(key.name)) && (options.windows || !IsOfWindow(key.name));
   };
   std::set<MetricKey> keys;
   for (const auto& [key, value] : a) {

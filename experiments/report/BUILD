@@ -85,6 +85,7 @@ starling_library(
         ":report_input",
         "//core:status",
         "//core/files:file_io",
+        "//experiments/record:metric_names",
         "//experiments/record:run_directory",
         "//experiments/record:run_record",
     ],

@@ -202,6 +202,8 @@ std::vector<NamedText> OwnModelTables(const ReportInput& input, const Analysis& 
   for (const std::string& quantity : quantities) {
     if (absl::StrContains(input.metric, quantity)) shown = quantity;
   }
+  if (quantities.count(EvaluatedQuantity(input.metric)) > 0)
+    shown = EvaluatedQuantity(input.metric);
   return {{"own_models.tex", OwnModelsTex(analysis, shown)},
           {"own_models.csv", OwnModelsCsv(input, analysis, quantities)}};
 }

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <filesystem>
+#include <iterator>
 #include <system_error>
 #include <utility>
 #include <vector>
@@ -11,6 +12,7 @@
 #include "absl/strings/str_split.h"
 #include "core/files/file_io.h"
 #include "core/status.h"
+#include "experiments/record/metric_names.h"
 #include "experiments/record/run_directory.h"
 #include "experiments/record/run_record.h"
 
@@ -19,15 +21,10 @@ namespace {
 
 namespace fs = std::filesystem;
 
-// Runs are ranked by the first of these that any of them has. A run that only simulates time has no
-// loss.
-struct Ranking {
-  const char* metric;
-  bool larger_is_better;
-};
-constexpr Ranking kRankings[] = {{"eval_bleu", true},   {"eval_accuracy", true},
-                                 {"eval_mrr", true},    {"eval_loss", false},
-                                 {"train/loss", false}, {"sim_seconds", false}};
+// Runs are ranked by the first of these that any of them has, unless they have a metric of their
+// own. A run that only simulates time has no loss.
+constexpr const char* kRankings[] = {"eval_bleu", "eval_accuracy", "eval_mrr",
+                                     "eval_loss", "train/loss",    "sim_seconds"};
 
 // Returns the last part of a path, even if a slash follows it.
 std::string NameOf(const std::string& path) {
@@ -87,9 +84,12 @@ absl::StatusOr<ReportInput> ReadRun(const std::string& run_dir) {
     input.runs.push_back(std::move(run));
     records.push_back(std::move(record));
   }
-  for (const Ranking& ranking : kRankings) {
-    input.metric = ranking.metric;
-    input.larger_is_better = ranking.larger_is_better;
+  const Experiment first = records[0].config.value_or(Experiment());
+  std::vector<std::string> rankings(std::begin(kRankings), std::end(kRankings));
+  if (first.metric_size() > 0) rankings.insert(rankings.begin(), "eval_" + first.metric(0).name());
+  for (const std::string& metric : rankings) {
+    input.metric = metric;
+    input.larger_is_better = LargerIsBetter(metric, first);
     if (std::any_of(records.begin(), records.end(), [&](const RunRecord& record) {
           return ValueOf(record, input.metric).has_value();
         })) {

@@ -68,6 +68,7 @@ starling_library(
         "//experiments/output:result_table",
         "//experiments/output:statistics",
         "//experiments/output:task_grid",
+        "//experiments/plan:check_metrics",
         "//experiments/record:metric_names",
         "//experiments/record:own_models",
         "//experiments/record:run_record",

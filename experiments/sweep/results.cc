@@ -16,6 +16,7 @@
 #include "experiments/output/result_table.h"
 #include "experiments/output/statistics.h"
 #include "experiments/output/task_grid.h"
+#include "experiments/plan/check_metrics.h"
 #include "experiments/record/metric_names.h"
 #include "experiments/record/own_models.h"
 #include "experiments/record/run_record.h"
@@ -42,7 +43,8 @@ std::optional<double> Find(const std::map<std::string, double>& numbers, const s
 std::map<int64_t, double> ValuesByStep(const std::string& path, const std::string& metric) {
   std::map<int64_t, double> values;
   const WorkerStatisticName name = ParseWorkerStatistic(metric);
-  const bool of_workers = !name.statistic.empty();
+  // A run records the statistics of a user's metric itself.
+  const bool of_workers = IsBuiltInQuantity(name.quantity);
   const auto records = ReadMetrics(path, of_workers ? name.split + name.quantity : metric);
   if (!records.ok()) return values;
   if (of_workers) {
@@ -394,7 +396,7 @@ std::vector<std::vector<RankedTrial>> RankTrials(const SweepDefinition& definiti
     const auto value = Find(rows[i].numbers, metric);
     if (state == RunState::kDone && value) values[run.combination].push_back(*value);
   }
-  const double sign = LargerIsBetter(metric) ? -1 : 1;
+  const double sign = LargerIsBetter(metric, definition.sweep.base()) ? -1 : 1;
   const bool searches = SearchTrials(definition.sweep) > 0;
   const auto key = [&](const RankedTrial& trial) {
     const bool is_last = trial.state == RunState::kDiverged && (searches || trial.seeds == 0);

@@ -57,7 +57,10 @@ starling_library(
         "//experiments/record:run_result",
         "//experiments/training/measure:average_model",
         "//experiments/training/measure:evaluation_batches",
+        "//experiments/training/measure:pool_predictions",
         "//models:model",
+        "//models:predictions",
+        "//models:user_metric",
     ],
 )
 
@@ -149,6 +152,7 @@ starling_library(
         "//experiments/monitor:overhead_meter",
         "//experiments/monitor:step_report",
         "//experiments/plan",
+        "//experiments/plan:check_metrics",
         "//experiments/plan/pace:position",
         "//experiments/record:digest_trail",
         "//experiments/record:target",

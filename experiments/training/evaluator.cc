@@ -2,12 +2,14 @@
 
 #include <algorithm>
 #include <cmath>
+#include <utility>
 #include <vector>
 
 #include "core/status.h"
 #include "data/bleu.h"
 #include "data/parts/joined.h"
 #include "data/translations.h"
+#include "experiments/training/measure/pool_predictions.h"
 
 namespace starling {
 namespace {
@@ -47,11 +49,45 @@ absl::Status Evaluator::ReadNext(Split split, absl::Span<const int64_t>* example
 MetricSums Evaluator::EvaluateExamples(Split split, absl::Span<const int64_t> examples) {
   most_examples_ = INT64_MAX;
   MetricSums sums;
+  predictions_ = {};
+  if (!options_.metrics.empty()) sums.predictions = &predictions_;
   while (!examples.empty() && failure_.ok()) {
     failure_ = ReadNext(split, &examples);
     if (failure_.ok()) failure_ = model_->Evaluate(batch_, &sums);
   }
+  if (failure_.ok()) failure_ = CheckHasPredictions(sums);
   return sums;
+}
+
+std::vector<double> Evaluator::ScoreOwnPredictions() {
+  const Predictions predictions = std::exchange(predictions_, {});
+  if (!predictions.empty() && failure_.ok()) {
+    auto values = ScorePredictions(options_.metrics, predictions);
+    if (values.ok()) return *std::move(values);
+    failure_ = values.status();
+  }
+  return std::vector<double>(options_.metrics.size(), 0.0);
+}
+
+absl::Status Evaluator::ScoreAverage(Evaluation* evaluation) {
+  // Of private data only each worker's values and their weight leave it.
+  const bool is_private = AsJoined(*dataset_) != nullptr;
+  if (!is_private) {
+    RETURN_IF_ERROR(
+        PoolPredictions(average_->all(), average_->replicas()->comm()->rank(), &predictions_));
+  }
+  double weight = predictions_.empty() ? 0 : 1;
+  if (is_private) weight *= static_cast<double>(predictions_.targets.rows());
+  std::vector<double> sums = ScoreOwnPredictions();
+  for (double& sum : sums) sum *= weight;
+  sums.push_back(weight);
+  RETURN_IF_ERROR(AgreeOnFailure());
+  RETURN_IF_ERROR(average_->all()->Sum(AsBuffer(absl::MakeSpan(sums))));
+  for (size_t i = 0; i < options_.metrics.size(); ++i) {
+    evaluation->user_scores.push_back({options_.metrics[i].name, sums[i] / sums.back()});
+  }
+  evaluation->user_scores_are_means = is_private;
+  return absl::OkStatus();
 }
 
 absl::Status Evaluator::AgreeOnFailure() {
@@ -76,7 +112,7 @@ bool Evaluator::OnOwnData() const {
 std::vector<int64_t> Evaluator::Share(Split split) const {
   const Collectives& replicas = *average_->replicas();
   if (!average_->is_honest()) return {};
-  if (const OwnExamples* own =
+  if (const DealtExamples* own =
           split == Split::kTest ? options_.own_test : options_.own_validation) {
     return own->of_worker[replicas.comm()->rank()];
   }
@@ -95,6 +131,7 @@ absl::StatusOr<std::optional<Evaluation>> Evaluator::Evaluate(Split split, bool 
   RETURN_IF_ERROR(model_->Bind(average_->values(), Buffer()));
   ASSIGN_OR_RETURN(std::optional<Evaluation> evaluation, EvaluateAverage(split, share));
   if (!evaluation) return evaluation;
+  if (!options_.metrics.empty()) RETURN_IF_ERROR(ScoreAverage(&*evaluation));
   if (bleu) {
     ASSIGN_OR_RETURN(evaluation->bleu, Bleu(split, share));
   }
@@ -142,7 +179,8 @@ absl::Status Evaluator::EvaluateWorkers(Split split, Evaluation* evaluation) {
   const WorkerSample sample = is_private ? WorkerSample{ShareOfSplit(workers, 0, 1), Share(split)}
                                          : SampleOf(options_, size, workers);
   constexpr size_t kSums = 4;  // of each worker; of several stages only the last one counts any
-  std::vector<double> sums(kSums * sample.workers.size(), 0.0);
+  const size_t width = kSums + options_.metrics.size();
+  std::vector<double> sums(width * sample.workers.size(), 0.0);
   const int rank = average_->replicas()->comm()->rank();
   const auto self = std::find_if(sample.workers.begin(), sample.workers.end(),
                                  [&](int64_t position) { return members[position] == rank; });
@@ -153,17 +191,22 @@ absl::Status Evaluator::EvaluateWorkers(Split split, Evaluation* evaluation) {
     const MetricSums own = EvaluateExamples(split, sample.examples);
     const double terms[kSums] = {own.loss, own.denominator(), own.correct,
                                  Judged(own, dataset_->spec())};
-    std::copy_n(terms, kSums, &sums[kSums * (self - sample.workers.begin())]);
+    const std::vector<double> scores = ScoreOwnPredictions();
+    double* const row = &sums[width * (self - sample.workers.begin())];
+    std::copy(scores.begin(), scores.end(), std::copy_n(terms, kSums, row));
   }
   if (!options_.keep_average) average_->Release();  // on all workers, chosen or not
   RETURN_IF_ERROR(AgreeOnFailure());
   RETURN_IF_ERROR(average_->all()->Sum(AsBuffer(absl::MakeSpan(sums))));
   for (size_t k = 0; k < sample.workers.size(); ++k) {
-    const double* const of = &sums[kSums * k];
+    const double* const of = &sums[width * k];
     if (is_private && of[1] == 0) continue;  // the worker has no examples in this split
     evaluation->workers.push_back(members[sample.workers[k]]);
     evaluation->worker_loss.push_back(LossOf(split, of[0], of[1]));
     if (evaluation->accuracy) evaluation->worker_accuracy.push_back(of[2] / of[3]);
+    for (size_t i = 0; i < options_.metrics.size(); ++i) {
+      evaluation->user_scores[i].of_workers.push_back(of[1] == 0 ? NAN : of[kSums + i]);
+    }
   }
   evaluation->of_replicas = average_->in_stages();
   const auto examples = static_cast<int64_t>(sample.examples.size());

@@ -5,6 +5,7 @@
 
 #include <cstdint>
 #include <optional>
+#include <vector>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
@@ -15,6 +16,8 @@
 #include "experiments/training/measure/average_model.h"
 #include "experiments/training/measure/evaluation_batches.h"
 #include "models/model.h"
+#include "models/predictions.h"
+#include "models/user_metric.h"
 
 namespace starling {
 
@@ -33,7 +36,9 @@ struct EvaluatorOptions {
   bool keep_average = false;  // whether AverageModel::values() is needed after an evaluation
 
   // If these are not null, each worker evaluates the average and its own model on its own examples.
-  const OwnExamples *own_validation = nullptr, *own_test = nullptr;
+  const DealtExamples *own_validation = nullptr, *own_test = nullptr;
+
+  std::vector<UserMetric> metrics = {};
 };
 
 // Returns on what the own models of `workers` are evaluated, if they are, in a split of `size`.
@@ -69,12 +74,19 @@ class Evaluator {
   absl::Status ReadNext(Split split, absl::Span<const int64_t>* examples);
 
   // Returns what is summed up so far if the model or the data fail, and stores that in failure_.
+  // With a user's metrics it also sets predictions_.
   MetricSums EvaluateExamples(Split split, absl::Span<const int64_t> examples);
   absl::Status AgreeOnFailure();  // returns an error to all workers if one has a failure_
   double LossOf(Split split, double sum, double denominator) const;
 
   absl::StatusOr<std::optional<Evaluation>> EvaluateAverage(Split split,
                                                             absl::Span<const int64_t> share);
+
+  // Returns the value of each of the user's metrics for predictions_, and drops these. The values
+  // are 0 if there are none, or if there is a failure_.
+  std::vector<double> ScoreOwnPredictions();
+  absl::Status ScoreAverage(Evaluation* evaluation);  // after EvaluateAverage
+
   absl::StatusOr<std::optional<double>> Bleu(Split split, absl::Span<const int64_t> share);
   absl::Status EvaluateWorkers(Split split, Evaluation* evaluation);
 
@@ -83,6 +95,7 @@ class Evaluator {
   Model* const model_;
   const EvaluatorOptions options_;
   Batch batch_;
+  Predictions predictions_;
   int64_t most_examples_ = INT64_MAX;  // in a batch, once one of this split was too large
   absl::Status failure_;               // of this worker
   bool failed_ = false;                // any worker

@@ -3,15 +3,18 @@
 #include <algorithm>
 #include <cmath>
 #include <functional>
+#include <string>
 #include <utility>
 #include <vector>
 
 #include "absl/functional/bind_front.h"
+#include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
 #include "absl/time/time.h"
 #include "comm/first_cause.h"
 #include "core/status.h"
 #include "data/parts/joined.h"
+#include "experiments/plan/check_metrics.h"
 #include "experiments/plan/pace/position.h"
 #include "experiments/record/target.h"
 #include "experiments/training/check_layouts.h"
@@ -65,6 +68,7 @@ absl::Status Trainer::Build() {
   second_gradient_ =
       std::make_unique<SecondGradient>(plan_, &collectives_, model, model_.x, model_.g);
   parts.worker.gradient_at = absl::bind_front(&SecondGradient::Compute, second_gradient_.get());
+  parts.worker.log = absl::bind_front(&Trainer::Log, this);
   Equip(&parts);
   ASSIGN_OR_RETURN(engine_, Engine::Start(std::move(parts)));
   ASSIGN_OR_RETURN(average_, MakeAverage());
@@ -154,6 +158,10 @@ absl::Status Trainer::FeedEngine(int64_t step, HandOverBucket hand_over) {
   return absl::OkStatus();
 }
 
+void Trainer::Log(absl::string_view name, double value) {
+  if (!plan_->conditions.IsAttacker(comm_->rank())) AddLogged(name, {value, 1}, &logged_);
+}
+
 absl::Status Trainer::Step(const StepInfo& info) {
   const int64_t step = info.step;
   const double begin = comm_->clock().NowSeconds();
@@ -170,6 +178,14 @@ absl::Status Trainer::Step(const StepInfo& info) {
   }
   recorder.Enter(Phase::kOutside);
   report.targets = source_->Targets(step);
+  report.sits_out = !engine_->is_sampled();
+  report.logged.swap(logged_);
+  for (const auto& [name, sum] : report.logged) {
+    if (IsMetricWord(name)) continue;
+    return absl::InvalidArgumentError(
+        absl::StrCat("the algorithm logs \"", absl::CHexEscape(name),
+                     "\", but a name begins with a letter, and has letters, digits and '_' only"));
+  }
   report.lr = info.lr;
   report.seconds = comm_->clock().NowSeconds() - begin;
   report.bytes_sent = comm_->bytes_sent(Traffic::kTraining);
@@ -210,14 +226,12 @@ absl::Status Trainer::Measure(int64_t steps_done, bool exact) {
   return monitor_->ReportConsensus(steps_done, distance);
 }
 
-absl::StatusOr<std::optional<Evaluation>> Trainer::Evaluate(int64_t steps_done, Split split) {
-  RETURN_IF_ERROR(Measure(steps_done, /*exact=*/true));
+absl::StatusOr<std::optional<Evaluation>> Trainer::Evaluate(int64_t steps_done, Split split,
+                                                            bool continues) {
   const OverheadMeter::Scope scope(&meter_, &OverheadBytes::measurement);
   const Train& train = plan_->config.train();
   auto evaluated = evaluator_->Evaluate(split, split == Split::kTest || train.validation_bleu());
-  if (evaluated.ok() && split == Split::kValidation && train.continue_from_average()) {
-    RETURN_IF_ERROR(average_->ContinueFromAverage());
-  }
+  if (evaluated.ok() && continues) RETURN_IF_ERROR(average_->ContinueFromAverage());
   average_->Release();
   const absl::Status bound = model_.parts.model->Bind(model_.x, model_.g);
   ASSIGN_OR_RETURN(std::optional<Evaluation> evaluation, std::move(evaluated));
@@ -300,6 +314,9 @@ absl::StatusOr<TrainedState> Trainer::Run() {
 
 absl::Status Trainer::Examine(int64_t before, int64_t steps_done) {
   if (!numeric_) return absl::OkStatus();
+  if (steps_done == 0 && ValidatesAtEnds(*plan_)) {
+    return WithContext(Evaluate(0, Split::kValidation).status(), "evaluation at step 0");
+  }
   if (!IsDue(plan_->eval_every_steps, before, steps_done)) {
     if (!IsDue(plan_->config.train().consensus_every_steps(), before, steps_done)) {
       return absl::OkStatus();
@@ -307,9 +324,11 @@ absl::Status Trainer::Examine(int64_t before, int64_t steps_done) {
     return WithContext(Measure(steps_done, /*exact=*/false),
                        absl::StrCat("measurement at step ", steps_done));
   }
-  const auto evaluation = Evaluate(steps_done, Split::kValidation);
-  const absl::Status status =
-      WithContext(evaluation.status(), absl::StrCat("evaluation at step ", steps_done));
+  const Train& train = plan_->config.train();
+  const std::string context = absl::StrCat("evaluation at step ", steps_done);
+  RETURN_IF_ERROR(WithContext(Measure(steps_done, /*exact=*/true), context));
+  const auto evaluation = Evaluate(steps_done, Split::kValidation, train.continue_from_average());
+  const absl::Status status = WithContext(evaluation.status(), context);
   if (evaluator_->failed()) {
     absl::Status saved = Save(steps_done, Checkpointer::When::kAtTheEnd);
     // The first worker completes the checkpoint. Whoever leaves the gather first ends the run for
@@ -318,7 +337,6 @@ absl::Status Trainer::Examine(int64_t before, int64_t steps_done) {
     return FirstCause(saved, status);
   }
   RETURN_IF_ERROR(status);
-  const Train& train = plan_->config.train();
   ends_at_target_ = train.stop_at_target() && *evaluation &&
                     ReachesTarget(train, (*evaluation)->loss, (*evaluation)->score());
   return absl::OkStatus();
@@ -367,6 +385,7 @@ absl::StatusOr<int64_t> Trainer::Steps(int64_t step, int64_t until) {
       continue;
     }
     if (step >= until) return step;
+    if (step == 0) RETURN_IF_ERROR(Examine(0, 0));
     const int64_t before = step;
     ASSIGN_OR_RETURN(step, Lap(before));
     if (step == plan_->steps) continue;  // Conclude follows.
@@ -401,6 +420,13 @@ absl::StatusOr<TrainedState> Trainer::Conclude(int64_t step) {
     state.interrupted = true;
     if (!pauses) RETURN_IF_ERROR(Measure(step, /*exact=*/true));
     return state;
+  }
+  RETURN_IF_ERROR(Measure(step, /*exact=*/true));
+  // This follows the checkpoint, so a run that goes on from there has no trace of it.
+  const bool is_validated =
+      ends_at_target_ || (step < plan_->steps && IsDue(plan_->eval_every_steps, step - 1, step));
+  if (ValidatesAtEnds(*plan_) && !is_validated) {
+    RETURN_IF_ERROR(Evaluate(step, Split::kValidation).status());
   }
   ASSIGN_OR_RETURN(state.test, Evaluate(step, Split::kTest));
   return state;

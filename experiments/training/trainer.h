@@ -89,15 +89,20 @@ class Trainer {
   absl::Status Step(const StepInfo& info);
   absl::Status FeedEngine(int64_t step, HandOverBucket hand_over);
 
+  void Log(absl::string_view name, double value);  // Worker::log
+
   // Reports the last step to the monitor, unless that is done.
   absl::Status ReportLastStep();
 
   // Evaluate or measure, and save a checkpoint, if that is due after `steps_done` steps. There was
-  // the same opportunity after `before` steps.
+  // the same opportunity after `before` steps. Both are 0 before the first step.
   absl::Status Examine(int64_t before, int64_t steps_done);
   absl::Status SaveIfDue(int64_t before, int64_t steps_done);
   absl::Status Measure(int64_t steps_done, bool exact);
-  absl::StatusOr<std::optional<Evaluation>> Evaluate(int64_t steps_done, Split split);
+
+  // With `continues`, the workers go on from the average afterwards.
+  absl::StatusOr<std::optional<Evaluation>> Evaluate(int64_t steps_done, Split split,
+                                                     bool continues = false);
   virtual absl::Status Save(int64_t steps_done, Checkpointer::When when);
 
   // Returns the digests of this worker's state after this step, or none if none are to be recorded
@@ -144,6 +149,7 @@ class Trainer {
     StepReport report;
   };
   std::optional<Unreported> unreported_;
+  LoggedSums logged_;      // since the last step ended
   bool diverged_ = false;  // whether this worker has had a loss that is not finite
 
   // Whether the run ends here, because it has reached its target. Equal on all workers, because

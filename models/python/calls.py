@@ -262,3 +262,29 @@ class Caller:
             if isinstance(loss, tuple) and len(loss) == 2:
                 loss, correct = loss
         return loss, correct, labels if torch.is_tensor(labels) else None
+
+    def predictions(self, batch: Any, compute_loss: Callable[[], None]) -> tuple[Any, Any]:
+        """Returns the outputs and the targets for a metric.
+
+        It watches the loss call the net, because the loss may prepare the inputs in its own way.
+        """
+        targets = self.split(batch)[1]
+        seen: list[Any] = []
+        with self.net.register_forward_hook(lambda _net, _inputs, output: seen.append(output)):
+            compute_loss()
+        if len(seen) != 1:
+            raise TypeError(
+                "a metric gets what net(...) returns, so the loss must call that once; it has "
+                f"called it {len(seen)} times"
+            )
+        logits = _entry(seen[0], "logits")
+        parts = seen[0] if isinstance(seen[0], tuple) else seen
+        tensors = [part for part in parts if torch.is_tensor(part) and part.dim() > 0]
+        if logits is None and len(tensors) != 1:
+            raise TypeError(
+                'a metric needs forward to return one tensor of outputs, or an entry "logits"; '
+                f"apart from a loss it returns {len(tensors)} tensors"
+            )
+        if not torch.is_tensor(targets) or targets.dim() == 0:
+            raise TypeError("a metric needs targets, but the batch's last field holds none")
+        return tensors[0] if logits is None else logits, targets

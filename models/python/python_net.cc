@@ -168,7 +168,19 @@ TorchOutput PythonUser::Call(const py::object& given) {
     return losses.OfLogits(FromPython(pair[py::int_(0)], "what forward returns"),
                            FromPython(pair[py::int_(1)], "the labels"));
   }
-  return losses.Of([&] { return OwnLoss(given); }, batch->size, tensors_->is_training());
+  const bool training = tensors_->is_training();
+  TorchOutput output;
+  const auto compute = [&] {
+    output = losses.Of([&] { return OwnLoss(given); }, batch->size, training);
+  };
+  if (training || !wants_outputs) {
+    compute();
+    return output;
+  }
+  const py::tuple seen = caller_->attr("predictions")(given, py::cpp_function(compute));
+  output.outputs = FromPython(seen[0], "what forward returns");
+  output.targets = FromPython(seen[1], "the targets");
+  return output;
 }
 
 UserLosses::Result PythonUser::OwnLoss(const py::object& given) const {

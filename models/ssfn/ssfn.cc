@@ -68,7 +68,10 @@ class Net final : public torch::nn::Module {
     const torch::Tensor prediction = InFullPrecision(torch::mm(y, outputs_.back().t()));
     TorchOutput output;
     output.losses = (prediction - Targets(labels, prediction)).square().sum(1);
-    if (!torch::GradMode::is_enabled()) output.correct = prediction.argmax(1).eq(labels);
+    if (torch::GradMode::is_enabled()) return output;
+    output.correct = prediction.argmax(1).eq(labels);
+    output.outputs = prediction;
+    output.targets = labels;
     return output;
   }
 

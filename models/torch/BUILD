@@ -83,7 +83,7 @@ starling_library(
 starling_library(
     name = "pass_trace",
     tags = ["torch"],
-    deps = [":op_watch", ":torch_net", ":user_net"],
+    deps = [":op_watch", ":operator_sizes", ":torch_net", ":user_net"],
 )
 
 starling_library(
@@ -330,6 +330,7 @@ starling_library(
     visibility = ["//visibility:public"],
     deps = [
         ":autocast",
+        ":batch_metrics",
         ":exceptions",
         ":gradient_watch",
         ":net_state",
@@ -417,4 +418,16 @@ starling_library(
     tags = ["torch"],
     visibility = ["//models:__subpackages__"],
     deps = ["//third_party/torch"],
+)
+
+starling_library(
+    name = "batch_metrics",
+    tags = ["torch"],
+    deps = [":torch_net", "//models:model", "//models:predictions"],
+)
+
+starling_library(
+    name = "operator_sizes",
+    tags = ["torch"],
+    deps = [":op_watch", "//third_party/torch"],
 )

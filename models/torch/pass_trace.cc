@@ -52,16 +52,8 @@ PassTrace::PassTrace(const TorchNet& net) : net_(net) {
 
 void PassTrace::Watch(absl::string_view name, OpWatch::Values inputs) {
   const bool in_place = absl::EndsWith(name, "_") && name != "requires_grad_" && name != "detach_";
-  ++findings_.operators;
+  findings_.operators.Count(name, inputs);
   findings_.may_draw = findings_.may_draw || MayDraw(name);
-  findings_.convolves = findings_.convolves || name == "convolution";
-  if (name == "mm" || name == "bmm" || name == "addmm" || name == "baddbmm") {
-    const size_t left = absl::StrContains(name, "add") ? 1 : 0;
-    const torch::Tensor &a = inputs[left].toTensor(), &b = inputs[left + 1].toTensor();
-    if (!a.is_nested() && !b.is_nested() && b.dim() > 0) {
-      findings_.multiplications += a.numel() * b.size(-1);
-    }
-  }
   for (size_t i = 0; i < inputs.size(); ++i) {
     std::vector<torch::Tensor> tensors;
     if (inputs[i].isTensor()) tensors = {inputs[i].toTensor()};

@@ -2,7 +2,6 @@
 #ifndef MODELS_TORCH_PASS_TRACE_H_
 #define MODELS_TORCH_PASS_TRACE_H_
 
-#include <cstdint>
 #include <functional>
 #include <map>
 #include <mutex>
@@ -12,6 +11,7 @@
 #include <vector>
 
 #include "models/torch/op_watch.h"
+#include "models/torch/operator_sizes.h"
 #include "models/torch/torch_net.h"
 
 namespace starling {
@@ -26,9 +26,7 @@ struct PassFindings {
 
   std::map<std::string, std::set<int>> stages;  // that have used a buffer
 
-  // How many operators the pass has called, and the multiplications of its matrix products.
-  int64_t operators = 0, multiplications = 0;
-  bool convolves = false;
+  OperatorSizes operators;
   bool may_draw = false;  // random numbers, forward or backward
 };
 

@@ -16,6 +16,7 @@
 #include "core/status.h"
 #include "glog/logging.h"
 #include "models/torch/autocast.h"
+#include "models/torch/batch_metrics.h"
 #include "models/torch/exceptions.h"
 #include "models/torch/gradient_watch.h"
 #include "models/torch/net_state.h"
@@ -222,12 +223,8 @@ void TorchModel::FindTraits(const Context& context) {
   const UserNet* const user = net().user.get();
   if (user == nullptr) return;
   traits_.why_not_stacked = WhyNotStacked(stage_, tensors_);
-  // A call takes about as long as so many multiplications. The first pass has two examples.
-  constexpr int64_t kMultiplicationsPerCall = 100'000;
   const PassFindings& pass = stage_.findings();
-  traits_.has_small_operators =
-      !pass.convolves &&
-      pass.multiplications * context.pass_examples / 2 < pass.operators * kMultiplicationsPerCall;
+  traits_.has_small_operators = pass.operators.AreSmall(context.pass_examples);
   net().user->has_small_operators = traits_.has_small_operators;
   net().user->may_draw = pass.may_draw;
   for (size_t i = 0; i < tensors_.size(); ++i) {
@@ -533,27 +530,13 @@ absl::StatusOr<std::vector<std::vector<int64_t>>> TorchModel::Translate(const Ba
 absl::StatusOr<Buffer> TorchModel::Evaluate(const Batch& batch, Buffer input, MetricSums* sums) {
   const auto scope = Enter();
   ASSIGN_OR_RETURN(const auto fields, FieldsToEvaluate(batch, input));
+  if (net().user != nullptr) net().user->wants_outputs = sums->predictions != nullptr;
   RETURN_IF_ERROR(CatchExceptions(absl::StrCat(title_, ": evaluation"), [&] {
     torch::NoGradGuard no_grad;
     LoadNarrow();
     const TorchOutput output = stage_.Evaluate(fields);
     evaluated_ = stage_.is_last() ? torch::Tensor() : output.losses;
-    if (!stage_.is_last()) return;
-    MetricSums batch_sums;
-    batch_sums.loss = output.losses.sum(torch::kFloat64).item<double>();
-    if (output.correct.defined()) batch_sums.correct = output.correct.sum().item<double>();
-    if (output.rank.defined()) {
-      batch_sums.reciprocal_ranks = output.rank.reciprocal().sum().item<double>();
-      batch_sums.hits_at_10 = output.rank.le(10).sum().item<double>();
-    }
-    batch_sums.targets = output.weight > 0 ? batch.size : output.losses.numel();
-    if (output.weight > 0) batch_sums.loss *= output.weight;
-    if (traits_.uneven_targets) {
-      batch_sums.weight =
-          output.weight > 0 ? output.weight : static_cast<double>(batch_sums.targets);
-    }
-    if (output.judges) batch_sums.judged = output.correct.numel();
-    sums->Add(batch_sums);
+    if (stage_.is_last()) AddBatchMetrics(output, batch.size, traits_.uneven_targets, sums);
   }));
   return evaluated_.defined() ? BufferAt(evaluated_) : Buffer();
 }

@@ -35,6 +35,8 @@ TorchOutput CrossEntropy(const torch::Tensor& logits, const torch::Tensor& label
   output.losses = torch::nll_loss(log_softmax, labels, /*weight=*/{}, at::Reduction::None);
   if (!torch::GradMode::is_enabled()) {
     output.correct = logits.argmax(1).eq(labels);
+    output.outputs = logits;
+    output.targets = labels;
   } else if (smoothing > 0) {
     output.losses = output.losses * (1 - smoothing) - log_softmax.mean(1) * smoothing;
   }
@@ -73,6 +75,7 @@ TorchOutput SequenceCrossEntropy(const torch::Tensor& logits, const torch::Tenso
   TorchOutput output = CrossEntropy(logits, labels);
   output.losses = output.losses.index_select(0, places);
   if (output.correct.defined()) output.correct = output.correct.index_select(0, places);
+  output.places = places;
   return output;
 }
 

@@ -34,6 +34,10 @@ struct TorchOutput {
 
   // Whether `correct` gives an accuracy even if the data set names no classes.
   bool judges = false;
+
+  // For a user's metrics, in evaluation only: what the net has returned, and what that is compared
+  // with. If `places` is defined, only those rows of both count.
+  torch::Tensor outputs = {}, targets = {}, places = {};
 };
 
 class UserNet;

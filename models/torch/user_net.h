@@ -87,6 +87,7 @@ class UserNet {
   UserLosses losses;
   Way way;
   const Batch* batch = nullptr;  // of the current pass
+  bool wants_outputs = false;    // whether an evaluation needs TorchOutput::outputs
 
   // Buffers of TorchNet::module by name: parameters with requires_grad = False, and buffers that
   // are None until a pass sets them.

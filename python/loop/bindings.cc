@@ -214,6 +214,7 @@ STARLING_BINDINGS(module) {
       .def("skip_steps", &LoopWorker::SkipSteps)
       .def("shares", [](const LoopWorker& worker) { return worker.outcome().shares; })
       .def("rejections", [](const LoopWorker& worker) { return worker.outcome().rejections; })
+      .def("logged", &LoopWorker::logged)
       .def("set_lrs", Unlocked(&LoopWorker::SetLrs))
       .def("begin_step", Unlocked(&LoopWorker::BeginStep))
       .def("bucket_ready", Unlocked(&LoopWorker::BucketReady))

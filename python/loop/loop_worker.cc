@@ -44,6 +44,9 @@ absl::StatusOr<std::unique_ptr<LoopWorker>> LoopWorker::Start(
   ASSIGN_OR_RETURN(Engine::Parts parts, EnginePartsOf(*plan, worker->comm_.get(), &plan->layout));
   parts.worker.sum_over_shards = std::move(peers.sum_over_shards);
   parts.worker.outcome = &worker->outcome_;
+  parts.worker.log = [logged = &worker->logged_](absl::string_view name, double value) {
+    (*logged)[std::string(name)] = value;
+  };
   if (members != nullptr) {
     parts.worker.is_live = true;
     parts.worker.on_outer_step = [members, algorithm = parts.algorithm.get()] {

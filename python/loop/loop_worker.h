@@ -7,8 +7,10 @@
 
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
+#include <string>
 #include <utility>
 #include <vector>
 
@@ -64,6 +66,7 @@ class LoopWorker {
   int64_t bytes_sent() const { return comm_->bytes_sent(Traffic::kTraining); }
   Engine* engine() const { return engine_.get(); }
   const AverageOutcome& outcome() const { return outcome_; }
+  const std::map<std::string, double>& logged() const { return logged_; }  // the latest values
   bool mixes() const { return mixes_; }  // in the step that has begun last
 
   int64_t steps() const { return steps_; }
@@ -78,6 +81,7 @@ class LoopWorker {
   std::unique_ptr<Wire> wire_;
   std::unique_ptr<Communicator> comm_;
   AverageOutcome outcome_;
+  std::map<std::string, double> logged_;
   std::unique_ptr<Engine> engine_;
   LoopOptimizer* optimizer_ = nullptr;  // the engine's
 

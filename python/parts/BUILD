@@ -1,4 +1,4 @@
-# The algorithm, the topology and the compressor "python". They are in no plugins.bzl, because the
+# The algorithm, topology, compressor and partition "python". They are in no plugins.bzl, because the
 # tests that try every plug-in have no Python file to give them.
 load("//core:library.bzl", "starling_library", "starling_proto")
 load("//third_party/pybind11:python_only.bzl", "PYTHON_ONLY")
@@ -9,8 +9,8 @@ starling_proto(name = "part", deps = ["//core/config:options_proto", "//core/con
 
 starling_library(
     name = "parts",
-    srcs = ["algorithm.cc", "compressor.cc", "part.cc", "part.h", "topology.cc"],
-    hdrs = [],
+    srcs = ["algorithm.cc", "compressor.cc", "part.cc", "topology.cc"],
+    hdrs = ["part.h"],
     target_compatible_with = PYTHON_ONLY,
     deps = [
         ":part_cc_proto",
@@ -38,4 +38,26 @@ starling_library(
     alwayslink = True,
 )
 
+starling_library(
+    name = "partition",
+    hdrs = [],
+    target_compatible_with = PYTHON_ONLY,
+    deps = [":parts", "//core:registry", "//core:status", "//core/random", "//data:partition"],
+    alwayslink = True,
+)
+
 starling_library(name = "absent", hdrs = [], deps = ["//core:plugin_table"], alwayslink = True)
+
+starling_library(
+    name = "metric",
+    hdrs = [],
+    target_compatible_with = PYTHON_ONLY,
+    deps = [
+        "//core:status",
+        "//core/python:interpreter",
+        "//models:predictions",
+        "//models:user_metric",
+        "//third_party/pybind11",
+    ],
+    alwayslink = True,
+)

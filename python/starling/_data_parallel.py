@@ -248,6 +248,11 @@ class DataParallel(DistributedDataParallel):
         return self._own.first.contributions if self._own.first.is_running else {}
 
     @property
+    def logged(self) -> dict[str, float]:
+        """The latest value of each name that this worker's method has given to `w.log`."""
+        return self._own.first.stepper.engine.logged() if self._own.first.is_running else {}
+
+    @property
     def history(self) -> dict[str, Any]:
         """The changes of members so far. `set={"faults": history}` replays them."""
         return self._own.first.history

@@ -206,6 +206,11 @@ class Optimizer(torch.optim.Optimizer):
         return self._training.contributions
 
     @property
+    def logged(self) -> dict[str, float]:
+        """The latest value of each name that this worker's method has given to `w.log`."""
+        return self._stepper.engine.logged()
+
+    @property
     def history(self) -> dict[str, Any]:
         """The changes of members so far. `set={"faults": history}` replays them."""
         return self._training.history

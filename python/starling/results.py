@@ -354,9 +354,10 @@ def _read_csv(text: str, file: Path, needed: list[str]) -> "pandas.DataFrame":
 
 def _numbers_html(runs: Mapping[str, Run]) -> str:
     summaries = {name: {**run.summary, "status": run.status} for name, run in runs.items()}
+    scores = [key for summary in summaries.values() for key in summary if key.startswith("eval_")]
     keys = [
         key
-        for key in ["status", *_SHOWN_NUMBERS]
+        for key in dict.fromkeys(["status", *_SHOWN_NUMBERS, *scores])
         if any(summary.get(key) is not None for summary in summaries.values())
     ]
 

@@ -16,3 +16,20 @@ package_test(name = "in_process_test", size = "medium", program = False, deps = 
 package_test(name = "in_runs_test", size = "large", tags = ["mpi"], deps = [":support", "//tools:quick_start"])
 
 package_test(name = "seeing_test", size = "medium", deps = [":support", "//tools:quick_start"])
+
+package_test(
+    name = "partition_test",
+    size = "medium",
+    data = ["partitions.py"],
+    imports = ["."],
+    deps = ["//tools:quick_start"],
+)
+
+package_test(
+    name = "scoring_test",
+    size = "medium",
+    data = ["scoring.py"],
+    imports = ["."],
+    needs = ["python3-pandas", "python3-torch"],
+    deps = ["//tools:quick_start"],
+)

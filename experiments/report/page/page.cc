@@ -6,6 +6,7 @@
 #include <map>
 #include <vector>
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_replace.h"
 #include "comm/recorder.h"
@@ -119,13 +120,10 @@ Json RunsJson(const ReportInput& input, const Analysis& analysis) {
     if (!outcome.summary.state_digest.empty()) json["state_digest"] = outcome.summary.state_digest;
     if (!outcome.summary.weighting.empty()) json["weighting"] = outcome.summary.weighting;
     Json numbers = Json::object();
-    for (const char* name : {"eval_accuracy",
-                             "eval_mrr",
-                             "eval_hits_at_10",
-                             "eval_bleu",
-                             "eval_perplexity",
-                             "eval_loss",
-                             "worker_accuracy/least",
+    for (const auto& [name, value] : outcome.summary.numbers) {
+      if (absl::StartsWith(name, "eval_")) numbers[name] = Rounded(value, 8);
+    }
+    for (const char* name : {"worker_accuracy/least",
                              "worker_accuracy/most",
                              "worker_loss/least",
                              "worker_loss/most",

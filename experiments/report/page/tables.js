@@ -340,6 +340,10 @@ function runsSection() {
     ['steps_to_target', 'steps to target'], ['seconds_to_target', 'seconds to target'],
     ['bytes_to_target', 'sent to target', bytesText],
   ].filter(([name]) => has(name) && name !== data.metric);
+  for (const name of new Set(data.runs.flatMap((run) => Object.keys(run.numbers)))) {
+    const listed = name === data.metric || shown.some(([other]) => other === name);
+    if (name.startsWith('eval_') && !listed) shown.unshift([name, name.replaceAll('_', ' ')]);
+  }
   // Of the workers' own models: where they have not agreed, the averaged model's score hides it.
   const own = has('worker_accuracy/least') ? 'worker_accuracy' : 'worker_loss';
   const spread = has(own + '/least');

@@ -114,9 +114,12 @@ starling_library(
 starling_library(
     name = "metric_check",
     deps = [
+        "//core:status",
         "//experiments/plan",
+        "//experiments/plan:check_metrics",
         "//experiments/record:metric_names",
         "//experiments/record:target",
+        "//experiments/training/measure:evaluation_plan",
     ],
 )
 

@@ -372,7 +372,7 @@ absl::StatusOr<SweepDefinition> ParseSweep(const std::string& text, const std::s
   if (problems.empty()) problems = Checker(sweep).Check();
   RETURN_IF_ERROR(ProblemsStatus(problems, locations));
   if (!sweep->has_larger_is_better()) {
-    sweep->set_larger_is_better(LargerIsBetter(sweep->metric()));
+    sweep->set_larger_is_better(LargerIsBetter(sweep->metric(), base));
   }
   sweep->mutable_base()->Swap(&base);
   return definition;

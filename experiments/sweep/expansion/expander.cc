@@ -86,6 +86,10 @@ absl::StatusOr<Job> Expander::MakeJob(const SweepCombination& combination,
   RETURN_IF_ERROR(CheckTargets(absl::MakeConstSpan(&job, 1)));
   RETURN_IF_ERROR(CheckMetric(*job.plan, sweep_.metric()));
   if (Tunes(sweep_)) RETURN_IF_ERROR(CheckMetric(*job.plan, sweep_.tune_metric()));
+  for (const std::string& metric :
+       {sweep_.metric(), sweep_.tune_metric(), sweep_.early_stopping().metric()}) {
+    RETURN_IF_ERROR(CheckMetricDirection(sweep_.base(), job.config, metric));
+  }
   dataset_ = job.plan->dataset;
   return job;
 }

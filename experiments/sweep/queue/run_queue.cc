@@ -263,7 +263,7 @@ void RunQueue::StopEarly(Running* running) {
   const auto own =
       ReadMetricAt(directory_.RunPath(running->run->id), rule.metric(), running->next_rung);
   if (!own) return;
-  const double sign = LargerIsBetter(rule.metric()) ? -1 : 1;
+  const double sign = LargerIsBetter(rule.metric(), sweep_.base()) ? -1 : 1;
   int reached = 0, better = 0;
   for (const SweepRun& run : expansion_->runs) {
     const auto other = ReadMetricAt(directory_.RunPath(run.id), rule.metric(), running->next_rung);

@@ -85,3 +85,13 @@ starling_test(
         "//third_party/protobuf",
     ],
 )
+
+starling_library(
+    name = "pool_predictions",
+    deps = [
+        "//core:buffer",
+        "//core:status",
+        "//experiments/training:collectives",
+        "//models:predictions",
+    ],
+)

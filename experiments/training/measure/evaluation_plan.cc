@@ -26,7 +26,18 @@ EvaluatorOptions EvaluatorOptionsOf(const Plan& plan) {
     options.own_validation = &plan.personalization.validation;
     options.own_test = &plan.personalization.test;
   }
+  for (const Experiment::Metric& metric : plan.config.metric()) {
+    options.metrics.push_back({metric.name(), metric.file(), metric.function(), options.seed});
+  }
   return options;
+}
+
+bool ValidatesAtEnds(const Plan& plan) {
+  return plan.config.train().validate_at_ends() && plan.eval_every_steps > 0;
+}
+
+bool Validates(const Plan& plan) {
+  return ValidatesAtEnds(plan) || (plan.eval_every_steps > 0 && plan.eval_every_steps < plan.steps);
 }
 
 }  // namespace starling

@@ -9,6 +9,11 @@ namespace starling {
 
 EvaluatorOptions EvaluatorOptionsOf(const Plan& plan);
 
+// Return whether a validation is due before the first step and after the last one, and whether any
+// is.
+bool ValidatesAtEnds(const Plan& plan);
+bool Validates(const Plan& plan);
+
 }  // namespace starling
 
 #endif  // EXPERIMENTS_TRAINING_MEASURE_EVALUATION_PLAN_H_

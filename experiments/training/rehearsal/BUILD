@@ -133,6 +133,7 @@ starling_test(
 starling_library(
     name = "trial",
     deps = [
+        ":metric_trial",
         ":stack_trial",
         "//cluster:simulation_facts",
         "//core:buffer",
@@ -192,5 +193,19 @@ starling_library(
         "//experiments/plan",
         "//experiments/training/measure:on_host",
         "//models:model",
+    ],
+)
+
+starling_library(
+    name = "metric_trial",
+    deps = [
+        "//core:status",
+        "//data:dataset",
+        "//data:own_examples",
+        "//experiments/plan",
+        "//experiments/training/measure:evaluation_plan",
+        "//models:model",
+        "//models:predictions",
+        "//models:user_metric",
     ],
 )

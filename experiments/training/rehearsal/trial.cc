@@ -16,6 +16,7 @@
 #include "data/dataset.h"
 #include "data/parts/joined.h"
 #include "experiments/training/measure/evaluation_plan.h"
+#include "experiments/training/rehearsal/metric_trial.h"
 #include "experiments/training/rehearsal/stack_trial.h"
 #include "models/model.h"
 
@@ -93,9 +94,11 @@ class Trial {
       RETURN_IF_ERROR(TrainOnce());
     }
     RETURN_IF_ERROR(model_->Bind(x.buffer(), Buffer()));
-    const bool validates = plan_.eval_every_steps > 0 && plan_.eval_every_steps < plan_.steps;
-    if (validates) RETURN_IF_ERROR(EvaluateOnce(Split::kValidation));
-    return EvaluateOnce(Split::kTest);
+    if (Validates(plan_)) RETURN_IF_ERROR(EvaluateOnce(Split::kValidation));
+    RETURN_IF_ERROR(EvaluateOnce(Split::kTest));
+    const absl::Status scored = TryUserMetrics(plan_, *data_, model_);
+    if (scored.ok()) return scored;
+    return ProblemsStatus({{"metric[0]", std::string(scored.message())}}, locations_);
   }
 
   // Says which field of the config has to do with a failure, and what failed.

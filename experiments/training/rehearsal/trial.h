@@ -14,6 +14,7 @@ namespace starling {
 // the run evaluates, where their shapes differ. The batch has the longest example and one more. If
 // some worker will have to evaluate a single example, it has the longest only, because there are
 // models that fail just then. A model that translates also translates the shortest test example.
+// A user's metrics are tried too (metric_trial.h).
 //
 // Making a model already tries a training step on zeros. So a step on real examples is tried only
 // where the data set leaves a shape open, as for images of several sizes and for sentences.
