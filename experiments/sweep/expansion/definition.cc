@@ -8,6 +8,7 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
 #include "absl/strings/strip.h"
 #include "core/config/resolve.h"
 #include "core/config/text.h"
@@ -83,17 +84,21 @@ void CopyArm(const From& from, To* to) {
 }
 
 // Returns what stands behind "path=" to assign the value that `field` has in `message`.
-std::string ValueText(const Message& message, const FieldDescriptor& field) {
+std::string ValueText(const Message& message, const FieldDescriptor& field, int index = -1) {
+  if (field.is_repeated() && index < 0) {
+    std::vector<std::string> values(message.GetReflection()->FieldSize(message, &field));
+    for (size_t i = 0; i < values.size(); ++i) {
+      values[i] = ValueText(message, field, static_cast<int>(i));
+    }
+    return absl::StrCat("[", absl::StrJoin(values, ", "), "]");
+  }
   TextFormat::Printer printer;
   printer.SetSingleLineMode(true);
   printer.SetExpandAny(true);
   std::string text;
-  if (field.cpp_type() != FieldDescriptor::CPPTYPE_MESSAGE) {
-    printer.PrintFieldValueToString(message, &field, /*index=*/-1, &text);
-    return text;
-  }
-  CHECK(printer.PrintToString(message.GetReflection()->GetMessage(message, &field), &text));
-  return absl::StrCat("{ ", text, "}");
+  printer.PrintFieldValueToString(message, &field, index, &text);
+  return field.cpp_type() == FieldDescriptor::CPPTYPE_MESSAGE ? absl::StrCat("{ ", text, "}")
+                                                              : text;
 }
 
 // Adds an assignment for each field that `file` has and `base` leaves open. `path` leads to both.
@@ -103,8 +108,9 @@ void TakeWhatIsOpen(const Message& file, const Message& base, const std::string&
   std::vector<const FieldDescriptor*> fields;
   reflection.ListFields(file, &fields);
   for (const FieldDescriptor* field : fields) {
-    // The lists of an experiment are its own arms, and where its metrics go.
-    if (field->is_repeated() || reflection.HasField(base, field)) continue;
+    if (field->is_repeated() ? reflection.FieldSize(base, field) > 0
+                             : reflection.HasField(base, field))
+      continue;
     set->push_back(absl::StrCat(path, field->name(), "=", ValueText(file, *field)));
   }
 }
@@ -316,6 +322,8 @@ int FirstTuningSeed(const Sweep& sweep) {
 std::vector<std::string> AssignmentsFrom(Experiment file, const Experiment& base) {
   file.clear_name();
   file.clear_seed();
+  file.clear_arm();
+  file.clear_metric_sink();
   std::vector<std::string> set;
   TakeWhatIsOpen(file, base, "", &set);
   // How workers mix belongs to the method, so a base that says how exactly leaves the rest open.

@@ -208,6 +208,20 @@ TEST(ParseSweepTest, AnArmTakesFromItsFileWhatTheBaseLeavesOpen) {
   EXPECT_EQ(expansion->runs[1].config.algorithm().name(), "gossip");
 }
 
+TEST(ParseSweepTest, AnArmTakesTheListsOfItsFile) {
+  const std::string path = ::testing::TempDir() + "/lists.textproto";
+  ASSERT_EQ(WriteFileAtomically(path, R"(
+              local_parameters: ["fc2", "*.bn*"]
+              param_group { match: ["a", "b"] lr_factor: 2 } param_group { match: "c" })",
+                                Until::kVisible),
+            absl::OkStatus());
+  const auto definition = Parse(absl::StrCat("arm { name: 'a' base_file: '", path, "' }"));
+  const Experiment config = ExpandSweep(definition.value()).value().runs[0].config;
+  EXPECT_THAT(config.local_parameters(), ElementsAre("fc2", "*.bn*"));
+  ASSERT_EQ(config.param_group_size(), 2);
+  EXPECT_THAT(config.param_group(0).match(), ElementsAre("a", "b"));
+}
+
 TEST(ParseSweepTest, TheFileOfAnArmMustBeThere) {
   const auto definition = Parse("arm { name: 'a' base_file: 'methods/dilco' }");
   EXPECT_THAT(std::string(definition.status().message()),
