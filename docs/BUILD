@@ -30,6 +30,12 @@ filegroup(
     visibility = ["//python/loop:__pkg__"],
 )
 
+filegroup(
+    name = "paper",
+    srcs = ["paper/robust_gossip.py"],
+    visibility = ["//tests/references:__pkg__"],
+)
+
 # What `./bazelw run //experiments:papers` writes.
 filegroup(
     name = "papers",
@@ -39,3 +45,6 @@ filegroup(
 
 # The manual as a website:  ./bazelw run //docs:site
 alias(name = "site", actual = "//tools/manual")
+
+# Rewrites the generated pages:  ./bazelw run //docs:reference
+alias(name = "reference", actual = "//tools/manual:write_reference")
