@@ -7,7 +7,8 @@
 
 namespace starling {
 
-std::vector<int64_t> NumberedAsIn(const NamedGroups& train, const NamedGroups& other) {
+std::vector<int64_t> NumberedAsIn(const NamedGroups& train, const NamedGroups& other,
+                                  const std::string& source, std::vector<std::string>* notes) {
   const auto name_of = [](const NamedGroups& groups, int64_t number) {
     return groups.names.empty() ? absl::StrCat(number) : groups.names[number];
   };
@@ -17,11 +18,20 @@ std::vector<int64_t> NumberedAsIn(const NamedGroups& train, const NamedGroups& o
   std::vector<int64_t> groups;
   groups.reserve(other.of_example.size());
   int64_t unused = 0;
+  std::vector<std::string> unknown;
   for (const int64_t number : other.of_example) {
     while (used.count(unused) > 0) ++unused;
     const auto [found, is_new] = numbers.emplace(name_of(other, number), unused);
-    if (is_new) ++unused;
+    if (is_new) {
+      ++unused;
+      unknown.push_back(found->first);
+    }
     groups.push_back(found->second);
+  }
+  if (!unknown.empty()) {
+    notes->push_back(absl::StrCat(source, " has groups that group_by lacks (", unknown.size(),
+                                  ", such as \"", unknown[0],
+                                  "\"); their examples are no worker's own"));
   }
   return groups;
 }

@@ -14,8 +14,9 @@ struct NamedGroups {
 };
 
 // Returns the groups of `other` in the numbers of `train`, matched by name. Groups that `train`
-// lacks get numbers that it does not use.
-std::vector<int64_t> NumberedAsIn(const NamedGroups& train, const NamedGroups& other);
+// lacks get numbers that it does not use. They may be misspelt, so a note on `source` names one.
+std::vector<int64_t> NumberedAsIn(const NamedGroups& train, const NamedGroups& other,
+                                  const std::string& source, std::vector<std::string>* notes);
 
 }  // namespace starling
 

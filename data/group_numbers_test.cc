@@ -9,13 +9,17 @@ namespace {
 using testing::ElementsAre;
 
 TEST(GroupNumbersTest, MatchesByName) {
-  EXPECT_THAT(NumberedAsIn({{0, 1, 1}, {"bo", "cy"}}, {{1, 0, 2, 0}, {"ann", "cy", "di"}}),
-              ElementsAre(1, 2, 3, 2));
+  std::vector<std::string> notes;
+  EXPECT_THAT(
+      NumberedAsIn({{0, 1, 1}, {"bo", "cy"}}, {{1, 0, 2, 0}, {"ann", "cy", "di"}}, "test", &notes),
+      ElementsAre(1, 2, 3, 2));
+  EXPECT_THAT(notes, ElementsAre(testing::HasSubstr("lacks (2, such as \"ann\")")));
 }
 
 TEST(GroupNumbersTest, NumbersAreNames) {
-  EXPECT_THAT(NumberedAsIn({{0, 70}, {}}, {{70, 5, 0}, {}}), ElementsAre(70, 1, 0));
-  EXPECT_THAT(NumberedAsIn({{0, 1}, {"7", "x"}}, {{7, 1}, {}}), ElementsAre(0, 2));
+  std::vector<std::string> notes;
+  EXPECT_THAT(NumberedAsIn({{0, 70}, {}}, {{70, 5, 0}, {}}, "test", &notes), ElementsAre(70, 1, 0));
+  EXPECT_THAT(NumberedAsIn({{0, 1}, {"7", "x"}}, {{7, 1}, {}}, "test", &notes), ElementsAre(0, 2));
 }
 
 }  // namespace

@@ -335,7 +335,8 @@ void PythonDataset::FindGroups(const PythonDatasetConfig& config,
     if (config.group_by().empty() || !of(split).split) {
       throw std::invalid_argument(absl::StrCat(field, " needs group_by and ", SplitName(split)));
     }
-    of(split).groups = NumberedAsIn(all_groups_, read(split, field, expression));
+    of(split).groups =
+        NumberedAsIn(all_groups_, read(split, field, expression), field, &spec_.notes);
   }
 }
 

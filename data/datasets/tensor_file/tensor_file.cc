@@ -152,7 +152,7 @@ absl::StatusOr<NamedGroups> TensorFile::LoadGroups(const TensorFileConfig& confi
     if (is_train) {
       train = std::move(found);
     } else {
-      groups_[static_cast<int>(split)] = NumberedAsIn(train, found);
+      groups_[static_cast<int>(split)] = NumberedAsIn(train, found, place, &spec_.notes);
     }
   }
   return train;
