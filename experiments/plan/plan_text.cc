@@ -43,7 +43,7 @@ std::string PlanText(const Plan& plan) {
                    StagesOf(config) > 1 ? " parameters of the first stage in " : " parameters in ",
                    buckets, buckets == 1 ? " bucket" : " buckets", ")");
   const std::string data =
-      absl::StrCat(" on ", config.dataset().name(), ", partition ", config.partition().name());
+      absl::StrCat(" on ", config.dataset().name(), ", partition ", ShownName(config.partition()));
   absl::StrAppend(&text, model, model.size() + data.size() > 80 ? "\n " : "", data, "\n  ",
                   ShownName(config.algorithm()));
   const bool by_layers = plan.facts.solves_layers;
