@@ -118,6 +118,32 @@ starling_test(
 )
 
 starling_library(
+    name = "method_advice",
+    deps = [
+        ":predict",
+        "//cluster",
+        "//core:layout",
+        "//core:registry",
+        "//core:status",
+        "//core/config:resolve",
+        "//core/config:text",
+        "//core/files:json",
+        "//experiments/output:columns",
+        "//experiments/recipes",
+    ],
+)
+
+starling_test(
+    name = "method_advice_test",
+    deps = ALGORITHM_PLUGINS + TOPOLOGY_PLUGINS + [
+        ":method_advice",
+        "//cluster",
+        "//core:status",
+        "//core/config:text",
+    ],
+)
+
+starling_library(
     name = "crossover_map",
     srcs = ["crossover_map.cc", "crossover_map_output.cc"],
     deps = [

@@ -179,6 +179,8 @@ package_test(name = "optimizer_test", size = "medium", program = False, deps = [
 
 package_test(name = "failure_test", size = "medium", program = False, deps = [":workers"])
 
+package_test(name = "profile_test", size = "medium", deps = [":workers"])
+
 package_test(name = "copies_test", size = "medium", deps = [":workers"])
 
 package_test(

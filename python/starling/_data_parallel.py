@@ -11,7 +11,7 @@ import torch.distributed as dist
 from torch.distributed.utils import _to_kwargs
 from torch.nn.parallel import DistributedDataParallel
 
-from starling import _averaging, _config, _hooks, _membership, _steps
+from starling import _averaging, _config, _hooks, _membership, _profile, _steps
 from starling._errors import ConfigError
 from starling._loop_plan import Options
 from starling._parameters import is_sharded
@@ -283,6 +283,26 @@ class DataParallel(DistributedDataParallel):
         """
         for training in self._own.trainings(start_loaded=True):
             _averaging.average(training.stepper)
+
+    def profile(
+        self,
+        folder: str | os.PathLike[str],
+        *,
+        steps: int = 20,
+        methods: _profile.Methods | None = None,
+    ) -> None:
+        """Records the coming steps for `starling advise`, without changing what they train.
+
+        All processes call it. After the last of these steps they measure their process group, and
+        rank 0 writes `model.textproto`, `cluster.textproto` and `timeline.json`.
+
+        Args:
+            folder: Where the files go.
+            steps: How many steps to record, after three that warm up.
+            methods: What `advise` is to rank: a list of recipes or config files, or a dict of
+                names and methods. By default all-reduce, gossip, local steps and compression.
+        """
+        self._own.profile(folder, steps, methods)
 
     @property
     def bytes_sent(self) -> int:

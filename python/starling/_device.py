@@ -68,6 +68,18 @@ def lend(size: int, provide: Callable[[], torch.Tensor]) -> int:
     return address
 
 
+def address_of(tensor: torch.Tensor) -> int:
+    """Returns the address by which `view` finds a flat tensor, until `free`."""
+    if not is_gpu(tensor.device):
+        return tensor.data_ptr()
+    return lend(len(tensor) * tensor.element_size(), lambda: tensor)
+
+
+def synchronize(device: torch.device) -> None:
+    if is_gpu(device):
+        getattr(torch, device.type).synchronize(device)
+
+
 def _register(block: torch.Tensor) -> int:
     _blocks[block.data_ptr()] = len(block), lambda: block
     return block.data_ptr()

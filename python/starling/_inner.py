@@ -10,7 +10,7 @@ from typing import Any
 import torch
 import torch.distributed as dist
 
-from starling import _device
+from starling import _device, _timeline
 from starling._errors import ConfigError
 from starling._parameters import Parameters, local
 
@@ -237,7 +237,10 @@ class Inner:
 
     def __call__(self, offset: int, x: _device.Buffer, g: _device.Buffer) -> None:
         parameters, groups = self._parameters, self._optimizer.param_groups
-        with parameters.exposing(offset, x, g, self.unused) as indices:
+        with (
+            _timeline.span(_timeline.OPTIMIZER),
+            parameters.exposing(offset, x, g, self.unused) as indices,
+        ):
             if len(indices) == len(parameters.params):
                 return self._watched_step() if self._trials else self.step()
             if indices not in self._members:

@@ -109,7 +109,7 @@ class Plan:
         # A GPU gains nothing from small pieces, unless they overlap with the backward pass.
         self.is_whole = not (team.has_cpus or options.in_backward)
         source = _config.source(options.method)
-        self.of_engine = _engine.LoopPlan(
+        self._request: dict[str, Any] = dict(
             text=source.text,
             file_or_recipe=source.file_or_recipe or "",
             set=_config.assignments(options.overrides),
@@ -131,6 +131,7 @@ class Plan:
                 for group, decay in zip(groups, self.weight_decays, strict=True)
             ],
         )
+        self.of_engine = _engine.LoopPlan(**self._request)
         self.facts = self.of_engine.facts()
         self.workers: int = self.facts["workers"]
         if self.inner and self.workers > 1 and not (self.facts["replicated"] or options.legacy):
@@ -139,6 +140,12 @@ class Plan:
         if len(team.lanes) > 1 and self.facts["takes_tokens"]:
             takes_norms = self.facts["takes_norms"]
             self.sum_over_shards = SumOverShards(options.group, parameters, takes_norms)
+
+    def facts_of_all_reduce(self) -> dict[str, Any]:
+        """Returns the facts of plain all-reduce for the same tensors."""
+        method: dict[str, Any] = {"text": None, "file_or_recipe": "methods/allreduce", "set": []}
+        others = {"may_defer": True, "rehearse": False}
+        return _engine.LoopPlan(**{**self._request, **method, **others}).facts()
 
     def agreement(self) -> dict[str, Any]:
         """Returns what all workers must agree on."""

@@ -8,7 +8,7 @@ from typing import Any
 
 import torch
 
-from starling import _averaging, _config, _device, _inner, _membership, _steps
+from starling import _averaging, _config, _device, _inner, _membership, _profile, _steps
 from starling._errors import ConfigError
 from starling._join import Join
 from starling._loop_plan import Options
@@ -246,6 +246,26 @@ class Optimizer(torch.optim.Optimizer):
         All processes call it. Until the next step, `averaged` then needs no other process.
         """
         _averaging.average(self._stepper)
+
+    def profile(
+        self,
+        folder: str | os.PathLike[str],
+        *,
+        steps: int = 20,
+        methods: _profile.Methods | None = None,
+    ) -> None:
+        """Records the coming steps for `starling advise`, without changing what they train.
+
+        All processes call it. After the last of these steps they measure their process group, and
+        rank 0 writes `model.textproto`, `cluster.textproto` and `timeline.json`.
+
+        Args:
+            folder: Where the files go.
+            steps: How many steps to record, after three that warm up.
+            methods: What `advise` is to rank: a list of recipes or config files, or a dict of
+                names and methods. By default all-reduce, gossip, local steps and compression.
+        """
+        self._stepper.profiler = _profile.Profiler(self._stepper, folder, steps, methods)
 
     @property
     def bytes_sent(self) -> int:

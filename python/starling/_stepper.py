@@ -7,12 +7,21 @@ import bisect
 import contextlib
 import functools
 from collections.abc import Callable, Iterator
-from typing import Any, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar
 
 import torch
 from torch.nn.parallel import DistributedDataParallel
 
-from starling import _audits, _device, _engine, _engine_state, _hooks, _loop_plan, _parameters
+from starling import (
+    _audits,
+    _device,
+    _engine,
+    _engine_state,
+    _hooks,
+    _loop_plan,
+    _parameters,
+    _timeline,
+)
 from starling._buffers import Buffers
 from starling._errors import ConfigError, RunError
 from starling._lane import Lane
@@ -23,6 +32,9 @@ from starling._renewal import Renewal
 from starling._team import Team
 from starling._tokens import Tokens
 from starling._wire import Wire
+
+if TYPE_CHECKING:
+    from starling._profile import Profiler
 
 _F = TypeVar("_F", bound=Callable[..., Any])
 
@@ -84,6 +96,7 @@ class Stepper:
         self.active: list[int] | None = None  # what it has returned for this step
         self.mean_of_active = False
         self.unreduced = False  # The model has gradients that the script's step() needs averaged.
+        self.profiler: Profiler | None = None  # while profile() records
         self._failure = ""
         self._hooks: list[Any] = []
         self._engine: _engine.LoopWorker | None = None
@@ -283,7 +296,7 @@ class Stepper:
         self._set_lrs()
         self._set_tokens()
         self.wire.progress.in_step = True
-        with self.failing():
+        with self.failing(), _timeline.span("begin step"):
             self.engine.begin_step()
         self.enter(Phase.BEGUN)
         self._next_bucket = 0
@@ -301,6 +314,8 @@ class Stepper:
 
     def on_forward(self) -> None:
         """Before a forward pass that records gradients."""
+        if self.profiler is not None:
+            self.profiler.add(_timeline.FORWARD)
         if self.phase is not Phase.IDLE:
             return
         self.renewal.reclaim()
@@ -335,6 +350,8 @@ class Stepper:
         phase = self.phase
         if phase is Phase.AVERAGED:
             return
+        if self.profiler is not None:
+            self.profiler.add(_timeline.GRADIENT, index)
         if phase is Phase.REDUCED:
             if self.options.in_backward:
                 raise RunError(
@@ -405,7 +422,8 @@ class Stepper:
                 self.parameters.collect(index)
 
     def _hand_over(self) -> None:
-        self.engine.bucket_ready(self._next_bucket)
+        with _timeline.span(f"hand over bucket {self._next_bucket}"):
+            self.engine.bucket_ready(self._next_bucket)
         self._next_bucket += 1
 
     def _unused_everywhere(self) -> set[int]:
@@ -459,7 +477,8 @@ class Stepper:
         self._set_tokens()
         while self._next_bucket < len(self._buckets):
             self._hand_over()
-        self.engine.end_step()
+        with _timeline.span("end step"):
+            self.engine.end_step()
         self.steps += 1
         if self.tokens.are_taken and self.engine.mixes():
             self._end_interval()
@@ -477,6 +496,8 @@ class Stepper:
         self.enter(Phase.REDUCED)
         self._g_version = self.parameters.g_version
         self.unreduced = self.is_average = False
+        if self.profiler is not None:
+            self.profiler.end_step(self)
 
     def _end_interval(self) -> None:
         self.tokens.count = 0
@@ -645,3 +666,5 @@ class Stepper:
             self.unhook()
             if self.wire.has_left_garbage:
                 _hooks.refuse_saving(self.model, _UNDEFINED.format(self._failure or "was closed"))
+            if self.profiler is not None:
+                self.profiler.give_up(self, "training ended before all steps were recorded")

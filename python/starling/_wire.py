@@ -15,7 +15,7 @@ from typing import Any, NoReturn
 import torch
 import torch.distributed as dist
 
-from starling import _device, _roll_call, _watchdog
+from starling import _device, _roll_call, _timeline, _watchdog
 from starling._deadlines import Deadlines
 from starling._errors import RunError
 from starling._lane import Lane
@@ -40,8 +40,9 @@ _CALLS = (
     "its first step with more parameters",
     "averaged()",
     "join()",
+    "the end of profile()",
 )
-START, FIRST_STEP, NEW_WEIGHTS, NEW_PARAMETERS, AVERAGED, JOIN = range(len(_CALLS))
+START, FIRST_STEP, NEW_WEIGHTS, NEW_PARAMETERS, AVERAGED, JOIN, PROFILE = range(len(_CALLS))
 
 
 def _duration(seconds: float) -> datetime.timedelta:
@@ -87,6 +88,7 @@ class Wire(Lane):
             default == "gloo" or device.type == "cpu" or f"{device.type}:gloo" in default
         )
         backend = "gloo" if self._is_gloo else None
+        self.library = backend or ("nccl" if "nccl" in default else default)
         # Values that lie elsewhere are copied: gloo sends from CPU memory only, NCCL from a GPU's.
         self._device = torch.device("cpu") if self._is_gloo else device
         self._others = [worker for worker in range(team.workers) if worker != team.worker]
@@ -204,6 +206,11 @@ class Wire(Lane):
             exchange.works += [
                 (w, [peers[i]] if one_each else awaited) for i, w in enumerate(works)
             ]
+        if _timeline.recording is not None:
+            sent = sum(tensor.numel() for tensor in exchange.tensors[len(receives) :])
+            peers_of = {"to": [to for to, _ in sends], "from": [sender for sender, _ in receives]}
+            detail = id(exchange), "send and receive", {"bytes": sent, **peers_of}
+            _timeline.recording.add(_timeline.POSTED, detail)
         return self._ticket(exchange)
 
     def _pieces(self, values: torch.Tensor) -> Sequence[torch.Tensor]:
@@ -220,8 +227,19 @@ class Wire(Lane):
         others = [worker for worker in members if worker != self._team.worker]
         return self._collective(group.allreduce, _device.view(buffer), others)
 
+    def start_sum(self, values: torch.Tensor) -> int:
+        """Starts a sum over all workers, and returns a ticket for `wait`."""
+        return self._collective(self._group().allreduce, values, self._others)
+
     def wait(self, ticket: int) -> None:
         exchange = self._pending[ticket]
+        with _timeline.span(_timeline.WAIT):
+            self._complete(exchange)
+        if _timeline.recording is not None:
+            _timeline.recording.add(_timeline.ARRIVED, id(exchange))
+        del self._pending[ticket]
+
+    def _complete(self, exchange: _Exchange) -> None:
         while exchange.works:
             (work, awaited), start = exchange.works[0], time.monotonic()
             try:
@@ -232,7 +250,6 @@ class Wire(Lane):
         for values, moved in exchange.landings:
             self.settle()  # The host is about to read them.
             values.copy_(moved)
-        del self._pending[ticket]
 
     def _wait_for(self, work: Any, wait: _watchdog.Wait, end: float) -> None:
         if self._deadlines is not None:
@@ -263,7 +280,7 @@ class Wire(Lane):
         return self._main if self.is_ending_step else self._side
 
     def sum(self, values: torch.Tensor) -> torch.Tensor:
-        self.wait(self._collective(self._group().allreduce, values, self._others))
+        self.wait(self.start_sum(values))
         return values
 
     def average(self, values: torch.Tensor, weight: float | None = None) -> torch.Tensor:
@@ -281,6 +298,7 @@ class Wire(Lane):
                 lambda tensors: self._group().broadcast(tensors, options),
                 flat.view(torch.uint8),
                 self._others,
+                "broadcast",
             )
         )
         # An expanded tensor cannot be written to, and is a constant that all have.
@@ -356,13 +374,18 @@ class Wire(Lane):
             exchange.landings.append((values, moved))
         return moved
 
-    def _collective(self, start: Any, values: torch.Tensor, others: Sequence[int]) -> int:
+    def _collective(
+        self, start: Any, values: torch.Tensor, others: Sequence[int], name: str = "all-reduce"
+    ) -> int:
         exchange = _Exchange([], [], [])
         moved = self._staged(values, exchange, lands=True)
         self._peers.update(others)
         exchange.works = [
             (self._start(others, start, [one]), others) for one in self._pieces(moved)
         ]
+        if _timeline.recording is not None:
+            arguments = {"bytes": moved.numel() * moved.element_size(), "with": list(others)}
+            _timeline.recording.add(_timeline.POSTED, (id(exchange), name, arguments))
         return self._ticket(exchange)
 
     def _ticket(self, exchange: _Exchange) -> int:

@@ -13,7 +13,7 @@ from typing import Any
 
 import torch
 
-from starling import _audits, _device, _inner, _saved_state, _training
+from starling import _audits, _device, _inner, _profile, _saved_state, _training
 from starling._errors import ConfigError
 from starling._join import Join
 from starling._loop_plan import Options
@@ -189,6 +189,10 @@ class Wrapped:
         training.on_close.append(remove)
         if not self._trainings:
             self.first = training
+            # Until now the base has held it.
+            training.stepper.profiler, self.base.stepper.profiler = self.base.stepper.profiler, None
+        elif (profiler := self.first.stepper.profiler) is not None:
+            profiler.give_up(self.first.stepper, _profile.ONE_OPTIMIZER)
         self._trainings.append(training)
         for tokens in self._early_tokens:
             training.add_tokens(tokens)
@@ -216,6 +220,12 @@ class Wrapped:
         for _, one in waiting:
             one.start()
         return self.first
+
+    def profile(self, folder: Any, steps: int, methods: _profile.Methods | None) -> None:
+        if len(self._trainings) + len(self._waiting()) > 1:
+            raise ConfigError(_profile.ONE_OPTIMIZER)
+        stepper = (self._trainings[0] if self._trainings else self.base).stepper
+        stepper.profiler = _profile.Profiler(stepper, folder, steps, methods)
 
     def add_tokens(self, tokens: Any) -> None:
         if all(training.stepper.renewal.is_first_step for training in self._trainings):

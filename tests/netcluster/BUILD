@@ -1,3 +1,4 @@
+load("//python:testing.bzl", "package_test")
 load("//tests:driver.bzl", "driver_proof", "driver_test")
 
 # An emulated cluster for tests and benchmarks; see `tests/netcluster/run --help`.
@@ -43,6 +44,13 @@ driver_proof(
     name = "links_proof",
     tags = ["local", "no-sandbox"],
     deps = [":wide_area"],
+)
+
+package_test(
+    name = "advice_proof",
+    size = "large",
+    data = ["advice_worker.py", ":netcluster"],
+    tags = ["exclusive", "local", "manual", "mpi", "no-sandbox", "proof"],
 )
 
 # Predictions held against measurements: 30 of gossip and All-Reduce, and 5 of pipelines.

@@ -1,5 +1,5 @@
 // `starling advise` says which topology to use on a cluster, and why, or which placement if the
-// config cuts the model into stages.
+// config cuts the model into stages, or which method if the profile is from the own loop.
 #include <cstdio>
 #include <vector>
 
@@ -10,6 +10,7 @@
 #include "experiments/commands/commands.h"
 #include "experiments/commands/prediction/predict_input.h"
 #include "experiments/prediction/advise.h"
+#include "experiments/prediction/method_advice.h"
 #include "experiments/prediction/placements/placement_advice.h"
 
 namespace starling {
@@ -28,7 +29,8 @@ struct AdviseOptions {
 };
 
 // Ranks All-Reduce and gossip over every topology by the time in which they are predicted to reach
-// a target. Of a pipeline it ranks the placements by the time of a step.
+// a target. Of a pipeline it ranks the placements by the time of a step, and of the own loop the
+// methods that its profile lists.
 absl::StatusOr<int> PrintAdvice(const AdviseOptions& options, const Call& call) {
   if (options.target_steps < 1) {
     return absl::InvalidArgumentError(
@@ -43,15 +45,26 @@ absl::StatusOr<int> PrintAdvice(const AdviseOptions& options, const Call& call) 
         (options.json ? PlacementAdviceJson(advice) : PlacementAdviceText(input, advice)).c_str());
     return 0;
   }
+  if (input.model.loop().method_size() > 0) {
+    if (!options.input.config.config.empty()) {
+      return absl::InvalidArgumentError(
+          "a profile of the own loop lists the methods to rank, so leave out --config; give others "
+          "to profile(methods=...), or ask `starling predict`");
+    }
+    ASSIGN_OR_RETURN(const MethodAdvice advice, AdviseMethods(input));
+    std::printf(
+        "%s", (options.json ? MethodAdviceJson(advice) : MethodAdviceText(input, advice)).c_str());
+    return 0;
+  }
   ASSIGN_OR_RETURN(const std::vector<Advice> advice, Advise(input, steps));
   std::printf("%s", (options.json ? AdviceJson(advice) : AdviceText(input, steps, advice)).c_str());
   return 0;
 }
 
-const bool registered =
-    RegisterVerb({"advise", "advise --cluster=NAME_OR_FILE [--workers=N] [flags]",
-                  "recommend a topology for a cluster", "the cluster is --cluster=NAME_OR_FILE"},
-                 PrintAdvice);
+const bool registered = RegisterVerb(
+    {"advise", "advise --cluster=NAME_OR_FILE [--workers=N] [flags]",
+     "recommend a topology or a method for a cluster", "the cluster is --cluster=NAME_OR_FILE"},
+    PrintAdvice);
 
 }  // namespace
 }  // namespace starling

@@ -40,6 +40,9 @@ absl::Status Check(const PredictionInputOptions& options) {
   if (options.compute_ms && !(*options.compute_ms > 0)) {
     return Wrong(absl::StrCat("--compute_ms=", *options.compute_ms, ": more than 0"));
   }
+  if (options.link_gbps && !(*options.link_gbps > 0 && std::isfinite(*options.link_gbps))) {
+    return Wrong(absl::StrCat("--link_gbps=", *options.link_gbps, ": more than 0"));
+  }
   return absl::OkStatus();
 }
 
@@ -131,6 +134,19 @@ absl::StatusOr<ModelProfile> NamedProfile(const ClusterSpec& cluster, const std:
       absl::StrCat("--model: ", of_cluster.status().message(), ", and no such file exists"));
 }
 
+// One pair of workers keeps its share of the link.
+absl::Status SetLinkRate(double gbps, ClusterSpec* cluster) {
+  if (cluster->site_size() > 0) {
+    return Wrong("--link_gbps: the links of a cluster with sites differ; change them in its file");
+  }
+  if (cluster->has_communicator_gbps()) {
+    cluster->set_communicator_gbps(cluster->communicator_gbps() * gbps / cluster->nic_gbps());
+  }
+  cluster->set_nic_gbps(gbps);
+  if (cluster->nodes() == 1) cluster->set_nodes(0);  // A link leads to more such machines.
+  return absl::OkStatus();
+}
+
 // The third step takes what the user says on the command line.
 absl::Status TakeFlags(const PredictionInputOptions& options, PredictionInput* input) {
   if (options.workers) input->workers = *options.workers;
@@ -138,6 +154,7 @@ absl::Status TakeFlags(const PredictionInputOptions& options, PredictionInput* i
   if (!options.model.model.empty()) {
     ASSIGN_OR_RETURN(input->model, NamedProfile(input->cluster, options.model.model));
   }
+  if (options.link_gbps) RETURN_IF_ERROR(SetLinkRate(*options.link_gbps, &input->cluster));
   ModelOptions model = options.model;
   if (model.model_bytes && model.buckets_mb.empty() && input->config.train().has_bucket_mb()) {
     model.buckets_mb = absl::StrCat(input->config.train().bucket_mb() * (1 << 20) / 1e6);
@@ -196,12 +213,18 @@ absl::Status ModelOptions::Resize(ModelProfile* profile, std::vector<std::string
     ASSIGN_OR_RETURN(sizes, BucketsMb(buckets_mb, mb));
   }
   SetBuckets(sizes, profile, notes);
+  if (profile->has_loop() && own_mb > 0) {
+    for (LoopProfile::Method& method : *profile->mutable_loop()->mutable_method()) {
+      if (method.has_ms()) method.set_ms(method.ms() * ModelMb(*profile) / own_mb);
+    }
+  }
   return absl::OkStatus();
 }
 
 void PredictionInputOptions::AddTo(Flags* flags) {
   config.AddTo(flags);
   flags->Add("cluster", &cluster, "a cluster: its name (`starling list cluster`) or a file");
+  flags->Add("link_gbps", &link_gbps, "rate of each machine's link, in place of the cluster's");
   flags->Add("workers", &workers, "world size; default: the config's, or all of the cluster");
   flags->Add("workers_per_node", &workers_per_node,
              "workers on one machine; default: the config's or the cluster's");
@@ -260,6 +283,10 @@ absl::StatusOr<PredictionInput> ReadPredictionInput(const PredictionInputOptions
     RETURN_IF_ERROR(TakeConfig(job, can_be_planned, simulates_cluster, &input));
   }
   RETURN_IF_ERROR(TakeFlags(options, &input));
+  const bool workers_are_open = !options.workers && !HasConfig(options, built_in);
+  if (workers_are_open && cluster.nodes() == 0 && input.model.loop().workers() > 1) {
+    input.workers = input.model.loop().workers();
+  }
 
   RETURN_IF_ERROR(CheckWorkersFit(input.cluster, input.workers));
   if (input.model.bucket_size() == 0) {

@@ -3,9 +3,10 @@
 //
 //   --cluster=NAME_OR_FILE   The cluster. By default it is the one that the config's backend
 //                            simulates.
+//   --link_gbps              Another rate of each machine's link.
 //   --workers, --workers_per_node
 //                            The number of workers. By default it is the config's, and without a
-//                            config the cluster's.
+//                            config the cluster's, or else that of a profile from the own loop.
 //   --model=NAME_OR_FILE     A model profile of the cluster, or a file with one. By default it is
 //                            what the config's backend simulates, if that also names the cluster.
 //                            Otherwise it is the cluster's profile with the name of the config's
@@ -54,7 +55,7 @@ struct PredictionInputOptions {
   ModelOptions model;
   std::string cluster;
   std::optional<int> workers, workers_per_node;
-  std::optional<double> compute_ms;
+  std::optional<double> compute_ms, link_gbps;
 
   void AddTo(Flags* flags);
 };

@@ -1,0 +1,138 @@
+"""profile() of the own loop, and the advice that follows from it."""
+
+import collections
+import json
+import os
+import re
+import subprocess
+import time
+import unittest
+import warnings
+from pathlib import Path
+
+import starling
+import torch
+import torch.distributed as dist
+from starling import _launcher
+from workers import assert_same, net, on, train
+
+FEW = ["methods/allreduce", "methods/powersgd"]
+
+
+def started(method, **options):
+    model = net(dtype=torch.float32)
+    inner = torch.optim.AdamW(model.parameters(), 0.01)
+    return model, starling.Optimizer(model, method, inner, **options)
+
+
+def figure(file, name):
+    return float(re.search(rf"\b{name}: (\S+)", Path(file).read_text())[1])
+
+
+def advise(*flags):
+    line = [*_launcher.command(), "advise", *flags]
+    return subprocess.run(line, capture_output=True, text=True, check=False)
+
+
+class ProfileTest(unittest.TestCase):
+    @on(3)
+    def test_training_and_random_numbers_stay_as_they_are(self):
+        delayed = {"mixing.every_steps": 4, "algorithm.config.delay": 2}
+        for method, options in (
+            ("allreduce", {}),
+            ("gossip", {"deterministic": True}),
+            ("qsgd", {}),
+            ("diloco", {"set": delayed}),
+        ):
+            results = []
+            for records in False, True:
+                model, optimizer = started(f"methods/{method}", **options)
+                if records:
+                    optimizer.profile(method, steps=2, methods=FEW)
+                train(model, optimizer, range(9))
+                results.append((model, optimizer.bytes_sent, torch.rand(1)))
+                optimizer.close()
+            assert_same(results[0][0], results[1][0], 0)
+            self.assertEqual(results[0][1:], results[1][1:])
+            dist.barrier()
+            self.assertEqual(len(os.listdir(method)), 3)
+
+    @on(2)
+    def test_waiting_is_in_the_timeline_and_is_not_computing(self):
+        model, optimizer = started("methods/allreduce")
+        optimizer.profile("out", steps=3, methods=FEW)
+        model[0].register_forward_hook(lambda *_: time.sleep(0.1 * dist.get_rank()))
+        train(model, optimizer, range(6))
+        dist.barrier()
+        self.assertGreaterEqual(figure("out/model.textproto", "fixed_ms"), 100)
+        self.assertLess(figure("out/model.textproto", "update_ms"), 50)
+        events = json.loads(Path("out/timeline.json").read_text())["traceEvents"]
+        us, messages = collections.Counter(), collections.Counter()
+        for event in events:
+            us[event["pid"] - 1, event["name"]] += event.get("dur", 0)
+            messages[event["ph"], event["name"], event.get("args", {}).get("bytes")] += 1
+        self.assertGreater(us[0, "wait"], us[1, "wait"] + 150e3)
+        self.assertGreaterEqual(us[1, "forward"], 300e3)
+        self.assertEqual(messages["X", "bucket 0", None], 6)
+        size = round(1e6 * figure("out/model.textproto", "mb"))
+        self.assertEqual(messages["b", "all-reduce", size], 6)
+
+    @on(2)
+    def test_advise_ranks_the_usual_methods_at_any_link_speed(self):
+        os.environ["LOCAL_WORLD_SIZE"] = "1"
+        model, optimizer = started("methods/gossip")
+        optimizer.profile("out", steps=2)
+        train(model, optimizer, range(5))
+        if dist.get_rank() != 0:
+            return
+        own = f"--cluster={os.getcwd()}/out/cluster.textproto"
+        self.assertIn("2 workers on 2 machines", advise(own).stdout)
+        rows = json.loads(advise(own, "--link_gbps=1e-6", "--workers=4", "--json").stdout)
+        self.assertEqual(len(rows), 9)
+        self.assertTrue(all(row["method_ms"] > 0 for row in rows), rows)
+        ms = {row["method"]: row["step_ms"] for row in rows}
+        self.assertAlmostEqual(ms["methods/allreduce"] / ms["methods/local_sgd"], 16, delta=2)
+        named = advise("--cluster=t4_infiniband", f"--model={os.getcwd()}/out/model.textproto")
+        self.assertIn("not convergence", named.stdout, named.stderr)
+        self.assertIn("more than 0", advise(own, "--link_gbps=0").stderr)
+
+    @on(1)
+    def test_one_worker_writes_no_cluster(self):
+        model = net()
+        optimizer = starling.Optimizer(model, "methods/allreduce")
+        optimizer.profile("out", steps=1, methods={"mine": {"algorithm": "local_sgd"}})
+        train(model, optimizer, range(4))
+        self.assertEqual(sorted(os.listdir("out")), ["model.textproto", "timeline.json"])
+        self.assertGreater(figure("out/model.textproto", "ms"), 0)
+
+    @on(2)
+    def test_what_cannot_work_is_refused_in_all_workers(self):
+        model, optimizer = started("methods/gossip")
+        for cause, folder, options in (
+            ("at least 1 step", "out", {"steps": 0}),
+            ("same step, and alike", "out", {"steps": 1 + dist.get_rank()}),
+            ("cannot write", __file__ + "/out", {}),
+            ("list of recipes", "out", {"methods": "methods/gossip"}),
+            ("any order", "out", {"methods": ["methods/ad_psgd"]}),
+        ):
+            with self.assertRaisesRegex(starling.ConfigError, cause):
+                optimizer.profile(folder, **options)
+        optimizer.profile("out")
+        with self.assertRaisesRegex(starling.ConfigError, "another profile"):
+            optimizer.profile("out")
+        train(model, optimizer, range(5))
+        with warnings.catch_warnings(record=True) as caught:
+            warnings.simplefilter("always")
+            optimizer.close()
+        told = any("training ended before" in str(one.message) for one in caught)
+        self.assertEqual(told, dist.get_rank() == 0)
+        own_pace = {"train.sync_seconds": 1, "mixing.every_steps": 5}
+        with self.assertRaisesRegex(starling.ConfigError, "train.sync_seconds"):
+            started("methods/local_sgd", set=own_pace)[1].profile("out")
+        alone = [dist.new_group([rank]) for rank in range(2)][dist.get_rank()]
+        with self.assertRaisesRegex(starling.ConfigError, "group="):
+            started("methods/gossip", group=alone)[1].profile("out")
+
+
+if __name__ == "__main__":
+    unittest.main()
