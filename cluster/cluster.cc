@@ -2,6 +2,8 @@
 
 #include <algorithm>
 #include <cmath>
+#include <iterator>
+#include <map>
 #include <set>
 #include <utility>
 
@@ -46,7 +48,96 @@ void CheckSpread(const google::protobuf::RepeatedPtrField<Spread>& spreads,
   }
 }
 
+// Returns each layer once for each time that it occurs.
+std::vector<const LayerProfile*> EveryLayer(const ModelProfile& model) {
+  std::vector<const LayerProfile*> layers;
+  for (const LayerProfile& layer : model.layer()) {
+    layers.insert(layers.end(), layer.count(), &layer);
+  }
+  return layers;
+}
+
+bool HasFormula(const ModelProfile& model) { return model.fixed_ms() > 0 || model.scaled_ms() > 0; }
+
+// Fills in what follows from the layers.
+void TakeLayers(ModelProfile* model, const std::string& path, std::vector<Problem>* problems) {
+  if (model->layer().empty() || !problems->empty()) return;
+  const std::vector<const LayerProfile*> layers = EveryLayer(*model);
+  double ms = 0, mb = 0;
+  for (const LayerProfile* layer : layers) {
+    ms += layer->ms();
+    mb += layer->mb();
+  }
+  if (ms == 0 || mb == 0) {
+    return Add(path + "layer", ": layers need times and sizes, as in layer { ms: 20 mb: 50 }",
+               problems);
+  }
+  if (!HasFormula(*model) && model->measured().empty()) model->set_fixed_ms(ms);
+  if (!model->bucket().empty()) return;
+  for (auto layer = layers.rbegin(); layer != layers.rend(); ++layer) {
+    BucketProfile* const bucket = model->add_bucket();
+    bucket->set_mb((*layer)->mb());
+    bucket->set_backward_share((*layer)->ms() / ms);
+  }
+}
+
+void CheckMeasured(const ModelProfile& model, const std::string& path,
+                   std::vector<Problem>* problems) {
+  std::set<int> sizes;
+  for (int i = 0; i < model.measured_size(); ++i) {
+    const int workers = model.measured(i).workers();
+    if (sizes.insert(workers).second) continue;
+    Add(absl::StrCat(path, "measured[", i, "].workers"), absl::StrCat(" is ", workers, " again"),
+        problems);
+  }
+}
+
+// Interpolates linearly in the local batch size, which is 1 / workers. Beyond the measured sizes a
+// larger batch takes no less time, and a smaller one no less per example.
+double MeasuredMs(const ModelProfile& model, int workers) {
+  std::map<double, double> ms;
+  for (const MeasuredCompute& point : model.measured()) ms[1.0 / point.workers()] = point.ms();
+  const double batch = 1.0 / workers;
+  const auto [least_batch, least_ms] = *ms.begin();
+  if (ms.size() == 1) return least_ms * batch / least_batch;
+  auto above = ms.lower_bound(batch);
+  if (above == ms.begin()) ++above;
+  if (above == ms.end()) --above;
+  const auto below = std::prev(above);
+  const double slope = (above->second - below->second) / (above->first - below->first);
+  const double line = below->second + slope * (batch - below->first);
+  if (batch < least_batch) return std::clamp(line, least_ms * batch / least_batch, least_ms);
+  return batch > above->first ? std::max(line, above->second) : line;
+}
+
+Link NominalLink(const ClusterSpec& cluster, int node_a, int node_b) {
+  Link link;
+  link.gbps = cluster.has_communicator_gbps() ? cluster.communicator_gbps() : cluster.nic_gbps();
+  if (cluster.site().empty()) return link;
+  const Site& a = cluster.site(SiteOfNode(cluster, node_a));
+  const Site& b = cluster.site(SiteOfNode(cluster, node_b));
+  if (a.name() == b.name()) {
+    if (a.has_gbps()) link.gbps = a.gbps();
+    link.latency_us = a.latency_us();
+    return link;
+  }
+  for (const SiteLink& between : cluster.site_link()) {
+    if ((between.a() == a.name() && between.b() == b.name()) ||
+        (between.a() == b.name() && between.b() == a.name())) {
+      return {between.gbps(), between.latency_us()};
+    }
+  }
+  return link;
+}
+
+double PayloadShare(const ClusterSpec& cluster) {
+  return cluster.has_payload_share() ? cluster.payload_share() : 1;
+}
+
 void CheckModel(ModelProfile* model, const std::string& path, std::vector<Problem>* problems) {
+  CheckMeasured(*model, path, problems);
+  TakeLayers(model, path, problems);
+  if (model->bucket().empty() && !model->layer().empty()) return;  // The problem is told.
   if (model->bucket().empty()) {
     Add(absl::StrCat(path, "bucket"), " is missing; what a step exchanges is bucket { mb: 25 }",
         problems);
@@ -239,26 +330,22 @@ int SiteOfNode(const ClusterSpec& cluster, int node) {
 }
 
 Link LinkBetween(const ClusterSpec& cluster, int node_a, int node_b) {
-  Link link;
-  link.gbps = cluster.has_communicator_gbps() ? cluster.communicator_gbps() : cluster.nic_gbps();
-  if (cluster.site().empty()) return link;
-  const Site& a = cluster.site(SiteOfNode(cluster, node_a));
-  const Site& b = cluster.site(SiteOfNode(cluster, node_b));
-  if (a.name() == b.name()) {
-    if (a.has_gbps()) link.gbps = a.gbps();
-    link.latency_us = a.latency_us();
-    return link;
-  }
-  for (const SiteLink& between : cluster.site_link()) {
-    if ((between.a() == a.name() && between.b() == b.name()) ||
-        (between.a() == b.name() && between.b() == a.name())) {
-      return {between.gbps(), between.latency_us()};
-    }
-  }
+  Link link = NominalLink(cluster, node_a, node_b);
+  link.gbps = std::min(link.gbps * PayloadShare(cluster),
+                       WindowGbps(cluster.tcp_window_mb(), link.latency_us));
   return link;
 }
 
+double CardPayloadGbps(const ClusterSpec& cluster) {
+  return cluster.nic_gbps() * PayloadShare(cluster);
+}
+
+double WindowGbps(double window_mb, double latency_us) {
+  return window_mb > 0 && latency_us > 0 ? 8e3 * window_mb / (2 * latency_us) : HUGE_VAL;
+}
+
 double ComputeMs(const ModelProfile& model, int workers) {
+  if (!HasFormula(model) && !model.measured().empty()) return MeasuredMs(model, workers);
   const double scaled_ms = model.scaled_ms() / workers;
   const double larger = std::max(model.fixed_ms(), scaled_ms);
   const double k = model.overlap_exponent();
@@ -271,6 +358,34 @@ double ModelMb(const ModelProfile& model) {
   double mb = 0;
   for (const BucketProfile& bucket : model.bucket()) mb += bucket.mb();
   return mb;
+}
+
+absl::Status CheckLayersSuffice(const ModelProfile& model, int stages) {
+  const auto layers = static_cast<int64_t>(EveryLayer(model).size());
+  if (layers == 0 || layers >= stages) return absl::OkStatus();
+  return absl::InvalidArgumentError(absl::StrCat("profile \"", model.name(), "\" has ", layers,
+                                                 " layers, too few for ", stages,
+                                                 " stages; each stage has at least one"));
+}
+
+ProfiledStage StageOfProfile(const ModelProfile& model, int stage, int stages) {
+  ProfiledStage part{1.0 / stages, {}, model.activation_mb()};
+  const std::vector<const LayerProfile*> layers = EveryLayer(model);
+  if (layers.empty()) return part;
+  double ms = 0, mb = 0;
+  for (const LayerProfile* layer : layers) {
+    ms += layer->ms();
+    mb += layer->mb();
+  }
+  const size_t begin = layers.size() * stage / stages, end = layers.size() * (stage + 1) / stages;
+  const double scale = ModelMb(model) / mb;
+  part.share = 0;
+  for (size_t i = end; i-- > begin;) {
+    part.share += layers[i]->ms() / ms;
+    part.layer_mb.push_back(layers[i]->mb() * scale);
+  }
+  if (layers[end - 1]->has_activation_mb()) part.activation_mb = layers[end - 1]->activation_mb();
+  return part;
 }
 
 Layout LayoutOf(const ModelProfile& model) {

@@ -45,12 +45,18 @@ absl::StatusOr<ModelProfile> ModelOf(const ClusterSpec& cluster, absl::string_vi
 absl::Status CheckWorkersFit(const ClusterSpec& cluster, int workers);
 
 // What one pair of workers on different machines gets in each direction, if nobody else uses the
-// network.
+// network. The rate is what payload_share and tcp_window_mb leave.
 struct Link {
   double gbps = 0;
   double latency_us = 0;  // of the distance; hop_latency_us is added
 };
 Link LinkBetween(const ClusterSpec& cluster, int node_a, int node_b);
+
+// Returns the payload that a machine's card carries, in Gbit/s.
+double CardPayloadGbps(const ClusterSpec& cluster);
+
+// Returns the rate that a window allows over a link with this latency. A window of 0 is no limit.
+double WindowGbps(double window_mb, double latency_us);
 
 // Returns the index in cluster.site of a machine's site, or 0 if all machines are in one place.
 int SiteOfNode(const ClusterSpec& cluster, int node);
@@ -60,6 +66,19 @@ double ComputeMs(const ModelProfile& model, int workers);
 
 // Returns the size of all buckets together, in MB.
 double ModelMb(const ModelProfile& model);
+
+// What a profile says about one stage of a pipeline. Without layers all stages are alike.
+struct ProfiledStage {
+  double share = 1;              // of the model's computing time
+  std::vector<double> layer_mb;  // in backward order, scaled to the size of the model's buckets
+  double activation_mb = 0;      // what it hands on for a worker's batch; 0 if that is not known
+};
+
+// Returns INVALID_ARGUMENT if the profile has layers, but fewer than `stages`.
+absl::Status CheckLayersSuffice(const ModelProfile& model, int stages);
+
+// Layers are shared by their number, as those of models are. They must suffice.
+ProfiledStage StageOfProfile(const ModelProfile& model, int stage, int stages);
 
 // Returns a layout that stands for a model of which only the profile is known. Its buckets have the
 // profile's sizes, as F32, and one tensor each.

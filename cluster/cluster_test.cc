@@ -129,5 +129,37 @@ TEST(Cluster, SaysHowManyMachinesAreMissing) {
   EXPECT_EQ(CheckWorkersFit(*LoadCluster("laptop"), 1024), absl::OkStatus());
 }
 
+TEST(ModelProfile, LayersGiveBucketsTimesAndStages) {
+  ModelProfile model;
+  ASSERT_EQ(ParseText("activation_mb: 3 layer { ms: 40 mb: 9 activation_mb: 7 } "
+                      "layer { ms: 20 mb: 2 count: 2 }",
+                      "test", &model),
+            absl::OkStatus());
+  ASSERT_EQ(CompleteModelProfile(&model), absl::OkStatus());
+  EXPECT_EQ(ComputeMs(model, 8), 80);
+  EXPECT_EQ(model.bucket(2).mb(), 9);
+  EXPECT_EQ(model.bucket(2).backward_share(), 0.5);
+  EXPECT_EQ(StageOfProfile(model, 0, 2).activation_mb, 7);
+  EXPECT_EQ(StageOfProfile(model, 1, 2).layer_mb, std::vector<double>({2, 2}));
+  EXPECT_EQ(StageOfProfile(model, 1, 3).activation_mb, 3);
+  EXPECT_EQ(StageOfProfile(model, 1, 3).share, 0.25);
+  EXPECT_TRUE(absl::IsInvalidArgument(CheckLayersSuffice(model, 4)));
+}
+
+TEST(ModelProfile, MeasuredTimesAreLinearInTheLocalBatch) {
+  ModelProfile model;
+  ASSERT_EQ(ParseText("bucket { mb: 1 } measured { workers: 2 ms: 50 } "
+                      "measured { workers: 8 ms: 20 }",
+                      "test", &model),
+            absl::OkStatus());
+  ASSERT_EQ(CompleteModelProfile(&model), absl::OkStatus());
+  EXPECT_EQ(ComputeMs(model, 1), 90);
+  EXPECT_EQ(ComputeMs(model, 4), 30);
+  EXPECT_EQ(ComputeMs(model, 8), 20);
+  EXPECT_EQ(ComputeMs(model, 16), 15);
+  model.add_measured()->set_workers(8);
+  EXPECT_TRUE(absl::IsInvalidArgument(CompleteModelProfile(&model)));
+}
+
 }  // namespace
 }  // namespace starling

@@ -36,7 +36,7 @@ const Link& ExchangeCosts::LinkOf(int node_a, int node_b) const {
 }
 
 double ExchangeCosts::CardGbps(int sharing) const {
-  return cluster_.nic_gbps() / (cluster_.half_duplex() ? 2 * sharing : sharing);
+  return CardPayloadGbps(cluster_) / (cluster_.half_duplex() ? 2 * sharing : sharing);
 }
 
 std::vector<ExchangeCosts::Part> ExchangeCosts::PartsOf(const std::vector<int>& group) const {
@@ -133,6 +133,17 @@ ExchangeCost ExchangeCosts::MessagesCost(const std::vector<Part>& parts, int sha
   return cost;
 }
 
+void ExchangeCosts::AddLibrary(const std::vector<Part>& parts, int m, ExchangeCost* cost) const {
+  const double peers =
+      cluster_.collective() == ClusterSpec::RING ? m : static_cast<double>(parts.size());
+  const double sent = 2 * (peers - 1) / peers;  // by each machine, per byte of the sum
+  if (cluster_.has_sum_window_mb()) {
+    const double gbps = WindowGbps(cluster_.sum_window_mb(), WorstLink(parts).latency_us);
+    cost->ms_per_mb = std::max(cost->ms_per_mb, sent * MsPerMb(gbps));
+  }
+  if (cluster_.has_sum_gbps()) cost->ms_per_mb += sent * MsPerMb(cluster_.sum_gbps());
+}
+
 RoundCosts ExchangeCosts::OfGroups(const std::vector<std::vector<int>>& groups,
                                    bool as_edges) const {
   std::vector<std::vector<Part>> parts;
@@ -158,6 +169,7 @@ RoundCosts ExchangeCosts::OfGroups(const std::vector<std::vector<int>>& groups,
              : cluster_.collective() == ClusterSpec::RING ? RingCost(parts[g], m, sharing)
                                                           : TwoLevelCost(parts[g], m, sharing);
       cost.latency_ms += cluster_.collective_latency_us() / 1000;
+      if (!as_edges && parts[g].size() > 1) AddLibrary(parts[g], m, &cost);
     }
     round.cost.push_back(cost);
     round.members.insert(round.members.end(), groups[g].begin(), groups[g].end());
@@ -180,6 +192,7 @@ RoundCosts ExchangeCosts::OfEdges(const MixingRound& round) const {
     return cluster_.half_duplex() ? sent[node] + received[node]
                                   : (sends ? sent[node] : received[node]);
   };
+  const double card_gbps = CardPayloadGbps(cluster_);
   RoundCosts costs;
   costs.begin.push_back(0);
   for (int worker = 0; worker < workers_; ++worker) {
@@ -196,7 +209,7 @@ RoundCosts ExchangeCosts::OfEdges(const MixingRound& round) const {
         const int from = NodeOf(edge.from), to = NodeOf(edge.to);
         const Link& link = LinkOf(from, to);
         const int busier = std::max(load(from, true), load(to, false));
-        slowest = std::max(slowest, MsPerMb(std::min(link.gbps, cluster_.nic_gbps() / busier)));
+        slowest = std::max(slowest, MsPerMb(std::min(link.gbps, card_gbps / busier)));
         latency_us = std::max(latency_us, link.latency_us);
       }
       slowest = std::max(slowest, inside * MsPerMb(cluster_.node_gbps()));

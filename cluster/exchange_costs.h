@@ -17,7 +17,8 @@
 //
 // node, pair and nic are rates. pair is that of LinkBetween (cluster.h), whose latency is the
 // distance of each hop across machines. If cards are half duplex, what they receive counts too, so
-// q is doubled.
+// q is doubled. In a sum across machines, a machine sends at most sum_window_mb per round trip, and
+// what it sends also takes the time of sum_gbps.
 //
 // Sources: the usual cost model of collectives in latency and bandwidth (Thakur, Rabenseifner,
 // Gropp, "Optimization of collective communication operations in MPICH", 2005), and
@@ -76,6 +77,7 @@ class ExchangeCosts {
   ExchangeCost TwoLevelCost(const std::vector<Part>& parts, int m, int sharing) const;
   ExchangeCost DirectCost(const std::vector<Part>& parts, int m, int sharing) const;
   ExchangeCost MessagesCost(const std::vector<Part>& parts, int sharing) const;
+  void AddLibrary(const std::vector<Part>& parts, int m, ExchangeCost* cost) const;
 
   // Returns the slowest rate and the longest latency between any two machines of `parts`.
   Link WorstLink(const std::vector<Part>& parts) const;

@@ -26,8 +26,7 @@ class Simulation {
   // exchanged, as it always is where numbers are computed.
   virtual const Layout* layout() const = 0;
 
-  // How many bytes one stage of the model hands to the next for a worker's batch, or 0 if that is
-  // not known. Only asked where nothing is computed.
+  // Deprecated and unused: the profile in SimulationFacts says what stages hand on.
   virtual double activation_bytes() const { return 0; }
 
   // Tells the simulation what the workers train. Each worker calls this before its first pass, all

@@ -164,7 +164,7 @@ class SimTest(unittest.TestCase):
             "pipeline { stages: 4 } train { local_batch_size: 16 micro_batches: 16 max_steps: 3 }"
         config = config.replace("train { local_batch_size: 1 max_steps: 100 }", "")
         advice = starling.run("advise", "--config=" + starling.write(config), "--json",
-                              "--cluster=" + cluster, "--model=" + profile,
+                              "--cluster=" + cluster, "--model=" + profile, ALLREDUCE,
                               binary=starling.LIGHT_BINARY)
         self.assertEqual(advice.code, 0, advice.err)
         rows = {row["placement"]: row for row in json.loads(advice.out)}

@@ -41,16 +41,35 @@ starling_test(
 starling_library(
     name = "step_time",
     deps = [
-        ":half_passes",
+        ":pipeline_run",
         ":placement",
-        ":placement_cost",
         "//cluster:cluster_cc_proto",
-        "//cluster:exchange_costs",
-        "//topology",
+        "//cluster:compute_times",
     ],
 )
 
 starling_test(
     name = "step_time_test",
-    deps = [":step_time", "//cluster/pipeline/testing:published_networks"],
+    deps = [
+        ":step_time",
+        "//cluster",
+        "//cluster/pipeline/testing:published_networks",
+        "//core:status",
+    ],
+)
+
+starling_library(
+    name = "pipeline_run",
+    deps = [
+        ":half_passes",
+        ":placement",
+        "//cluster:cluster_cc_proto",
+        "//cluster:compute_times",
+        "//cluster:exchange_plan",
+        "//cluster/network:channels",
+        "//cluster/network:fair_network",
+        "//cluster/network:jobs",
+        "//third_party/glog",
+        "//topology",
+    ],
 )

@@ -5,6 +5,7 @@
 #define CLUSTER_PIPELINE_PLACEMENT_H_
 
 #include <cstdint>
+#include <optional>
 #include <vector>
 
 #include "absl/status/statusor.h"
@@ -31,6 +32,11 @@ class Placement {
     double stage_gb = 0;       // the gradient of one stage, in 10^9 bytes
     double activation_gb = 0;  // what one stage hands to the next in a step, in 10^9 bytes
     uint64_t seed = 0;
+
+    // What stands for a stage when the replicas mix, by default stage_gb, and in one of how many
+    // steps they do.
+    std::optional<double> mixed_gb = {};
+    double mixing_interval = 1;
   };
 
   virtual ~Placement() = default;

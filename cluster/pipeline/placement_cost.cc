@@ -35,7 +35,8 @@ absl::StatusOr<PlacementCosts> PlacementCosts::For(const Placement::Context& con
   }
   ASSIGN_OR_RETURN(const ClusterSpec known, KnownCluster(context, cluster, placement));
   ASSIGN_OR_RETURN(WorkerLinks links, WorkerLinks::Create(known, context.workers));
-  return PlacementCosts(std::move(links), context.stage_gb, context.activation_gb);
+  return PlacementCosts(std::move(links), context.mixed_gb.value_or(context.stage_gb),
+                        context.activation_gb, context.mixing_interval);
 }
 
 PlacementCost PlacementCosts::Of(const Replicas& replicas) const {
@@ -82,7 +83,7 @@ double PlacementCosts::DataParallel(const StageGroups& groups) const {
       slowest = std::max(slowest, seconds);
     }
   }
-  return slowest;
+  return slowest / mixing_interval_;
 }
 
 Pairing PlacementCosts::PairUpStages(const std::vector<int>& from,

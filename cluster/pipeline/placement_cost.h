@@ -1,13 +1,13 @@
 // Says what a placement costs in communication, by the cost model of DT-FM.
 //
 // There are D replicas in S stages. Messages from worker d to worker e take a_de seconds and
-// 1 / b_de seconds per GB (worker_links.h). A stage's gradient has c GB, and what one stage hands
-// to the next in a step has h GB.
+// 1 / b_de seconds per GB (worker_links.h). In one of H steps the replicas mix c GB for a stage,
+// and what one stage hands to the next in a step has h GB. DT-FM has H = 1 and whole gradients.
 //
 //   data parallel  the slowest worker's sum over the others of its stage, 2 (a_de + c / (D b_de)):
 //                  each sends a piece of its gradient to each, and gets back the sum of the pieces
 //   pipeline       the sum over neighbouring stages of the slowest pair's a_de + h / b_de
-//   cost           data parallel + 2 pipeline: activations go there, their gradients come back
+//   cost           data parallel / H + 2 pipeline: activations go there, their gradients come back
 //
 // The cost takes a step's activations as one message, and a worker sends to one other at a time. So
 // it ranks placements otherwise than the time of a step does (step_time.h), which is that of many
@@ -41,7 +41,7 @@ StageGroups CutIntoStages(const std::vector<int>& workers, int stages);
 std::vector<std::vector<int>> Transposed(const std::vector<std::vector<int>>& rows);
 
 struct PlacementCost {
-  double data_parallel = 0;  // seconds
+  double data_parallel = 0;  // seconds per step
   double pipeline = 0;       // seconds
 
   double total() const { return data_parallel + 2 * pipeline; }
@@ -52,8 +52,12 @@ class PlacementCosts {
   // Finding the cheapest order of the stages takes time and memory that double with each stage.
   static constexpr int kMostStages = 12;
 
-  PlacementCosts(WorkerLinks links, double stage_gb, double activation_gb)
-      : links_(std::move(links)), stage_gb_(stage_gb), activation_gb_(activation_gb) {}
+  PlacementCosts(WorkerLinks links, double stage_gb, double activation_gb,
+                 double mixing_interval = 1)
+      : links_(std::move(links)),
+        stage_gb_(stage_gb),
+        activation_gb_(activation_gb),
+        mixing_interval_(mixing_interval) {}
 
   // Returns the costs for what a placement knows (known_cluster.h). INVALID_ARGUMENT also says that
   // there are more than kMostStages stages.
@@ -78,7 +82,7 @@ class PlacementCosts {
   Path Order(const StageGroups& groups) const;
 
   WorkerLinks links_;
-  double stage_gb_, activation_gb_;
+  double stage_gb_, activation_gb_, mixing_interval_;
 };
 
 }  // namespace starling

@@ -2,92 +2,78 @@
 
 #include <algorithm>
 #include <cmath>
-#include <utility>
-#include <vector>
+#include <cstdint>
+#include <numeric>
 
-#include "cluster/exchange_costs.h"
-#include "cluster/pipeline/half_passes.h"
-#include "topology/topology.h"
+#include "cluster/compute_times.h"
 
 namespace starling {
 namespace {
 
-// A worker of one replica, in the moment up to which the passes have been played.
-struct Stage {
-  Stage(std::vector<HalfPass> passes, int parts)
-      : passes(std::move(passes)), inputs(parts, HUGE_VAL), gradients(parts, HUGE_VAL) {}
+constexpr int64_t kPassBudget = 300'000;  // half passes of all workers; about half a second
+constexpr int64_t kShortestInterval = 8;  // that stands for a longer one
+constexpr int64_t kPeriods = 6, kNoisySteps = 400;
 
-  std::vector<HalfPass> passes;
-  size_t next = 0;                // in `passes`
-  double free = 0;                // when the last pass has ended
-  std::vector<double> inputs;     // when the input of each part comes; infinity until that is known
-  std::vector<double> gradients;  // the same of the gradient that the next stage sends back
-  double sends_on = 0;            // until when it sends to the next stage
-  double sends_back = 0;          // until when it sends to the stage before
-};
-
-double PipelineSeconds(const std::vector<int>& replica, const PlacementCosts& costs,
-                       const StageWork& work) {
-  const int count = static_cast<int>(replica.size());
-  const PipelineWork pipeline = {count, work.forward_first, /*steps=*/1, work.parts};
-  const double gb = costs.activation_gb() / work.parts;
-  std::vector<Stage> stages;
-  for (int s = 0; s < count; ++s) stages.emplace_back(HalfPasses(pipeline, s), work.parts);
-  std::fill(stages.front().inputs.begin(), stages.front().inputs.end(), 0);
-  std::fill(stages.back().gradients.begin(), stages.back().gradients.end(), 0);
-
-  // Returns when a message that stage s sends to stage t has come.
-  const auto send = [&](int s, int t) {
-    double& busy = t > s ? stages[s].sends_on : stages[s].sends_back;
-    busy = std::max(busy, stages[s].free) + costs.links().BusySeconds(replica[s], replica[t], gb);
-    return busy + costs.links().Latency(replica[s], replica[t]);
-  };
-  // Every stage goes as far as what has been sent to it allows, again and again until all are done.
-  for (bool done = false; !done;) {
-    done = true;
-    for (int s = 0; s < count; ++s) {
-      Stage& stage = stages[s];
-      for (; stage.next < stage.passes.size(); ++stage.next) {
-        const HalfPass& half = stage.passes[stage.next];
-        const double comes = (half.forward ? stage.inputs : stage.gradients)[half.part];
-        if (std::isinf(comes)) break;
-        const double seconds = half.forward ? work.forward_seconds : work.backward_seconds;
-        stage.free = std::max(stage.free, comes) + seconds / work.parts;
-        if (half.forward && s + 1 < count) stages[s + 1].inputs[half.part] = send(s, s + 1);
-        if (!half.forward && s > 0) stages[s - 1].gradients[half.part] = send(s, s - 1);
-      }
-      done = done && stage.next == stage.passes.size();
-    }
+// Plays the first periods of `run`, in about `affordable` steps at most.
+double FromFirstPeriods(PipelineRun run, const Replicas& replicas, const ClusterSpec& cluster,
+                        int64_t affordable) {
+  const ExchangePlan& plan = run.exchange;
+  const int64_t interval = std::llround(plan.exchange_every), flush = run.work.steps;
+  const auto rounds = std::max<int64_t>(1, static_cast<int64_t>(run.rounds.size()));
+  int64_t period = std::lcm(interval * rounds, flush);
+  if (2 * period > affordable) period = std::lcm(interval, flush);
+  if (2 * period > affordable) period = std::max(interval, flush);
+  const int workers = static_cast<int>(replicas.size() * run.stages.size());
+  const bool irregular = ComputeTimes(cluster, workers, run.seed).random() ||
+                         plan.exchange_every != static_cast<double>(interval);
+  const int64_t wanted = std::max(kPeriods * period, irregular ? kNoisySteps : 0);
+  // Nobody waits for the first exchanges that overlap with later steps.
+  const int64_t warmup = 2 * ((plan.needed_steps_later + period - 1) / period);
+  const int64_t periods = std::max<int64_t>(2, std::min(wanted, affordable) / period) + warmup;
+  const int64_t steps = run.steps;
+  // The part that is played ends as the run does.
+  const int64_t played = periods * period + steps % period;
+  if (steps > 0 && steps <= played) {
+    return PlayRun(run, replicas, cluster).end_ms / static_cast<double>(steps);
   }
-  double seconds = 0;
-  for (const Stage& stage : stages) seconds = std::max(seconds, stage.free);
-  return seconds;
-}
-
-// Returns how long the slowest stage takes to sum its gradients.
-double SumSeconds(const Replicas& replicas, double stage_gb, const ClusterSpec& cluster) {
-  const StageGroups stages = Transposed(replicas);
-  const auto workers = static_cast<int>(replicas.size() * stages.size());
-  const RoundCosts sums = ExchangeCosts(cluster, workers)
-                              .OfRound(MixingRound::FromGroups(workers, stages),
-                                       /*groups_as_edges=*/false);
-  double slowest = 0;
-  for (const ExchangeCost& sum : sums.cost) {
-    slowest = std::max(slowest, sum.BusyMs(1e3 * stage_gb) + sum.distance_ms);
-  }
-  return slowest / 1e3;
+  run.steps = played;
+  const PlayedRun first = PlayRun(run, replicas, cluster);
+  // The last step sends nothing ahead, so it is no step like others.
+  const int64_t end = periods * period - (warmup > 0 ? period : 0);
+  const int64_t counted = (periods - warmup) / 2 * period;
+  const double steady = (first.ms[end] - first.ms[end - counted]) / static_cast<double>(counted);
+  if (steps == 0) return steady;
+  return (first.end_ms + steady * static_cast<double>(steps - played)) / static_cast<double>(steps);
 }
 
 }  // namespace
 
-StepTime StepTimeOf(const Replicas& replicas, const PlacementCosts& costs,
-                    const ClusterSpec& cluster, const StageWork& work) {
-  StepTime time;
-  time.data_parallel = SumSeconds(replicas, costs.stage_gb(), cluster);
-  for (const std::vector<int>& replica : replicas) {
-    time.pipeline = std::max(time.pipeline, PipelineSeconds(replica, costs, work));
-  }
-  return time;
+double MeanStepMs(const PipelineRun& run, const Replicas& replicas, const ClusterSpec& cluster) {
+  const auto passes =
+      static_cast<int64_t>(2 * replicas.size() * run.stages.size()) * run.work.parts;
+  const int64_t affordable = kPassBudget / passes;
+  const int64_t longest = std::max(affordable / 2, kShortestInterval);
+  PipelineRun shorter = run;
+  // With so many micro-batches between two flushes, the bubble is too small to be seen.
+  shorter.work.steps = static_cast<int>(std::min<int64_t>(run.work.steps, longest));
+  const double interval = run.exchange.exchange_every, played = static_cast<double>(longest);
+  if (interval <= played) return FromFirstPeriods(shorter, replicas, cluster, affordable);
+
+  shorter.steps = 0;
+  shorter.exchange = ExchangePlan();
+  const double alone = FromFirstPeriods(shorter, replicas, cluster, affordable);
+  shorter.exchange = run.exchange;
+  shorter.exchange.exchange_every = played;
+  // An exchange has less time to overlap with steps, and so some of its cost is hidden in the run.
+  const double lag = run.exchange.needed_steps_later;
+  const double shorter_lag = lag < interval ? std::min(lag, played - 1) : played;
+  shorter.exchange.needed_steps_later = static_cast<int>(shorter_lag);
+  const double mixing_ms =
+      (FromFirstPeriods(shorter, replicas, cluster, affordable) - alone) * played -
+      (std::min(lag, interval) - shorter_lag) * alone;
+  const auto steps = static_cast<double>(run.steps);
+  const double mixings_per_step = steps > 0 ? std::floor(steps / interval) / steps : 1 / interval;
+  return alone + std::max(mixing_ms, 0.0) * mixings_per_step;
 }
 
 }  // namespace starling

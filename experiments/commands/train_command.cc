@@ -135,7 +135,8 @@ absl::Status WritePrediction(const Plan& plan, const RunDirectory& directory) {
   if (!simulated) return absl::OkStatus();
   ASSIGN_OR_RETURN(const StepPrediction prediction, PredictStep(plan, *simulated));
   return directory.Write("prediction.json",
-                         StepPredictionJson(simulated->cluster.name(), prediction));
+                         StepPredictionJson(simulated->cluster.name(), prediction,
+                                            WhatPredictionsLeaveOut(plan.config)));
 }
 
 // Makes the directory of a run, finds the checkpoint that it goes on from, and shows its plan. If

@@ -7,6 +7,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "cluster/cluster.h"
 #include "comm/backend_facts.h"
 #include "comm/simulation.h"
 #include "core/clock.h"
@@ -24,6 +25,7 @@
 #include "experiments/plan/evaluation_traffic.h"
 #include "experiments/plan/faults/conditions.h"
 #include "experiments/plan/make_plugin.h"
+#include "experiments/plan/pipeline/placing.h"
 #include "experiments/plan/simulated_parts.h"
 #include "experiments/plan/stacks/stacked_model.h"
 #include "experiments/plan/timed_model.h"
@@ -218,6 +220,7 @@ absl::Status ShareStages(RunSetup setup, const TextLocations& locations, Plan* p
                                                               plan->batches.local_examples)));
   plan->replicas = std::move(placed.replicas);
   plan->rooms = std::move(placed.rooms);
+  plan->simulated_model = std::move(placed.simulated);
   plan->places = PlacesOf(plan->replicas);
   plan->same_layout = plan->rooms.empty() || plan->replicas.size() == 1;
   for (const TensorInfo& tensor : plan->layout.tensors) {
@@ -495,8 +498,8 @@ absl::StatusOr<WorkerParts> MakeWorkerParts(const Plan& plan, Communicator* comm
     std::shared_ptr<const Layout> layout(std::shared_ptr<void>(), whole);
     if (StagesOf(config) > 1) {
       layout = std::make_shared<const Layout>(
-          StageLayout(*simulation, plan.layout, plan.PlaceOf(comm->rank()).stage, StagesOf(config),
-                      plan.dtype, plan.batches.local_examples));
+          StageLayout(plan.simulated_model, plan.layout, plan.PlaceOf(comm->rank()).stage,
+                      StagesOf(config), plan.dtype, plan.batches.local_examples));
     }
     parts.model = MakeSizesOnlyModel(std::move(layout), plan.dtype);
   } else {
@@ -535,7 +538,10 @@ absl::StatusOr<WorkerParts> MakeWorkerParts(const Plan& plan, Communicator* comm
     whole.buckets = {{0, whole.size}};  // Nobody knows those of all stages.
   }
   simulation->SetModel(whole, plan.dtype);
-  double share = 1.0 / stages;
+  double share =
+      stages == 1 || !plan.rooms.empty()
+          ? 1
+          : StageOfProfile(plan.simulated_model, plan.PlaceOf(comm->rank()).stage, stages).share;
   if (parts.whole != nullptr) {
     share = static_cast<double>(parts.model->layout().parameters()) /
             static_cast<double>(whole.parameters());
@@ -548,6 +554,16 @@ absl::StatusOr<WorkerParts> MakeWorkerParts(const Plan& plan, Communicator* comm
       MakeTimedModel(std::move(parts.model), config.train().micro_batches(), share, comm, passes);
   parts.optimizer = MakeTimedOptimizer(std::move(parts.optimizer), comm);
   return parts;
+}
+
+absl::StatusOr<std::vector<Layout>> StageLayoutsOf(const Plan& plan) {
+  std::vector<Layout> layouts;
+  Model::Context context = ModelContextOf(plan, nullptr);
+  for (context.stage = 0; context.stage < context.stages; ++context.stage) {
+    ASSIGN_OR_RETURN(const auto model, MakePlugin<Model>(plan.config.model(), context, {}));
+    layouts.push_back(model->layout());
+  }
+  return layouts;
 }
 
 std::unique_ptr<Sampler> MakeSampler(const Plan& plan, int replica) {

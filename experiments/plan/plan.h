@@ -44,6 +44,9 @@ struct Plan : MixingPlan {
   // How much room for layers each worker has (PlacedStages). Empty if all have as much.
   std::vector<double> rooms;
 
+  // With stages and simulated time: the backend's profile, which may say how they differ.
+  ModelProfile simulated_model;
+
   std::shared_ptr<const Dataset> dataset;
   Assignment assignment;                  // of the training examples to the workers
   std::optional<GraphParts> graph_parts;  // if it divides a graph
@@ -123,6 +126,9 @@ struct WorkerParts {
 // in real time. An error begins with the place where `locations` says that the part was configured.
 absl::StatusOr<WorkerParts> MakeWorkerParts(const Plan& plan, Communicator* comm = nullptr,
                                             const TextLocations& locations = {});
+
+// Returns the layout of each stage of the first replica. It makes their models, one at a time.
+absl::StatusOr<std::vector<Layout>> StageLayoutsOf(const Plan& plan);
 
 // Makes the sampler that tells the workers of a replica which training examples they read in each
 // step.

@@ -95,6 +95,7 @@ void ResolvePipeline(Experiment* config, std::vector<std::string>* notes) {
   }
   Pipeline none;
   ResolveDefaults(&none);
+  none.set_place_by_gradients(pipeline->place_by_gradients());  // as stored runs have it
   if (pipeline->SerializeAsString() != none.SerializeAsString()) {
     notes->push_back("pipeline.stages is 1: the other settings of pipeline are dropped");
   }

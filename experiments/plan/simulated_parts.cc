@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "absl/types/span.h"
+#include "cluster/cluster.h"
 #include "core/status.h"
 
 namespace starling {
@@ -116,17 +117,26 @@ Layout PartOf(const Layout& whole, int stage, int stages) {
 
 }  // namespace
 
-Layout StageLayout(const Simulation& simulation, const Layout& first, int stage, int stages,
+Layout StageLayout(const ModelProfile& profile, const Layout& first, int stage, int stages,
                    DType type, int64_t examples) {
-  const Layout* const whole = simulation.layout();
-  Layout layout = whole == nullptr ? first : PartOf(*whole, stage, stages);
+  Layout layout = first;
+  if (!profile.bucket().empty()) {
+    const Layout whole = LayoutOf(profile);
+    ModelProfile own;
+    for (const double mb : StageOfProfile(profile, stage, stages).layer_mb) {
+      own.add_bucket()->set_mb(mb);
+    }
+    layout = own.bucket().empty() ? PartOf(whole, stage, stages) : LayoutOf(own);
+    layout.whole_size = whole.size;
+  }
   for (TensorInfo& tensor : layout.tensors) tensor.stages.clear();  // Nobody shares what is alike.
-  const double numbers = simulation.activation_bytes() / SizeOf(type);
-  const int64_t outputs =
-      numbers == 0 ? first.outputs
-                   : std::max<int64_t>(1, std::llround(numbers / static_cast<double>(examples)));
-  layout.inputs = stage > 0 ? outputs : 0;
-  layout.outputs = stage + 1 < stages ? outputs : 0;
+  const auto outputs = [&](int of) {
+    const double numbers = 1e6 * StageOfProfile(profile, of, stages).activation_mb / SizeOf(type);
+    if (numbers == 0) return first.outputs;
+    return std::max<int64_t>(1, std::llround(numbers / static_cast<double>(examples)));
+  };
+  layout.inputs = stage > 0 ? outputs(stage - 1) : 0;
+  layout.outputs = stage + 1 < stages ? outputs(stage) : 0;
   return layout;
 }
 

@@ -5,6 +5,7 @@
 
 #include <memory>
 
+#include "cluster/cluster.pb.h"
 #include "comm/communicator.h"
 #include "comm/simulation.h"
 #include "core/buffer.h"
@@ -23,10 +24,10 @@ std::unique_ptr<Optimizer> MakeTimedOptimizer(std::unique_ptr<Optimizer> optimiz
 // Returns a model that has this layout but computes nothing. Its loss is 0.
 std::unique_ptr<Model> MakeSizesOnlyModel(std::shared_ptr<const Layout> layout, DType type);
 
-// Where only time is simulated: returns the layout of one of several stages. They are equal parts
-// of the model that the simulation knows. If it knows none, all are taken to be like `first`, the
-// first stage of the trained model. A worker's batch has so many `examples`.
-Layout StageLayout(const Simulation& simulation, const Layout& first, int stage, int stages,
+// Where only time is simulated: returns the layout of one of several stages. They share the layers
+// of the profile, or else are equal parts of its buckets. If it has neither, all are taken to be
+// like `first`, the first stage of the trained model. A worker's batch has so many `examples`.
+Layout StageLayout(const ModelProfile& profile, const Layout& first, int stage, int stages,
                    DType type, int64_t examples);
 
 }  // namespace starling

@@ -52,6 +52,7 @@ starling_library(
         "//core:status",
         "//core/files:json",
         "//experiments/plan",
+        "//experiments/plan:simulated_parts",
         "//experiments/plan/pipeline:stages",
         "//experiments/prediction/placements:pipeline_prediction",
         "//third_party/protobuf",

@@ -169,6 +169,24 @@ double ShareOf(const PredictionInput& input,
 
 }  // namespace
 
+std::vector<std::string> WhatPredictionsLeaveOut(const Experiment& config) {
+  std::vector<std::string> notes;
+  if (config.conditions().ByteSizeLong() > 0) {
+    notes.emplace_back(
+        "the prediction leaves conditions aside: it takes all workers to train and to send in "
+        "every round, and every message to arrive");
+  }
+  if (config.local_parameters_size() > 0) {
+    notes.emplace_back(
+        "the prediction leaves local_parameters aside: it takes the whole model to be sent, so "
+        "the run communicates less");
+  }
+  if (config.faults().ByteSizeLong() > 0) {
+    notes.emplace_back("the prediction leaves faults aside");
+  }
+  return notes;
+}
+
 double MessageShare(const PredictionInput& input) {
   if (input.compressor == nullptr) return PrecisionShare(input.config);
   return ShareOf(input, [&](const TensorInfo& tensor, DType type) {
@@ -212,6 +230,8 @@ ExchangePlan ExchangePlanOf(const AlgorithmFacts& facts, const PredictionInput& 
   const int next_step = at_bucket && facts.exchange.steps_later > 0 ? 1 : 0;
   const int mixings_later = facts.exchange.steps_later - next_step + mixing.staleness();
   plan.needed_steps_later = next_step + static_cast<int>(std::lround(mixings_later * every));
+  plan.needed_steps_later =
+      std::max(plan.needed_steps_later, static_cast<int>(facts.steps_in_flight));
   plan.overlap = mixing.overlap();
   if (!plan.overlap && plan.needed_steps_later > 0) {
     // Waited for when the next step begins.

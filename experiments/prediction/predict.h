@@ -39,7 +39,16 @@ struct PredictionInput {
   // With mixing.qsr_alpha: the mean number of steps from one mixing to the next. Absent, it is
   // mixing.every_steps.
   std::optional<double> mixing_interval;
+
+  // What a plan says about a pipeline. Without layouts of its stages, `model` is cut into them.
+  std::vector<Layout> stages;
+  int64_t examples = 0;    // of a replica's batch
+  int64_t steps = 0;       // of the run
+  bool time_only = false;  // whether nothing is computed, and so nothing is clipped
 };
+
+// Returns a line for each setting of the config that changes step times but no prediction.
+std::vector<std::string> WhatPredictionsLeaveOut(const Experiment& config);
 
 // Returns what the messages for the whole model have of the bytes of its parameters.
 double MessageShare(const PredictionInput& input);

@@ -7,6 +7,7 @@
 #include "core/files/json.h"
 #include "core/status.h"
 #include "experiments/plan/pipeline/stages.h"
+#include "experiments/plan/simulated_parts.h"
 #include "experiments/prediction/placements/pipeline_prediction.h"
 #include "experiments/prediction/predict.h"
 
@@ -24,10 +25,21 @@ std::vector<double> BucketsOf(const Plan& plan) {
   return mb;
 }
 
-void SetActivations(const Plan& plan, ModelProfile* model) {
-  if (StagesOf(plan.config) == 1 || model->has_activation_mb()) return;
-  const int64_t numbers = plan.layout.outputs * plan.batches.local_examples;
-  model->set_activation_mb(static_cast<double>(numbers * SizeOf(plan.dtype)) / 1e6);
+absl::Status TakeStages(const Plan& plan, bool time_only, PredictionInput* input) {
+  const int stages = StagesOf(plan.config);
+  if (stages == 1) return absl::OkStatus();
+  input->examples = plan.batches.local_examples;
+  input->steps = plan.steps;
+  input->time_only = time_only;
+  if (!time_only) {
+    ASSIGN_OR_RETURN(input->stages, StageLayoutsOf(plan));
+    return absl::OkStatus();
+  }
+  for (int stage = 0; stage < stages; ++stage) {
+    input->stages.push_back(
+        StageLayout(plan.simulated_model, plan.layout, stage, stages, plan.dtype, input->examples));
+  }
+  return absl::OkStatus();
 }
 
 void SetBuckets(const std::vector<double>& mb, ModelProfile* model,
@@ -46,7 +58,8 @@ void SetBuckets(const std::vector<double>& mb, ModelProfile* model,
 absl::StatusOr<std::optional<PredictionSetting>> SimulatedSetting(const Plan& plan) {
   ASSIGN_OR_RETURN(auto facts, SimulationFactsOf(plan.config.backend()));
   if (!facts) return std::nullopt;
-  PredictionSetting setting{std::move(facts->cluster), std::move(facts->model), std::nullopt};
+  PredictionSetting setting{std::move(facts->cluster), std::move(facts->model), std::nullopt,
+                            facts->time_only};
   if (!facts->time_only || setting.model.bucket().empty()) {
     // The notes are left out, because the simulation divides the backward pass in the same way.
     std::vector<std::string> notes;
@@ -54,16 +67,16 @@ absl::StatusOr<std::optional<PredictionSetting>> SimulatedSetting(const Plan& pl
   } else {
     setting.layout = LayoutOf(setting.model);
   }
-  const bool knows_activations = setting.model.has_activation_mb();
-  SetActivations(plan, &setting.model);
+  if (StagesOf(plan.config) > 1) {
+    // The simulation divides the global batch by the workers, and not by the replicas.
+    setting.model.set_fixed_ms(ComputeMs(setting.model, plan.config.workers()));
+    setting.model.clear_scaled_ms();
+  }
   const double own_bytes = 1e6 * ModelMb(setting.model);
   if (facts->model_bytes > 0 && own_bytes > 0) {
     const double scale = facts->model_bytes / own_bytes;
     for (BucketProfile& bucket : *setting.model.mutable_bucket())
       bucket.set_mb(bucket.mb() * scale);
-    if (!knows_activations && setting.model.has_activation_mb()) {
-      setting.model.set_activation_mb(setting.model.activation_mb() * scale);
-    }
   }
   return setting;
 }
@@ -85,7 +98,6 @@ absl::StatusOr<StepPrediction> PredictStep(const Plan& plan, PredictionSetting s
   input.workers = plan.config.workers();
   input.config = plan.config;
   input.cluster.set_workers_per_node(plan.config.workers_per_node());
-  SetActivations(plan, &input.model);
   RETURN_IF_ERROR(CompleteModelProfile(&input.model));
   RETURN_IF_ERROR(CompleteCluster(&input.cluster));
   input.mixing_interval = plan.mixing_steps.mean_interval();
@@ -94,23 +106,26 @@ absl::StatusOr<StepPrediction> PredictStep(const Plan& plan, PredictionSetting s
         "predictions know replicas only that have the same stages; without pipeline.replicas and "
         "placement \"ravnest\" they have");
   }
-  if (StagesOf(plan.config) > 1) return PredictPipeline(input, plan.replicas);
   input.layout = setting.layout.value_or(plan.layout);
   input.compressor = {std::shared_ptr<void>(), plan.compressor.get()};  // stays the plan's
+  RETURN_IF_ERROR(TakeStages(plan, setting.time_only, &input));
+  if (StagesOf(plan.config) > 1) return PredictPipeline(input, plan.replicas);
   ASSIGN_OR_RETURN(const RuntimeModel runtime,
                    RuntimeModel::Create(input.cluster, input.model, input.workers,
                                         OptionsFor(input.workers, plan.config.seed())));
   return runtime.Predict(ExchangePlanOf(plan.facts, input), plan.topology.get());
 }
 
-std::string StepPredictionJson(absl::string_view cluster, const StepPrediction& prediction) {
-  const Json json = {{"cluster", std::string(cluster)},
-                     {"step_ms",
-                      {{"mean", prediction.mean_ms},
-                       {"low", prediction.low_ms},
-                       {"high", prediction.high_ms},
-                       {"p99", prediction.p99_ms}}},
-                     {"regime", RegimeName(prediction.regime)}};
+std::string StepPredictionJson(absl::string_view cluster, const StepPrediction& prediction,
+                               const std::vector<std::string>& notes) {
+  Json json = {{"cluster", std::string(cluster)},
+               {"step_ms",
+                {{"mean", prediction.mean_ms},
+                 {"low", prediction.low_ms},
+                 {"high", prediction.high_ms},
+                 {"p99", prediction.p99_ms}}},
+               {"regime", RegimeName(prediction.regime)}};
+  if (!notes.empty()) json["notes"] = notes;
   return JsonText(json, 2) + "\n";
 }
 

@@ -12,16 +12,17 @@
 #include "cluster/runtime_model.h"
 #include "core/layout.h"
 #include "experiments/plan/plan.h"
+#include "experiments/prediction/predict.h"
 
 namespace starling {
 
-// Returns the sizes of the buckets of a plan's model, in MB. All stages of a model are taken to be
-// like the first one.
+// Returns the sizes of the buckets of a plan's model, in MB. With stages they are those of the
+// first one, scaled to the size of the whole model.
 std::vector<double> BucketsOf(const Plan& plan);
 
-// Says in a profile how much the first stage hands to the next one, unless it is said already or
-// the model is not cut into stages.
-void SetActivations(const Plan& plan, ModelProfile* model);
+// Says in `input` what the stages of the plan's pipeline are, if it has one. With `time_only` they
+// are those that its backend exchanges in place of the model's.
+absl::Status TakeStages(const Plan& plan, bool time_only, PredictionInput* input);
 
 // Gives a profile buckets of these sizes. If it has as many already, they keep their shares of the
 // backward pass. Otherwise each bucket's share is by its size, and a line in `notes` says so if the
@@ -35,6 +36,7 @@ struct PredictionSetting {
   ClusterSpec cluster;
   ModelProfile model;
   std::optional<Layout> layout;  // what is exchanged in place of the plan's (comm/simulation.h)
+  bool time_only = false;
 };
 
 // Returns what the plan's backend simulates, or nothing if its time is real.
@@ -47,7 +49,9 @@ absl::StatusOr<StepPrediction> PredictStep(const Plan& plan, PredictionSetting s
 
 // Returns the contents of a run's prediction.json:
 // {"cluster": .., "step_ms": {"mean": .., "low": .., "high": .., "p99": ..}, "regime": ..}.
-std::string StepPredictionJson(absl::string_view cluster, const StepPrediction& prediction);
+// If there are notes, "notes" lists them.
+std::string StepPredictionJson(absl::string_view cluster, const StepPrediction& prediction,
+                               const std::vector<std::string>& notes = {});
 
 }  // namespace starling
 

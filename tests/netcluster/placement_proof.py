@@ -23,7 +23,7 @@ RUN = [os.path.join(ROOT, "tests/netcluster/run"), "--hosts=8", "--rate=200mbit"
 
 CLUSTER = """
 name: "two_places" source: "what RUN says"
-nic_gbps: 0.2
+nic_gbps: 0.2 payload_share: 0.956
 site { name: "here" nodes: 4 } site { name: "there" nodes: 4 }
 site_link { a: "here" b: "there" gbps: 0.02 latency_us: 20000 }
 """

@@ -8,14 +8,23 @@ starling_library(
 
 starling_library(
     name = "network",
-    deps = ["//cluster:cluster_cc_proto", "//third_party/glog", "//third_party/simgrid"],
+    deps = [
+        "//cluster",
+        "//cluster:cluster_cc_proto",
+        "//cluster/network:flow_network",
+        "//third_party/glog",
+        "//third_party/simgrid",
+    ],
 )
-
-starling_library(name = "channels", deps = [":network"])
 
 starling_library(
     name = "transfers",
-    deps = [":network", "//cluster", "//cluster:cluster_cc_proto", "//comm:faults_cc_proto"],
+    deps = [
+        "//cluster:cluster_cc_proto",
+        "//cluster/network:flow_network",
+        "//cluster/network:jobs",
+        "//comm:faults_cc_proto",
+    ],
 )
 
 starling_library(name = "sums", deps = ["//comm:communicator", "//core:buffer", "//core/ops"])
@@ -23,10 +32,10 @@ starling_library(name = "sums", deps = ["//comm:communicator", "//core:buffer", 
 starling_library(
     name = "world",
     deps = [
-        ":channels",
         ":network",
         ":sums",
         ":transfers",
+        "//cluster/network:channels",
         "//comm:communicator",
         "//comm:exchanging",
         "//comm:matcher",

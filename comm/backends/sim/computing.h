@@ -21,7 +21,6 @@ class Computing final : public Simulation {
 
   bool time_only() const override { return time_only_; }
   const Layout* layout() const override { return layout_ ? &*layout_ : nullptr; }
-  double activation_bytes() const override { return 1e6 * profile_.activation_mb(); }
   void SetModel(const Layout& layout, DType type) override;
   Pass PassOf(int worker, int64_t step) const override;
   double UpdateSeconds(int64_t elements) const override;

@@ -7,6 +7,7 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "cluster/cluster.h"
 #include "glog/logging.h"
 #include "simgrid/kernel/Timer.hpp"
 #include "simgrid/kernel/resource/Action.hpp"
@@ -19,8 +20,6 @@ namespace {
 
 namespace s4u = simgrid::s4u;
 using simgrid::kernel::timer::Timer;
-
-double BytesPerSecond(double gbps) { return gbps * 1e9 / 8; }
 
 }  // namespace
 
@@ -75,9 +74,9 @@ SimNetwork::SimNetwork(const ClusterSpec& cluster, int workers, int workers_per_
   }
   for (int machine = 0; machine * workers_per_node < workers; ++machine) {
     const std::string name = absl::StrCat("machine", machine);
-    const s4u::LinkInRoute up = link(absl::StrCat(name, "up"), cluster.nic_gbps());
+    const s4u::LinkInRoute up = link(absl::StrCat(name, "up"), CardPayloadGbps(cluster));
     const s4u::LinkInRoute down =
-        half_duplex_ ? up : link(absl::StrCat(name, "down"), cluster.nic_gbps());
+        half_duplex_ ? up : link(absl::StrCat(name, "down"), CardPayloadGbps(cluster));
     std::vector<s4u::LinkInRoute> both{up};
     if (!half_duplex_) both.push_back(down);
     machines_.push_back(host(name, {up}, {down}));

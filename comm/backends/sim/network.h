@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "cluster/cluster.pb.h"
+#include "cluster/network/flow_network.h"
 
 namespace simgrid::s4u {
 class Host;
@@ -21,39 +22,17 @@ class Host;
 
 namespace starling {
 
-class SimNetwork {
+class SimNetwork final : public FlowNetwork {
  public:
-  enum class Way {
-    kInside,   // from one worker to another of its machine
-    kAcross,   // from one machine to another
-    kBothWays  // between two machines, as much in either direction
-  };
-  struct Flow {
-    Way way = Way::kAcross;
-    int from = 0, to = 0;  // workers for kInside, and machines otherwise
-    double bytes = 0;
-    double bytes_per_second = 0;  // the flow's own limit
-  };
-  // Flows that start together.
-  struct Job {
-    std::vector<Flow> flows;
-    double seconds = 0;  // the time between the end of the flows and that of the job
-    double distance =
-        0;  // seconds after the job in which bytes are still on their way (channels.h)
-    std::function<void()> done;  // called at the end, possibly before Start returns
-  };
-
   // Builds the cluster in SimGrid's engine, which must be new (engine.h). `cluster` must be
   // complete (cluster/cluster.h).
   SimNetwork(const ClusterSpec& cluster, int workers, int workers_per_node);
 
   // Forgets all flows under way. The engine must still be alive.
-  ~SimNetwork();
+  ~SimNetwork() override;
 
-  void Start(Job job);
-
-  // Calls `done` after so many seconds, or at once if there are none.
-  void Later(double seconds, std::function<void()> done);
+  void Start(Job job) override;
+  void Later(double seconds, std::function<void()> done) override;
 
   // Returns the host on which a worker runs.
   simgrid::s4u::Host* home(int worker) const { return workers_[worker]; }

@@ -19,7 +19,8 @@
 
 #include "absl/status/status.h"
 #include "absl/types/span.h"
-#include "comm/backends/sim/channels.h"
+#include "cluster/network/channels.h"
+#include "comm/backends/sim/network.h"
 #include "comm/backends/sim/transfers.h"
 #include "comm/communicator.h"
 #include "comm/exchanging.h"

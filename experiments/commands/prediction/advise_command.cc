@@ -38,6 +38,11 @@ absl::StatusOr<int> PrintAdvice(const AdviseOptions& options, const Call& call) 
   }
   const double steps = static_cast<double>(options.target_steps);
   ASSIGN_OR_RETURN(const PredictionInput input, ReadPredictionInput(options.input, call.built_in));
+  if (options.json) {
+    for (const std::string& note : WhatPredictionsLeaveOut(input.config)) {
+      std::fprintf(stderr, "note: %s\n", note.c_str());
+    }
+  }
   if (input.config.pipeline().stages() > 1) {
     ASSIGN_OR_RETURN(const PlacementAdvice advice, AdvisePlacements(input));
     std::printf(

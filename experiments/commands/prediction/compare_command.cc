@@ -152,12 +152,12 @@ absl::StatusOr<Compared> CompareJob(const Job& job, const std::string& root,
   // The prediction is made before the run, so that the measured times cannot influence it.
   const auto open = [&]() -> absl::StatusOr<Output> {
     if (!IsLead()) return Output();
-    std::vector<std::string> notes;
+    std::vector<std::string> notes = WhatPredictionsLeaveOut(plan.config);
     ASSIGN_OR_RETURN(row.predicted, Predict(plan, cluster, &notes));
     for (const std::string& note : notes) std::fprintf(stderr, "note: %s\n", note.c_str());
     ASSIGN_OR_RETURN(auto directory, RunDirectory::Create(path));
-    RETURN_IF_ERROR(
-        directory->Write("prediction.json", StepPredictionJson(cluster.name(), row.predicted)));
+    RETURN_IF_ERROR(directory->Write("prediction.json",
+                                     StepPredictionJson(cluster.name(), row.predicted, notes)));
     return Output{std::move(directory), std::nullopt};
   };
   Progress progress(stderr, isatty(STDERR_FILENO) != 0);

@@ -62,6 +62,11 @@ absl::StatusOr<int> PrintPrediction(const PredictOptions& options, const Call& c
   RETURN_IF_ERROR(CheckMayReplace("--csv", options.csv, inputs));
   RETURN_IF_ERROR(CheckMayReplace("--svg", options.svg, inputs));
   ASSIGN_OR_RETURN(const PredictionInput input, ReadPredictionInput(options.input, call.built_in));
+  if (options.json) {
+    for (const std::string& note : WhatPredictionsLeaveOut(input.config)) {
+      std::fprintf(stderr, "note: %s\n", note.c_str());
+    }
+  }
   if (input.config.pipeline().stages() > 1) {
     return absl::InvalidArgumentError(
         absl::StrCat("predict compares how whole models are mixed, and pipeline.stages is ",

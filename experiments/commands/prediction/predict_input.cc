@@ -113,6 +113,7 @@ absl::Status TakeConfig(const Job& job, bool can_be_planned, bool simulates_clus
   ASSIGN_OR_RETURN(const auto simulated, SimulatedSetting(*plan));
   input->layout = plan->layout;
   input->mixing_interval = plan->mixing_steps.mean_interval();
+  RETURN_IF_ERROR(TakeStages(*plan, simulated && simulates_cluster && simulated->time_only, input));
   if (simulated && simulates_cluster) {
     if (simulated->layout) input->layout = *simulated->layout;
     input->model = simulated->model;
@@ -120,7 +121,6 @@ absl::Status TakeConfig(const Job& job, bool can_be_planned, bool simulates_clus
     return absl::OkStatus();
   }
   SetBuckets(BucketsOf(*plan), &input->model, &input->notes);
-  SetActivations(*plan, &input->model);
   return absl::OkStatus();
 }
 
@@ -170,6 +170,9 @@ absl::Status TakeFlags(const PredictionInputOptions& options, PredictionInput* i
 // Makes the compressor of the config, and says what predictions leave aside about mixing.
 absl::Status TakeMixing(PredictionInput* input) {
   const Mixing& mixing = input->config.mixing();
+  for (std::string& note : WhatPredictionsLeaveOut(input->config)) {
+    input->notes.push_back(std::move(note));
+  }
   if (mixing.qsr_alpha() != 0 && !input->mixing_interval) {
     input->notes.push_back(
         "mixing.qsr_alpha is left aside: how rarely workers mix then depends on the learning rates "

@@ -137,6 +137,7 @@ constexpr FieldChange kChanges[] = {
     {4, kAdded, "Mixing.reset_error_feedback", "true"},
     {4, kAdded, "PythonDatasetConfig.test_group_by", ""},
     {4, kAdded, "PythonDatasetConfig.validation_group_by", ""},
+    {4, kAdded, "Pipeline.place_by_gradients", "true"},
     {4, kAdded, "TensorFileConfig.group_holdout", "IGNORE"},
     {4, kAdded, "TensorFileConfig.test_group_by", ""},
     {4, kAdded, "TensorFileConfig.validation_group_by", ""},

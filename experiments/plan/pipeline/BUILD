@@ -5,16 +5,32 @@ package(default_visibility = ["//experiments:__subpackages__", "//tests:__subpac
 starling_library(
     name = "stages",
     deps = [
-        "//cluster",
-        "//cluster:simulation_facts",
         "//cluster/pipeline:half_passes",
         "//cluster/pipeline:placement",
+        "//core/config:problem",
+        "//experiments/plan:experiment_cc_proto",
+        "//topology",
+    ],
+)
+
+starling_library(
+    name = "placing",
+    deps = [
+        ":activation_type",
+        ":stages",
+        "//cluster",
+        "//cluster:cluster_cc_proto",
+        "//cluster:simulation_facts",
+        "//cluster/pipeline:placement",
+        "//comm:compressor",
         "//core:buffer",
         "//core:layout",
         "//core:registry",
         "//core:status",
-        "//core/config:problem",
+        "//experiments/plan:check_experiment",
         "//experiments/plan:experiment_cc_proto",
-        "//topology",
+        "//experiments/plan:mixing_plan",
+        "//experiments/plan:simulated_parts",
+        "//optim:algorithm",
     ],
 )

@@ -1,15 +1,9 @@
 #include "experiments/plan/pipeline/stages.h"
 
 #include <algorithm>
-#include <functional>
-#include <optional>
 #include <string>
 
 #include "absl/strings/str_cat.h"
-#include "cluster/cluster.h"
-#include "cluster/simulation_facts.h"
-#include "core/registry.h"
-#include "core/status.h"
 
 namespace starling {
 
@@ -94,51 +88,6 @@ void CheckPipeline(const Experiment& config, std::vector<Problem>* problems) {
                         (config.workers() + stages - 1) / stages, " and ", config.workers(),
                         " replicas of at most ", stages, " workers, which is pipeline.stages"));
   }
-}
-
-absl::StatusOr<PlacedStages> PlaceStages(const Experiment& config, const Layout& layout, DType type,
-                                         int64_t local_examples) {
-  ASSIGN_OR_RETURN(auto simulated, SimulationFactsOf(config.backend()));
-  Placement::Context context;
-  context.workers = config.workers();
-  context.stages = StagesOf(config);
-  context.replicas = ReplicasOf(config);
-  context.stage_gb = static_cast<double>(layout.whole_size * SizeOf(type)) / 1e9 / context.stages;
-  context.activation_gb = static_cast<double>(layout.outputs * local_examples * SizeOf(type)) / 1e9;
-  if (simulated) {
-    simulated->cluster.set_workers_per_node(config.workers_per_node());
-    context.cluster = &simulated->cluster;
-    // Where only time is simulated, the sizes may be those of another model.
-    const ModelProfile& model = simulated->model;
-    if (simulated->time_only && model.bucket_size() > 0) {
-      context.stage_gb = ModelMb(model) / 1e3 / context.stages;
-    }
-    if (simulated->time_only && model.activation_mb() > 0) {
-      context.activation_gb = model.activation_mb() / 1e3;
-    }
-  }
-  context.seed = config.seed();
-  ASSIGN_OR_RETURN(const auto placement,
-                   Registry<Placement>::Global().Create(config.pipeline().placement(), context));
-  PlacedStages placed;
-  ASSIGN_OR_RETURN(placed.rooms, placement->Rooms());
-  const bool alike = context.workers == context.replicas * context.stages;
-  if (!alike && placed.rooms.empty()) {
-    return absl::InvalidArgumentError(
-        absl::StrCat("placement \"", config.pipeline().placement().name(), "\" makes replicas of ",
-                     context.stages, " workers each, and ", context.workers,
-                     " workers cannot form ", context.replicas,
-                     " of them; use placement \"ravnest\", or leave out "
-                     "pipeline.replicas"));
-  }
-  const auto other =
-      std::adjacent_find(placed.rooms.begin(), placed.rooms.end(), std::not_equal_to<double>());
-  // Runs that do not say how many replicas they want have equal stages.
-  if (alike && (!config.pipeline().has_replicas() || other == placed.rooms.end())) {
-    placed.rooms.clear();
-  }
-  ASSIGN_OR_RETURN(placed.replicas, placement->Place());
-  return placed;
 }
 
 }  // namespace starling

@@ -7,12 +7,9 @@
 #include <vector>
 
 #include "absl/status/status.h"
-#include "absl/status/statusor.h"
 #include "cluster/pipeline/half_passes.h"
 #include "cluster/pipeline/placement.h"
-#include "core/buffer.h"
 #include "core/config/problem.h"
-#include "core/layout.h"
 #include "experiments/plan/experiment.pb.h"
 #include "topology/topology.h"
 
@@ -52,20 +49,6 @@ absl::Status OfReplicas(const Experiment& config, const absl::Status& topology_e
 
 // Appends a problem if the workers cannot form the stages and replicas.
 void CheckPipeline(const Experiment& config, std::vector<Problem>* problems);
-
-// Who has which stage.
-struct PlacedStages {
-  Replicas replicas;
-
-  // How much room for layers each worker has, relative to the others. Empty if the config does not
-  // say how many replicas there are, or if all workers have as much. All stages are equal then.
-  std::vector<double> rooms;
-};
-
-// Returns who has which stage, as the config's placement says. `layout` is that of the first stage
-// if all replicas are alike.
-absl::StatusOr<PlacedStages> PlaceStages(const Experiment& config, const Layout& layout, DType type,
-                                         int64_t local_examples);
 
 }  // namespace starling
 

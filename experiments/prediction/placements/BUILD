@@ -8,12 +8,18 @@ starling_library(
     deps = [
         "//cluster",
         "//cluster:runtime_model",
+        "//cluster/pipeline:pipeline_run",
         "//cluster/pipeline:placement",
-        "//cluster/pipeline:placement_cost",
         "//cluster/pipeline:step_time",
-        "//cluster/pipeline:worker_links",
+        "//core:registry",
         "//core:status",
+        "//experiments/plan:check_experiment",
+        "//experiments/plan:simulated_parts",
+        "//experiments/plan/pipeline:activation_type",
+        "//experiments/plan/pipeline:placing",
+        "//experiments/plan/pipeline:stages",
         "//experiments/prediction:predict",
+        "//topology/analysis",
     ],
 )
 
@@ -25,6 +31,7 @@ starling_library(
         "//cluster/pipeline:placement",
         "//cluster/pipeline:placement_cost",
         "//cluster/pipeline:step_time",
+        "//cluster/pipeline:worker_links",
         "//core:registry",
         "//core:status",
         "//core/files:json",
@@ -42,5 +49,6 @@ starling_test(
         "//core:status",
         "//core/config:resolve",
         "//core/files:json",
+        "//optim/algorithms/allreduce",
     ],
 )

@@ -3,23 +3,24 @@
 #define EXPERIMENTS_PREDICTION_PLACEMENTS_PIPELINE_PREDICTION_H_
 
 #include "absl/status/statusor.h"
+#include "cluster/pipeline/pipeline_run.h"
 #include "cluster/pipeline/placement.h"
-#include "cluster/pipeline/placement_cost.h"
-#include "cluster/pipeline/step_time.h"
 #include "cluster/runtime_model.h"
 #include "experiments/prediction/predict.h"
 
 namespace starling {
 
-// Returns the costs of placements for the whole model `input.model`. FAILED_PRECONDITION if the
-// cluster has too few machines.
-absl::StatusOr<PlacementCosts> PipelineCosts(const PredictionInput& input);
+struct DescribedPipeline {
+  PipelineRun run;
+  Placement::Context context;  // as a run tells its placement; it points to input.cluster
+};
 
-// Returns what every worker computes in a step, with the schedule of the config.
-StageWork PipelineWorkOf(const PredictionInput& input);
+// Returns the run that the config describes: its stages, flushes, algorithm, topology and mixing.
+// `input.model` is the whole model. FAILED_PRECONDITION if the cluster has too few machines, and
+// INVALID_ARGUMENT if nothing says what stages hand on.
+absl::StatusOr<DescribedPipeline> DescribePipeline(const PredictionInput& input);
 
-// Predicts the time of a step (cluster/pipeline/step_time.h). Whatever the algorithm, the workers
-// of each stage are taken to sum whole gradients at the end of the step.
+// Predicts the time of a step of that run (cluster/pipeline/step_time.h).
 absl::StatusOr<StepPrediction> PredictPipeline(const PredictionInput& input,
                                                const Replicas& replicas);
 

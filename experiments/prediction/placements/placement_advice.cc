@@ -10,6 +10,8 @@
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
 #include "cluster/cluster.h"
+#include "cluster/pipeline/step_time.h"
+#include "cluster/pipeline/worker_links.h"
 #include "core/files/json.h"
 #include "core/registry.h"
 #include "core/status.h"
@@ -23,14 +25,13 @@ bool IsGpipe(const PredictionInput& input) {
   return input.config.pipeline().schedule() == Pipeline::GPIPE;
 }
 
-const StepTime& ChosenTime(const PredictionInput& input, const JudgedPlacement& placement) {
-  return IsGpipe(input) ? placement.gpipe : placement.one_f_one_b;
+double ChosenMs(const PredictionInput& input, const JudgedPlacement& placement) {
+  return IsGpipe(input) ? placement.gpipe_ms : placement.one_f_one_b_ms;
 }
 
 // Returns "2.50 s" or "3.1 ms".
-std::string TimeText(double seconds) {
-  return seconds < 1 ? absl::StrFormat("%.1f ms", 1e3 * seconds)
-                     : absl::StrFormat("%.2f s", seconds);
+std::string TimeText(double ms) {
+  return ms < 1e3 ? absl::StrFormat("%.1f ms", ms) : absl::StrFormat("%.2f s", ms / 1e3);
 }
 
 // Returns "0-3, 6" for {0, 1, 2, 3, 6}.
@@ -91,11 +92,6 @@ std::string StagesText(const ClusterSpec& cluster, const Replicas& replicas) {
 }  // namespace
 
 absl::StatusOr<PlacementAdvice> AdvisePlacements(const PredictionInput& input) {
-  if (!input.model.has_activation_mb()) {
-    return absl::InvalidArgumentError(
-        "nothing says how much a stage hands to the next one; say activation_mb in the profile of "
-        "the model, and --model=FILE");
-  }
   const int stages = input.config.pipeline().stages();
   const Pipeline& pipeline = input.config.pipeline();
   if (pipeline.has_replicas() && pipeline.replicas() * stages != input.workers) {
@@ -107,15 +103,13 @@ absl::StatusOr<PlacementAdvice> AdvisePlacements(const PredictionInput& input) {
     return absl::InvalidArgumentError(absl::StrCat(
         "pipeline.stages is ", stages, ", which does not divide ", input.workers, " workers"));
   }
-  Placement::Context context;
-  context.cluster = &input.cluster;
-  context.workers = input.workers;
-  context.stages = stages;
-  context.stage_gb = ModelMb(input.model) / 1e3 / stages;
-  context.activation_gb = input.model.activation_mb() / 1e3;
-  context.seed = input.config.seed();
-  ASSIGN_OR_RETURN(const PlacementCosts costs, PipelineCosts(input));
-  StageWork work = PipelineWorkOf(input);
+  ASSIGN_OR_RETURN(DescribedPipeline described, DescribePipeline(input));
+  const Placement::Context& context = described.context;
+  PipelineRun& run = described.run;
+  const int flush_every = run.work.steps;
+  ASSIGN_OR_RETURN(WorkerLinks links, WorkerLinks::Create(input.cluster, input.workers));
+  const PlacementCosts costs(std::move(links), context.mixed_gb.value_or(context.stage_gb),
+                             context.activation_gb, context.mixing_interval);
 
   PlacementAdvice advice;
   for (const std::string& name : Registry<Placement>::Global().Names()) {
@@ -133,10 +127,10 @@ absl::StatusOr<PlacementAdvice> AdvisePlacements(const PredictionInput& input) {
     JudgedPlacement judged;
     judged.name = name;
     judged.cost = costs.Of(*replicas);
-    work.forward_first = false;
-    judged.one_f_one_b = StepTimeOf(*replicas, costs, input.cluster, work);
-    work.forward_first = true;
-    judged.gpipe = StepTimeOf(*replicas, costs, input.cluster, work);
+    run.work = {stages, /*forward_first=*/false, flush_every, run.work.parts};
+    judged.one_f_one_b_ms = MeanStepMs(run, *replicas, input.cluster);
+    run.work = {stages, /*forward_first=*/true, /*steps=*/1, run.work.parts};  // It always flushes.
+    judged.gpipe_ms = MeanStepMs(run, *replicas, input.cluster);
     judged.replicas = *std::move(replicas);
     advice.judged.push_back(std::move(judged));
   }
@@ -146,7 +140,7 @@ absl::StatusOr<PlacementAdvice> AdvisePlacements(const PredictionInput& input) {
   }
   std::stable_sort(advice.judged.begin(), advice.judged.end(),
                    [&](const JudgedPlacement& a, const JudgedPlacement& b) {
-                     return ChosenTime(input, a).total() < ChosenTime(input, b).total();
+                     return ChosenMs(input, a) < ChosenMs(input, b);
                    });
   return advice;
 }
@@ -161,8 +155,8 @@ std::string PlacementAdviceText(const PredictionInput& input, const PlacementAdv
   absl::StrAppendFormat(&text, "\n%-24s%10s%16s%12s\n", "", "cost", "ONE_F_ONE_B", "GPIPE");
   for (const JudgedPlacement& placement : advice.judged) {
     absl::StrAppendFormat(&text, "%-24s%10s%16s%12s\n", placement.name,
-                          TimeText(placement.cost.total()), TimeText(placement.one_f_one_b.total()),
-                          TimeText(placement.gpipe.total()));
+                          TimeText(1e3 * placement.cost.total()),
+                          TimeText(placement.one_f_one_b_ms), TimeText(placement.gpipe_ms));
     absl::StrAppend(&text, StagesText(input.cluster, placement.replicas));
   }
   for (const std::string& line : advice.left_out) {
@@ -170,28 +164,27 @@ std::string PlacementAdviceText(const PredictionInput& input, const PlacementAdv
   }
   const JudgedPlacement& best = advice.judged.front();
   std::string verdict = absl::StrCat("placement \"", best.name, "\", with which a step takes ",
-                                     TimeText(ChosenTime(input, best).total()));
-  const JudgedPlacement& gpipe =
-      *std::min_element(advice.judged.begin(), advice.judged.end(),
-                        [](const JudgedPlacement& a, const JudgedPlacement& b) {
-                          return a.gpipe.total() < b.gpipe.total();
-                        });
-  if (!IsGpipe(input) && gpipe.gpipe.total() < 0.99 * best.one_f_one_b.total()) {
+                                     TimeText(ChosenMs(input, best)));
+  const JudgedPlacement& gpipe = *std::min_element(
+      advice.judged.begin(), advice.judged.end(),
+      [](const JudgedPlacement& a, const JudgedPlacement& b) { return a.gpipe_ms < b.gpipe_ms; });
+  if (!IsGpipe(input) && gpipe.gpipe_ms < 0.99 * best.one_f_one_b_ms) {
     absl::StrAppend(&verdict, ". With schedule: GPIPE ",
                     &gpipe == &best ? "it" : absl::StrCat("\"", gpipe.name, "\""), " takes ",
-                    TimeText(gpipe.gpipe.total()), ", if the activations of all ", parts,
+                    TimeText(gpipe.gpipe_ms), ", if the activations of all ", parts,
                     " micro-batches fit into memory");
   }
   absl::StrAppend(
       &text, "\n", RowText("Take", verdict + ".", 7), "\n",
       RowText("cost",
-              "the time in which a step's gradients and, as one message from stage to stage, its "
+              "the time in which a step's share of the mixing and, as one message from stage to "
+              "stage, its "
               "activations travel. Placements search by it.",
               9),
       RowText(
           "others",
           absl::StrFormat("the time of a step in %d micro-batch%s with either schedule, computing "
-                          "included, if All-Reduce sums the gradients of each stage at its end.",
+                          "included, with the algorithm, mixing and flushes of the config.",
                           parts, parts == 1 ? "" : "es"),
           9));
   return text;
@@ -202,8 +195,8 @@ std::string PlacementAdviceJson(const PlacementAdvice& advice) {
   for (const JudgedPlacement& placement : advice.judged) {
     rows.push_back({{"placement", placement.name},
                     {"cost_seconds", placement.cost.total()},
-                    {"one_f_one_b_ms", 1e3 * placement.one_f_one_b.total()},
-                    {"gpipe_ms", 1e3 * placement.gpipe.total()},
+                    {"one_f_one_b_ms", placement.one_f_one_b_ms},
+                    {"gpipe_ms", placement.gpipe_ms},
                     {"replicas", placement.replicas}});
   }
   return JsonText(rows, 1) + "\n";

@@ -8,7 +8,6 @@
 #include "absl/status/statusor.h"
 #include "cluster/pipeline/placement.h"
 #include "cluster/pipeline/placement_cost.h"
-#include "cluster/pipeline/step_time.h"
 #include "experiments/prediction/predict.h"
 
 namespace starling {
@@ -17,7 +16,7 @@ struct JudgedPlacement {
   std::string name;
   Replicas replicas;
   PlacementCost cost;
-  StepTime one_f_one_b, gpipe;  // by schedule
+  double one_f_one_b_ms = 0, gpipe_ms = 0;  // of a step, by schedule
 };
 
 struct PlacementAdvice {
@@ -26,8 +25,8 @@ struct PlacementAdvice {
 };
 
 // Judges every registered placement for the stages of the config's pipeline. The one that the
-// config names is taken as it configures it, and the others with their defaults. `input.model` is
-// the whole model, and its activation_mb must be known. INVALID_ARGUMENT says so if it is not.
+// config names is taken as it configures it, and the others with their defaults. Errors include
+// those of DescribePipeline.
 absl::StatusOr<PlacementAdvice> AdvisePlacements(const PredictionInput& input);
 
 // Returns the advice for people, in lines of at most 80 columns.

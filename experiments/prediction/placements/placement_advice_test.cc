@@ -27,6 +27,8 @@ PredictionInput Input(const std::string& cluster, Pipeline::Schedule schedule) {
   input.config.mutable_pipeline()->set_stages(8);
   input.config.mutable_pipeline()->set_schedule(schedule);
   input.config.mutable_train()->set_micro_batches(61);
+  input.config.mutable_train()->set_max_steps(1);
+  input.config.mutable_algorithm()->set_name("allreduce");
   ResolveDefaults(&input.config);
   auto loaded = LoadCluster(cluster);
   CHECK_OK(loaded.status());
@@ -46,7 +48,7 @@ const JudgedPlacement& Find(const PlacementAdvice& advice, const std::string& na
   return *found;
 }
 
-// The expected numbers are those of cluster/pipeline/step_time_test.cc.
+// The times are those of cluster/pipeline/step_time_test.cc, with sums and with shared cards.
 TEST(PlacementAdvice, RanksByTheScheduleOfTheConfig) {
   for (const Pipeline::Schedule schedule : {Pipeline::ONE_F_ONE_B, Pipeline::GPIPE}) {
     const PredictionInput input = Input("dtfm_3_four_regions", schedule);
@@ -54,13 +56,13 @@ TEST(PlacementAdvice, RanksByTheScheduleOfTheConfig) {
     ASSERT_TRUE(advice.ok()) << advice.status();
     const JudgedPlacement& in_order = Find(*advice, "in_order");
     EXPECT_NEAR(in_order.cost.total(), 34.80, 5e-3);
-    EXPECT_NEAR(in_order.one_f_one_b.total(), 13.38, 1e-2);
-    EXPECT_NEAR(in_order.gpipe.total(), 10.19, 1e-2);
+    EXPECT_NEAR(in_order.one_f_one_b_ms, 14136, 10);
+    EXPECT_NEAR(in_order.gpipe_ms, 10405, 10);
     EXPECT_TRUE(std::is_sorted(advice->judged.begin(), advice->judged.end(),
                                [&](const JudgedPlacement& a, const JudgedPlacement& b) {
                                  return schedule == Pipeline::GPIPE
-                                            ? a.gpipe.total() < b.gpipe.total()
-                                            : a.one_f_one_b.total() < b.one_f_one_b.total();
+                                            ? a.gpipe_ms < b.gpipe_ms
+                                            : a.one_f_one_b_ms < b.one_f_one_b_ms;
                                }));
     EXPECT_THAT(advice->left_out,
                 UnorderedElementsAre(HasSubstr("\"exhaustive\" tries everything for up to 10"),
@@ -73,7 +75,7 @@ TEST(PlacementAdvice, PredictsARunOfThePipeline) {
   const PredictionInput input = Input("dtfm_0_data_center", Pipeline::GPIPE);
   const auto step = PredictPipeline(input, InOrder(64, 8));
   ASSERT_TRUE(step.ok()) << step.status();
-  EXPECT_NEAR(step->mean_ms, 2912 + 4467.67, 0.1);
+  EXPECT_NEAR(step->mean_ms, 7075.78, 0.1);
   EXPECT_DOUBLE_EQ(step->compute_ms, 4000);
   EXPECT_EQ(step->regime, Regime::kCommunicationBound);
 }
@@ -86,8 +88,8 @@ TEST(PlacementAdvice, TextIsForTerminalsAndJsonForPrograms) {
   EXPECT_THAT(text, HasSubstr("dtfm_3_four_regions: 64 workers, gpt of 5200 MB in 8 stages\n"));
   EXPECT_THAT(text, HasSubstr("    stages 0-7: 2 each in virginia, oregon, california, ohio\n"));
   EXPECT_THAT(absl::StrReplaceAll(text, {{"\n       ", " "}}),
-              HasSubstr("Take placement \"dtfm\", with which a step takes 13.38 s. With "
-                        "schedule: GPIPE it takes 10.19 s, if"));
+              HasSubstr("Take placement \"dtfm\", with which a step takes 14.14 s. With "
+                        "schedule: GPIPE it takes 10.40 s, if"));
   for (absl::string_view line : absl::StrSplit(text, '\n')) EXPECT_LE(line.size(), 80) << line;
   const Json json = ParseJson(PlacementAdviceJson(*advice));
   ASSERT_EQ(json.size(), advice->judged.size());

@@ -1,4 +1,4 @@
-#include "comm/backends/sim/channels.h"
+#include "cluster/network/channels.h"
 
 #include <algorithm>
 #include <utility>

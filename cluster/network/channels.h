@@ -2,28 +2,28 @@
 // serves transfers in the order in which both sides were ready. Transfers of one set pass a channel
 // together, also if others became ready in between. A set of several transfers has one worker.
 // While bytes are on their way to a place far away, the next transfer can follow them.
-#ifndef COMM_BACKENDS_SIM_CHANNELS_H_
-#define COMM_BACKENDS_SIM_CHANNELS_H_
+#ifndef CLUSTER_NETWORK_CHANNELS_H_
+#define CLUSTER_NETWORK_CHANNELS_H_
 
 #include <cstdint>
 #include <deque>
 #include <memory>
 #include <vector>
 
-#include "comm/backends/sim/network.h"
+#include "cluster/network/flow_network.h"
 
 namespace starling {
 
 struct Transfer {
   std::vector<int> workers;  // whose channels it occupies, all at the same time
   int64_t set = 0;
-  SimNetwork::Job job;
+  FlowNetwork::Job job;
 };
 
 class Channels {
  public:
   // `network` is not owned.
-  Channels(int workers, SimNetwork* network) : network_(network), channels_(workers) {}
+  Channels(int workers, FlowNetwork* network) : network_(network), channels_(workers) {}
 
   void Add(Transfer transfer);
 
@@ -39,10 +39,10 @@ class Channels {
   void StartNext(int worker);  // Starts all that may start at this channel.
   void StartNow(const std::shared_ptr<Transfer>& transfer);
 
-  SimNetwork* network_;
+  FlowNetwork* network_;
   std::vector<Channel> channels_;
 };
 
 }  // namespace starling
 
-#endif  // COMM_BACKENDS_SIM_CHANNELS_H_
+#endif  // CLUSTER_NETWORK_CHANNELS_H_
