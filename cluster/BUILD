@@ -2,6 +2,8 @@ load("//core:library.bzl", "embedded_texts", "starling_library", "starling_proto
 
 package(default_visibility = ["//:__subpackages__"])
 
+exports_files(["gpt3_xl.textproto"])
+
 starling_proto(
     name = "cluster",
     visibility = ["//visibility:public"],
@@ -235,3 +237,20 @@ starling_library(
         "//third_party/protobuf",
     ],
 )
+
+starling_library(
+    name = "link_fit",
+    deps = [
+        ":cluster",
+        ":cluster_cc_proto",
+        ":exchange_costs",
+        ":exchange_plan",
+        ":link_measurements",
+        "//cluster/pipeline:pipeline_run",
+        "//cluster/pipeline:placement",
+        "//cluster/pipeline:step_time",
+        "//core:status",
+    ],
+)
+
+starling_library(name = "link_measurements", deps = ["//core:status", "//core/files:table"])

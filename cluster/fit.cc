@@ -63,8 +63,9 @@ ClusterSpec ClusterOf(const Logs& logs, int workers_per_node) {
 }
 
 ModelProfile ModelWith(const Logs& logs, ModelProfile model) {
-  model.set_fixed_ms(std::exp(logs[kFixed]));
-  model.set_scaled_ms(std::exp(logs[kScaled]));
+  const bool measured = !model.measured().empty();
+  model.set_fixed_ms(measured ? 0 : std::exp(logs[kFixed]));
+  model.set_scaled_ms(measured ? 0 : std::exp(logs[kScaled]));
   model.set_update_ms(std::exp(logs[kUpdate]));
   model.set_overlap_exponent(std::exp(logs[kExponent]));
   return model;

@@ -17,6 +17,8 @@
 // 25 %. Of 1, 2, 2.2, 2.5 and 3, this value best predicts sizes that were held out, for the two
 // published clusters of cluster/published.csv.
 //
+// If the model has `measured` times, they take the place of that formula, and are not fitted.
+//
 // SGP is fitted twice: with messages for which workers wait right after the update, and with
 // messages that travel while the next step computes. The better fit is kept.
 //

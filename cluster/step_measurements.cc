@@ -144,7 +144,7 @@ absl::StatusOr<std::vector<StepMeasurement>> ParseMeasurements(absl::string_view
       if (!set.ok()) return error(set.message());
     }
     const auto method = MakeMethod(row.method, row.gpus, row.workers_per_node);
-    if (!method.ok()) return error(method.status().message());
+    if (!method.ok() && row.method != kComputeAlone) return error(method.status().message());
     rows.push_back(std::move(row));
   }
   if (rows.empty()) {
@@ -155,22 +155,26 @@ absl::StatusOr<std::vector<StepMeasurement>> ParseMeasurements(absl::string_view
 }
 
 absl::StatusOr<bool> Matches(const StepMeasurement& row, absl::string_view terms) {
-  const std::map<std::string, std::string> columns = {
-      {"cluster", row.cluster},
-      {"gpus", absl::StrCat(row.gpus)},
-      {"workers_per_node", absl::StrCat(row.workers_per_node)},
-      {"method", row.method}};
+  return CellsMatch({{"cluster", row.cluster},
+                     {"gpus", absl::StrCat(row.gpus)},
+                     {"workers_per_node", absl::StrCat(row.workers_per_node)},
+                     {"method", row.method}},
+                    terms);
+}
+
+absl::StatusOr<bool> CellsMatch(const std::map<std::string, std::string>& cells,
+                                absl::string_view terms) {
   bool all = true;
   for (absl::string_view term : absl::StrSplit(terms, ',')) {
     const std::pair<std::string, std::string> parts = absl::StrSplit(term, absl::MaxSplits(':', 1));
-    const auto column = columns.find(parts.first);
-    if (column == columns.end() || parts.second.empty()) {
+    const auto cell = cells.find(parts.first);
+    if (cell == cells.end() || parts.second.empty()) {
+      const auto name = [](std::string* out, const auto& named) { out->append(named.first); };
       return absl::InvalidArgumentError(
-          absl::StrCat("\"", term,
-                       "\" describes no rows; say COLUMN:VALUE, with a column of "
-                       "cluster, gpus, workers_per_node, method: gpus:64"));
+          absl::StrCat("\"", term, "\" describes no rows; say COLUMN:VALUE, with a column of ",
+                       absl::StrJoin(cells, ", ", name)));
     }
-    all &= column->second == parts.second;
+    all &= cell->second == parts.second;
   }
   return all;
 }

@@ -3,6 +3,7 @@
 #ifndef CLUSTER_STEP_MEASUREMENTS_H_
 #define CLUSTER_STEP_MEASUREMENTS_H_
 
+#include <map>
 #include <memory>
 #include <string>
 #include <vector>
@@ -19,9 +20,13 @@ struct StepMeasurement {
   std::string cluster;  // rows of the same machines have the same name
   int gpus = 0;         // workers
   int workers_per_node = 0;
-  std::string method;  // one of MethodNames()
+  std::string method;  // one of MethodNames(), or kComputeAlone
   double ms = 0;
 };
+
+// In place of a method: the row has the time of both passes of one worker on its own, with the
+// local batch that it has as one of `gpus`.
+inline constexpr char kComputeAlone[] = "compute";
 
 // Returns the names of the methods:
 //
@@ -54,6 +59,10 @@ absl::StatusOr<std::vector<StepMeasurement>> ParseMeasurements(absl::string_view
 // "cluster:4xA100,gpus:32". The columns are cluster, gpus, workers_per_node and method.
 // INVALID_ARGUMENT for a term of another form or of another column.
 absl::StatusOr<bool> Matches(const StepMeasurement& row, absl::string_view terms);
+
+// The same for any row, which is given by its columns.
+absl::StatusOr<bool> CellsMatch(const std::map<std::string, std::string>& cells,
+                                absl::string_view terms);
 
 }  // namespace starling
 

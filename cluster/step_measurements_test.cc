@@ -72,7 +72,7 @@ TEST(StepMeasurementsTest, RowsAreDescribedByTheirColumns) {
   EXPECT_FALSE(*Matches(row, "cluster:8xT4,method:exp"));
   EXPECT_EQ(Matches(row, "n:64").status().message(),
             "\"n:64\" describes no rows; say COLUMN:VALUE, with a column of cluster, gpus, "
-            "workers_per_node, method: gpus:64");
+            "method, workers_per_node");
 }
 
 TEST(StepMeasurementsTest, SgpPushesToOneWorkerPerRound) {

@@ -36,6 +36,10 @@ driver_test(name = "calibrate_test")
 
 driver_test(name = "fit_test")
 
+driver_test(name = "fit_links_test", data = ["//cluster:gpt3_xl.textproto"])
+
+driver_test(name = "pipeline_advice_test")
+
 driver_test(name = "installed_test")
 
 driver_test(name = "input_test", mpirun = True)

@@ -65,9 +65,12 @@ starling_library(
     hdrs = [],
     alwayslink = True,
     deps = [
+        ":fit_links",
         ":predict_input",
         "//cluster",
         "//cluster:fit",
+        "//cluster:link_fit",
+        "//cluster:link_measurements",
         "//cluster:step_measurements",
         "//core:status",
         "//core/config:text",
@@ -131,5 +134,16 @@ starling_test(
         "//models/paced",
         "//optim/algorithms/gossip",
         "//topology/ring",
+    ],
+)
+
+starling_library(
+    name = "fit_links",
+    deps = [
+        "//cluster:cluster_cc_proto",
+        "//cluster:link_fit",
+        "//cluster:link_measurements",
+        "//core:status",
+        "//core/files:json",
     ],
 )

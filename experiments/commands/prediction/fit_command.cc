@@ -6,6 +6,7 @@
 #include <cmath>
 #include <cstdio>
 #include <map>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -19,6 +20,8 @@
 #include "absl/strings/str_split.h"
 #include "cluster/cluster.h"
 #include "cluster/fit.h"
+#include "cluster/link_fit.h"
+#include "cluster/link_measurements.h"
 #include "cluster/step_measurements.h"
 #include "core/config/text.h"
 #include "core/files/file_io.h"
@@ -26,6 +29,7 @@
 #include "core/files/names.h"
 #include "core/status.h"
 #include "experiments/commands/commands.h"
+#include "experiments/commands/prediction/fit_links.h"
 #include "experiments/commands/prediction/predict_input.h"
 #include "experiments/record/run_directory.h"
 
@@ -34,14 +38,22 @@ namespace {
 
 struct FitOptions {
   ModelOptions model;
-  std::string measurements, holdout, out, backward_shares;
+  std::string measurements, holdout, fit_to, out, backward_shares;
+  std::optional<double> payload_share;
   bool json = false;
+
+  bool holds_out() const { return !holdout.empty() || !fit_to.empty(); }
 
   void AddTo(Flags* flags) {
     flags->Add("measurements", &measurements,
-               "a CSV file: cluster,gpus,workers_per_node,method,ms");
+               "a CSV file: cluster,gpus,workers_per_node,method,ms; or of all-reduces or "
+               "pipelines on known links, with gbps,delay_ms");
     flags->Add("holdout", &holdout,
                "rows held out of the fit, COLUMN:VALUE[,COLUMN:VALUE]: gpus:64");
+    flags->Add("fit_to", &fit_to, "the only rows that are fitted, written like --holdout");
+    flags->Add(
+        "payload_share", &payload_share,
+        "on known links, the share of gbps that is left after headers; default: TCP's 0.956");
     flags->Add("out", &out, "output folder for the fitted clusters, as text protos");
     flags->Add("json", &json, "print JSON");
     model.AddTo(flags);
@@ -96,35 +108,58 @@ struct FittedCluster {
   std::vector<PredictedMeasurement> rest;  // held-out rows; without --holdout the fitted ones
 };
 
+// Returns for each row whether the flags hold it out. `matches` says whether terms describe a row.
+template <typename Row, typename Matcher>
+absl::StatusOr<std::vector<bool>> HeldOutRows(const FitOptions& options,
+                                              const std::vector<Row>& rows,
+                                              const Matcher& matches) {
+  std::vector<bool> held_out(rows.size());
+  for (const bool keeps : {false, true}) {
+    const char* const flag = keeps ? "--fit_to" : "--holdout";
+    const std::string& terms = keeps ? options.fit_to : options.holdout;
+    if (terms.empty()) continue;
+    bool any = false;
+    for (size_t i = 0; i < rows.size(); ++i) {
+      const absl::StatusOr<bool> answer = matches(rows[i], terms);
+      if (!answer.ok()) return WithContext(answer.status(), flag);
+      any |= *answer;
+      if (*answer != keeps) held_out[i] = true;
+    }
+    if (!any) {
+      return Wrong(
+          absl::StrCat(flag, "=", terms, ": no row of ", options.measurements, " is like that"));
+    }
+  }
+  return held_out;
+}
+
 absl::StatusOr<std::vector<FittedCluster>> FitAll(const FitOptions& options,
                                                   const std::vector<StepMeasurement>& rows,
                                                   const ModelProfile& model) {
+  ASSIGN_OR_RETURN(const std::vector<bool> is_held_out, HeldOutRows(options, rows, Matches));
   std::vector<std::string> names;  // in the file's order
   std::map<std::string, std::vector<StepMeasurement>> fitted, held_out;
-  size_t held = 0;
-  for (const StepMeasurement& row : rows) {
-    if (std::find(names.begin(), names.end(), row.cluster) == names.end()) {
-      names.push_back(row.cluster);
+  std::map<std::string, ModelProfile> models;
+  for (size_t i = 0; i < rows.size(); ++i) {
+    const StepMeasurement& row = rows[i];
+    if (models.emplace(row.cluster, model).second) names.push_back(row.cluster);
+    if (row.method != kComputeAlone) {
+      (is_held_out[i] ? held_out : fitted)[row.cluster].push_back(row);
+      continue;
     }
-    bool matches = false;
-    if (!options.holdout.empty()) {
-      const auto answer = Matches(row, options.holdout);
-      if (!answer.ok()) return WithContext(answer.status(), "--holdout");
-      matches = *answer;
-    }
-    held += matches;
-    (matches ? held_out : fitted)[row.cluster].push_back(row);
-  }
-  if (held == 0 && !options.holdout.empty()) {
-    return Wrong(absl::StrCat("--holdout=", options.holdout, ": no row of ", options.measurements,
-                              " is like that"));
+    // It takes one worker to measure this, so it is known for sizes that are held out, too.
+    MeasuredCompute* const measured = models[row.cluster].add_measured();
+    measured->set_workers(row.gpus);
+    measured->set_ms(row.ms);
   }
   std::vector<FittedCluster> clusters;
   for (const std::string& name : names) {
-    auto fit = ClusterFit::Create(fitted[name], model);
-    if (!fit.ok()) return WithContext(fit.status(), absl::StrCat("cluster \"", name, "\""));
+    const std::string context = absl::StrCat("cluster \"", name, "\"");
+    RETURN_IF_ERROR(WithContext(CompleteModelProfile(&models[name]), context));
+    auto fit = ClusterFit::Create(fitted[name], models[name]);
+    if (!fit.ok()) return WithContext(fit.status(), context);
     FittedCluster cluster{*std::move(fit), fitted[name].size(), {}};
-    for (const StepMeasurement& row : options.holdout.empty() ? fitted[name] : held_out[name]) {
+    for (const StepMeasurement& row : options.holds_out() ? held_out[name] : fitted[name]) {
       cluster.rest.push_back({row, cluster.fit.Predict(row)});
     }
     clusters.push_back(std::move(cluster));
@@ -171,15 +206,19 @@ std::string Text(bool holds_out, const std::vector<FittedCluster>& clusters) {
   for (const FittedCluster& cluster : clusters) {
     const ClusterSpec& spec = cluster.fit.cluster();
     const ModelProfile& model = spec.model(0);
+    const double k = model.overlap_exponent();
+    const std::string computing =
+        model.measured().empty() ? absl::StrFormat("(%.1f^%.1f + (%.0f / n)^%.1f)^(1/%.1f) ms",
+                                                   model.fixed_ms(), k, model.scaled_ms(), k, k)
+                                 : "as measured";
     absl::StrAppendFormat(
         &text,
         "%s: %d measurements fitted, root mean square error %.1f %%\n"
         "  one communicator %.0f, card %.0f, inside a machine %.0f Gbit/s; jitter %.1f %%\n"
-        "  computing (%.1f^%.1f + (%.0f / n)^%.1f)^(1/%.1f) ms, update %.1f ms",
+        "  computing %s, update %.1f ms",
         spec.name(), cluster.rows, 100 * cluster.fit.rms(), spec.communicator_gbps(),
-        spec.nic_gbps(), spec.node_gbps(), 100 * spec.jitter().relative(), model.fixed_ms(),
-        model.overlap_exponent(), model.scaled_ms(), model.overlap_exponent(),
-        model.overlap_exponent(), model.update_ms());
+        spec.nic_gbps(), spec.node_gbps(), 100 * spec.jitter().relative(), computing,
+        model.update_ms());
     if (cluster.fit.sgp_ms() > 0) {
       absl::StrAppendFormat(&text, "\n  SGP adds %.1f ms; its messages %s", cluster.fit.sgp_ms(),
                             cluster.fit.sgp_overlaps() ? "travel while the next step computes"
@@ -209,17 +248,17 @@ std::string Text(bool holds_out, const std::vector<FittedCluster>& clusters) {
 }
 
 // Makes the folder that --out names, and writes a file for each cluster into it.
-absl::Status Write(const std::string& out, const std::vector<FittedCluster>& clusters) {
+absl::Status Write(const std::string& out, const std::vector<ClusterSpec>& clusters) {
   const std::string folder = UserPath(out);
-  const auto readable = [](const FittedCluster& cluster) {
-    return absl::StrReplaceAll(ReadableFileName(cluster.fit.cluster().name()), {{".", "_"}});
+  const auto readable = [](const ClusterSpec& cluster) {
+    return absl::StrReplaceAll(ReadableFileName(cluster.name()), {{".", "_"}});
   };
   std::vector<std::string> paths;
-  for (const FittedCluster& cluster : clusters) {
+  for (const ClusterSpec& cluster : clusters) {
     std::string name = readable(cluster);
-    const auto is_alike = [&](const FittedCluster& other) { return readable(other) == name; };
+    const auto is_alike = [&](const ClusterSpec& other) { return readable(other) == name; };
     if (std::count_if(clusters.begin(), clusters.end(), is_alike) > 1) {
-      name = AsFileName(cluster.fit.cluster().name());
+      name = AsFileName(cluster.name());
     }
     const std::string path = absl::StrCat(folder, "/", name, ".textproto");
     // The user has not chosen this name, which a config may have, too.
@@ -235,11 +274,37 @@ absl::Status Write(const std::string& out, const std::vector<FittedCluster>& clu
   }
   for (size_t i = 0; i < paths.size(); ++i) {
     const std::string& path = paths[i];
-    RETURN_IF_ERROR(WriteFileAtomically(path, PrintText(clusters[i].fit.cluster())));
+    RETURN_IF_ERROR(WriteFileAtomically(path, PrintText(clusters[i])));
     std::fprintf(stderr, "%s: for `starling predict --cluster=%s`\n", path.c_str(),
                  ShellWord(path).c_str());
   }
   return absl::OkStatus();
+}
+
+absl::StatusOr<int> FitKnownLinks(const FitOptions& options, const std::string& text) {
+  ASSIGN_OR_RETURN(const auto rows, ParseLinkMeasurements(text, options.measurements));
+  const auto matches = [](const LinkMeasurement& row, const std::string& terms) {
+    return CellsMatch(row.cells, terms);
+  };
+  ASSIGN_OR_RETURN(const std::vector<bool> held_out, HeldOutRows(options, rows, matches));
+  if (options.model.model_bytes || !options.model.buckets_mb.empty() ||
+      !options.backward_shares.empty()) {
+    return Wrong(
+        "--model_bytes, --buckets_mb and --backward_shares do not apply to a table with gbps; its "
+        "rows and the layers of --model give the sizes");
+  }
+  LinkFit given;
+  given.payload_share = options.payload_share.value_or(kTcpPayloadShare);
+  if (!(given.payload_share > 0 && given.payload_share <= 1)) {
+    return Wrong(absl::StrCat("--payload_share=", given.payload_share, ": above 0, and at most 1"));
+  }
+  if (!options.model.model.empty()) {
+    ASSIGN_OR_RETURN(given.layers, LoadModelProfile(UserPath(options.model.model)));
+  }
+  ASSIGN_OR_RETURN(const FittedLinks fitted, FitLinks(rows, held_out, given));
+  if (!options.out.empty()) RETURN_IF_ERROR(Write(options.out, fitted.clusters));
+  std::printf("%s", (options.json ? fitted.json : fitted.text).c_str());
+  return 0;
 }
 
 absl::StatusOr<int> Fit(const FitOptions& options, const Call&) {
@@ -249,6 +314,11 @@ absl::StatusOr<int> Fit(const FitOptions& options, const Call&) {
         "cluster,gpus,workers_per_node,method,ms");
   }
   ASSIGN_OR_RETURN(const std::string text, ReadFile(UserPath(options.measurements)));
+  if (HasKnownLinks(text)) return FitKnownLinks(options, text);
+  if (options.payload_share) {
+    return Wrong(
+        "--payload_share is for a table with gbps; the rates that are fitted here include it");
+  }
   ASSIGN_OR_RETURN(const auto rows, ParseMeasurements(text, options.measurements));
   ASSIGN_OR_RETURN(const ModelProfile model, Model(options));
   ASSIGN_OR_RETURN(const auto clusters, FitAll(options, rows, model));
@@ -257,8 +327,13 @@ absl::StatusOr<int> Fit(const FitOptions& options, const Call&) {
     std::fprintf(stderr, "note: cluster \"%s\" is fitted to one row; is its name misspelled?\n",
                  cluster.fit.cluster().name().c_str());
   }
-  if (!options.out.empty()) RETURN_IF_ERROR(Write(options.out, clusters));
-  const bool holds_out = !options.holdout.empty();
+  if (!options.out.empty()) {
+    std::vector<ClusterSpec> specs;
+    specs.reserve(clusters.size());
+    for (const FittedCluster& cluster : clusters) specs.push_back(cluster.fit.cluster());
+    RETURN_IF_ERROR(Write(options.out, specs));
+  }
+  const bool holds_out = options.holds_out();
   std::printf("%s",
               (options.json ? FitJson(holds_out, clusters) : Text(holds_out, clusters)).c_str());
   return 0;
