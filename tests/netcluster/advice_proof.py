@@ -22,7 +22,8 @@ TIE = 0.03  # Repeated measurements do not tell closer methods apart.
 def on_hosts(mbit, *arguments):
     line = [sys.executable, HERE / "run", "--hosts=2", f"--rate={mbit}mbit"]
     line += [f"--program={sys.executable}", "--", HERE / "advice_worker.py", *arguments]
-    subprocess.run(line, env={**os.environ, "PYTHONPATH": os.pathsep.join(sys.path)}, check=True)
+    paths = os.pathsep.join([*sys.path, str(HERE)])  # `run` has modules beside it.
+    subprocess.run(line, env={**os.environ, "PYTHONPATH": paths}, check=True)
 
 
 def predicted(folder, mbit):
