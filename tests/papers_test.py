@@ -141,8 +141,8 @@ class PapersTest(unittest.TestCase):
         code, out = self.run_papers("--list")
         self.assertEqual(code, 0)
         self.assertEqual([line.split()[0] for line in out.splitlines()], [
-            "practice", "accum_adam", "ravnest", "ist", "random_tma", "mc_dsgt", "dtfm", "consensus_control",
-            "dssfn", "d_adam", "quantized_push_sum", "more_workers"])
+            "practice", "accum_adam", "ravnest", "ist", "random_tma", "random_tma_links", "random_tma_dense",
+            "mc_dsgt", "dtfm", "consensus_control", "dssfn", "d_adam", "quantized_push_sum", "more_workers"])
 
 
 if __name__ == "__main__":

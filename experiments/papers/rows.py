@@ -65,6 +65,13 @@ def _suffers_less(label, arm):
     return Comparison(label, ("min-cut", arm), ("min-cut, 1 fails", "RandomTMA"))
 
 
+def _beats_min_cut(task):
+    return tuple(Claim("%s, a random partition of %s beats min-cut." % (task, parts), versus(arm, "min-cut"),
+                       versus("RandomTMA, 3 fail", "min-cut"), low=0.01)
+                 for arm, parts in (("RandomTMA", "nodes"), ("SuperTMA", "clusters")))
+
+
+RANDOM_TMA = _source("Simplifying distributed neural network training on massive graphs", "2305.09887", "2023")
 PRACTICE = _source("From promise to practice", "2410.11998", "ICLR 2025")
 SMALL_MLP = "An MLP learns 64 Gaussian classes."
 SPEEDUP = ("One worker takes 3,840 steps, and 16 workers take 320, with one example each per step. So three "
@@ -113,8 +120,7 @@ PAPERS = [
                  Comparison("gossip, small vs. large steps", ("gossip, step size 0.005",),
                             ("gossip, step size 0.05",)), low=0.5),),
           measure="loss above the optimum"),
-    Paper("random_tma", "RandomTMA and SuperTMA",
-          _source("Simplifying distributed neural network training on massive graphs", "2305.09887", "2023"),
+    Paper("random_tma", "RandomTMA and SuperTMA", RANDOM_TMA,
           _sweep("random_tma"), "GCN, Cora",
           "Four workers train a GCN on their parts of Cora for 200 steps, and average every 10. The paper "
           "predicts links on far larger graphs, and this classifies nodes. The cost of a failure is the accuracy "
@@ -127,6 +133,18 @@ PAPERS = [
                  _suffers_less("cost of 1 failure, min-cut vs. RandomTMA", "RandomTMA, 1 fails"),
                  _suffers_less("the same vs. RandomTMA's cost of 3", "RandomTMA, 3 fail"), low=0.01)),
           metric="eval_accuracy", measure="test accuracy", ratio=False),
+    Paper("random_tma_links", "RandomTMA on link prediction", RANDOM_TMA, _sweep("random_tma_links"), "GCN, Cora",
+          "This is the paper's own task. Four workers train a GCN for 400 steps and average every 10, all with the "
+          "untuned learning rate 0.01. Each test edge is ranked among 100 negative samples. A node of Cora has four "
+          "neighbours, and a random partition keeps a quarter of the training edges. In the control, three of four "
+          "random parts are missing.",
+          _beats_min_cut("At link prediction"), metric="eval_mrr", measure="test MRR", ratio=False),
+    Paper("random_tma_dense", "RandomTMA on a denser graph", RANDOM_TMA, _sweep("random_tma_dense"),
+          "GCN, synthetic graph",
+          "Link prediction as above, on a stochastic block model of 1,024 nodes in 16 communities, with 43 "
+          "neighbours per node. The graph is synthetic, and its edges depend on nothing but the communities.",
+          _beats_min_cut("At link prediction on a denser graph"), metric="eval_mrr", measure="test MRR",
+          ratio=False),
     Paper("mc_dsgt", "MC-DSGT",
           _source("Optimal complexity in non-convex decentralized learning over time-varying networks",
                   "2211.00533", "2022"),
@@ -172,8 +190,8 @@ PAPERS = [
                  versus("8 workers that barely mix", "1 worker with all data"), low=0.995, high=1.005),)),
     Paper("d_adam", "D-Adam and CD-Adam", _source("Adaptive serverless learning", "2008.10422", "2020"),
           _sweep("d_adam"), "MLP, synthetic",
-          "%s %s The topology is a ring. CD-Adam sends a tenth of the entries, and its consensus step size of 0.2 "
-          "is not tuned. Both rules are reconstructed from the paper's abstract." % (SMALL_MLP, SPEEDUP),
+          "%s %s The topology is a ring. CD-Adam sends a tenth of the entries, and its consensus step size gamma "
+          "is tuned together with the learning rate. Both rules are reconstructed from the paper's abstract." % (SMALL_MLP, SPEEDUP),
           (_linear_speedup("D-Adam"), _linear_speedup("CD-Adam")),
           beside=(versus("all-reduce", "1 worker"),), bytes_matter=True),
     Paper("quantized_push_sum", "Quantized push-sum",
