@@ -103,6 +103,7 @@ constexpr FieldChange kChanges[] = {
     {3, kAdded, "MpiConfig.silence_seconds", "60"},
     {3, kAdded, "NcclConfig.silence_seconds", "60"},
 
+    {4, kAdded, "AdPsgdConfig.background", "false"},
     {4, kAdded, "Conditions.attack", ""},
     {4, kAdded, "Conditions.attack_scale", ""},
     {4, kAdded, "Conditions.byzantine_ranks", ""},

@@ -2,6 +2,7 @@ load("//core:plugin.bzl", "plugin_library")
 
 plugin_library(
     name = "ad_psgd",
+    srcs = ["ad_psgd.cc", "request_line.cc", "request_line.h"],
     interface = "//optim:algorithm",
     test_deps = [
         "//comm:backend",
@@ -20,7 +21,11 @@ plugin_library(
         "//topology:graph",
     ],
     deps = [
+        "//comm:communicator",
+        "//core:buffer",
         "//core:status",
+        "//core/device",
+        "//core/device:arena",
         "//core/ops",
         "//optim:algorithm_base",
         "//topology/analysis",

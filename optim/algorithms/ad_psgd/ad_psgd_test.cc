@@ -30,7 +30,7 @@ namespace {
 std::vector<AlgorithmCase> Cases() {
   AlgorithmCase narrow{"Narrow", "ad_psgd", ""};
   narrow.mixing.precision = DType::kBF16;
-  return {{"Default", "ad_psgd", ""}, narrow};
+  return {{"Default", "ad_psgd", ""}, {"BetweenSteps", "ad_psgd", "background: false"}, narrow};
 }
 
 INSTANTIATE_TEST_SUITE_P(AdPsgd, AlgorithmConformanceTest, testing::ValuesIn(Cases()),
@@ -70,9 +70,9 @@ class Player {
     worker_.mixing.gamma = gamma;
   }
 
-  absl::Status Start(const std::string& algorithm) {
+  absl::Status Start(const std::string& algorithm, const std::string& config) {
     ASSIGN_OR_RETURN(optimizer_, CreateFromText<Optimizer>("sgd", ""));
-    ASSIGN_OR_RETURN(algorithm_, CreateFromText<Algorithm>(algorithm, ""));
+    ASSIGN_OR_RETURN(algorithm_, CreateFromText<Algorithm>(algorithm, config));
     worker_.optimizer = optimizer_.get();
     return algorithm_->Start(worker_, x_.buffer(), g_.buffer());
   }
@@ -87,7 +87,10 @@ class Player {
     return TakeStep(algorithm_.get(), info, [&](HandOverBucket hand_over) -> absl::Status {
       waited_ += comm_->clock().NowSeconds() - begin;
       NoteMessages();
-      if (seconds > 0) comm_->clock().SleepUntil(begin + seconds);
+      for (int part = 1; seconds > 0 && part <= 4; ++part) {  // The recorder keeps few exchanges.
+        comm_->clock().SleepUntil(begin + seconds * part / 4);
+        NoteMessages();
+      }
       Event event{Event::kSteps, comm_->clock().NowSeconds(), worker_.id};
       for (int k = 0; k < kParameters; ++k) {
         const double a = 0.5 + 0.25 * ((worker_.id + 2 * k) % 5);
@@ -116,8 +119,9 @@ class Player {
   void NoteMessages() {
     for (const ExchangeRecord& record : comm_->recorder().Records()) {
       if (record.number < next_record_) continue;
+      EXPECT_EQ(record.number, next_record_) << "the recorder has dropped exchanges";
       next_record_ = record.number + 1;
-      if (record.bytes_out == 0) continue;
+      if (record.bytes_out <= 1) continue;  // An invitation has one byte.
       diary_.push_back({record.receives > 0 ? Event::kAsks : Event::kAnswers,
                         record.begin_seconds,
                         worker_.id,
@@ -174,7 +178,7 @@ TEST(AdPsgd, HasTheValuesOfAKnownSequence) {
   ASSERT_TRUE(backend.ok()) << backend.status();
   EXPECT_EQ((*backend)->Run([&](Communicator* comm) -> absl::Status {
     Player player(comm, ring.get(), /*gamma=*/1);
-    RETURN_IF_ERROR(player.Start("ad_psgd"));
+    RETURN_IF_ERROR(player.Start("ad_psgd", "background: false"));
     for (size_t i = 0; i < turns.size(); ++i) {
       if (turns[i].worker != comm->rank()) continue;
       std::unique_lock<std::mutex> lock(mutex);
@@ -195,7 +199,7 @@ TEST(AdPsgd, HasTheValuesOfAKnownSequence) {
 // Workers of different speed, in virtual time.
 struct World {
   std::shared_ptr<const Topology> topology;
-  std::vector<double> step_seconds = {};  // of each worker. A step may take up to 30 % longer.
+  std::vector<double> step_seconds = {};  // of each worker
   double latency = 0.001;                 // of a message, in seconds
   double gamma = 1;
   int every_steps = 1;
@@ -203,6 +207,8 @@ struct World {
   double lap_seconds = 60;
   int64_t lap_steps = std::numeric_limits<int64_t>::max();  // if a lap ends earlier
   uint64_t seed = 1;
+  double jitter = 0.3;  // A step takes up to this share longer.
+  std::string config = {};
 };
 
 struct Outcome {
@@ -225,14 +231,14 @@ Outcome Play(const World& world, const std::string& algorithm = "ad_psgd") {
   double made = 0, possible = 0;
   const auto play = [&](Communicator* comm) -> absl::Status {
     Player player(comm, world.topology.get(), world.gamma);
-    RETURN_IF_ERROR(player.Start(algorithm));
+    RETURN_IF_ERROR(player.Start(algorithm, world.config));
     Random random(StreamKey(world.seed, Purpose::kTest, comm->rank(), 0));
     const double seconds = world.step_seconds[comm->rank()];
     for (int lap = 0; lap < world.laps; ++lap) {
       const double end = comm->clock().NowSeconds() + world.lap_seconds;
       for (int64_t step = 0; step < world.lap_steps && comm->clock().NowSeconds() < end; ++step) {
         const bool mixes = (player.steps() + 1) % world.every_steps == 0;
-        RETURN_IF_ERROR(player.Step(mixes, seconds * (1 + 0.3 * random.Uniform())));
+        RETURN_IF_ERROR(player.Step(mixes, seconds * (1 + world.jitter * random.Uniform())));
       }
       RETURN_IF_ERROR(player.Quiesce());
     }
@@ -240,7 +246,7 @@ Outcome Play(const World& world, const std::string& algorithm = "ad_psgd") {
     outcome.events.insert(outcome.events.end(), player.diary().begin(), player.diary().end());
     outcome.waited += player.waited();
     made += static_cast<double>(player.steps());
-    possible += comm->clock().NowSeconds() / (seconds * 1.15);
+    possible += comm->clock().NowSeconds() / (seconds * (1 + world.jitter / 2));
     return absl::OkStatus();
   };
   EXPECT_EQ((*backend)->Run(play), absl::OkStatus());
@@ -278,6 +284,11 @@ Matrix Published(const std::vector<Event>& events, int workers, double gamma) {
   return x;
 }
 
+int64_t Count(const Outcome& outcome, Event::Kind kind) {
+  return std::count_if(outcome.events.begin(), outcome.events.end(),
+                       [&](const Event& event) { return event.kind == kind; });
+}
+
 TEST(AdPsgd, IsThePublishedRecursionInRandomWorlds) {
   int64_t meetings = 0;
   for (uint64_t seed = 1; seed <= 100; ++seed) {
@@ -294,14 +305,88 @@ TEST(AdPsgd, IsThePublishedRecursionInRandomWorlds) {
     world.laps = 2;
     world.lap_seconds = 15;
     world.seed = seed;
+    world.config = seed % 3 == 0 ? "background: false" : "";
     const Outcome outcome = Play(world);
     EXPECT_LE(RelativeDifference(outcome.x, Published(outcome.events, n, world.gamma)), 1e-12)
         << "world " << seed;
     EXPECT_EQ(outcome.waited, 0) << "world " << seed;
-    meetings += std::count_if(outcome.events.begin(), outcome.events.end(),
-                              [](const Event& event) { return event.kind == Event::kAnswers; });
+    meetings += Count(outcome, Event::kAnswers);
   }
   EXPECT_GT(meetings, 100 * 10);
+}
+
+std::vector<std::shared_ptr<const Topology>> Graphs() {
+  UndirectedEdges first_in_centre, last_in_centre, complete;
+  for (int i = 1; i < 8; ++i) {
+    AddEdge(0, i, &first_in_centre);
+    AddEdge(7, i - 1, &last_in_centre);
+    for (int j = 0; j < i; ++j) AddEdge(i, j, &complete);
+  }
+  return {Ring(2),
+          Ring(5),
+          Ring(8),
+          GraphOf(8, first_in_centre),
+          GraphOf(8, last_in_centre),
+          GraphOf(8, complete)};
+}
+
+TEST(AdPsgd, AveragesOncePerStepThatMixesOnAnyGraph) {
+  for (const auto& graph : Graphs()) {
+    for (const double jitter : {0.0, 0.3}) {
+      for (const int every_steps : {1, 4}) {
+        World world{graph, std::vector<double>(graph->size(), 1.0)};
+        world.jitter = jitter;
+        world.every_steps = every_steps;
+        world.lap_steps = 24;
+        const Outcome outcome = Play(world);
+        // An invitation in the last step is declined if the neighbour has ended its lap.
+        const int64_t steps = Count(outcome, Event::kSteps) / every_steps;
+        const int64_t averages = Count(outcome, Event::kAnswers);
+        EXPECT_LE(averages, steps);
+        EXPECT_GE(averages, steps - (jitter > 0 ? 2 * graph->size() : 0))
+            << graph->size() << " workers, jitter " << jitter << ", every " << every_steps;
+      }
+    }
+  }
+}
+
+TEST(AdPsgd, ASlowWorkerAnswersWhileItComputes) {
+  World world{Ring(4), {1, 4, 1, 1}};
+  const Outcome outcome = Play(world);
+  EXPECT_GE(Count(outcome, Event::kAnswers), Count(outcome, Event::kSteps) - 4);
+}
+
+TEST(AdPsgd, UsesEveryEdgeWhereMessagesTakeLongerThanSteps) {
+  for (const auto& graph : Graphs()) {
+    World world{graph, std::vector<double>(graph->size(), 1.0)};
+    world.latency = 2;
+    world.lap_seconds = 400;
+    UndirectedEdges used;
+    for (const Event& event : Play(world).events) {
+      if (event.kind == Event::kAnswers) AddEdge(event.worker, event.other, &used);
+    }
+    const MixingRound round = graph->Round(0), found = MetropolisRound(graph->size(), used);
+    for (int worker = 0; worker < graph->size(); ++worker) {
+      EXPECT_EQ(found.in(worker).size(), round.in(worker).size()) << "worker " << worker;
+    }
+  }
+}
+
+// Real threads race for each other's messages, over many short laps.
+TEST(AdPsgd, KeepsTheAverageOnThreads) {
+  for (const auto& graph : Graphs()) {
+    TestRun run;
+    run.algorithm = "ad_psgd";
+    run.topology = graph;
+    run.objective = Quadratics::Heterogeneous(graph->size());
+    run.x0 = run.objective.center;
+    for (auto& row : run.objective.curvature) row.assign(row.size(), 0);
+    run.steps = 200;
+    run.estimate_every = 7;
+    const auto trained = Train(run);
+    ASSERT_TRUE(trained.ok()) << trained.status();
+    EXPECT_LE(RelativeDifference({MeanRow(trained->x)}, {MeanRow(run.x0)}), 1e-12);
+  }
 }
 
 TEST(AdPsgd, RepeatsItselfInVirtualTime) {
