@@ -132,6 +132,7 @@ constexpr FieldChange kChanges[] = {
     {4, kAdded, "Faults.Change.Lapse.after", ""},
     {4, kAdded, "Faults.Change.Lapse.shard", ""},
     {4, kAdded, "Faults.Change.Lapse.worker", ""},
+    {4, kAdded, "GradientTrackingConfig.sequential", "false"},
     {4, kAdded, "LibsvmConfig.targets", "AUTO"},
     {4, kAdded, "LocalLauncherConfig.fresh_processes", ""},
     {4, kAdded, "Mixing.grace_seconds", ""},

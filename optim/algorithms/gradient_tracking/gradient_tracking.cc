@@ -13,9 +13,16 @@
 // Mathematical Programming, 2021). Other optimizers take y as their gradient.
 //
 // y^t exists when the bucket's gradient does, and W^t y^t is needed one step later, when the next
-// one does. So y's exchange always overlaps a whole step; that of x is the one of gossip. (With y
-// inside the combination, W (y + g' - g), as ATC is also written, a step would have two exchanges
-// one behind the other.)
+// one does. So y's exchange always overlaps a whole step; that of x is the one of gossip.
+//
+// With `sequential` the new gradient is inside the combination, so a step has two exchanges, one
+// behind the other. W^t stands for all rounds of a step:
+//
+//   y^t     = W^t ( y^{t-1} + g^t - g^{t-1} )
+//   x^{t+1} = W^{t+1} ( x^t - lr d(y^t) )
+//
+// The tracker of the next step uses W^{t+1} again. Otherwise, on a topology of period two, either
+// vector would see only one of the graphs.
 //
 // When workers leave or return, trackers begin anew: y = g, so that mean(y) = mean(g) of those who
 // are there.
@@ -43,10 +50,16 @@ class GradientTracking final : public AlgorithmBase {
  public:
   static absl::StatusOr<std::unique_ptr<Algorithm>> Create(const GradientTrackingConfig& config,
                                                            const Context&) {
-    return std::make_unique<GradientTracking>(config.order());
+    if (config.sequential() && config.order() != ATC) {
+      return absl::InvalidArgumentError(
+          "algorithm \"gradient_tracking\": sequential mixes x after its update, so it needs "
+          "order: ATC");
+    }
+    return std::make_unique<GradientTracking>(config);
   }
 
-  explicit GradientTracking(Order order) : awc_(order == AWC) {}
+  explicit GradientTracking(const GradientTrackingConfig& config)
+      : awc_(config.order() == AWC), sequential_(config.sequential()) {}
 
   AlgorithmFacts facts() const override {
     AlgorithmFacts facts;
@@ -54,6 +67,8 @@ class GradientTracking final : public AlgorithmBase {
     facts.exchange.steps_later = awc_ ? 1 : 0;
     facts.exchange.vectors = 2;
     facts.takes_membership = true;
+    // Conditions and cuts apply to the rounds of a step, which x does not use in this form.
+    if (sequential_) return facts;
     facts.survives_cuts = true;
     facts.takes_conditions = true;
     facts.variants = GradientTrackingConfig::descriptor()->FindFieldByNumber(
@@ -86,6 +101,7 @@ class GradientTracking final : public AlgorithmBase {
 
   absl::Status OnBucketReady(const StepInfo& info, int b) override {
     RETURN_IF_ERROR(Track(b));
+    if (sequential_) return info.mixes ? y_mixer_->Begin(info.round, b, {y(b)}) : absl::OkStatus();
     // Without overlap the next OnStepBegin starts what the next step needs, unless it is state.
     const bool early = worker().mixing.overlap || x_mixer_->sends_are_state();
     if (early && info.mixes) RETURN_IF_ERROR(y_mixer_->Begin(info.round, b, {y(b)}));
@@ -105,7 +121,11 @@ class GradientTracking final : public AlgorithmBase {
   }
 
   absl::Status OnStepEnd(const StepInfo& info) override {
-    tracker_round_ = info.mixes ? info.round : kNone;
+    if (sequential_) {
+      for (int b = 0; b < buckets(); ++b) RETURN_IF_ERROR(UpdateByMixedTracker(info, b));
+    } else {
+      tracker_round_ = info.mixes ? info.round : kNone;
+    }
     if (awc_ || !info.mixes) return absl::OkStatus();
     for (int b = 0; b < buckets(); ++b) RETURN_IF_ERROR(x_mixer_->Mix(b, x(b)));
     return absl::OkStatus();
@@ -155,7 +175,18 @@ class GradientTracking final : public AlgorithmBase {
     return absl::OkStatus();
   }
 
-  const bool awc_;
+  // Ends the exchange of y, and begins that of the updated x.
+  absl::Status UpdateByMixedTracker(const StepInfo& info, int b) {
+    UpdateArgs update = UpdateOf(info, b);
+    update.gradient = y(b);
+    if (!info.mixes) return worker().optimizer->Update(update);
+    RETURN_IF_ERROR(y_mixer_->Mix(b, y(b)));
+    update.copy_to = x_mixer_->outgoing(b);
+    RETURN_IF_ERROR(worker().optimizer->Update(update));
+    return x_mixer_->Begin(info.round + worker().mixing.rounds, b, {update.copy_to});
+  }
+
+  const bool awc_, sequential_;
   std::unique_ptr<Mixer> x_mixer_, y_mixer_;
   Arena tracker_, last_gradient_;
   int64_t tracker_round_ = kNone;  // of the step before: what y is still to be mixed with

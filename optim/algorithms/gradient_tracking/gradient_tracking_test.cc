@@ -36,9 +36,26 @@ DenseReference Reference(bool awc) {
   };
 }
 
+DenseReference SequentialReference() {
+  return [y = Matrix(), g_before = Matrix()](const DenseStep& step, Matrix* x) mutable {
+    const Matrix g = step.gradient(*x);
+    Matrix sum = g;
+    for (size_t i = 0; i < y.size(); ++i) {
+      for (size_t k = 0; k < y[i].size(); ++k) sum[i][k] += y[i][k] - g_before[i][k];
+    }
+    y = step.Mix(sum, 1);
+    step.update(y, x);
+    if (step.mixes) *x = step.mixing->Mix(step.round + step.mixing->rounds(), *x);
+    g_before = g;
+  };
+}
+
+constexpr char kSequential[] = "order: ATC sequential: true";
+
 std::vector<AlgorithmCase> Cases() {
   return {{"Awc", "gradient_tracking", "", Reference(true)},
-          {"Atc", "dsgt", "order: ATC", Reference(false)}};
+          {"Atc", "dsgt", "order: ATC", Reference(false)},
+          {"Sequential", "dsgt", kSequential, SequentialReference()}};
 }
 
 INSTANTIATE_TEST_SUITE_P(GradientTracking, AlgorithmConformanceTest, testing::ValuesIn(Cases()),
@@ -71,7 +88,7 @@ TEST(GradientTracking, ReachesTheOptimumWhereGossipStopsBeside) {
 }
 
 TEST(GradientTracking, ReachesTheOptimumOverDirectedAndChangingWeights) {
-  for (const char* order : {"order: AWC", "order: ATC"}) {
+  for (const char* order : {"order: AWC", "order: ATC", kSequential}) {
     for (const NamedTopology& topology : DoublyStochastic(4)) {
       TestRun run = RunOver(topology.topology, "gradient_tracking", order);
       run.steps = 2000;
@@ -79,6 +96,21 @@ TEST(GradientTracking, ReachesTheOptimumOverDirectedAndChangingWeights) {
       EXPECT_LT(Bias(run), 1e-8) << order << ", " << topology.name;
     }
   }
+}
+
+// Two rounds of this topology do not average 16 workers, and four do.
+TEST(GradientTracking, SequentialExchangesUseDifferentRounds) {
+  for (const NamedTopology& topology : RegisteredTopologies(16)) {
+    if (topology.name != "one_peer_exp") continue;
+    TestRun run = RunOver(topology.topology, "gradient_tracking", kSequential);
+    run.mixing.rounds = 2;
+    const Matrix x = Train(run)->x;
+    EXPECT_LE(RelativeDifference(x, Matrix(16, x[0])), 1e-14);
+    run.config = "sequential: true";
+    EXPECT_NE(Train(run).status().message().find("needs order: ATC"), std::string::npos);
+    return;
+  }
+  FAIL() << "one_peer_exp is not linked";
 }
 
 // Workers 2 and 5 leave, 5 returns: the others' optimum, whatever 2 has wanted.
