@@ -61,6 +61,8 @@ driver_test(
 
 driver_test(name = "optimum_test", deps = [":safetensors"])
 
+driver_test(name = "dssfn_test", deps = [":safetensors"])
+
 driver_test(
     name = "papers_test",
     data = ["//experiments/recipes:files"],

@@ -8,6 +8,9 @@
 // O_1, ..., O_L start as [I, -I, 0], with which O_l y_l is u again, to the bit. So a network whose
 // last layers are not trained yet predicts what its last trained layer does.
 //
+// With drop_unused_nodes, layer l has only the nodes up to the last nonzero column of O_l, and z is
+// divided by |relu(z)|. A node that is never active then has no effect, whether it is there or not.
+//
 // The layers can be learned one after the other by least squares (Model::Layer), or all together by
 // gradients.
 #include <cmath>
@@ -33,7 +36,7 @@ namespace {
 class Net final : public torch::nn::Module {
  public:
   Net(const ClassificationSpec& data, const SsfnConfig& config, uint64_t seed)
-      : classes_(data.classes) {
+      : classes_(data.classes), drops_(config.drop_unused_nodes()) {
     int64_t inputs = data.size;
     for (int64_t layer = 0; layer <= config.layers(); ++layer) {
       if (layer > 0) {
@@ -46,16 +49,28 @@ class Net final : public torch::nn::Module {
     }
   }
 
-  // Returns y_layer of the examples x, one in each row.
-  torch::Tensor Features(const torch::Tensor& x, int64_t layer) const {
+  // Returns y_layer of the examples x, one in each row, without the nodes that are dropped. A layer
+  // that is `to_solve` and uses no node yet has all of them.
+  torch::Tensor Features(const torch::Tensor& x, int64_t layer, bool to_solve) const {
     torch::Tensor y = x.dim() == 1 ? x.unsqueeze(1) : x.flatten(1);
     for (int64_t l = 0; l < layer; ++l) {
-      const torch::Tensor u = torch::mm(y, outputs_[l].t()), z = torch::mm(y, random_[l].t());
+      int64_t nodes = NodesOf(l + 1);
+      if (nodes == 0 && to_solve && l + 1 == layer) nodes = random_[l].size(0);
+      const torch::Tensor u = Apply(outputs_[l], y);
+      torch::Tensor z = Apply(random_[l].narrow(0, 0, nodes), y);
+      if (drops_) z = torch::relu(z);
       // An example of zeros has a z of zeros, which stays what it is.
       const torch::Tensor norm = z.norm(2, /*dim=*/1, /*keepdim=*/true).clamp_min(1e-12);
       y = torch::relu(torch::cat({u, -u, z / norm}, 1));
     }
     return y;
+  }
+
+  LayerExamples Examples(const std::vector<torch::Tensor>& fields, int64_t layer) const {
+    torch::Tensor y = Features(fields[0], layer, /*to_solve=*/true);
+    const int64_t dropped = outputs_[layer].size(1) - y.size(1);
+    if (dropped > 0) y = torch::constant_pad_nd(y, {0, dropped});
+    return {y, Targets(fields[1], y)};
   }
 
   torch::Tensor Targets(const torch::Tensor& labels, const torch::Tensor& like) const {
@@ -64,8 +79,9 @@ class Net final : public torch::nn::Module {
 
   TorchOutput Losses(const std::vector<torch::Tensor>& fields) const {
     const torch::Tensor& labels = fields[1];
-    const torch::Tensor y = Features(fields[0], static_cast<int64_t>(random_.size()));
-    const torch::Tensor prediction = InFullPrecision(torch::mm(y, outputs_.back().t()));
+    const torch::Tensor y =
+        Features(fields[0], static_cast<int64_t>(random_.size()), /*to_solve=*/false);
+    const torch::Tensor prediction = InFullPrecision(Apply(outputs_.back(), y));
     TorchOutput output;
     output.losses = (prediction - Targets(labels, prediction)).square().sum(1);
     if (torch::GradMode::is_enabled()) return output;
@@ -76,6 +92,19 @@ class Net final : public torch::nn::Module {
   }
 
  private:
+  // Multiplies each row of y, which may lack its last nodes, by the matrix.
+  static torch::Tensor Apply(const torch::Tensor& matrix, const torch::Tensor& y) {
+    return torch::mm(y, (y.size(1) < matrix.size(1) ? matrix.narrow(1, 0, y.size(1)) : matrix).t());
+  }
+
+  // Returns the random nodes of a hidden layer. Gradients must reach all of them.
+  int64_t NodesOf(int64_t layer) const {
+    const int64_t all = random_[layer - 1].size(0);
+    if (!drops_ || torch::GradMode::is_enabled()) return all;
+    const torch::Tensor used = outputs_[layer].narrow(1, 2 * classes_, all).ne(0).any(0).nonzero();
+    return used.numel() == 0 ? 0 : used.max().item<int64_t>() + 1;
+  }
+
   // Returns R_layer, whose elements are uniform in [-1, 1) and the same on all workers.
   static torch::Tensor RandomMatrix(int64_t rows, int64_t columns, uint64_t seed, int64_t layer) {
     torch::Tensor matrix = torch::empty({rows, columns});
@@ -88,6 +117,7 @@ class Net final : public torch::nn::Module {
   }
 
   const int64_t classes_;
+  const bool drops_;
   // Its name tells that workers need not average what it has (models/fixed_state.h).
   const std::shared_ptr<torch::nn::Module> fixed_ =
       register_module("fixed", std::make_shared<torch::nn::Module>());
@@ -129,8 +159,7 @@ struct Ssfn {
         made.layers.push_back(absl::StrCat("output", layer));
       }
       made.layer_examples = [net](const std::vector<torch::Tensor>& fields, int64_t layer) {
-        const torch::Tensor y = net->Features(fields[0], layer);
-        return LayerExamples{y, net->Targets(fields[1], y)};
+        return net->Examples(fields, layer);
       };
       return made;
     });

@@ -41,14 +41,15 @@ Buffer Of(Numbers* numbers) { return AsBuffer(absl::MakeSpan(*numbers)); }
 
 // A model in F64 with arenas of its own, at its starting values.
 struct Network {
-  explicit Network(int layers, int worker = 0) {
+  explicit Network(int layers, int worker = 0, int nodes = kNodes, bool drops = false) {
     Model::Context context;
     context.data = &data;
     context.dtype = DType::kF64;
     context.seed = 5;
     context.worker = worker;
-    model =
-        CreateModel("ssfn", absl::StrCat("layers: ", layers, " nodes: ", kNodes), context).value();
+    const std::string config = absl::StrCat("layers: ", layers, " nodes: ", nodes,
+                                            drops ? " drop_unused_nodes: true" : "");
+    model = CreateModel("ssfn", config, context).value();
     arenas = std::make_unique<Arenas>(model->layout(), DType::kF64);
     CHECK_OK(model->Initialize(1, arenas->x()));
     CHECK_OK(model->Bind(arenas->x(), arenas->g()));
@@ -168,6 +169,21 @@ TEST(SsfnTest, WithoutHiddenLayersItIsRidgeRegression) {
   for (size_t i = 0; i < o.size(); ++i) {
     EXPECT_NEAR(GetElement(network.arenas->g(), i) + 2 * 4 * o[i] / 50, 0, 1e-14);
   }
+}
+
+// The first rows of R_1 do not depend on the number of nodes.
+TEST(SsfnTest, WithoutItsUnusedNodesItIsTheNarrowerNetwork) {
+  const Network narrow(/*layers=*/1, 0, /*nodes=*/5, /*drops=*/true);
+  const Network wide(/*layers=*/3, 0, /*nodes=*/20, /*drops=*/true);
+  const Batch batch = MadeUpBatch(narrow.data, 200, 1);
+  const double linear = narrow.Solve(0, batch);
+  wide.Solve(0, batch);
+  wide.output(1).as<double>()[2 * kClasses + 4] = 1;
+  const double cost = narrow.Solve(1, batch);
+  EXPECT_LT(cost, linear);
+  EXPECT_NEAR(wide.Solve(1, batch), cost, 1e-9);
+  EXPECT_NEAR(wide.Evaluate(batch).loss / 200, cost, 1e-9);
+  EXPECT_LT(wide.Solve(2, batch), cost);
 }
 
 TEST(SsfnTest, AllWorkersHaveTheSameRandomLayers) {
