@@ -19,7 +19,7 @@ tasks are far smaller than the papers', so they can refute no paper, and a claim
 %s
 Each claim has one criterion, and a control that must fail it. Tasks, controls and criteria were committed before
 the runs shown here. They were chosen with pilot runs of references and controls, and knowing how the methods did on
-similar tasks, all with other seeds. Results are means over paired seeds, geometric for ratios, with 95 %% Student's t
+similar tasks. Some were [changed after results were seen](#changes-after-results-were-seen). Results are means over paired seeds, geometric for ratios, with 95 %% Student's t
 intervals that are not corrected for the number of claims.
 
 | verdict | meaning |
@@ -33,6 +33,23 @@ AER is the alternating exponential ring, and AWC the order adapt-while-communica
 
 ## Verdicts
 """
+
+
+CHANGES = """## Changes after results were seen
+
+These tests are not blind. The table lists what was decided with results in view; the Git history of
+`experiments/papers` and `experiments/recipes/claims` has the details. Old results are ratios of test loss.
+
+| claims | what had been seen | what changed |
+|---|---|---|
+| all | A first set of tests had no controls, and criteria that were chosen after its numbers. It called every claim reproduced, wholly or in part. | Tasks, controls and seeds were replaced. Three thresholds are still those of that set: three quarters for linear speedup, 1.01 for AccumAdam, and 1.05 for consensus control. |
+| AccumAdam | It fell behind all-reduce in short runs. | The claim is tested at three lengths. |
+| DT-FM | The search was no faster than workers in rank order. | The workers are listed in a random order. |
+| linear speedup, D-Adam | Most methods missed the criterion. | The remark on the transient was added. The criterion stayed. |
+| AD-PSGD | It had 1.947, with less than half of the published averaging. | The algorithm was corrected, and the sweep repeated with the same seeds. |
+| MC-DSGT | It missed linear speedup with 1.088, and a NumPy simulation of the sequential form did not. | That form was added to both sweeps, beside the first. |
+| CD-Adam, D-Adam | CD-Adam had 2.043 with an untuned gamma of 0.2, and D-Adam 0.956. | Gamma is tuned, and every arm has 12 trials in place of 5. The seeds are the same. |
+| RandomTMA | It won at node classification, and came last at link prediction on Cora with one seed. | Both sweeps of link prediction were added, with the criterion and control of node classification. The denser graph is the only one that was tried. |"""
 
 
 def _numbers(result):
@@ -113,6 +130,8 @@ def _arms_table(paper, arms):
     if all("lr" in arm for arm in arms.values()):
         columns["tuned learning rate"] = lambda arm: "%.2g%s" % (
             arm["lr"], ", at the edge of the search" if arm["at_edge"] else "")
+        if any("gamma" in arm for arm in arms.values()):
+            columns["tuned gamma"] = lambda arm: "%.2g" % arm["gamma"] if "gamma" in arm else ""
         columns["trials"] = lambda arm: str(arm["trials"])
     return _table(["arm", *columns], [[name, *(cell(arm) for cell in columns.values())]
                                       for name, arm in arms.items()])
@@ -150,6 +169,8 @@ def _figure(paper, result):
 def _section(paper, result, image):
     """Returns what the page says about one paper."""
     texts = [*('**Not tried:** "%s" %s' % untried for untried in paper.untried), "**Task:** " + paper.task]
+    if paper.limits:
+        texts.append("**Limits:** " + paper.limits)
     parts = ["## " + paper.method, paper.source,
              *(textwrap.fill(text, 110, break_on_hyphens=False, break_long_words=False) for text in texts),
              _comparisons_table(paper, result)]
@@ -178,5 +199,5 @@ def files(results):
     machines = " or ".join(sorted({result["machine"] for result in results.values()}))
     head = HEAD % ("They ran on an %s.\n" % machines if machines else "")
     table = _table(["paper", "claim", "task", "verdict"], rows)
-    written["docs/papers.md"] = "\n\n".join([head + "\n" + table, *sections]) + "\n"
+    written["docs/papers.md"] = "\n\n".join([head + "\n" + table, *sections, CHANGES]) + "\n"
     return written

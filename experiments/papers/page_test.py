@@ -13,7 +13,8 @@ NEEDS_FIGURES = unittest.skipUnless(figure.AVAILABLE, "python3-matplotlib is not
 
 def page_of(method, control):
     """Returns the page if only MC-DSGT has results, with these losses beside a reference's of 1."""
-    losses = {"plain tracking": [1, 1, 1], "MC-DSGT": method, "accumulation alone": control}
+    losses = {"plain tracking": [1, 1, 1], "MC-DSGT": method, "sequential MC-DSGT": [3, 3, 3],
+              "accumulation alone": control}
     arms = {name: {"values": values, "lr": 0.25, "at_edge": name == "MC-DSGT", "trials": 5}
             for name, values in losses.items()}
     result = {"arms": arms, "seeds": [1, 2, 3], "overrides": [], "machine": "AMD EPYC"}

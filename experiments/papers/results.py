@@ -63,6 +63,8 @@ def read_sweep(root: Path, paper: Paper, directory: Path, overrides: Sequence[st
         arm["trials"] = arm.get("trials", 0) + 1
         if trial["chosen"] == "yes":
             arm["lr"] = float(trial["optimizer.config.lr"])
+            if trial.get("mixing.gamma"):
+                arm["gamma"] = float(trial["mixing.gamma"])
             arm["at_edge"] = bool(trial["edge"])
     last = max(manifests, key=lambda manifest: manifest["end_time"])
     return {"task": task_id(root, paper), "criteria": criteria_id(paper),

@@ -24,6 +24,7 @@ class Paper:
     beside: tuple = ()  # comparisons that are shown, but decide nothing
     untried: tuple = ()  # pairs of a claim and the reason why no sweep tests it
     bytes_matter: bool = False
+    limits: str = ""  # what else a reader needs to judge the verdicts
 
 
 def versus(arm, reference):
@@ -73,6 +74,7 @@ def _beats_min_cut(task):
 
 RANDOM_TMA = _source("Simplifying distributed neural network training on massive graphs", "2305.09887", "2023")
 PRACTICE = _source("From promise to practice", "2410.11998", "ICLR 2025")
+UNREAD = "The implementation is not checked against the paper's text."
 SMALL_MLP = "An MLP learns 64 Gaussian classes."
 SPEEDUP = ("One worker takes 3,840 steps, and 16 workers take 320, with one example each per step. So three "
            "quarters of the ideal speedup count as linear. All-reduce shows whether the task allows that. The "
@@ -97,7 +99,9 @@ PAPERS = [
           "the same global batches, which differs only by rounding. The control is all-reduce with half the "
           "steps: it fails only where the task has not saturated.",
           tuple(_matches_all_reduce(steps) for steps in (400, 3200, 25600)),
-          beside=(_gap_change(400, 3200), _gap_change(3200, 25600))),
+          beside=(_gap_change(400, 3200), _gap_change(3200, 25600)),
+          limits="In a separate NumPy simulation, the window causes most of the gap after 400 steps: one worker "
+          "without gossip shows it too. [Tuning AccumAdam](accum_adam.md) explains why."),
     Paper("ravnest", "Ravnest",
           _source("Decentralized asynchronous training on heterogeneous devices", "2401.01728", "2024"),
           _sweep("ravnest"), "MLP, Fashion-MNIST",
@@ -108,7 +112,8 @@ PAPERS = [
           "the task allows the speedup.",
           (Claim("Four asynchronous pipelines need at most a third of the steps of one.",
                  versus("4 clusters", "1 cluster"), versus("4 clusters, never averaged", "1 cluster"), high=1),),
-          beside=(versus("all-reduce of 4 workers", "1 worker"),)),
+          beside=(versus("all-reduce of 4 workers", "1 worker"),),
+          limits="The authors' code can also average the optimizer's state, which these runs do not."),
     Paper("ist", "Independent subnetwork training",
           _source("Towards a better theoretical understanding of independent subnetwork training",
                   "2306.16484", "2023"),
@@ -119,11 +124,13 @@ PAPERS = [
                  Comparison("IST, small vs. large steps", ("IST, step size 0.005",), ("IST, step size 0.05",)),
                  Comparison("gossip, small vs. large steps", ("gossip, step size 0.005",),
                             ("gossip, step size 0.05",)), low=0.5),),
-          measure="loss above the optimum"),
+          measure="loss above the optimum",
+          limits="This tests the theory, not the method's use on wide networks. `ist` takes no Python model, and "
+          "its [row in the leaderboard](league.md#iid-data) has far fewer neurons than it is meant for."),
     Paper("random_tma", "RandomTMA and SuperTMA", RANDOM_TMA,
           _sweep("random_tma"), "GCN, Cora",
           "Four workers train a GCN on their parts of Cora for 200 steps, and average every 10. The paper "
-          "predicts links on far larger graphs, and this classifies nodes. The cost of a failure is the accuracy "
+          "predicts links on far larger graphs, and this classifies nodes; [its own task](#randomtma-on-link-prediction) follows. The cost of a failure is the accuracy "
           "lost when a worker's part is missing. In the control, three of four random parts are missing.",
           (*(Claim("%s beats a min-cut partition." % label, versus(arm, "min-cut"),
                    versus("RandomTMA, 3 fail", "min-cut"), low=0.01)
@@ -138,7 +145,9 @@ PAPERS = [
           "untuned learning rate 0.01. Each test edge is ranked among 100 negative samples. A node of Cora has four "
           "neighbours, and a random partition keeps a quarter of the training edges. In the control, three of four "
           "random parts are missing.",
-          _beats_min_cut("At link prediction"), metric="eval_mrr", measure="test MRR", ratio=False),
+          _beats_min_cut("At link prediction"), metric="eval_mrr", measure="test MRR", ratio=False,
+          limits="The authors' encoders have LayerNorm and PReLU, which `gcn` lacks. Starling has neither RGCN for "
+          "typed edges nor the baseline LLCG."),
     Paper("random_tma_dense", "RandomTMA on a denser graph", RANDOM_TMA, _sweep("random_tma_dense"),
           "GCN, synthetic graph",
           "Link prediction as above, on a stochastic block model of 1,024 nodes in 16 communities, with 43 "
@@ -152,9 +161,14 @@ PAPERS = [
           SMALL_MLP + " Sixteen workers have non-IID data, and mix over a star whose center moves. Plain "
           "gradient tracking takes 512 steps of one round. MC-DSGT takes 128 steps of four rounds, with batches "
           "four times as large. The control has these steps and batches, but one round per step. The "
-          "rule is reconstructed from the paper's abstract, and the paper's claim is about worst-case bounds.",
-          (Claim("For the same rounds and gradients, MC-DSGT beats plain gradient tracking.",
-                 versus("MC-DSGT", "plain tracking"), versus("accumulation alone", "plain tracking"), high=0.99),),
+          "paper's claim is about worst-case bounds.",
+          tuple(Claim("For the same rounds and gradients, %s beats plain gradient tracking." % form,
+                      versus(form, "plain tracking"), versus("accumulation alone", "plain tracking"), high=0.99)
+                for form in ("MC-DSGT", "sequential MC-DSGT")),
+          limits="Neither form is checked against the paper's text. MC-DSGT is reconstructed from the abstract, and "
+          "mixes the tracker before the new gradient is added. [The sequential form]"
+          "(../optim/algorithms/gradient_tracking/README.md#sequential-exchanges) is the published one as we recall "
+          "it, and mixes the tracker afterwards.",
           untried=(("With contraction factor beta, any method needs on the order of 1 / (1 - beta) rounds.",
                     "No experiment can show a lower bound."),)),
     Paper("dtfm", "DT-FM",
@@ -178,7 +192,10 @@ PAPERS = [
           "gossip with one round per step.",
           (Claim("Below the critical consensus distance, gossip converges like all-reduce.",
                  versus("distance at most 0.39", "all-reduce"), versus("gossip", "all-reduce"), high=1.05),),
-          measure="loss above the optimum", beside=(versus("distance at most 4", "all-reduce"),)),
+          measure="loss above the optimum", beside=(versus("distance at most 4", "all-reduce"),),
+          untried=(("In deep networks, only the first phase of training needs a small consensus distance.",
+                    "This is the paper's main result, and no sweep tests it."),),
+          limits=UNREAD),
     Paper("dssfn", "dSSFN",
           _source("A low complexity decentralized neural net with centralized equivalence", "2009.13982", "2020"),
           _sweep("dssfn"), "SSFN, synthetic",
@@ -187,24 +204,32 @@ PAPERS = [
           "restarts them in each iteration.",
           (Claim("Decentralized layer-wise training reaches the centralized solution's loss.",
                  versus("ring of 8", "1 worker with all data"),
-                 versus("8 workers that barely mix", "1 worker with all data"), low=0.995, high=1.005),)),
+                 versus("8 workers that barely mix", "1 worker with all data"), low=0.995, high=1.005),),
+          limits=UNREAD + " The network has a fixed size here. It can also choose its size, and both ways have "
+          "[results on Satimage](../optim/algorithms/dssfn/README.md#satimage). `predict` does not cover the method."),
     Paper("d_adam", "D-Adam and CD-Adam", _source("Adaptive serverless learning", "2008.10422", "2020"),
           _sweep("d_adam"), "MLP, synthetic",
           "%s %s The topology is a ring. CD-Adam sends a tenth of the entries, and its consensus step size gamma "
-          "is tuned together with the learning rate. Both rules are reconstructed from the paper's abstract." % (SMALL_MLP, SPEEDUP),
+          "is tuned together with the learning rate." % (SMALL_MLP, SPEEDUP),
           (_linear_speedup("D-Adam"), _linear_speedup("CD-Adam")),
-          beside=(versus("all-reduce", "1 worker"),), bytes_matter=True),
+          beside=(versus("all-reduce", "1 worker"),), bytes_matter=True,
+          limits="Both rules are reconstructed from the paper's abstract. No code of the authors was found."),
     Paper("quantized_push_sum", "Quantized push-sum",
           _source("Quantized decentralized stochastic learning over directed graphs", "2002.09964", "ICML 2020"),
           _sweep("quantized_push_sum"), "MLP, Fashion-MNIST",
           "Eight workers on a directed graph train an MLP on Fashion-MNIST with label skew, for 400 steps with "
           "learning rate 0.1. The paper sends five to ten times fewer bits, as 4 bits with their scales do.",
           (Claim("On a directed graph, push-sum with 4 bits matches 32 bits.", versus("4 bits", "32 bits"),
-                 versus("2 bits, no error feedback", "32 bits"), high=1.01),), bytes_matter=True),
+                 versus("2 bits, no error feedback", "32 bits"), high=1.01),), bytes_matter=True,
+          limits=UNREAD + " No code of the authors was found."),
     Paper("more_workers", "Linear speedup",
           "D-PSGD and AD-PSGD (Lian et al., 2017 and 2018), MC-DSGT and quantized push-sum all claim it.",
           _sweep("more_workers"), "MLP, synthetic",
-          "%s %s D-PSGD and AD-PSGD use a ring, and the other two exponential graphs." % (SMALL_MLP, SPEEDUP),
-          tuple(map(_linear_speedup, ("D-PSGD", "AD-PSGD", "MC-DSGT", "quantized push-sum"))),
-          beside=(versus("all-reduce", "1 worker"),)),
+          "%s %s D-PSGD and AD-PSGD use a ring, and the others exponential graphs." % (SMALL_MLP, SPEEDUP),
+          tuple(map(_linear_speedup, ("D-PSGD", "AD-PSGD", "MC-DSGT", "sequential MC-DSGT",
+                                      "quantized push-sum"))),
+          beside=(versus("all-reduce", "1 worker"),),
+          limits="[MC-DSGT's two forms](#mc-dsgt) send the same bytes. In the sequential one a gradient passes four "
+          "rounds in its step, which average exactly on this graph. The graph of quantized push-sum is doubly "
+          "stochastic, so its weights stay 1. In a separate NumPy simulation, D-PSGD's gap shrinks in longer runs."),
 ]
