@@ -19,9 +19,9 @@
 // nobody. That is why every question is answered, on any graph.
 //
 // To average with a neighbour of a lower colour, a worker invites it to ask. An open invitation
-// blocks nothing. Messages are handled as they complete, on a copy of x, because a worker takes part
-// in two averages per step and x must stand still while the model reads it. Without `background`
-// there are no invitations, and messages are handled on x itself when a step begins.
+// blocks nothing. Messages are handled as they complete, on a copy of x, because a worker takes
+// part in two averages per step and x must stand still while the model reads it. Without
+// `background` there are no invitations, and messages are handled on x itself when a step begins.
 //
 // Traffic: two vectors for each meeting, and a byte for an invitation. Memory: a question and an
 // answer each way, the copy, and its change. State: the neighbour whose turn is next.
@@ -247,8 +247,8 @@ class AdPsgd final : public AlgorithmBase {
   }
 
   // Handles all that has arrived or is due. Any thread may call it, and one that finds another at
-  // work leaves the rest to it. No lock is held meanwhile, because starting an exchange may complete
-  // those of other workers, and so call their MoveOn.
+  // work leaves the rest to it. No lock is held meanwhile, because starting an exchange may
+  // complete those of other workers, and so call their MoveOn.
   void MoveOn() {
     std::unique_lock<std::mutex> lock(mutex_);
     again_ = true;
