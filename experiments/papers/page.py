@@ -38,7 +38,7 @@ AER is the alternating exponential ring, and AWC the order adapt-while-communica
 CHANGES = """## Changes after results were seen
 
 These tests are not blind. The table lists what was decided with results in view; the Git history of
-`experiments/papers` and `experiments/recipes/claims` has the details. Old results are ratios of test loss.
+`experiments/papers` and `experiments/recipes/claims` has the details. Results without a unit are ratios of test loss.
 
 | claims | what had been seen | what changed |
 |---|---|---|
@@ -49,7 +49,8 @@ These tests are not blind. The table lists what was decided with results in view
 | AD-PSGD | It had 1.947, with less than half of the published averaging. | The algorithm was corrected, and the sweep repeated with the same seeds. |
 | MC-DSGT | It missed linear speedup with 1.088, and a NumPy simulation of the sequential form did not. | That form was added to both sweeps, beside the first. |
 | CD-Adam, D-Adam | CD-Adam had 2.043 with an untuned gamma of 0.2, and D-Adam 0.956. | Gamma is tuned, and every arm has 12 trials in place of 5. The seeds are the same. |
-| RandomTMA | It won at node classification, and came last at link prediction on Cora with one seed. | Both sweeps of link prediction were added, with the criterion and control of node classification. The denser graph is the only one that was tried. |"""
+| RandomTMA | It won at node classification, and came last at link prediction on Cora with one seed. | Both sweeps of link prediction were added, with the criterion and control of node classification. |
+| RandomTMA on a denser graph | A graph of 16 communities was too easy for a verdict: min-cut had an MRR of 0.53, and all other arms 0.55, the control included. | It has 64 communities. No third graph was tried. |"""
 
 
 def _numbers(result):

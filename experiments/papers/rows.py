@@ -150,7 +150,7 @@ PAPERS = [
           "typed edges nor the baseline LLCG."),
     Paper("random_tma_dense", "RandomTMA on a denser graph", RANDOM_TMA, _sweep("random_tma_dense"),
           "GCN, synthetic graph",
-          "Link prediction as above, on a stochastic block model of 1,024 nodes in 16 communities, with 43 "
+          "Link prediction as above, on a stochastic block model of 2,048 nodes in 64 communities, with 35 "
           "neighbours per node. The graph is synthetic, and its edges depend on nothing but the communities.",
           _beats_min_cut("At link prediction on a denser graph"), metric="eval_mrr", measure="test MRR",
           ratio=False),
