@@ -213,7 +213,8 @@ PAPERS = [
           "is tuned together with the learning rate." % (SMALL_MLP, SPEEDUP),
           (_linear_speedup("D-Adam"), _linear_speedup("CD-Adam")),
           beside=(versus("all-reduce", "1 worker"),), bytes_matter=True,
-          limits="Both rules are reconstructed from the paper's abstract. No code of the authors was found."),
+          limits="Both rules are reconstructed from the paper's abstract. No code of the authors was found. The "
+          "search skips values of gamma that the check before a run finds divergent, so it tried none above 0.46."),
     Paper("quantized_push_sum", "Quantized push-sum",
           _source("Quantized decentralized stochastic learning over directed graphs", "2002.09964", "ICML 2020"),
           _sweep("quantized_push_sum"), "MLP, Fashion-MNIST",
