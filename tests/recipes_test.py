@@ -1,5 +1,6 @@
 """Every recipe can be verified, also where its data are not."""
 
+import csv
 import glob
 import os
 import unittest
@@ -9,6 +10,7 @@ from tests import starling
 RECIPES = os.path.join(os.environ["TEST_SRCDIR"], os.environ["TEST_WORKSPACE"], "experiments",
                        "recipes")
 SWEEPS = glob.glob(RECIPES + "/**/*.sweep.textproto", recursive=True)
+IN_PYTHON = ("federated/", "robust/")
 
 
 class RecipesTest(unittest.TestCase):
@@ -22,11 +24,31 @@ class RecipesTest(unittest.TestCase):
             name = os.path.basename(recipe)
             with self.subTest(recipe=recipe):
                 self.assertIn("\n  " + recipe, listed)
+                if recipe.startswith(IN_PYTHON):  # Each would import torch; see the next test.
+                    continue
                 result = starling.run("verify", "--config=" + recipe)
                 if "its files were not found" in result.err:
                     self.skipTest(result.err)
                 self.assertEqual(result.code, 0, result.err)
                 self.assertEqual(result.out.split(",")[0].split("\n")[0], name)
+
+    def test_those_in_python_train(self):
+        files = [file for folder in IN_PYTHON for file in glob.glob(f"{RECIPES}/{folder}*")]
+        self.assertTrue(files)
+        sweep = ('base { dataset { name: "synthetic_classification" }\n'
+                 "train { local_batch_size: 8 max_steps: 16 } } seeds: 1\n")
+        for file in files:
+            recipe = os.path.relpath(file, RECIPES).removesuffix(".textproto")
+            sweep += f'arm {{ name: "{os.path.basename(recipe)}" base_file: "{recipe}" }}\n'
+        directory = starling.scratch() + "/sweep"
+        result = starling.run("sweep", "--config=" + starling.write(sweep),
+                              "--sweep_dir=" + directory)
+        if "needs a program built with Python" in result.err:
+            self.skipTest(result.err)
+        self.assertEqual(result.code, 0, result.err)
+        with open(directory + "/runs.csv", encoding="utf-8") as table:
+            self.assertEqual([row["status"] for row in csv.DictReader(table)],
+                             ["done"] * len(files))
 
     def test_sweeps_can_run_and_have_three_seeds_of_each_arm(self):
         self.assertTrue(SWEEPS)
