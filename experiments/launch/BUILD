@@ -125,8 +125,10 @@ starling_library(
         ":jobs",
         ":launch",
         ":memory_check",
+        "//cluster/pipeline:placement",
         "//comm:backend_facts",
         "//comm/processes:process_group",
+        "//core:registry",
         "//core:status",
         "//core/config:worker_placeholder",
         "//data/parts:joined",
@@ -136,6 +138,7 @@ starling_library(
         "//experiments/plan:make_plugin",
         "//experiments/plan/batches",
         "//experiments/plan/identity:file_fingerprint",
+        "//experiments/plan/pipeline:stages",
         "//experiments/record/checkpoints:checkpoint_directory",
     ],
 )

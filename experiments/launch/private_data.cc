@@ -1,11 +1,14 @@
 #include "experiments/launch/private_data.h"
 
 #include <cstdio>
+#include <numeric>
 
 #include "absl/strings/str_cat.h"
 #include "absl/time/time.h"
+#include "cluster/pipeline/placement.h"
 #include "comm/backend_facts.h"
 #include "core/config/worker_placeholder.h"
+#include "core/registry.h"
 #include "core/status.h"
 #include "data/parts/joined.h"
 #include "data/parts/parts.pb.h"
@@ -14,6 +17,7 @@
 #include "experiments/plan/batches/batches.h"
 #include "experiments/plan/identity/file_fingerprint.h"
 #include "experiments/plan/make_plugin.h"
+#include "experiments/plan/pipeline/stages.h"
 #include "experiments/record/checkpoints/checkpoint_directory.h"
 
 namespace starling {
@@ -30,18 +34,50 @@ absl::Status PlanWithoutData(Job* job) {
   return PlanExchanges(job->config, job->locations, job->plan.get());
 }
 
-absl::StatusOr<std::shared_ptr<const JoinedDataset>> JoinOwn(const Experiment& config,
+absl::Status PlacementNeedsData(const Experiment& config) {
+  return absl::InvalidArgumentError(absl::StrCat(
+      "with {worker} in the data set a process must know its replica before it opens any data, and "
+      "placement \"",
+      config.pipeline().placement().name(),
+      "\" depends on the model's size; use \"in_order\", \"by_stage\", or \"ravnest\" with "
+      "model_gb"));
+}
+
+// Returns the part that each worker reads, which is the number of its replica.
+absl::StatusOr<std::vector<int>> PartsOfWorkers(const Experiment& config) {
+  std::vector<int> parts(config.workers());
+  std::iota(parts.begin(), parts.end(), 0);
+  if (StagesOf(config) == 1) return parts;
+  const PluginRef& named = config.pipeline().placement();
+  if (named.name() == "dtfm" || named.name() == "exhaustive") return PlacementNeedsData(config);
+  Placement::Context context;
+  context.workers = config.workers();
+  context.stages = StagesOf(config);
+  context.replicas = ReplicasOf(config);
+  context.seed = config.seed();
+  ASSIGN_OR_RETURN(const auto placement, Registry<Placement>::Global().Create(named, context));
+  ASSIGN_OR_RETURN(const std::vector<double> rooms, placement->Rooms());
+  if (rooms.empty() && context.workers != context.replicas * context.stages) {
+    return absl::InvalidArgumentError("replicas of unequal size need placement \"ravnest\"");
+  }
+  ASSIGN_OR_RETURN(const Replicas replicas, placement->Place());
+  parts.clear();
+  for (const StagePlace& place : PlacesOf(replicas)) parts.push_back(place.replica);
+  return parts;
+}
+
+absl::StatusOr<std::shared_ptr<const JoinedDataset>> JoinOwn(const Experiment& config, int part,
                                                              std::vector<DataPart> parts,
                                                              std::shared_ptr<const Dataset> own) {
   std::vector<std::shared_ptr<const Dataset>> opened(parts.size());
-  opened[Launch()->rank] = std::move(own);
+  opened[part] = std::move(own);
   return JoinParts(PartSourceOf(config), std::move(parts), std::move(opened));
 }
 
 // Returns the parts by worker: as each process describes its own, and the others as the newest
 // record has them.
 absl::StatusOr<std::vector<DataPart>> PartsIn(const std::map<int, std::string>& greetings,
-                                              size_t workers) {
+                                              const std::vector<int>& part_of, size_t workers) {
   std::map<int, PartsGreeting> told;
   std::vector<DataPart> parts(workers);
   int64_t newest = -1;
@@ -54,7 +90,17 @@ absl::StatusOr<std::vector<DataPart>> PartsIn(const std::map<int, std::string>& 
     newest = told[process].step();
     parts = std::move(recorded);
   }
-  for (const auto& [worker, greeting] : told) parts[worker] = greeting.own();
+  std::map<int, int> first_of;  // worker, by part
+  for (const auto& [worker, greeting] : told) {
+    const int part = part_of[worker];
+    const auto [first, is_first] = first_of.emplace(part, worker);
+    if (!is_first && parts[part].fingerprint() != greeting.own().fingerprint()) {
+      return absl::FailedPreconditionError(absl::StrCat(
+          "workers ", first->second, " and ", worker, " are stages of replica ", part,
+          ", but their data differ; both need the same files, with ", part, " for {worker}"));
+    }
+    parts[part] = greeting.own();
+  }
   for (size_t worker = 0; worker < workers; ++worker) {
     if (parts[worker].examples_size() > 0) continue;
     return absl::FailedPreconditionError(
@@ -95,18 +141,21 @@ absl::Status PrivateData::Prepare(Job* job) {
 
 absl::Status PrivateData::OpenOwnPart(Job* job) {
   const Experiment& config = job->config;
-  const int worker = Launch()->rank;
-  if (worker >= config.workers()) {
+  const int rank = Launch()->rank;
+  if (rank >= config.workers()) {
     return absl::InvalidArgumentError(
-        absl::StrCat("this process is worker ", worker, ", but workers is ", config.workers()));
+        absl::StrCat("this process is worker ", rank, ", but workers is ", config.workers()));
   }
   Pending& pending = pending_[job->name];
+  ASSIGN_OR_RETURN(pending.part_of,
+                   WithField(job->locations, "pipeline.placement", PartsOfWorkers(config)));
+  const int worker = pending.part_of[rank];  // as {worker} counts
   ASSIGN_OR_RETURN(pending.own,
                    WithField(job->locations, "dataset", OpenPart(PartSourceOf(config), worker)));
   const DataPart& own = pending.own.description;
   Recall(*job, &pending);
   std::vector<DataPart> parts = PartsInRecord(pending.record);
-  if (parts.size() != static_cast<size_t>(config.workers())) parts.clear();
+  if (parts.size() != static_cast<size_t>(ReplicasOf(config))) parts.clear();
   const bool is_known = !parts.empty() && parts[worker].fingerprint() == own.fingerprint();
   // Such a worker must be turned away before it is let in, or it would end the run of all.
   const bool must_be_known = config.has_min_workers() && !options_.accept_changes;
@@ -117,7 +166,7 @@ absl::Status PrivateData::OpenOwnPart(Job* job) {
   }
   if (is_known && !options_.accept_changes) {
     parts[worker] = own;
-    ASSIGN_OR_RETURN(const auto data, JoinOwn(config, parts, std::move(pending.own.data)));
+    ASSIGN_OR_RETURN(const auto data, JoinOwn(config, worker, parts, std::move(pending.own.data)));
     pending.own.data = std::shared_ptr<const Dataset>(data, &data->Opened(worker));
     RETURN_IF_ERROR(PlanJob(job, data));
     pending.fingerprints = job->plan->fingerprints;
@@ -168,13 +217,18 @@ absl::Status PrivateData::Complete(const Job& job, const std::map<int, std::stri
   const auto found = pending_.find(job.name);
   if (found == pending_.end() || found->second.is_complete) return absl::OkStatus();
   Pending& pending = found->second;
-  ASSIGN_OR_RETURN(auto parts, PartsIn(greetings, job.config.workers()));
-  ASSIGN_OR_RETURN(const auto data,
-                   JoinOwn(job.config, std::move(parts), std::move(pending.own.data)));
+  ASSIGN_OR_RETURN(auto parts, PartsIn(greetings, pending.part_of, ReplicasOf(job.config)));
+  ASSIGN_OR_RETURN(const auto data, JoinOwn(job.config, pending.part_of[Launch()->rank],
+                                            std::move(parts), std::move(pending.own.data)));
   if (job.plan->dataset != nullptr && RecordOfParts(*job.plan->dataset) == RecordOfParts(*data)) {
     job.plan->fingerprints = std::move(pending.fingerprints);
   } else {
     RETURN_IF_ERROR(WithoutExamples(PlanAnew(job, data)));
+  }
+  for (int worker = 0; worker < job.config.workers(); ++worker) {
+    if (job.plan->PlaceOf(worker).replica != pending.part_of[worker]) {
+      return PlacementNeedsData(job.config);
+    }
   }
   pending.is_complete = true;
   pending.record = RecordOfParts(*data);
@@ -209,7 +263,7 @@ Fingerprints PrivateData::Shown(const Job& job) const {
     const std::vector<DataPart> parts = PartsInRecord(pending.record);
     for (size_t other = 0; other < parts.size(); ++other) show(other, parts[other]);
   }
-  show(Launch()->rank, pending.own.description);
+  show(pending.part_of[Launch()->rank], pending.own.description);
   return shown;
 }
 
@@ -220,10 +274,10 @@ absl::Status PlanWithoutPrivateData(Job* job) {
 Planner PlanWithDataOf(int worker) {
   return [worker](Job* job) -> absl::Status {
     const Experiment& config = job->config;
-    if (!HasWorkerPlaceholder(config.dataset()) || worker < 0 || worker >= config.workers()) {
+    if (!HasWorkerPlaceholder(config.dataset()) || worker < 0 || worker >= ReplicasOf(config)) {
       return absl::InvalidArgumentError(absl::StrCat(
           "--worker=", worker, " needs {worker} in the data set's config, and must be ",
-          "from 0 to ", config.workers() - 1));
+          "from 0 to ", ReplicasOf(config) - 1));
     }
     ASSIGN_OR_RETURN(const auto data, WithField(job->locations, "dataset",
                                                 OnePartForAll(PartSourceOf(config), worker)));

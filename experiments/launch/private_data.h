@@ -3,6 +3,7 @@
 // Classes, epochs and the model depend on all parts. So the processes describe theirs to each other
 // once they are connected, and only then is the plan complete. Until then it has no `dataset`,
 // unless a checkpoint has kept the descriptions. These also stand for the workers that are absent.
+// With pipeline stages there is a part per replica, which all its workers open.
 #ifndef EXPERIMENTS_LAUNCH_PRIVATE_DATA_H_
 #define EXPERIMENTS_LAUNCH_PRIVATE_DATA_H_
 
@@ -47,6 +48,7 @@ class PrivateData {
 
  private:
   struct Pending {
+    std::vector<int> part_of;  // by worker
     OpenedPart own;
     std::string record;  // of the newest checkpoint, which is after `step`
     int64_t step = 0;

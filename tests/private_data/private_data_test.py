@@ -260,10 +260,28 @@ class TablesTest(Case):
         shutil.rmtree("data/1")
         self.assertRefused(GOSSIP + OWN, "the data of worker 1", "--np=3", TCP)
 
+    def test_the_stages_of_a_replica_read_its_data(self):
+        stages = ["--set=workers=6", "--set=pipeline.stages=2", "--set=pipeline.placement.name=random"]
+        whole = starling.trained_summary(GOSSIP + OWN)
+        cut = starling.trained_summary(GOSSIP + OWN, *stages)
+        self.assertEqual(cut["eval_loss"], whole["eval_loss"])
+        self.assertSameRun(starling.trained_summary(GOSSIP + OWN, *stages, "--np=6", TCP), cut)
+
+    def test_the_stages_of_a_replica_need_the_same_data(self):
+        sites = Sites(self, GOSSIP.replace("[8]", "[8, 8]") + OWN, "--set=pipeline.stages=3")
+        for site in (1, 2):
+            shutil.rmtree(f"{sites.root}/{site}/data/0")
+            shutil.copytree("data/0", f"{sites.root}/{site}/data/0")
+        self.assertEqual(sites.summary("--set=train.epochs=1")["steps"], 10)
+        self.assertEqual(sites.summary()["steps"], 20)
+        with open(sites.root + "/2/data/0/train.csv", "a") as file:
+            file.write("0,0,0,cat,0\n")
+        self.assertNotIn(0, sites.train("--set=train.epochs=3"))
+        self.assertIn("are stages of replica 0, but their data differ", sites.log(0))
+
     def test_what_needs_all_data_is_refused(self):
         config = GOSSIP + OWN
         self.assertRefused(config, "needs all examples in one", "--set=partition.name=dirichlet")
-        self.assertRefused(config, "keeps them at one worker", "--set=pipeline.stages=3")
         os.makedirs("graphs")
         edges = numpy.array([range(20), numpy.roll(range(20), 1)])
         nodes = dict(x=numpy.eye(20, dtype="f"), y=edges[0] % 2)
