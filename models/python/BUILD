@@ -4,7 +4,17 @@ load("//third_party/pybind11:python_only.bzl", "with_python")
 
 embedded_texts(
     name = "sources",
-    srcs = ["attributes.py", "calls.py", "modules.py", "plain.py", "pretrained.py", "stacked.py"],
+    srcs = [
+        "attributes.py",
+        "calls.py",
+        "cuts.py",
+        "modules.py",
+        "plain.py",
+        "pretrained.py",
+        "stacked.py",
+        "stages.py",
+        "tracing.py",
+    ],
     below = "python",
     function = "ModelInPython",
     header = "models/python/sources.h",
@@ -22,6 +32,7 @@ plugin_library(
             "python_net.cc",
             "python_net.h",
             "python_stack.cc",
+            "python_stages.cc",
             "python_tensors.cc",
             "python_tensors.h",
             "python_user.h",

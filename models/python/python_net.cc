@@ -38,7 +38,8 @@ std::string Joined(const py::handle& names) {
 
 PythonUser::PythonUser(const PythonModelConfig& config, const Model::Context& context)
     : UserNet(context, {config.as_state_dict(), config.share_frozen()}),
-      is_cut_(context.stages > 1),
+      stages_(context.stages),
+      is_double_(context.dtype == DType::kF64),
       has_keys_(context.data->has_keys),
       has_tuples_(context.data->has_tuples),
       device_(context.place == Place::kDevice ? LinkedTorchDevice()->device() : torch::kCPU) {
@@ -54,7 +55,7 @@ PythonUser::PythonUser(const PythonModelConfig& config, const Model::Context& co
   frozen = tensors_->frozen;
   unset = tensors_->unset;
   if (config.loss().empty() && field_names_.size() == 2) {
-    for (const py::handle layer : modules.attr("layers")(*net_, is_cut_)) {
+    for (const py::handle layer : modules.attr("layers")(*net_, stages_ > 1)) {
       layers_.push_back(Keep(py::reinterpret_borrow<py::object>(layer)));
     }
   }
@@ -82,6 +83,7 @@ void PythonUser::MakeNet(const PythonModelConfig& config, const Model::Context& 
   const UsersNet made = MakeUsersNet(config, context.seed);
   net_ = Keep(made.net);
   template_ = Keep(made.original);
+  name_ = Keep(py::make_tuple(made.file, config.net(), config.loss(), context.seed));
   caller_ = Keep(calls_->attr("Caller")(made.net, made.loss));
   if (!ImportOfModel("modules").attr("is_lazy")(made.net).cast<bool>()) return;
   if (!context.read_examples) {
@@ -157,7 +159,7 @@ void PythonUser::Run(int layer, uint64_t stream, const std::function<void()>& bo
     } else {
       of_files_->attr("lend")(stream, py::cpp_function(body));
     }
-    tensors_->TakeBackBuffers(/*passes_overlap=*/is_cut_);
+    tensors_->TakeBackBuffers(/*passes_overlap=*/stages_ > 1);
   };
   ThrowUnlessOk(alone ? code.RunAlone(stream, pass) : code.Run(stream, pass));
 }
@@ -311,10 +313,6 @@ TorchNet MakePythonNet(const PythonModelConfig& config, const Model::Context& co
   std::shared_ptr<PythonUser> user;
   ThrowUnlessOk(
       RunPython(context.seed, [&] { user = std::make_shared<PythonUser>(config, context); }));
-  if (context.stages > 1 && user->layers() == 0) {
-    throw std::invalid_argument(
-        "only a torch.nn.Sequential without model.config.loss can be cut into stages");
-  }
   const std::shared_ptr<PythonTensors>& module = user->tensors();
   if (module->parameters().empty()) {
     throw std::invalid_argument("the module has no parameters that require a gradient");

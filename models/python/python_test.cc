@@ -238,9 +238,9 @@ TEST(PythonTest, MistakesAreOneSentence) {
   EXPECT_EQ(ErrorOf(Config("Net()", "nn.MSELoss()"), numbers), "");
 
   for (const std::string& config : {Config("Net()"), Config("layers()", "mean_of_squares")}) {
-    EXPECT_THAT(std::string(Make(config, LabelledSpec({4}, 3), 1, /*stages=*/2).status().message()),
-                HasSubstr("only a torch.nn.Sequential without model.config.loss can be cut into "
-                          "stages"));
+    EXPECT_EQ(Make(config, LabelledSpec({4}, 3), 1, /*stages=*/2).status(), absl::OkStatus());
+    EXPECT_THAT(std::string(Make(config, LabelledSpec({4}, 3), 1, /*stages=*/4).status().message()),
+                HasSubstr("the number of layers that can be separated"));
   }
 
   const auto model = Make(Config("Fails()")).value();

@@ -1,5 +1,5 @@
-// The user's Python module as a UserNet. python_net.cc has its passes, and python_stack.cc those
-// that several workers make as one.
+// The user's Python module as a UserNet. python_net.cc has its passes, python_stack.cc those that
+// several workers make as one, and python_stages.cc those of a traced module's stages.
 #ifndef MODELS_PYTHON_PYTHON_USER_H_
 #define MODELS_PYTHON_PYTHON_USER_H_
 
@@ -31,6 +31,10 @@ class __attribute__((visibility("hidden"))) PythonUser final : public UserNet {
   void EndTrainingPass();
 
   bool has_other_call() const override { return layers_.empty(); }
+  bool is_traced() const override { return stages_ > 1 && layers_.empty(); }
+  int64_t Trace(const std::vector<torch::Tensor>& fields) override;
+  TorchOutput TracedLayers(Range layers, const std::vector<torch::Tensor>& fields,
+                           uint64_t stream) override;
   std::function<void()> Remember() override;
   absl::Status VisitExtraState(StateVisitor* visitor) override;
   std::string WhyNotStacked() const override { return why_not_stacked_; }
@@ -54,7 +58,8 @@ class __attribute__((visibility("hidden"))) PythonUser final : public UserNet {
   void Run(int layer, uint64_t stream, const std::function<void()>& body);
   void TakeNotes();
 
-  const bool is_cut_, has_keys_, has_tuples_;
+  const int stages_;
+  const bool is_double_, has_keys_, has_tuples_;
   const torch::Device device_;
   const std::string device_name_ = device_.str();
   std::vector<std::string> field_names_;
@@ -68,6 +73,9 @@ class __attribute__((visibility("hidden"))) PythonUser final : public UserNet {
   std::vector<Runner> runners_;     // one per layer, or one for the net
   std::shared_ptr<PythonTensors> tensors_;
   std::string why_not_stacked_;
+  KeptPython name_;    // equal for workers whose nets and losses are made alike
+  KeptPython traced_;  // a stages.Layers, if the net is traced
+  int64_t traced_layers_ = 0;
   KeptPython stacked_pass_;  // a stacked.Pass, once it is needed
   RepeatedPython stacked_code_;
   // The tensors of the extra state. A visitor may keep references beyond the next visit.

@@ -73,6 +73,7 @@ starling_library(
     deps = [
         ":tensors",
         ":user_losses",
+        "//core:layout",
         "//core:state",
         "//data:dataset",
         "//models:model",

@@ -13,7 +13,6 @@
 #include "models/torch/gradient_watch.h"
 #include "models/torch/output_layers.h"
 #include "models/torch/tensors.h"
-#include "models/torch/user_net.h"
 
 namespace starling {
 namespace {
@@ -37,11 +36,6 @@ StageNet::StageNet(std::string title, TorchNet net, const Model::Context& contex
       stages_(context.stages),
       shares_(context.shares) {
   for (const FieldSpec& field : context.data->fields) given_types_.push_back(field.given_type);
-  const auto layers = static_cast<int64_t>(net_.chain.size());
-  if (stages_ == 1 || layers < stages_) return;  // Check refuses the latter
-  for (int stage = 0; stage < stages_; ++stage) {
-    layers_.push_back(LayersOfStage(layers, stage, context));
-  }
 }
 
 int64_t StageNet::Passed::per_example() const {
@@ -68,7 +62,7 @@ StageNet::Passed StageNet::PassedOf(const torch::Tensor& x) {
 }
 
 torch::Tensor StageNet::InputGradient(const torch::Tensor& input) const {
-  return input_.InOrder(input.grad());
+  return input_.InOrder(input.grad().defined() ? input.grad() : torch::zeros_like(input));
 }
 
 torch::Tensor StageNet::RunLayers(torch::Tensor x, uint64_t stream, Range layers) const {
@@ -80,6 +74,7 @@ torch::Tensor StageNet::RunLayers(torch::Tensor x, uint64_t stream, Range layers
 
 TorchOutput StageNet::Compute(const std::vector<torch::Tensor>& fields, uint64_t stream) const {
   if (stages_ == 1) return net_.forward(fields, stream);
+  if (is_traced()) return net_.user->TracedLayers(layers_[stage_], fields, stream);
   const torch::Tensor x = RunLayers(fields[0], stream, layers_[stage_]);
   if (is_last()) return net_.losses(x, fields);
   TorchOutput output;
@@ -107,18 +102,21 @@ TorchOutput StageNet::Evaluate(const std::vector<torch::Tensor>& fields) const {
   return Run(/*training=*/false, [&] { return Compute(fields, /*stream=*/0); });
 }
 
-absl::Status StageNet::Check() const {
-  if (stages_ > 1 && net_.chain.empty()) {
+absl::Status StageNet::Divide(int64_t layers, const Model::Context& context) {
+  if (layers == 0) {
     return absl::InvalidArgumentError(
         absl::StrCat(title_,
                      " cannot be cut into stages, because it does not say where its layers "
                      "end; pipeline.stages must be 1"));
   }
-  const auto layers = static_cast<int64_t>(net_.chain.size());
-  if (stages_ > 1 && stages_ > layers) {
+  if (stages_ > layers) {
     return absl::InvalidArgumentError(absl::StrCat(title_, ": pipeline.stages is ", stages_,
                                                    "; it must be at most ", layers,
                                                    ", the number of layers that can be separated"));
+  }
+  layers_.clear();
+  for (int stage = 0; stage < stages_; ++stage) {
+    layers_.push_back(LayersOfStage(layers, stage, context));
   }
   return absl::OkStatus();
 }
@@ -179,6 +177,7 @@ StageNet::Uses StageNet::TrainOnce(std::vector<torch::Tensor> fields, PassTrace*
   torch::Tensor x = stages_ > 1 ? fields[0] : torch::Tensor();
   for (stage = 0; stage < stages_; ++stage) {
     trace->EnterStage(stage);
+    if (is_traced() && stage == 1) fields.emplace(fields.begin());
     if (stage == stage_) {
       if (!is_first()) {
         input_ = PassedOf(x);
@@ -193,8 +192,12 @@ StageNet::Uses StageNet::TrainOnce(std::vector<torch::Tensor> fields, PassTrace*
       x = output.detach();
       if (is_last()) break;
     } else {
-      const torch::Tensor y = Run(
-          /*training=*/true, [&] { return RunLayers(x, /*stream=*/0, layers_[stage]).to(type_); });
+      const torch::Tensor y = Run(/*training=*/true, [&] {
+        if (!is_traced()) return RunLayers(x, /*stream=*/0, layers_[stage]).to(type_);
+        // With the loss, which may use parameters too.
+        fields[0] = x;
+        return net_.user->TracedLayers(layers_[stage], fields, /*stream=*/0).losses;
+      });
       if (y.requires_grad()) y.sum().backward();
       x = y.detach();
     }
@@ -233,7 +236,16 @@ absl::StatusOr<PassFindings> StageNet::WithoutTrace(const DataSpec& data, const 
   return findings;
 }
 
-absl::Status StageNet::FirstPass(const DataSpec& data, const Batch* batch, Uses* uses) {
+absl::Status StageNet::FirstPass(const Model::Context& context, const Batch* batch, Uses* uses) {
+  const DataSpec& data = *context.data;
+  if (is_traced()) {
+    int64_t layers = 0;
+    const Pass trace = [&](const std::vector<torch::Tensor>& fields, PassTrace*) {
+      layers = Run(/*training=*/true, [&] { return net_.user->Trace(fields); });
+    };
+    RETURN_IF_ERROR(WithoutTrace(data, batch, trace).status());
+    RETURN_IF_ERROR(Divide(layers, context));
+  }
   const Pass train = [&](std::vector<torch::Tensor> fields, PassTrace* trace) {
     *uses = TrainOnce(std::move(fields), trace);
   };
@@ -258,7 +270,7 @@ absl::Status StageNet::FirstPassInAnyWay(const Model::Context& context, Uses* us
     for (const UserNet::Way& way : net_.user->Ways(narrow)) {
       net_.user->way = way;
       const absl::Status status =
-          FirstPass(*context.data, context.read_examples ? &batch : nullptr, uses);
+          FirstPass(context, context.read_examples ? &batch : nullptr, uses);
       // A buffer that gets its shape in the pass may get that of the batch.
       if (status.ok() && (findings_.reshaped.empty() || size == sizes.back())) return status;
       if (status.ok()) break;
@@ -291,7 +303,7 @@ void StageNet::SettleLoss(const Model::Context& context) {
       absl::Status status = context.read_examples(twice ? 4 : 2, &batch);
       const Pass evaluate = [&](const std::vector<torch::Tensor>& fields, PassTrace*) {
         const torch::NoGradGuard no_grad;
-        Evaluate(fields);
+        Run(/*training=*/false, [&] { return net_.forward(fields, /*stream=*/0); });
       };
       if (status.ok()) status = WithoutTrace(*context.data, &batch, evaluate).status();
       if (!status.ok()) throw std::runtime_error(std::string(status.message()));
@@ -319,7 +331,9 @@ void StageNet::FindState(const std::vector<Parameter>& own) {
 
 absl::StatusOr<std::vector<StageNet::Parameter>> StageNet::FindParameters(
     const Model::Context& context) {
-  RETURN_IF_ERROR(Check());
+  if (stages_ > 1 && !is_traced()) {
+    RETURN_IF_ERROR(Divide(static_cast<int64_t>(net_.chain.size()), context));
+  }
   bool has_other_types = false;
   RETURN_IF_ERROR(CatchExceptions(title_, [&] {
     has_other_types = ConvertTensors(net_.user != nullptr && net_.user->options.as_state_dict &&
@@ -328,7 +342,7 @@ absl::StatusOr<std::vector<StageNet::Parameter>> StageNet::FindParameters(
   }));
   if (shares_ > 1) RETURN_IF_ERROR(WithContext(TakeShare(), title_));
   Uses uses;
-  RETURN_IF_ERROR(net_.user == nullptr ? FirstPass(*context.data, /*batch=*/nullptr, &uses)
+  RETURN_IF_ERROR(net_.user == nullptr ? FirstPass(context, /*batch=*/nullptr, &uses)
                                        : FirstPassOfUser(context, has_other_types, &uses));
   std::vector<std::vector<int>>& users = uses.stages;
   std::vector<int>& order = uses.order;

@@ -22,6 +22,7 @@
 #include "models/torch/autocast.h"
 #include "models/torch/pass_trace.h"
 #include "models/torch/torch_net.h"
+#include "models/torch/user_net.h"
 
 namespace starling {
 
@@ -35,6 +36,7 @@ class StageNet {
   int stage() const { return stage_; }
   bool is_first() const { return stage_ == 0; }
   bool is_last() const { return stage_ == stages_ - 1; }
+  bool is_traced() const { return net_.user != nullptr && net_.user->is_traced(); }
 
   struct Parameter {
     TensorInfo info;  // without its place in memory
@@ -76,7 +78,7 @@ class StageNet {
 
   // Returns what the stage makes of a batch in training: the targets' losses or, before the last
   // stage, what the next one takes. `fields` are the batch's, with the stage's input in place of
-  // field 0.
+  // field 0, or before it if the net is traced.
   TorchOutput Train(const std::vector<torch::Tensor>& fields, uint64_t stream) const;
 
   // The same in evaluation.
@@ -107,7 +109,7 @@ class StageNet {
   };
   static Passed PassedOf(const torch::Tensor& x);
 
-  absl::Status Check() const;
+  absl::Status Divide(int64_t layers, const Model::Context& context);  // among the stages
 
   // Moves the tensors to the device and gives them the model's type. With `keep_types` only those
   // change their type that could not be trained otherwise. Returns whether any keeps another one.
@@ -128,7 +130,7 @@ class StageNet {
   using Pass = std::function<void(std::vector<torch::Tensor> fields, PassTrace* trace)>;
   absl::StatusOr<PassFindings> WithoutTrace(const DataSpec& data, const Batch* batch,
                                             const Pass& pass);
-  absl::Status FirstPass(const DataSpec& data, const Batch* batch, Uses* uses);
+  absl::Status FirstPass(const Model::Context& context, const Batch* batch, Uses* uses);
   absl::Status FirstPassInAnyWay(const Model::Context& context, Uses* uses);
   absl::Status FirstPassOfUser(const Model::Context& context, bool has_other_types, Uses* uses);
   void SettleLoss(const Model::Context& context);

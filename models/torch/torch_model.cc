@@ -74,7 +74,8 @@ class TorchModel final : public Model {
   void FindState(const Context& context);
   void FindTraits(const Context& context);
 
-  // Returns the fields of `batch` with `input`, unless that is empty, in place of field 0.
+  // Returns the fields of `batch` with `input`, unless that is empty, as StageNet::Train takes
+  // them.
   absl::StatusOr<std::vector<torch::Tensor>> Fields(const Batch& batch, Buffer input) const;
 
   // The same, or FAILED_PRECONDITION if no parameters are bound.
@@ -231,7 +232,8 @@ void TorchModel::FindTraits(const Context& context) {
     const std::string type = ExportedType(tensors_[i].scalar_type());
     if (!type.empty()) traits_.exported_types[layout_.tensors[i].name] = type;
   }
-  traits_.uneven_targets = user->losses.is_own();
+  // A traced module's labels need not be the last field, where earlier stages would count them.
+  traits_.uneven_targets = user->losses.is_own() || (stage_.is_traced() && uneven_targets_);
   traits_.loss_is_sum = user->losses.is_sum();
   traits_.frozen_parameters = frozen_.elements();
   traits_.notes = user->notes;
@@ -381,15 +383,13 @@ absl::StatusOr<std::vector<torch::Tensor>> TorchModel::Fields(const Batch& batch
                                                    input.count, " for ", batch.size, " examples"));
   }
   std::vector<torch::Tensor> fields;
-  for (const BatchField& field : batch.fields) {
-    if (input.count > 0 && fields.empty()) {
-      fields.push_back(stage_.Input(input, batch.size));
-      continue;
-    }
+  if (input.count > 0) fields.push_back(stage_.Input(input, batch.size));
+  for (size_t f = input.count > 0 && !stage_.is_traced() ? 1 : 0; f < batch.fields.size(); ++f) {
+    const BatchField& field = batch.fields[f];
     const Buffer buffer = field.buffer();
     CHECK(buffer.place == Place::kHost || device_ != nullptr)
         << title_ << " computes on the host, and the batch lies elsewhere";
-    fields.push_back(stage_.Field(fields.size(), View(buffer, field.shape)));
+    fields.push_back(stage_.Field(f, View(buffer, field.shape)));
   }
   return fields;
 }
@@ -422,10 +422,10 @@ absl::StatusOr<Forwarded> TorchModel::Forward(const Batch& batch, Buffer input, 
     }
     if (stage_.is_last()) {
       result.targets = result.weight > 0 ? batch.size : kept.output.numel();
-      kept.is_void = result.targets == 0 && zeroes_early();
+      kept.is_void = result.targets == 0 && (zeroes_early() || stage_.is_traced());
       kept.output = kept.output.mean();
       loss_ = kept.output.detach();
-    } else if (uneven_targets_) {
+    } else if (uneven_targets_ && !stage_.is_traced()) {
       result.weight = fields.back().ne(kNoTarget).sum().item<double>();
     }
     result.values = BufferAt(kept.output);

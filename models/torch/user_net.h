@@ -3,6 +3,7 @@
 #ifndef MODELS_TORCH_USER_NET_H_
 #define MODELS_TORCH_USER_NET_H_
 
+#include <cstdint>
 #include <functional>
 #include <optional>
 #include <set>
@@ -11,6 +12,7 @@
 #include <vector>
 
 #include "absl/status/status.h"
+#include "core/layout.h"
 #include "core/state.h"
 #include "data/dataset.h"
 #include "models/model.h"
@@ -60,6 +62,19 @@ class UserNet {
 
   // Visits the state that is neither a parameter nor a buffer.
   virtual absl::Status VisitExtraState(StateVisitor* /*visitor*/) { return absl::OkStatus(); }
+
+  // Whether the module is cut into stages by tracing it, so that TorchNet::chain is empty.
+  virtual bool is_traced() const { return false; }
+
+  // Traces it for batches like `fields`, and returns how many layers it has.
+  virtual int64_t Trace(const std::vector<torch::Tensor>& /*fields*/) { return 0; }
+
+  // Runs some of these layers. Unless they begin with the first one, their input stands in `fields`
+  // before those of the batch. Returns the losses, or in their place the next layer's input.
+  virtual TorchOutput TracedLayers(Range /*layers*/, const std::vector<torch::Tensor>& /*fields*/,
+                                   uint64_t /*stream*/) {
+    throw std::logic_error("the module is not traced");
+  }
 
   // Returns why Stacked would fail, as far as the first pass tells, or "".
   virtual std::string WhyNotStacked() const { return ModelTraits().why_not_stacked; }

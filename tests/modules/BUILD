@@ -23,3 +23,10 @@ driver_test(
     needs = ["python3-torch"],
     deps = [":plain_loop"],
 )
+
+driver_test(
+    name = "stages_test",
+    data = ["traced.py"],
+    needs = ["python3-torch"],
+    deps = [":plain_loop"],
+)

@@ -37,6 +37,7 @@ StepGradient::StepGradient(Parts parts)
   nothing_.size = parts_.plan->batches.local_examples / micro_batches_;
   const int under_way = PassesUnderWay(work_, place_.stage);
   targets_.resize(under_way);
+  telling_.resize(under_way);
   losses_.resize(under_way / micro_batches_ + 2);
   for (std::vector<MicroBatchLoss>& losses : losses_) losses.resize(micro_batches_);
   const auto shared = std::find_if(layout_.tensors.begin(), layout_.tensors.end(),
@@ -119,8 +120,34 @@ absl::Status StepGradient::Forward(const HalfPass& half) {
   // Earlier stages count targets only where the numbers may differ.
   const bool counts =
       place_.stage + 1 == work_.stages || (numeric_ && parts_.plan->dataset->spec().uneven_targets);
+  RETURN_IF_ERROR(AwaitTargets(half.place));
   targets_[half.place] = counts ? weight : 1;
+  return weighs_targets_ && work_.stages > 1 ? BeginTellingTargets(half) : absl::OkStatus();
+}
+
+absl::Status StepGradient::BeginTellingTargets(const HalfPass& half) {
+  const std::vector<int>& replica = parts_.plan->replicas[place_.replica];
+  const MessageKey key{kTargetCountStream, first_step_ + half.step, half.part, 0};
+  const Buffer targets = AsBuffer(absl::MakeSpan(&targets_[half.place], 1));
+  std::vector<Send> sends;
+  std::vector<Receive> receives;
+  if (place_.stage + 1 < work_.stages) {
+    receives.push_back({replica.back(), key, targets});
+  } else {
+    for (int stage = 0; stage < place_.stage; ++stage)
+      sends.push_back({replica[stage], key, targets});
+  }
+  ExchangeOptions options;
+  options.traffic = Traffic::kMeasurement;
+  // Later stages first make their passes of this micro-batch, and of those before it.
+  options.deadline = deadline_ * (2 * (work_.stages + micro_batches_));
+  ASSIGN_OR_RETURN(telling_[half.place], parts_.comm->Exchange(sends, receives, options));
   return absl::OkStatus();
+}
+
+absl::Status StepGradient::AwaitTargets(size_t place) {
+  return telling_[place] == nullptr ? absl::OkStatus()
+                                    : std::exchange(telling_[place], nullptr)->Wait();
 }
 
 void StepGradient::Complete(int bucket) {
@@ -156,6 +183,7 @@ absl::Status StepGradient::Backward(const HalfPass& half, HandOverBucket hand_ov
     return status;
   };
   recorder.Enter(Phase::kBackward);
+  if (place_.stage + 1 < work_.stages) RETURN_IF_ERROR(AwaitTargets(half.place));
   target_weights_.Add(targets_[half.place]);
   if (!stash_.empty()) {
     RETURN_IF_ERROR(parts_.model->Bind(stash_[half.place].buffer(), parts_.g));
@@ -231,8 +259,9 @@ absl::Status StepGradient::Compute(int64_t step, HandOverBucket hand_over) {
     RETURN_IF_ERROR(half.forward ? Forward(half) : Backward(half, hand_over));
     ends = !half.forward && half.part == micro_batches_ - 1;
   }
-  if (!stash_.empty() && next_ == half_passes_.size()) {
-    RETURN_IF_ERROR(parts_.model->Bind(parts_.x, parts_.g));
+  if (next_ == half_passes_.size()) {
+    for (size_t place = 0; place < telling_.size(); ++place) RETURN_IF_ERROR(AwaitTargets(place));
+    if (!stash_.empty()) RETURN_IF_ERROR(parts_.model->Bind(parts_.x, parts_.g));
   }
   return EndStep(step);
 }

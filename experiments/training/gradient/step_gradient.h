@@ -90,6 +90,10 @@ class StepGradient final : public StepSource {
   absl::Status Forward(const HalfPass& half);
   absl::Status Backward(const HalfPass& half, HandOverBucket hand_over);
 
+  // Only the last stage sees what a user's own loss is the mean of, and it tells the others.
+  absl::Status BeginTellingTargets(const HalfPass& half);
+  absl::Status AwaitTargets(size_t place);
+
   // Makes the summed gradient of a bucket final, except for clipping of the whole gradient.
   void Complete(int bucket);
   absl::Status SumOverStages(int64_t step);  // the gradients of tensors that several stages have
@@ -111,12 +115,13 @@ class StepGradient final : public StepSource {
   const bool weighs_targets_;
   const StagePlace place_;
   PipelineWork work_;
-  std::vector<HalfPass> half_passes_;  // of work_
-  size_t next_ = 0;                    // the half pass that comes next
-  int64_t first_step_ = 0;             // of the work
-  std::vector<Arena> stash_;           // parameters of the passes under way, by place
-  std::vector<double> targets_;        // of the same passes
-  int own_buckets_ = 0;                // the first ones, of which no other stage has a part
+  std::vector<HalfPass> half_passes_;           // of work_
+  size_t next_ = 0;                             // the half pass that comes next
+  int64_t first_step_ = 0;                      // of the work
+  std::vector<Arena> stash_;                    // parameters of the passes under way, by place
+  std::vector<double> targets_;                 // of the same passes
+  std::vector<std::unique_ptr<Work>> telling_;  // these targets, or null
+  int own_buckets_ = 0;  // the first ones, of which no other stage has a part
 
   Batch nothing_;     // stands for every micro-batch if nothing is read
   Buffer micro_sum_;  // the sum of the gradients of all micro-batches but the last
