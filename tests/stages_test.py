@@ -127,24 +127,53 @@ class StagesTest(unittest.TestCase):
         # Each micro-batch takes 25 ms in each stage, and the second one follows the first one.
         self.assertAlmostEqual(starling.summary(run)["sim_step_ms"], 75, delta=10)
 
-    def test_a_shared_matrix_drifts_apart_only_after_a_warning(self):
+    def tied(self, algorithm, *flags, code=0):
         text = starling.write("to be or not to be, " * 1000, "text.txt")
-        for algorithm, drifts in (
-                ('"diloco"', False),
-                ('"osgp"', False),
-                ('"diloco" config {norm_penalty: 5}', True),
-                ('"diloco" config {outer_clip_norm: 0.01}', True),
-                ('"diloco" config {fragments: 4 split_tensors: true}', True)):
-            with self.subTest(algorithm):
-                run, said = self.train(
-                    '--set=model={name: "gpt2" config {layers: 3 heads: 2 width: 8 vocabulary: 500}}',
-                    '--set=dataset={name: "text" config {path: "%s" context: 8}}' % text,
-                    "--set=algorithm={name: %s}" % algorithm, "--set=mixing.every_steps=2")
+        return self.train(
+            '--set=model={name: "gpt2" config {layers: 3 heads: 2 width: 8 vocabulary: 500}}',
+            '--set=dataset={name: "text" config {path: "%s" context: 8}}' % text,
+            "--set=algorithm={name: %s}" % algorithm, "--set=mixing.every_steps=2", *flags,
+            code=code)
+
+    def test_a_shared_matrix_drifts_apart_only_if_allowed_and_after_a_warning(self):
+        loose = ("--set=pipeline.keep_tied=false",)
+        for algorithm, flags in (
+                ('"diloco"', ()),
+                ('"osgp"', ()),
+                ('"diloco" config {norm_penalty: 5}', ()),
+                ('"diloco" config {fragments: 3 outer_clip_norm: 0.01 delay: 1}', ()),
+                ('"diloco" config {fragments: 4 split_tensors: true reject_above: 2}', ()),
+                ('"diloco" config {outer_clip_norm: 0.01}', loose),
+                ('"diloco" config {fragments: 4 split_tensors: true}', loose)):
+            with self.subTest((algorithm, flags)):
+                run, said = self.tied(algorithm, *flags)
                 first, last = (
                     safetensors.read(f"{run}/checkpoints/step_000012/worker_{worker}.safetensors")[0]
                     ["parameters/transformer.wte.weight"] for worker in (0, 1))
-                self.assertEqual(first != last, drifts)
-                self.assertEqual("drift apart," in " ".join(said.split()), drifts, said)
+                self.assertEqual(first != last, flags == loose)
+                self.assertEqual("drift apart," in " ".join(said.split()), flags == loose, said)
+
+    def test_stages_that_share_a_matrix_clip_the_norm_of_the_whole_model(self):
+        algorithm = '"diloco" config {outer_clip_norm: 0.3}'
+        cut, whole = (starling.summary(self.tied(algorithm, *flags)[0]) for flags in ((), WHOLE))
+        self.assertAlmostEqual(cut["eval_loss"], whole["eval_loss"], delta=1e-4)
+
+    def test_an_algorithm_that_would_untie_them_is_refused(self):
+        said = self.tied('"consensus_control"', code=2)[1]
+        self.assertIn('algorithm "consensus_control" would change differently', " ".join(said.split()))
+        self.tied('"consensus_control"', "--set=pipeline.keep_tied=false")
+
+    def test_sixteen_bits_halve_what_stages_send(self):
+        def sent(*flags):
+            summary = starling.summary(self.train("--set=workers=2", *flags)[0])
+            return summary["bytes_sent_per_worker"]
+
+        full, autocast = sent(), "--set=train.autocast=BF16"
+        self.assertEqual(sent(autocast), full / 2)
+        self.assertEqual(sent("--set=pipeline.precision=F16"), full / 2)
+        self.assertEqual(sent(autocast, "--set=pipeline.precision=SAME"), full)
+        time_only = '--set=backend={name: "sim" config {mode: TIME_ONLY compute_ms: 100}}'
+        self.assertEqual(sent(time_only, autocast), sent(time_only) / 2)
 
     def test_record_names_stages_and_replicas(self):
         run, said = self.train("--timeline")

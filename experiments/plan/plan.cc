@@ -193,12 +193,35 @@ bool AreAlike(const DataSpec& data) {
   });
 }
 
-// Warns of an algorithm whose update of a tied tensor depends on the rest of a stage. It is not
-// refused, because stored runs with it must resume.
+// Returns a tensor that several stages share. The plan has the layout of the first stage, and a
+// user's module may tie later ones, of which one is then not the last.
+absl::StatusOr<std::optional<TensorInfo>> FindTiedTensor(const Plan& plan,
+                                                         const TextLocations& locations) {
+  const Experiment& config = plan.config;
+  const bool is_users = config.model().name() == "python" || config.model().name() == "torchscript";
+  Model::Context context = ModelContextOf(plan, nullptr);
+  Layout layout = plan.layout;
+  for (;;) {
+    for (const TensorInfo& tensor : layout.tensors) {
+      if (!tensor.stages.empty()) return tensor;
+    }
+    if (!is_users || !config.pipeline().keep_tied() || ++context.stage + 1 >= context.stages) {
+      return std::nullopt;
+    }
+    ASSIGN_OR_RETURN(const auto stage, MakePlugin<Model>(config.model(), context, locations));
+    layout = stage->layout();
+  }
+}
+
+// Warns of an algorithm whose update of a tied tensor may depend on the rest of a stage. Stored
+// runs with it must resume, and only DiLoCo is known to align its fragments.
 void AddNoteOnTiedWeights(const TensorInfo& tied, Plan* plan) {
   const double share = plan->facts.exchange.vectors;
   const bool in_fragments = share > 0 && share < 1;
   if (plan->facts.TakesShards() && !plan->facts.takes_norms && !in_fragments) return;
+  if (plan->keeps_stages_tied && (!in_fragments || plan->config.algorithm().name() == "diloco")) {
+    return;
+  }
   plan->notes.push_back(absl::StrCat(
       "stages ", tied.stages.front(), " and ", tied.stages.back(), " share the tensor \"",
       tied.name, "\", and their copies can drift apart, because algorithm \"",
@@ -223,9 +246,9 @@ absl::Status ShareStages(RunSetup setup, const TextLocations& locations, Plan* p
   plan->simulated_model = std::move(placed.simulated);
   plan->places = PlacesOf(plan->replicas);
   plan->same_layout = plan->rooms.empty() || plan->replicas.size() == 1;
-  for (const TensorInfo& tensor : plan->layout.tensors) {
-    if (setup.tied == nullptr && !tensor.stages.empty()) setup.tied = &tensor;
-  }
+  ASSIGN_OR_RETURN(const std::optional<TensorInfo> tied, FindTiedTensor(*plan, locations));
+  setup.tied = tied ? &*tied : nullptr;
+  plan->keeps_stages_tied = tied && config.pipeline().keep_tied();
   // A simulation of time alone cannot cut even a single replica unequally.
   setup.unequal_replicas = setup.time_only ? !plan->rooms.empty() : !plan->same_layout;
   if (!plan->same_layout) {
@@ -405,7 +428,7 @@ absl::StatusOr<std::unique_ptr<Plan>> MakePlan(const Experiment& config,
   plan->frozen_parameters = traits.frozen_parameters;
   plan->notes.insert(plan->notes.end(), traits.notes.begin(), traits.notes.end());
   setup.uneven_examples = plan->batches.local_tokens > 0 || !AreAlike(plan->dataset->spec());
-  setup.uneven_targets = plan->dataset->spec().uneven_targets;
+  setup.uneven_targets = plan->dataset->spec().uneven_targets || traits.uneven_targets;
   setup.host_only_model = parts.model->host_only();
   setup.host_only_optimizer = parts.optimizer->host_only();
   setup.plain_optimizer = parts.optimizer->is_plain();

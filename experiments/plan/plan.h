@@ -47,6 +47,9 @@ struct Plan : MixingPlan {
   // With stages and simulated time: the backend's profile, which may say how they differ.
   ModelProfile simulated_model;
 
+  // Whether stages share a tensor, and so the algorithm treats them as shards of one model.
+  bool keeps_stages_tied = false;
+
   std::shared_ptr<const Dataset> dataset;
   Assignment assignment;                  // of the training examples to the workers
   std::optional<GraphParts> graph_parts;  // if it divides a graph

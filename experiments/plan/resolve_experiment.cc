@@ -96,6 +96,9 @@ void ResolvePipeline(Experiment* config, std::vector<std::string>* notes) {
   Pipeline none;
   ResolveDefaults(&none);
   none.set_place_by_gradients(pipeline->place_by_gradients());  // as stored runs have it
+  // Configs of earlier formats come with these values.
+  if (pipeline->precision() == Pipeline::SAME) none.set_precision(Pipeline::SAME);
+  none.set_keep_tied(pipeline->keep_tied());
   if (pipeline->SerializeAsString() != none.SerializeAsString()) {
     notes->push_back("pipeline.stages is 1: the other settings of pipeline are dropped");
   }

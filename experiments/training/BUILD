@@ -96,6 +96,7 @@ starling_library(
         "//core:status",
         "//core/random",
         "//experiments/plan",
+        "//experiments/plan/pipeline:activation_type",
         "//experiments/training/pipeline:layer_owners",
         "//experiments/training/pipeline:pipelined_model",
         "//models:starting_weights",

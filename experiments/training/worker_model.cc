@@ -2,19 +2,38 @@
 
 #include <malloc.h>
 
+#include <algorithm>
 #include <utility>
 #include <vector>
 
 #include "absl/time/time.h"
+#include "absl/types/span.h"
 #include "comm/streams.h"
 #include "core/random/random.h"
 #include "core/status.h"
+#include "experiments/plan/pipeline/activation_type.h"
 #include "experiments/training/pipeline/layer_owners.h"
 #include "experiments/training/pipeline/pipelined_model.h"
 #include "models/starting_weights.h"
 
 namespace starling {
 namespace {
+
+// Returns Worker::sum_over_shards for the stages of `replica`. They make equally many steps, so
+// they count no tokens.
+SumOverShards SumOverStages(std::vector<int> replica, Communicator* world,
+                            absl::Duration deadline) {
+  ExchangeOptions options;
+  options.deadline = deadline;
+  options.traffic = Traffic::kMeasurement;
+  std::sort(replica.begin(), replica.end());
+  return [=, round = int64_t{0}](double* squares, double*) mutable -> absl::Status {
+    // Clipping has the buckets 0 and 1 of this stream.
+    ASSIGN_OR_RETURN(auto sum, world->AllReduceSum(replica, {kGradientNormStream, round++, 2, 0},
+                                                   AsBuffer(absl::MakeSpan(squares, 1)), options));
+    return sum->Wait();
+  };
+}
 
 // Connects the worker's stage to its neighbours in the pipeline and to its peers in other replicas.
 absl::Status JoinPipeline(const Plan& plan, Collectives* all, int64_t first_step,
@@ -37,7 +56,10 @@ absl::Status JoinPipeline(const Plan& plan, Collectives* all, int64_t first_step
   model->replicas = model->same_stage.get();
   model->parts.model = MakePipelinedModel(
       std::move(model->parts.model), plan.replicas[place.replica], comm, WorkOf(plan.config, place),
-      {first_step, plan.steps - first_step}, deadline);
+      {first_step, plan.steps - first_step}, deadline, ActivationType(plan.config, plan.dtype));
+  if (plan.keeps_stages_tied) {
+    model->sum_over_stages = SumOverStages(plan.replicas[place.replica], comm, deadline);
+  }
   if (plan.same_layout) return absl::OkStatus();
   ASSIGN_OR_RETURN(auto layers, FindLayers(model->parts.model->layout(), place.replica,
                                            model->stage_comm->size(), all));
@@ -57,6 +79,7 @@ Engine::Parts WorkerModel::TakeEngineParts(const MixingPlan& plan) {
   Engine::Parts engine;
   engine.worker = WorkerOf(plan, replicas->comm());
   engine.worker.layout = &parts.model->layout();
+  engine.worker.sum_over_shards = sum_over_stages;
   if (parts.whole != nullptr) {
     engine.worker.whole = &parts.whole->layout();
     engine.worker.whole_x = whole_x;

@@ -15,6 +15,8 @@
 
 namespace starling {
 
+using SumOverShards = decltype(Worker::sum_over_shards);
+
 struct WorkerModel {
   // Null without stages. A stage mixes with the workers that have the same stage, as if they were
   // all there are.
@@ -26,6 +28,7 @@ struct WorkerModel {
   Buffer x, g;     // parts.model is bound to them
   Buffer whole_x;  // of parts.evaluated(): x, unless this worker trains a subnetwork
   MeanClipping clipping;
+  SumOverShards sum_over_stages;  // null unless Plan::keeps_stages_tied
 
   // Returns what the engine is made of, and gives up parts.algorithm and parts.optimizer to it.
   Engine::Parts TakeEngineParts(const MixingPlan& plan);

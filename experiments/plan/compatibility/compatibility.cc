@@ -167,6 +167,8 @@ constexpr Conflict kConflicts[] = {
            s, absl::StrCat(TheAlgorithm(s), ", because ", s.algorithm.needs_same_layout));
      }},
     {F::kTiedStages, F::kOwnMessages, [](S s) { return UntiesWeights(s, TheAlgorithm(s)); }},
+    {F::kTiedStages, F::kNoShards, [](S s) { return UntiesWeights(s, TheAlgorithm(s)); },
+     F::kOwnMessages},
     {F::kTimeOnly, F::kSolvesLayers, NeedsNumbers},
     {F::kTimeOnly, F::kDealsUnits, NeedsNumbers},
     {F::kTimeOnly, F::kNeedsNumbers, NeedsNumbers},
@@ -300,7 +302,11 @@ constexpr Conflict kConflicts[] = {
                                                  "none with model.config.tied: false)"));
      }},
     {F::kUnequalReplicas, F::kUnevenTargets,
-     [](S s) { return NeedsEqualReplicas(s, "labels of -100"); }},
+     [](S s) {
+       const bool is_python = s.config.model().name() == "python";
+       return NeedsEqualReplicas(
+           s, absl::StrCat("labels of -100", is_python ? " or a loss of your own" : ""));
+     }},
     {F::kUnequalReplicas, F::kBatchNorm,
      [](S s) {
        return NeedsEqualReplicas(
@@ -349,12 +355,6 @@ constexpr Conflict kConflicts[] = {
                  "leave out one of the two");
      }},
 
-    {F::kPrivateData, F::kStages,
-     [](S s) {
-       return Of("pipeline.stages", " is ", Stages(s),
-                 "; all stages of a replica read the same examples, and {worker} in the dataset "
-                 "keeps them at one worker: it must be 1");
-     }},
     {F::kPrivateData, F::kOtherPartition,
      [](S s) {
        return Of("partition", " \"", ShownName(s.config.partition()),

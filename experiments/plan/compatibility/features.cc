@@ -141,6 +141,11 @@ constexpr FeatureInfo kFeatures[] = {
      [](S s) { return !s.algorithm.needs_same_layout.empty(); }},
     {F::kOwnMessages, kAlgorithm, "sends no plain vectors",
      [](S s) { return s.algorithm.exchange.bytes != nullptr; }},
+    {F::kNoShards, kAlgorithm, "computes over all of a worker's tensors",
+     [](S s) {
+       const Pipeline& pipeline = s.config.pipeline();
+       return !s.algorithm.TakesShards() && (!pipeline.has_keep_tied() || pipeline.keep_tied());
+     }},
     {F::kNoParamGroups, kAlgorithm, "bypasses the optimizer",
      [](S s) { return !s.algorithm.TakesParamGroups(); }},
     {F::kNeedsNumbers, kAlgorithm, "computes with the values",

@@ -103,6 +103,7 @@ enum class Feature {
   kHostOnlyAlgorithm,
   kNeedsSameLayout,
   kOwnMessages,
+  kNoShards,
   kNoParamGroups,
   kNeedsNumbers,
   kNoConditions,

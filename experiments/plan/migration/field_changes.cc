@@ -145,6 +145,8 @@ constexpr FieldChange kChanges[] = {
     {4, kAdded, "PythonDatasetConfig.validation_group_by", ""},
     {4, kAdded, "Pipeline.place_by_gradients", "true"},
     {4, kAdded, "SsfnConfig.drop_unused_nodes", "false"},
+    {4, kAdded, "Pipeline.keep_tied", "false"},
+    {4, kAdded, "Pipeline.precision", "SAME"},
     {4, kAdded, "TensorFileConfig.group_holdout", "IGNORE"},
     {4, kAdded, "TensorFileConfig.test_group_by", ""},
     {4, kAdded, "TensorFileConfig.validation_group_by", ""},

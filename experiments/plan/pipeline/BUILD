@@ -3,6 +3,14 @@ load("//core:library.bzl", "starling_library", "starling_test")
 package(default_visibility = ["//experiments:__subpackages__", "//tests:__subpackages__"])
 
 starling_library(
+    name = "activation_type",
+    deps = [
+        "//core:buffer",
+        "//experiments/plan:experiment_cc_proto",
+    ],
+)
+
+starling_library(
     name = "stages",
     deps = [
         "//cluster/pipeline:half_passes",

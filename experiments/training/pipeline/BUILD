@@ -8,10 +8,12 @@ starling_library(
         "//cluster/pipeline:half_passes",
         "//comm:communicator",
         "//comm:stage_streams",
+        "//core:buffer",
         "//core:layout",
         "//core:status",
         "//core/device:arena",
         "//core/ops",
+        "//experiments/plan/pipeline:activation_type",
         "//models:model",
     ],
 )

@@ -12,12 +12,13 @@
 #include "core/device/arena.h"
 #include "core/ops/ops.h"
 #include "core/status.h"
+#include "experiments/plan/pipeline/activation_type.h"
 
 namespace starling {
 namespace {
 
-// Memory that messages come into or leave from. It is used again and again, and grows to the size
-// of the largest message.
+// Memory that messages of one type come into or leave from. It is used again and again, and grows
+// to the size of the largest message.
 class Memory {
  public:
   absl::StatusOr<Buffer> Get(int64_t count, DType type, Place place) {
@@ -99,8 +100,9 @@ class Incoming {
 class PipelinedModel final : public Model {
  public:
   PipelinedModel(std::unique_ptr<Model> model, const std::vector<int>& replica, Communicator* world,
-                 const PipelineWork& work, Range steps, absl::Duration deadline)
-      : model_(std::move(model)), world_(world) {
+                 const PipelineWork& work, Range steps, absl::Duration deadline,
+                 std::optional<DType> activations)
+      : model_(std::move(model)), world_(world), activation_type_(activations) {
     // Others compute while this worker waits for them: one half pass in each stage, both ways, and
     // as much for each message that comes before.
     options_.deadline = deadline * (2 * (work.stages + Incoming::AtATime(*world) - 1));
@@ -122,6 +124,7 @@ class PipelinedModel final : public Model {
     gradients_ = std::make_unique<Incoming>(world, after_, kGradientsStream, 1,
                                             std::move(gradient_comes_soon), &options_);
     examples_.resize(under_way);
+    wide_inputs_.resize(under_way);
   }
 
   const Layout& layout() const override { return model_->layout(); }
@@ -136,22 +139,28 @@ class PipelinedModel final : public Model {
   absl::StatusOr<Forwarded> Forward(const Batch& batch, Buffer input, uint64_t stream,
                                     int pass) override {
     if (before_ >= 0) {
-      ASSIGN_OR_RETURN(input, inputs_->Next(batch.size * layout().inputs, type_));
+      ASSIGN_OR_RETURN(input, inputs_->Next(batch.size * layout().inputs, ForwardType()));
+      ASSIGN_OR_RETURN(input, Widened(input, &wide_inputs_[pass]));
     }
     ASSIGN_OR_RETURN(const Forwarded forwarded, model_->Forward(batch, input, stream, pass));
     if (after_ < 0) return forwarded;
     examples_[pass] = batch.size;
-    RETURN_IF_ERROR(SendTo(after_, {kActivationsStream, activations_++, 0, 0}, forwarded.values));
+    RETURN_IF_ERROR(SendTo(after_, {kActivationsStream, activations_++, 0, 0}, forwarded.values,
+                           ForwardType()));
     return Forwarded{{}, /*targets=*/0, forwarded.weight};
   }
 
   absl::StatusOr<Buffer> Backward(int pass, Buffer gradient, const BucketReady& ready) override {
     if (after_ >= 0) {
-      ASSIGN_OR_RETURN(gradient, gradients_->Next(examples_[pass] * layout().outputs, type_));
+      ASSIGN_OR_RETURN(gradient,
+                       gradients_->Next(examples_[pass] * layout().outputs, BackwardType()));
+      ASSIGN_OR_RETURN(gradient, Widened(gradient, &wide_gradient_));
     }
     ASSIGN_OR_RETURN(const Buffer back, model_->Backward(pass, gradient, ready));
-    if (before_ >= 0)
-      RETURN_IF_ERROR(SendTo(before_, {kGradientsStream, backwards_++, 0, 0}, back));
+    if (before_ >= 0) {
+      RETURN_IF_ERROR(
+          SendTo(before_, {kGradientsStream, backwards_++, 0, 0}, back, BackwardType()));
+    }
     return Buffer();
   }
 
@@ -164,7 +173,7 @@ class PipelinedModel final : public Model {
       RETURN_IF_ERROR(work->Wait());
     }
     ASSIGN_OR_RETURN(const Buffer output, model_->Evaluate(batch, input, sums));
-    if (after_ >= 0) RETURN_IF_ERROR(SendTo(after_, key, output));
+    if (after_ >= 0) RETURN_IF_ERROR(SendTo(after_, key, output, type_));
     options_.traffic = Traffic::kTraining;
     // Until the next stage has taken this batch, the first one would run ahead by the whole split.
     for (const Message& message : sent_) RETURN_IF_ERROR(message.work->Wait());
@@ -179,35 +188,51 @@ class PipelinedModel final : public Model {
  private:
   // A message that this worker sends, and the memory that it leaves from.
   struct Message {
+    DType type = DType::kF32;
     Memory memory;
     std::unique_ptr<Work> work;
   };
 
+  DType ForwardType() const { return activation_type_.value_or(type_); }
+  DType BackwardType() const { return GradientType(ForwardType()); }
+
+  // Returns `message` in the type of the parameters.
+  absl::StatusOr<Buffer> Widened(Buffer message, Memory* memory) const {
+    if (message.type == type_) return message;
+    ASSIGN_OR_RETURN(const Buffer wide, memory->Get(message.count, type_, message.place));
+    ops::Convert(message, wide);
+    return wide;
+  }
+
   // Sends a copy of `data`, which the model may overwrite in its next pass.
-  absl::Status SendTo(int to, MessageKey key, Buffer data) {
-    auto free = std::find_if(sent_.begin(), sent_.end(),
-                             [](const Message& message) { return message.work->Done(); });
+  absl::Status SendTo(int to, MessageKey key, Buffer data, DType type) {
+    auto free = std::find_if(sent_.begin(), sent_.end(), [type](const Message& message) {
+      return message.type == type && message.work->Done();
+    });
     if (free == sent_.end()) {
       free = sent_.emplace(sent_.end());
+      free->type = type;
     } else {
       RETURN_IF_ERROR(free->work->Wait());
     }
-    ASSIGN_OR_RETURN(const Buffer copy, free->memory.Get(data.count, data.type, data.place));
-    ops::Copy(data, copy);
+    ASSIGN_OR_RETURN(const Buffer copy, free->memory.Get(data.count, type, data.place));
+    ops::Convert(data, copy);
     ASSIGN_OR_RETURN(free->work, world_->Exchange({Send{to, key, copy}}, {}, options_));
     return absl::OkStatus();
   }
 
   const std::unique_ptr<Model> model_;
   Communicator* const world_;
+  const std::optional<DType> activation_type_;
   ExchangeOptions options_;
   int before_ = -1,
       after_ = -1;            // the workers with the stages beside this one; -1 if there is none
-  DType type_ = DType::kF32;  // of parameters and of what passes
+  DType type_ = DType::kF32;  // of parameters, and of what the stage takes and returns
   std::unique_ptr<Incoming> inputs_, gradients_;
   int64_t activations_ = 0, backwards_ = 0, evaluations_ = 0;  // sent so far
   std::vector<int64_t> examples_;                              // of the passes under way
-  Memory evaluated_;
+  std::vector<Memory> wide_inputs_;                            // of the same
+  Memory wide_gradient_, evaluated_;
   std::list<Message> sent_;
 };
 
@@ -216,8 +241,10 @@ class PipelinedModel final : public Model {
 std::unique_ptr<Model> MakePipelinedModel(std::unique_ptr<Model> stage,
                                           const std::vector<int>& replica, Communicator* world,
                                           const PipelineWork& work, Range steps,
-                                          absl::Duration deadline) {
-  return std::make_unique<PipelinedModel>(std::move(stage), replica, world, work, steps, deadline);
+                                          absl::Duration deadline,
+                                          std::optional<DType> activations) {
+  return std::make_unique<PipelinedModel>(std::move(stage), replica, world, work, steps, deadline,
+                                          activations);
 }
 
 }  // namespace starling

@@ -9,11 +9,13 @@
 #define EXPERIMENTS_TRAINING_PIPELINE_PIPELINED_MODEL_H_
 
 #include <memory>
+#include <optional>
 #include <vector>
 
 #include "absl/time/time.h"
 #include "cluster/pipeline/half_passes.h"
 #include "comm/communicator.h"
+#include "core/buffer.h"
 #include "core/layout.h"
 #include "models/model.h"
 
@@ -25,13 +27,15 @@ namespace starling {
 // of one size, and the other workers of its replica make theirs. A flush comes after each step
 // whose number is a multiple of `work.steps`, and at the end. Between a flush and the next step
 // they may evaluate together. `deadline` is that of an exchange while nobody computes. Here each
-// stage may compute as long again.
+// stage may compute as long again. In training, activations travel as `activations`, and their
+// gradients as its GradientType. Without it both keep the type of the parameters.
 //
 // Only the last stage has a loss and adds metrics. Forward returns nothing for the others.
 std::unique_ptr<Model> MakePipelinedModel(std::unique_ptr<Model> stage,
                                           const std::vector<int>& replica, Communicator* world,
                                           const PipelineWork& work, Range steps,
-                                          absl::Duration deadline);
+                                          absl::Duration deadline,
+                                          std::optional<DType> activations = std::nullopt);
 
 }  // namespace starling
 

@@ -92,6 +92,17 @@ TEST(StagesTest, ClipTheNormOfTheWholeGradient) {
   EXPECT_NE(TestOf(cut).loss, TestOf(Train(2, {"optimizer.name=sgd"})).loss);
 }
 
+TEST(StagesTest, SixteenBitsBetweenStagesOnlyRound) {
+  const double full = TestOf(Train(4, {"train.micro_batches=4"})).loss;
+  for (const char* precision : {"pipeline.precision=BF16", "pipeline.precision=F16"}) {
+    SCOPED_TRACE(precision);
+    const Trained half = Train(4, {"train.micro_batches=4", precision});
+    EXPECT_NE(TestOf(half).loss, full);
+    EXPECT_NEAR(TestOf(half).loss, full, 0.01 * full);
+    ExpectSameBits(Train(4, {"train.micro_batches=4", precision, "pipeline.schedule=GPIPE"}), half);
+  }
+}
+
 TEST(StagesTest, DelayedUpdatesLearnToo) {
   const Trained prompt = Train(2, {"train.epochs=4"});
   const Trained delayed = Train(2, {"train.epochs=4", "pipeline.flush_every_steps=4"});

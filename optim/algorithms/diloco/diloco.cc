@@ -97,7 +97,11 @@ class Diloco final : public AlgorithmBase, private CatchUp {
           "delay is ", config_.delay(), ", but mixing.every_steps is ", worker.mixing.every_steps,
           "; delay must be less, because the next exchange begins then"));
     }
-    fragments_ = CutIntoFragments(*worker.layout, config_.fragments(), config_.split_tensors());
+    Layout layout = *worker.layout;
+    if (!worker.sum_over_shards) {  // A stage then counts as a whole model.
+      for (TensorInfo& tensor : layout.tensors) tensor.stages.clear();
+    }
+    fragments_ = CutIntoFragments(layout, config_.fragments(), config_.split_tensors());
     RETURN_IF_ERROR(outer_.Start(x, worker.mixing));
     Worker by_fragment = worker;
     by_fragment.layout = &fragments_.layout;

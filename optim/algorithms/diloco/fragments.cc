@@ -10,6 +10,23 @@
 namespace starling {
 namespace {
 
+// Returns the range around `offset` that is divided among the fragments: a tensor that stages
+// share, or all others, which lie before these.
+Range SpanAt(const Layout& whole, int64_t offset) {
+  int64_t end = whole.size;
+  for (auto last = whole.tensors.rbegin(); last != whole.tensors.rend(); ++last) {
+    if (last->stages.empty()) break;
+    if (offset >= last->offset) return {last->offset, end - last->offset};
+    end = last->offset;
+  }
+  return {0, end};
+}
+
+int64_t PartAt(const Range& span, int64_t offset, int count) {
+  return offset >= span.offset + span.count ? count - 1
+                                            : (offset - span.offset) * count / span.count;
+}
+
 // Splits tensors so that all rows of a piece begin in the same of `count` equal parts.
 Layout SplitTensors(const Layout& whole, int count) {
   Layout layout = whole;
@@ -20,11 +37,12 @@ Layout SplitTensors(const Layout& whole, int count) {
       continue;
     }
     const int64_t rows = tensor.shape[0], columns = tensor.count / rows;
+    const Range span = SpanAt(whole, tensor.offset);
     for (int64_t row = 0; row < rows;) {
       TensorInfo piece = tensor;
       piece.offset += row * columns;
-      const int64_t part = piece.offset * count / whole.size;
-      const int64_t part_end = ((part + 1) * whole.size + count - 1) / count;
+      const int64_t part = PartAt(span, piece.offset, count);
+      const int64_t part_end = span.offset + ((part + 1) * span.count + count - 1) / count;
       piece.shape[0] = std::min(rows - row, (part_end - piece.offset + columns - 1) / columns);
       piece.count = piece.shape[0] * columns;
       row += piece.shape[0];
@@ -34,7 +52,7 @@ Layout SplitTensors(const Layout& whole, int count) {
   return layout;
 }
 
-Fragments CutBetweenTensors(const Layout& layout, int count) {
+Fragments CutBetweenTensors(const Layout& whole, const Layout& layout, int count) {
   Fragments cut{layout, std::vector<Fragment>(count)};
   std::vector<Range>& buckets = cut.layout.buckets;
   buckets.clear();
@@ -43,14 +61,14 @@ Fragments CutBetweenTensors(const Layout& layout, int count) {
   for (size_t i = 0; i < layout.tensors.size(); ++i) {
     const int64_t begin = layout.tensors[i].offset;
     const int64_t end = i + 1 < layout.tensors.size() ? layout.tensors[i + 1].offset : layout.size;
-    Fragment* const fragment = &cut.parts[begin * count / layout.size];
+    Fragment* const fragment = &cut.parts[PartAt(SpanAt(whole, begin), begin, count)];
     const bool begins = next < layout.buckets.size() && begin == layout.buckets[next].offset;
     if (begins) ++next;
     if (begins || fragment != last) {
       fragment->buckets.push_back(static_cast<int>(buckets.size()));
       buckets.push_back({begin, 0});
     }
-    fragment->tensors.push_back({begin, end - begin});
+    if (layout.Counts(layout.tensors[i])) fragment->tensors.push_back({begin, end - begin});
     buckets.back().count = end - buckets.back().offset;
     last = fragment;
   }
@@ -60,7 +78,7 @@ Fragments CutBetweenTensors(const Layout& layout, int count) {
 }  // namespace
 
 Fragments CutIntoFragments(const Layout& layout, int count, bool split_tensors) {
-  return CutBetweenTensors(split_tensors ? SplitTensors(layout, count) : layout, count);
+  return CutBetweenTensors(layout, split_tensors ? SplitTensors(layout, count) : layout, count);
 }
 
 std::string WarnOfUnevenFragments(const Layout& layout, int count, bool split_tensors) {

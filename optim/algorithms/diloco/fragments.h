@@ -12,7 +12,7 @@ namespace starling {
 // One fragment: tensors that follow each other.
 struct Fragment {
   std::vector<int> buckets;    // of Fragments::layout
-  std::vector<Range> tensors;  // where they lie, with their padding
+  std::vector<Range> tensors;  // with their padding; those that count in a norm
 };
 
 struct Fragments {
@@ -24,7 +24,8 @@ struct Fragments {
 
 // Cuts a layout into `count` fragments of about the same size. Which tensors one has does not
 // depend on the layout's buckets. With `split_tensors` a fragment may end between two rows of a
-// tensor. Otherwise tensors stay whole, so a fragment may be empty if one is very large.
+// tensor. Otherwise tensors stay whole, so a fragment may be empty if one is very large. A tensor
+// that pipeline stages share is cut by itself, and so alike in all of them.
 Fragments CutIntoFragments(const Layout& layout, int count, bool split_tensors);
 
 // Returns a warning if one of these fragments is empty or much larger than its share, or "".
