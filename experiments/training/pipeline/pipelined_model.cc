@@ -109,6 +109,11 @@ class PipelinedModel final : public Model {
     const auto own = std::find(replica.begin(), replica.end(), world->rank());
     if (own != replica.begin()) before_ = *(own - 1);
     if (own + 1 != replica.end()) after_ = *(own + 1);
+    // All earlier stages wait for a step's last gradient, which a network card would queue behind
+    // this stage's buckets. Holding these back costs the overlap with one micro-batch. Simulated
+    // cards have no queue, and GPUs must keep the order of their messages.
+    sends_first_ = before_ >= 0 && work.steps == 1 && work.parts > 1 &&
+                   world->place() == Place::kHost && world->simulation() == nullptr;
     const int under_way = PassesUnderWay(work, static_cast<int>(own - replica.begin()));
     const auto comes_soon = [work, steps](int64_t message) {
       if (message % work.parts != 0) return true;
@@ -156,11 +161,18 @@ class PipelinedModel final : public Model {
                        gradients_->Next(examples_[pass] * layout().outputs, BackwardType()));
       ASSIGN_OR_RETURN(gradient, Widened(gradient, &wide_gradient_));
     }
-    ASSIGN_OR_RETURN(const Buffer back, model_->Backward(pass, gradient, ready));
+    int held = 0;
+    const BucketReady hold = [&held](int) {
+      ++held;
+      return absl::OkStatus();
+    };
+    ASSIGN_OR_RETURN(const Buffer back,
+                     model_->Backward(pass, gradient, sends_first_ ? hold : ready));
     if (before_ >= 0) {
       RETURN_IF_ERROR(
           SendTo(before_, {kGradientsStream, backwards_++, 0, 0}, back, BackwardType()));
     }
+    for (int bucket = 0; bucket < held; ++bucket) RETURN_IF_ERROR(ready(bucket));
     return Buffer();
   }
 
@@ -225,6 +237,7 @@ class PipelinedModel final : public Model {
   Communicator* const world_;
   const std::optional<DType> activation_type_;
   ExchangeOptions options_;
+  bool sends_first_ = false;  // whether buckets are handed over only after the gradient is sent
   int before_ = -1,
       after_ = -1;            // the workers with the stages beside this one; -1 if there is none
   DType type_ = DType::kF32;  // of parameters, and of what the stage takes and returns
