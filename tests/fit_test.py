@@ -95,7 +95,7 @@ class AdviseTest(unittest.TestCase):
         result = run("advise", "--cluster=t4_infiniband", "--workers=32")
         self.assertEqual(result.code, 0, result.err)
         self.assertIn("Take gossip over", result.out)
-        self.assertIn("its card carries", result.out)
+        self.assertIn("its NIC carries", result.out)
         for line in result.out.splitlines():
             self.assertLessEqual(len(line), 80, line)
         result = run("advise", "--cluster=t4_infiniband", "--workers=32", "--json")

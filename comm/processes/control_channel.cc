@@ -146,7 +146,7 @@ absl::StatusOr<std::unique_ptr<ControlChannel>> ControlChannel::Join(
   if (words.size() < 4 || !absl::SimpleAtoi(words[1], &processes) ||
       !absl::SimpleAtoi(words[2], &port)) {
     return absl::InvalidArgumentError(
-        absl::StrCat("control channel: \"", address, "\" is not the address of a lead"));
+        absl::StrCat("control channel: \"", address, "\" is not the address of a coordinator"));
   }
   const std::vector<std::string> hosts(words.begin() + 3, words.end());
   try {

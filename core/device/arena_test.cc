@@ -32,7 +32,7 @@ TEST(MakeArena, SaysWhatTheCardHasNoRoomFor) {
   ASSERT_TRUE(some.ok());
   EXPECT_EQ(
       MakeArena(int64_t{1} << 29, DType::kF32, Place::kDevice).status(),
-      absl::ResourceExhaustedError("the card has no 2048 MiB left, of 2048 MiB 2044 are free"));
+      absl::ResourceExhaustedError("the GPU has no 2048 MiB left, of 2048 MiB 2044 are free"));
 }
 
 Arena unused;

@@ -50,18 +50,18 @@ class PretendDevice final : public Device {
       current_card = card;
       return absl::OkStatus();
     }
-    return absl::InvalidArgumentError(absl::StrCat("there is no card ", card, "; this machine has ",
-                                                   kCards, ", numbered from 0"));
+    return absl::InvalidArgumentError(
+        absl::StrCat("there is no GPU ", card, "; this machine has ", kCards, ", numbered from 0"));
   }
   int CurrentCard() const override { return current_card; }
-  std::string Description() const override { return "pretended cards"; }
+  std::string Description() const override { return "mock GPUs"; }
   std::vector<CardLink> Links() const override { return {{0, 1, CardLink::Kind::kDirect}}; }
 
   absl::StatusOr<void*> Allocate(int64_t bytes) override {
     std::lock_guard<std::recursive_mutex> lock(mutex_);
     if (allocated_ + bytes > kCardBytes) {
       return absl::ResourceExhaustedError(
-          absl::StrCat("the card has no ", bytes >> 20, " MiB left, of ", kCardBytes >> 20, " MiB ",
+          absl::StrCat("the GPU has no ", bytes >> 20, " MiB left, of ", kCardBytes >> 20, " MiB ",
                        (kCardBytes - allocated_) >> 20, " are free"));
     }
     // Whole pages, which are gone when they are freed: who uses them later ends the program.

@@ -217,7 +217,7 @@ absl::StatusOr<RunResult> RestartingParticipant::End(absl::Status status, RunRes
     session_->members()->Leave(/*waits=*/true);
     return ended;
   }
-  return absl::UnavailableError("the lead was lost");
+  return absl::UnavailableError("the coordinator was lost");
 }
 
 }  // namespace starling

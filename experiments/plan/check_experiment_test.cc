@@ -45,14 +45,14 @@ TEST(CheckExperiment, CardsAreNotForWhoNeverWaitsOrSolvesForLayers) {
   EXPECT_THAT(ProblemsOf(config, facts), IsEmpty());
   facts.never_waits = true;
   EXPECT_THAT(ProblemsOf(config, facts),
-              ElementsAre("backend is \"nccl\", whose cards wait for each other; algorithm "
+              ElementsAre("backend is \"nccl\", whose GPUs wait for each other; algorithm "
                           "\"ad_psgd\" never waits: use \"threads\", \"mpi\", \"tcp\" or \"sim\""));
   facts.never_waits = false;
   facts.solves_layers = true;
   config.mutable_algorithm()->set_name("dssfn");
   EXPECT_THAT(
       ProblemsOf(config, facts),
-      ElementsAre("backend is \"nccl\", which trains on cards; algorithm \"dssfn\" solves for "
+      ElementsAre("backend is \"nccl\", which trains on GPUs; algorithm \"dssfn\" solves for "
                   "layers on the host: use \"threads\", \"mpi\" or \"tcp\""));
   config.mutable_backend()->set_name("tcp");
   EXPECT_THAT(ProblemsOf(config, facts), IsEmpty());

@@ -132,9 +132,8 @@ std::string CardReason(double card_mb, double all_reduce_mb) {
   } else {
     compared = absl::StrFormat("%.1f times", share);
   }
-  return absl::StrFormat(card_mb < 10
-                             ? "its card carries %.2g MB per step, %s All-Reduce's %.4g MB"
-                             : "its card carries %.0f MB per step, %s All-Reduce's %.0f MB",
+  return absl::StrFormat(card_mb < 10 ? "its NIC carries %.2g MB per step, %s All-Reduce's %.4g MB"
+                                      : "its NIC carries %.0f MB per step, %s All-Reduce's %.0f MB",
                          card_mb, compared, all_reduce_mb);
 }
 

@@ -78,9 +78,9 @@ TEST(AdviseTest, LittleTrafficWhereTheNetworkIsSlow) {
   EXPECT_EQ(advice[0].topology, "alternating_exp_ring");
   // A card of four workers: 4/2 S by one peer, S/2 by AER, and 2 (4-1)/4 S by All-Reduce.
   EXPECT_THAT(ReasonsFor(advice, "alternating_exp_ring"),
-              HasSubstr("its card carries 50 MB per step, 33 % of All-Reduce's 150 MB"));
+              HasSubstr("its NIC carries 50 MB per step, 33 % of All-Reduce's 150 MB"));
   EXPECT_THAT(ReasonsFor(advice, "one_peer_exp"),
-              HasSubstr("its card carries 200 MB per step, 1.3 times All-Reduce's 150 MB"));
+              HasSubstr("its NIC carries 200 MB per step, 1.3 times All-Reduce's 150 MB"));
   EXPECT_THAT(ReasonsFor(advice, "one_peer_exp"), HasSubstr("the network sets its pace"));
   EXPECT_GT(PlaceOf(advice, "one_peer_exp"), PlaceOf(advice, "none"));
   EXPECT_THAT(AdviceText(input, 10000, advice),

@@ -194,7 +194,7 @@ absl::StatusOr<CrossoverMap> MapCrossovers(const PredictionInput& input,
     if (axis.name == "nic_gbps" && input.cluster.has_communicator_gbps() &&
         input.cluster.communicator_gbps() < most) {
       map.notes.push_back(absl::StrCat("one group or pair gets at most communicator_gbps, ",
-                                       input.cluster.communicator_gbps(), ", of any card"));
+                                       input.cluster.communicator_gbps(), ", of any NIC"));
     }
     if (axis.name == "nodes" && input.cluster.site_size() > 0) {
       return Wrong("--sweep: the cluster's sites say how many nodes there are");

@@ -122,7 +122,8 @@ absl::StatusOr<std::vector<EraRecord>> ParseEras(const std::string& text) {
       eras.push_back(EraOf(ParseJson(line)));
     }
   } catch (const Json::exception& error) {
-    return absl::DataLossError(absl::StrCat("the log of eras is damaged: ", error.what()));
+    return absl::DataLossError(
+        absl::StrCat("the log of membership changes is damaged: ", error.what()));
   }
   return eras;
 }

@@ -14,7 +14,7 @@ namespace starling {
 namespace {
 
 constexpr char kHowToGetEtcd[] =
-    "; install version 3.4 or later (Debian: etcd-server; or a release from "
+    "; install version 3.4 or later (conda-forge: etcd; Debian: etcd-server; or a release from "
     "etcd.io)";
 
 }  // namespace

@@ -148,11 +148,10 @@ TEST(Nccl, WorkersThatKeepNoOrderAreTold) {
     for (const auto& work : works) RETURN_IF_ERROR(work->Wait());
     return absl::OkStatus();
   };
-  ExpectFailure(
-      exchange,
-      "worker 0 sends stream 1, round 1, bucket 0, part 0 as message 1 to the card of "
-      "worker 1, with 1 elements; worker 1 expects it as message 0, with 1; between cards "
-      "all workers must begin their exchanges in the same order");
+  ExpectFailure(exchange,
+                "worker 0 sends stream 1, round 1, bucket 0, part 0 as message 1 to the GPU of "
+                "worker 1, with 1 elements; worker 1 expects it as message 0, with 1; between GPUs "
+                "all workers must begin their exchanges in the same order");
 }
 
 }  // namespace

@@ -79,7 +79,7 @@ class NcclTrainingTest(unittest.TestCase):
                               "--set=algorithm.name=ad_psgd", "--set=backend.name=nccl",
                               binary=BINARY)
         self.assertNotEqual(result.code, 0)
-        self.assertIn('backend is "nccl", whose cards wait for each other; algorithm "ad_psgd" never '
+        self.assertIn('backend is "nccl", whose GPUs wait for each other; algorithm "ad_psgd" never '
                       "waits", result.err)
 
 

@@ -234,7 +234,7 @@ void Lanes::Watch(int card) {
   // After a run that went well there is time, and its results are still to be written.
   if (!group_->aborted() || aborting.wait_for(kAbortPatience) == std::future_status::ready) return;
   // The worker waits for its card, and the card for nobody knows what.
-  LOG(ERROR) << "NCCL does not free the card, so this process ends now: " << group_->reason();
+  LOG(ERROR) << "NCCL does not free the GPU, so this process ends now: " << group_->reason();
   std::_Exit(1);
 }
 
@@ -251,7 +251,7 @@ absl::Status Lanes::Check() {
     }
     if (now > lane->due && !lane->end.passed()) {
       return absl::DeadlineExceededError(absl::StrCat(
-          "the card waits too long for the other ends of ", ToString(lane->key),
+          "the GPU waits too long for the other ends of ", ToString(lane->key),
           ", in an exchange between the workers ", absl::StrJoin(lane->workers, ", ")));
     }
   }

@@ -98,7 +98,7 @@ class CardWork final : public Work {
 
   absl::Span<const Arrival> arrivals() const override { return arrivals_; }
   std::string Missing() const override {
-    return letters_ == nullptr ? "the card" : letters_->Missing();
+    return letters_ == nullptr ? "the GPU" : letters_->Missing();
   }
 
  private:
@@ -113,13 +113,13 @@ class CardWork final : public Work {
         return absl::InternalError(
             absl::StrCat("worker ", from, " sends ", sent.count, " elements as ",
                          ToString(receives_[i].key), ", and worker ", worker_, " receives ",
-                         wanted.count, "; between cards a receive must be as long as its message"));
+                         wanted.count, "; between GPUs a receive must be as long as its message"));
       }
       return absl::InternalError(absl::StrCat(
           "worker ", from, " sends ", ToString(receives_[i].key), " as message ", sent.number,
-          " to the card of worker ", worker_, ", with ", sent.count, " elements; worker ", worker_,
+          " to the GPU of worker ", worker_, ", with ", sent.count, " elements; worker ", worker_,
           " expects it as message ", wanted.number, ", with ", wanted.count,
-          "; between cards all workers must begin their exchanges in the same order"));
+          "; between GPUs all workers must begin their exchanges in the same order"));
     }
     return absl::OkStatus();
   }
@@ -181,12 +181,12 @@ class NcclCommunicator final : public Communicator {
     for (const Receive& receive : receives) {
       on_cards += receive.into.place == Place::kDevice;
       if (receive.from != kAnyone || receive.into.place != Place::kDevice) continue;
-      return absl::InvalidArgumentError("a card cannot receive from anyone; name the sender");
+      return absl::InvalidArgumentError("a GPU cannot receive from anyone; name the sender");
     }
     if (on_cards == 0) return host_->Exchange(sends, receives, options);
     if (on_cards < sends.size() + receives.size()) {
       return absl::InvalidArgumentError(
-          "an exchange has messages on the card and on the host: begin one for each");
+          "an exchange has messages on the GPU and on the host: begin one for each");
     }
     RETURN_IF_ERROR(CheckAborted());
     ASSIGN_OR_RETURN(Lane* const lane, LaneOf(sends, receives));

@@ -88,7 +88,7 @@ TEST(ThreadsDevice, SaysWhichDevicesThereAre) {
                                  "device \"cuda:-1\" is neither cpu nor a GPU: cuda:0, cuda:1, "
                                  "..."));
   EXPECT_EQ(Made("cuda:2"),
-            absl::InvalidArgumentError("device \"cuda:2\": there is no card 2; this machine has 2, "
+            absl::InvalidArgumentError("device \"cuda:2\": there is no GPU 2; this machine has 2, "
                                        "numbered from 0"));
 }
 

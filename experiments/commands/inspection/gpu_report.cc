@@ -58,11 +58,11 @@ std::string PairsOf(const std::vector<CardLink>& links, CardLink::Kind kind) {
   for (const CardLink& link : links) {
     if (link.kind == kind) pairs.push_back(absl::StrCat(link.a, "-", link.b));
   }
-  return pairs.size() == links.size() ? "all pairs of cards" : absl::StrJoin(pairs, " ");
+  return pairs.size() == links.size() ? "all pairs of GPUs" : absl::StrJoin(pairs, " ");
 }
 
 std::string LinksText(const std::vector<CardLink>& links) {
-  if (links.empty()) return "none: there is one card";
+  if (links.empty()) return "none: there is one GPU";
   std::vector<std::string> parts;
   const auto add = [&](CardLink::Kind kind, absl::string_view text) {
     const std::string pairs = PairsOf(links, kind);
@@ -71,7 +71,7 @@ std::string LinksText(const std::vector<CardLink>& links) {
   add(CardLink::Kind::kNvLink, "directly over NVLink");
   add(CardLink::Kind::kDirect, "directly over PCIe");
   add(CardLink::Kind::kThroughHost,
-      "through the host's memory, because the machine lets no card read the other (virtual "
+      "through the host's memory, because the machine lets no GPU read the other (virtual "
       "machines and IOMMUs often forbid it)");
   return absl::StrJoin(parts, "; ");
 }
@@ -83,7 +83,7 @@ std::string NcclText(const GpuFindings& found) {
         "not in this program, which was built without CUDA; --config=cuda brings backend nccl",
         "needs the part cuda");
   }
-  return "not in this program, so a run has one process and one card; link backend nccl";
+  return "not in this program, so a run has one process and one GPU; link backend nccl";
 }
 
 std::string TorchText(const GpuFindings& found) {
@@ -138,14 +138,14 @@ std::vector<std::pair<std::string, std::string>> GpuReport(const GpuFindings& fo
     rows.emplace_back("links", LinksText(found.links));
   } else if (!found.has_driver) {
     rows.emplace_back("driver",
-                      "no NVIDIA driver is loaded: install one, or give the container the cards of "
+                      "no NVIDIA driver is loaded: install one, or give the container the GPUs of "
                       "its host (docker run --gpus=all)");
   } else if (!found.built_with.empty()) {
-    rows.emplace_back("cards", absl::StrCat("none can be used (", found.no_device,
-                                            "); see what nvidia-smi says, and that "
-                                            "CUDA_VISIBLE_DEVICES hides none"));
+    rows.emplace_back("GPUs", absl::StrCat("none can be used (", found.no_device,
+                                           "); see what nvidia-smi says, and that "
+                                           "CUDA_VISIBLE_DEVICES hides none"));
   } else {
-    rows.emplace_back("driver", "loaded; nvidia-smi lists the cards");
+    rows.emplace_back("driver", "loaded; nvidia-smi lists the GPUs");
   }
   rows.emplace_back("NCCL", NcclText(found));
   rows.emplace_back("LibTorch", TorchText(found));

@@ -31,7 +31,7 @@ GpuFindings TwoCards() {
   GpuFindings found;
   found.built_with = "CUDA 13.0";
   found.has_driver = true;
-  found.description = "driver for CUDA 13.1, runtime 13.0\ncard 0: one\ncard 1: two";
+  found.description = "driver for CUDA 13.1, runtime 13.0\nGPU 0: one\nGPU 1: two";
   found.links = {{0, 1, Kind::kNvLink}};
   found.nccl = {"/usr/lib/libnccl.so.2", "2.28.3"};
   found.libtorch = {"/torch/lib/libtorch_cpu.so", "2.15.0"};
@@ -40,13 +40,13 @@ GpuFindings TwoCards() {
 }
 
 TEST(GpuReport, ListsWhatIsThere) {
-  EXPECT_THAT(GpuReport(TwoCards()),
-              ElementsAre(Pair("CUDA", "built with CUDA 13.0"),
-                          Pair("", "driver for CUDA 13.1, runtime 13.0"), Pair("", "card 0: one"),
-                          Pair("", "card 1: two"),
-                          Pair("links", "directly over NVLink: all pairs of cards"),
-                          Pair("NCCL", "2.28.3, /usr/lib/libnccl.so.2"),
-                          Pair("LibTorch", "2.15.0, /torch/lib/libtorch_cpu.so, with CUDA")));
+  EXPECT_THAT(
+      GpuReport(TwoCards()),
+      ElementsAre(Pair("CUDA", "built with CUDA 13.0"),
+                  Pair("", "driver for CUDA 13.1, runtime 13.0"), Pair("", "GPU 0: one"),
+                  Pair("", "GPU 1: two"), Pair("links", "directly over NVLink: all pairs of GPUs"),
+                  Pair("NCCL", "2.28.3, /usr/lib/libnccl.so.2"),
+                  Pair("LibTorch", "2.15.0, /torch/lib/libtorch_cpu.so, with CUDA")));
 }
 
 TEST(GpuReport, SaysHowToBuildWithCuda) {
@@ -65,16 +65,16 @@ TEST(GpuReport, SaysWhyNoCardCanBeUsed) {
   GpuFindings found = TwoCards();
   found.description = "";
   found.links.clear();
-  found.no_device = "looking for cards: CUDA says no CUDA-capable device is detected";
-  EXPECT_THAT(Said(found, "cards"), HasSubstr("no CUDA-capable device is detected"));
+  found.no_device = "looking for GPUs: CUDA says no CUDA-capable device is detected";
+  EXPECT_THAT(Said(found, "GPUs"), HasSubstr("no CUDA-capable device is detected"));
   EXPECT_THAT(Said(found, "driver"), IsEmpty());
   found.has_driver = false;
   EXPECT_THAT(Said(found, "driver"), HasSubstr("no NVIDIA driver is loaded: install one"));
-  EXPECT_THAT(Said(found, "cards"), IsEmpty());
+  EXPECT_THAT(Said(found, "GPUs"), IsEmpty());
   // A program without CUDA has not looked for cards.
   found.has_driver = true;
   found.built_with = "";
-  EXPECT_THAT(Said(found, "driver"), HasSubstr("nvidia-smi lists the cards"));
+  EXPECT_THAT(Said(found, "driver"), HasSubstr("nvidia-smi lists the GPUs"));
 }
 
 TEST(GpuReport, NamesPairsOfCardsWhereTheyDiffer) {
@@ -84,7 +84,7 @@ TEST(GpuReport, NamesPairsOfCardsWhereTheyDiffer) {
               HasSubstr("directly over NVLink: 0-1; directly over PCIe: 1-2; through the host"));
   EXPECT_THAT(Said(found, "links"), HasSubstr("forbid it): 0-2\n"));
   found.links.clear();
-  EXPECT_EQ(Said(found, "links"), "none: there is one card\n");
+  EXPECT_EQ(Said(found, "links"), "none: there is one GPU\n");
 }
 
 TEST(GpuReport, SaysWhichLibTorchHasNoCuda) {

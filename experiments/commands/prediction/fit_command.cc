@@ -214,7 +214,7 @@ std::string Text(bool holds_out, const std::vector<FittedCluster>& clusters) {
     absl::StrAppendFormat(
         &text,
         "%s: %d measurements fitted, root mean square error %.1f %%\n"
-        "  one communicator %.0f, card %.0f, inside a machine %.0f Gbit/s; jitter %.1f %%\n"
+        "  one communicator %.0f, NIC %.0f, inside a machine %.0f Gbit/s; jitter %.1f %%\n"
         "  computing %s, update %.1f ms",
         spec.name(), cluster.rows, 100 * cluster.fit.rms(), spec.communicator_gbps(),
         spec.nic_gbps(), spec.node_gbps(), 100 * spec.jitter().relative(), computing,

@@ -90,7 +90,7 @@ void RunDisks::Hear(int from, const std::string& bytes) {
   silence_[from] = absl::ZeroDuration();
   unwritten_.Update(written);
   if (!note.is_farewell()) return;
-  gone_.Update(from == 0 ? LostLeadError("the lead has gone before it recorded the end")
+  gone_.Update(from == 0 ? LostLeadError("the coordinator has gone before it recorded the end")
                          : absl::UnavailableError(
                                absl::StrCat("worker ", group_->workers()[from], " has gone")));
 }

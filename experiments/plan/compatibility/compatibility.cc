@@ -143,7 +143,7 @@ constexpr Conflict kConflicts[] = {
     {F::kGpu, F::kHostOnlyAlgorithm,
      [](S s) {
        if (!s.algorithm.solves_layers) return CpuOnly(s, "algorithm", s.config.algorithm());
-       return Of("backend", " is \"", s.config.backend().name(), "\", which trains on cards; ",
+       return Of("backend", " is \"", s.config.backend().name(), "\", which trains on GPUs; ",
                  TheAlgorithm(s), " solves for layers on the host: ", WayToCpu(s));
      }},
     // There a message counts as received once the GPUs are told to move it, and whoever reads it
@@ -151,7 +151,7 @@ constexpr Conflict kConflicts[] = {
     {F::kOrderedBackend, F::kNeverWaits,
      [](S s) {
        return Of("backend", " is \"", s.config.backend().name(),
-                 "\", whose cards wait for each other; ", TheAlgorithm(s),
+                 "\", whose GPUs wait for each other; ", TheAlgorithm(s),
                  " never waits: use \"threads\", \"mpi\", \"tcp\" or \"sim\"");
      }},
     {F::kStages, F::kSolvesLayers, CutsTheModelItself},

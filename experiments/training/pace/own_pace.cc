@@ -35,9 +35,9 @@ LapScript RecordedLaps(const Laps* laps, int rank) {
   return [laps, rank](int64_t position, int64_t /*most*/) -> absl::StatusOr<int64_t> {
     const auto lap = laps->find(position);
     if (lap != laps->end()) return lap->second[rank];
-    return absl::FailedPreconditionError(
-        absl::StrCat(kLapFile, " of the run that is repeated has no lap from step ", position,
-                     " on; --from_step=N replays what comes after its checkpoint of step N"));
+    return absl::FailedPreconditionError(absl::StrCat(
+        kLapFile, " of the run that is repeated has no synchronization interval from step ",
+        position, " on; --from_step=N replays what comes after its checkpoint of step N"));
   };
 }
 

@@ -248,9 +248,11 @@ TEST(OwnPaceTest, WhatTheClockHasDecidedCanBeRepeated) {
       EXPECT_EQ(Trained(other, way).result.state_digest, again.result.state_digest);
     }
   }
-  EXPECT_THAT(std::string(TryRun({"train.max_steps=9"}, {{{5, {1, 1, 1, 1}}}}).status().message()),
-              HasSubstr("laps.jsonl of the run that is repeated has no lap from step 0 on; "
-                        "--from_step=N replays what comes after its checkpoint of step N"));
+  EXPECT_THAT(
+      std::string(TryRun({"train.max_steps=9"}, {{{5, {1, 1, 1, 1}}}}).status().message()),
+      HasSubstr(
+          "laps.jsonl of the run that is repeated has no synchronization interval from step 0 on; "
+          "--from_step=N replays what comes after its checkpoint of step N"));
 }
 
 TEST(OwnPaceTest, AStoppedRunGoesOnAsIfItHadNotBeen) {

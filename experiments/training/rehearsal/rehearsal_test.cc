@@ -385,7 +385,7 @@ TEST(VerifyPlan, CardsNeedWorkersThatBeginTheirExchangesInTheSameOrder) {
   const std::string fields = "topology { name: \"ring\" }\nalgorithm { name: \"disorderly\" }";
   EXPECT_EQ(Verified(fields).status(), absl::OkStatus());
   EXPECT_THAT(Verified(fields, "", "nccl").status().ToString(),
-              HasSubstr("e.txt:3:1: algorithm \"disorderly\" on backend \"nccl\", where cards "
+              HasSubstr("e.txt:3:1: algorithm \"disorderly\" on backend \"nccl\", where GPUs "
                         "exchange in the order of their workers: step 0: nobody can go on: worker "
                         "0 waits for worker "));
 }

@@ -239,7 +239,7 @@ absl::StatusOr<std::string> VerifyMixing(MixingPlan* plan, const TextLocations& 
     const auto in_order = Rehearse(*plan, /*waits_at_once=*/true).status();
     if (!in_order.ok()) {
       return problem(absl::StrCat(" on backend \"", backend.name(),
-                                  "\", where cards exchange in the order of their workers"),
+                                  "\", where GPUs exchange in the order of their workers"),
                      in_order);
     }
   }

@@ -66,7 +66,7 @@ class Dssfn final : public AlgorithmBase {
   absl::Status Start(const Worker& worker, Buffer x, Buffer g) override {
     if (x.place == Place::kDevice) {
       return absl::FailedPreconditionError(
-          "algorithm \"dssfn\" solves for layers on the host: train without cards");
+          "algorithm \"dssfn\" solves for layers on the host: train without GPUs");
     }
     x_ = x;
     members_.resize(worker.count);
