@@ -153,7 +153,7 @@ class AdPsgd final : public AlgorithmBase {
     if (background_) {
       {
         const std::lock_guard<std::mutex> lock(mutex_);
-        RETURN_IF_ERROR(status_);
+        if (!status_.ok()) return status_;
         paused_ = false;
         due_ = due_ || starts;
       }
@@ -177,7 +177,7 @@ class AdPsgd final : public AlgorithmBase {
   absl::Status Quiesce() override {
     if (quiet_) return absl::OkStatus();
     Pause();
-    RETURN_IF_ERROR(status_);
+    if (!status_.ok()) return status_;
     Reconcile();
     {
       const QueueScope scope(QueueToUse());
