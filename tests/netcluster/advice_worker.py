@@ -12,7 +12,7 @@ from torch import nn
 from torch.nn import functional
 
 # Local SGD mixes once in INTERVAL steps, so whole intervals are timed.
-INTERVAL, WARMUP_STEPS, TIMED_STEPS = 4, 4, 12
+INTERVAL, WARMUP_STEPS, TIMED_STEPS = 4, 4, 20
 METHODS = {
     "all-reduce": "methods/allreduce",
     "gossip": "methods/gossip",
