@@ -145,11 +145,12 @@ TEST(RoundConditionsTest, AnAverageIsOverTheVectorsThatArrive) {
     run.config = "average_parameters: true";
     run.every_steps = 2;
     const auto draws = DrawsOf(options);
-    const Matrix expected = Dense(options, run, [&](int64_t round, Matrix, const Matrix& sent) {
-      Matrix arrived;
-      for (const int rank : draws->Counted(round)) arrived.push_back(sent[rank]);
-      return Matrix(kWorkers, MeanRow(arrived));
-    });
+    const Matrix expected =
+        Dense(options, run, [&](int64_t round, const Matrix&, const Matrix& sent) {
+          Matrix arrived;
+          for (const int rank : draws->Counted(round)) arrived.push_back(sent[rank]);
+          return Matrix(kWorkers, MeanRow(arrived));
+        });
     EXPECT_LE(RelativeDifference(Under(options, run).x, expected), 1e-12);
     run.config = "";  // The mean of the pseudo-gradients is the same.
     if (!options.forges()) {
