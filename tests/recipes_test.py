@@ -13,6 +13,17 @@ SWEEPS = glob.glob(RECIPES + "/**/*.sweep.textproto", recursive=True)
 IN_PYTHON = ("federated/", "robust/")
 
 
+def stand_in_for_satimage():
+    """Returns a directory with tables that have the columns of Satimage."""
+    directory = starling.scratch()
+    rows = [[*("x.%d" % column for column in range(1, 37)), "classes"],
+            *([*(str(row + column) for column in range(36)), "ab"[row % 2]] for row in range(40))]
+    for name in "train.csv", "test.csv":
+        with open(os.path.join(directory, name), "w", encoding="utf-8") as file:
+            file.writelines(",".join(row) + "\n" for row in rows)
+    return directory
+
+
 class RecipesTest(unittest.TestCase):
 
     def test_all_are_verified(self):
@@ -26,7 +37,8 @@ class RecipesTest(unittest.TestCase):
                 self.assertIn("\n  " + recipe, listed)
                 if recipe.startswith(IN_PYTHON):  # Each would import torch; see the next test.
                     continue
-                result = starling.run("verify", "--config=" + recipe)
+                data = ["--set=dataset.config.dir=" + stand_in_for_satimage()] if "satimage" in name else []
+                result = starling.run("verify", "--config=" + recipe, *data)
                 if "its files were not found" in result.err:
                     self.skipTest(result.err)
                 self.assertEqual(result.code, 0, result.err)
