@@ -232,5 +232,8 @@ PAPERS = [
           beside=(versus("all-reduce", "1 worker"),),
           limits="[MC-DSGT's two forms](#mc-dsgt) send the same bytes. In the sequential one a gradient passes four "
           "rounds in its step, which average exactly on this graph. The graph of quantized push-sum is doubly "
-          "stochastic, so its weights stay 1. In a separate NumPy simulation, D-PSGD's gap shrinks in longer runs."),
+          "stochastic, so its weights stay 1. In a separate NumPy simulation, D-PSGD's gap shrinks in longer runs. "
+          "AD-PSGD never waits, so it computes each gradient before its last update is averaged, which caps the "
+          "learning rate. A NumPy simulation of this task, with two seeds and three rates, has a ratio of 1.94 with "
+          "such gradients, and of 1.26 with fresh ones."),
 ]
