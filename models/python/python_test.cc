@@ -110,10 +110,10 @@ std::string Config(const std::string& net, const std::string& loss = "") {
 std::vector<ModelCase> Cases() {
   const DataSpec points = LabelledSpec({4}, 3);
   std::vector<ModelCase> cases = {
-      {"Logits", "python", Config("Net()"), points},
+      {"Logits", "python", Config("Net()"), points, false, /*stages=*/2},
       {"Layers", "python", Config("layers()"), points, false, /*stages=*/3},
       {"LossPerExample", "python", Config("Net()", "squares_and_correct"), points},
-      {"MeanLoss", "python", Config("Net()", "mean_of_squares"), points},
+      {"MeanLoss", "python", Config("Net()", "mean_of_squares"), points, false, /*stages=*/2},
       {"Sequences", "python", Config("Table()"), TextSpec(4, 9)}};
   for (ModelCase& each : cases) each.starts_as_built = true;
   return cases;

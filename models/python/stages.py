@@ -24,15 +24,15 @@ class _Leave(BaseException):
 def _with_forward(net: Module, forward: Callable[..., Any], loss: Callable[[], None]) -> Any:
     """Computes the loss with another forward, and returns what that has left it with, or None."""
     own = vars(net).get("forward")
-    vars(net)["forward"] = forward
+    net.forward = forward
     try:
         loss()
     except _Leave as leave:
         return leave.args[0]
     finally:
-        del vars(net)["forward"]
+        del net.forward
         if own is not None:
-            vars(net)["forward"] = own
+            net.forward = own
     return None
 
 

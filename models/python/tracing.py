@@ -58,7 +58,7 @@ def put_together(skeleton: Any, tensors: Tensors) -> Any:
     return _mapped(skeleton, lambda leaf: next(rest) if leaf is _TENSOR else leaf)
 
 
-class _Flat(torch.nn.Module):  # type: ignore[misc]
+class _Flat(torch.nn.Module):
     """The net's forward as a function from tensors to tensors."""
 
     def __init__(self, net: Module, arguments: Any, count: int) -> None:

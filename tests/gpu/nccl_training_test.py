@@ -29,6 +29,8 @@ PLANS = {
     "four stages without flushes": ["--set=pipeline={stages: 4 flush_every_steps: 4}",
                                     "--set=train.micro_batches=2"],
     "two stages with micro-batches": ["--set=pipeline.stages=2", "--set=train.micro_batches=4"],
+    "activations in 16 bits": ["--set=pipeline={stages: 4 precision: F16}",
+                               "--set=train.micro_batches=4"],
     "gossip with a compressor's kernels": ["--set=mixing.compressor.name=top_k",
                                            "--set=mixing.gamma=0.5"],
     "a compressor on the CPU": ["--set=algorithm.name=allreduce", "--set=train.bucket_mb=0.001",

@@ -261,7 +261,8 @@ class TablesTest(Case):
         self.assertRefused(GOSSIP + OWN, "the data of worker 1", "--np=3", TCP)
 
     def test_the_stages_of_a_replica_read_its_data(self):
-        stages = ["--set=workers=6", "--set=pipeline.stages=2", "--set=pipeline.placement.name=random"]
+        stages = ["--set=workers=6", "--set=pipeline.stages=2"]
+        stages.append("--set=pipeline.placement.name=by_stage")
         whole = starling.trained_summary(GOSSIP + OWN)
         cut = starling.trained_summary(GOSSIP + OWN, *stages)
         self.assertEqual(cut["eval_loss"], whole["eval_loss"])
