@@ -44,7 +44,7 @@ class KnownLinksTest(unittest.TestCase):
     def test_tells_computing_from_summing_and_advise_agrees(self):
         # A layer takes 30 ms. Two stages of one layer make 3 + 1 passes, and the first one then
         # sums its 200 MB at 1 ms per MB on the link and 0.5 ms in the library.
-        model = starling.write("activation_mb: 0 layer { ms: 1 mb: 200 } "
+        model = starling.write("activation_mb: 1e-6 layer { ms: 1 mb: 200 } "
                                "layer { ms: 1 mb: 10 count: 5 }", "layers.textproto")
         out = os.path.join(starling.scratch(), "clusters")
         found = fit(PIPELINES + "2,2,1,3,8,0,420\n2,1,1,3,8,0,120\n2,4,1,7,8,0,690\n",

@@ -15,7 +15,8 @@ METHODS = (
     'algorithm { name: "diloco" config { delay: 1 } } mixing { every_steps: {every} }',
     'algorithm { name: "diloco" config { eager: true } } mixing { every_steps: {every} }',
     'algorithm { name: "gossip" } topology { name: "ring" } mixing { %s }',
-    'algorithm { name: "gossip" } topology { name: "complete" } mixing { staleness: 1 }',
+    'algorithm { name: "gossip" } topology { name: "complete" } '
+    "mixing { staleness: 1 gamma: 0.3 }",
     'algorithm { name: "gossip" config { order: ATC } } topology { name: "one_peer_exp" } '
     "mixing { every_steps: {every} rounds: 2 }",
     'algorithm { name: "gradient_tracking" } topology { name: "ring" }',
@@ -84,7 +85,7 @@ class PipelineAdviceTest(unittest.TestCase):
         return simulated
 
     def test_advice_is_within_five_percent_of_the_simulator(self):
-        for seed in range(2 * len(METHODS)):
+        for seed in range(4 * len(METHODS)):
             config, placement, schedule = draw(random.Random(seed), METHODS[seed % len(METHODS)])
             with self.subTest(seed=seed, config=config):
                 self.agrees(config, placement, schedule)

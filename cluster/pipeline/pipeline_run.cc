@@ -38,10 +38,10 @@ class RunPlayer {
         actor.stage = s;
       }
     }
-    played_.ms.resize(run.steps + 1);
+    played_.resize(run.steps + 1);
   }
 
-  PlayedRun Play() {
+  std::vector<double> Play() {
     for (Actor& actor : actors_) Advance(&actor);
     network_.Run();
     for (const Actor& actor : actors_) {
@@ -100,12 +100,9 @@ class RunPlayer {
   void Advance(Actor* actor) {
     for (;;) {
       if (actor->actions.empty()) {
-        if (actor->step > run_.steps) {
-          played_.end_ms = 1e3 * network_.now();
-          return;
-        }
-        played_.ms[actor->step] = 1e3 * network_.now();
-        actor->step < run_.steps ? WriteStep(actor) : WriteEnd(actor);
+        played_[actor->step] = 1e3 * network_.now();
+        if (actor->step == run_.steps) return;
+        WriteStep(actor);
         ++actor->step;
         continue;
       }
@@ -354,12 +351,6 @@ class RunPlayer {
     if (is_due) actor->flights.pop_front();
   }
 
-  static void WriteEnd(Actor* actor) {
-    for (const Flight& flight : actor->flights) {
-      for (const Handle& bucket : flight.buckets) Await(actor, bucket);
-    }
-  }
-
   const PipelineRun& run_;
   const ExchangePlan& plan_;
   const Replicas& replicas_;
@@ -371,12 +362,13 @@ class RunPlayer {
   std::vector<Actor> actors_;                                 // by rank
   std::map<std::tuple<Key, int, int>, Rendezvous> meetings_;  // with sender and receiver
   int64_t sets_ = 0;
-  PlayedRun played_;
+  std::vector<double> played_;  // ms, by the number of steps
 };
 
 }  // namespace
 
-PlayedRun PlayRun(const PipelineRun& run, const Replicas& replicas, const ClusterSpec& cluster) {
+std::vector<double> PlayRun(const PipelineRun& run, const Replicas& replicas,
+                            const ClusterSpec& cluster) {
   return RunPlayer(run, replicas, cluster).Play();
 }
 

@@ -54,14 +54,10 @@ struct PipelineRun {
   uint64_t seed = 1;  // of the cluster's noise
 };
 
-struct PlayedRun {
-  std::vector<double> ms;  // [n]: when the last worker has made n steps
-  double end_ms = 0;       // when all exchanges have ended, too
-};
-
-// Plays all steps of `run`, which is not endless. All replicas have all stages, and `cluster` is
-// complete.
-PlayedRun PlayRun(const PipelineRun& run, const Replicas& replicas, const ClusterSpec& cluster);
+// Plays all steps of `run`, which is not endless. Element n of the result says after how many ms
+// the last worker has made n steps. All replicas have all stages, and `cluster` is complete.
+std::vector<double> PlayRun(const PipelineRun& run, const Replicas& replicas,
+                            const ClusterSpec& cluster);
 
 }  // namespace starling
 

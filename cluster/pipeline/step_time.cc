@@ -4,6 +4,7 @@
 #include <cmath>
 #include <cstdint>
 #include <numeric>
+#include <vector>
 
 #include "cluster/compute_times.h"
 
@@ -12,7 +13,7 @@ namespace {
 
 constexpr int64_t kPassBudget = 300'000;  // half passes of all workers; about half a second
 constexpr int64_t kShortestInterval = 8;  // that stands for a longer one
-constexpr int64_t kPeriods = 6, kNoisySteps = 400;
+constexpr int64_t kPeriods = 6, kOverlappedPeriods = 48, kNoisySteps = 400;
 
 // Plays the first periods of `run`, in about `affordable` steps at most.
 double FromFirstPeriods(PipelineRun run, const Replicas& replicas, const ClusterSpec& cluster,
@@ -26,7 +27,10 @@ double FromFirstPeriods(PipelineRun run, const Replicas& replicas, const Cluster
   const int workers = static_cast<int>(replicas.size() * run.stages.size());
   const bool irregular = ComputeTimes(cluster, workers, run.seed).random() ||
                          plan.exchange_every != static_cast<double>(interval);
-  const int64_t wanted = std::max(kPeriods * period, irregular ? kNoisySteps : 0);
+  // Exchanges that overlap with later steps settle slowly, or alternate between long and short
+  // waits.
+  const int64_t settled = plan.needed_steps_later > 0 ? kOverlappedPeriods : kPeriods;
+  const int64_t wanted = std::max(settled * period, irregular ? kNoisySteps : 0);
   // Nobody waits for the first exchanges that overlap with later steps.
   const int64_t warmup = 2 * ((plan.needed_steps_later + period - 1) / period);
   const int64_t periods = std::max<int64_t>(2, std::min(wanted, affordable) / period) + warmup;
@@ -34,16 +38,16 @@ double FromFirstPeriods(PipelineRun run, const Replicas& replicas, const Cluster
   // The part that is played ends as the run does.
   const int64_t played = periods * period + steps % period;
   if (steps > 0 && steps <= played) {
-    return PlayRun(run, replicas, cluster).end_ms / static_cast<double>(steps);
+    return PlayRun(run, replicas, cluster).back() / static_cast<double>(steps);
   }
   run.steps = played;
-  const PlayedRun first = PlayRun(run, replicas, cluster);
+  const std::vector<double> first = PlayRun(run, replicas, cluster);
   // The last step sends nothing ahead, so it is no step like others.
   const int64_t end = periods * period - (warmup > 0 ? period : 0);
   const int64_t counted = (periods - warmup) / 2 * period;
-  const double steady = (first.ms[end] - first.ms[end - counted]) / static_cast<double>(counted);
+  const double steady = (first[end] - first[end - counted]) / static_cast<double>(counted);
   if (steps == 0) return steady;
-  return (first.end_ms + steady * static_cast<double>(steps - played)) / static_cast<double>(steps);
+  return (first.back() + steady * static_cast<double>(steps - played)) / static_cast<double>(steps);
 }
 
 }  // namespace
