@@ -141,6 +141,7 @@ starling_test(
         "//cluster",
         "//core:status",
         "//core/config:text",
+        "//experiments:smallest_run",
     ],
 )
 

@@ -38,16 +38,16 @@ std::map<std::string, double> StepMs(const PredictionInput& input) {
 }
 
 constexpr char kMethods[] = R"(
-  method { name: "sum" recipe: "methods/allreduce" ms: 0 }
-  method { name: "gossip" recipe: "methods/gossip" ms: 1 }
+  method { name: "sum" config: "algorithm: 'allreduce'" ms: 0 }
+  method { name: "gossip" config: "algorithm: 'gossip' topology: 'ring'" ms: 1 }
   method { name: "local" config: "algorithm { name: 'local_sgd' } mixing { every_steps: 10 }" }
-  method { name: "low rank" recipe: "methods/powersgd" ms: 30 })";
+  method { name: "low rank" config: "algorithm { name: 'powersgd' config { products: 2 } }" ms: 30 })";
 
 TEST(MethodAdvice, EachMethodSendsWhenTheOwnLoopDoes) {
   auto ms = StepMs(Input(kMethods));
   EXPECT_NEAR(ms["sum"], 20 + 20 + 100 + 5, 1e-6);
   EXPECT_NEAR(ms["gossip"], 100 + 5 + 1, 1e-6);
-  EXPECT_NEAR(ms["local"], 65 + 100 / 10, 1e-6);
+  EXPECT_NEAR(ms["local"], 65 + 100.0 / 10, 1e-6);
   EXPECT_NEAR(ms["low rank"], 65 + 30 + 100 * 4000 / 1e6, 1e-6);  // two factors of rank 2
 }
 

@@ -62,10 +62,12 @@ def _in_own_time(start: float, events: list[Event], method_updates: bool) -> lis
     return result
 
 
-def _compute(events: list[Event], buckets: list[range], method_updates: bool) -> _Compute | None:
-    """Returns medians, so that an evaluation or a checkpoint among the steps does not count."""
+def _compute(
+    events: list[Event], last: int, buckets: list[range], method_updates: bool
+) -> _Compute | None:
+    """Returns medians over the `last` steps, so that an evaluation among them does not count."""
     rows = []
-    for start, step in _timeline.steps_of(events):
+    for start, step in list(_timeline.steps_of(events))[-last:]:
         own = _in_own_time(start, step, method_updates)
         forward, gradients = _timeline.passes_of(0, own)
         if gradients:
@@ -113,6 +115,9 @@ class Profiler:
     def __init__(self, stepper: Stepper, folder: Any, steps: int, methods: Methods | None) -> None:
         stepper.check_usable()
         self._steps, self._count = steps, 0
+        # Messages slow down the passes beside them, which methods that send less would not see. So
+        # under plain all-reduce the later half of the steps sends after the backward pass.
+        self.holds_buckets_back = False
         self._plan: object = None  # under which the steps so far were made
         self._recording: _timeline.Recording | None = None
         answers = _team.gather(
@@ -195,7 +200,9 @@ class Profiler:
         if self._count == _WARMUP_STEPS:
             _timeline.recording = self._recording = _timeline.Recording(stepper.parameters.device)
         self.add(_timeline.STEP_END, stepper.steps - 1)
-        if self._count == _WARMUP_STEPS + self._steps:
+        left = _WARMUP_STEPS + self._steps - self._count
+        self.holds_buckets_back = stepper.defers and left <= self._steps // 2
+        if left == 0:
             self._finish(stepper)
 
     def _finish(self, stepper: Stepper) -> None:
@@ -218,16 +225,13 @@ class Profiler:
         timelines = [events for events, _ in records]
         # Starling's optimizers update inside the method's calls.
         method_updates = stepper.plan.inner is None and not stepper.defers
-        computes = [c for one in timelines if (c := _compute(one, buckets, method_updates))]
+        last = max(self._steps // 2, 1) if stepper.defers else self._steps
+        computes = [c for one in timelines if (c := _compute(one, last, buckets, method_updates))]
         if not computes:
             return self.give_up(stepper, "no recorded step had a backward pass")
         # No method outruns the slowest worker.
         slowest = max(computes, key=lambda one: one.passes + one.rest)
-        ends = [ms for ms, kind, _ in events if kind == _timeline.STEP_END]
-        source = (
-            f"{self._steps} steps of {(ends[-1] - ends[0]) / self._steps:.1f} ms, {team.workers} "
-            f"workers, torch {torch.__version__}, {device.type}"
-        )
+        source = f"{last} steps, {team.workers} workers, torch {torch.__version__}, {device.type}"
         model = self._model(stepper, source, slowest, sizes, [costs for _, costs in records])
         files = {
             "model.textproto": _text(model),

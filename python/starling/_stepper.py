@@ -380,6 +380,8 @@ class Stepper:
         self._seen.add(index)
         bucket = self._bucket_of[index]
         self._lacking[bucket] -= 1
+        if self.profiler is not None and self.profiler.holds_buckets_back:
+            return  # They leave when the backward pass has ended.
         if bucket == self._next_bucket and self._lacking[bucket] == 0:
             with self.failing():
                 while self._next_bucket < len(self._buckets):

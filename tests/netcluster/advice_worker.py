@@ -107,6 +107,9 @@ def main():
     options = parser.parse_args()
     rank, size = (int(os.environ["OMPI_COMM_WORLD_" + name]) for name in ("RANK", "SIZE"))
     os.environ["GLOO_SOCKET_IFNAME"] = "eth0"
+    # Hosts share one scheduler, which would often move a worker to the core of its peer.
+    cores = sorted(os.sched_getaffinity(0))
+    os.sched_setaffinity(0, [cores[rank % len(cores)]])
     torch.set_num_threads(1)
     torch.manual_seed(rank)
     dist.init_process_group("gloo", "tcp://host0:29500", rank=rank, world_size=size)
