@@ -98,7 +98,8 @@ class PipelineAdviceTest(unittest.TestCase):
 
     def test_stages_take_the_times_of_their_layers(self):
         # The slow stage makes its four passes of 75 ms, and the other one adds one of 25 ms.
-        profile = "activation_mb: 1e-4 layer { ms: 50 mb: 1 count: 2 } layer { ms: 150 mb: 1 count: 2 }"
+        profile = ("activation_mb: 1e-4 layer { ms: 50 mb: 1 count: 2 } "
+                   "layer { ms: 150 mb: 1 count: 2 }")
         simulated = self.agrees(config_for("nic_gbps: 100", profile, """
             workers: 2 workers_per_node: 1 pipeline { stages: 2 } algorithm { name: "allreduce" }
             train { local_batch_size: 4 micro_batches: 4 max_steps: 2 }"""))

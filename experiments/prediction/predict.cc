@@ -184,6 +184,14 @@ std::vector<std::string> WhatPredictionsLeaveOut(const Experiment& config) {
   if (config.faults().ByteSizeLong() > 0) {
     notes.emplace_back("the prediction leaves faults aside");
   }
+  const auto facts = FactsOf(config.algorithm());
+  if (!facts.ok()) return notes;
+  if (facts->exchange.vectors > 0 && facts->exchange.vectors < 1) {
+    notes.emplace_back("the prediction takes each fragment as an equal share of every bucket");
+  }
+  if (facts->all_reduce_steps > 0) {
+    notes.emplace_back("the prediction leaves the all-reduce steps before start_step aside");
+  }
   return notes;
 }
 

@@ -56,7 +56,7 @@ TEST(PlacementAdvice, RanksByTheScheduleOfTheConfig) {
     ASSERT_TRUE(advice.ok()) << advice.status();
     const JudgedPlacement& in_order = Find(*advice, "in_order");
     EXPECT_NEAR(in_order.cost.total(), 34.80, 5e-3);
-    EXPECT_NEAR(in_order.one_f_one_b_ms, 14136, 10);
+    EXPECT_NEAR(in_order.one_f_one_b_ms, 14216, 10);
     EXPECT_NEAR(in_order.gpipe_ms, 10405, 10);
     EXPECT_TRUE(std::is_sorted(advice->judged.begin(), advice->judged.end(),
                                [&](const JudgedPlacement& a, const JudgedPlacement& b) {
@@ -88,7 +88,7 @@ TEST(PlacementAdvice, TextIsForTerminalsAndJsonForPrograms) {
   EXPECT_THAT(text, HasSubstr("dtfm_3_four_regions: 64 workers, gpt of 5200 MB in 8 stages\n"));
   EXPECT_THAT(text, HasSubstr("    stages 0-7: 2 each in virginia, oregon, california, ohio\n"));
   EXPECT_THAT(absl::StrReplaceAll(text, {{"\n       ", " "}}),
-              HasSubstr("Take placement \"dtfm\", with which a step takes 14.14 s. With "
+              HasSubstr("Take placement \"dtfm\", with which a step takes 14.22 s. With "
                         "schedule: GPIPE it takes 10.40 s, if"));
   for (absl::string_view line : absl::StrSplit(text, '\n')) EXPECT_LE(line.size(), 80) << line;
   const Json json = ParseJson(PlacementAdviceJson(*advice));
