@@ -51,7 +51,8 @@ class DssfnTest(unittest.TestCase):
         self.assertGreater(self.widths(run)[0], 0)
         self.assertEqual(self.widths(run)[1:], [0] * (LAYERS - 1))
         self.assertEqual(self.widths(run, worker=2), self.widths(run))
-        for found, expected in zip(self.decibels(run), [whole[0], *[whole[1]] * LAYERS], strict=True):
+        ended = [whole[0], *[whole[1]] * LAYERS]
+        for found, expected in zip(self.decibels(run), ended, strict=True):
             self.assertAlmostEqual(found, expected, places=5)
 
     def test_a_higher_threshold_gives_a_narrower_layer(self):

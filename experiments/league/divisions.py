@@ -199,8 +199,9 @@ DIVISIONS = (
     Division("trouble", "A straggler and wrong labels",
              "The images are IID. One worker computes at half speed, and another has 9 - y for "
              "each label y.\nRows that end in `.fast` or `.slow` train on that network for as many "
-             "seconds as `diloco` takes there, whatever their steps.\n`ad_psgd` and `swarm_sgd` were "
-             "trained with [`background: false`](../optim/algorithms/ad_psgd/README.md#the-protocol). "
+             "seconds as `diloco` takes there, whatever their steps.\n"
+             "`ad_psgd` and `swarm_sgd` were trained with "
+             "[`background: false`](../optim/algorithms/ad_psgd/README.md#the-protocol). "
              "On the fast network\nthey therefore average and send less than half as much as by "
              "default.", TROUBLE, trouble(TROUBLE)),
     Division("rare_exchanges", "Rare exchanges",
