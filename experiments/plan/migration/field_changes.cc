@@ -120,7 +120,7 @@ constexpr FieldChange kChanges[] = {
     {4, kAdded, "Experiment.metric", ""},
     {4, kAdded, "Experiment.Metric.file", ""},
     {4, kAdded, "Experiment.Metric.function", ""},
-    {4, kAdded, "Experiment.Metric.larger_is_better", ""},
+    {4, kAdded, "Experiment.Metric.larger_is_better", "true"},
     {4, kAdded, "Experiment.Metric.name", ""},
     {4, kAdded, "Faults.change", ""},
     {4, kAdded, "Faults.Change.at_step", ""},

@@ -216,7 +216,11 @@ TEST(ParseSweepTest, AnArmTakesTheListsOfItsFile) {
                                 Until::kVisible),
             absl::OkStatus());
   const auto definition = Parse(absl::StrCat("arm { name: 'a' base_file: '", path, "' }"));
-  const Experiment config = ExpandSweep(definition.value()).value().runs[0].config;
+  Experiment config;
+  std::vector<std::string> notes;
+  for (const std::string& set : definition.value().sweep.arm(0).set()) {
+    ASSERT_EQ(SetField(&config, set, &notes), absl::OkStatus());
+  }
   EXPECT_THAT(config.local_parameters(), ElementsAre("fc2", "*.bn*"));
   ASSERT_EQ(config.param_group_size(), 2);
   EXPECT_THAT(config.param_group(0).match(), ElementsAre("a", "b"));
