@@ -104,7 +104,6 @@ TEST(PredictionInput, LearningRatesSayHowRarelyWorkersMix) {
   EXPECT_TRUE(absl::StartsWith(input->notes.back(), "mixing.qsr_alpha is left aside: how rarely"));
 }
 
-// A plan has only the first stage. All are taken to be like it.
 TEST(PredictionInput, StagesMakeAWholeModelAndHandOnActivations) {
   const std::string file = NewDirectory() + "/e.textproto";
   std::ofstream(file) << "workers: 4 algorithm { name: 'gossip' } topology { name: 'ring' } "
@@ -114,7 +113,8 @@ TEST(PredictionInput, StagesMakeAWholeModelAndHandOnActivations) {
   const auto input = Read({"--cluster=laptop", "--config=" + file});
   ASSERT_TRUE(input.ok()) << input.status();
   EXPECT_NEAR(ModelMb(input->model), 0.4, 1e-3);  // The padding of tensors counts.
-  EXPECT_DOUBLE_EQ(input->model.activation_mb(), 6);
+  ASSERT_EQ(input->stages.size(), 2u);
+  EXPECT_EQ(4 * input->stages[0].outputs * input->examples, 6'000'000);  // bytes
 }
 
 TEST(PredictionInput, MistakesAreAnswered) {
