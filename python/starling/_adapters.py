@@ -4,6 +4,7 @@ import hashlib
 import inspect
 import itertools
 import math
+import os
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any, NoReturn
 
@@ -23,8 +24,11 @@ _LONGEST_PERIOD = 65536  # A generator of matrices may never end.
 
 def made_here(make: str) -> Any:
     """Returns the value of `make` if its class is built in or has no file, and otherwise None."""
-    classes = {name: getattr(methods, name) for name in methods.__all__} | _parts.without_file
-    return eval(make, classes) if make.partition("(")[0].strip() in classes else None
+    hidden = os.environ.get(_parts.WITHOUT_FILE_VARIABLE, "").split()
+    classes = {name: getattr(methods, name) for name in methods.__all__ if name not in hidden}
+    classes |= _parts.without_file
+    known = make.partition("(")[0].strip() in {*classes, *(f"methods.{n}" for n in methods.__all__)}
+    return eval(make, {"methods": methods, **classes}) if known else None
 
 
 def adapt(

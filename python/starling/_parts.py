@@ -23,6 +23,8 @@ if TYPE_CHECKING:
 
 # The classes that no run could import, by name. An engine in this process finds them here.
 without_file: dict[str, type] = {}
+# Tells a child process their names, so that it takes no class of starling.methods in their place.
+WITHOUT_FILE_VARIABLE = "STARLING_CLASSES_WITHOUT_FILE"
 
 
 class _RecordsCall(abc.ABCMeta):
@@ -59,6 +61,8 @@ class Part(metaclass=_RecordsCall):
         if file is None and not is_built_in:
             without_file[kind.__name__] = kind
         make = f"{kind.__qualname__ if file else kind.__name__}({', '.join(words)})"
+        if is_built_in and kind.__name__ in without_file:
+            make = "methods." + make
         return {"name": "python", "config": {"file": file, "make": make}}
 
 

@@ -17,7 +17,7 @@ import sys
 from pathlib import Path
 from typing import NamedTuple
 
-from starling import _launcher
+from starling import _launcher, _parts
 from starling._errors import ConfigError, Error, RunError
 
 # In a process group of its own, the child gets a terminal's or Jupyter's interrupt only from us: a
@@ -113,6 +113,7 @@ class _Output:
 
 def _environment(events: int) -> dict[str, str]:
     variables = dict(os.environ, STARLING_EVENTS_FD=str(events))
+    variables[_parts.WITHOUT_FILE_VARIABLE] = " ".join(_parts.without_file)
     variables.pop("BUILD_WORKING_DIRECTORY", None)  # Paths are relative to os.getcwd().
     variables.setdefault("PYTHONUNBUFFERED", "1")
     # The user's files run in this Python, also if its environment was never activated.

@@ -91,6 +91,15 @@ class SeeingTest(unittest.TestCase):
         resumed = starling.train(TASK, set=changes, run_dir="run", resume=True, quiet=True)
         self.assertEqual(resumed.summary["state_digest"], whole.summary["state_digest"])
 
+    def test_a_class_without_a_file_is_not_taken_for_the_baseline_of_its_name(self):
+        class Median(seeing.Plain):
+            pass
+
+        with self.assertRaisesRegex(starling.ConfigError, r"Median\(\) has no config.file"):
+            starling.train(TASK, set={"algorithm": Median()}, quiet=True)
+        run = starling.train(TASK, set={"algorithm": starling.methods.Median()}, quiet=True)
+        self.assertEqual(run.summary["method"], {"discarded": 0})
+
     def test_what_cannot_work_is_refused_before_the_first_step(self):
         changes = {"algorithm": seeing.SamePoint(), "train.workers_per_pass": 2}
         with self.assertRaisesRegex(starling.ConfigError, "second gradient.*workers_per_pass"):
