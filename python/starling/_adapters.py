@@ -66,14 +66,14 @@ class AlgorithmAdapter:
 
     def facts(self) -> dict[str, float]:
         algorithm = self._algorithm
-        names = (
-            "needs_topology needs_symmetric needs_static takes_compressor own_local_rule gathers "
-            "keeps_average"
-        )
+        names = "needs_topology needs_symmetric needs_static takes_compressor own_local_rule"
         facts = {name: getattr(algorithm, name) for name in names.split()}
         for name, value in facts.items():
             if not isinstance(value, bool):
                 raise TypeError(f"{name} is {value!r}; it must be True or False")
+        # A class written for a release without these two may use their names for something else.
+        facts["gathers"] = algorithm.gathers is True
+        facts["keeps_average"] = algorithm.keeps_average is not False
         vectors = algorithm.vectors
         if not isinstance(vectors, int | float) or not 0 <= vectors < math.inf:
             raise TypeError(f"vectors is {vectors!r}; it must be a number of at least 0")
@@ -105,7 +105,7 @@ class AlgorithmAdapter:
             _layout=layout,
             _services=services,
             _needs_topology=self._algorithm.needs_topology,
-            _gathers=self._algorithm.gathers,
+            _gathers=self._algorithm.gathers is True,
         )
         self._memory = [(n, t, t.data_ptr(), t.shape) for n, t in (("w.x", w.x), ("w.g", w.g))]
         self._attributes: AttributeState | None = None
