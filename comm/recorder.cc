@@ -207,7 +207,7 @@ std::string Recorder::Report(int exchanges) const {
         &text, "  step ", record->step, ", ", ToString(record->key), " with ", PeerText(*record),
         ", ", record->bytes_out, " bytes out: ",
         record->end_seconds < 0
-            ? absl::StrCat("under way for ", SecondsText(now - record->begin_seconds))
+            ? absl::StrCat("in flight for ", SecondsText(now - record->begin_seconds))
             : absl::StrCat("took ", SecondsText(record->end_seconds - record->begin_seconds)),
         "\n");
   }

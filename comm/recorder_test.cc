@@ -100,7 +100,7 @@ TEST_F(RecorderTest, ReportsWhatTheWorkerDoesAndWaitsFor) {
             "worker 1, step 7: waits for worker 3 to send something, since 61.0 s\n"
             "  step 7, stream 1, round 6, bucket 0, part 0 with worker 2, 40 bytes out: took "
             "250.0 ms\n"
-            "  step 7, stream 1, round 7, bucket 2, part 0 with worker 3, 0 bytes out: under way "
+            "  step 7, stream 1, round 7, bucket 2, part 0 with worker 3, 0 bytes out: in flight "
             "for 61.0 s\n");
   recorder_.WaitEnds();
   EXPECT_THAT(recorder_.Report(1), HasSubstr("worker 1, step 7: in backward, since 61.2 s\n"));

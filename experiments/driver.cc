@@ -30,7 +30,7 @@ const std::vector<std::string>& Verbs() {
 }
 
 int Usage(FILE* out) {
-  std::fprintf(out, "usage: starling VERB [flags]\n\n");
+  std::fprintf(out, "usage: starling COMMAND [flags]\n\n");
   for (const std::string& name : Verbs()) {
     const auto found = LinkedCommands().find(name);
     if (found == LinkedCommands().end()) continue;
@@ -39,7 +39,7 @@ int Usage(FILE* out) {
   // The installed command has this verb itself.
   if (IsInstalled()) std::fprintf(out, "  %-10s compile optional parts beforehand\n", "build");
   std::fprintf(out,
-               "\n`starling VERB --help` prints its flags; `starling --version` the build.\n"
+               "\n`starling COMMAND --help` prints its flags; `starling --version` the build.\n"
                "Start with: starling train --config=quickstart_synthetic\n");
   return out == stdout ? 0 : 2;
 }
@@ -54,12 +54,12 @@ absl::Status UnknownVerb(const std::string& name) {
   const std::vector<std::string>& verbs = Verbs();
   if (std::find(verbs.begin(), verbs.end(), name) != verbs.end()) {
     return absl::InvalidArgumentError(
-        absl::StrCat("this program was built without the verb \"", name,
+        absl::StrCat("this program was built without the command \"", name,
                      "\"; //experiments:starling has all, and `verbs` of a starling_experiment "
                      "says which it has"));
   }
-  return absl::InvalidArgumentError(absl::StrCat("no verb \"", name, "\"", DidYouMean(name, verbs),
-                                                 " `starling help` lists them"));
+  return absl::InvalidArgumentError(absl::StrCat(
+      "no command \"", name, "\"", DidYouMean(name, verbs), " `starling help` lists them"));
 }
 
 }  // namespace

@@ -72,10 +72,11 @@ TEST(Driver, KnowsVerbsThatAreNotLinked) {
   EXPECT_THAT(AnswerTo({"help"}).out, Not(HasSubstr("sweep")));
   const Answer answer = AnswerTo({"sweep"});
   EXPECT_EQ(answer.code, 2);
-  EXPECT_EQ(answer.err,
-            "starling: this program was built without the verb \"sweep\"; //experiments:starling "
-            "has all, and `verbs` of a starling_experiment says which it has\n");
-  EXPECT_THAT(AnswerTo({"swep"}).err, HasSubstr("no verb \"swep\"; did you mean \"sweep\"?"));
+  EXPECT_EQ(
+      answer.err,
+      "starling: this program was built without the command \"sweep\"; //experiments:starling "
+      "has all, and `verbs` of a starling_experiment says which it has\n");
+  EXPECT_THAT(AnswerTo({"swep"}).err, HasSubstr("no command \"swep\"; did you mean \"sweep\"?"));
 }
 
 }  // namespace

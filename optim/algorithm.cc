@@ -5,11 +5,12 @@
 namespace starling {
 
 absl::Status Algorithm::OnNewParameters() {
-  return absl::UnimplementedError("this algorithm cannot go on from other parameters than its own");
+  return absl::UnimplementedError(
+      "this algorithm cannot continue from other parameters than its own");
 }
 
 absl::Status Algorithm::OnMembership(const Membership&) {
-  return absl::UnimplementedError("this algorithm cannot go on when workers leave or return");
+  return absl::UnimplementedError("this algorithm cannot continue when workers leave or return");
 }
 
 AlgorithmFacts CurrentFacts(const Algorithm& algorithm) {

@@ -57,7 +57,7 @@ class PyTorchTest(unittest.TestCase):
         refused = self.train("bars", workers, "--resume", "--set=train.epochs=2", code=2)
         self.assertIn("the contents of model.config.file have changed", refused.err)
         self.assertIn("the contents of dataset.config.file have changed", refused.err)
-        self.assertIn("--accept_changes goes on with that", refused.err)
+        self.assertIn("--accept_changes accepts that", refused.err)
 
         replayed = self.run_("replay", "bars")
         self.assertIn("Python files have changed or are gone", replayed.err)

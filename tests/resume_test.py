@@ -243,13 +243,13 @@ class ResumeTest(unittest.TestCase):
         said = self.train("--resume")
         self.assertRegex(said, "note: checkpoint .*step_000015 is passed over: "
                          ".*worker_2.safetensors is damaged: its checksum is .*\n"
-                         "note: goes on after step 10 of 20, from .*step_000010\n")
+                         "note: resumes after step 10 of 20, from .*step_000010\n")
         self.assertEqual(self.digest(), self.whole())
 
     def test_an_unfinished_checkpoint_does_not_count(self):
         self.train("--set=train.max_steps=15")
         os.remove(self.checkpoint(15, "manifest.json"))
-        self.assertIn("goes on after step 10 of 20", self.train("--resume"))
+        self.assertIn("resumes after step 10 of 20", self.train("--resume"))
         self.assertEqual(self.digest(), self.whole())
 
     def test_without_a_whole_checkpoint_it_refuses(self):
@@ -297,7 +297,7 @@ class ResumeTest(unittest.TestCase):
         self.train("--resume", slower, "--set=train.max_steps=25", directory=elsewhere)
         self.assertEqual(self.changes(elsewhere), [change])
         said = self.train("--resume", slower, code=2)
-        self.assertIn("0.01 now\n  --run_dir=DIR goes on with that in a new directory, and "
+        self.assertIn("0.01 now\n  --run_dir=DIR accepts that in a new directory, and "
                       "--accept_changes in the same one\n", said)
         self.train("--resume", slower, "--accept_changes")
         self.assertEqual(self.changes(), [change])
@@ -334,7 +334,7 @@ class ResumeTest(unittest.TestCase):
             said = self.train(over % moved, resume, directory=directory, code=2)
             self.assertRegex(said, "is of another experiment: the contents of topology.config.path "
                              r"have changed \(fingerprint \w{16}, now \w{16}\)\n"
-                             "  --accept_changes goes on with that, and manifest.json will say so")
+                             "  --accept_changes accepts that, and manifest.json will say so")
         self.train(over % moved, "--resume", "--accept_changes")
         self.assertRegex(self.changes()[0], "from step 12 on: the contents of topology.config.path")
 
@@ -360,8 +360,8 @@ class ResumeTest(unittest.TestCase):
         said = self.train(cosine, "--resume=" + self.checkpoint(20), more,
                           directory=self.directory + "-longer")
         self.assertIn('note: from step 20 on: schedule "cosine" was made for 20 steps and is made for '
-                      "40 now\nnote: the learning rate goes on at 0.55 of its full value instead of "
-                      "0.1. --set train.schedule_steps=20 keeps the old schedule, and", said)
+                      "40 now\nnote: the learning rate resumes at 0.55 of its full value instead "
+                      "of 0.1. --set train.schedule_steps=20 keeps the old schedule, and", said)
         said = self.train(cosine, "--resume", more, "--set=train.schedule_steps=20")
         self.assertNotIn("learning rate", said)
 
@@ -397,7 +397,7 @@ class ResumeTest(unittest.TestCase):
 
     def test_wrong_usage(self):
         for flags, error in (
-            (["--resume"], "--resume goes on with the run in --run_dir=DIR, which is missing; "
+            (["--resume"], "--resume continues the run in --run_dir=DIR, which is missing; "
              "or name the run: --resume=DIR"),
             (["--resume=/nowhere"], "--resume=/nowhere: there is no such directory"),
             (["--init_from=/nowhere"],
@@ -442,7 +442,7 @@ class ResumeTest(unittest.TestCase):
             self.assertEqual(os.path.exists(os.path.join(self.directory, "hang_report.txt")),
                              sent == signal.SIGUSR1)
             steps = starling.summary(self.directory)["steps"]
-            self.assertIn("goes on after step %d of 3000" % steps, self.train("--resume"))
+            self.assertIn("resumes after step %d of 3000" % steps, self.train("--resume"))
             self.assertEqual(self.digest(), self.whole())
 
     def test_python_reads_a_checkpoint(self):

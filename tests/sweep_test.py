@@ -261,7 +261,7 @@ class Sweep(unittest.TestCase):
         err = launcher.communicate()[1]
         self.assertEqual(launcher.returncode, 1, err)
         self.assertIn("killed by signal 11", err)
-        self.assertIn("--resume goes on with it", err)
+        self.assertIn("--resume continues it", err)
         self.assertEqual(sorted(row["status"] for row in table(directory)), ["failed", "interrupted"])
         result = sweep(config, directory, "--resume", "--retry_failed")
         self.assertEqual(result.code, 0, result.err)
@@ -291,7 +291,7 @@ class Sweep(unittest.TestCase):
         launcher.send_signal(signal.SIGINT)
         out, err = launcher.communicate(timeout=60)
         self.assertEqual(launcher.returncode, 130, err)
-        self.assertIn("2 interrupted: --resume goes on with them", out)
+        self.assertIn("2 interrupted: --resume continues them", out)
         for path in glob.glob(os.path.join(directory, "runs", "*", "STATUS")):
             with open(path, encoding="utf-8") as file:
                 self.assertEqual(file.read(), "interrupted\n")

@@ -30,7 +30,7 @@ class UsageTest(unittest.TestCase):
     def test_no_verb_is_wrong_usage(self):
         result = light()
         self.assertEqual(result.code, 2)
-        self.assertIn("usage: starling VERB", result.err)
+        self.assertIn("usage: starling COMMAND", result.err)
 
     def test_list_names_every_kind(self):
         out = light("list").out

@@ -51,7 +51,7 @@ class VerifyTest(unittest.TestCase):
         self.assertEqual(lines[0], "bowl")
         self.assertIn("  topology ring: 1 round", lines)
         # In each step three buckets, from four workers to two neighbours each.
-        self.assertIn("  algorithm gossip: 5 steps rehearsed, 120 messages", lines)
+        self.assertIn("  algorithm gossip: 5 steps in a dry run, 120 messages", lines)
         for line in lines:
             self.assertLessEqual(len(line), 80, line)
         self.assertEqual(os.listdir(home), [])
@@ -136,7 +136,7 @@ arm { name: "c" }"""
         told = json.loads(refused.out)
         self.assertFalse(told["ok"])
         self.assertAlmostEqual(told["disagreement_growth"], (4 / 3) ** 0.5, places=4)
-        self.assertIn("so they never come together", told["message"])
+        self.assertIn("so they never reach consensus", told["message"])
         wrong = json.loads(verify(starling.QUADRATIC + "workers_per_node: 5", "--json").out)
         self.assertEqual((wrong["ok"], wrong["disagreement_growth"]), (False, None))
 

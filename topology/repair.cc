@@ -201,7 +201,7 @@ std::string RepairCost(const Topology& before, const Topology& repaired,
       before.size() > kLargestAnalyzedWorld) {
     return messages;
   }
-  return absl::StrFormat("disagreement shrinks to %.3f per round, of all to %.3f; %s",
+  return absl::StrFormat("the consensus distance shrinks to %.3f per round, of all to %.3f; %s",
                          ShrinkagePerRound(rounds, facts.period == 0),
                          ShrinkagePerRound(whole, facts.period == 0), messages);
 }

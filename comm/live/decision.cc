@@ -199,7 +199,7 @@ class Decision {
     if (refusal.empty() && !rules_.has_checkpoints && reporter.step() > step + lead_in_steps) {
       refusal = absl::StrCat(
           "site ", site, " is at step ", reporter.step(), ", and the others train at step ", step,
-          ", so joining would discard its progress. Start all sites again to go on from its "
+          ", so joining would discard its progress. Start all sites again to resume from its "
           "checkpoint, or this one without the checkpoint to join them");
     }
     if (refusal.empty()) return true;

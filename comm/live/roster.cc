@@ -340,7 +340,7 @@ void Roster::LeaveOut(const live::Entry& entry) {
   role_ = role_ == Role::kMember ? Role::kDropped : Role::kApplicant;
   if (role_ != Role::kDropped || is_done_) return;
   untold_.push_back(absl::StrCat("site ", site, " was late or out of reach in step ", step_,
-                                 ", and the others go on without it; it joins them again"));
+                                 ", and the others continue without it; it joins them again"));
 }
 
 void Roster::BecomeMember(int64_t change, int64_t averages) {

@@ -128,7 +128,7 @@ TEST(Rehearsal, ACycleOfWaitsIsPrintedFromItsLowestRank) {
     return Now(comm, {{next, Key(0), memory(4)}}, {});
   };
   const std::string expected =
-      "nobody can go on: worker 1 waits for worker 3 to send stream 1, round 0, bucket 0, part 0; "
+      "deadlock: worker 1 waits for worker 3 to send stream 1, round 0, bucket 0, part 0; "
       "worker 3 waits for worker 2 to send stream 1, round 0, bucket 0, part 0; "
       "worker 2 waits for worker 1 to send stream 1, round 0, bucket 0, part 0";
   for (int i = 0; i < 10; ++i) EXPECT_EQ(Problem(4, body), expected);
@@ -143,7 +143,7 @@ TEST(Rehearsal, SendersThatWaitForEachOtherAreACycleToo) {
                       RETURN_IF_ERROR(Now(comm, {{other, Key(0), memory(4)}}, {}));
                       return Now(comm, {}, {{other, Key(0), memory(4)}});
                     }),
-            "nobody can go on: worker 0 waits for worker 1 to take stream 1, round 0, bucket 0, "
+            "deadlock: worker 0 waits for worker 1 to take stream 1, round 0, bucket 0, "
             "part 0; worker 1 waits for worker 0 to take stream 1, round 0, bucket 0, part 0");
 }
 
@@ -155,7 +155,7 @@ TEST(Rehearsal, TheWorkerThatWaitsSaysWhere) {
                       return WithContext(Now(comm, {}, {{3 - comm->rank(), Key(0), memory(4)}}),
                                          absl::StrCat("in worker ", comm->rank()));
                     }),
-            "in worker 1: nobody can go on: worker 1 waits for worker 2 to send stream 1, round 0, "
+            "in worker 1: deadlock: worker 1 waits for worker 2 to send stream 1, round 0, "
             "bucket 0, part 0; worker 2 waits for worker 1 to send stream 1, round 0, bucket 0, "
             "part 0");
 }
@@ -169,7 +169,7 @@ TEST(Rehearsal, AskingForEverIsWaiting) {
     return work->Wait();
   };
   EXPECT_EQ(Problem(2, ask),
-            "nobody can go on: worker 0 waits for worker 1 to send stream 1, round 0, bucket 0, "
+            "deadlock: worker 0 waits for worker 1 to send stream 1, round 0, bucket 0, "
             "part 0; worker 1 waits for worker 0 to send stream 1, round 0, bucket 0, part 0");
   // One that asks lets the others go on.
   EXPECT_EQ(Problem(2,
@@ -350,7 +350,7 @@ TEST(Rehearsal, WorkersThatWaitAtOnceNeedTheSameOrder) {
                 same_order || !waits_at_once
                     ? absl::OkStatus()
                     : absl::FailedPreconditionError(
-                          "nobody can go on: worker 0 waits for worker 1 to send stream 1, round "
+                          "deadlock: worker 0 waits for worker 1 to send stream 1, round "
                           "0, bucket 0, part 0; worker 1 waits for worker 0 to send stream 1, "
                           "round 1, bucket 0, part 0"));
     }

@@ -329,7 +329,7 @@ std::string RehearsalWorld::Deadlock(int* culprit) const {
   const auto lowest = std::min_element(chain.begin(), chain.end()) - chain.begin();
   std::rotate(waits.begin(), waits.begin() + lowest, waits.end());
   *culprit = chain[lowest];
-  return absl::StrCat("nobody can go on: ", absl::StrJoin(waits, "; "));
+  return absl::StrCat("deadlock: ", absl::StrJoin(waits, "; "));
 }
 
 absl::Status RehearsalWorld::result() const {

@@ -132,7 +132,7 @@ absl::Status Check(const SweepOptions& options) {
   if (!options.resume.empty() && options.resume != "auto") {
     return absl::InvalidArgumentError(
         absl::StrCat("--resume=", options.resume,
-                     ": a sweep goes on in its --sweep_dir; --resume stands alone"));
+                     ": a sweep resumes in its --sweep_dir; --resume stands alone"));
   }
   return absl::OkStatus();
 }
@@ -215,7 +215,7 @@ absl::StatusOr<int> RunUntilStopped(const SweepOptions& options, const Call& cal
   InterruptWatcher watcher({[&](int signal) {
                               if (signal == SIGINT) stopped_code = kCtrlCExitCode;
                               std::fprintf(stderr,
-                                           "\nstopping: runs finish their step and can go on "
+                                           "\nstopping: runs finish their step and can resume "
                                            "later; Ctrl-C now stops at once\n");
                               session_options.stop = true;
                             },

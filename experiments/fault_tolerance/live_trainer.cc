@@ -16,7 +16,9 @@ namespace {
 constexpr int64_t kSnapshotSteps = 4096;  // bounds the journals where checkpoints are rare
 constexpr char kInitFromField[] = "train.init_from";
 
-absl::Status Dropped() { return absl::AbortedError("the others have gone on without this worker"); }
+absl::Status Dropped() {
+  return absl::AbortedError("the others have continued without this worker");
+}
 
 }  // namespace
 

@@ -198,7 +198,7 @@ absl::StatusOr<TrainedState> RestartingParticipant::Train(Communicator* comm) {
 absl::Status RestartingParticipant::Commit(const SavedStep& saved) {
   // A lead that was frozen may wake up and find that all have written their files.
   if (session_->roster()->LastStart() == entry_) return GroupParticipant::Commit(saved);
-  return absl::UnavailableError("the other workers have gone on without this one");
+  return absl::UnavailableError("the other workers have continued without this one");
 }
 
 absl::StatusOr<RunResult> RestartingParticipant::End(absl::Status status, RunResult result) {

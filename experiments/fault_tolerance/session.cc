@@ -221,7 +221,7 @@ absl::StatusOr<int64_t> Session::Enter() {
     }
     const Roster::Era era = roster()->Now();
     const bool starts = era.role == Roster::Role::kMember;
-    if (era.role == Roster::Role::kDropped) return absl::AbortedError("the others have gone on");
+    if (era.role == Roster::Role::kDropped) return absl::AbortedError("the others have continued");
     if (!starts && (era.role != Roster::Role::kLearner || (!is_live_ && !era.entry->starts_run())))
       continue;
     has_been_placed_ = true;
@@ -291,7 +291,7 @@ absl::Status Session::Look() {
       "worker ", Launch()->rank, " has waited ", absl::FormatDuration(patience_), " for ",
       !lacks_store ? absl::StrCat("others, as the run needs ", job_->min_workers(), " workers")
                    : "the store: its sites are down or cut off, or the run has ended",
-      "; start it again to go on from the latest checkpoint"));
+      "; start it again to resume from the latest checkpoint"));
 }
 
 void Session::End(RunStatus status, const std::string& summary) {

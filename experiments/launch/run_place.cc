@@ -55,7 +55,7 @@ absl::StatusOr<RunPlace> FindPlace(const RunPlaceOptions& options, const Experim
   if (options.resume == "auto") {
     if (options.run_dir.empty()) {
       return absl::InvalidArgumentError(
-          "--resume goes on with the run in --run_dir=DIR, which is missing; or name the run: "
+          "--resume continues the run in --run_dir=DIR, which is missing; or name the run: "
           "--resume=DIR");
     }
     place.resume = ResumeRequest{place.directory, -1, true};
@@ -117,7 +117,7 @@ absl::Status CheckCanMeet(const RunPlaceOptions& options, const RunPlace& place,
   }
   if (place.resume && (!place.Continues() || place.resume->step >= 0) && config.has_min_workers()) {
     return absl::InvalidArgumentError(
-        "a run with min_workers goes on in its own directory, from its newest checkpoint; to begin "
+        "a run with min_workers resumes in its own directory, from its newest checkpoint; to begin "
         "a new run with the weights of another one, use --init_from");
   }
   return place.Continues() ? absl::OkStatus() : RunDirectory::CheckNew(place.directory);

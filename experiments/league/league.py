@@ -86,7 +86,7 @@ class League:
             if trained and not again:
                 continue
             if time.monotonic() > self.deadline:
-                print("The time is up. Start the league again to go on.")
+                print("The time is up. Start the league again to resume.")
                 break
             gated = self.docs and division.name != finetune.NAME
             if gated and not trained and self._failures(division):
@@ -201,7 +201,7 @@ def main(arguments: Sequence[str]) -> None:
     try:
         run(*parse(arguments))
     except KeyboardInterrupt:
-        sys.exit("The league has stopped. Start it again to go on.")
+        sys.exit("The league has stopped. Start it again to resume.")
     except (Refused, OSError) as error:
         sys.exit(str(error))
 

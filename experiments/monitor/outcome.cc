@@ -117,7 +117,7 @@ absl::Status Outcome::VisitState(bool needs_validations, StateVisitor* visitor) 
   if (!needs_validations) return absl::OkStatus();
   return absl::FailedPreconditionError(
       "it was written before runs had targets, so nobody knows whether this one has reached its "
-      "target; go on without train.target_loss, target_accuracy and target_mrr");
+      "target; resume without train.target_loss, target_accuracy and target_mrr");
 }
 
 }  // namespace starling

@@ -127,7 +127,7 @@ TEST(OutcomeTest, AnOlderCheckpointDoesForRunsWithoutATarget) {
   EXPECT_EQ(outcome.VisitState(/*needs_validations=*/false, &loader), absl::OkStatus());
   EXPECT_EQ(outcome.VisitState(/*needs_validations=*/true, &loader).message(),
             "it was written before runs had targets, so nobody knows whether this one has reached "
-            "its target; go on without train.target_loss, target_accuracy and target_mrr");
+            "its target; resume without train.target_loss, target_accuracy and target_mrr");
 }
 
 }  // namespace

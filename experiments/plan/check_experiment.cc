@@ -44,7 +44,7 @@ void CheckMinWorkers(const Experiment& config, std::vector<Problem>* problems) {
   }
   if (config.checkpoint().keep() > 0) return;
   problems->push_back({"checkpoint.keep",
-                       "checkpoint.keep is 0, but a run with min_workers goes on from its newest "
+                       "checkpoint.keep is 0, but a run with min_workers resumes from its newest "
                        "checkpoint when all workers are lost; it must be at least 1"});
 }
 

@@ -85,7 +85,7 @@ std::string PlanText(const Plan& plan) {
   }
   if (config.train().has_sync_seconds()) {
     absl::StrAppend(&text, "  each worker makes as many steps as it can in ",
-                    config.train().sync_seconds(), " s, and then all meet\n");
+                    config.train().sync_seconds(), " s, and then all synchronize\n");
   }
   if (plan.eval_every_steps > 0 && plan.dataset->size(Split::kValidation) == 0) {
     absl::StrAppend(&text, "  no validation examples, so there will be no validation loss\n");

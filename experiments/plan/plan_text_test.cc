@@ -62,7 +62,7 @@ TEST(PlanTextTest, SaysThatWorkersKeepTheirOwnPace) {
   plan->config.mutable_train()->set_sync_seconds(2.5);
   EXPECT_THAT(PlanText(*plan),
               HasSubstr("1 test\n  each worker makes as many steps as it can in 2.5 s, and then "
-                        "all meet\n"));
+                        "all synchronize\n"));
 }
 
 TEST(PlanTextTest, SaysThatTheWarmUpIsLongerThanTheRun) {

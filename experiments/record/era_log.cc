@@ -158,13 +158,13 @@ std::string EraText(const EraRecord& era, int workers) {
                     lost.reason, ")\n");
   }
   if (era.lost.empty() && !era.reason.empty()) {
-    absl::StrAppend(&text, "the workers must meet again: ", era.reason, "\n");
+    absl::StrAppend(&text, "the workers must reconnect: ", era.reason, "\n");
   }
   const bool all = static_cast<int>(era.workers.size()) == workers;
   const std::string who =
       all ? "all workers" : absl::StrCat("workers ", absl::StrJoin(era.workers, ", "));
   if (era.step > 0) {
-    absl::StrAppend(&text, who, " go on from step ", era.step, "\n");
+    absl::StrAppend(&text, who, " continue from step ", era.step, "\n");
   } else if (!text.empty()) {
     absl::StrAppend(&text, who, " begin again, because there is no checkpoint yet\n");
   }

@@ -37,11 +37,12 @@ TEST(EraLog, NamesWhoWasKilledAndWhoIsSilent) {
   EXPECT_EQ(EraText(*LogEra(run, 0, 40, {0, 1, 2}, 4), 4),
             "worker 1 was lost after step 47 (killed by signal 9)\n"
             "worker 3 was lost after step 47 (worker 3 does not answer any more)\n"
-            "workers 0, 1, 2 go on from step 40\n");
+            "workers 0, 1, 2 continue from step 40\n");
 
   // It returns, and tells what it had noticed when it was cut off. Nobody is lost.
   ASSERT_TRUE(NoteEnd(run, 3, {false, "worker 0 does not answer any more", 48}).ok());
-  EXPECT_EQ(EraText(*LogEra(run, 0, 60, {0, 1, 2, 3}, 4), 4), "all workers go on from step 60\n");
+  EXPECT_EQ(EraText(*LogEra(run, 0, 60, {0, 1, 2, 3}, 4), 4),
+            "all workers continue from step 60\n");
   const std::vector<EraRecord> eras = *ReadEras(run);
   ASSERT_EQ(eras.size(), 3);
   EXPECT_THAT(eras[1].workers, ElementsAre(0, 1, 2));
@@ -55,8 +56,8 @@ TEST(EraLog, SaysWhyWorkersMeetAgainAlthoughNobodyIsMissing) {
   ASSERT_TRUE(LogEra(run, 0, 0, {0, 1, 2, 3}, 4).ok());
   ASSERT_TRUE(NoteEnd(run, 0, {false, "worker 1 cannot reach worker 3", 47}).ok());
   EXPECT_EQ(EraText(*LogEra(run, 0, 40, {0, 1, 2, 3}, 4), 4),
-            "the workers must meet again: worker 1 cannot reach worker 3\n"
-            "all workers go on from step 40\n");
+            "the workers must reconnect: worker 1 cannot reach worker 3\n"
+            "all workers continue from step 40\n");
 }
 
 TEST(EraLog, BeginsAgainWithoutACheckpoint) {

@@ -374,7 +374,7 @@ std::string LeftText(const std::vector<RunResultRow>& rows) {
     absl::StrAppend(&text, counts[state], " ", RunStateName(state), what, "\n");
   };
   tell(RunState::kFailed, ": --retry_failed runs them again");
-  tell(RunState::kInterrupted, ": --resume goes on with them");
+  tell(RunState::kInterrupted, ": --resume continues them");
   tell(RunState::kPending, ": start the sweep again");
   return text;
 }

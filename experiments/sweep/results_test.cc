@@ -145,7 +145,7 @@ TEST_F(ResultsTest, LeftTextNamesTheFlag) {
   ASSERT_EQ(directory_.WriteOutcome("run3", {RunState::kFailed, "why", 1}), absl::OkStatus());
   EXPECT_EQ(LeftText(Rows()),
             "1 failed: --retry_failed runs them again\n"
-            "2 interrupted: --resume goes on with them\n");
+            "2 interrupted: --resume continues them\n");
 }
 
 TEST_F(ResultsTest, MetricsOfARunAreThoseOfTheWholeWorld) {

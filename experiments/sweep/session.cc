@@ -113,7 +113,7 @@ absl::StatusOr<QueueEnd> SweepSession::Run(
     }
     view_->Line(tuning->runs.size() > tuning->combinations.size()
                     ? "the best values of each combination now run with more seeds"
-                    : "the search goes on beyond the winners that are at an edge");
+                    : "the search continues beyond the winners that are at an edge");
     ASSIGN_OR_RETURN(goes_on, run(*tuning));
     if (!goes_on) return end;
   }
@@ -121,7 +121,7 @@ absl::StatusOr<QueueEnd> SweepSession::Run(
   ASSIGN_OR_RETURN(const Expansion* last, Final());
   if (last == nullptr) {
     view_->Line(
-        "tuning is not over: some of its runs were interrupted, and --resume goes on with them");
+        "tuning is not over: some of its runs were interrupted, and --resume continues them");
     return end;
   }
   view_->Line("tuning is over: the best values now run with all seeds");

@@ -22,7 +22,7 @@ bool TorchProduct(const ops::Matrix& a, const ops::Matrix& b, Buffer out) {
     at::mm_out(product, MatrixView(a), MatrixView(b));  // With `out`, autocast leaves it alone.
   });
   if (!status.ok()) {
-    LOG_FIRST_N(WARNING, 1) << status.message() << "; Muon goes on with its slower own product";
+    LOG_FIRST_N(WARNING, 1) << status.message() << "; Muon continues with its slower own product";
   }
   return status.ok();
 }

@@ -73,9 +73,10 @@ void CheckShards(const LoopPlan& plan, const Optimizer& optimizer, std::vector<P
 void CheckMembers(const LoopPlan& plan, std::vector<Problem>* problems) {
   if (!plan.facts.survives_cuts) {
     problems->push_back(
-        {"algorithm", absl::StrCat(Named("algorithm", plan.config.algorithm()),
-                                   " cannot go on when a site is lost in mid-step, so it takes no "
-                                   "site=; allreduce, diloco and gossip can")});
+        {"algorithm",
+         absl::StrCat(Named("algorithm", plan.config.algorithm()),
+                      " cannot continue when a site is lost in mid-step, so it takes no "
+                      "site=; allreduce, diloco and gossip can")});
   }
   if (plan.config.mixing().staleness() > 0) {
     problems->push_back({"mixing.staleness",

@@ -272,7 +272,7 @@ class AttributeState:
         if self._has_gap and changed:
             self._has_gap = False
             self._warn(
-                f"the run goes on without the earlier values of {_listed(changed)}. Unless that is "
+                f"the run resumes without the earlier values of {_listed(changed)}. Unless that is "
                 f"only scratch memory or a cache, the resume is not exact; {_ADVICE}"
             )
 

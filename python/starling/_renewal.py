@@ -200,7 +200,7 @@ class Renewal:
         stepper.parameters.write()
         if stepper.team.worker == 0 and stepper.steps > 0 and not self.is_first_step:
             _audits.warn(
-                "more parameters are trained now, so the workers go on from their mean, and this "
+                "more parameters are trained now, so the workers restart from their mean, and this "
                 f"state of the method starts anew: {', '.join(lost)}"
             )
         return [name for name in vectors if name in entries and name != _engine_state.ANCHOR]

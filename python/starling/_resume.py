@@ -152,7 +152,7 @@ def _loss(stepper: Stepper, record: Record) -> str:
     lost = [name.removeprefix("algorithm/") for name in _engine_state.others(entries, kept)]
     return (
         cause
-        + ". The outer step's anchor and momentum go on" * (_engine_state.ANCHOR in kept)
+        + ". The outer step's anchor and momentum are kept" * (_engine_state.ANCHOR in kept)
         + f". This state of the method starts anew: {', '.join(lost)}" * bool(lost)
     )
 

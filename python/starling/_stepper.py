@@ -39,7 +39,7 @@ if TYPE_CHECKING:
 _F = TypeVar("_F", bound=Callable[..., Any])
 
 _UNDEFINED = (
-    "the weights are undefined, so resume from the last checkpoint: the GPU has gone on without "
+    "the weights are undefined, so resume from the last checkpoint: the GPU has continued without "
     "the values of an exchange when the training {}"
 )
 
@@ -278,7 +278,7 @@ class Stepper:
         if not self.may_step:
             raise RunError(
                 "with site=, a history or train.sync_seconds, train in `for step in steps(total)`, "
-                "with one step in each iteration: a worker may have to go on at a later step"
+                "with one step in each iteration: a worker may have to resume at a later step"
             )
         self._read_for_step()
         with self.failing():
@@ -511,7 +511,7 @@ class Stepper:
         if self.team.position == 0:
             _audits.warn(
                 f"worker {self.plan.worker} got no weight in step {self.steps - 1}, because its "
-                "pseudo-gradient was not finite or too large (reject_above). It goes on from the "
+                "pseudo-gradient was not finite or too large (reject_above). It restarts from the "
                 "others' model, with a fresh inner optimizer"
             )
 

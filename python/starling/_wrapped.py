@@ -208,7 +208,7 @@ class Wrapped:
             if any(map(_training.has_trained, optimizers)):
                 raise ConfigError(
                     "under plain allreduce, starling.DataParallel saves no step number from which "
-                    "steps() could go on; count with range(), or use starling.Optimizer"
+                    "steps() could resume; count with range(), or use starling.Optimizer"
                 )
             return self.base
         self._search()

@@ -76,7 +76,7 @@ class SitesTest(unittest.TestCase):
         self.assertIn(
             f"worker 2 was lost after step {left_at} (a site has left on request)", run.net.log(1)
         )
-        self.assertIn(f"workers 0, 1 go on from step {left_at}", run.net.log(1))
+        self.assertIn(f"workers 0, 1 continue from step {left_at}", run.net.log(1))
         self.assertEqual(run.export(2).returncode, 0)
 
         # The last one trains alone, and commits with the members that the others have left behind.
@@ -133,7 +133,7 @@ class SitesTest(unittest.TestCase):
         damage(run.path(1, "checkpoints/step_000030/worker_1.safetensors"))
         shutil.rmtree(run.path(0))
         self.assertEqual(run.train(steps(50)), [0] * 3, run.logs())
-        self.assertIn("all workers go on from step 30", run.logs())
+        self.assertIn("all workers continue from step 30", run.logs())
         run.check_record()
 
     def test_fixed_sites_need_no_etcd(self):
@@ -181,7 +181,7 @@ class SitesTest(unittest.TestCase):
                 )
             self.assertEqual(run.codes(), [0] * 3, run.logs())
         self.assertIn("not shared with workers 1, 2", run.net.log(0))
-        self.assertIn("goes on after step 20", run.net.log(0))
+        self.assertIn("resumes after step 20", run.net.log(0))
         run.check_record()
 
 
@@ -199,7 +199,7 @@ class SharedDirectoryTest(unittest.TestCase):
         on_tcp = ["--np=3", "--set=backend.name=tcp"]
         result = train(steps(30), *on_tcp)
         self.assertEqual(result.code, 0, result.err)
-        self.assertIn("all workers go on from step 10", result.err)
+        self.assertIn("all workers continue from step 10", result.err)
         self.assertTrue(os.path.exists(directory + "/earlier/1/checkpoints/step_000020"))
         _, whole = starling.train(
             site_run.CONFIG + SETTINGS, steps(30), binary=starling.LIGHT_BINARY

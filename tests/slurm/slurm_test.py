@@ -111,7 +111,7 @@ class Slurm(unittest.TestCase):
         with open(os.path.join(directory, "log"), encoding="utf-8") as file:
             log = file.read()
         self.assertEqual(result.returncode, 0, result.stderr + log)
-        self.assertIn("note: goes on after step ", log)
+        self.assertIn("note: resumes after step ", log)
         summary = starling.summary(os.path.join(directory, "runs/1"))
         self.assertEqual(summary["status"], "done")
         threads = starling.trained_summary(paced % 0, "--set", "workers_per_node=4")
@@ -165,7 +165,7 @@ class Slurm(unittest.TestCase):
             "$1" sweep --config="$0" --sweep_dir=sweep &
             until [ -s sweep/runs/*/metrics.jsonl ]; do sleep 0.05; done
             scontrol requeue 1_1
-            until grep -q "goes on after step" sweep/logs/*; do sleep 0.05; done
+            until grep -q "resumes after step" sweep/logs/*; do sleep 0.05; done
             until grep -q running sweep/runs/*/STATUS; do sleep 0.05; done
             # A run that is stopped before its next step has no second checkpoint to write.
             lines=$(cat sweep/runs/*/metrics.jsonl | wc -l)

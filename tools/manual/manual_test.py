@@ -51,7 +51,7 @@ TREE = {
         message ClusterSpec {}""",
     "starling": """#!/bin/sh
 case "$1" in
-  --help) printf 'usage: starling VERB\\n\\n  train      train it\\n' ;;
+  --help) printf 'usage: starling COMMAND\\n\\n  train      train it\\n' ;;
   list) printf 'metric_sink\\n  sgd    plain\\n         descent\\nrecipe\\n  a    one\\n' ;;
   train) printf 'usage: starling train [flags]\\n\\ntrain it.\\n\\n  --set PATH=VALUE   one\\n'
          printf '                     field\\n  --workers_per_node=NUMBER so many\\n' ;;

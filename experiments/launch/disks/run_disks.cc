@@ -252,9 +252,9 @@ absl::Status RunDisks::Consider(const DiskNote& proposal) const {
                        "or name a new one on all machines"));
     }
     return absl::FailedPreconditionError(absl::StrCat(
-        found, ", which is at step ", newest, ", does not know it and would go on from step ",
+        found, ", which is at step ", newest, ", does not know it and would resume from step ",
         proposal.step(), "; nothing was changed. Give that worker its latest run directory back, ",
-        "or move ", checkpoints.Path(own.step), " away to go on without it"));
+        "or move ", checkpoints.Path(own.step), " away to resume without it"));
   }
   return absl::OkStatus();
 }

@@ -132,13 +132,13 @@ constexpr Conflict kConflicts[] = {
     {F::kFewerWorkers, F::kFixedMembers,
      [](S s) {
        return Of("min_workers", " is ", s.config.min_workers(), "; ", TheAlgorithm(s),
-                 " cannot go on without a worker: it must be ", s.config.workers(),
+                 " cannot continue without a worker: it must be ", s.config.workers(),
                  ", so that the run waits until a lost worker is back");
      }},
     {F::kLeave, F::kFixedMembers,
      [](S s) {
        return Of("faults.leave", ": ", TheAlgorithm(s),
-                 " cannot go on when workers leave or return: there must be no such events");
+                 " cannot continue when workers leave or return: there must be no such events");
      }},
     {F::kGpu, F::kHostOnlyAlgorithm,
      [](S s) {
@@ -264,9 +264,10 @@ constexpr Conflict kConflicts[] = {
      }},
     {F::kStages, F::kMinWorkers,
      [](S s) {
-       return Of("min_workers", " is ", s.config.min_workers(), ";", WithStages(s),
-                 "no replica can go on without one of its workers: leave it out, and start a run "
-                 "that has failed again with --resume");
+       return Of(
+           "min_workers", " is ", s.config.min_workers(), ";", WithStages(s),
+           "no replica can continue without one of its workers: leave it out, and start a run "
+           "that has failed again with --resume");
      }},
     {F::kStages, F::kLeave,
      [](S s) { return Of("faults.leave", WithStages(s), "no worker can leave: leave it out"); }},

@@ -316,7 +316,7 @@ absl::Status RunQueue::Ended(Running* running, int wait_status) {
   }
   if (outcome.state == RunState::kInterrupted) {
     view_->Line(absl::StrCat("interrupted  ", NameOf(run), ": ", EndText(wait_status),
-                             "; --resume goes on with it"));
+                             "; --resume continues it"));
     return absl::OkStatus();
   }
   RETURN_IF_ERROR(directory_.WriteOutcome(run.id, outcome));

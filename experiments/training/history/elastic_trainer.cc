@@ -115,7 +115,7 @@ absl::StatusOr<Engine*> ElasticTrainer::Loop::GetEngine(bool anew) {
 }
 
 absl::StatusOr<Standing> ElasticTrainer::Loop::Describe() {
-  return absl::AbortedError("the others have gone on without this worker");
+  return absl::AbortedError("the others have continued without this worker");
 }
 
 absl::StatusOr<std::string> ElasticTrainer::Loop::Save(Part part) {

@@ -87,7 +87,7 @@ absl::StatusOr<std::string> CheckAgreement(MixingPlan* plan, const TextLocations
                       ShownName(plan->config.topology()), *growth);
   if (NeverAgree(*growth, mixing)) {
     const std::string never =
-        absl::StrCat(algorithm, "without gradients, ", found, ", so they never come together");
+        absl::StrCat(algorithm, "without gradients, ", found, ", so they never reach consensus");
     if (!mixing.allow_divergence()) {
       const std::string text = absl::StrCat(never, "; ", WayOut(*plan, *growth),
                                             ". To train all the same, set mixing.allow_divergence");
@@ -97,7 +97,7 @@ absl::StatusOr<std::string> CheckAgreement(MixingPlan* plan, const TextLocations
     }
     plan->notes.push_back(absl::StrCat(never, ", which mixing.allow_divergence allows"));
   } else if (*growth >= kSlow) {
-    plan->notes.push_back(absl::StrCat(algorithm, "its workers hardly come together: ", found));
+    plan->notes.push_back(absl::StrCat(algorithm, "its workers hardly reach consensus: ", found));
   }
   std::string text =
       absl::StrFormat("    each mixing multiplies what workers differ in by %.4f\n", *growth);

@@ -68,7 +68,7 @@ TEST(CheckAgreement, NotesThatWorkersComeTogetherSlowly) {
   const auto slow = Check("topology { name: \"complete\" } mixing { gamma: 0.003 }");
   ASSERT_TRUE(slow.ok()) << slow.status();
   EXPECT_THAT(slow->plan->notes,
-              ElementsAre("algorithm \"gossip\": its workers hardly come together: over "
+              ElementsAre("algorithm \"gossip\": its workers hardly reach consensus: over "
                           "\"complete\" each mixing multiplies the differences between workers by "
                           "0.9970"));
 }
@@ -80,7 +80,7 @@ TEST(CheckAgreement, RefusesWhatNeverComesTogetherAndNamesAGammaThatDoes) {
   EXPECT_EQ(
       d2.status().message(),
       "e.txt:3:1: algorithm \"d2\": without gradients, over \"ring\" each mixing multiplies "
-      "the differences between workers by 1.0000, so they never come together; use mixing { "
+      "the differences between workers by 1.0000, so they never reach consensus; use mixing { "
       "gamma: 0.5 }, which makes it 0.8165. To train all the same, set mixing.allow_divergence");
   EXPECT_TRUE(Check(absl::StrCat(kRing, "algorithm { name: \"d2\" } mixing { gamma: 0.5 }")).ok());
 
@@ -88,7 +88,7 @@ TEST(CheckAgreement, RefusesWhatNeverComesTogetherAndNamesAGammaThatDoes) {
   EXPECT_EQ(
       stale.status().message(),
       "e.txt: algorithm \"gossip\": without gradients, over \"ring\" each mixing multiplies "
-      "the differences between workers by 1.1547, so they never come together; use mixing { "
+      "the differences between workers by 1.1547, so they never reach consensus; use mixing { "
       "gamma: 0.5 }, which makes it 0.8165. To train all the same, set mixing.allow_divergence");
   EXPECT_NEAR(*RefusedGrowth(stale.status()), 1.1547, 1e-4);
   EXPECT_EQ(RefusedGrowth(absl::InvalidArgumentError("another")), std::nullopt);
@@ -114,7 +114,7 @@ TEST(CheckAgreement, AllowsWhatItIsToldToAllow) {
   EXPECT_NEAR(*allowed->plan->disagreement_growth, 1.1547, 1e-4);
   ASSERT_EQ(allowed->plan->notes.size(), 1u);
   EXPECT_THAT(allowed->plan->notes[0],
-              HasSubstr("so they never come together, which mixing.allow_divergence allows"));
+              HasSubstr("so they never reach consensus, which mixing.allow_divergence allows"));
 }
 
 TEST(CheckAgreement, AsksNothingOfAlgorithmsWithoutATopology) {

@@ -304,8 +304,8 @@ TEST(VerifyPlan, SaysWhatItHasChecked) {
   EXPECT_EQ(*verified,
             "  topology ring: 1 round\n"
             "    weights are what it claims; everything reaches every worker\n"
-            "  algorithm gossip: 5 steps rehearsed, 120 messages\n"
-            "    every message is received, nobody waits for ever, none can be confused\n"
+            "  algorithm gossip: 5 steps in a dry run, 120 messages\n"
+            "    every message is received, none can be confused, and there is no deadlock\n"
             "    each mixing multiplies what workers differ in by 0.3333\n");
 }
 
@@ -315,8 +315,8 @@ TEST(VerifyPlan, WithoutATopologyOnlyTheAlgorithmIsChecked) {
   // Each of the 3 buckets is a single piece: 3 workers send it to its owner, and get the sum back.
   // That takes 5 steps, or one more if a worker is ahead at the first message.
   EXPECT_EQ(*verified,
-            "  algorithm allreduce: 6 steps rehearsed, 108 messages\n"
-            "    every message is received, nobody waits for ever, none can be confused\n");
+            "  algorithm allreduce: 6 steps in a dry run, 108 messages\n"
+            "    every message is received, none can be confused, and there is no deadlock\n");
 }
 
 TEST(VerifyPlan, ChangesOfTheWorldAreRehearsed) {
@@ -325,7 +325,7 @@ TEST(VerifyPlan, ChangesOfTheWorldAreRehearsed) {
     const auto verified = Verified(absl::StrCat("topology { name: \"ring\" } algorithm { name: \"",
                                                 algorithm, "\" }\n", leave));
     ASSERT_TRUE(verified.ok()) << verified.status();
-    EXPECT_THAT(*verified, ContainsRegex(": 1[5-7] steps rehearsed"));  // 5 each, or one more
+    EXPECT_THAT(*verified, ContainsRegex(": 1[5-7] steps in a dry run"));  // 5 each, or one more
     EXPECT_THAT(*verified, HasSubstr("  worker 3 leaves at step 300 and returns at 400\n"));
     EXPECT_THAT(*verified, Not(HasSubstr("less than a period")));
   }
@@ -337,14 +337,14 @@ TEST(VerifyPlan, ChangesOfTheWorldAreRehearsed) {
 
 TEST(VerifyPlan, WhatNobodySendsIsNamed) {
   EXPECT_EQ(ProblemOf("hearing"),
-            "e.txt:3:1: algorithm \"hearing\": step 2: nobody can go on: worker 0 waits for worker "
+            "e.txt:3:1: algorithm \"hearing\": step 2: deadlock: worker 0 waits for worker "
             "1 to send stream 5, round 2, bucket 0, part 0; worker 1 waits in a measurement for "
             "worker 0 to send stream 65535, round 0, bucket 0, part 1");
 }
 
 TEST(VerifyPlan, TheCycleOfWaitsIsPrinted) {
   EXPECT_EQ(ProblemOf("polite"),
-            "e.txt:3:1: algorithm \"polite\": step 0: nobody can go on: "
+            "e.txt:3:1: algorithm \"polite\": step 0: deadlock: "
             "worker 0 waits for worker 1 to send stream 5, round 0, bucket 0, part 0; "
             "worker 1 waits for worker 2 to send stream 5, round 0, bucket 0, part 0; "
             "worker 2 waits for worker 3 to send stream 5, round 0, bucket 0, part 0; "
@@ -386,14 +386,14 @@ TEST(VerifyPlan, CardsNeedWorkersThatBeginTheirExchangesInTheSameOrder) {
   EXPECT_EQ(Verified(fields).status(), absl::OkStatus());
   EXPECT_THAT(Verified(fields, "", "nccl").status().ToString(),
               HasSubstr("e.txt:3:1: algorithm \"disorderly\" on backend \"nccl\", where GPUs "
-                        "exchange in the order of their workers: step 0: nobody can go on: worker "
+                        "exchange in the order of their workers: step 0: deadlock: worker "
                         "0 waits for worker "));
 }
 
 TEST(VerifyPlan, WorkersAtTheirOwnPaceMakeDifferentNumbersOfSteps) {
   const std::string hasty = "algorithm { name: \"hasty\" }", own_pace = "sync_seconds: 1";
   EXPECT_EQ(Verified(hasty).status(), absl::OkStatus());
-  EXPECT_THAT(Verified(hasty, own_pace).status().ToString(), HasSubstr("nobody can go on"));
+  EXPECT_THAT(Verified(hasty, own_pace).status().ToString(), HasSubstr("deadlock"));
   EXPECT_EQ(Verified("topology { name: \"ring\" }", own_pace).status(), absl::OkStatus());
 }
 
@@ -440,7 +440,7 @@ TEST(VerifyPlan, FalseClaimsOfATopologyAreNamed) {
 TEST(VerifyPlan, TheRehearsalWaitsForTheFirstMessage) {
   const auto late = Verified("topology { name: \"ring\" } algorithm { name: \"late\" }");
   ASSERT_TRUE(late.ok()) << late.status();
-  EXPECT_THAT(*late, HasSubstr("late: 55 steps rehearsed, 20 messages"));
+  EXPECT_THAT(*late, HasSubstr("late: 55 steps in a dry run, 20 messages"));
   EXPECT_THAT(*late, Not(HasSubstr("period")));
 }
 
@@ -448,7 +448,7 @@ TEST(VerifyPlan, ShortRunsAreRehearsedWhole) {
   const std::string fields = "topology { name: \"ring\" } algorithm { name: \"late\" }";
   const auto silent = Verified(fields, "epochs: 0.1");  // ends before the first message
   ASSERT_TRUE(silent.ok()) << silent.status();
-  EXPECT_THAT(*silent, HasSubstr(" steps rehearsed, 0 messages"));
+  EXPECT_THAT(*silent, HasSubstr(" steps in a dry run, 0 messages"));
   EXPECT_THAT(*silent, Not(HasSubstr("not tried")));
 }
 
@@ -458,7 +458,7 @@ TEST(VerifyPlan, SaysWhatItDidNotTry) {
   EXPECT_THAT(*timing, HasSubstr("one order of events of many"));
   const auto rare = Verified("topology { name: \"ring\" } mixing { every_steps: 500 }");
   ASSERT_TRUE(rare.ok()) << rare.status();
-  EXPECT_THAT(*rare, HasSubstr("gossip: 1000 steps rehearsed, 48 messages"));
+  EXPECT_THAT(*rare, HasSubstr("gossip: 1000 steps in a dry run, 48 messages"));
 }
 
 }  // namespace

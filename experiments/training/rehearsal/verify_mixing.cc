@@ -176,7 +176,7 @@ absl::StatusOr<std::string> Rehearse(const MixingPlan& plan, bool waits_at_once 
   const int workers = ReplicasOf(plan.config);
   const std::string name = ShownName(plan.config.algorithm());
   if (workers > kLargestRehearsedWorld) {
-    return absl::StrCat("  algorithm ", name, ": not rehearsed\n    ", workers,
+    return absl::StrCat("  algorithm ", name, ": no dry run\n    ", workers,
                         " workers are more than the ", kLargestRehearsedWorld,
                         " that are played through\n");
   }
@@ -205,9 +205,9 @@ absl::StatusOr<std::string> Rehearse(const MixingPlan& plan, bool waits_at_once 
     cut_short = cut_short || course.cut_short();
   }
   std::string text = absl::StrCat(
-      "  algorithm ", name, ": ", Plural(steps, "step"), " rehearsed, ",
+      "  algorithm ", name, ": ", Plural(steps, "step"), " in a dry run, ",
       Plural(rehearsal.messages(), "message"),
-      "\n    every message is received, nobody waits for ever, none can be confused\n");
+      "\n    every message is received, none can be confused, and there is no deadlock\n");
   if (cut_short) {
     absl::StrAppend(
         &text, rehearsal.messages() == 0

@@ -168,11 +168,11 @@ absl::Status AcceptChanges(const CheckpointDirectory& directory, const Plan& pla
   RETURN_IF_ERROR(fits);
   if (accept == Accept::kNothing && !changes->of_contents) {
     return foreign(all,
-                   "\n  --run_dir=DIR goes on with that in a new directory, and "
+                   "\n  --run_dir=DIR accepts that in a new directory, and "
                    "--accept_changes in the same one");
   }
   if (accept != Accept::kAll && changes->of_contents) {
-    return foreign(all, "\n  --accept_changes goes on with that, and manifest.json will say so");
+    return foreign(all, "\n  --accept_changes accepts that, and manifest.json will say so");
   }
   for (const std::string& change : changes->all) {
     manifest->changes.push_back(absl::StrCat("from step ", manifest->step, " on: ", change));
@@ -199,7 +199,7 @@ std::vector<std::string> NoteSchedule(const Plan& plan, CheckpointManifest* mani
       "from step %d on: schedule \"%s\" was made for %d steps and is made for %d now",
       manifest->step, schedule.name(), old_steps, steps));
   return {absl::StrFormat(
-      "the learning rate goes on at %.2g of its full value instead of %.2g. --set "
+      "the learning rate resumes at %.2g of its full value instead of %.2g. --set "
       "train.schedule_steps=%d keeps the old schedule, and train --init_from=RUN begins a new run, "
       "which warms up again",
       plan.schedule->Factor(manifest->step), (*old)->Factor(manifest->step), old_steps)};
@@ -245,7 +245,7 @@ absl::StatusOr<std::optional<ResumePoint>> FindResumePoint(const ResumeRequest& 
       if (absl::IsUnavailable(status) || absl::IsDeadlineExceeded(status)) return status;
     }
     if (status.ok()) {
-      notes->push_back(absl::StrCat("goes on after step ", step, " of ", plan.steps, ", from ",
+      notes->push_back(absl::StrCat("resumes after step ", step, " of ", plan.steps, ", from ",
                                     directory.Path(step)));
       const std::vector<std::string> advice = NoteSchedule(plan, &*manifest);
       notes->insert(notes->end(), manifest->changes.begin() + earlier_changes,

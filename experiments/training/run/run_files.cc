@@ -140,7 +140,7 @@ absl::Status RestoreRecord(const Plan& plan, const ResumePoint& point, Monitor* 
 std::string WayOn(const std::string& directory) {
   const std::vector<int64_t> steps = CheckpointDirectory(directory).Steps();
   if (steps.empty()) return "";
-  return absl::StrCat("; --resume goes on from the checkpoint after step ", steps[0]);
+  return absl::StrCat("; --resume continues from the checkpoint after step ", steps[0]);
 }
 
 absl::Status WithWayOn(const absl::Status& reason, const std::string& directory) {

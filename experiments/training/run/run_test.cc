@@ -234,7 +234,7 @@ TEST_F(RunTest, FailureOfOneWorkerEndsTheRunWithItsNameAndStep) {
 
 TEST_F(RunTest, ARunThatFailsKeepsItsLastWholeStep) {
   EXPECT_EQ(Run("allreduce", "nowhere", "stumbles_in_step").status(),
-            absl::InternalError("worker 1: step 4: out of cheese; --resume goes on from the "
+            absl::InternalError("worker 1: step 4: out of cheese; --resume continues from the "
                                 "checkpoint after step 5"));
   ExpectRecordedAsFailed("out of cheese");
   const CheckpointDirectory checkpoints(directory_);
@@ -243,7 +243,7 @@ TEST_F(RunTest, ARunThatFailsKeepsItsLastWholeStep) {
 
   EXPECT_EQ(
       Run("allreduce", "nowhere", "stumbles_in_evaluation").status(),
-      absl::InternalError("worker 1: evaluation at step 3: out of wine; --resume goes on from "
+      absl::InternalError("worker 1: evaluation at step 3: out of wine; --resume continues from "
                           "the checkpoint after step 3"));
   EXPECT_THAT(CheckpointDirectory(directory_).Steps(), ElementsAre(3));
 }
