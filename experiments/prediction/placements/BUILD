@@ -28,6 +28,7 @@ starling_library(
     deps = [
         ":pipeline_prediction",
         "//cluster",
+        "//cluster:simulation_facts",
         "//cluster/pipeline:placement",
         "//cluster/pipeline:placement_cost",
         "//cluster/pipeline:step_time",

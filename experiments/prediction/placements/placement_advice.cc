@@ -12,6 +12,7 @@
 #include "cluster/cluster.h"
 #include "cluster/pipeline/step_time.h"
 #include "cluster/pipeline/worker_links.h"
+#include "cluster/simulation_facts.h"
 #include "core/files/json.h"
 #include "core/registry.h"
 #include "core/status.h"
@@ -89,6 +90,14 @@ std::string StagesText(const ClusterSpec& cluster, const Replicas& replicas) {
   return text;
 }
 
+// Only a simulated backend tells a placement of the network. A real run gets these replicas, unless
+// the placement needs a cluster.
+absl::StatusOr<Replicas> PlaceWithoutNetwork(const PluginRef& ref, Placement::Context context) {
+  context.cluster = nullptr;
+  ASSIGN_OR_RETURN(const auto placement, Registry<Placement>::Global().Create(ref, context));
+  return placement->Place();
+}
+
 }  // namespace
 
 absl::StatusOr<PlacementAdvice> AdvisePlacements(const PredictionInput& input) {
@@ -110,6 +119,8 @@ absl::StatusOr<PlacementAdvice> AdvisePlacements(const PredictionInput& input) {
   ASSIGN_OR_RETURN(WorkerLinks links, WorkerLinks::Create(input.cluster, input.workers));
   const PlacementCosts costs(std::move(links), context.mixed_gb.value_or(context.stage_gb),
                              context.activation_gb, context.mixing_interval);
+  const auto simulation = SimulationFactsOf(input.config.backend());
+  const bool simulated = !simulation.ok() || simulation->has_value();  // Only those can fail.
 
   PlacementAdvice advice;
   for (const std::string& name : Registry<Placement>::Global().Names()) {
@@ -119,7 +130,8 @@ absl::StatusOr<PlacementAdvice> AdvisePlacements(const PredictionInput& input) {
       ref.set_name(name);
     }
     ASSIGN_OR_RETURN(const auto placement, Registry<Placement>::Global().Create(ref, context));
-    auto replicas = placement->Place();
+    auto replicas = simulated ? placement->Place() : PlaceWithoutNetwork(ref, context);
+    if (!simulated && !replicas.ok()) replicas = placement->Place();
     if (!replicas.ok()) {
       advice.left_out.emplace_back(replicas.status().message());
       continue;

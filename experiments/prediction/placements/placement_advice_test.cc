@@ -70,6 +70,13 @@ TEST(PlacementAdvice, RanksByTheScheduleOfTheConfig) {
   }
 }
 
+TEST(PlacementAdvice, RandomKnowsNothingOfTheNetworkAsInARealRun) {
+  const auto near = AdvisePlacements(Input("dtfm_0_data_center", Pipeline::GPIPE));
+  const auto far = AdvisePlacements(Input("dtfm_3_four_regions", Pipeline::GPIPE));
+  ASSERT_TRUE(near.ok() && far.ok());
+  EXPECT_EQ(Find(*near, "random").replicas, Find(*far, "random").replicas);
+}
+
 // What is written beside a simulated run is what advice says.
 TEST(PlacementAdvice, PredictsARunOfThePipeline) {
   const PredictionInput input = Input("dtfm_0_data_center", Pipeline::GPIPE);
