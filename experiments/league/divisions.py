@@ -169,9 +169,8 @@ def iid(task: Task) -> tuple[Row, ...]:
 
 def trouble(task: Task) -> tuple[Row, ...]:
     h, every = f"H {task.interval}", (f"mixing.every_steps={task.interval}",)
-    between_steps = ("algorithm.config.background=false",)
-    ad_psgd = Row("ad_psgd", price="ring", set=between_steps, twins=("gossip",))
-    swarm = Row("swarm_sgd", price="hypercube, H 4", set=between_steps, twins=("gossip.hypercube",))
+    ad_psgd = Row("ad_psgd", price="ring", twins=("gossip",))
+    swarm = Row("swarm_sgd", price="hypercube, H 4", twins=("gossip.hypercube",))
     gossip = Row("gossip", price="ring")
 
     def timed(network: str, *rows: Row) -> list[Row]:
@@ -199,11 +198,8 @@ DIVISIONS = (
     Division("trouble", "A straggler and wrong labels",
              "The images are IID. One worker computes at half speed, and another has 9 - y for "
              "each label y.\nRows that end in `.fast` or `.slow` train on that network for as many "
-             "seconds as `diloco` takes there, whatever their steps.\n"
-             "`ad_psgd` and `swarm_sgd` were trained with "
-             "[`background: false`](../optim/algorithms/ad_psgd/README.md#the-protocol). "
-             "On the fast network\nthey therefore average and send less than half as much as by "
-             "default.", TROUBLE, trouble(TROUBLE)),
+             "seconds as `diloco` takes there, whatever their steps.",
+             TROUBLE, trouble(TROUBLE)),
     Division("rare_exchanges", "Rare exchanges",
              "These methods train on the text, and take many local steps between exchanges.", TEXT,
              rare_exchanges(TEXT)),
