@@ -229,7 +229,8 @@ PAPERS = [
           "%s %s D-PSGD and AD-PSGD use a ring, and the others exponential graphs." % (SMALL_MLP, SPEEDUP),
           tuple(map(_linear_speedup, ("D-PSGD", "AD-PSGD", "MC-DSGT", "sequential MC-DSGT",
                                       "quantized push-sum"))),
-          beside=(versus("all-reduce", "1 worker"),),
+          beside=(versus("all-reduce", "1 worker"), versus("D-PSGD with AWC", "1 worker"),
+                  versus("AD-PSGD", "D-PSGD with AWC")),
           limits="[MC-DSGT's two forms](#mc-dsgt) send the same bytes. In the sequential one a gradient passes four "
           "rounds in its step, which average exactly on this graph. The graph of quantized push-sum is doubly "
           "stochastic, so its weights stay 1. In a separate NumPy simulation, D-PSGD's gap shrinks in longer runs. "
