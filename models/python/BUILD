@@ -11,6 +11,7 @@ embedded_texts(
         "modules.py",
         "plain.py",
         "pretrained.py",
+        "splitting.py",
         "stacked.py",
         "stages.py",
         "tracing.py",

@@ -1,4 +1,4 @@
-"""Finds where a traced graph can be cut, and runs the nodes between two cuts.
+"""Finds where a traced graph can be cut.
 
 Every stage has the batch, so it computes for itself what follows from that alone, such as masks and
 positions. All other values that cross a cut are packed into one row of numbers per example.
@@ -26,9 +26,9 @@ def _scales(few: Any, more: Any) -> bool:
     return bool(few == more) or (type(few) is int and few * MORE == more * FEW)
 
 
-def _scaled(few: Any, more: Any, examples: int) -> Any:
+def scaled(few: Any, more: Any, examples: int) -> Any:
     if isinstance(few, tuple):
-        return torch.Size(_scaled(a, b, examples) for a, b in zip(few, more, strict=True))
+        return torch.Size(scaled(a, b, examples) for a, b in zip(few, more, strict=True))
     return few if few == more else few // FEW * examples
 
 
@@ -63,7 +63,7 @@ class _Passed(NamedTuple):
 
     def pack(self, tensor: Any, examples: int, carrier: Any) -> Any:
         tensor = tensor.permute(self.order)
-        if tensor.shape != _scaled(self.few, self.more, examples):
+        if tensor.shape != scaled(self.few, self.more, examples):
             raise ValueError("a tensor between two stages has a shape that depends on the data")
         if not self.dtype.is_floating_point:
             tensor = tensor.flatten().clone(memory_format=torch.contiguous_format).view(torch.uint8)
@@ -76,7 +76,7 @@ class _Passed(NamedTuple):
         if dtype != self.dtype:
             tensor = tensor.view(self.dtype)
         back = [self.order.index(axis) for axis in range(len(self.order))]
-        return tensor.view(_scaled(self.few, self.more, len(rows))).permute(back)
+        return tensor.view(scaled(self.few, self.more, len(rows))).permute(back)
 
 
 def _passed(few: Any, more: Any, carrier: Any) -> _Passed | None:
@@ -98,6 +98,22 @@ class Cut(NamedTuple):
     def width(self) -> int:
         return sum(tensor.width for tensor in self.passed.values())
 
+    def pack(self, tensors: Tensors, examples: int, carrier: Any, width: int) -> Any:
+        """Returns a row for each example, with zeros up to `width`."""
+        pairs = zip(self.passed.values(), tensors, strict=True)
+        parts = [passed.pack(tensor, examples, carrier) for passed, tensor in pairs]
+        if width > self.width():
+            parts.append(parts[0].new_zeros(examples, width - self.width()))
+        with torch.autocast(parts[0].device.type, enabled=False):
+            return torch.cat(parts, 1)
+
+    def unpack(self, rows: Any) -> list[Any]:
+        tensors, offset = [], 0
+        for passed in self.passed.values():
+            tensors.append(passed.unpack(rows[:, offset : offset + passed.width]))
+            offset += passed.width
+        return tensors
+
 
 class Cuts:
     """What two passes show of a graph. A cut lies before a node with trained parameters."""
@@ -108,7 +124,6 @@ class Cuts:
         self.changed: set[str] = set()  # the net's tensors that a pass writes to
         self.uses: dict[Node, set[str]] = {}  # the net's tensors that a node computes with
         self.trained = {name for name, p in net.named_parameters() if p.requires_grad}
-        self.filled = {name for name, p in net.named_parameters() if p.numel() > 0} & self.trained
         self.sizes: dict[Node, tuple[Any, Any]] = {}  # of nodes that ask for a shape
         self.local: set[Node] = set()  # which any stage can compute
         self.cuts: dict[Place, Cut] = {}
@@ -127,8 +142,10 @@ class Cuts:
         inputs = [tensor.clone() for tensor in inputs]
         values: dict[Node, Any] = {}
         versions, state = [], generator_states(device)
-        for node in self.nodes:
-            values[node] = self.graph.compute(node, values, net, inputs)
+        runner = torch.fx.Interpreter(self.graph.module(net))
+        for node, copy in zip(self.nodes, runner.module.graph.nodes, strict=True):
+            values[node] = inputs if node.op == "placeholder" else runner.run_node(copy)
+            runner.env[copy] = values[node]
             versions += [(node, tensor, tensor._version) for tensor in _tensors_in(values[node])]
             before, state = state, generator_states(device)
             if state != before:
@@ -218,51 +235,3 @@ def common_places(training: Cuts, evaluation: Cuts, stages: int) -> list[Place]:
         if len(narrow) + 1 >= stages and longest <= math.ceil(ends[-1] / stages):
             return narrow
     return places
-
-
-class Stretch:
-    """The nodes between two cuts, or an end of the graph where one is None."""
-
-    def __init__(self, cuts: Cuts, first: Cut | None, last: Cut | None, width: int) -> None:
-        self.cuts, self.first, self.last, self.width = cuts, first, last, width
-        begin, end = first.index if first else 0, last.index if last else len(cuts.nodes)
-        self.earlier, self.nodes = cuts.needed_by(begin, end), cuts.nodes[begin:end]
-        self.assumed = cuts.sizes.keys() & cuts.needed_by(end, len(cuts.nodes))
-        self.draws = not cuts.draws.isdisjoint(self.nodes)
-        self.parameters = cuts.used_by(self.nodes) & cuts.filled
-        self.dead = [
-            [source for source in node.all_input_nodes if cuts.last_use[source] == index]
-            for index, node in enumerate(self.nodes, begin)
-        ]
-
-    def run(self, net: Module, inputs: Tensors, rows: Any, examples: int) -> Any:
-        """Returns the rows for the next stage, or the graph's outputs."""
-        cuts = self.cuts
-        values: dict[Node, Any] = {}
-        offset = 0
-        for node, tensor in self.first.passed.items() if self.first else ():
-            values[node] = tensor.unpack(rows[:, offset : offset + tensor.width])
-            offset += tensor.width
-        for node in self.earlier:
-            if node in cuts.sizes:
-                values[node] = _scaled(*cuts.sizes[node], examples)
-            else:
-                values[node] = cuts.graph.compute(node, values, net, inputs)
-        for node, dead in zip(self.nodes, self.dead, strict=True):
-            if node in cuts.sizes and node.all_input_nodes[0].op == "get_attr":
-                values[node] = cuts.sizes[node][0]  # The parameter may be another stage's.
-            else:
-                values[node] = cuts.graph.compute(node, values, net, inputs)
-            if node in self.assumed and values[node] != _scaled(*cuts.sizes[node], examples):
-                raise ValueError("a later stage needs a size that depends on the data")
-            for source in dead:
-                values.pop(source, None)
-        if self.last is None:
-            return values[self.nodes[-1]]
-        parts = [
-            p.pack(values[node], examples, cuts.carrier) for node, p in self.last.passed.items()
-        ]
-        if self.width > self.last.width():
-            parts.append(parts[0].new_zeros(examples, self.width - self.last.width()))
-        with torch.autocast(parts[0].device.type, enabled=False):
-            return torch.cat(parts, 1)

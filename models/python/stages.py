@@ -9,7 +9,8 @@ from typing import Any
 import torch
 
 from . import tracing
-from .cuts import FEW, MORE, Cuts, Stretch, common_places
+from .cuts import FEW, MORE, Cuts, common_places
+from .splitting import Stage
 from .tracing import Module
 
 # Tracing takes seconds and patches torch.nn.Module for all threads. So the workers of a process
@@ -75,7 +76,6 @@ class Layers:
         self, net: Module, loss: Callable[[int], None], name: Any, stages: int, is_double: bool
     ) -> None:
         self.net = net
-        self.parameters = dict(net.named_parameters())
         carrier = torch.float64 if is_double else torch.float32
         training = _cuts_of(net, loss, name, carrier)
         try:
@@ -88,18 +88,18 @@ class Layers:
         self.places = common_places(training, evaluation, stages)
         self.count = len(self.places) + 1
         self.draws = bool(training.draws or evaluation.draws)
-        self.stretches: dict[tuple[bool, int, int], Stretch] = {}
+        self.made: dict[tuple[bool, int, int], Stage] = {}
 
-    def _stretch(self, training: bool, begin: int, end: int) -> Stretch:
-        if (training, begin, end) not in self.stretches:
+    def _stage(self, training: bool, begin: int, end: int) -> Stage:
+        if (training, begin, end) not in self.made:
             cuts = self.cuts[training]
             first = cuts.cuts[self.places[begin - 1]] if begin > 0 else None
             last, width = None, 0
             if end < self.count:
                 last = cuts.cuts[self.places[end - 1]]
                 width = max(mode.cuts[self.places[end - 1]].width() for mode in self.cuts.values())
-            self.stretches[training, begin, end] = Stretch(cuts, first, last, width)
-        return self.stretches[training, begin, end]
+            self.made[training, begin, end] = Stage(cuts, self.net, first, last, width)
+        return self.made[training, begin, end]
 
     def run(
         self,
@@ -111,14 +111,8 @@ class Layers:
         stream: int,
     ) -> Any:
         """Returns the rows for the next stage, or None once the last one has computed the loss."""
-        stretch = self._stretch(training, *layers)
-        graph, calls = stretch.cuts.graph, []
-        for name in stretch.parameters:
-            if self.parameters[name].numel() == 0:
-                raise ValueError(
-                    f'a stage reads the parameter "{name}" without giving it a gradient, and so '
-                    "does not have it; use fewer stages"
-                )
+        stage = self._stage(training, *layers)
+        graph, calls = self.cuts[training].graph, []
 
         def forward(*places: Any, **keywords: Any) -> Any:
             arguments, inputs = tracing.take_apart((places, keywords), whole=True)
@@ -128,11 +122,11 @@ class Layers:
                     "with pipeline.stages the loss must call net(...) once, and only tensors may "
                     "differ between batches"
                 )
-            if stretch.draws and stretch.first is not None:
+            if stage.draws and layers[0] > 0:
                 # The loss draws alike in all stages, and their dropout must not.
                 torch.manual_seed((stream + layers[0] * 0x9E3779B97F4A7C15) % 2**64)
-            result = stretch.run(self.net, inputs, rows, examples)
-            if stretch.last is not None:
+            result = stage.run(inputs, rows, examples)
+            if layers[1] < self.count:
                 raise _Leave(result)
             return tracing.put_together(graph.result, result)
 

@@ -80,30 +80,25 @@ class Graph:
         self.nodes: list[Node] = list(graph.nodes)
         self.constants = constants  # what the tracer has made, by name
         self.arguments = self.result = None  # skeletons
+        # Flat names, or torch.fx.GraphModule would register attributes in the net's own modules.
+        self.paths: dict[str, str] = {}
+        for index, node in enumerate(self.nodes):
+            node.type = None
+            if node.op in ("get_attr", "call_module"):
+                self.paths[f"part_{index}"], node.target = node.target, f"part_{index}"
 
     def attribute(self, net: Module, name: str) -> Any:
-        if name in self.constants:
-            return self.constants[name]
-        return operator.attrgetter(name.removeprefix("net."))(net)
+        path = self.paths[name]
+        if path in self.constants:
+            return self.constants[path]
+        return operator.attrgetter(path.removeprefix("net."))(net)
 
-    def compute(self, node: Node, values: dict[Node, Any], net: Module, inputs: Tensors) -> Any:
-        if node.op == "placeholder":
-            return inputs
-        if node.op == "get_attr":
-            return self.attribute(net, node.target)
-        places, keywords = torch.fx.node.map_arg((node.args, node.kwargs), values.__getitem__)
-        if node.op == "output":
-            return places[0]
-        if node.op == "call_method":
-            return getattr(places[0], node.target)(*places[1:], **keywords)
-        function = self.attribute(net, node.target) if node.op == "call_module" else node.target
-        return function(*places, **keywords)
-
-    def run(self, net: Module, inputs: Tensors) -> Any:
-        values: dict[Node, Any] = {}
-        for node in self.nodes:
-            values[node] = self.compute(node, values, net, inputs)
-        return values[self.nodes[-1]]
+    def module(self, net: Module, graph: Any = None) -> Module:
+        """Returns a module that computes this graph, or one made of its nodes, with the net."""
+        if graph is None:
+            graph = torch.fx.Graph()
+            graph.output(graph.graph_copy(self.nodes[0].graph, {}))
+        return torch.fx.GraphModule({name: self.attribute(net, name) for name in self.paths}, graph)
 
 
 def _by_fx(flat: _Flat, _few: Tensors, _more: Tensors) -> Graph:
@@ -179,7 +174,7 @@ def _check(graph: Graph, flat: _Flat, inputs: Tensors) -> None:
         tensor = tensor.to_dense() if tensor.is_sparse else tensor
         return float(tensor.abs().double().nan_to_num(0, 0, 0).norm())
 
-    traced = _effects(flat.net, lambda tensors: graph.run(flat.net, tensors), inputs)
+    traced = _effects(flat.net, graph.module(flat.net).forward, inputs)
     for kind, wanted in _effects(flat.net, flat, inputs).items():
         got = traced[kind]
         if {k: v.shape for k, v in got.items()} != {k: v.shape for k, v in wanted.items()}:

@@ -23,6 +23,11 @@ bool HaveSameBits(const torch::Tensor& a, const torch::Tensor& b) {
   return a.numel() == 0 || bytes(a).equal(bytes(b));
 }
 
+// As in x.type_as(weight) and weight.new_zeros(3).
+bool NeedsOnlyTheType(absl::string_view name, size_t input) {
+  return absl::StartsWith(name, "new_") || (input > 0 && (name == "type_as" || name == "to"));
+}
+
 }  // namespace
 
 PassTrace::PassTrace(const TorchNet& net) : net_(net) {
@@ -44,7 +49,9 @@ PassTrace::PassTrace(const TorchNet& net) : net_(net) {
   for (const auto& item : net.module->named_parameters()) {
     parameters_.push_back(save(item.key(), item.value()));
   }
-  for (Saved& buffer : buffers_) by_storage_.emplace(StorageOf(buffer.tensor), &buffer);
+  for (std::vector<Saved>* const all : {&parameters_, &buffers_}) {
+    for (Saved& saved : *all) by_storage_.emplace(StorageOf(saved.tensor), &saved);
+  }
   undo_rest_ = user->Remember();
   watch_.emplace(OpWatch::OnInputs(
       [this](absl::string_view name, OpWatch::Values inputs) { Watch(name, inputs); }));
@@ -61,12 +68,13 @@ void PassTrace::Watch(absl::string_view name, OpWatch::Values inputs) {
     for (const torch::Tensor& tensor : tensors) {
       const auto [begin, end] = by_storage_.equal_range(StorageOf(tensor));
       for (auto found = begin; found != end; ++found) {
-        Saved& buffer = *found->second;
-        findings_.stages[buffer.name].insert(stage_);
-        if (!in_place || i > 0 || net_.user->frozen.count(buffer.name) == 0) continue;
+        Saved& saved = *found->second;
+        if (saved.tensor.requires_grad() && NeedsOnlyTheType(name, i)) continue;
+        findings_.stages[saved.name].insert(stage_);
+        if (!in_place || i > 0 || net_.user->frozen.count(saved.name) == 0) continue;
         // Even if the values stay, as when a teacher moves towards its equal student.
-        findings_.changed_frozen.insert(buffer.name);
-        if (!buffer.values.defined()) buffer.values = buffer.memory.clone();
+        findings_.changed_frozen.insert(saved.name);
+        if (!saved.values.defined()) saved.values = saved.memory.clone();
       }
     }
   }

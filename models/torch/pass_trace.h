@@ -24,7 +24,7 @@ struct PassFindings {
   // Buffers that the pass has given another shape or type, each as it was afterwards.
   std::map<std::string, torch::Tensor> reshaped;
 
-  std::map<std::string, std::set<int>> stages;  // that have used a buffer
+  std::map<std::string, std::set<int>> stages;  // that have read a buffer or a parameter
 
   OperatorSizes operators;
   bool may_draw = false;  // random numbers, forward or backward
@@ -52,7 +52,7 @@ class PassTrace {
   const TorchNet& net_;
   std::unique_lock<std::mutex> alone_;
   std::vector<Saved> parameters_, buffers_;
-  std::multimap<const void*, Saved*> by_storage_;  // the buffers
+  std::multimap<const void*, Saved*> by_storage_;  // all of these
   std::function<void()> undo_rest_;
   int stage_ = 0;
   PassFindings findings_;

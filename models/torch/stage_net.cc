@@ -357,6 +357,15 @@ absl::StatusOr<std::vector<StageNet::Parameter>> StageNet::FindParameters(
     const int64_t count = tensor.numel() * (tensor.is_complex() ? 2 : 1);
     whole_size_ += (count + kTensorPadding - 1) / kTensorPadding * kTensorPadding;
     if (stages_ == 1 && users[i].size() != 1) users[i].clear();
+    if (stages_ > 1 && !users[i].empty()) {
+      // A stage that reads the parameter without giving it a gradient needs a copy all the same.
+      for (const int reader : findings_.stages[name]) {
+        const auto at = std::lower_bound(users[i].begin(), users[i].end(), reader);
+        if (at != users[i].end() && *at == reader) continue;
+        users[i].insert(at, reader);
+        if (reader == stage_) order.push_back(static_cast<int>(i));
+      }
+    }
     if (!users[i].empty()) continue;
     if (net_.skippable.count(name) == 0 || stages_ > 1) {
       return absl::InvalidArgumentError(

@@ -2,8 +2,8 @@
 // chain of layers is cut into. Stage s of S has the layers [L s / S, L (s + 1) / S) of L.
 //
 // Which parameters belong to a stage, nobody declares. A first pass, which leaves no trace, shows
-// which of them get a gradient there, and in which order. A user's module gets real examples for
-// it, and other nets a batch of zeros.
+// which of them are read or get a gradient there, and in which order. A user's module gets real
+// examples for it, and other nets a batch of zeros.
 #ifndef MODELS_TORCH_STAGE_NET_H_
 #define MODELS_TORCH_STAGE_NET_H_
 

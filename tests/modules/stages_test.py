@@ -31,6 +31,13 @@ class StagesTest(Case):
             (*stages(4), "train.micro_batches=2", "pipeline.schedule=GPIPE"),
         )
 
+    def test_a_stage_gets_the_parameters_that_it_only_reads(self):
+        habits = {
+            "traced": Habit("Peeking()", IMAGES, "scaled"),
+            "sequence": Habit("peeking_sequence()", IMAGES),
+        }
+        self.assert_as_in_pytorch(habits, (*stages(2, replicas=2), "train.micro_batches=2"))
+
     def test_integers_survive_sixteen_bits(self):
         run = self.train({"gated": GATED}, *stages(2), "pipeline.precision=BF16")[1]
         loss = starling.summary(os.path.join(run, "gated"))["eval_loss"]

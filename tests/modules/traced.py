@@ -125,6 +125,28 @@ class Gated(nn.Module):
         return x + (skip * is_on).mean(1, keepdim=True) * x + skip.gather(1, best) * x
 
 
+class Peeking(nn.Module):
+    """Each layer, and `scaled` below, reads the weights of another without training them."""
+
+    def __init__(self):
+        super().__init__()
+        self.first, self.second, self.last = nn.Linear(192, 4), nn.Linear(4, 4), nn.Linear(4, 3)
+
+    def forward(self, x):
+        x = self.first(x.flatten(1)) * self.last.weight.detach().norm()
+        return self.last(self.second(x.tanh()) + self.first.bias.data).type_as(self.first.weight)
+
+
+def scaled(net, x, y):
+    return cross_entropy(net, x, y) * net.second.weight.detach().norm()
+
+
+def peeking_sequence():
+    net = nn.Sequential(nn.Flatten(), nn.Linear(192, 4), nn.Tanh(), nn.Linear(4, 3))
+    net[3].register_forward_hook(lambda _, x, y: y * net[1].weight.detach().norm())
+    return net
+
+
 class Reversal(torch.autograd.Function):
     @staticmethod
     def forward(ctx, x):
