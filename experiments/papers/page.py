@@ -29,7 +29,8 @@ intervals that are not corrected for the number of claims.
 | no verdict | The test shows nothing, for instance because the control's interval is not wholly outside the criterion. |
 | not tried, not run | No sweep can test the claim, or its sweep has no results yet. |
 
-AER is the alternating exponential ring, and AWC the order adapt-while-communicating.
+AER is the alternating exponential ring, AWC the order adapt-while-communicating, and ATC adapt-then-combine.
+The separate NumPy simulations that some sections mention are not in this repository.
 
 ## Verdicts
 """

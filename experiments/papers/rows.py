@@ -113,7 +113,8 @@ PAPERS = [
           (Claim("Four asynchronous pipelines need at most a third of the steps of one.",
                  versus("4 clusters", "1 cluster"), versus("4 clusters, never averaged", "1 cluster"), high=1),),
           beside=(versus("all-reduce of 4 workers", "1 worker"),),
-          limits="The authors' code can also average the optimizer's state, which these runs do not."),
+          limits="The authors' code can also average the optimizer's state, which Starling does not. Their "
+          "examples are ResNet-50, Inception-V3 and BERT, none of which is tested here."),
     Paper("ist", "Independent subnetwork training",
           _source("Towards a better theoretical understanding of independent subnetwork training",
                   "2306.16484", "2023"),
@@ -183,7 +184,12 @@ PAPERS = [
           metric="sim_step_ms", measure="simulated ms per step",
           beside=(versus("search", "a pipeline per region"),),
           untried=(("Worldwide training is 4.8 times as fast as with Megatron.",
-                    "Starling has no tensor parallelism, and does not simulate Megatron."),)),
+                    "Starling has no tensor parallelism, and does not simulate Megatron."),),
+          limits="These times are simulated, with an assumed compute time. Between regions the authors measured much "
+          "longer steps than Starling predicts. Its model of time is [checked against their measurements](proofs.md#accuracy) only on uniform links, and the search "
+          "[on emulated networks](proofs.md#pipeline-parallelism). The search gains nothing over a pipeline per region "
+          "here. It minimizes a communication cost, so [another placement can be faster]"
+          "(../cluster/pipeline/placements/dtfm/README.md)."),
     Paper("consensus_control", "Consensus control",
           _source("Consensus control for decentralized deep learning", "2102.04828", "ICML 2021"),
           _sweep("consensus_control"), "quadratic",
@@ -206,7 +212,9 @@ PAPERS = [
                  versus("ring of 8", "1 worker with all data"),
                  versus("8 workers that barely mix", "1 worker with all data"), low=0.995, high=1.005),),
           limits=UNREAD + " The network has a fixed size here. It can also choose its size, and both ways have "
-          "[results on Satimage](../optim/algorithms/dssfn/README.md#satimage). `predict` does not cover the method."),
+          "[results on Satimage](../optim/algorithms/dssfn/README.md#satimage). Growth is compared there with the authors' "
+          "centralized code, which reaches its best accuracy only where its solver leaves the norm's bound unenforced. "
+          "`predict` does not cover the method."),
     Paper("d_adam", "D-Adam and CD-Adam", _source("Adaptive serverless learning", "2008.10422", "2020"),
           _sweep("d_adam"), "MLP, synthetic",
           "%s %s The topology is a ring. CD-Adam sends a tenth of the entries, and its consensus step size gamma "
@@ -214,7 +222,10 @@ PAPERS = [
           (_linear_speedup("D-Adam"), _linear_speedup("CD-Adam")),
           beside=(versus("all-reduce", "1 worker"),), bytes_matter=True,
           limits="Both rules are reconstructed from the paper's abstract. No code of the authors was found. The "
-          "search skips values of gamma that the check before a run finds divergent, so it tried none above 0.46."),
+          "search skips values of gamma that the check before a run finds divergent, so it tried none above 0.46. In "
+          "a separate NumPy simulation, a gamma of 0.5 has a ratio of 1.34, which also misses the criterion. D-Adam "
+          "mixes in the order ATC and CD-Adam in AWC, so their gap is not that of compression alone: "
+          "[the order matters](#linear-speedup) on this task. Both mix in every step, and their recipes in every second."),
     Paper("quantized_push_sum", "Quantized push-sum",
           _source("Quantized decentralized stochastic learning over directed graphs", "2002.09964", "ICML 2020"),
           _sweep("quantized_push_sum"), "MLP, Fashion-MNIST",
@@ -226,15 +237,18 @@ PAPERS = [
     Paper("more_workers", "Linear speedup",
           "D-PSGD and AD-PSGD (Lian et al., 2017 and 2018), MC-DSGT and quantized push-sum all claim it.",
           _sweep("more_workers"), "MLP, synthetic",
-          "%s %s D-PSGD and AD-PSGD use a ring, and the others exponential graphs." % (SMALL_MLP, SPEEDUP),
+          "%s %s D-PSGD and AD-PSGD use a ring, and the others exponential graphs. AD-PSGD runs on backend `sim`, "
+          "with equally fast workers and one average per gradient." % (SMALL_MLP, SPEEDUP),
           tuple(map(_linear_speedup, ("D-PSGD", "AD-PSGD", "MC-DSGT", "sequential MC-DSGT",
                                       "quantized push-sum"))),
           beside=(versus("all-reduce", "1 worker"), versus("D-PSGD with AWC", "1 worker"),
                   versus("AD-PSGD", "D-PSGD with AWC")),
           limits="[MC-DSGT's two forms](#mc-dsgt) send the same bytes. In the sequential one a gradient passes four "
           "rounds in its step, which average exactly on this graph. The graph of quantized push-sum is doubly "
-          "stochastic, so its weights stay 1. In a separate NumPy simulation, D-PSGD's gap shrinks in longer runs. "
-          "AD-PSGD never waits, so it computes each gradient before its last update is averaged, which caps the "
-          "learning rate. A NumPy simulation of this task, with two seeds and three rates, has a ratio of 1.94 with "
-          "such gradients, and of 1.26 with fresh ones."),
+          "stochastic, so its weights stay 1. AD-PSGD's gap comes from stale gradients. It never waits, so each "
+          "gradient is taken before the worker's last update is averaged, which the published recursion allows. "
+          "Synchronous gossip does the same in the order AWC, and has about the same loss and learning rate. The "
+          "verdict on D-PSGD is that of the better order, ATC. A separate NumPy simulation agrees on all-reduce and "
+          "D-PSGD, whose ratio there falls from 1.28 to 1.09 with four times the steps. In another, with two seeds and three "
+          "rates, AD-PSGD has 1.94 with stale gradients and 1.26 with fresh ones."),
 ]
