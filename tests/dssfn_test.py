@@ -51,6 +51,9 @@ class DssfnTest(unittest.TestCase):
         self.assertGreater(self.widths(run)[0], 0)
         self.assertEqual(self.widths(run)[1:], [0] * (LAYERS - 1))
         self.assertEqual(self.widths(run, worker=2), self.widths(run))
+        # The last nodes of a layer may never be active, and their columns are then zero.
+        width = STEP * math.ceil(self.widths(run)[0] / STEP)
+        self.assertEqual(starling.summary(run)["method"], {"depth": 1, "width_1": width})
         ended = [whole[0], *[whole[1]] * LAYERS]
         for found, expected in zip(self.decibels(run), ended, strict=True):
             self.assertAlmostEqual(found, expected, places=5)
@@ -61,11 +64,15 @@ class DssfnTest(unittest.TestCase):
         self.assertGreater(narrow, 0)
         self.assertEqual(none, 0)
 
+    def test_a_network_that_reaches_its_bounds_reports_them(self):
+        run = self.train(0, 0, "--set=model.config.layers=1", "--set=model.config.nodes=7")
+        self.assertEqual(starling.summary(run)["method"], {"depth": 1, "width_1": 7})
+
     def test_a_resumed_run_knows_that_the_network_has_ended(self):
         whole = self.train(0.005, 100)
         run = self.train(0.005, 100, "--set=train.max_steps=3")
         self.train(0.005, 100, "--resume", "--accept_changes", run=run)
-        for key in "state_digest", "bytes_sent_per_worker":
+        for key in "state_digest", "bytes_sent_per_worker", "method":
             self.assertEqual(starling.summary(run)[key], starling.summary(whole)[key], key)
 
 

@@ -18,6 +18,7 @@
 //
 // With `grow`, O is solved for with ever more columns, of which the first 2 Q pass on the layer
 // below, and the others are zero. This follows the centralized code, github.com/alirezamj14/SSFN.
+// It logs the random nodes of each layer that stays, as width_1, width_2, ..., and then the depth.
 //
 // Traffic: for each solution `iterations` times what mixing one matrix O in F64 takes, and a few
 // numbers. State: with `grow`, whether the network has its last layer.
@@ -28,6 +29,7 @@
 #include <numeric>
 #include <vector>
 
+#include "absl/strings/str_cat.h"
 #include "absl/types/span.h"
 #include "comm/communicator.h"
 #include "core/layout.h"
@@ -174,6 +176,7 @@ class Dssfn final : public AlgorithmBase {
     ops::Convert(matrix, start.buffer());
     ASSIGN_OR_RETURN(const double before, decibels(start.buffer()));
     double reached = before;
+    int64_t width = 0;
     std::vector<double> in_use(matrix.count);
     for (int64_t trial = 0, used = 0; used < columns; ++trial) {
       used = std::min(columns, 2 * rows + (trial + 1) * config_.node_step());
@@ -186,9 +189,15 @@ class Dssfn final : public AlgorithmBase {
       ASSIGN_OR_RETURN(const double wider, decibels(o));
       if (!gains(reached, wider, config_.min_node_gain())) break;
       reached = wider;
+      width = used - 2 * rows;
       ops::Copy(o, best.buffer());
     }
     grown_ = gains(before, reached, config_.min_layer_gain()) ? 0 : 1;
+    // Each name is logged once, because a run averages the values of several steps.
+    if (grown_ == 0) worker().log(absl::StrCat("width_", step_), static_cast<double>(width));
+    if (grown_ != 0 || step_ + 1 == static_cast<int64_t>(layers_.tensors.size())) {
+      worker().log("depth", static_cast<double>(step_ - grown_));
+    }
     ops::Convert(grown_ != 0 ? start.buffer() : best.buffer(), matrix);
     return worker().layer(step_).status();  // The step's loss is that of the last problem.
   }
