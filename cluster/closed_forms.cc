@@ -45,7 +45,7 @@ std::optional<double> ClosedFormMs(const StepWork& work, const ExchangePlan& pla
   if (plan.launch == Launch::kNever) return work.compute_ms() + work.total_update_ms();
   const std::optional<ExchangeCost> cost = OneCost(rounds);
   if (!cost || plan.launch != Launch::kBucketReady || plan.exchange_every != 1 ||
-      plan.rounds != 1 || !plan.overlap) {
+      plan.rounds != 1 || !plan.overlap || !work.turns.empty() || plan.updates_by_bucket) {
     return std::nullopt;
   }
   if (plan.gradients && plan.needed == Needed::kStepEnd && plan.needed_steps_later == 0) {

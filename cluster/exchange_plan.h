@@ -2,6 +2,8 @@
 #ifndef CLUSTER_EXCHANGE_PLAN_H_
 #define CLUSTER_EXCHANGE_PLAN_H_
 
+#include <vector>
+
 namespace starling {
 
 // Says what is exchanged for a bucket and when. It is made from the algorithm's AlgorithmFacts.
@@ -37,6 +39,17 @@ struct ExchangePlan {
   // group is the whole world.
   bool groups_as_edges = false;
   double bytes_factor = 1;  // bytes exchanged per byte of the buckets
+
+  // If that is only a mean: the same for each bucket, in each of the exchanges that take turns. A
+  // bucket with 0 is not exchanged.
+  std::vector<std::vector<double>> turns = {};
+
+  // The share of all backward passes of a step in which buckets become complete: that of the last
+  // micro-batch, or none if they wait for their norm.
+  double completing_share = 1;
+
+  // Whether a sum of gradients updates its bucket while later ones travel, and not after all.
+  bool updates_by_bucket = false;
 };
 
 // Return common plans from the literature: data-parallel training that sums gradients by buckets,

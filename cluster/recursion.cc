@@ -62,12 +62,21 @@ class Recursion {
       if (exchanges && plan_.launch == Launch::kBucketReady) Exchange(step, b, &now_);
     }
     if (exchanges && plan_.launch == Launch::kStepEnd) {
+      // An earlier exchange ends first, since the new one takes its buffers.
+      if (waits && plan_.needed == Needed::kStepEnd && launched < step && plan_.everyone) {
+        for (size_t b = 0; b < buckets_; ++b) WaitFor(launched, b);
+      }
       for (size_t b = 0; b < buckets_; ++b) Exchange(step, b, &now_);
     }
     if (waits && plan_.needed == Needed::kStepEnd) {
-      for (size_t b = 0; b < buckets_; ++b) WaitFor(launched, b);
+      for (size_t b = 0; b < buckets_; ++b) {
+        WaitFor(launched, b);
+        for (size_t i = 0; plan_.updates_by_bucket && i < workers_; ++i) {
+          now_[i] += work_.update_ms[b];
+        }
+      }
     }
-    if (plan_.gradients) {
+    if (plan_.gradients && !plan_.updates_by_bucket) {
       const double update = work_.total_update_ms();
       for (size_t i = 0; i < workers_; ++i) now_[i] += update;
     }
@@ -107,10 +116,16 @@ class Recursion {
   // Carries out the r-th round of a bucket's exchange, which workers begin at `time`, and writes
   // when each of them has the result. `end` may be the memory of `time`.
   void Round(int64_t step, int r, size_t bucket, const std::vector<double>& time, double* end) {
+    const auto& turns = work_.turns;
+    const double mb =
+        turns.empty() ? work_.mb[bucket] : turns[ExchangesBefore(step) % turns.size()][bucket];
+    if (!turns.empty() && mb == 0) {
+      for (size_t i = 0; i < workers_; ++i) end[i] = time[i];
+      return;
+    }
     const int64_t number = ExchangesBefore(step + 1) * plan_.rounds + r;
     const RoundCosts& round = rounds_[number % static_cast<int64_t>(rounds_.size())];
     for (size_t i = 0; i < workers_; ++i) ready_[i] = std::max(time[i], free_[i]);
-    const double mb = work_.mb[bucket];
     for (size_t e = 0; e + 1 < round.begin.size(); ++e) {
       double latest = 0;
       for (int m = round.begin[e]; m < round.begin[e + 1]; ++m) {

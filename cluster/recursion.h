@@ -54,6 +54,9 @@ struct StepWork {
   std::vector<double> update_ms;
   std::vector<double> mb;  // exchanged
 
+  // If `mb` is only a mean: the same for each of the exchanges that take turns.
+  std::vector<std::vector<double>> turns = {};
+
   double compute_ms() const;  // forward and backward
   double total_update_ms() const;
 };

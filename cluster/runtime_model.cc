@@ -28,14 +28,24 @@ StepWork WorkOf(const ModelProfile& model, const ExchangePlan& plan, int workers
   const double compute = ComputeMs(model, workers);
   const double mb = ModelMb(model);
   StepWork work;
-  work.forward_ms = compute * model.forward_share();
+  const double backward = compute * (1 - model.forward_share());
+  work.forward_ms = compute * model.forward_share() + backward * (1 - plan.completing_share);
   for (const BucketProfile& bucket : model.bucket()) {
-    work.backward_ms.push_back(compute * (1 - model.forward_share()) * bucket.backward_share());
+    work.backward_ms.push_back(backward * plan.completing_share * bucket.backward_share());
     const double share = mb > 0 ? bucket.mb() / mb : 1.0 / model.bucket_size();
     work.update_ms.push_back(model.update_ms() * share);
     work.mb.push_back(bucket.mb() * plan.bytes_factor);
   }
+  for (std::vector<double> turn : plan.turns) {
+    if (turn.size() != work.mb.size()) break;  // The model has been given other buckets.
+    for (int b = 0; b < model.bucket_size(); ++b) turn[b] *= model.bucket(b).mb();
+    work.turns.push_back(std::move(turn));
+  }
   return work;
+}
+
+double TurnsOf(const ExchangePlan& plan) {
+  return static_cast<double>(std::max<size_t>(plan.turns.size(), 1));
 }
 
 std::vector<RoundCosts> CostsOf(const ClusterSpec& cluster, const ExchangePlan& plan,
@@ -91,9 +101,9 @@ double SentMb(const ModelProfile& model, const ExchangePlan& plan, const Topolog
 }
 
 // Returns how many steps make a mean over at least `steps` of them, so that every one of `rounds`
-// rounds is used equally often.
+// rounds, and every turn, is used equally often.
 int64_t WholeSteps(const ExchangePlan& plan, size_t rounds, int64_t steps) {
-  const double period = static_cast<double>(rounds) * plan.exchange_every;
+  const double period = static_cast<double>(rounds) * TurnsOf(plan) * plan.exchange_every;
   return std::llround(std::ceil(std::ceil(static_cast<double>(steps) / period) * period));
 }
 
@@ -170,9 +180,9 @@ absl::StatusOr<RuntimeModel> RuntimeModel::Create(const ClusterSpec& cluster,
 
 StepPrediction RuntimeModel::PredictWith(const ClusterSpec& cluster, const ModelProfile& model,
                                          const ExchangePlan& plan, const Topology* topology) const {
-  if (plan.exchange_every > kLongestInterval) {
+  if (plan.exchange_every * TurnsOf(plan) > kLongestInterval) {
     ExchangePlan shorter = plan;
-    shorter.exchange_every = kShortInterval;
+    shorter.exchange_every = std::ceil(kShortInterval / TurnsOf(plan));
     const double first_ms = PredictWith(cluster, model, shorter, topology).mean_ms;
     shorter.exchange_every *= 2;
     StepPrediction step = PredictWith(cluster, model, shorter, topology);

@@ -27,6 +27,9 @@ struct SimulationFacts {
   // Whether nothing is computed. Then buckets of `model`, if it has any, are exchanged in place of
   // those of the trained model.
   bool time_only = false;
+
+  // Whether a pipeline computes as if each worker, and not each replica, had a share of the batch.
+  bool batch_per_worker = false;
 };
 
 // Returns the facts of a configured backend, or nothing if its time is real or if there is no such

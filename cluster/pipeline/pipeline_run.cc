@@ -201,10 +201,16 @@ class RunPlayer {
     return run_.stages[std::min(stage, neighbour)].activation_mb / run_.work.parts;
   }
 
-  // Begins one round of a bucket's exchange among the workers of a stage.
+  // Begins one round of a bucket's exchange among the workers of a stage. Returns null if it is
+  // not the bucket's turn.
   Handle Round(Actor* actor, int64_t round, int bucket) {
     const Key key{kMixing, round, bucket};
-    const double mb = run_.stages[actor->stage].buckets[bucket].message_mb;
+    const StageWork& stage = run_.stages[actor->stage];
+    double mb = stage.buckets[bucket].message_mb;
+    if (!stage.turns.empty()) {
+      mb = stage.turns[round / plan_.rounds % stage.turns.size()][bucket];
+      if (mb == 0) return nullptr;
+    }
     std::vector<int> to, from;
     const auto add = [&](int replica, std::vector<int>* peers) {
       if (replica != actor->replica) peers->push_back(replicas_[replica][actor->stage]);

@@ -36,6 +36,10 @@ struct StageWork {
   std::vector<Bucket> buckets;  // in backward order
   double activation_mb = 0;     // to the next stage; as much comes back
   std::vector<Tied> tied;
+
+  // If mixings take turns: for each of them, what stands for message_mb of each bucket. A bucket
+  // with 0 is not exchanged. All stages have equally many turns.
+  std::vector<std::vector<double>> turns = {};
 };
 
 struct PipelineRun {
@@ -46,7 +50,7 @@ struct PipelineRun {
   PipelineWork work;  // from one flush to the next
   Clipping clipping = Clipping::kNone;
 
-  ExchangePlan exchange;            // its bytes_factor is not used
+  ExchangePlan exchange;            // its bytes_factor and turns are not used
   std::vector<MixingRound> rounds;  // among the replicas, in turn; none if all are one group
   bool mixes_first = false;         // whether an interval's first step mixes, and not its last
 

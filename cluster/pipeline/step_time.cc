@@ -15,15 +15,20 @@ constexpr int64_t kPassBudget = 300'000;  // half passes of all workers; about h
 constexpr int64_t kShortestInterval = 8;  // that stands for a longer one
 constexpr int64_t kPeriods = 6, kOverlappedPeriods = 48, kNoisySteps = 400;
 
+int64_t TurnsOfRun(const PipelineRun& run) {
+  return std::max<int64_t>(1, static_cast<int64_t>(run.stages[0].turns.size()));
+}
+
 // Plays the first periods of `run`, in about `affordable` steps at most.
 double FromFirstPeriods(PipelineRun run, const Replicas& replicas, const ClusterSpec& cluster,
                         int64_t affordable) {
   const ExchangePlan& plan = run.exchange;
   const int64_t interval = std::llround(plan.exchange_every), flush = run.work.steps;
   const auto rounds = std::max<int64_t>(1, static_cast<int64_t>(run.rounds.size()));
-  int64_t period = std::lcm(interval * rounds, flush);
-  if (2 * period > affordable) period = std::lcm(interval, flush);
-  if (2 * period > affordable) period = std::max(interval, flush);
+  const int64_t all_turns = interval * TurnsOfRun(run);
+  int64_t period = std::lcm(all_turns * rounds, flush);
+  if (2 * period > affordable) period = std::lcm(all_turns, flush);
+  if (2 * period > affordable) period = std::max(all_turns, flush);
   const int workers = static_cast<int>(replicas.size() * run.stages.size());
   const bool irregular = ComputeTimes(cluster, workers, run.seed).random() ||
                          plan.exchange_every != static_cast<double>(interval);
@@ -60,7 +65,8 @@ double MeanStepMs(const PipelineRun& run, const Replicas& replicas, const Cluste
   PipelineRun shorter = run;
   // With so many micro-batches between two flushes, the bubble is too small to be seen.
   shorter.work.steps = static_cast<int>(std::min<int64_t>(run.work.steps, longest));
-  const double interval = run.exchange.exchange_every, played = static_cast<double>(longest);
+  const double interval = run.exchange.exchange_every;
+  const auto played = static_cast<double>(std::max(longest / TurnsOfRun(run), kShortestInterval));
   if (interval <= played) return FromFirstPeriods(shorter, replicas, cluster, affordable);
 
   shorter.steps = 0;

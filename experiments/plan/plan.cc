@@ -213,15 +213,12 @@ absl::StatusOr<std::optional<TensorInfo>> FindTiedTensor(const Plan& plan,
   }
 }
 
-// Warns of an algorithm whose update of a tied tensor may depend on the rest of a stage. Stored
-// runs with it must resume, and only DiLoCo is known to align its fragments.
+// Without pipeline.keep_tied: warns of an algorithm whose update of a tied tensor may depend on the
+// rest of a stage.
 void AddNoteOnTiedWeights(const TensorInfo& tied, Plan* plan) {
   const double share = plan->facts.exchange.vectors;
   const bool in_fragments = share > 0 && share < 1;
   if (plan->facts.TakesShards() && !plan->facts.takes_norms && !in_fragments) return;
-  if (plan->keeps_stages_tied && (!in_fragments || plan->config.algorithm().name() == "diloco")) {
-    return;
-  }
   plan->notes.push_back(absl::StrCat(
       "stages ", tied.stages.front(), " and ", tied.stages.back(), " share the tensor \"",
       tied.name, "\", and their copies can drift apart, because algorithm \"",
@@ -257,7 +254,7 @@ absl::Status ShareStages(RunSetup setup, const TextLocations& locations, Plan* p
     setup.batch_norm = !whole->VisitState(&finder).ok();
   }
   RETURN_IF_ERROR(RefuseConflicts(setup, locations));
-  if (setup.tied != nullptr) AddNoteOnTiedWeights(*setup.tied, plan);
+  if (tied && !plan->keeps_stages_tied) AddNoteOnTiedWeights(*tied, plan);
   if (plan->rooms.empty()) return absl::OkStatus();
   ASSIGN_OR_RETURN(const WorkerParts parts, MakeWorkerParts(*plan, nullptr, locations));
   plan->layout = parts.model->layout();
@@ -571,6 +568,10 @@ absl::StatusOr<WorkerParts> MakeWorkerParts(const Plan& plan, Communicator* comm
   } else if (!plan.rooms.empty()) {
     share = static_cast<double>(parts.model->layout().size) /
             static_cast<double>(plan.layout.whole_size);
+  }
+  // The simulation times a worker's share of the global batch, and stages have a replica's.
+  if (const double ms = ComputeMs(plan.simulated_model, config.workers()); stages > 1 && ms > 0) {
+    share *= ComputeMs(plan.simulated_model, ReplicasOf(config)) / ms;
   }
   passes.back_to_back = stages == 1 && config.train().autocast() != Train::F16;
   parts.model =

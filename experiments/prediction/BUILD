@@ -5,8 +5,29 @@ load("//topology:plugins.bzl", "TOPOLOGY_PLUGINS")
 package(default_visibility = ["//experiments:__subpackages__", "//tests:__subpackages__"])
 
 starling_library(
+    name = "turns",
+    deps = [
+        "//cluster:exchange_plan",
+        "//comm:communicator",
+        "//comm:compressor",
+        "//core:clock",
+        "//core:layout",
+        "//core:registry",
+        "//core:status",
+        "//core/config:plugin_ref_cc_proto",
+        "//experiments/plan:experiment_cc_proto",
+        "//experiments/plan:mixing_plan",
+        "//optim:algorithm",
+        "//optim:optimizer",
+        "//optim:param_groups",
+        "//optim:personalized",
+    ],
+)
+
+starling_library(
     name = "predict",
     deps = [
+        ":turns",
         "//cluster",
         "//cluster:exchange_plan",
         "//cluster:runtime_model",
@@ -45,6 +66,7 @@ starling_library(
     name = "step_prediction",
     deps = [
         ":predict",
+        ":turns",
         "//cluster",
         "//cluster:runtime_model",
         "//cluster:simulation_facts",

@@ -19,6 +19,7 @@
 #include "core/status.h"
 #include "experiments/plan/check_experiment.h"
 #include "experiments/plan/plan.h"
+#include "experiments/prediction/turns.h"
 #include "google/protobuf/descriptor.h"
 #include "google/protobuf/message.h"
 
@@ -113,7 +114,9 @@ void AddCandidates(const PredictionInput& input, const std::string& name, const 
       result->left_out.push_back(
           absl::StrCat("algorithm ", label, ": what it sends beyond one mixing, as values demand"));
     }
-    const ExchangePlan plan = ExchangePlanOf(*facts, input);
+    ExchangePlan plan = ExchangePlanOf(*facts, input);
+    FindTurns(ref, input.config, input.compressor.get(),
+              input.layout.tensors.empty() ? LayoutOf(input.model) : input.layout, &plan);
     if (!facts->needs_topology) {
       result->legal.push_back({label, "none", plan, nullptr});
       continue;
@@ -141,7 +144,7 @@ auto KeyOf(const Candidate& candidate) {
   const ExchangePlan& p = candidate.plan;
   return std::make_tuple(candidate.made.get(), p.launch, p.needed, p.needed_steps_later,
                          p.exchange_every, p.rounds, p.overlap, p.everyone, p.gradients,
-                         p.groups_as_edges, p.bytes_factor);
+                         p.groups_as_edges, p.bytes_factor, p.turns);
 }
 
 DType ParameterType(const Experiment& config) {
@@ -167,6 +170,18 @@ double ShareOf(const PredictionInput& input,
   return static_cast<double>(bytes) / static_cast<double>(layout.size * SizeOf(type));
 }
 
+// Adds how the trainer orders a step. Without a planned run, all-reduce is that of PyTorch's DDP.
+void FollowTheTrainer(const PredictionInput& input, ExchangePlan* plan) {
+  const Train& train = input.config.train();
+  const bool clips = train.grad_clip_norm() > 0 && !input.time_only;
+  const bool clips_mean = clips && train.grad_clip_per() == Train::MEAN;
+  const bool waits = clips && !clips_mean && train.grad_clip_per() != Train::BUCKET;
+  plan->completing_share = waits ? 0 : 1.0 / std::max(train.micro_batches(), 1);
+  plan->updates_by_bucket = plan->gradients && plan->needed == ExchangePlan::Needed::kStepEnd &&
+                            !clips_mean && !input.layout.tensors.empty() &&
+                            input.model.loop().method().empty();
+}
+
 }  // namespace
 
 std::vector<std::string> WhatPredictionsLeaveOut(const Experiment& config) {
@@ -176,17 +191,12 @@ std::vector<std::string> WhatPredictionsLeaveOut(const Experiment& config) {
         "the prediction leaves conditions aside: it takes all workers to train and to send in "
         "every round, and every message to arrive");
   }
-  if (config.local_parameters_size() > 0) {
-    notes.emplace_back(
-        "the prediction leaves local_parameters aside: it takes the whole model to be sent, so "
-        "the run communicates less");
-  }
   if (config.faults().ByteSizeLong() > 0) {
     notes.emplace_back("the prediction leaves faults aside");
   }
   const auto facts = FactsOf(config.algorithm());
   if (!facts.ok()) return notes;
-  if (facts->exchange.vectors > 0 && facts->exchange.vectors < 1) {
+  if (HidesItsFragments(*facts)) {
     notes.emplace_back("the prediction takes each fragment as an equal share of every bucket");
   }
   if (facts->all_reduce_steps > 0) {
@@ -238,10 +248,11 @@ ExchangePlan ExchangePlanOf(const AlgorithmFacts& facts, const PredictionInput& 
   const int next_step = at_bucket && facts.exchange.steps_later > 0 ? 1 : 0;
   const int mixings_later = facts.exchange.steps_later - next_step + mixing.staleness();
   plan.needed_steps_later = next_step + static_cast<int>(std::lround(mixings_later * every));
-  plan.needed_steps_later =
-      std::max(plan.needed_steps_later, static_cast<int>(facts.steps_in_flight));
   plan.overlap = mixing.overlap();
-  if (!plan.overlap && plan.needed_steps_later > 0) {
+  if (plan.overlap) {
+    plan.needed_steps_later =
+        std::max(plan.needed_steps_later, static_cast<int>(facts.steps_in_flight));
+  } else if (plan.needed_steps_later > 0) {
     // Waited for when the next step begins.
     plan.launch = ExchangePlan::Launch::kStepEnd;
     plan.needed = ExchangePlan::Needed::kStepEnd;
@@ -262,6 +273,7 @@ ExchangePlan ExchangePlanOf(const AlgorithmFacts& facts, const PredictionInput& 
              2;
     });
   }
+  FollowTheTrainer(input, &plan);
   return plan;
 }
 
@@ -269,6 +281,7 @@ ExchangePlan AllReducePlanOf(const PredictionInput& input) {
   ExchangePlan plan = AllReducePlan();
   plan.bytes_factor = PrecisionShare(input.config);
   plan.overlap = input.config.mixing().overlap();
+  FollowTheTrainer(input, &plan);
   return plan;
 }
 

@@ -20,9 +20,9 @@
 
 namespace starling {
 
-// What a prediction is about. Of `config` only the algorithm, the topology, the mixing, train.dtype
-// and the seed are used. The first two must exist, and all others must have their defaults filled
-// in.
+// What a prediction is about. Of `config` only the algorithm, the topology, the mixing, train,
+// local_parameters and the seed are used. The first two must exist, and all others must have their
+// defaults filled in.
 struct PredictionInput {
   ClusterSpec cluster;  // complete; workers_per_node is the experiment's
   ModelProfile model;   // complete

@@ -10,6 +10,7 @@
 #include "experiments/plan/simulated_parts.h"
 #include "experiments/prediction/placements/pipeline_prediction.h"
 #include "experiments/prediction/predict.h"
+#include "experiments/prediction/turns.h"
 
 namespace starling {
 
@@ -27,10 +28,10 @@ std::vector<double> BucketsOf(const Plan& plan) {
 
 absl::Status TakeStages(const Plan& plan, bool time_only, PredictionInput* input) {
   const int stages = StagesOf(plan.config);
+  input->time_only = time_only;
   if (stages == 1) return absl::OkStatus();
   input->examples = plan.batches.local_examples;
   input->steps = plan.steps;
-  input->time_only = time_only;
   if (!time_only) {
     ASSIGN_OR_RETURN(input->stages, StageLayoutsOf(plan));
     return absl::OkStatus();
@@ -67,8 +68,7 @@ absl::StatusOr<std::optional<PredictionSetting>> SimulatedSetting(const Plan& pl
   } else {
     setting.layout = LayoutOf(setting.model);
   }
-  if (StagesOf(plan.config) > 1) {
-    // The simulation divides the global batch by the workers, and not by the replicas.
+  if (StagesOf(plan.config) > 1 && facts->batch_per_worker) {
     setting.model.set_fixed_ms(ComputeMs(setting.model, plan.config.workers()));
     setting.model.clear_scaled_ms();
   }
@@ -113,7 +113,9 @@ absl::StatusOr<StepPrediction> PredictStep(const Plan& plan, PredictionSetting s
   ASSIGN_OR_RETURN(const RuntimeModel runtime,
                    RuntimeModel::Create(input.cluster, input.model, input.workers,
                                         OptionsFor(input.workers, plan.config.seed())));
-  return runtime.Predict(ExchangePlanOf(plan.facts, input), plan.topology.get());
+  ExchangePlan exchange = ExchangePlanOf(plan.facts, input);
+  FindTurns(plan.config.algorithm(), plan.config, plan.compressor.get(), input.layout, &exchange);
+  return runtime.Predict(exchange, plan.topology.get());
 }
 
 std::string StepPredictionJson(absl::string_view cluster, const StepPrediction& prediction,

@@ -40,6 +40,7 @@ absl::StatusOr<SimulationFacts> FactsOfSim(const SimConfig& config) {
   facts.model_bytes = config.has_model_bytes() ? static_cast<double>(config.model_bytes())
                                                : ModelMb(facts.model) * 1e6;
   facts.time_only = config.mode() == SimConfig::TIME_ONLY;
+  facts.batch_per_worker = config.batch_per_worker();
   return facts;
 }
 

@@ -143,6 +143,9 @@ absl::Status SetLinkRate(double gbps, ClusterSpec* cluster) {
     cluster->set_communicator_gbps(cluster->communicator_gbps() * gbps / cluster->nic_gbps());
   }
   cluster->set_nic_gbps(gbps);
+  // These follow the size of packets, which depends on the rate.
+  cluster->clear_send_cpu_ms_per_mb();
+  cluster->clear_sum_cpu_ms_per_mb();
   if (cluster->nodes() == 1) cluster->set_nodes(0);  // A link leads to more such machines.
   return absl::OkStatus();
 }
@@ -177,6 +180,11 @@ absl::Status TakeMixing(PredictionInput* input) {
     input->notes.push_back(
         "mixing.qsr_alpha is left aside: how rarely workers mix then depends on the learning rates "
         "of a run, and with --model, --model_bytes or a config without a model none is planned");
+  }
+  if (input->config.local_parameters_size() > 0 && input->layout.tensors.empty()) {
+    input->notes.push_back(
+        "local_parameters are left aside: they name tensors, and with --model, --model_bytes or a "
+        "config without a model these are unknown");
   }
   if (!mixing.has_compressor()) return absl::OkStatus();
   auto compressor = Registry<Compressor>::Global().Create(mixing.compressor(), {});

@@ -144,6 +144,7 @@ constexpr FieldChange kChanges[] = {
     {4, kAdded, "PythonDatasetConfig.test_group_by", ""},
     {4, kAdded, "PythonDatasetConfig.validation_group_by", ""},
     {4, kAdded, "Pipeline.place_by_gradients", "true"},
+    {4, kAdded, "SimConfig.batch_per_worker", "true"},
     {4, kAdded, "SsfnConfig.drop_unused_nodes", "false"},
     {4, kAdded, "Pipeline.keep_tied", "false"},
     {4, kAdded, "Pipeline.precision", "SAME"},

@@ -90,6 +90,10 @@ absl::StatusOr<PlacedStages> PlaceStages(const Experiment& config, const Layout&
       scale = simulated->model_bytes / static_cast<double>(first.whole_size * SizeOf(type));
     }
     placed.simulated = model;
+    if (simulated->batch_per_worker) {
+      placed.simulated.set_fixed_ms(ComputeMs(model, config.workers()));
+      placed.simulated.clear_scaled_ms();
+    }
   }
   RETURN_IF_ERROR(CountStageTraffic(config, first, type, local_examples, scale, &context));
   context.seed = config.seed();

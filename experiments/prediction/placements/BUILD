@@ -19,6 +19,7 @@ starling_library(
         "//experiments/plan/pipeline:placing",
         "//experiments/plan/pipeline:stages",
         "//experiments/prediction:predict",
+        "//experiments/prediction:turns",
         "//topology/analysis",
     ],
 )

@@ -11,6 +11,7 @@
 #include "experiments/plan/pipeline/placing.h"
 #include "experiments/plan/pipeline/stages.h"
 #include "experiments/plan/simulated_parts.h"
+#include "experiments/prediction/turns.h"
 #include "topology/analysis/analysis.h"
 
 namespace starling {
@@ -62,6 +63,14 @@ StageWork WorkOfStage(int stage, const AlgorithmFacts& facts, DType type, double
                             model.update_ms() * count / static_cast<double>(layout.whole_size),
                             count * mb * ExchangePlanOf(facts, *input).bytes_factor,
                             /*is_tied=*/!work.tied.empty()});
+  }
+  ExchangePlan plan;
+  FindTurns(input->config.algorithm(), input->config, input->compressor.get(), layout, &plan);
+  work.turns = plan.turns;
+  for (std::vector<double>& turn : work.turns) {
+    for (size_t b = 0; b < turn.size(); ++b) {
+      turn[b] *= static_cast<double>(layout.buckets[b].count) * mb;
+    }
   }
   return work;
 }
