@@ -6,6 +6,7 @@
 #include "absl/strings/str_cat.h"
 #include "core/ops/ops.h"
 #include "core/status.h"
+#include "optim/demands.h"
 #include "optim/idle_optimizer.h"
 #include "optim/membership.h"
 #include "optim/personalized.h"
@@ -20,7 +21,8 @@ absl::Status CheckParts(const Engine::Parts& parts) {
     return absl::InvalidArgumentError(
         "an engine needs a communicator, a layout, an algorithm and an optimizer");
   }
-  const AlgorithmFacts facts = parts.algorithm->facts();
+  const AlgorithmFacts facts = CurrentFacts(*parts.algorithm);
+  RETURN_IF_ERROR(CheckDemands(worker, facts));
   if (facts.needs_topology && worker.topology == nullptr) {
     return absl::InvalidArgumentError("the algorithm needs a topology");
   }

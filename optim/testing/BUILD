@@ -151,6 +151,7 @@ starling_library(
     visibility = ["//visibility:public"],
     deps = OPTIMIZER_PLUGINS + TOPOLOGY_PLUGINS + [
         ":algorithm_testing",
+        "//optim:engine",
         "//optim:membership",
         "//core:create_from_text",
         "//core:registry",
@@ -172,6 +173,7 @@ starling_library(
         "//core:create_from_text",
         "//core:registry",
         "//core:status",
+        "//optim:engine",
         "//optim:membership",
         "//third_party/gtest",
         "//topology/analysis:traffic",

@@ -1,15 +1,20 @@
 #include "optim/testing/algorithm_conformance.h"
 
+#include <algorithm>
 #include <cmath>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <numeric>
 #include <utility>
 #include <vector>
 
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
 #include "core/create_from_text.h"
 #include "core/registry.h"
 #include "core/status.h"
+#include "optim/engine.h"
 #include "optim/membership.h"
 #include "topology/analysis/traffic.h"
 
@@ -19,9 +24,7 @@ namespace {
 constexpr int64_t kOneTensor = 1;     // bucket_bytes that make a bucket of every tensor,
 constexpr int64_t kSome = 600;        // ... of some,
 constexpr int64_t kEverything = 1e6;  // ... and one of all
-constexpr char kStaysTogether[] = "claims nothing for when workers leave or return";
-constexpr char kSolvesAnew[] = "solves for parameters, whatever they were before";
-constexpr char kDependsOnTiming[] = "its bits depend on timing, and so does when it sends what";
+constexpr char kMovesTheAverage[] = "does not claim to keep the average";
 
 AlgorithmFacts FactsOf(const AlgorithmCase& algorithm) {
   const auto made = CreateFromText<Algorithm>(algorithm.plugin, algorithm.config);
@@ -100,6 +103,120 @@ std::string Describe(const NamedTopology& topology) {
   return absl::StrCat(topology.name, " of ", topology.topology->size());
 }
 
+class UnusedOptimizer final : public Optimizer {
+ public:
+  double lr() const override { return 1; }
+  absl::Status Start(const Layout&, DType, Place) override { return absl::OkStatus(); }
+  void BeginStep() override {}
+  absl::Status Update(const UpdateArgs&) override { return absl::OkStatus(); }
+  absl::Status VisitState(StateVisitor*) override { return absl::OkStatus(); }
+};
+
+// Every run starts an engine before its first step. That of this case must refuse, with `cause`,
+// once `ask` has changed its parts.
+void ExpectRefusal(const AlgorithmCase& algorithm, const std::function<void(Engine::Parts*)>& ask,
+                   absl::string_view cause) {
+  const Layout layout = TestLayout(kOneTensor, DType::kF32);
+  const auto topology = TestTopology("complete", 2);
+  const absl::Status status = RunWorkers(2, 2, [&](Communicator* comm) -> absl::Status {
+    Engine::Parts parts;
+    parts.worker.comm = comm;
+    parts.worker.layout = &layout;
+    parts.worker.topology = topology.get();
+    parts.worker.mixing = algorithm.mixing;
+    ASSIGN_OR_RETURN(parts.algorithm,
+                     CreateFromText<Algorithm>(algorithm.plugin, algorithm.config));
+    parts.optimizer = std::make_unique<UnusedOptimizer>();
+    ask(&parts);
+    return Engine::Start(std::move(parts)).status();
+  });
+  EXPECT_TRUE(absl::IsInvalidArgument(status) && absl::StrContains(status.message(), cause))
+      << "expected the refusal \"" << cause << "\", found " << status;
+}
+
+// These return whether the case's facts allow an option. If not, they expect its refusal.
+
+bool TakesCompressorOrRefuses(const AlgorithmCase& algorithm) {
+  const bool takes = FactsOf(algorithm).takes_compressor;
+  if (takes && algorithm.mixing.staleness == 0) return true;
+  ExpectRefusal(
+      algorithm,
+      [](Engine::Parts* parts) { parts->worker.mixing.compressor = &HalvingCompressor(); },
+      takes ? "with mixing.compressor it must be 0" : "exchanges what cannot be compressed");
+  return false;
+}
+
+bool TakesRoundsOrRefuses(const AlgorithmCase& algorithm) {
+  const bool takes = FactsOf(algorithm).TakesRounds();
+  if (takes && algorithm.mixing.staleness == 0) return true;
+  ExpectRefusal(
+      algorithm, [](Engine::Parts* parts) { parts->worker.mixing.rounds = 2; },
+      takes ? "with mixing.rounds it must be 0" : "mixing.rounds: the algorithm");
+  return false;
+}
+
+bool TakesMembershipOrRefuses(const AlgorithmCase& algorithm) {
+  if (FactsOf(algorithm).takes_membership) return true;
+  ExpectRefusal(
+      algorithm, [](Engine::Parts* parts) { parts->worker.is_live = true; },
+      "cannot continue when workers leave or return");
+  return false;
+}
+
+// Workers begin differently, and nothing but mixing moves them. Layers are solved for without
+// gradients, so those keep their objective.
+TestRun OnlyMixing(const AlgorithmCase& algorithm, TestRun run) {
+  run.x0 = run.objective.center;
+  if (FactsOf(algorithm).solves_layers) return run;
+  for (auto& row : run.objective.curvature) row.assign(row.size(), 0);
+  return run;
+}
+
+// The part of an average that the steps from `begin` to `end` must keep. A step that solves for a
+// layer replaces it, so that one is set to zero.
+Matrix KeptPart(const AlgorithmCase& algorithm, std::vector<double> average, int begin, int end) {
+  if (!FactsOf(algorithm).solves_layers) return {average};
+  const Layout layout = TestLayout(kOneTensor, DType::kF64);
+  const int layers = static_cast<int>(layout.tensors.size());
+  auto first = average.begin();
+  for (int layer = 0; layer < layers; first += layout.tensors[layer++].count) {
+    for (int step = begin; step < end; ++step) {
+      if (step % layers == layer) std::fill_n(first, layout.tensors[layer].count, 0);
+    }
+  }
+  return {average};
+}
+
+// Checks that variants of a run give the same bits. Where bits depend on timing, it checks that
+// each variant keeps the average.
+class SameResult {
+ public:
+  SameResult(const AlgorithmCase& algorithm, const TestRun& run)
+      : algorithm_(algorithm), by_bits_(FactsOf(algorithm).deterministic) {
+    if (by_bits_) expected_ = Trained(run).x;
+  }
+
+  static bool IsPromisedBy(const AlgorithmCase& algorithm) {
+    return FactsOf(algorithm).deterministic || FactsOf(algorithm).keeps_average;
+  }
+
+  bool From(TestRun variant) const {
+    if (by_bits_) return SameBits(Trained(variant).x, expected_);
+    variant = OnlyMixing(algorithm_, variant);
+    variant.type = DType::kF64;
+    // An optimizer may decay weights, and a worker that leaves takes its share along.
+    variant.optimizer.clear();
+    variant.changes.clear();
+    return RelativeDifference(KeptPart(algorithm_, Trained(variant).average, 0, variant.steps),
+                              KeptPart(algorithm_, MeanRow(variant.x0), 0, variant.steps)) <= 1e-12;
+  }
+
+ private:
+  const AlgorithmCase& algorithm_;
+  const bool by_bits_;
+  Matrix expected_;
+};
+
 TEST_P(AlgorithmReferenceTest, EqualsTheDenseFormula) {
   for (int n : {1, 2, 3, 8}) {
     for (const NamedTopology& topology : Fitting(GetParam(), TestTopologies(n))) {
@@ -144,16 +261,24 @@ TEST_P(AlgorithmReferenceTest, MixesEveryFewStepsAndInPart) {
 
 // All combinations of the switches that make messages shorter or repeat the mixing.
 TEST_P(AlgorithmReferenceTest, MixesCompressedAndInSeveralRounds) {
-  const AlgorithmFacts facts = FactsOf(GetParam());
-  if (!facts.needs_topology || !facts.takes_compressor || GetParam().mixing.staleness > 0) {
-    GTEST_SKIP() << "mixes whole vectors, once";
+  const bool compresses = TakesCompressorOrRefuses(GetParam());
+  if (!FactsOf(GetParam()).needs_topology) {
+    // It has no rounds, and its reference knows no compressor but the case's own.
+    if (!compresses) return;
+    TestRun run = RunOf(GetParam(), {"complete", TestTopology("complete", 4)});
+    const Matrix expected = TrainDense(run, GetParam().reference);
+    if (run.mixing.compressor == nullptr) run.mixing.compressor = &LosslessCompressor();
+    EXPECT_LE(RelativeDifference(Trained(run).x, expected), 1e-12);
+    return;
   }
+  const int most_rounds = TakesRoundsOrRefuses(GetParam()) ? 3 : 1;
+  if (!compresses && most_rounds == 1) return;
   for (const NamedTopology& topology : Fitting(GetParam(), TestTopologies(4))) {
     for (const Compressor* compressor :
          {static_cast<const Compressor*>(nullptr), &HalfValuesCompressor()}) {
       for (double memory : {1.0, 0.5, 0.0}) {
-        if (compressor == nullptr && memory != 1) continue;
-        for (int rounds : {1, 2, 3}) {
+        if (compressor == nullptr ? memory != 1 : !compresses) continue;
+        for (int rounds = 1; rounds <= most_rounds; ++rounds) {
           TestRun run = RunOf(GetParam(), topology);
           run.mixing.compressor = compressor;
           run.mixing.memory = memory;
@@ -185,33 +310,34 @@ TEST_P(AlgorithmReferenceTest, TakesEveryRegisteredOptimizer) {
 }
 
 TEST_P(AlgorithmReferenceTest, EqualsTheDenseFormulaWhereWorkersLeaveAndReturn) {
-  if (!FactsOf(GetParam()).takes_membership) GTEST_SKIP() << kStaysTogether;
-  if (!GetParam().begins_anew) GTEST_SKIP() << "has state that goes on";
+  if (!TakesMembershipOrRefuses(GetParam())) return;
   std::vector<NamedTopology> topologies = TestTopologies(5);
   for (int n : {5, 6, 8}) {
     for (const NamedTopology& topology : RegisteredTopologies(n)) topologies.push_back(topology);
   }
   for (const NamedTopology& topology : Fitting(GetParam(), topologies)) {
-    const TestRun run = WithChanges(RunOf(GetParam(), topology));
+    TestRun run = WithChanges(RunOf(GetParam(), topology));
+    // Before the first step there is no state that a fresh reference would lack.
+    if (!GetParam().begins_anew) run.changes = {{0, {1, 3}}};
     EXPECT_LE(RelativeDifference(Trained(run).x, TrainDense(run, GetParam().reference)), 1e-12)
         << Describe(topology);
   }
 }
 
 TEST_P(AlgorithmConformanceTest, BitsDependNeitherOnBucketsNorOnOverlap) {
-  if (!FactsOf(GetParam()).deterministic) GTEST_SKIP() << kDependsOnTiming;
+  if (!SameResult::IsPromisedBy(GetParam())) GTEST_SKIP() << kMovesTheAverage;
   for (int n : {2, 5}) {
     for (const NamedTopology& topology : Fitting(GetParam(), TestTopologies(n))) {
       TestRun run = RunOf(GetParam(), topology);
       if (n == 5 && FactsOf(GetParam()).takes_membership) run = WithChanges(run);
       run.type = DType::kF32;
       run.every_steps = Every(GetParam(), n == 2 ? 1 : 2);
-      const Matrix expected = Trained(run).x;
+      const SameResult same(GetParam(), run);
       for (bool overlap : {true, false}) {
         for (int64_t bucket_bytes : {kOneTensor, kSome, kEverything}) {
           run.mixing.overlap = overlap;
           run.bucket_bytes = bucket_bytes;
-          EXPECT_TRUE(SameBits(Trained(run).x, expected))
+          EXPECT_TRUE(same.From(run))
               << Describe(topology) << ", overlap " << overlap << ", buckets of " << bucket_bytes;
         }
       }
@@ -220,7 +346,7 @@ TEST_P(AlgorithmConformanceTest, BitsDependNeitherOnBucketsNorOnOverlap) {
 }
 
 TEST_P(AlgorithmConformanceTest, EstimatingAndRestartingChangeNoBits) {
-  if (!FactsOf(GetParam()).deterministic) GTEST_SKIP() << kDependsOnTiming;
+  if (!SameResult::IsPromisedBy(GetParam())) GTEST_SKIP() << kMovesTheAverage;
   std::vector<NamedTopology> topologies = TestTopologies(3);
   for (const NamedTopology& topology : TestTopologies(5)) topologies.push_back(topology);
   topologies = Fitting(GetParam(), topologies);
@@ -235,16 +361,16 @@ TEST_P(AlgorithmConformanceTest, EstimatingAndRestartingChangeNoBits) {
       run.bucket_bytes = kSome;
       run.optimizer = optimizer;
       run.every_steps = Every(GetParam(), 2);
-      const Matrix expected = Trained(run).x;
+      const SameResult same(GetParam(), run);
       for (int every : {1, 3}) {
         run.estimate_every = every;
-        EXPECT_TRUE(SameBits(Trained(run).x, expected))
+        EXPECT_TRUE(same.From(run))
             << Describe(topology) << ", estimates every " << every << ", " << optimizer;
       }
       run.estimate_every = 0;
       for (int after : {1, 4, 5, 6}) {
         run.restart_after = after;
-        EXPECT_TRUE(SameBits(Trained(run).x, expected))
+        EXPECT_TRUE(same.From(run))
             << Describe(topology) << ", restart after " << after << ", " << optimizer;
       }
     }
@@ -254,8 +380,7 @@ TEST_P(AlgorithmConformanceTest, EstimatingAndRestartingChangeNoBits) {
 // With a compressor workers remember what the others know. That is state of the run, which an
 // algorithm must show (Mixer::VisitState, ExactAverage::VisitState).
 TEST_P(AlgorithmConformanceTest, CompressedMessagesKeepBitsAndSurviveARestart) {
-  if (!FactsOf(GetParam()).takes_compressor) GTEST_SKIP() << "takes no compressor";
-  if (GetParam().mixing.staleness > 0) GTEST_SKIP() << "stale values are not compressed";
+  if (!TakesCompressorOrRefuses(GetParam())) return;
   for (const NamedTopology& topology : Fitting(GetParam(), TestTopologies(4))) {
     TestRun run = RunOf(GetParam(), topology);
     run.type = DType::kF32;
@@ -270,18 +395,32 @@ TEST_P(AlgorithmConformanceTest, CompressedMessagesKeepBitsAndSurviveARestart) {
   }
 }
 
+// Stale values change the result, or are refused. They are never ignored.
+TEST_P(AlgorithmConformanceTest, HonoursOrRefusesStaleValues) {
+  if (!FactsOf(GetParam()).takes_staleness) {
+    return ExpectRefusal(
+        GetParam(), [](Engine::Parts* parts) { parts->worker.mixing.staleness = 1; },
+        "mixes no stale values");
+  }
+  TestRun run = RunOf(GetParam(), {"ring", TestTopology("ring", 4)});
+  run.mixing = {};
+  const Matrix fresh = Trained(run).x;
+  run.mixing.staleness = 1;
+  EXPECT_FALSE(SameBits(Trained(run).x, fresh)) << "mixing.staleness changes nothing";
+}
+
 // Without gradients nothing but mixing happens, and that keeps the average.
 TEST_P(AlgorithmConformanceTest, KeepsTheAverage) {
-  if (FactsOf(GetParam()).solves_layers) GTEST_SKIP() << kSolvesAnew;
-  if (!FactsOf(GetParam()).keeps_average) GTEST_SKIP() << "not claimed";
+  if (!FactsOf(GetParam()).keeps_average) GTEST_SKIP() << kMovesTheAverage;
   for (int n : {1, 2, 3, 8}) {
     std::vector<NamedTopology> topologies = TestTopologies(n);
     for (const NamedTopology& topology : RegisteredTopologies(n)) topologies.push_back(topology);
     for (const NamedTopology& topology : Fitting(GetParam(), topologies)) {
-      TestRun run = RunOf(GetParam(), topology);
-      run.x0 = run.objective.center;
-      for (auto& row : run.objective.curvature) row.assign(row.size(), 0);
-      EXPECT_LE(RelativeDifference({Trained(run).average}, {MeanRow(run.x0)}), 1e-12)
+      TestRun run = OnlyMixing(GetParam(), RunOf(GetParam(), topology));
+      if (FactsOf(GetParam()).solves_layers) run.steps = 2;  // which leaves two layers alone
+      EXPECT_LE(RelativeDifference(KeptPart(GetParam(), Trained(run).average, 0, run.steps),
+                                   KeptPart(GetParam(), MeanRow(run.x0), 0, run.steps)),
+                1e-12)
           << Describe(topology);
     }
   }
@@ -291,19 +430,28 @@ TEST_P(AlgorithmConformanceTest, KeepsTheAverage) {
 // average of what they had, one that returns having what its neighbour had. The weights of their
 // estimates add up to their number: no push-sum mass is lost.
 TEST_P(AlgorithmConformanceTest, KeepsTheAverageOfThoseWhoAreThere) {
-  if (!FactsOf(GetParam()).deterministic) GTEST_SKIP() << kDependsOnTiming;
-  if (!FactsOf(GetParam()).takes_membership) GTEST_SKIP() << kStaysTogether;
-  if (FactsOf(GetParam()).solves_layers) GTEST_SKIP() << kSolvesAnew;
-  if (FactsOf(GetParam()).state_is_shared) GTEST_SKIP() << "workers do not begin differently";
+  if (!TakesMembershipOrRefuses(GetParam())) return;
+  const AlgorithmFacts facts = FactsOf(GetParam());
+  if (!facts.keeps_average) GTEST_SKIP() << kMovesTheAverage;
   for (const NamedTopology& topology : Fitting(GetParam(), TestTopologies(5))) {
-    TestRun run = WithChanges(RunOf(GetParam(), topology));
-    run.x0 = run.objective.center;
-    for (auto& row : run.objective.curvature) row.assign(row.size(), 0);
+    TestRun run = OnlyMixing(GetParam(), WithChanges(RunOf(GetParam(), topology)));
+    // Shared state, such as an anchor, presumes what every run has: an equal start.
+    if (facts.state_is_shared) run.x0.assign(run.workers(), MeanRow(run.x0));
+    std::vector<Matrix> estimates(run.steps, Matrix(run.workers()));
     std::vector<std::vector<double>> weight(run.steps, std::vector<double>(run.workers()));
     run.after_step = [&](int64_t step, int worker, Algorithm* algorithm) {
-      Arena numerator(TestLayout(run.bucket_bytes, run.type).size, run.type);
+      const Layout layout = TestLayout(run.bucket_bytes, run.type);
+      Arena numerator(layout.size, run.type);
       RETURN_IF_ERROR(algorithm->Quiesce());
-      return algorithm->Estimate(numerator.buffer(), &weight[step][worker]);
+      RETURN_IF_ERROR(algorithm->Estimate(numerator.buffer(), &weight[step][worker]));
+      std::vector<double>& estimate = estimates[step][worker];
+      estimate.clear();
+      for (const TensorInfo& tensor : layout.tensors) {
+        for (double value : numerator.buffer().Slice(tensor.offset, tensor.count).as<double>()) {
+          estimate.push_back(value / weight[step][worker]);
+        }
+      }
+      return absl::OkStatus();
     };
     std::vector<std::shared_ptr<const Topology>> owned;
     const std::vector<Membership> memberships = MembershipsOf(run, &owned);
@@ -311,14 +459,20 @@ TEST_P(AlgorithmConformanceTest, KeepsTheAverageOfThoseWhoAreThere) {
       TestRun until = run, next = run;
       until.steps = static_cast<int>(run.changes[m - 1].step);
       if (m < run.changes.size()) next.steps = static_cast<int>(run.changes[m].step);
-      const Matrix before = Trained(until).x;
+      Matrix before = Trained(until).x;
+      const std::vector<double> average = Trained(next).average;
+      // Another run may have mixed other pairs.
+      if (!facts.deterministic) before = estimates[until.steps - 1];
+      if (HasFatalFailure()) return;
       Matrix kept;
       for (int rank : memberships[m].living()) {
         const bool stays = memberships[m - 1].alive[rank];
         const int giver = stays ? rank : GiverTo(rank, memberships[m - 1], memberships[m]);
         kept.push_back(before[giver]);
       }
-      EXPECT_LE(RelativeDifference({Trained(next).average}, {MeanRow(kept)}), 1e-12)
+      EXPECT_LE(RelativeDifference(KeptPart(GetParam(), average, until.steps, next.steps),
+                                   KeptPart(GetParam(), MeanRow(kept), until.steps, next.steps)),
+                1e-12)
           << Describe(topology) << ", change " << m;
       for (int step = until.steps; step < next.steps; ++step) {
         const double sum = std::accumulate(weight[step].begin(), weight[step].end(), 0.0);
@@ -329,7 +483,13 @@ TEST_P(AlgorithmConformanceTest, KeepsTheAverageOfThoseWhoAreThere) {
 }
 
 TEST_P(AlgorithmConformanceTest, EqualParametersStayEqualWhereClaimed) {
-  if (!FactsOf(GetParam()).equals_mean_gradient) GTEST_SKIP() << "not claimed";
+  if (!FactsOf(GetParam()).equals_mean_gradient) {
+    if (FactsOf(GetParam()).takes_mean_clipping) GTEST_SKIP() << "not claimed";
+    // Workers that go their own ways have no common gradient to clip.
+    return ExpectRefusal(
+        GetParam(), [](Engine::Parts* parts) { parts->clipping.max_norm = 1; },
+        "forms no mean gradient");
+  }
   for (const NamedTopology& topology : Fitting(GetParam(), TestTopologies(4))) {
     const TestRun run = RunOf(GetParam(), topology);
     const Matrix x = Trained(run).x;
@@ -351,10 +511,11 @@ TEST_P(AlgorithmConformanceTest, EqualParametersStayEqualWhereClaimed) {
   }
 }
 
-// Who claims to be deterministic gives the same bits again, without a reference to hold it to.
+// Who claims to be deterministic gives the same bits again, without a reference to hold it to. So
+// does any single worker, for which no order of arrival can matter.
 TEST_P(AlgorithmConformanceTest, RepeatsItselfWhereClaimed) {
-  if (!FactsOf(GetParam()).deterministic) GTEST_SKIP() << "not claimed";
-  for (const NamedTopology& topology : Fitting(GetParam(), TestTopologies(8))) {
+  const int workers = FactsOf(GetParam()).deterministic ? 8 : 1;
+  for (const NamedTopology& topology : Fitting(GetParam(), TestTopologies(workers))) {
     TestRun run = RunOf(GetParam(), topology);
     run.type = DType::kF32;
     EXPECT_TRUE(SameBits(Trained(run).x, Trained(run).x)) << Describe(topology);
@@ -363,12 +524,15 @@ TEST_P(AlgorithmConformanceTest, RepeatsItselfWhereClaimed) {
 
 // In the middle of a run: exchanges start where the facts say, and carry what they say.
 TEST_P(AlgorithmConformanceTest, SendsWhenAndWhatIsClaimed) {
-  if (!FactsOf(GetParam()).deterministic) GTEST_SKIP() << kDependsOnTiming;
   constexpr int kWorkers = 4;
   for (const NamedTopology& topology : Fitting(GetParam(), TestTopologies(kWorkers))) {
     const TestRun run = RunOf(GetParam(), topology);
     const TestRunResult result = Trained(run);
     const AlgorithmFacts& facts = result.facts;
+    if (!facts.deterministic) {  // Timing decides when it sends what, but not whether.
+      EXPECT_EQ(result.bytes_sent > 0, facts.exchange.starts != Moment::kNever);
+      continue;
+    }
     for (int step = 1; step + 1 < run.steps; ++step) {
       EXPECT_EQ(result.started_in_begin[step] > 0,
                 facts.exchange.starts == Moment::kStepBegin || facts.deals_units);

@@ -16,7 +16,8 @@
 // AlgorithmConformanceTest checks what needs no reference. Bits depend neither on buckets nor on
 // overlap nor on evaluations. A restart changes nothing. Mixing keeps the average. The algorithm's
 // facts are true. All of this also holds when workers leave and return. Of an algorithm whose bits
-// depend on timing it checks only that mixing keeps the average.
+// depend on timing it checks the average in place of the bits. What the facts rule out, such as a
+// compressor, the engine must refuse before the first step (optim/demands.h).
 //
 // AlgorithmReferenceTest compares the algorithm with the reference for 1, 2, 3 and 8 workers, over
 // every topology and with every optimizer that is linked into the test.
@@ -39,7 +40,8 @@ struct AlgorithmCase {
   double f32_tolerance = 1e-6;  // the largest relative difference from the reference in F32
 
   // Whether a fresh copy of the reference can go on when workers leave or return. That is so if the
-  // algorithm has no state but the parameters, or if it begins anew then.
+  // algorithm has no state but the parameters, or if it begins anew then. Otherwise the
+  // reference is compared with a run from which workers are absent from the start.
   bool begins_anew = true;
 };
 

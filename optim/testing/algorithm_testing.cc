@@ -234,8 +234,10 @@ class EveryOther final : public Compressor {
   }
 };
 
-class HalfValues final : public Compressor {
+class DividedValues final : public Compressor {
  public:
+  explicit DividedValues(double divisor) : divisor_(divisor) {}
+
   int64_t Bytes(const TensorInfo& tensor, DType type) const override {
     return tensor.count * SizeOf(type);
   }
@@ -248,10 +250,13 @@ class HalfValues final : public Compressor {
   absl::Status AddDecoded(const TensorInfo&, absl::Span<const Source> messages, uint64_t,
                           Buffer out) const override {
     for (const Source& message : messages) {
-      ops::Axpy(message.weight / 2, {message.values.data, out.count, out.type}, out);
+      ops::Axpy(message.weight / divisor_, {message.values.data, out.count, out.type}, out);
     }
     return absl::OkStatus();
   }
+
+ private:
+  const double divisor_;
 };
 
 // The registered optimizer of `run`, once per worker, in double and without any mixing.
@@ -305,7 +310,12 @@ const Compressor& HalvingCompressor() {
 }
 
 const Compressor& HalfValuesCompressor() {
-  static const HalfValues compressor;
+  static const DividedValues compressor(2);
+  return compressor;
+}
+
+const Compressor& LosslessCompressor() {
+  static const DividedValues compressor(1);
   return compressor;
 }
 

@@ -93,6 +93,9 @@ const Compressor& HalvingCompressor();
 // A dense reference can follow it.
 const Compressor& HalfValuesCompressor();
 
+// Returns a compressor that loses nothing, C(v) = v.
+const Compressor& LosslessCompressor();
+
 // From `step` on the workers `away` are away, and all others take part.
 struct TestChange {
   int64_t step;
@@ -117,7 +120,7 @@ struct TestRun {
   uint64_t seed = 1;       // of what the algorithm draws
   int estimate_every = 0;  // steps between two estimates; with 0 there is one at the end
   int restart_after = 0;   // steps until a new algorithm goes on from saved state, if not 0
-  std::vector<TestChange> changes;  // in the order of their steps, of which none is 0
+  std::vector<TestChange> changes;  // in the order of their steps, which may begin at 0
 
   // Every worker that takes part calls this in its thread, after every step and before an estimate.
   std::function<absl::Status(int64_t step, int worker, Algorithm* algorithm)> after_step;

@@ -12,12 +12,13 @@ starling_library(
         "//experiments/plan:experiment_cc_proto",
         "//experiments/plan/faults:conditions",
         "//optim:algorithm",
+        "//optim:demands",
     ],
 )
 
 starling_library(
     name = "compatibility",
-    deps = [":features", "//core/config:problem", "//core/python:part_names"],
+    deps = [":features", "//core/config:problem", "//core/python:part_names", "//optim:demands"],
 )
 
 starling_library(

@@ -7,6 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/string_view.h"
 #include "core/python/part_names.h"
+#include "optim/demands.h"
 
 namespace starling {
 namespace {
@@ -24,6 +25,9 @@ std::string Named(absl::string_view kind, const PluginRef& plugin) {
   return absl::StrCat(kind, " \"", ShownName(plugin), "\"");
 }
 std::string TheAlgorithm(S s) { return Named("algorithm", s.config.algorithm()); }
+std::string AlgorithmAndCause(AlgorithmDemand demand, S s) {
+  return absl::StrCat(TheAlgorithm(s), " ", WhyRefused(demand, s.algorithm));
+}
 std::string TheBackend(S s) { return Named("backend", s.config.backend()); }
 int Stages(S s) { return s.config.pipeline().stages(); }
 std::string WithStages(S s) { return absl::StrCat(" with pipeline.stages ", Stages(s), " "); }
@@ -137,8 +141,8 @@ constexpr Conflict kConflicts[] = {
      }},
     {F::kLeave, F::kFixedMembers,
      [](S s) {
-       return Of("faults.leave", ": ", TheAlgorithm(s),
-                 " cannot continue when workers leave or return: there must be no such events");
+       return Of("faults.leave", ": ", AlgorithmAndCause(AlgorithmDemand::kMembership, s),
+                 ": there must be no such events");
      }},
     {F::kGpu, F::kHostOnlyAlgorithm,
      [](S s) {
@@ -186,18 +190,18 @@ constexpr Conflict kConflicts[] = {
     {F::kLocalParameters, F::kNeverWaits, NeedsWholeModel},
     {F::kStaleness, F::kNoStaleness,
      [](S s) {
-       return Of("mixing.staleness", " is ", s.config.mixing().staleness(), "; ", TheAlgorithm(s),
-                 " as configured mixes no stale values: it must be 0");
+       return Of("mixing.staleness", " is ", s.config.mixing().staleness(), "; ",
+                 AlgorithmAndCause(AlgorithmDemand::kStaleness, s), ": it must be 0");
      }},
     {F::kCompressor, F::kNoCompressor,
      [](S s) {
-       return Of("mixing.compressor", ": ", TheAlgorithm(s),
-                 " exchanges what cannot be compressed; leave it out");
+       return Of("mixing.compressor", ": ", AlgorithmAndCause(AlgorithmDemand::kCompressor, s),
+                 "; leave it out");
      }},
     {F::kRounds, F::kNoRounds,
      [](S s) {
-       return Of("mixing.rounds", " is ", s.config.mixing().rounds(), "; ", TheAlgorithm(s),
-                 " mixes what arrives some steps later: it must be 1");
+       return Of("mixing.rounds", " is ", s.config.mixing().rounds(), "; ",
+                 AlgorithmAndCause(AlgorithmDemand::kRounds, s), ": it must be 1");
      }},
     {F::kContinueFromAverage, F::kNoNewParameters,
      [](S s) {

@@ -6,6 +6,7 @@
 #include "cluster/simulation_facts.h"
 #include "core/config/worker_placeholder.h"
 #include "experiments/plan/faults/conditions.h"
+#include "optim/demands.h"
 
 namespace starling {
 namespace {
@@ -31,6 +32,11 @@ template <Train::ClipPer kPer>
 bool Clips(S s) {
   const Train& train = s.config.train();
   return train.grad_clip_norm() > 0 && train.grad_clip_per() == kPer;
+}
+
+template <AlgorithmDemand kDemand>
+bool AlgorithmRefuses(S s) {
+  return !WhyRefused(kDemand, s.algorithm).empty();
 }
 
 constexpr FeatureInfo kFeatures[] = {
@@ -113,7 +119,7 @@ constexpr FeatureInfo kFeatures[] = {
      }},
 
     {F::kFixedMembers, kAlgorithm, "needs all workers",
-     [](S s) { return !s.algorithm.takes_membership; }},
+     AlgorithmRefuses<AlgorithmDemand::kMembership>},
     {F::kSolvesLayers, kAlgorithm, "solves for layers",
      [](S s) { return s.algorithm.solves_layers; }},
     {F::kDealsUnits, kAlgorithm, "trains subnetworks", [](S s) { return s.algorithm.deals_units; }},
@@ -122,11 +128,10 @@ constexpr FeatureInfo kFeatures[] = {
     {F::kLockstepOnly, kAlgorithm, "needs equal step counts",
      [](S s) { return !s.algorithm.own_pace; }},
     {F::kNoStaleness, kAlgorithm, "mixes no stale values",
-     [](S s) { return !s.algorithm.takes_staleness; }},
+     AlgorithmRefuses<AlgorithmDemand::kStaleness>},
     {F::kNoCompressor, kAlgorithm, "cannot compress",
-     [](S s) { return !s.algorithm.takes_compressor; }},
-    {F::kNoRounds, kAlgorithm, "mixes once per step",
-     [](S s) { return s.algorithm.needs_topology && !s.algorithm.TakesRounds(); }},
+     AlgorithmRefuses<AlgorithmDemand::kCompressor>},
+    {F::kNoRounds, kAlgorithm, "mixes once per step", AlgorithmRefuses<AlgorithmDemand::kRounds>},
     {F::kNoNewParameters, kAlgorithm, "keeps its own parameters",
      [](S s) { return !s.algorithm.takes_new_parameters; }},
     {F::kNoMeanGradient, kAlgorithm, "forms no mean gradient",
