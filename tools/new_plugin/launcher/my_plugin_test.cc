@@ -1,14 +1,17 @@
-#include "absl/status/status.h"
-#include "core/create_from_text.h"
-#include "experiments/sweep/launcher.h"
+#include <vector>
+
+#include "experiments/sweep/testing/launcher_conformance.h"
 #include "gtest/gtest.h"
 
 namespace starling {
 namespace {
 
-TEST(MyPlugin, TakesItsConfig) {
-  EXPECT_EQ(CreateFromText<Launcher>("my_plugin", "before: 'nice'").status(), absl::OkStatus());
+std::vector<LauncherCase> Cases() {
+  return {{"Default", "my_plugin", ""}, {"Nice", "my_plugin", "before: 'nice'"}};
 }
+
+INSTANTIATE_TEST_SUITE_P(MyPlugin, LauncherConformanceTest, testing::ValuesIn(Cases()),
+                         LauncherCaseName);
 
 }  // namespace
 }  // namespace starling

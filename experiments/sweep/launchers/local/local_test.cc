@@ -1,16 +1,17 @@
-#include "absl/status/status.h"
-#include "core/registry.h"
-#include "experiments/sweep/launcher.h"
+#include <vector>
+
+#include "experiments/sweep/testing/launcher_conformance.h"
 #include "gtest/gtest.h"
 
 namespace starling {
 namespace {
 
-TEST(LauncherTest, IsRegistered) {
-  PluginRef ref;
-  ref.set_name("local");
-  EXPECT_EQ(Registry<Launcher>::Global().Create(ref, {}).status(), absl::OkStatus());
+std::vector<LauncherCase> Cases() {
+  return {{"Forked", "local", ""}, {"Fresh", "local", "fresh_processes: true"}};
 }
+
+INSTANTIATE_TEST_SUITE_P(Local, LauncherConformanceTest, testing::ValuesIn(Cases()),
+                         LauncherCaseName);
 
 }  // namespace
 }  // namespace starling

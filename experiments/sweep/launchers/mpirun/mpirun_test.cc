@@ -1,16 +1,15 @@
-#include "absl/status/status.h"
-#include "core/registry.h"
-#include "experiments/sweep/launcher.h"
+#include <vector>
+
+#include "experiments/sweep/testing/launcher_conformance.h"
 #include "gtest/gtest.h"
 
 namespace starling {
 namespace {
 
-TEST(LauncherTest, IsRegistered) {
-  PluginRef ref;
-  ref.set_name("mpirun");
-  EXPECT_EQ(Registry<Launcher>::Global().Create(ref, {}).status(), absl::OkStatus());
-}
+std::vector<LauncherCase> Cases() { return {{"Here", "mpirun", ""}}; }
+
+INSTANTIATE_TEST_SUITE_P(Mpirun, LauncherConformanceTest, testing::ValuesIn(Cases()),
+                         LauncherCaseName);
 
 }  // namespace
 }  // namespace starling

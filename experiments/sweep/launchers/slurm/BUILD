@@ -3,6 +3,7 @@ load("//core:plugin.bzl", "plugin_library")
 plugin_library(
     name = "slurm",
     interface = "//experiments/sweep:launcher",
+    test_main = "//experiments/sweep/testing:launcher_conformance",
     deps = [
         "//core:status",
         "//core/files:file_io",
