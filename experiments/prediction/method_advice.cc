@@ -1,6 +1,7 @@
 #include "experiments/prediction/method_advice.h"
 
 #include <algorithm>
+#include <numeric>
 #include <utility>
 
 #include "absl/status/status.h"
@@ -95,6 +96,53 @@ void MoveToOwnLoop(const PredictionInput& input, ExchangePlan* plan, ModelProfil
   model->set_forward_share(0);
 }
 
+// Lengthens the passes beside which messages travel by the processor time of these, `ms` per step.
+void SlowDownPasses(const ExchangePlan& plan, double ms, int workers, ModelProfile* model) {
+  const bool ends_in_step = plan.needed_steps_later == 0;
+  if (!plan.overlap || (plan.launch == ExchangePlan::Launch::kStepEnd && ends_in_step)) return;
+  const bool by_bucket = plan.launch == ExchangePlan::Launch::kBucketReady && ends_in_step;
+  const double passes = ComputeMs(*model, workers), mb = ModelMb(*model);
+  const double forward = passes * model->forward_share() + (by_bucket ? 0 : ms);
+  std::vector<double> buckets_ms;
+  double of_earlier = 0;  // A bucket travels while the next one is computed.
+  for (const BucketProfile& bucket : model->bucket()) {
+    buckets_ms.push_back(passes * (1 - model->forward_share()) * bucket.backward_share() +
+                         of_earlier);
+    if (by_bucket) of_earlier = ms * bucket.mb() / mb;
+  }
+  const double backward = std::accumulate(buckets_ms.begin(), buckets_ms.end(), 0.0);
+  if (forward + backward == 0) return;
+  model->set_fixed_ms(forward + backward);
+  model->set_scaled_ms(0);
+  model->set_forward_share(forward / (forward + backward));
+  for (int b = 0; backward > 0 && b < model->bucket_size(); ++b) {
+    model->mutable_bucket(b)->set_backward_share(buckets_ms[b] / backward);
+  }
+}
+
+absl::StatusOr<StepPrediction> PredictOwnLoop(const PredictionInput& input,
+                                              const Candidate& candidate, double method_ms) {
+  ExchangePlan plan = candidate.plan;
+  ModelProfile model = input.model;
+  model.set_update_ms(model.update_ms() + method_ms);
+  MoveToOwnLoop(input, &plan, &model);
+  const auto predict = [&]() -> absl::StatusOr<StepPrediction> {
+    ASSIGN_OR_RETURN(const RuntimeModel runtime,
+                     RuntimeModel::Create(input.cluster, model, input.workers,
+                                          OptionsFor(input.workers, input.config.seed())));
+    return runtime.Predict(plan, candidate.made.get());
+  };
+  ASSIGN_OR_RETURN(const StepPrediction undisturbed, predict());
+  const bool sums = plan.everyone && !plan.groups_as_edges;
+  const double ms = undisturbed.sent_mb *
+                    (sums ? input.cluster.sum_cpu_ms_per_mb() : input.cluster.send_cpu_ms_per_mb());
+  if (ms == 0 || model.loop().on_gpu()) return undisturbed;
+  SlowDownPasses(plan, ms, input.workers, &model);
+  ASSIGN_OR_RETURN(StepPrediction step, predict());
+  step.exposed_ms = step.mean_ms - undisturbed.compute_ms;  // That time is the messages' too.
+  return step;
+}
+
 }  // namespace
 
 absl::StatusOr<MethodAdvice> AdviseMethods(const PredictionInput& input) {
@@ -116,15 +164,8 @@ absl::StatusOr<MethodAdvice> AdviseMethods(const PredictionInput& input) {
                                           input.workers, " workers; `starling predict` says why"));
       continue;
     }
-    ExchangePlan plan = found->plan;
-    ModelProfile model = input.model;
-    model.set_update_ms(model.update_ms() + method.ms());
-    MoveToOwnLoop(own, &plan, &model);
-    ASSIGN_OR_RETURN(const RuntimeModel runtime,
-                     RuntimeModel::Create(input.cluster, model, input.workers,
-                                          OptionsFor(input.workers, input.config.seed())));
-    advice.methods.push_back({method.name(), found->algorithm, found->topology,
-                              runtime.Predict(plan, found->made.get()),
+    ASSIGN_OR_RETURN(const StepPrediction step, PredictOwnLoop(own, *found, method.ms()));
+    advice.methods.push_back({method.name(), found->algorithm, found->topology, step,
                               method.has_ms() ? std::optional(method.ms()) : std::nullopt});
     if (!method.has_ms()) {
       advice.notes.push_back(absl::StrCat("what ", method.name(), " computes was not measured, ",

@@ -7,6 +7,7 @@
 //   all others          send in step()
 //
 // The optimizer, the method's own work and whatever else the loop does overlap with nothing.
+// Messages that overlap with passes lengthen these by their processor time.
 #ifndef EXPERIMENTS_PREDICTION_METHOD_ADVICE_H_
 #define EXPERIMENTS_PREDICTION_METHOD_ADVICE_H_
 

@@ -51,6 +51,20 @@ TEST(MethodAdvice, EachMethodSendsWhenTheOwnLoopDoes) {
   EXPECT_NEAR(ms["low rank"], 65 + 30 + 100 * 4000 / 1e6, 1e-6);  // two factors of rank 2
 }
 
+TEST(MethodAdvice, MessagesTakeProcessorTimeFromThePassesBesideThem) {
+  PredictionInput input = Input(kMethods);
+  input.cluster.set_send_cpu_ms_per_mb(2);
+  input.cluster.set_sum_cpu_ms_per_mb(3);
+  EXPECT_NEAR(StepMs(input)["sum"], 20 + 20 + 100 + 5, 1e-6);  // The link still decides.
+  EXPECT_NEAR(StepMs(input)["gossip"], 100 + 5 + 1, 1e-6);
+  input.cluster.set_nic_gbps(1.6);  // The model takes 20 ms.
+  input.cluster.set_communicator_gbps(1.6);
+  auto ms = StepMs(input);
+  EXPECT_NEAR(ms["sum"], 60 + 2 * 3 + 10 + 5, 1e-6);  // Nothing is computed beside the last bucket.
+  EXPECT_NEAR(ms["gossip"], 60 + 4 * 2 + 5 + 1, 1e-6);
+  EXPECT_NEAR(ms["local"], 65 + 20.0 / 10, 1e-6);
+}
+
 TEST(MethodAdvice, OnAGpuGossipBeginsWithTheBackwardPass) {
   EXPECT_NEAR(StepMs(Input(absl::StrCat("on_gpu: true", kMethods)))["gossip"], 20 + 106, 1e-6);
 }

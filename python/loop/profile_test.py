@@ -3,17 +3,19 @@
 import collections
 import json
 import os
+import random
 import re
 import subprocess
 import time
 import unittest
 import warnings
 from pathlib import Path
+from unittest import mock
 
 import starling
 import torch
 import torch.distributed as dist
-from starling import _launcher
+from starling import _launcher, _link_rates, _profile, _timeline
 from workers import assert_same, net, on, train
 
 FEW = ["methods/allreduce", "methods/powersgd"]
@@ -87,6 +89,12 @@ class ProfileTest(unittest.TestCase):
             return
         own = f"--cluster={os.getcwd()}/out/cluster.textproto"
         self.assertIn("2 workers on 2 machines", advise(own).stdout)
+        file = Path("out/cluster.textproto")
+        file.write_text(re.sub(r"(send_cpu_ms_per_mb): .*", r"\1: 1e6", file.read_text()))
+        for flags, is_counted in ([], True), (["--link_gbps=1"], False):
+            rows = json.loads(advise(own, "--json", *flags).stdout)
+            (gossip,) = (row for row in rows if row["method"] == "methods/gossip")
+            self.assertEqual(gossip["step_ms"] > 0.99e6 * gossip["sent_mb"], is_counted)
         rows = json.loads(advise(own, "--link_gbps=1e-6", "--workers=4", "--json").stdout)
         self.assertEqual(len(rows), 9)
         self.assertTrue(all(row["method_ms"] > 0 for row in rows), rows)
@@ -95,6 +103,30 @@ class ProfileTest(unittest.TestCase):
         named = advise("--cluster=t4_infiniband", f"--model={os.getcwd()}/out/model.textproto")
         self.assertIn("not convergence", named.stdout, named.stderr)
         self.assertIn("more than 0", advise(own, "--link_gbps=0").stderr)
+
+    def test_slow_passes_count_but_not_a_compilation_or_an_evaluation(self):
+        events = [(0, _timeline.STEP_END, 0)]
+        for rest, passes in (1, 10), (1, 10), (500, 10), (1, 18), (1, 900):
+            begin = events[-1][0] + rest
+            events += [(begin, _timeline.FORWARD, None), (begin + passes, _timeline.GRADIENT, 0)]
+            events.append((begin + passes, _timeline.STEP_END, 0))
+        compute = _profile._compute(events, 5, [range(1)], method_updates=False)
+        self.assertEqual((compute.passes, compute.rest), (12, 1))
+        self.assertEqual(compute.by_step, {0: 10, 1: 10, 2: 10, 3: 18})
+
+    def test_jitter_is_only_what_makes_the_slowest_worker_wait(self):
+        self.assertEqual(_profile._jitter([{0: 10, 1: 15}, {0: 10, 1: 15}]), 0)
+        self.assertEqual(_profile._jitter([{0: 10, 1: 15, 2: 90}, {0: 30, 1: 20}]), 0)
+        draw = random.Random(0).gauss
+        independent = [{step: draw(100, 10) for step in range(5000)} for _ in range(8)]
+        self.assertAlmostEqual(_profile._jitter(independent), 0.1, delta=0.005)
+
+    @on(1)
+    def test_posting_and_interruptions_are_lost_to_computing(self):
+        # Posting takes 2 s, a piece of work 1 s, and the third piece is interrupted for 5 s.
+        with mock.patch.object(_link_rates, "time") as clock:
+            clock.perf_counter.side_effect = [0, 2, 3, 4, 10, 11, 12]
+            self.assertEqual(_link_rates.lost_seconds(lambda: None, 12), 2 + 5)
 
     @on(1)
     def test_one_worker_writes_no_cluster(self):

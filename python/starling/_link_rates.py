@@ -14,12 +14,32 @@ from starling._wire import Wire
 _MOST_MESSAGES = 16
 # Transfers grow to the size of the model within these bounds, or until they take this long.
 _FEWEST_BYTES, _MOST_BYTES, _LONG_SECONDS = 4 << 20, 128 << 20, 0.3
-_REPEATS = 5
+_REPEATS, _CPU_REPEATS = 5, 3
+_SLOWER_BESIDE_WORK = 1.25  # Computing lasts so much longer than the transfer did alone.
 # A smaller lag of all-reduce may be chance, and would be taken for a limit on faster links.
 _NOISE = 0.1
 _TCP_PAYLOAD = 0.956  # 1448 bytes in a frame of 1514
 
 _Start = Callable[[int, int], int | None]  # posts a message: first element and count -> ticket
+
+
+def lost_seconds(post: Callable[[], Any], seconds: float) -> float:
+    """Calls `post`, computes until `seconds` have passed, and returns how many it could not use.
+
+    Short pieces of work show interruptions whatever the speed of the processor is at the time.
+    """
+    # torch gives a thread no fewer elements.
+    values = torch.ones(torch.get_num_threads() << 15, dtype=torch.float32, device="cpu")
+    results, pieces = torch.sin(values), list[float]()
+    begin = time.perf_counter()
+    post()
+    last = time.perf_counter()
+    while last < begin + seconds or not pieces:
+        torch.sin(values, out=results)
+        now = time.perf_counter()
+        pieces.append(now - last)
+        last = now
+    return last - begin - len(pieces) * statistics.median(pieces)
 
 
 class _Probe:
@@ -52,6 +72,10 @@ class _Probe:
 
         return start
 
+    def _post(self, start: _Start, count: int) -> list[int]:
+        tickets = [start(k * count, count) for k in range(self.messages)]
+        return [ticket for ticket in tickets if ticket is not None]
+
     def _seconds(self, start: _Start, count: int, repeats: int) -> float:
         """Returns the median of the slowest worker's times, which all get alike."""
         wire = self._wire
@@ -59,9 +83,8 @@ class _Probe:
         for repeat in range(repeats):
             wire.sum(torch.zeros(1, device="cpu"))  # All begin together.
             begin = time.perf_counter()
-            for ticket in [start(k * count, count) for k in range(self.messages)]:
-                if ticket is not None:
-                    wire.wait(ticket)
+            for ticket in self._post(start, count):
+                wire.wait(ticket)
             wire.settle()
             _device.synchronize(self._device)
             times[self._team.worker, repeat] = time.perf_counter() - begin
@@ -76,7 +99,24 @@ class _Probe:
         full = self._seconds(start, count, _REPEATS)
         # Where latency hides the transfer, its rate is only known to be high.
         transfer = max(full - empty, 0.1 * full)
+        self._last = start, count, full
         return 1e6 * empty / self.messages, 32e-9 * count * self.messages / transfer
+
+    def cpu_ms_per_mb(self) -> float | None:
+        """Returns what the messages that were measured last take from computing beside them."""
+        if _device.is_gpu(self._device):
+            return None
+        wire, (start, count, full), tickets = self._wire, self._last, list[int]()
+        seconds, lost = _SLOWER_BESIDE_WORK * full, []
+        for _ in range(_CPU_REPEATS):
+            anyway = lost_seconds(lambda: None, seconds)
+            wire.sum(torch.zeros(1, device="cpu"))
+            beside = lost_seconds(lambda: tickets.extend(self._post(start, count)), seconds)
+            lost.append(beside - anyway)
+            while tickets:
+                wire.wait(tickets.pop(0))
+        own = torch.tensor([statistics.median(lost)], dtype=torch.float64, device="cpu")
+        return max(1e3 * float(wire.average(own)), 0) / (4e-6 * count * self.messages)
 
 
 def measure(
@@ -92,10 +132,13 @@ def measure(
         if per_node < workers:
             message_us, pair = probe.measure(probe.ring(range(place, workers, per_node)))
             rates["nic_gbps"] = pair * per_node
+        send_cpu = probe.cpu_ms_per_mb()
+        if per_node < workers:
             if per_node > 1:
                 _, pair = probe.measure(probe.ring(range(0, workers, per_node)))
             rates["communicator_gbps"] = pair
         sum_us, sum_rate = probe.measure(probe.all_reduce)
+        sum_cpu = probe.cpu_ms_per_mb()
     finally:
         _device.free(probe.address)
     # A ring's sum sends this much through its slowest link.
@@ -112,6 +155,9 @@ def measure(
         "collective": "RING",
         **rates,
     }
+    if send_cpu is not None and sum_cpu is not None:
+        fields["send_cpu_ms_per_mb"] = send_cpu
+        fields["sum_cpu_ms_per_mb"] = sum_cpu * workers / (2 * (workers - 1))
     if per_node == workers:
         fields["node_gbps"] = ring  # Inside a machine, predictions know one rate for both.
     elif ring < (1 - _NOISE) * slowest:

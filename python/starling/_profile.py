@@ -39,7 +39,7 @@ class _Compute:
     forward: float
     backward: list[float]  # by bucket
     rest: float
-    jitter: float = 0
+    by_step: dict[int, float]  # both passes, in the steps that count
 
     @property
     def passes(self) -> float:
@@ -65,21 +65,39 @@ def _in_own_time(start: float, events: list[Event], method_updates: bool) -> lis
 def _compute(
     events: list[Event], last: int, buckets: list[range], method_updates: bool
 ) -> _Compute | None:
-    """Returns medians over the `last` steps, so that an evaluation among them does not count."""
-    rows = []
-    for start, step in list(_timeline.steps_of(events))[-last:]:
+    """Describes the `last` steps."""
+    rows = {}
+    for number, (start, step) in enumerate(list(_timeline.steps_of(events))[-last:]):
         own = _in_own_time(start, step, method_updates)
         forward, gradients = _timeline.passes_of(0, own)
         if gradients:
             times = [max(ms - forward, 0) for ms in _timeline.bucket_times(gradients, buckets)]
-            rows.append([*times, own[-1][0] - times[-1]])
+            rows[number] = [*times, own[-1][0] - times[-1]]
     if not rows:
         return None
-    *times, rest = map(statistics.median, zip(*rows, strict=True))
-    # For a normal distribution this multiple of the median deviation is the standard deviation.
-    deviation = 1.4826 * statistics.median(abs(row[-2] - times[-1]) for row in rows)
+    rest = statistics.median(row.pop() for row in rows.values())  # An evaluation does not count.
+    # Passes are delayed more often than sped up, so their median would predict too little. One that
+    # takes twice as long is taken for a single event, such as a compilation.
+    longest = 2 * statistics.median(row[-1] for row in rows.values())
+    rows = {number: row for number, row in rows.items() if row[-1] <= longest}
+    times = [*map(statistics.mean, zip(*rows.values(), strict=True))]
     backward = [end - begin for begin, end in zip(times, times[1:], strict=False)]
-    return _Compute(times[0], backward, rest, deviation / times[-1] if times[-1] else 0)
+    return _Compute(times[0], backward, rest, {number: row[-1] for number, row in rows.items()})
+
+
+def _jitter(workers: list[dict[int, float]]) -> float:
+    """Returns the independent noise that would make the slowest worker wait as long as it did.
+
+    The spread of the passes would say too much: what delays all workers at once makes none wait.
+    """
+    common = set(workers[0]).intersection(*workers)
+    slowest = max(sum(passes[step] for step in common) for passes in workers)
+    if len(workers) == 1 or slowest == 0:
+        return 0
+    together = sum(max(passes[step] for passes in workers) for step in common)
+    # Blom's estimate of the mean of the largest among so many standard normal values
+    largest = statistics.NormalDist().inv_cdf((len(workers) - 0.375) / (len(workers) + 0.25))
+    return (together / slowest - 1) / largest
 
 
 def _text(fields: Mapping[str, Any], indent: str = "") -> str:
@@ -238,7 +256,7 @@ class Profiler:
             "timeline.json": json.dumps(_timeline.trace(timelines, buckets)),
         }
         if links is not None:
-            jitter = statistics.mean(one.jitter for one in computes)
+            jitter = _jitter([one.by_step for one in computes])
             noise = {"distribution": "LOGNORMAL", "relative": jitter}
             cluster = {"name": "measured", **links, "jitter": noise, "model": model}
             files["cluster.textproto"] = _text(cluster)
