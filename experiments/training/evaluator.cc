@@ -25,6 +25,20 @@ double Judged(const MetricSums& sums, const DataSpec& spec) {
   return static_cast<double>(sums.judged > 0 || spec.classes == 0 ? sums.judged : sums.targets);
 }
 
+// Moves the workers' results from their sample to the whole split. `on_sample` is the average's.
+void CorrectForSample(const Evaluation& on_sample, Evaluation* evaluation) {
+  const auto correct = [](double sampled, double whole, double most, std::vector<double>* values) {
+    for (double& value : *values) value = WithoutSamplingError(value, sampled, whole, most);
+  };
+  correct(on_sample.loss, evaluation->loss, INFINITY, &evaluation->worker_loss);
+  correct(on_sample.accuracy.value_or(NAN), evaluation->accuracy.value_or(NAN), 1,
+          &evaluation->worker_accuracy);
+  for (size_t i = 0; i < evaluation->user_scores.size(); ++i) {
+    Evaluation::UserScore& score = evaluation->user_scores[i];
+    correct(on_sample.user_scores[i].value, score.value, 1, &score.of_workers);
+  }
+}
+
 }  // namespace
 
 WorkerSample SampleOf(const EvaluatorOptions& options, int64_t size, int64_t workers) {
@@ -135,7 +149,26 @@ absl::StatusOr<std::optional<Evaluation>> Evaluator::Evaluate(Split split, bool 
   if (bleu) {
     ASSIGN_OR_RETURN(evaluation->bleu, Bleu(split, share));
   }
-  if (options_.each_worker.value_or(true)) RETURN_IF_ERROR(EvaluateWorkers(split, &*evaluation));
+  if (!options_.each_worker.value_or(true)) return evaluation;
+  ASSIGN_OR_RETURN(const std::optional<Evaluation> on_sample, EvaluateAverageOnSample(split));
+  RETURN_IF_ERROR(EvaluateWorkers(split, &*evaluation));
+  if (on_sample) CorrectForSample(*on_sample, &*evaluation);
+  return evaluation;
+}
+
+absl::StatusOr<std::optional<Evaluation>> Evaluator::EvaluateAverageOnSample(Split split) {
+  if (options_.raw_sample || OnOwnData()) return std::nullopt;
+  const std::vector<int> honest = average_->Honest();
+  const int64_t size = dataset_->size(split), workers = static_cast<int64_t>(honest.size());
+  const std::vector<int64_t> examples = SampleOf(options_, size, workers).examples;
+  if (static_cast<int64_t>(examples.size()) == size) return std::nullopt;
+  absl::Span<const int64_t> share;
+  const auto self = std::find(honest.begin(), honest.end(), average_->replicas()->comm()->rank());
+  if (self != honest.end()) {
+    share = options_.batches.ShareOf(*dataset_, split, examples, self - honest.begin(), workers);
+  }
+  ASSIGN_OR_RETURN(std::optional<Evaluation> evaluation, EvaluateAverage(split, share));
+  if (evaluation && !options_.metrics.empty()) RETURN_IF_ERROR(ScoreAverage(&*evaluation));
   return evaluation;
 }
 

@@ -32,6 +32,7 @@ struct EvaluatorOptions {
   // share a fixed budget (BudgetedSample).
   std::optional<bool> each_worker = true;
   uint64_t seed = 0;
+  bool raw_sample = false;  // whether results on a sample go without WithoutSamplingError
 
   bool keep_average = false;  // whether AverageModel::values() is needed after an evaluation
 
@@ -88,6 +89,10 @@ class Evaluator {
   absl::Status ScoreAverage(Evaluation* evaluation);  // after EvaluateAverage
 
   absl::StatusOr<std::optional<double>> Bleu(Split split, absl::Span<const int64_t> share);
+
+  // Evaluates the average on the examples of the workers' sample. Returns nothing if their results
+  // need no correction.
+  absl::StatusOr<std::optional<Evaluation>> EvaluateAverageOnSample(Split split);
   absl::Status EvaluateWorkers(Split split, Evaluation* evaluation);
 
   AverageModel* const average_;

@@ -327,6 +327,7 @@ TEST(EvaluatorTest, LeavesOutTheWorkersOnDemand) {
 TEST(EvaluatorTest, WorkersShareABudgetAndSayWhatWasSampled) {
   EvaluatorOptions options;
   options.each_worker = std::nullopt;
+  options.raw_sample = true;
   const std::vector<int64_t> ids = SampleOf(options, kExamples, kWorkers).examples;
   ASSERT_EQ(ids.size(), 2048u / kWorkers);
   const double mean = std::accumulate(ids.begin(), ids.end(), 0.0) / (2048 / kWorkers);
@@ -382,6 +383,24 @@ TEST(EvaluatorTest, TheModelSaysWhatItsLossAndAccuracyAreMeansOf) {
       EXPECT_DOUBLE_EQ(evaluation.value().worker_loss.at(2), loss);
       EXPECT_EQ(evaluation.value().accuracy, 50.0 / 502);
       EXPECT_EQ(evaluation.value().worker_accuracy.at(2), 50.0 / 502);
+      return absl::OkStatus();
+    });
+  }
+}
+
+TEST(EvaluatorTest, WorkersThatScoreLikeTheAverageOnASampleGetItsResults) {
+  const Numbers dataset(/*classes=*/0);
+  for (const bool raw : {false, true}) {
+    OnEveryWorker([&](Communicator* comm) -> absl::Status {
+      Weighted model;  // which has no parameters
+      EvaluatorOptions options;
+      options.each_worker = std::nullopt;
+      options.raw_sample = raw;
+      Evaluating own(comm, &dataset, &model, options);
+      ASSIGN_OR_RETURN(const auto evaluation, own.evaluator.Evaluate(Split::kTest));
+      EXPECT_TRUE(evaluation.value().sample.has_value());
+      EXPECT_EQ(evaluation.value().worker_loss.at(2) == evaluation.value().loss, !raw);
+      EXPECT_EQ(evaluation.value().worker_accuracy.at(2) == evaluation.value().accuracy, !raw);
       return absl::OkStatus();
     });
   }

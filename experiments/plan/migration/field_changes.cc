@@ -152,6 +152,7 @@ constexpr FieldChange kChanges[] = {
     {4, kAdded, "TensorFileConfig.test_group_by", ""},
     {4, kAdded, "TensorFileConfig.validation_group_by", ""},
     {4, kAdded, "Train.evaluate_on_own_data", ""},
+    {4, kAdded, "Train.raw_worker_sample", "true"},
     {4, kAdded, "Train.threads_per_worker", ""},
     {4, kAdded, "Train.validate_at_ends", ""},
     {4, kAdded, "Train.workers_per_pass", ""},

@@ -1,6 +1,7 @@
 #include "experiments/training/measure/evaluation_batches.h"
 
 #include <algorithm>
+#include <cmath>
 #include <numeric>
 
 #include "core/buffer.h"
@@ -72,6 +73,18 @@ int64_t EvaluationBatches::SizeOfNext(const Dataset& dataset, Split split,
   return most;
 }
 
+absl::Span<const int64_t> EvaluationBatches::ShareOf(const Dataset& dataset, Split split,
+                                                     absl::Span<const int64_t> examples,
+                                                     int64_t worker, int64_t workers) const {
+  std::vector<size_t> bounds = {0};
+  while (bounds.back() < examples.size()) {
+    bounds.push_back(bounds.back() + SizeOfNext(dataset, split, examples.subspan(bounds.back())));
+  }
+  const auto batches = static_cast<int64_t>(bounds.size()) - 1;
+  const size_t begin = bounds[batches * worker / workers];
+  return examples.subspan(begin, bounds[batches * (worker + 1) / workers] - begin);
+}
+
 std::vector<int64_t> ShareOfSplit(int64_t size, int64_t worker, int64_t workers) {
   const int64_t begin = size * worker / workers;
   std::vector<int64_t> ids(size * (worker + 1) / workers - begin);
@@ -92,6 +105,18 @@ WorkerSample BudgetedSample(int64_t size, int64_t workers, uint64_t seed) {
     return StreamKey(seed, Purpose::kMeasurement, /*worker=*/0, number);
   };
   return {Stratified(workers, chosen, stream(1)), Stratified(size, examples, stream(2))};
+}
+
+double WithoutSamplingError(double own, double on_sample, double on_split, double most) {
+  if (!std::isfinite(own + on_sample + on_split)) return own;
+  // Sums in another order differ by so much.
+  if (std::abs(own - on_sample) <= 1e-12 * std::abs(on_sample)) return on_split;
+  const bool below = own < on_sample;
+  const bool bounded =
+      below ? own >= 0 && on_split >= 0 : std::isfinite(most) && own <= most && on_split <= most;
+  if (!bounded) return on_split + (own - on_sample);
+  const double limit = below ? 0 : most;
+  return limit + (on_split - limit) * (own - limit) / (on_sample - limit);
 }
 
 }  // namespace starling

@@ -30,6 +30,12 @@ struct EvaluationBatches {
 
   // Returns how many of the first of `examples` form the next batch.
   int64_t SizeOfNext(const Dataset& dataset, Split split, absl::Span<const int64_t> examples) const;
+
+  // Returns share number `worker` of `examples`. It consists of whole batches, so each example is
+  // evaluated in the same company as by a worker that takes them all.
+  absl::Span<const int64_t> ShareOf(const Dataset& dataset, Split split,
+                                    absl::Span<const int64_t> examples, int64_t worker,
+                                    int64_t workers) const;
 };
 
 // Returns the ids of share number `worker` of a split of `size` examples.
@@ -48,6 +54,12 @@ WorkerSample WholeSample(int64_t size, int64_t workers);
 // examples if that is more. Each gets at least 256 examples, or all, so of many workers only some
 // are chosen. Choices are random within equal strata, and the same in every evaluation of a run.
 WorkerSample BudgetedSample(int64_t size, int64_t workers, uint64_t seed);
+
+// Estimates a worker's result on the whole split from `own` on a sample, with the averaged model as
+// a control variate: that has `on_sample` on the same examples, and `on_split` on all. A worker
+// that scores like the average gets `on_split`. The correction fades linearly towards 0 and `most`,
+// so results stay in their range.
+double WithoutSamplingError(double own, double on_sample, double on_split, double most);
 
 }  // namespace starling
 

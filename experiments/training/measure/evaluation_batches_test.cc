@@ -1,5 +1,6 @@
 #include "experiments/training/measure/evaluation_batches.h"
 
+#include <cmath>
 #include <set>
 #include <utility>
 #include <vector>
@@ -89,6 +90,26 @@ TEST(EvaluationBatchesTest, TheBudgetDoesNotGrowWithTheWorkers) {
       EXPECT_LT(sample.workers.back(), workers);
     }
   }
+}
+
+TEST(EvaluationBatchesTest, SharesOfASampleAreWholeBatches) {
+  const std::vector<int64_t> ids = ShareOfSplit(600, 0, 1);
+  std::vector<size_t> sizes;
+  for (int worker = 0; worker < 4; ++worker) {
+    sizes.push_back(EvaluationBatches().ShareOf(Shaped({1}), Split::kTest, ids, worker, 4).size());
+  }
+  EXPECT_THAT(sizes, ElementsAre(0, 250, 250, 100));
+}
+
+TEST(EvaluationBatchesTest, TheAveragesSamplingErrorIsTakenOutWithinTheRange) {
+  EXPECT_EQ(WithoutSamplingError(0.8936, 0.8936, 0.8986, 1), 0.8986);
+  EXPECT_EQ(WithoutSamplingError(0.25, 0.5, 0.75, 1), 0.375);
+  EXPECT_EQ(WithoutSamplingError(0.75, 0.5, 0.75, 1), 0.875);
+  EXPECT_EQ(WithoutSamplingError(1, 0.5, 0.75, 1), 1);
+  EXPECT_EQ(WithoutSamplingError(0, 2, 1, INFINITY), 0);
+  EXPECT_EQ(WithoutSamplingError(5, 2, 1, INFINITY), 4);
+  EXPECT_EQ(WithoutSamplingError(-3, -2, -1, INFINITY), -2);
+  EXPECT_EQ(WithoutSamplingError(3, NAN, 1, INFINITY), 3);
 }
 
 TEST(EvaluationBatchesTest, ASampleHasAllClassesThatTakeTurns) {

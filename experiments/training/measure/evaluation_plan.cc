@@ -21,6 +21,7 @@ EvaluatorOptions EvaluatorOptionsOf(const Plan& plan) {
   options.each_worker = std::nullopt;
   if (train.has_evaluate_each_worker()) options.each_worker = train.evaluate_each_worker();
   options.seed = plan.config.seed();
+  options.raw_sample = train.raw_worker_sample();
   options.keep_average = train.continue_from_average();
   if (!plan.personalization.test.of_worker.empty()) {
     options.own_validation = &plan.personalization.validation;
