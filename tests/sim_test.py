@@ -343,5 +343,57 @@ class SimTest(unittest.TestCase):
         self.assertAlmostEqual(resumed["sim_seconds"] / whole["sim_seconds"], 1, delta=0.1)
 
 
+class SimulatedTimeTest(unittest.TestCase):
+    """The field simulated_time, which needs no backend sim."""
+
+    ARMS = """
+        workers: 8  workers_per_node: 4
+        model { name: "quadratic" config { dimension: 20000 } }
+        dataset { name: "no_data" }
+        train { local_batch_size: 1 max_steps: 48 log_every_steps: 2 }
+        simulated_time { cluster: "wan_100mbit" compute_ms: 5 }
+        arm { name: "often" set: "algorithm.name=allreduce" }
+        arm { name: "rarely" set: "algorithm.name=local_sgd" set: "mixing.every_steps=8" }
+    """
+
+    def compare(self, *flags):
+        result, directory = starling.train(self.ARMS, *flags)
+        self.assertEqual(result.code, 0, result.err)
+        return result.out, directory
+
+    def seconds(self, out):
+        return [float(row.split()[-1]) for row in re.findall(r"(?m)^\w+ +done .*", out)]
+
+    def test_arms_get_the_seconds_of_the_simulator_and_a_figure(self):
+        out, directory = self.compare()
+        often, rarely = self.seconds(out)
+        simulated, _ = self.compare(backend("wan_100mbit", compute_ms=5))
+        self.assertIn("from backend sim", simulated)
+        for predicted, expected in zip((often, rarely), self.seconds(simulated), strict=True):
+            self.assertAlmostEqual(predicted / expected, 1, delta=0.1)
+        self.assertRegex(" ".join(out.split()),
+                         f"When rarely finishes, after {rarely:g} s .* often .* needs {often:g} s")
+        figure = os.path.join(directory, "loss_over_simulated_time.svg")
+        self.assertIn(f"figure: {figure}\n", out)
+        self.assertTrue(os.path.getsize(figure))
+        with open(figure.replace(".svg", ".csv"), encoding="utf-8") as file:
+            last = list(csv.DictReader(file))[-1]
+        self.assertAlmostEqual(float(last["x"]) / rarely, 1, delta=0.01)
+
+    def test_a_cluster_that_is_too_small_costs_only_the_column(self):
+        out, directory = self.compare("--set=workers_per_node=8")
+        self.assertIn("No simulated seconds: workers_per_node is 8", out)
+        self.assertNotIn("figure:", out)
+        self.assertEqual(starling.summary(os.path.join(directory, "rarely"))["status"], "done")
+
+    def test_mistakes_are_refused_before_training(self):
+        for setting, message in [("simulated_time.cluster=wan_100mbits", "no cluster and no file"),
+                                 ('simulated_time={cluster: "laptop"}', "compute_ms")]:
+            result, directory = starling.train(self.ARMS, "--set=" + setting)
+            self.assertEqual(result.code, 2)
+            self.assertIn(message, result.err)
+            self.assertFalse(os.path.exists(directory))
+
+
 if __name__ == "__main__":
     unittest.main()

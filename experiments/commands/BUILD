@@ -130,10 +130,25 @@ starling_library(
 )
 
 starling_library(
+    name = "arm_comparison",
+    visibility = ["//visibility:private"],
+    deps = [
+        "//core:status",
+        "//experiments/launch:jobs",
+        "//experiments/output:line_chart",
+        "//experiments/output:result_table",
+        "//experiments/prediction:simulated_time",
+        "//experiments/record:run_directory",
+        "//experiments/record:run_record",
+    ],
+)
+
+starling_library(
     name = "train_command",
     hdrs = [],
     alwayslink = True,
     deps = [
+        ":arm_comparison",
         ":commands",
         "//comm:backend_facts",
         "//core:events",
@@ -155,12 +170,10 @@ starling_library(
         "//experiments/launch:recorded_cpu",
         "//experiments/launch:run_place",
         "//experiments/launch:stopper",
-        "//experiments/output:result_table",
         "//experiments/plan:plan_text",
         "//experiments/plan/migration:format",
         "//experiments/prediction:step_prediction",
         "//experiments/record:record_files",
-        "//experiments/record:run_record",
         "//experiments/record:target",
         "//experiments/record/checkpoints:checkpoint_directory",
         "//experiments/record/checkpoints:find_weights",

@@ -27,6 +27,7 @@
 #include "core/files/file_io.h"
 #include "core/memory/exhaustion.h"
 #include "core/status.h"
+#include "experiments/commands/arm_comparison.h"
 #include "experiments/commands/commands.h"
 #include "experiments/fault_tolerance/fault_tolerance.h"
 #include "experiments/launch/group_participant.h"
@@ -42,14 +43,12 @@
 #include "experiments/launch/recorded_cpu.h"
 #include "experiments/launch/run_place.h"
 #include "experiments/launch/stopper.h"
-#include "experiments/output/result_table.h"
 #include "experiments/plan/migration/format.h"
 #include "experiments/plan/plan_text.h"
 #include "experiments/prediction/step_prediction.h"
 #include "experiments/record/checkpoints/checkpoint_directory.h"
 #include "experiments/record/checkpoints/find_weights.h"
 #include "experiments/record/record_files.h"
-#include "experiments/record/run_record.h"
 #include "experiments/record/target.h"
 #include "experiments/training/run/earlier_record.h"
 #include "experiments/training/run/resume.h"
@@ -206,31 +205,6 @@ int DryRun(const Jobs& jobs) {
   return 0;
 }
 
-// Compares the arms that have been trained at `place`, now or before.
-std::string ComparisonText(const Jobs& arms, const RunPlace& place) {
-  std::vector<VariantResult> rows;
-  std::string metric = "eval_loss", what = "Loss", own;
-  for (const Job& job : arms.list) {
-    auto summary = ReadRunSummary(place.Arm(job.name).directory);
-    if (!summary.ok() || summary->status.empty()) continue;
-    for (const auto& [score, name] :
-         {std::pair("eval_accuracy", "Accuracy"), {"eval_mrr", "MRR"}}) {
-      if (summary->numbers.count(score) == 0) continue;
-      metric = score;
-      what = name;
-    }
-    if (job.config.metric_size() > 0) own = job.config.metric(0).name();
-    rows.push_back({job.name, summary->status, std::move(summary->numbers), std::nullopt});
-  }
-  if (!own.empty()) {
-    metric = "eval_" + own;
-    what = own;
-  }
-  return absl::StrCat(ResultTable(metric, rows), TrafficTable(rows), TargetTable(rows), what,
-                      " is the averaged model's. All workers share this machine's cores, so\n"
-                      "seconds say nothing about the speed of either method on a cluster.\n");
-}
-
 // Makes the runs of one `starling train`.
 class Training {
  public:
@@ -319,7 +293,7 @@ class Training {
       }
     }
     if (!has_begun) return code;
-    const std::string table = ComparisonText(arms, place_);
+    const std::string table = CompareArms(arms, *root);
     std::printf("\n%s", table.c_str());
     absl::Status written = root->Write("comparison.txt", table);
     written.Update(root->SetStatus(status));
@@ -383,6 +357,7 @@ class Training {
     }
     if (!IsLead()) return CodeOf(result.status);
     PrintResult(result, *job.plan);
+    if (!result.sim_seconds) std::printf("%s", SimulatedTimeText(job, place_.directory).c_str());
     return End(CodeOf(result.status));
   }
 
@@ -454,6 +429,7 @@ absl::StatusOr<int> TrainOrPrint(const TrainOptions& options, const Call& call) 
     const Planner planner = options.dry_run ? Planner() : PlanWithoutPrivateData;
     ASSIGN_OR_RETURN(Jobs jobs, PlanJobs(config, call.built_in, planner));
     RETURN_IF_ERROR(CheckTargets(jobs.list));
+    RETURN_IF_ERROR(CheckSimulatedTime(jobs));
     if (options.workers.hosts.empty()) {
       RETURN_IF_ERROR(NoteMemory(options, options.workers.np, &jobs));
     }
@@ -503,6 +479,7 @@ absl::StatusOr<int> TrainOrPrint(const TrainOptions& options, const Call& call) 
   };
   ASSIGN_OR_RETURN(Jobs jobs, PlanJobs(config, call.built_in, prepare));
   RETURN_IF_ERROR(CheckTargets(jobs.list));
+  RETURN_IF_ERROR(CheckSimulatedTime(jobs));
   RETURN_IF_ERROR(NoteMemory(options, Launch()->local_size, &jobs));
   if (options.dry_run) return IsLead() ? DryRun(jobs) : 0;
   RETURN_IF_ERROR(CheckData(jobs));

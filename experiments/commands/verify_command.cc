@@ -44,6 +44,7 @@ absl::StatusOr<Jobs> VerifiedJobs(const VerifyOptions& options, const Call& call
   const Planner planner = options.worker == -1 ? Planner() : PlanWithDataOf(options.worker);
   ASSIGN_OR_RETURN(Jobs jobs, PlanJobs(options.config, call.built_in, planner));
   RETURN_IF_ERROR(CheckTargets(jobs.list));
+  RETURN_IF_ERROR(CheckSimulatedTime(jobs));
   for (Job& job : jobs.list) {
     ASSIGN_OR_RETURN(const std::string memory,
                      CheckMemory(job, options.memory, /*processes_here=*/0));

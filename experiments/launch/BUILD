@@ -23,6 +23,7 @@ starling_library(
         ":launch",
         ":options",
         ":recorded_recipe",
+        "//cluster",
         "//cluster:simulation_facts",
         "//core:plugin_table",
         "//core:status",

@@ -9,6 +9,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/string_view.h"
+#include "cluster/cluster.h"
 #include "cluster/simulation_facts.h"
 #include "core/config/text.h"
 #include "core/files/file_io.h"
@@ -253,6 +254,25 @@ absl::Status CheckTargets(absl::Span<const Job> jobs) {
         job.locations);
     return job.name.empty() ? problem
                             : WithContext(problem, absl::StrCat("arm \"", job.name, "\""));
+  }
+  return absl::OkStatus();
+}
+
+absl::Status CheckSimulatedTime(const Jobs& jobs) {
+  for (const Job& job : jobs.list) {
+    if (!job.config.has_simulated_time()) continue;
+    const Experiment::SimulatedTime& time = job.config.simulated_time();
+    if (time.cluster().empty() || !time.has_compute_ms()) {
+      return ProblemsStatus({{"simulated_time",
+                              "simulated_time needs both a cluster (`starling list cluster`) and "
+                              "compute_ms, a worker's compute time per step"}},
+                            job.locations);
+    }
+    const absl::Status loaded = LoadCluster(time.cluster()).status();
+    if (loaded.ok()) continue;
+    return ProblemsStatus(
+        {{"simulated_time.cluster", absl::StrCat("simulated_time.cluster: ", loaded.message())}},
+        job.locations);
   }
   return absl::OkStatus();
 }

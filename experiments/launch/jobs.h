@@ -75,6 +75,10 @@ absl::StatusOr<Jobs> PlanJobs(const ConfigOptions& options, const BuiltInConfig&
 // without them pass.
 absl::Status CheckTargets(absl::Span<const Job> jobs);
 
+// Returns INVALID_ARGUMENT if a job's `simulated_time` is incomplete or names no cluster. A cluster
+// that does not hold the workers is no reason not to train them.
+absl::Status CheckSimulatedTime(const Jobs& jobs);
+
 // Returns OK if this machine has the data of every job and the models can do what the runs will ask
 // of them. A plan can be checked without its data, but not trained. Every process of a training
 // calls this, so models that would take it longer than a few seconds are not tried.

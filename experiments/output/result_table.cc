@@ -12,6 +12,8 @@
 namespace starling {
 namespace {
 
+constexpr int kNameWidth = 11;
+
 // Returns the range as "low - high". Fractions have four digits after the point. Other values have
 // as many digits as fit into `width`, because a loss can be of any size.
 std::string RangeText(double low, double high, bool fractions, size_t width) {
@@ -38,28 +40,26 @@ double ValueIn(const VariantResult& row, const std::string& name) {
 
 // Appends the name of a variant as a line of its own if it is too long for its column. Returns what
 // goes into the column.
-std::string FittingName(const VariantResult& row, std::string* text) {
-  if (row.name.size() <= 11) return row.name;
-  absl::StrAppend(text, row.name, "\n");
+std::string FittingName(const std::string& name, std::string* text) {
+  if (static_cast<int>(name.size()) <= kNameWidth) return name;
+  absl::StrAppend(text, name, "\n");
   return "";
 }
 
 }  // namespace
 
 std::string ResultTable(const std::string& metric, const std::vector<VariantResult>& rows) {
-  const absl::ParsedFormat<'s', 's', 's', 's', 's', 's', 's'> format(
-      "%-11s %-11s %9s %17s %9s %10s %7s\n");
   const std::string what(absl::StripPrefix(metric, "eval_"));
   const bool fractions = absl::StrContains(metric, "accuracy") || absl::StrContains(metric, "mrr");
   const bool repeated = std::any_of(
       rows.begin(), rows.end(), [](const VariantResult& row) { return row.interval.has_value(); });
-  std::string text;
-  absl::StrAppendFormat(&text, format, "arm", "status", what.size() > 9 ? "result" : what,
-                        repeated ? "95 % interval" : "over workers", "consensus", "MB sent",
-                        "seconds");
-  absl::StrAppendFormat(&text, format, "", "", what == metric ? "" : "(test)",
-                        repeated ? "over seeds" : "", "distance", "per worker", "");
+  std::vector<std::vector<std::string>> lines = {
+      {"arm", "status", what.size() > 9 ? "result" : what,
+       repeated ? "95 % interval" : "over workers", "consensus", "MB sent", "seconds", "simulated"},
+      {"", "", what == metric ? "" : "(test)", repeated ? "over seeds" : "", "distance",
+       "per worker", "", "seconds"}};
   const std::string of_workers = absl::StrCat("worker_", what);
+  bool simulated = false;
   for (const VariantResult& row : rows) {
     const auto number = [&](const std::string& name) { return ValueIn(row, name); };
     const auto known = [](double value, const std::string& shown) {
@@ -70,15 +70,35 @@ std::string ResultTable(const std::string& metric, const std::vector<VariantResu
     if (!repeated) range = {number(of_workers + "/least"), number(of_workers + "/most")};
     const double result = number(metric), distance = number("consensus_distance");
     const double megabytes = number("bytes_sent_per_worker") / 1e6;
-    const double seconds = number("wall_seconds");
-    const std::string name = FittingName(row, &text);
-    absl::StrAppendFormat(
-        &text, format, name, row.status,
-        known(result, fractions ? absl::StrFormat("%.4f", result) : NumberText(result)),
-        known(range.first, RangeText(range.first, range.second, fractions, /*width=*/17)),
-        known(distance, absl::StrFormat("%.3g", distance)),
-        known(megabytes, absl::StrFormat("%.4g", megabytes)),
-        known(seconds, absl::StrFormat(seconds < 1e5 ? "%.1f" : "%.0f", seconds)));
+    const double seconds = number("wall_seconds"), there = row.simulated_seconds.value_or(NAN);
+    simulated = simulated || row.simulated_seconds.has_value();
+    lines.push_back(
+        {row.name, row.status,
+         known(result, fractions ? absl::StrFormat("%.4f", result) : NumberText(result)),
+         known(range.first, RangeText(range.first, range.second, fractions, /*width=*/17)),
+         known(distance, absl::StrFormat("%.3g", distance)),
+         known(megabytes, absl::StrFormat("%.4g", megabytes)),
+         known(seconds, absl::StrFormat(seconds < 1e5 ? "%.1f" : "%.0f", seconds)),
+         known(there, absl::StrFormat(there < 100 ? "%.3g" : "%.0f", there))});
+  }
+  std::vector<int> widths = {kNameWidth, 11, 9, 17, 9, 10, 7};
+  if (simulated) {
+    widths.assign(lines[0].size(), 0);
+    for (const std::vector<std::string>& cells : lines) {
+      for (size_t i = 0; i < cells.size(); ++i) {
+        widths[i] = std::max(widths[i], static_cast<int>(cells[i].size()));
+      }
+    }
+    widths[0] = std::min(widths[0], kNameWidth);
+  }
+  std::string text;
+  for (const std::vector<std::string>& cells : lines) {
+    const std::string name = FittingName(cells[0], &text);
+    absl::StrAppendFormat(&text, "%-*s %-*s", widths[0], name, widths[1], cells[1]);
+    for (size_t i = 2; i < widths.size(); ++i) {
+      absl::StrAppendFormat(&text, " %*s", widths[i], cells[i]);
+    }
+    text += "\n";
   }
   return text;
 }
@@ -97,7 +117,7 @@ std::string TrafficTable(const std::vector<VariantResult>& rows) {
                             "control", "total");
     }
     const auto mb = [](double value) { return NumberText(value / 1e6); };
-    const std::string name = FittingName(row, &text);
+    const std::string name = FittingName(row.name, &text);
     absl::StrAppendFormat(&text, format, name, mb(bytes[0]), mb(bytes[1]), mb(bytes[2]),
                           mb(bytes[3]), mb(total));
   }
@@ -120,7 +140,7 @@ std::string TargetTable(const std::vector<VariantResult>& rows) {
       return std::isnan(value) ? "-" : absl::StrCat(NumberText(value), unit);
     };
     const std::string steps = number("steps_to_target", 1, "");
-    const std::string name = FittingName(row, &text);
+    const std::string name = FittingName(row.name, &text);
     absl::StrAppendFormat(
         &text, format, name,
         absl::StrFormat("%s %.4g", absl::StripPrefix(target->first, "target_"), target->second),

@@ -21,12 +21,14 @@ struct VariantResult {
   std::optional<std::pair<double, double>> interval;
   // Of several runs: how many of them have reached their target ("2 of 3").
   std::string reached = "";
+  std::optional<double> simulated_seconds = std::nullopt;
 };
 
 // Returns a table with a row for each variant, in which "-" stands for what is unknown. `metric` is
 // the name of the number that is compared, for example "eval_accuracy". Its interval stands beside
 // it or, if no variant has an interval, the range of the workers' own results. No line is longer
-// than 80 characters, unless a name is.
+// than 80 characters, unless a name is. If a variant has simulated seconds, they are the last
+// column, and all columns are as wide as their contents.
 std::string ResultTable(const std::string& metric, const std::vector<VariantResult>& rows);
 
 // Returns a table of the megabytes that a worker has sent for its method, for measuring, for

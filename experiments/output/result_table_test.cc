@@ -55,6 +55,16 @@ TEST(ResultTableTest, ComparesAccuracies) {
   EXPECT_THAT(ResultTable("eval_accuracy", table), HasSubstr(" accuracy      over workers "));
 }
 
+TEST(ResultTableTest, SimulatedSecondsAreTheLastColumn) {
+  std::vector<VariantResult> table = {WithAccuracy(Row("allreduce")), WithAccuracy(Row("other"))};
+  table[0].simulated_seconds = 61.27;
+  const std::vector<std::string> rows = Rows("eval_accuracy", table);
+  EXPECT_THAT(Words(rows[0]), ElementsAre("allreduce", "done", "0.9125", "0.7500", "-", "1.0000",
+                                          "0.0123", "2.5", "12.3", "61.3"));
+  EXPECT_EQ(Words(rows[1]).back(), "-");
+  EXPECT_EQ(rows[0].size(), rows[1].size());
+}
+
 TEST(ResultTableTest, ComparesLosses) {
   EXPECT_THAT(Words(Rows("eval_loss", {Row("a")})[0]),
               ElementsAre("a", "done", "0.3", "0.25", "-", "0.5", "0.0123", "2.5", "12.3"));

@@ -214,6 +214,7 @@ absl::Status ResolveWhole(std::vector<Problem> problems, const TextLocations& lo
     CheckExperiment(*config, facts, &problems);
     DropUnused(facts, config, notes);
     if (config->conditions().ByteSizeLong() == 0) config->clear_conditions();
+    if (config->simulated_time().ByteSizeLong() == 0) config->clear_simulated_time();
     DropIntervalStart(facts, config->mutable_mixing(), notes);
     FixBucketsThatMatter(train);
     NoteLocalSteps(facts, *config, notes);

@@ -81,6 +81,20 @@ starling_library(
     ],
 )
 
+starling_library(
+    name = "simulated_time",
+    deps = [
+        ":predict",
+        ":step_prediction",
+        "//cluster",
+        "//cluster:simulation_facts",
+        "//core:status",
+        "//experiments/output:line_chart",
+        "//experiments/plan",
+        "//experiments/record:run_record",
+    ],
+)
+
 starling_proto(name = "made_up", testonly = True, deps = ["//core/config:options_proto"])
 
 starling_test(

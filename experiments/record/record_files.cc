@@ -18,7 +18,8 @@ namespace fs = std::filesystem;
 // Names in the directory of a run or sweep. A last `*` stands for any ending.
 constexpr char kCopiedRecordNames[] =
     "STATUS command.txt comparison.txt config.textproto digests.jsonl eras.jsonl "
-    "events.out.tfevents.* hang_report.txt laps.jsonl manifest.json metrics.csv metrics.jsonl "
+    "events.out.tfevents.* hang_report.txt laps.jsonl loss_over_simulated_time.csv "
+    "loss_over_simulated_time.svg manifest.json metrics.csv metrics.jsonl "
     "prediction.json python source.patch summary.json trace.json "
     "differences.csv runs.csv summary.csv sweep.json sweep.textproto trials.csv tuning.csv";
 constexpr char kOtherRecordNames[] = "configs earlier outcomes";
