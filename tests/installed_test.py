@@ -27,6 +27,10 @@ class FirstRunTest(unittest.TestCase):
         self.assertRegex(
             result.out, r"\ngossip +done +0\.(8[5-9]|9).*\nallreduce +done +0\.(8[5-9]|9)"
         )
+        self.assertRegex(result.out, r"\ndiloco +done +0\.(8[5-9]|9)")
+        self.assertIn("\nWhen diloco finishes", result.out)
+        # All-reduce keeps the workers equal, and they are scored on a sample.
+        self.assertRegex(result.out, r"\nallreduce +done +(\S+) +\1 - \1 ")
         recipe = starling.run("describe", "recipe", "quickstart", binary=LIGHT, env=empty)
         self.assertIn('dataset   { name: "fashion_mnist" }', recipe.out)
 

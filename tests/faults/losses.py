@@ -229,7 +229,7 @@ def compare_curves(count, seed):
     root = os.path.dirname(TESTS)
     with open(os.path.join(root, "experiments/configs/quickstart.textproto"),
               encoding="utf-8") as file:
-        config = re.sub(r"(?m)^arm .*", "", file.read())
+        config = file.read().partition("\narm {")[0]
     curves = []
     for other in range(2, 7):
         directory = os.path.join(starling.scratch(), "run")
