@@ -3,6 +3,7 @@
 import argparse
 import json
 import os
+import subprocess
 import time
 
 import starling
@@ -12,7 +13,7 @@ from torch import nn
 from torch.nn import functional
 
 # Local SGD mixes once in INTERVAL steps, so whole intervals are timed.
-INTERVAL, WARMUP_STEPS, TIMED_STEPS = 4, 4, 20
+INTERVAL, WARMUP_STEPS, TIMED_STEPS = 4, 4, 4
 METHODS = {
     "all-reduce": "methods/allreduce",
     "gossip": "methods/gossip",
@@ -90,20 +91,47 @@ def start(kind, method):
     return net, starling.Optimizer(net, method, torch.optim.AdamW(net.parameters()))
 
 
-def ms_per_step(kind, method):
-    net, optimizer = start(kind, method)
-    train(net, optimizer, WARMUP_STEPS)
+def set_rate(mbit):
+    """Changes what this host may send, with the burst and the queue that `run` gives that rate."""
+    shape = ["rate", f"{mbit}mbit", "burst", str(max(250 * mbit, 20000)), "latency", "100ms"]
+    dist.barrier()
+    subprocess.run(["tc", "qdisc", "change", "dev", "eth0", "root", "tbf", *shape], check=True)
+
+
+def ms_per_step(net, optimizer):
+    dist.barrier()
     begin = time.perf_counter()
     train(net, optimizer, TIMED_STEPS)
-    seconds = time.perf_counter() - begin
-    optimizer.close()
-    return 1e3 * seconds / TIMED_STEPS
+    dist.barrier()  # The peer may be behind.
+    return 1e3 * (time.perf_counter() - begin) / TIMED_STEPS
+
+
+def take_turns(kind, options):
+    """Returns the step times of all turns, by link speed and method."""
+    runs = {name: start(kind, method) for name, method in METHODS.items()}
+    for run in runs.values():
+        train(*run, WARMUP_STEPS)
+    measured, profiles = {}, 0
+    for mbit in options.turns:
+        set_rate(mbit)
+        if mbit == options.profiled:
+            net, optimizer = runs["all-reduce"]
+            optimizer.profile(f"{options.folder}/{kind.__name__}/{profiles}", methods=METHODS)
+            train(net, optimizer, 23)
+            profiles += 1
+            continue
+        for name, run in runs.items():
+            measured.setdefault(mbit, {}).setdefault(name, []).append(ms_per_step(*run))
+    for _, optimizer in runs.values():
+        optimizer.close()
+    return measured
 
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("task", choices=["profile", "measure"])
     parser.add_argument("folder")
+    parser.add_argument("profiled", type=int, help="Mbit/s at which a turn records a profile")
+    parser.add_argument("turns", type=int, nargs="+", help="Mbit/s of each turn")
     options = parser.parse_args()
     rank, size = (int(os.environ["OMPI_COMM_WORLD_" + name]) for name in ("RANK", "SIZE"))
     os.environ["GLOO_SOCKET_IFNAME"] = "eth0"
@@ -113,16 +141,8 @@ def main():
     torch.set_num_threads(1)
     torch.manual_seed(rank)
     dist.init_process_group("gloo", "tcp://host0:29500", rank=rank, world_size=size)
-    measured = {}
-    for kind in Gpt, ResNet:
-        if options.task == "profile":
-            net, optimizer = start(kind, "methods/allreduce")
-            optimizer.profile(f"{options.folder}/{kind.__name__}", methods=METHODS)
-            train(net, optimizer, 23)
-            optimizer.close()
-        else:
-            measured[kind.__name__] = {k: ms_per_step(kind, v) for k, v in METHODS.items()}
-    if rank == 0 and measured:
+    measured = {kind.__name__: take_turns(kind, options) for kind in (Gpt, ResNet)}
+    if rank == 0:
         with open(f"{options.folder}/measured.json", "w") as file:
             json.dump(measured, file)
     dist.barrier()
