@@ -79,7 +79,8 @@ std::string ResultTable(const std::string& metric, const std::vector<VariantResu
          known(distance, absl::StrFormat("%.3g", distance)),
          known(megabytes, absl::StrFormat("%.4g", megabytes)),
          known(seconds, absl::StrFormat(seconds < 1e5 ? "%.1f" : "%.0f", seconds)),
-         known(there, absl::StrFormat(there < 100 ? "%.3g" : "%.0f", there))});
+         known(there,
+               there < 100 ? absl::StrFormat("%.3g", there) : absl::StrFormat("%.0f", there))});
   }
   std::vector<int> widths = {kNameWidth, 11, 9, 17, 9, 10, 7};
   if (simulated) {

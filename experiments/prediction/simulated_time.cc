@@ -71,7 +71,7 @@ std::optional<double> LossAtSeconds(const ChartSeries& loss, double seconds) {
 }
 
 std::string RoughSeconds(double seconds) {
-  return absl::StrFormat(seconds < 100 ? "%.3g s" : "%.0f s", seconds);
+  return seconds < 100 ? absl::StrFormat("%.3g s", seconds) : absl::StrFormat("%.0f s", seconds);
 }
 
 }  // namespace
