@@ -15,10 +15,6 @@ absl::Status Algorithm::OnMembership(const Membership&) {
 
 AlgorithmFacts CurrentFacts(const Algorithm& algorithm) {
   AlgorithmFacts facts = algorithm.facts();
-  // Whether a value is in the part that is exchanged depends on the other tensors.
-  if (facts.exchange.vectors > 0 && facts.exchange.vectors < 1) {
-    facts.takes_shards = facts.takes_shards.value_or(false);
-  }
   if (facts.launch == Moment::kNever) return facts;
   facts.exchange.starts = facts.launch;
   facts.exchange.needed = facts.needed;

@@ -1,11 +1,13 @@
 // Trains every pair of an algorithm and an option, and every pair of options. What `verify` accepts
 // must train to its end, and it must accept exactly what the compatibility table allows.
+#include <algorithm>
 #include <fstream>
 #include <memory>
 #include <string>
 #include <vector>
 
 #include "absl/status/status.h"
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "comm/backend.h"
@@ -290,6 +292,27 @@ TEST(PairsTest, PushSumOverADirectedGraphIsRefusedForUnequalReplicas) {
                                              "pipeline.replicas=3", PlacedOn({8, 2, 5, 5, 5, 5}),
                                              "algorithm.name=sgp",  "topology.name=random_push"};
   EXPECT_THAT(Verified(settings).status().ToString(), testing::HasSubstr("nothing but parameters"));
+}
+
+TEST(PairsTest, FragmentsUntieWeightsUnlessTheAlgorithmTakesShards) {
+  Experiment config;
+  config.mutable_pipeline()->set_stages(2);
+  TensorInfo tied;
+  tied.stages = {0, 1};
+  AlgorithmFacts facts;
+  facts.exchange.vectors = 0.5;
+  const auto unties = [&] {
+    RunSetup setup(config, facts);
+    setup.tied = &tied;
+    std::vector<Problem> problems;
+    CheckCompatibility(setup, &problems);
+    return std::any_of(problems.begin(), problems.end(), [](const Problem& problem) {
+      return absl::StrContains(problem.message, "share the tensor");
+    });
+  };
+  EXPECT_TRUE(unties());
+  facts.takes_shards = true;
+  EXPECT_FALSE(unties());
 }
 
 TEST(PairsTest, TheManualShowsTheTable) {

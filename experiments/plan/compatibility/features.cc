@@ -149,7 +149,12 @@ constexpr FeatureInfo kFeatures[] = {
     {F::kNoShards, kAlgorithm, "computes over all of a worker's tensors",
      [](S s) {
        const Pipeline& pipeline = s.config.pipeline();
-       return !s.algorithm.TakesShards() && (!pipeline.has_keep_tied() || pipeline.keep_tied());
+       // Whether a value is in the fragment that is exchanged depends on the other tensors.
+       const double share = s.algorithm.exchange.vectors;
+       const bool in_own_fragments =
+           share > 0 && share < 1 && !s.algorithm.takes_shards.has_value();
+       return (!s.algorithm.TakesShards() || in_own_fragments) &&
+              (!pipeline.has_keep_tied() || pipeline.keep_tied());
      }},
     {F::kNoParamGroups, kAlgorithm, "bypasses the optimizer",
      [](S s) { return !s.algorithm.TakesParamGroups(); }},
