@@ -109,8 +109,8 @@ arm { name: "c" }"""
 
     def test_workers_that_never_come_together(self):
         self.check_refused(STALE, 'algorithm "gossip": without gradients, over "ring" each mixing '
-                           "multiplies the differences between workers by 1.1547, so they never come "
-                           "together; use mixing { gamma: 0.5 }")
+                           "multiplies the differences between workers by 1.1547, so they never "
+                           "reach consensus; use mixing { gamma: 0.5 }")
 
     def test_what_is_refused_really_diverges(self):
         runs = []
