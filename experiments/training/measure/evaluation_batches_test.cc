@@ -94,9 +94,9 @@ TEST(EvaluationBatchesTest, TheBudgetDoesNotGrowWithTheWorkers) {
 
 TEST(EvaluationBatchesTest, SharesOfASampleAreWholeBatches) {
   const std::vector<int64_t> ids = ShareOfSplit(600, 0, 1);
-  std::vector<size_t> sizes;
+  std::vector<size_t> sizes(4);
   for (int worker = 0; worker < 4; ++worker) {
-    sizes.push_back(EvaluationBatches().ShareOf(Shaped({1}), Split::kTest, ids, worker, 4).size());
+    sizes[worker] = EvaluationBatches().ShareOf(Shaped({1}), Split::kTest, ids, worker, 4).size();
   }
   EXPECT_THAT(sizes, ElementsAre(0, 250, 250, 100));
 }
