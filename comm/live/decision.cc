@@ -203,6 +203,9 @@ class Decision {
           "checkpoint, or this one without the checkpoint to join them");
     }
     if (refusal.empty()) return true;
+    // Members that reported for another cause may have stopped long ago, with settings that nobody
+    // has any more. The site applies again, and is refused if they answer that.
+    if (!entry_.starts_run() && !page_.alarm->applies()) return false;
     (*entry_.mutable_refusal())[reporter.job] = refusal;
     if (rules_.misfit) entry_.add_news(Misfit(lead, site));
     return false;

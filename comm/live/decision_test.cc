@@ -133,6 +133,15 @@ TEST_F(DecisionTest, ASiteThatDiffersOrIsFarAheadIsRefused) {
   EXPECT_THAT(entry.refusal().at("j4"), HasSubstr("joining would discard its progress"));
 }
 
+TEST_F(DecisionTest, AReportThatAStoppedMemberHasLeftRefusesNobody) {
+  Alarm("by: 1 suspect: 0");
+  Report(1, "is_member: true");
+  Report(2, "", "k", "b");
+  const live::Entry entry = After(0).value();
+  EXPECT_THAT(entry.change().worker(), ElementsAre(1));
+  EXPECT_TRUE(entry.refusal().empty());
+}
+
 TEST_F(DecisionTest, WithoutMembersTheRunStartsFromTheLatestState) {
   Alarm("by: 0 applies: true");
   Report(0, "step: 10 state: 'a'", "k");
