@@ -201,7 +201,7 @@ std::string RepairCost(const Topology& before, const Topology& repaired,
       before.size() > kLargestAnalyzedWorld) {
     return messages;
   }
-  return absl::StrFormat("the consensus distance shrinks to %.3f per round, of all to %.3f; %s",
+  return absl::StrFormat("contraction factor %.3f per round (%.3f with all); %s",
                          ShrinkagePerRound(rounds, facts.period == 0),
                          ShrinkagePerRound(whole, facts.period == 0), messages);
 }

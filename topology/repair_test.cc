@@ -248,7 +248,7 @@ TEST(Repair, SaysWhatItCosts) {
   const auto ring = MakeTopology("name: \"ring\"", 4);
   const Alive alive = AllBut(4, {0});
   EXPECT_EQ(RepairCost(**ring, *RepairTopology(**ring, alive), alive),
-            "the consensus distance shrinks to 0.333 per round, of all to 0.333; up to 2 messages");
+            "contraction factor 0.333 per round (0.333 with all); up to 2 messages");
   const auto large = MakeTopology("name: \"ring\"", 300);
   EXPECT_EQ(RepairCost(**large, *RepairTopology(**large, AllBut(300, {7})), AllBut(300, {7})),
             "up to 2 messages");

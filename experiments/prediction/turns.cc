@@ -58,7 +58,7 @@ class CountingCommunicator final : public Communicator {
   int64_t bytes_ = 0;
 };
 
-struct IdleOptimizer final : Optimizer {
+struct InertOptimizer final : Optimizer {
   double lr() const override { return 1; }
   absl::Status Start(const Layout&, DType, Place) override { return absl::OkStatus(); }
   void BeginStep() override {}
@@ -70,7 +70,7 @@ struct IdleOptimizer final : Optimizer {
 absl::StatusOr<Turns> CountFragments(const PluginRef& ref, const Experiment& config,
                                      const Compressor* compressor, const Layout& layout) {
   CountingCommunicator comm;
-  IdleOptimizer optimizer;
+  InertOptimizer optimizer;
   ASSIGN_OR_RETURN(auto algorithm, Registry<Algorithm>::Global().Create(ref, {}));
   const AlgorithmFacts facts = CurrentFacts(*algorithm);
   if (!HasFragments(facts) || HidesItsFragments(facts)) return Turns();

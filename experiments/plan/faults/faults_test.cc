@@ -113,7 +113,7 @@ TEST(Faults, AreSaidInWords) {
       "  worker 7 leaves at step 300 and returns at 900\n"
       "  at step 200 worker 3 pauses 5 s\n"
       "  from step 300 on without worker 7:\n"
-      "    the consensus distance shrinks to 0.805 per round, of all to 0.805; up to 2 messages\n";
+      "    contraction factor 0.805 per round (0.805 with all); up to 2 messages\n";
   EXPECT_EQ(FaultsText((*plan)->config.faults(), (*plan)->eras, 1000), text);
   EXPECT_EQ(FaultsText((*plan)->config.faults(), (*plan)->eras, 250),
             "  worker 7 leaves at step 300 and returns at 900 (the run ends after 250)\n"
