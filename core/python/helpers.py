@@ -27,6 +27,15 @@ claim: Callable[[], None] = globals()["claim"]
 folders: list[str] = []  # of the files that Evaluate was given
 
 
+@contextlib.contextmanager
+def turn() -> Iterator[None]:
+    take_turn()
+    try:
+        yield
+    finally:
+        end_turn()
+
+
 class EngineError(RuntimeError):
     """An error of the engine on its way through the user's code. `status` is a capsule."""
 
@@ -87,6 +96,7 @@ class Imports:
 
     seed: int | None = None
     drew = False
+    running = 0  # imports that have begun and not ended
     parked: dict[int | None, dict[str, ModuleType]] = {}
     current: dict[str, ModuleType] = {}
 
@@ -109,17 +119,28 @@ def run_file(path: str, name: str, seed: int) -> ModuleType:
         # Another version of the same program, such as the copy that a run has kept.
         for other in users_modules():
             del sys.modules[other]
-    if name in sys.modules:
-        return sys.modules[name]
-    sys.path.remove(os.path.dirname(path))
-    sys.path.insert(0, os.path.dirname(path))
-    # The file's random numbers must not depend on who needs it first.
-    with generators.forked(seed):
-        before = generators.position()
-        module = importlib.import_module(name)
-        imports.drew = imports.drew or generators.position() != before
-    imports.current = users_modules()
-    return module
+    module = sys.modules.get(name)
+    # Python lists a module as soon as some thread begins to run its file.
+    if module is not None and not imports.running:
+        return module
+    with turn():
+        return sys.modules.get(name) or import_seeded(os.path.dirname(path), name, seed)
+
+
+def import_seeded(folder: str, name: str, seed: int) -> ModuleType:
+    """Imports a module of the user's. The caller has the turn."""
+    sys.path[:] = [folder, *(other for other in sys.path if other != folder)]
+    imports.running += 1
+    try:
+        # The file's random numbers must not depend on who needs it first.
+        with generators.forked(seed):
+            before = generators.position()
+            module = importlib.import_module(name)
+            imports.drew = imports.drew or generators.position() != before
+        imports.current = users_modules()
+        return module
+    finally:
+        imports.running -= 1
 
 
 def import_as_guest(path: str, name: str) -> ModuleType:
@@ -239,12 +260,8 @@ def announce_draws() -> None:
 def in_turn(fork_rng: Callable[..., Any]) -> Callable[..., Any]:
     @contextlib.contextmanager
     def forked(*arguments: Any, **options: Any) -> Iterator[None]:
-        take_turn()
-        try:
-            with fork_rng(*arguments, **options):
-                yield
-        finally:
-            end_turn()
+        with turn(), fork_rng(*arguments, **options):
+            yield
     return forked
 
 

@@ -148,6 +148,33 @@ def repeats(seed):
   for (std::thread& thread : threads) thread.join();
 }
 
+TEST(InterpreterTest, AThreadWaitsForAFileThatAnotherIsRunning) {
+  // The file goes on only when the second thread has returned or is about to wait for the turn.
+  const std::string file = UserFile("halfway.py", R"(
+import sys, threading
+
+came = threading.Event()
+
+def second():
+    sys.setprofile(lambda frame, *_: frame.f_code.co_name == "turn" and came.set())
+    try:
+        seen.append(sys.evaluate_late())
+    finally:
+        came.set()
+
+seen = []
+thread = threading.Thread(target=second)
+thread.start()
+came.wait()
+late = 7
+)");
+  CHECK_OK(RunPython(std::nullopt, [&] {
+    py::module_::import("sys").attr("evaluate_late") =
+        py::cpp_function([file] { return Evaluate(file, "late"); });
+  }));
+  EXPECT_EQ(*Number(file, "thread.join() or sum(seen)"), 7);
+}
+
 TEST(InterpreterTest, GeneratorsTellWhetherSomebodyHasDrawn) {
   const std::string file = UserFile("maybe.py", "import random, numpy, torch\n");
   const auto draws = [&](const std::string& expression) {
