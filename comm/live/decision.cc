@@ -203,9 +203,10 @@ class Decision {
           "checkpoint, or this one without the checkpoint to join them");
     }
     if (refusal.empty()) return true;
-    // Members that reported for another cause may have stopped long ago, with settings that nobody
-    // has any more. The site applies again, and is refused if they answer that.
-    if (!entry_.starts_run() && !page_.alarm->applies()) return false;
+    // Members that answered another job's alarm may have stopped long ago, with settings that
+    // nobody has any more. The site applies again, and is refused if they answer that.
+    const bool has_asked = page_.alarm->by() == site && page_.alarm->job() == reporter.job;
+    if (!entry_.starts_run() && !has_asked) return false;
     (*entry_.mutable_refusal())[reporter.job] = refusal;
     if (rules_.misfit) entry_.add_news(Misfit(lead, site));
     return false;

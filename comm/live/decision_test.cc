@@ -120,17 +120,31 @@ TEST_F(DecisionTest, ANewcomerCatchesUpFirstUnlessTheMembersWaitForIt) {
   EXPECT_THAT(After(0).value().change().worker(), ElementsAre(0, 1, 2, 3));
 }
 
-TEST_F(DecisionTest, ASiteThatDiffersOrIsFarAheadIsRefused) {
-  Alarm("by: 3 applies: true");
-  for (const int site : {0, 1, 2}) {
-    Report(site, "is_member: true promise: 10");
-  }
+TEST_F(DecisionTest, ASiteThatDiffersIsRefused) {
+  Alarm("by: 3 job: 'j3' applies: true");
+  ReportMembers();
   Report(3, "", "j", "b");
-  Report(4, "step: 15");
   const live::Entry entry = After(0).value();
   EXPECT_THAT(entry.change().worker(), ElementsAre(0, 1, 2));
   EXPECT_EQ(entry.refusal().at("j3"), "site 3 and site 0 differ in the model");
+}
+
+TEST_F(DecisionTest, ASiteThatIsFarAheadIsRefused) {
+  Alarm("by: 4 job: 'j4' applies: true");
+  ReportMembers();
+  Report(4, "step: 15");
+  const live::Entry entry = After(0).value();
+  EXPECT_THAT(entry.change().worker(), ElementsAre(0, 1, 2));
   EXPECT_THAT(entry.refusal().at("j4"), HasSubstr("joining would discard its progress"));
+}
+
+TEST_F(DecisionTest, AnswersToAnEarlierJobOfASiteDoNotRefuseItsNextOne) {
+  Alarm("by: 3 job: 'j3' applies: true");
+  ReportMembers();
+  Report(3, "", "k", "b");
+  const live::Entry entry = After(0).value();
+  EXPECT_THAT(entry.change().worker(), ElementsAre(0, 1, 2));
+  EXPECT_TRUE(entry.refusal().empty());
 }
 
 TEST_F(DecisionTest, AReportThatAStoppedMemberHasLeftRefusesNobody) {
