@@ -377,6 +377,9 @@ absl::StatusOr<SweepDefinition> ParseSweep(const std::string& text, const std::s
   if (!sweep->has_name() && !base.name().empty()) sweep->set_name(base.name());
   FillDefaultsOf(definition.origin.format, sweep);
   std::vector<Problem> problems = Resolve(sweep);
+  // That has filled in an empty base, whose default plug-ins this program need not have.
+  const auto is_of_base = [](const Problem& one) { return absl::StartsWith(one.path, "base."); };
+  problems.erase(std::remove_if(problems.begin(), problems.end(), is_of_base), problems.end());
   if (problems.empty()) problems = Checker(sweep).Check();
   RETURN_IF_ERROR(ProblemsStatus(problems, locations));
   if (!sweep->has_larger_is_better()) {

@@ -10,7 +10,7 @@ starling_library(
         "//experiments/sweep:session",
         "//experiments/sweep/expansion",
         "//experiments/sweep/expansion:definition",
-        "//optim/algorithms/gossip",
+        "//optim/algorithms/allreduce",
         "//topology/ring",
     ],
 )

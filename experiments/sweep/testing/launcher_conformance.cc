@@ -38,6 +38,7 @@ constexpr char kThreeRuns[] = R"(
   seeds: 3
   base {
     workers: 2
+    algorithm { name: "allreduce" }
     topology { name: "ring" }
     model { name: "quadratic" }
     dataset { name: "no_data" }
@@ -119,6 +120,7 @@ class LaunchedSweep {
   // These have an element for each run.
   std::vector<std::string> States() const {
     std::vector<std::string> states;
+    states.reserve(expansion_.runs.size());
     for (const SweepRun& run : expansion_.runs) {
       states.emplace_back(RunStateName(directory_.StateOf(run.id)));
     }
