@@ -4,6 +4,7 @@ interpreter.cc executes this text in a dict of its own, so tracebacks call it "<
 """
 
 import contextlib
+import gc
 import importlib
 import importlib.machinery
 import importlib.util
@@ -224,7 +225,16 @@ if not is_guest:
         if hasattr(stream, "reconfigure"):
             stream.reconfigure(line_buffering=True)
 
+# What torch's import makes stays for good, so the garbage collector need not ever look at it.
+freezes = not is_guest and "torch" not in sys.modules
+if freezes:
+    gc.disable()
+
 import torch  # noqa: E402 (after the settings above)
+
+if freezes:
+    gc.freeze()
+    gc.enable()
 
 sys.meta_path.insert(0, Embedded())
 for package, files, extension in offered:

@@ -2,6 +2,7 @@
 
 import datetime
 import functools
+import gc
 import multiprocessing
 import os
 import sys
@@ -37,6 +38,7 @@ def device() -> torch.device:
 
 def _work(rank: int, count: int, folder: str, function: Callable[[], None], backend: str) -> None:
     os.environ.update(GLOO_SOCKET_IFNAME="lo", LOCAL_RANK=str(rank), LOCAL_WORLD_SIZE=str(count))
+    gc.freeze()  # Walking the parent's objects would be slow, and would copy their pages.
     os.chdir(folder)
     torch.set_num_threads(1)
     try:

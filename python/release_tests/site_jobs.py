@@ -2,6 +2,7 @@
 
 import contextlib
 import datetime
+import gc
 import multiprocessing
 import os
 import pathlib
@@ -53,6 +54,7 @@ def until(condition: Callable[[], Any]) -> None:
 
 def _work(name: str, rank: int, count: int, function: Callable[[], Any]) -> None:
     os.environ.update(GLOO_SOCKET_IFNAME="lo", LOCAL_RANK=str(rank), LOCAL_WORLD_SIZE=str(count))
+    gc.freeze()  # as in workers.py
     torch.set_num_threads(1)
     try:
         if workers.are_on_gpus():
