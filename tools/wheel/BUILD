@@ -53,7 +53,7 @@ python_test(
 
 py_binary(
     name = "current_torch",
-    srcs = ["current_torch.py"],
+    srcs = ["current_torch.py", "pinned_packages.py"],
     legacy_create_init = False,
     tags = ["torch"],
     deps = [":debian_wheel"],

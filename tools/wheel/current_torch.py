@@ -2,20 +2,19 @@
 
     ./bazelw run //tools/wheel:current_torch [-- NAME_test.py...]
 
-The base knows no torch, so the libraries of this build serve. The packages, about 6 GB, are
-installed once in ~/.cache/starling-pypi.
+The base knows no torch, so the libraries of this build serve.
 """
 
 import concurrent.futures
-import hashlib
 import os
 import subprocess
 import sys
 import tempfile
 from pathlib import Path
 
+import pinned_packages
 from debian_wheel import DebianWheel
-from environment import clean_variables, made_once, run
+from environment import clean_variables, run
 
 _TESTS = Path(os.environ["BUILD_WORKSPACE_DIRECTORY"], "python/release_tests")
 
@@ -24,23 +23,12 @@ def _packages_of(venv: Path) -> Path:
     return next(venv.glob("lib/*/site-packages"))
 
 
-def _requirements() -> Path:
-    """Returns a virtual environment with the pinned packages."""
-    pins = _TESTS / "requirements.txt"
-
-    def make(venv: Path) -> None:
-        run(sys.executable, "-m", "venv", venv)
-        run(venv / "bin/pip", "install", "--quiet", "--no-cache-dir", "-r", pins)
-
-    cache = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache", "starling-pypi")
-    return made_once(cache / hashlib.sha256(pins.read_bytes()).hexdigest()[:12], make)
-
-
 def _install(scratch: Path) -> Path:
     """Returns the Python of a new environment with the wheel, which sees the pinned packages."""
     venv = scratch / "venv"
     run(sys.executable, "-m", "venv", "--without-pip", venv)
-    (_packages_of(venv) / "pinned.pth").write_text(str(_packages_of(_requirements())))
+    pinned = pinned_packages.installed(_TESTS / "requirements.txt")
+    (_packages_of(venv) / "pinned.pth").write_text(str(_packages_of(pinned)))
     wheel = DebianWheel(scratch).archive(scratch)
     run(venv / "bin/python", "-m", "pip", "install", "--quiet", "--no-index", wheel)
     return venv / "bin/python"

@@ -1,0 +1,26 @@
+"""Installs a list of packages once, in ~/.cache/starling-pypi. Those of the tests take 6 GB.
+
+    pinned_packages.py REQUIREMENTS
+"""
+
+import hashlib
+import os
+import sys
+from pathlib import Path
+
+from environment import made_once, run
+
+
+def installed(pins: Path) -> Path:
+    """Returns a virtual environment with the packages. It waits for a process that makes it."""
+
+    def make(venv: Path) -> None:
+        run(sys.executable, "-m", "venv", venv)
+        run(venv / "bin/pip", "install", "--quiet", "--no-cache-dir", "-r", pins)
+
+    cache = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache", "starling-pypi")
+    return made_once(cache / hashlib.sha256(pins.read_bytes()).hexdigest()[:12], make)
+
+
+if __name__ == "__main__":
+    installed(Path(sys.argv[1]))
