@@ -92,7 +92,7 @@ sigset_t PrepareParent() {
 [[gnu::noinline]] pid_t SpawnChild(char* const* arguments, char* const* environment,
                                    const SubprocessOptions& options, const sigset_t& mask,
                                    int report) {
-  const pid_t parent = getpid(), child = vfork();
+  const pid_t parent = getpid(), child = vfork();  // NOLINT(bugprone-unsafe-functions)
   if (child != 0) return child;
   // glibc's execvpe neither allocates nor locks.
   if (PrepareChild(options, parent, mask)) execvpe(arguments[0], arguments, environment);

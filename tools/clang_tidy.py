@@ -17,7 +17,7 @@ from pathlib import Path
 sys.path.append(str(Path(__file__).resolve().parents[1] / "third_party/unity"))
 from units import Source, units
 
-_CLANG_TIDY = "/usr/bin/clang-tidy-14"
+_CLANG_TIDY = "/usr/bin/clang-tidy-22"
 _BATCH = 48
 # Walking a large syntax tree is a sixth faster in them.
 _HUGE_PAGES = {"GLIBC_TUNABLES": "glibc.malloc.hugetlb=1"}
@@ -69,7 +69,7 @@ class ClangTidy:
         if done.returncode == 0:
             return ""
         if len(batch) == 1:
-            return done.stdout + "lint: clang-tidy-14 failed\n"
+            return done.stdout + "lint: clang-tidy-22 failed\n"
         accused = [name for name in batch
                    if re.search(rf"(^|/){re.escape(name)}:\d+:\d+: error", done.stdout, re.M)]
         # After an error of the compiler, what it has found in the rest is not complete.

@@ -94,6 +94,7 @@ PortState ShakeHands(const Door& door, const std::string& secret) {
       return (ReadEvent(&watch).kind & kAnswered) != 0 ? PortState::kOurs : PortState::kOtherKeys;
     }
   } catch (const zmq::error_t&) {  // No descriptors are left, so nothing can be learned.
+    return PortState::kNoAnswer;
   }
   return PortState::kNoAnswer;
 }

@@ -87,7 +87,8 @@ absl::Status ExplainOutOfMemory(const absl::Status& status) {
   std::string wanted;
   constexpr absl::string_view kTried = "you tried to allocate ";
   if (const size_t tried = message.find(kTried); tried != absl::string_view::npos) {
-    const double bytes = std::atof(std::string(message.substr(tried + kTried.size())).c_str());
+    const std::string number(message.substr(tried + kTried.size()));
+    const double bytes = std::strtod(number.c_str(), nullptr);
     wanted = absl::StrCat(" for another ", MemoryText(bytes));
   }
   return absl::ResourceExhaustedError(absl::StrCat(context, "out of memory", wanted, Advice()));

@@ -158,6 +158,7 @@ const JoinedDataset* AsJoined(const Dataset& dataset) {
 
 const Dataset& ExamplesAt(int worker, const Dataset& dataset) {
   const JoinedDataset* joined = AsJoined(dataset);
+  // NOLINTNEXTLINE(bugprone-return-const-ref-from-parameter): Dataset is abstract.
   return joined == nullptr ? dataset : joined->Opened(worker);
 }
 

@@ -28,6 +28,7 @@ absl::StatusOr<std::unique_ptr<Presence>> Presence::Announce(const SiteFolder& s
   return self;
 }
 
+// NOLINTNEXTLINE(bugprone-exception-escape): JSON checks a type before the access that could throw.
 Presence::~Presence() {
   if (!repeater_) return;
   const bool announced = announced_;

@@ -80,6 +80,7 @@ void NetState::CheckShapes() const {
 
 std::vector<torch::Tensor> NetState::tensors() const {
   std::vector<torch::Tensor> tensors;
+  tensors.reserve(entries_.size());
   for (const Entry& entry : entries_) tensors.push_back(entry.tensor);
   return tensors;
 }

@@ -92,6 +92,7 @@ void ComputeStackedPass(const StageNet& stage, const Layout& layout,
   const std::vector<torch::Tensor> leaves = stack.stacked;
   for (size_t b = 0; b < inputs[first].buffers.size(); ++b) {
     std::vector<torch::Tensor> of_all;
+    of_all.reserve(workers.size());
     for (size_t w = 0; w < workers.size(); ++w) of_all.push_back(inputs[source(w)].buffers[b]);
     stack.own.push_back(inputs[first].buffers[b]);
     stack.stacked.push_back(torch::stack(of_all));

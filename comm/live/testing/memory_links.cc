@@ -125,6 +125,7 @@ class MemoryNetwork::Port final : public Links {
         process_(process),
         processes_(processes),
         courier_(courier) {}
+  // NOLINTNEXTLINE(bugprone-exception-escape): every line has a shared owner.
   ~Port() override { network_->Kill(address_); }
 
   std::string address() const override { return address_; }

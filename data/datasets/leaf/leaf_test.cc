@@ -1,6 +1,7 @@
 #include <cstdint>
 #include <filesystem>
 #include <fstream>
+#include <numeric>
 #include <string>
 #include <utility>
 #include <vector>
@@ -53,8 +54,8 @@ LeafConfig ThreeUsers() {
 
 template <typename T>
 std::vector<T> Field(const Dataset& dataset, Split split, int field) {
-  std::vector<int64_t> ids;
-  for (int64_t id = 0; id < dataset.size(split); ++id) ids.push_back(id);
+  std::vector<int64_t> ids(dataset.size(split));
+  std::iota(ids.begin(), ids.end(), 0);
   Batch batch;
   EXPECT_TRUE(dataset.Read(split, ids, 0, &batch).ok());
   const auto values = batch.fields[field].buffer().as<T>();

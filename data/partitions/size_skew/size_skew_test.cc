@@ -23,6 +23,7 @@ PluginRef Skew(double alpha, int64_t min_examples = 1) {
 std::vector<int64_t> Sizes(const PluginRef& ref, int workers, uint64_t seed, int64_t examples) {
   const Assignment assignment = Assign(ref, workers, seed, examples, {}, 0).value();
   std::vector<int64_t> sizes;
+  sizes.reserve(assignment.owned.size());
   for (const auto& owned : assignment.owned) sizes.push_back(static_cast<int64_t>(owned.size()));
   return sizes;
 }
