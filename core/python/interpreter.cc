@@ -21,6 +21,9 @@
 #include "core/python/warm_up.h"
 #include "core/status.h"
 
+// glibc calls `function` when this thread ends. `library` is any address in the caller's library.
+extern "C" int __cxa_thread_atexit_impl(void (*function)(void*), void* argument, void* library);
+
 namespace starling {
 namespace {
 
@@ -85,22 +88,19 @@ thread_local Turnless* turnless = nullptr;
 
 // Keeps Python's state of a thread until the thread ends. Otherwise every call would make a new
 // one, and map and unmap the memory of its stack.
-class ThreadState {
- public:
-  ThreadState() : is_own_(PyGILState_GetThisThreadState() == nullptr) {
-    if (!is_own_) return;
-    PyGILState_Ensure();
-    PyEval_SaveThread();
-  }
-  ~ThreadState() {
-    if (!is_own_) return;
-    if (PyGILState_Check() == 0) PyEval_RestoreThread(PyGILState_GetThisThreadState());
-    PyGILState_Release(PyGILState_UNLOCKED);
-  }
-
- private:
-  const bool is_own_;
-};
+void KeepThreadState() {
+  if (PyGILState_GetThisThreadState() != nullptr) return;
+  PyGILState_Ensure();
+  PyEval_SaveThread();
+  // Not the destructor of a thread_local: the libstdc++ of older conda environments runs those only
+  // after Python has lost track of the thread.
+  __cxa_thread_atexit_impl(
+      [](void* /*unused*/) {
+        if (PyGILState_Check() == 0) PyEval_RestoreThread(PyGILState_GetThisThreadState());
+        PyGILState_Release(PyGILState_UNLOCKED);
+      },
+      nullptr, &turn);
+}
 
 // Runs `body` and turns exceptions into a Status. The caller has the interpreter's lock.
 absl::Status Catch(const std::function<void()>& body) {
@@ -196,9 +196,7 @@ const absl::Status& Started() {
 
 absl::Status RunPython(std::optional<uint64_t> stream, const std::function<void()>& body) {
   RETURN_IF_ERROR(Started());
-  if (!is_guest) {
-    thread_local const ThreadState kept;
-  }
+  if (!is_guest) KeepThreadState();
   std::unique_lock<Turn> alone(turn, std::defer_lock);
   if (stream.has_value()) alone.lock();
   const py::gil_scoped_acquire interpreter;

@@ -175,6 +175,25 @@ late = 7
   EXPECT_EQ(*Number(file, "thread.join() or sum(seen)"), 7);
 }
 
+TEST(InterpreterTest, AThreadKeepsItsPythonLocalsUntilItEnds) {
+  const std::string file = UserFile("locals.py", R"(
+import threading, torch, weakref
+
+local = threading.local()
+alive = weakref.WeakValueDictionary()
+
+def store():
+    local.value = alive["value"] = torch.ones(3)
+    return len(alive)
+)");
+  EXPECT_EQ(*Number(file, "len(alive)"), 0);
+  std::thread([&] {
+    EXPECT_EQ(*Number(file, "store()"), 1);
+    EXPECT_EQ(*Number(file, "len(local.value)"), 3);
+  }).join();
+  EXPECT_EQ(*Number(file, "len(alive)"), 0);
+}
+
 TEST(InterpreterTest, GeneratorsTellWhetherSomebodyHasDrawn) {
   const std::string file = UserFile("maybe.py", "import random, numpy, torch\n");
   const auto draws = [&](const std::string& expression) {
