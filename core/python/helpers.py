@@ -43,7 +43,7 @@ class EngineError(RuntimeError):
 
 def place(path: str) -> str | None:
     """Returns the path of a user's source file relative to its folder; None for other files."""
-    if "-packages" + os.sep in path or path.startswith(os.path.dirname(os.__file__) + os.sep):
+    if libraries.include(path):
         return None
     package = getattr(sys.modules.get("starling"), "__path__", ())
     if path.startswith(tuple(f + os.sep for f in package)):
@@ -225,6 +225,9 @@ if not is_guest:
         if hasattr(stream, "reconfigure"):
             stream.reconfigure(line_buffering=True)
 
+sys.meta_path.insert(0, Embedded())
+libraries = import_embedded("starling_interpreter", own_files, "libraries")
+
 # What torch's import makes stays for good, so the garbage collector need not ever look at it.
 freezes = not is_guest and "torch" not in sys.modules
 if freezes:
@@ -236,7 +239,6 @@ if freezes:
     gc.freeze()
     gc.enable()
 
-sys.meta_path.insert(0, Embedded())
 for package, files, extension in offered:
     embed(package, files)
     Embedded.extensions.add(extension)

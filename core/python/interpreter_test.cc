@@ -1,5 +1,6 @@
 #include "core/python/interpreter.h"
 
+#include <filesystem>
 #include <string>
 #include <thread>
 #include <vector>
@@ -86,6 +87,26 @@ def fails_in_torch():
       HasSubstr("/random.py needs another name, because Python has a module random already"));
   EXPECT_THAT(ErrorOf(UserFile("script.txt", ""), "x"),
               HasSubstr("must have a name that ends in .py"));
+}
+
+TEST(InterpreterTest, APackageThatPipHasPutBesideTheUsersFileIsALibrary) {
+  const std::string file = UserFile("uses_target.py", R"(
+import by_pip.inner, single, sibling
+
+def fails_in(module):
+    module.fail()
+)");
+  const std::string folder = file.substr(0, file.rfind('/'));
+  std::filesystem::create_directory(folder + "/by_pip");
+  std::filesystem::create_directory(folder + "/by_pip-1.0.dist-info");
+  CHECK_OK(WriteFileAtomically(folder + "/by_pip-1.0.dist-info/RECORD",
+                               "by_pip/inner.py,,\nsingle.py,,\n"));
+  for (const char* name : {"/by_pip/inner.py", "/single.py", "/sibling.py"}) {
+    CHECK_OK(WriteFileAtomically(folder + name, "def fail():\n    raise ValueError\n"));
+  }
+  EXPECT_EQ(ErrorOf(file, "fails_in(by_pip.inner)"), "uses_target.py:5: ValueError");
+  EXPECT_EQ(ErrorOf(file, "fails_in(single)"), "uses_target.py:5: ValueError");
+  EXPECT_EQ(ErrorOf(file, "fails_in(sibling)"), "sibling.py:2: ValueError");
 }
 
 TEST(InterpreterTest, AnErrorOfTheEngineKeepsItsCodeAndPayloadAndGetsALine) {

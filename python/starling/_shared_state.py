@@ -6,7 +6,6 @@ Constants, caches, and logs that the method never reads are harmless.
 
 import collections
 import functools
-import os
 import sys
 import types
 from collections.abc import Iterable, Iterator
@@ -98,8 +97,9 @@ class SharedState:
             return False
         if f"{module}.".startswith(self._home.partition(".")[0] + "."):
             return True
-        libraries = os.path.dirname(os.__file__) + os.sep
-        return "-packages" + os.sep not in file and not file.startswith(libraries)
+        from starling_interpreter import libraries  # It exists once the engine has run Python.
+
+        return not libraries.include(file)
 
     def _walk(self) -> Iterator[tuple[str, Any, _contents.Content | None]]:
         queue = collections.deque(self._roots)

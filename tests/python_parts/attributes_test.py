@@ -1,10 +1,14 @@
 """State outside w.state is restored or refused, here in the own loop."""
 
+import importlib
 import io
 import os
+import pathlib
+import sys
 import tempfile
 import unittest
 import warnings
+from unittest import mock
 
 import starling
 import stateful
@@ -12,6 +16,13 @@ import torch
 from support import LR, samples
 
 ENTRY = "algorithm/python_attributes"
+COUNTER = """
+calls = 0
+
+def count():
+    global calls
+    calls = calls + 1
+"""
 
 
 class Loop:
@@ -118,6 +129,28 @@ class AttributesTest(unittest.TestCase):
         with self.assertWarnsRegex(UserWarning, "cannot hold the changes of self.rules"):
             resumed = Loop(stateful.CachesCode()).load(saved).run(2).weights()
         self.assertEqual(resumed, Loop(stateful.Gossip()).run(6).weights())
+
+    def test_the_variables_of_a_library_are_not_watched_wherever_pip_has_put_it(self):
+        folder = pathlib.Path(tempfile.mkdtemp(dir=os.environ.get("TEST_TMPDIR")))
+        (folder / "by_pip-1.0.dist-info").mkdir()
+        (folder / "by_pip-1.0.dist-info/RECORD").write_text("by_pip.py,,\n")
+
+        def run_with(name):
+            (folder / f"{name}.py").write_text(COUNTER)
+            importlib.invalidate_caches()
+            counter = importlib.import_module(name)
+
+            class Counting(stateful.Gossip):
+                def step(self, w):
+                    counter.count()
+                    super().step(w)
+
+            Loop(Counting()).run(6).saved()
+
+        with mock.patch.object(sys, "path", [*sys.path, str(folder)]):
+            run_with("by_pip")
+            with self.assertWarnsRegex(UserWarning, "the variable calls"):
+                run_with("by_hand")
 
     def test_a_compressor_may_keep_caches_and_statistics(self):
         weights = Loop(stateful.CachingCompressor()).run(9).weights()
