@@ -11,6 +11,7 @@
 #include <thread>
 #include <utility>
 
+#include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
 #include "comm/live/notes.pb.h"
@@ -80,9 +81,11 @@ class StoreServer {
     socket_ = OpenReconnectingSocket(&context_, zmq::socket_type::router, kSiteSilence);
     socket_.set(zmq::sockopt::router_mandatory, true);
     AskForPass(&socket_, pass);
-    socket_.bind(absl::StrCat("tcp://", address.host, ":", address.port));
+    // The watch begins first, or a client that is dialing already would go uncounted.
     zmq::socket_t events =
         WatchSocket(&context_, &socket_, ZMQ_EVENT_ACCEPTED | ZMQ_EVENT_DISCONNECTED);
+    const absl::Cleanup closer = [&] { CloseWatched(&socket_, &events); };
+    socket_.bind(absl::StrCat("tcp://", address.host, ":", address.port));
     zmq_pollitem_t items[] = {
         {door, 0, ZMQ_POLLIN, 0}, {events, 0, ZMQ_POLLIN, 0}, {socket_, 0, ZMQ_POLLIN, 0}};
     absl::Status status;
@@ -94,7 +97,6 @@ class StoreServer {
       }
       if (items[2].revents != 0) status = Answer();
     }
-    CloseWatched(&socket_, &events);
     return status;
   }
 

@@ -1,10 +1,16 @@
 #include "comm/live/embedded_store.h"
 
+#include <netinet/in.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
 #include <atomic>
+#include <chrono>
 #include <filesystem>
 #include <future>
 #include <memory>
 #include <string>
+#include <thread>
 
 #include "comm/live/store_testing.h"
 #include "core/files/file_io.h"
@@ -76,6 +82,27 @@ TEST_F(EmbeddedStoreTest, TheFirstWriteStandsAndALateClientGetsAllAtOnce) {
   EXPECT_EQ(clients_, 2);
   EXPECT_EQ(HeardStore(Client()).AwaitFirst(), a.keys());
   EXPECT_THAT(TryToServe().ToString(), HasSubstr("another program or run has the port"));
+}
+
+// The count decides when an unused store ends, so it must include a site that was dialing already.
+TEST_F(EmbeddedStoreTest, AConnectionCountsFromTheMomentThePortOpens) {
+  sockaddr_in place{};
+  place.sin_family = AF_INET;
+  place.sin_port = htons(address_.port);
+  place.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
+  for (int start = 0; start < 10; ++start) {
+    Start();
+    const int early = socket(AF_INET, SOCK_STREAM, 0);
+    while (connect(early, reinterpret_cast<sockaddr*>(&place), sizeof(place)) != 0) {
+      ASSERT_EQ(server_.wait_for(std::chrono::seconds(0)), std::future_status::timeout);
+      std::this_thread::yield();
+    }
+    HeardStore late(Client());
+    late.AwaitFirst();
+    EXPECT_EQ(clients_, 2);
+    close(early);
+    Stop();
+  }
 }
 
 TEST_F(EmbeddedStoreTest, WritesWaitForARestartAndClientsRefillALostFile) {
