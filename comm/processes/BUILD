@@ -66,14 +66,10 @@ starling_library(
 starling_library(name = "lost_lead")
 
 starling_library(
-    name = "meeting",
-    srcs = ["meeting.cc", "meeting_identities.cc"],
-    hdrs = ["meeting.h", "meeting_identities.h", "meeting_rules.h"],
-    visibility = ["//visibility:public"],
+    name = "fixed_meeting",
     deps = [
         ":gathering",
         ":key_check",
-        ":meeting_cc_proto",
         ":meeting_place",
         ":names",
         ":network",
@@ -81,6 +77,43 @@ starling_library(
         ":sockets",
         "//core:status",
         "//core/files:file_io",
+    ],
+)
+
+starling_test(
+    name = "fixed_meeting_test",
+    tags = ["zeromq"],
+    deps = [
+        ":control_channel",
+        ":fixed_meeting",
+        "//core:status",
+        "//core/files:file_io",
+        "//core/files:test_files",
+        "//third_party/zeromq",
+    ],
+)
+
+# Frozen, for programs of earlier releases. Starling's own must link neither this nor its messages
+# (tests/layering/query.sh).
+starling_library(
+    name = "meeting",
+    srcs = ["meeting.cc", "meeting_endpoints.cc", "meeting_identities.cc", "meeting_rules.cc"],
+    hdrs = ["meeting.h", "meeting_endpoints.h", "meeting_identities.h", "meeting_rules.h"],
+    batched = False,
+    visibility = ["//visibility:public"],
+    deps = [
+        ":control_channel",
+        ":gathering",
+        ":key_check",
+        ":meeting_cc_proto",
+        ":meeting_place",
+        ":names",
+        ":network",
+        ":sockets",
+        "//core:clock",
+        "//core:status",
+        "//core/files:file_io",
+        "//third_party/zeromq",
     ],
 )
 
@@ -99,6 +132,13 @@ starling_test(
         "//core/files:test_files",
         "//third_party/zeromq",
     ],
+)
+
+starling_test(name = "meeting_rules_test", deps = [":meeting"])
+
+starling_test(
+    name = "meeting_histories_test",
+    deps = [":meeting", ":meeting_cc_proto", "//core:status", "//core/random"],
 )
 
 starling_library(

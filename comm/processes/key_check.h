@@ -27,9 +27,10 @@ class KeyCheck {
   // too.
   absl::Status Look(int own);
 
- private:
+  // As Look, for the site of `worker` alone. Returns the sentence once, and never waits.
   std::optional<std::string> Poll(int worker);
 
+ private:
   struct Site {
     absl::Time next;  // knock
     std::future<PortState> answer;

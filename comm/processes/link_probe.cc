@@ -17,7 +17,7 @@ namespace {
 // of a run that has the port ignores it. Every request gets one answer.
 constexpr char kPing = 'p', kReport = 'r';
 
-constexpr absl::Duration kPatience = absl::Seconds(15);
+constexpr absl::Duration kProbeTimeout = absl::Seconds(15);
 constexpr int kPings = 5;
 constexpr int64_t kChunkBytes = 32 << 10;
 constexpr int64_t kFewestChunks = 4, kMostChunks = 2048;  // in flight
@@ -102,7 +102,7 @@ absl::StatusOr<std::unique_ptr<ProbeClient>> ProbeClient::Open(const Network& ne
     client->socket_ = OpenSocket(&client->context_, zmq::socket_type::dealer, kSiteSilence);
     client->socket_.set(zmq::sockopt::linger, 0);
     client->socket_.set(zmq::sockopt::rcvtimeo,
-                        static_cast<int>(absl::ToInt64Milliseconds(kPatience)));
+                        static_cast<int>(absl::ToInt64Milliseconds(kProbeTimeout)));
     ShowPass(&client->socket_, {kMeetingWord, network.secret});
     const SiteAddress& site = network.sites[to];
     client->socket_.connect(absl::StrCat("tcp://", site.host, ":", site.port + kMeetingPort));
@@ -124,7 +124,8 @@ absl::StatusOr<std::string> ProbeClient::Receive() {
   zmq::message_t answer;
   while (zmq_msg_recv(answer.handle(), socket_.handle(), 0) < 0) {
     if (zmq_errno() == EINTR) continue;
-    return absl::UnavailableError(absl::StrCat("no answer in ", absl::FormatDuration(kPatience)));
+    return absl::UnavailableError(
+        absl::StrCat("no answer in ", absl::FormatDuration(kProbeTimeout)));
   }
   return answer.to_string();
 }

@@ -15,8 +15,8 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
-#include "absl/strings/str_split.h"
 #include "comm/processes/control_channel.h"
+#include "comm/processes/meeting_endpoints.h"
 #include "core/clock.h"
 #include "core/files/file_io.h"
 #include "core/files/test_files.h"
@@ -30,6 +30,8 @@ namespace {
 
 using ::testing::ElementsAre;
 using ::testing::HasSubstr;
+using ::testing::Key;
+using ::testing::MatchesRegex;
 
 const absl::Duration kPatience = absl::Seconds(30);
 
@@ -115,21 +117,113 @@ TEST_F(MeetingTest, OneWorkerMeetsItself) {
   ArriveTogether({0});
 }
 
+TEST_F(MeetingTest, TheOthersGoOnWithoutWorker0AndLetItInLater) {
+  newest_ = {100, {0, 1, 2, 3}};
+  auto arrivals = ArriveTogether({1, 2, 3});
+  EXPECT_FALSE(arrivals[1].meeting->somebody_waits());
+
+  auto late = Arrive(OptionsOf(0));
+  while (!arrivals[1].meeting->somebody_waits()) {
+    WallClock().SleepUntil(WallClock().NowSeconds() + 1e-3);
+  }
+  EXPECT_FALSE(arrivals[2].meeting->somebody_waits());  // Only the lead knows.
+  arrivals.clear();
+
+  // All who wrote this checkpoint come at once, and yet they wait for worker 0.
+  {
+    std::lock_guard<std::mutex> lock(mutex_);
+    newest_ = {200, {1, 2, 3}};
+  }
+  std::map<int, std::future<Arrival>> coming;
+  for (int worker : {1, 2, 3}) coming[worker] = Arrive(OptionsOf(worker));
+  coming[0] = std::move(late);
+  for (auto& [worker, arrival] : coming) arrivals[worker] = arrival.get();
+  for (auto& [worker, arrival] : arrivals) ExpectEra(arrival, worker, {0, 1, 2, 3});
+  EXPECT_EQ(eras_, 2);
+}
+
+TEST_F(MeetingTest, HalfOfThemGoOnOnlyWithTheLowest) {
+  newest_ = {100, {1, 2}};
+  ArriveTogether({1});
+  patience_ = absl::Seconds(1);
+  EXPECT_EQ(Arrive(OptionsOf(2)).get().status.code(), absl::StatusCode::kUnavailable);
+}
+
 TEST_F(MeetingTest, NamesWhoIsMissing) {
   patience_ = absl::Milliseconds(1200);
+  auto highest = Arrive(OptionsOf(3));
   EXPECT_EQ(Arrive(OptionsOf(1)).get().status,
-            absl::UnavailableError("worker 1 has waited 1.2s for worker 0; the run begins when "
+            absl::UnavailableError("worker 1 has waited 1.2s for workers 0, 2; the run begins when "
                                    "all 4 have come"));
-  EXPECT_EQ(Arrive(OptionsOf(0)).get().status,
-            absl::UnavailableError("worker 0 has waited 1.2s for workers 1, 2, 3; the run begins "
-                                   "when all 4 have come"));
+  EXPECT_EQ(highest.get().status.code(), absl::StatusCode::kUnavailable);
+
+  newest_ = {100, {0, 1, 2}};
+  EXPECT_EQ(Arrive(OptionsOf(1)).get().status,
+            absl::UnavailableError(
+                "worker 1 has waited 1.2s for workers 0, 2; to go on after step 100, it needs at "
+                "least 1 workers, and more than half of those who were there: 0, 1, 2. Start "
+                "all workers again with --resume, on whatever machines there are"));
   EXPECT_EQ(eras_, 0);
+}
+
+TEST_F(MeetingTest, NoEraBeginsWithFewerThanMinWorkers) {
+  patience_ = absl::Milliseconds(1200);
+  newest_ = {100, {0, 1}};
+  Meeting::Options options = OptionsOf(0);
+  options.min_workers = 2;
+  EXPECT_THAT(std::string(Arrive(options).get().status.message()),
+              HasSubstr("for worker 1; to go on after step 100, it needs at least 2 workers"));
+}
+
+// NFS may show a new checkpoint to some machines later than to others.
+TEST_F(MeetingTest, NobodyGoesBackBehindACheckpointThatAnotherOneSees) {
+  newest_ = {200, {1, 2}};
+  Meeting::Options lead = OptionsOf(0);
+  lead.newest = [calls = 0]() mutable {
+    return ++calls < 100 ? Writers{100, {0, 1, 2}} : Writers{200, {1, 2}};
+  };
+  auto other = Arrive(OptionsOf(1));
+  ExpectEra(Arrive(lead).get(), 0, {0, 1});
+  ExpectEra(other.get(), 1, {0, 1});
+
+  patience_ = absl::Seconds(2);
+  lead.patience = patience_;
+  lead.newest = [] { return Writers{100, {0, 1, 2}}; };
+  other = Arrive(OptionsOf(1));
+  EXPECT_EQ(Arrive(lead).get().status,
+            absl::UnavailableError(absl::StrCat(
+                "worker 0 has waited 2s for the checkpoint after step 200, which another worker "
+                "sees; is ",
+                directory_, " the same directory on all machines?")));
+  other.wait();
+}
+
+TEST_F(MeetingTest, WithoutCallbacksAllMustCome) {
+  workers_ = 3;
+  const auto arrive = [&](int worker) {
+    Meeting::Options options = OptionsOf(worker);
+    options.newest = nullptr;
+    options.begin = nullptr;
+    options.fenced = true;
+    options.start_patience = absl::ZeroDuration();
+    return Arrive(options);
+  };
+  auto lead = arrive(0), second = arrive(1);
+  EXPECT_EQ(lead.wait_for(absl::ToChronoSeconds(absl::Seconds(4))), std::future_status::timeout);
+  auto last = arrive(2);
+  const Arrival arrivals[] = {lead.get(), second.get(), last.get()};
+  for (const Arrival& arrival : arrivals) {
+    EXPECT_EQ(arrival.status, absl::OkStatus());
+    EXPECT_THAT(arrival.gathering.workers, ElementsAre(0, 1, 2));
+    EXPECT_EQ(arrival.gathering.text, "");
+  }
 }
 
 TEST_F(MeetingTest, AllAreToldWhoDoesNotFit) {
   std::vector<std::future<Arrival>> coming;
   for (int worker = 0; worker < 4; ++worker) {
     Meeting::Options options = OptionsOf(worker);
+    options.newest = nullptr;
     options.identity = worker == 2 ? "other" : "usual";
     options.misfit = [](int, const std::string& identity) { return "it is " + identity; };
     coming.push_back(Arrive(options));
@@ -171,8 +265,8 @@ TEST_F(MeetingTest, StrangersNeitherGetInNorHoldAnybodyUp) {
   newest_ = {0, {0, 1}};
   auto lead = Meeting::Open(OptionsOf(0));
   ASSERT_EQ(lead.status(), absl::OkStatus());
-  const std::vector<std::string> address = absl::StrSplit(*ReadFile(directory_ + "/0"), ' ');
-  const std::string& port = address[2];
+  const std::string endpoints = *ReadFile(directory_ + "/0");
+  const std::string port = endpoints.substr(endpoints.rfind(':') + 1);
 
   sockaddr_in to{};
   to.sin_family = AF_INET;
@@ -211,6 +305,19 @@ TEST_F(MeetingTest, StrangersNeitherGetInNorHoldAnybodyUp) {
     EXPECT_FALSE(stranger->recv(answer, zmq::recv_flags::dontwait));
   }
   for (int socket : sockets) close(socket);
+}
+
+TEST(MeetingEndpoints, TellsWhereOthersListen) {
+  const std::string directory = NewDirectory();
+  CHECK_OK(WriteEndpoints(directory, 1, "tcp://0.0.0.0:4711"));
+  CHECK_OK(WriteEndpoints(directory, 12, "tcp://127.0.0.1:4712"));
+  CHECK_OK(WriteEndpoints(directory, 3, "tcp://0.0.0.0:4713"));
+  CHECK_OK(WriteFileAtomically(directory + "/secret", "not an address"));
+  const auto endpoints = ReadEndpoints(directory, {0, 1, 12});
+  EXPECT_THAT(endpoints, ElementsAre(Key(1), Key(12)));
+  EXPECT_THAT(endpoints.at(1), MatchesRegex("tcp://[0-9.]+:4711( tcp://[0-9.]+:4711)*"));
+  EXPECT_EQ(endpoints.at(12), "tcp://127.0.0.1:4712");
+  EXPECT_TRUE(ReadEndpoints(directory + "/none", {1}).empty());
 }
 
 }  // namespace

@@ -9,13 +9,13 @@
 namespace starling {
 namespace {
 
-constexpr size_t kKeyCharacters = 40, kKeyBytes = 32;
+constexpr size_t kEncodedKeySize = 40, kKeyBytes = 32;
 constexpr int kLastPort = 65535;
 
 }  // namespace
 
 absl::StatusOr<std::string> NewSecret() {
-  char public_key[kKeyCharacters + 1], secret_key[kKeyCharacters + 1];
+  char public_key[kEncodedKeySize + 1], secret_key[kEncodedKeySize + 1];
   if (zmq_curve_keypair(public_key, secret_key) != 0) {
     return absl::UnimplementedError("this ZeroMQ was built without its CURVE mechanism");
   }
@@ -25,7 +25,7 @@ absl::StatusOr<std::string> NewSecret() {
 absl::Status CheckNetwork(const Network& network) {
   if (network.secret.empty() && network.sites.empty()) return absl::OkStatus();
   uint8_t key[kKeyBytes];
-  if (network.secret.size() != kKeyCharacters || network.secret.find('\0') != std::string::npos ||
+  if (network.secret.size() != kEncodedKeySize || network.secret.find('\0') != std::string::npos ||
       zmq_z85_decode(key, network.secret.c_str()) == nullptr) {
     return absl::InvalidArgumentError("the secret is not a CURVE key of 40 characters");
   }

@@ -304,7 +304,8 @@ class Training {
  private:
   absl::Status Meet(const Job& job) {
     stopper_->set_can_end_now(true);
-    absl::StatusOr<std::unique_ptr<Meeting>> meeting = OpenMeeting(*job.plan, place_.directory);
+    absl::StatusOr<std::unique_ptr<FixedMeeting>> meeting =
+        OpenMeeting(*job.plan, place_.directory);
     absl::StatusOr<Gathering> met = meeting.ok() ? (*meeting)->Join() : meeting.status();
     stopper_->set_can_end_now(false);
     SetLead(!met.ok() || Launch()->rank == 0);  // After an error nobody else may be there to tell.

@@ -151,7 +151,7 @@ starling_library(
         ":own_site",
         ":worker_identity_cc_proto",
         "//comm:backend_facts",
-        "//comm/processes:meeting",
+        "//comm/processes:fixed_meeting",
         "//comm/processes:network",
         "//comm/processes:process_group",
         "//core:status",

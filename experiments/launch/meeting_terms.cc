@@ -89,9 +89,9 @@ void SayThatStartWaits(const std::string& run_directory) {
   }
 }
 
-absl::StatusOr<std::unique_ptr<Meeting>> OpenMeeting(const Plan& plan,
-                                                     const std::string& run_directory) {
-  Meeting::Options options;
+absl::StatusOr<std::unique_ptr<FixedMeeting>> OpenMeeting(const Plan& plan,
+                                                          const std::string& run_directory) {
+  FixedMeeting::Options options;
   options.directory = WorkersDirectory(run_directory);
   options.worker = Launch()->rank;
   options.workers = plan.config.workers();
@@ -112,7 +112,7 @@ absl::StatusOr<std::unique_ptr<Meeting>> OpenMeeting(const Plan& plan,
                                                                  const std::string& identity) {
     return Misfit(worker, identity, me, own);
   };
-  return Meeting::Open(std::move(options));
+  return FixedMeeting::Open(std::move(options));
 }
 
 absl::Status CheckAllFit(const Plan& plan, ProcessGroup* group) {

@@ -8,7 +8,7 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
-#include "comm/processes/meeting.h"
+#include "comm/processes/fixed_meeting.h"
 #include "comm/processes/process_group.h"
 #include "experiments/plan/plan.h"
 
@@ -23,8 +23,8 @@ std::string Misfit(int worker, const std::string& identity, int other, const std
 absl::Duration SilenceOf(const Experiment& config, absl::Duration usual);
 
 // Opens the meeting of all workers, in the run directory or at the sites.
-absl::StatusOr<std::unique_ptr<Meeting>> OpenMeeting(const Plan& plan,
-                                                     const std::string& run_directory);
+absl::StatusOr<std::unique_ptr<FixedMeeting>> OpenMeeting(const Plan& plan,
+                                                          const std::string& run_directory);
 
 // Tells the user that a start waits for the other workers.
 void SayThatStartWaits(const std::string& run_directory);

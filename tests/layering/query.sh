@@ -36,7 +36,7 @@ forbid() {
   local from=$1 && shift
   none "$from/ must not depend on $*" \
     "let own = $(targets "$from") in somepath(
-      \$own - kind('_test|test_suite|clang_objects|unity_deps', \$own) - attr(tags, deprecated, \$own),
+      \$own - kind('_test|test_suite|clang_objects|unity_deps|test_source', \$own) - attr(tags, deprecated, \$own),
       $(targets "$@"))"
 }
 
@@ -52,6 +52,9 @@ none 'in comm/ only comm/backends/sim may depend on cluster' \
   "somepath($(targets comm) - $(targets comm/backends/sim), $(targets cluster))"
 none 'no plug-in depends on another' \
   'attr(tags, starling_plugin, deps(labels(deps, attr(tags, starling_plugin, //...))))'
+none 'the program and the Python package do not link the frozen Meeting' \
+  'somepath(//experiments:starling + //experiments:main + //python:package + //python/native:all,
+    //comm/processes:meeting + //comm/processes:meeting_proto)'
 none 'a test that uses LibTorch needs the tag torch, by which sanitizers leave it out' \
   'somepath(tests(//...) - attr(tags, "\b(torch|mpi|manual)\b", //...), //third_party/torch)'
 
