@@ -30,7 +30,8 @@ absl::StatusOr<SiteFolder> Read(const std::string& folder) {
   RETURN_IF_ERROR(LoadText(site.File(kSiteFile), &config));
   site.worker = config.worker();
   site.store_members = config.store_members();
-  if (!config.store().empty()) site.store = config.store();
+  site.names_store = !config.store().empty();
+  if (site.names_store) site.store = config.store();
   site.added = config.added();
   for (const SiteConfig::Address& address : config.site()) {
     site.network.sites.push_back({address.host(), address.port()});

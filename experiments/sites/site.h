@@ -43,6 +43,7 @@ struct SiteFolder {
   int store_members = 0;           // the first so many sites run etcd
   std::string store = kEtcdStore;  // one of the two names, or an absolute path
   bool added = false;              // after the first sites, whose folders do not name it
+  bool names_store = true;         // false in earlier releases' folders, which may lack etcd
 
   int sites() const { return static_cast<int>(network.sites.size()); }
   std::string File(absl::string_view name) const;

@@ -46,9 +46,7 @@ std::string SiteText(const SiteFolder& site) {
   }
   absl::StrAppend(&text, "store_members: ", site.store_members, "\nlisten_host: \"",
                   site.network.listen_host, "\"\n");
-  if (site.store != kEtcdStore) {
-    absl::StrAppend(&text, "store: \"", absl::Utf8SafeCEscape(site.store), "\"\n");
-  }
+  absl::StrAppend(&text, "store: \"", absl::Utf8SafeCEscape(site.store), "\"\n");
   return site.added ? text + "added: true\n" : text;
 }
 

@@ -58,7 +58,7 @@ TEST(SiteFolders, TheStoreIsEtcdUnlessTheFolderNamesAnother) {
   for (const std::string store : {"etcd", "embedded", "/mnt/a \"b\"\\ü"}) {
     const SiteFolder site = WriteSiteFolders(NewDirectory(), {"a", "b"}, store).value()[1];
     EXPECT_EQ(ReadSite(site.folder).value().store, store);
-    EXPECT_EQ(ReadFile(site.File(kSiteFile))->find("store:") == std::string::npos, store == "etcd");
+    EXPECT_TRUE(ReadSite(site.folder).value().names_store);
     EXPECT_TRUE(fs::exists(site.File(kEtcdConfigFile)));  // for `train`
   }
   EXPECT_THAT(WriteSiteFolders(NewDirectory(), {"a", "b"}, "embeded").status().ToString(),

@@ -68,6 +68,20 @@ class StoresTest(unittest.TestCase):
             self.assertEqual(result.returncode, code, result.stderr)
             self.assertIn("3.3.25, which is too old", result.stdout + result.stderr)
 
+    def test_folders_that_name_no_store_need_no_etcd(self):
+        run = self.sites()
+        for site in range(3):
+            file = Path(run.net.disk(site), "site/site.textproto")
+            file.write_text(file.read_text().replace('store: "etcd"\n', ""))
+        without_etcd = ["env", "PATH=/nowhere"]
+        for site in range(3):  # The others have etcd, and must not wait for the write of site 1.
+            command = [run.binary, "doctor", "--site=site"]
+            run.processes[site] = run.net.start(site, without_etcd * (site == 1) + command)
+        self.assertEqual(run.codes(), [0] * 3, run.logs())
+        self.assertRegex(run.net.log(1), r"note +the store of these sites is etcd, which is not")
+        for site in 0, 2:
+            self.assertRegex(run.net.log(site), "note +not tried, because site 1 cannot use etcd")
+
     def test_the_embedded_store_outlives_its_site_and_serves_train(self):
         run = self.sites("--store=embedded")
         self.assertEqual(self.doctors(run, "--processes=2"), [0] * 3, run.logs())

@@ -38,6 +38,9 @@ constexpr absl::Duration kFarewell = absl::Seconds(5);
 // Outlasts the founding of etcd, and its first election.
 constexpr absl::Duration kLeastStorePatience = absl::Seconds(30);
 
+// In the `source` of a site's measurements, this tells the others not to wait for its store.
+constexpr char kSiteLacksStore[] = "no store";
+
 void Row(const std::string& what, const std::string& found) {
   std::printf("%s", RowText(what, found, 20).c_str());
   std::fflush(stdout);
@@ -78,7 +81,7 @@ class SiteDoctor {
     auto server = ProbeServer::Open(site_.network, me_, PortsOf(me_) - kSitePorts);
     is_fine_ = server.ok();
     Row("ports", server.ok() ? PortRange(me_) : std::string(server.status().message()));
-    const bool may_reach_store = Judge(CheckStoreLocally(site_));
+    may_reach_store_ = Judge(CheckStoreLocally(site_));
     if (server.ok()) {
       Row("waiting", absl::StrCat("up to ", absl::FormatDuration(patience),
                                   " for the other sites to run this command too"));
@@ -95,7 +98,11 @@ class SiteDoctor {
     const std::string cluster = PrintText(Cluster());
     RETURN_IF_ERROR(WriteFileAtomically(out, cluster));
     std::printf("cluster file for predict and advise: %s\n", out.c_str());
-    if (!may_reach_store) return 1;
+    if (may_reach_store_ && !site_.names_store && site_without_store_ >= 0) {
+      Note(absl::StrCat("not tried, because site ", site_without_store_, " cannot use etcd"));
+      may_reach_store_ = false;
+    }
+    if (!may_reach_store_) return is_fine_ ? 0 : 1;
     clients_.clear();
     server->reset();             // It has the store's ports.
     absl::SleepFor(2 * kPause);  // So may the others, who learn the end a little later.
@@ -122,10 +129,20 @@ class SiteDoctor {
     return absl::StrCat(AddressOf(site).port, " to ", AddressOf(site).port + PortsOf(site) - 1);
   }
 
+  static void Note(absl::string_view about_store) {
+    Row("note", absl::StrCat(about_store, "; only runs with min_workers and loops need the store"));
+  }
+
+  // Sites whose folders name no store may have been set up without one.
   bool Judge(const absl::Status& store) {
-    if (!store.ok()) Row("store", std::string(store.message()));
-    is_fine_ = is_fine_ && store.ok();
-    return store.ok();
+    if (store.ok()) return true;
+    if (site_.names_store || site_.added) {
+      Row("store", std::string(store.message()));
+      is_fine_ = false;
+    } else {
+      Note(store.message());
+    }
+    return false;
   }
 
   void Write(const std::string& word, const std::vector<int>& writers, absl::Duration patience) {
@@ -221,6 +238,7 @@ class SiteDoctor {
       if (const absl::Status status = Measure(site, &own); !status.ok()) GiveUp(site, status);
     }
     Add(own);
+    if (!may_reach_store_) own.set_source(kSiteLacksStore);
     server->Publish(own.SerializeAsString());
     for (int site = me_ + 1; site < site_.sites(); ++site) Fetch(site);
     const absl::Time end = absl::Now() + kFarewell;
@@ -284,6 +302,7 @@ class SiteDoctor {
       if (report->has_value()) {
         ClusterSpec theirs;
         if (theirs.ParseFromString(**report)) Add(theirs);
+        if (theirs.source() == kSiteLacksStore) site_without_store_ = site;
         return;
       }
       absl::SleepFor(kPause);
@@ -320,7 +339,8 @@ class SiteDoctor {
 
   const SiteFolder site_;
   const int me_, processes_;
-  bool is_fine_ = true, has_other_keys_ = false;
+  bool is_fine_ = true, has_other_keys_ = false, may_reach_store_ = false;
+  int site_without_store_ = -1;                          // another one that has said so
   std::map<int, std::unique_ptr<ProbeClient>> clients_;  // by site, for those that take part
   std::map<std::pair<std::string, std::string>, SiteLink> links_;
   double fastest_gbps_ = 0;
