@@ -3,7 +3,7 @@ load("//tools/deprecated:labels.bzl", "deprecated_aliases")
 
 package(default_visibility = ["//:__subpackages__"])
 
-exports_files(["plugin.bzl"])
+exports_files(["plugin.bzl", "version.h"])
 
 starling_library(
     name = "status",
@@ -109,6 +109,8 @@ starling_library(name = "cpu_level", visibility = ["//visibility:public"], deps 
 starling_library(name = "installed", srcs = [], visibility = ["//:__subpackages__"])
 
 starling_library(name = "part_loader")
+
+starling_library(name = "version", srcs = [], visibility = ["//:__subpackages__"])
 
 starling_library(name = "allocation_counter", testonly = True)
 

@@ -66,6 +66,7 @@ starling_library(
     deps = [
         "//core:events",
         "//core:installed",
+        "//core:version",
         "//core/config:nearest",
         "//core/memory:exhaustion",
         "//experiments/commands",
@@ -75,7 +76,7 @@ starling_library(
     ],
 )
 
-starling_test(name = "driver_test", deps = [":driver", "//experiments/commands"])
+starling_test(name = "driver_test", deps = [":driver", "//core:version", "//experiments/commands"])
 
 starling_library(
     name = "main",

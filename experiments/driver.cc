@@ -12,6 +12,7 @@
 #include "core/events.h"
 #include "core/installed.h"
 #include "core/memory/exhaustion.h"
+#include "core/version.h"
 #include "experiments/commands/commands.h"
 #include "experiments/launch/launch.h"
 #include "experiments/record/origin/build_stamp.h"
@@ -44,9 +45,11 @@ int Usage(FILE* out) {
   return out == stdout ? 0 : 2;
 }
 
+// Scripts take the second word for the commit, so the version comes last.
 int Version() {
-  std::printf("starling %s%s\n", BuildCommit().empty() ? "unknown" : BuildCommit().c_str(),
-              BuildIsDirty() ? " (dirty)" : "");
+  std::printf("starling %s%s version %s\n",
+              BuildCommit().empty() ? "unknown" : BuildCommit().c_str(),
+              BuildIsDirty() ? " (dirty)" : "", kStarlingVersion);
   return 0;
 }
 

@@ -7,6 +7,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/strings/str_join.h"
+#include "core/version.h"
 #include "experiments/commands/commands.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
@@ -65,6 +66,13 @@ TEST(Driver, TellsOfAnErrorAndHasACodeForIt) {
   const Answer answer = AnswerTo({"train", "--steps=0"});
   EXPECT_EQ(answer.code, 1);
   EXPECT_EQ(answer.err, "starling: no steps\n");
+}
+
+TEST(Driver, PrintsTheCommitAndThenTheVersion) {
+  EXPECT_THAT(
+      AnswerTo({"--version"}).out,
+      testing::MatchesRegex(std::string("starling ([0-9a-f]+|unknown)( \\(dirty\\))? version ") +
+                            kStarlingVersion + "\n"));
 }
 
 TEST(Driver, KnowsVerbsThatAreNotLinked) {

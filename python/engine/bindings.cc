@@ -3,6 +3,8 @@
 #include <string>
 #include <vector>
 
+#include "core/version.h"
+
 namespace starling {
 namespace {
 
@@ -38,6 +40,7 @@ bool AddBindings(void (*define)(py::module_& module)) {
 
 PYBIND11_MODULE(_engine, module) {
   module.doc() = "Starling's C++ engine.";
+  module.attr("VERSION") = py::str(kStarlingVersion);
   for (const auto define : Definitions()) define(module);
 }
 

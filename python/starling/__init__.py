@@ -40,6 +40,8 @@ __all__ = ["ConfigError", "Error", "RunError", *(n for n in _MODULES if n not in
 
 
 def __getattr__(name: str) -> Any:
+    if name == "__version__":
+        return importlib.import_module("starling._engine").VERSION
     if name not in _MODULES:
         raise AttributeError(f"module 'starling' has no attribute {name!r}")
     module = importlib.import_module("starling." + _MODULES[name])

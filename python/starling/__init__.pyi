@@ -25,3 +25,5 @@ from starling.results import load as load
 from starling.runs import sweep as sweep
 from starling.runs import train as train
 from starling.topologies import topology as topology
+
+__version__: str

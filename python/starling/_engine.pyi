@@ -3,6 +3,8 @@ from typing import Any
 
 _Buffer = tuple[int, int, str]
 
+VERSION: str
+
 class LoopPlan:
     def __init__(self, **request: Any) -> None: ...
     def facts(self) -> dict[str, Any]: ...

@@ -15,7 +15,7 @@ py_library(
         "users_torch.py",
         "vendor.py",
     ],
-    data = ["no_mpi.c", "//:LICENSE", "//:README.md"],
+    data = ["no_mpi.c", "//:LICENSE", "//:README.md", "//core:version.h"],
     imports = ["."],
     deps = ["//third_party/conda"],
 )

@@ -16,12 +16,12 @@ from pathlib import Path
 
 from vendor import MPI_STAND_IN, Vendor
 
-NAME = "starling_train"
-VERSION = "0.3.0"
-
 _HERE = Path(__file__).resolve().parent
 _PROGRAMS = ["spm_encode", "spm_train"]
 _CORE, _PROGRAM = "libstarling_core.so", "libstarling_program.so"
+
+NAME = "starling_train"
+(VERSION,) = re.findall(r'Version\[\] = "(.+)";', (_HERE.parents[1] / "core/version.h").read_text())
 
 
 def _suffix(python_version: str) -> str:

@@ -1,0 +1,13 @@
+// The version of this release, for the program, the Python package and the wheel.
+#ifndef CORE_VERSION_H_
+#define CORE_VERSION_H_
+
+namespace starling {
+
+// tools/wheel/contents.py reads this line. Raise it for every release, and enter it in the table of
+// formats in docs/upgrade.md.
+inline constexpr char kStarlingVersion[] = "0.4.0";
+
+}  // namespace starling
+
+#endif  // CORE_VERSION_H_
