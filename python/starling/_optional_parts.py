@@ -144,8 +144,9 @@ def _build(part: str) -> Path:
     except OSError as error:
         raise Error(
             f"the part {part} is missing, and could not be built here: {error}\n"
-            f"The build needs the network, and writes to {folder.parent}. On a machine that has "
-            "the network and shares that folder, such as a login node, run\n"
+            f"The build writes to {folder.parent}, and needs the network unless pip's downloads "
+            "are in the build cache. On a machine that has the network and shares that folder, "
+            "such as a login node, run\n"
             f"  {shlex.quote(sys.executable)} -m starling build {part}"
         ) from error
     return folder

@@ -1,6 +1,7 @@
 """The build backend (PEP 517). It takes two settings, as in `pip install -C parts=none`:
 
-parts    `all` that this environment can use, `none`, or some of torch,sim,cuda
+parts    `all` that this environment can use, `none`, or some of torch,sim,cuda. By default
+         `torch` is built, and what the others need is downloaded
 pythons  further versions of Python for the base, such as 3.10,3.11,3.12,3.13
 """
 
@@ -54,24 +55,45 @@ def _pythons(settings: Settings, python: pytorch.Python) -> list[str]:
 
 def chosen_parts(settings: Settings, python: pytorch.Python) -> dict[str, pytorch.Torch | None]:
     """Returns the parts to build, each with the torch that it needs."""
-    asked = _setting(settings, "parts") or ["all"]
+    asked = _setting(settings, "parts")
     if asked == ["none"]:
         return {}
-    if asked != ["all"] and not set(asked) <= set(parts.NAMES):
+    if asked in ([], ["all"]):
+        return _fitting(parts.NAMES if asked else ["torch"], python, required=False)
+    if not set(asked) <= set(parts.NAMES):
         raise BuildError(
             f"parts is {','.join(asked)}; it must be all, none, or some of {','.join(parts.NAMES)}"
         )
+    named = [part for part in parts.NAMES if part in asked or (part == "torch" and "cuda" in asked)]
+    return _fitting(named, python, required=True)
+
+
+def _fitting(
+    names: list[str], python: pytorch.Python, *, required: bool
+) -> dict[str, pytorch.Torch | None]:
     folder = users_torch.find(python)
-    chosen = {}
-    for part in parts.NAMES:
-        if asked == ["all"] or part in asked or (part == "torch" and "cuda" in asked):
-            try:
-                chosen[part] = parts.torch_for(part, folder, python)
-            except BuildError as error:
-                if asked != ["all"] or (part == "torch" and os.environ.get("LIBTORCH_HOME")):
-                    raise BuildError(f"the part {part} cannot be built: {error}") from error
-                say(f"leaving out the part {part}, which is built on first need: {error}")
-    return chosen
+    fitting = {}
+    for part in names:
+        try:
+            fitting[part] = parts.torch_for(part, folder, python)
+        except BuildError as error:
+            if required or (part == "torch" and os.environ.get("LIBTORCH_HOME")):
+                raise BuildError(f"the part {part} cannot be built: {error}") from error
+            say(f"leaving out the part {part}, which is built on first need: {error}")
+    return fitting
+
+
+def _download_for_later(python: pytorch.Python, prefix: Path, has_torch: bool) -> None:
+    """A failure ends the installation, because pip shows no message of one that succeeds."""
+    for part, torch in _fitting(["sim", "cuda"], python, required=False).items():
+        try:
+            parts.download(part, torch, prefix)
+        except BuildError as error:
+            raise BuildError(
+                f"what the part {part} needs could not be downloaded: {error}\n"
+                f"With `-C parts={'torch' if has_torch else 'none'}` pip installs the same "
+                "without these downloads. The other parts then need the network on first use."
+            ) from error
 
 
 def _fill(
@@ -126,6 +148,8 @@ def build_wheel(
         python = libraries.this_python()
         chosen, pythons = chosen_parts(config_settings, python), _pythons(config_settings, python)
         with libraries.compiler(python) as compiler:
+            if not _setting(config_settings, "parts"):
+                _download_for_later(python, compiler.prefix, "torch" in chosen)
             _fill(Path(tree), compiler, chosen, pythons)
         return contents.archive(Path(tree), Path(wheel_directory)).name
 

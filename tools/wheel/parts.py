@@ -15,6 +15,7 @@ import bazel
 import contents
 import libraries
 import pytorch
+import simgrid
 from environment import BuildError
 from vendor import Vendor
 
@@ -40,6 +41,14 @@ def torch_for(part: str, folder: Path | None, python: pytorch.Python) -> pytorch
             )
         pytorch.check_cuda(str(torch.cuda))
     return torch
+
+
+def download(part: str, torch: pytorch.Torch | None, prefix: Path) -> None:
+    """Fetches what the part needs beyond the base, so that it builds without a network."""
+    if part == "sim":
+        simgrid.download(prefix)
+    elif part == "cuda" and torch:
+        pytorch.cuda_home(str(torch.cuda), prefix)
 
 
 def lay_out(

@@ -23,6 +23,7 @@ REPOSITORY, WORK = map(Path, sys.argv[1:3])
 URL = f"git+file://{REPOSITORY}"
 SHARED = sys.argv[3:]
 CACHE = os.environ["XDG_CACHE_HOME"]
+BUILD_CACHE = os.environ.get("STARLING_BUILD_CACHE") or f"{CACHE}/starling-build"
 DIST = Path(CACHE, "dist")
 TOOLS = WORK / "tools/bin"
 
@@ -107,10 +108,11 @@ class WheelTest(installed_cases.InstalledCases):
 
 
 class FromSourceTest(unittest.TestCase):
-    def assert_complete(self, venv):
+    def assert_has(self, venv, *parts):
         doctor = subprocess.check_output([venv / "bin/starling", "doctor"], text=True)
         for part in ["torch", "sim", "cuda"]:
-            self.assertRegex(doctor, rf"{part} +built[^/]*\s{venv}/")
+            in_wheel = re.search(rf"{part} +built[^/]*\s{venv}/", doctor)
+            self.assertEqual(bool(in_wheel), part in parts, doctor)
         run(
             venv / "bin/starling", "train", "--config=quickstart_synthetic", f"--run_dir={venv}/run"
         )
@@ -119,20 +121,26 @@ class FromSourceTest(unittest.TestCase):
     def test_pip_from_a_git_url(self):
         venv = new_venv("pip-git")
         run(venv / "bin/pip", "install", URL)
-        self.assert_complete(venv)
-        self.assertTrue(list(venv.glob("lib/*/site-packages/*.dist-info/licenses/simgrid/*")))
+        self.assert_has(venv, "torch")
+        # This is the first case, so no other has downloaded for these parts. They go to a cache of
+        # their own, which leaves their first need to WheelTest too.
+        offline = {"PIP_NO_INDEX": "1", "STARLING_CONDA_MIRROR": f"file://{WORK}/no-mirror"}
+        caches = {"XDG_CACHE_HOME": f"{venv}/cache", "STARLING_BUILD_CACHE": BUILD_CACHE}
+        run(venv / "bin/starling", "build", "sim", "cuda", **offline, **caches)
 
     def test_pip_from_the_sdist(self):
         venv = new_venv("pip-sdist")
         from_sdist = [f"--find-links={DIST}", "--no-binary=starling-train", "--no-cache-dir"]
+        from_sdist.append("--config-settings=parts=all")
         run(venv / "bin/pip", "install", *from_sdist, "starling-train")
-        self.assert_complete(venv)
+        self.assert_has(venv, "torch", "sim", "cuda")
+        self.assertTrue(list(venv.glob("lib/*/site-packages/*.dist-info/licenses/simgrid/*")))
 
     def test_uv_into_an_environment_that_is_not_active(self):
         venv = new_venv("uv-git")
         # uv does not see what torch.pth adds, and would install a second torch.
         run(TOOLS / "uv", "pip", "install", "--native-tls", "--no-deps", "-p", venv, URL)
-        self.assert_complete(venv)
+        self.assert_has(venv, "torch")
 
 
 if __name__ == "__main__":

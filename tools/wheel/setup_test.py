@@ -14,8 +14,10 @@ from unittest import mock
 import backend
 import contents
 import environment
+import libraries
 import licences
 import pytorch
+import simgrid
 import sources
 import users_torch
 from environment import BuildError
@@ -90,12 +92,61 @@ class SetupTest(unittest.TestCase):
         with mock.patch.dict(os.environ, variables, clear=True):
             return list(backend.chosen_parts({"parts": parts} if parts else None, python))
 
-    def test_by_default_every_part_that_fits_is_built(self):
+    def test_all_is_every_part_that_fits(self):
         torch = self.torch()
-        self.assertEqual(self.chosen(None, torch), ["torch", "sim", "cuda"])
-        without_cuda = self.chosen(None, torch, STARLING_CUDA_ARCHITECTURES="none")
+        self.assertEqual(self.chosen("all", torch), ["torch", "sim", "cuda"])
+        without_cuda = self.chosen("all", torch, STARLING_CUDA_ARCHITECTURES="none")
         self.assertEqual(without_cuda, ["torch", "sim"])
-        self.assertEqual(self.chosen(None, None), ["sim"])
+        self.assertEqual(self.chosen("all", None), ["sim"])
+
+    def install(self, parts, torch, pip="true", **variables):
+        """Returns the parts that pip would compile and the downloads, in a new environment."""
+        prefix = self.prefix = Path(tempfile.mkdtemp(dir=self.folder))
+        write(prefix / "bin/python", f'#!/bin/sh\necho "$@" >> {prefix}/calls\n{pip}')
+        (prefix / "share").mkdir()
+        python = pytorch.Python(Path("/venv/bin/python"), "3.11", self.folder, None, torch)
+        with (
+            mock.patch.dict(os.environ, variables, clear=True),
+            mock.patch.object(libraries, "this_python", return_value=python),
+            mock.patch.object(libraries, "locked_prefix", return_value=prefix),
+            mock.patch.object(pytorch, "install_newest"),
+            mock.patch.object(contents, "archive"),
+            mock.patch.object(backend, "_fill") as self.fill,
+        ):
+            backend.build_wheel(str(self.folder), {"parts": parts} if parts else None)
+        downloads = sorted(done.parent.name for done in prefix.glob("share/*/.complete"))
+        return list(self.fill.call_args.args[2]), downloads
+
+    def test_by_default_torch_is_built_and_the_other_parts_that_fit_are_downloaded(self):
+        torch = self.torch()
+        self.assertEqual(self.install(None, torch), (["torch"], ["cuda-12.8", "simgrid-source"]))
+        without_cuda = self.install(None, torch, STARLING_CUDA_ARCHITECTURES="none")
+        self.assertEqual(without_cuda, (["torch"], ["simgrid-source"]))
+        with mock.patch.object(backend, "say") as say:
+            self.assertEqual(self.install(None, None), ([], ["simgrid-source"]))
+        self.assertRegex(say.call_args_list[0].args[0], "leaving out the part torch.* has no torch")
+
+    def test_named_parts_download_nothing_for_others(self):
+        self.assertEqual(self.install("torch", self.torch()), (["torch"], []))
+        self.assertEqual(self.install("none", self.torch()), ([], []))
+
+    def test_a_failed_download_ends_the_installation_before_it_compiles(self):
+        for torch, remedy in [(self.torch(), "torch"), (None, "none")]:
+            with self.assertRaisesRegex(SystemExit, f"(?s)sim .* be downloaded.*parts={remedy}"):
+                self.install(None, torch, pip="false")
+            self.fill.assert_not_called()
+
+    def test_the_first_need_downloads_nothing_more(self):
+        self.install(None, self.torch())
+        with mock.patch.object(pytorch, "install_newest", side_effect=AssertionError):
+            self.assertTrue((pytorch.cuda_home("12.8", self.prefix) / "bin/nvcc").exists())
+        write(self.prefix / f"share/simgrid-build/simgrid-{simgrid.VERSION}/CMakeLists.txt")
+        write(self.prefix / "bin/cmake", "#!/bin/sh\nexit 1")
+        with self.assertRaisesRegex(BuildError, "bin/cmake"):
+            simgrid.install(self.prefix)
+        download, unpack = (self.prefix / "calls").read_text().splitlines()
+        self.assertRegex(download, f"^-m pip download .* -d {self.prefix}/share/simgrid-source$")
+        self.assertRegex(unpack, f"^-m tarfile .* {self.prefix}/share/simgrid-source/simgrid-")
 
     def test_named_parts_are_built_or_refused(self):
         torch = self.torch()
