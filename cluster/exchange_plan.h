@@ -23,10 +23,6 @@ struct ExchangePlan {
   // Only the last of each so many steps exchanges. Where the number varies, this is its mean.
   double exchange_every = 1;
 
-  // Of how many rounds of the topology an exchange consists. The first may last until its result is
-  // needed. Workers then wait for each of the others, one after the other.
-  int rounds = 1;
-
   bool overlap = true;  // if false, workers wait for each exchange right after its launch
 
   // If `everyone`, the exchange is a sum over all workers, without a topology. If it is a sum of
@@ -50,6 +46,10 @@ struct ExchangePlan {
 
   // Whether a sum of gradients updates its bucket while later ones travel, and not after all.
   bool updates_by_bucket = false;
+
+  // Of how many rounds of the topology an exchange consists. The first may last until its result is
+  // needed. Workers then wait for each of the others, one after the other.
+  int rounds = 1;
 };
 
 // Return common plans from the literature: data-parallel training that sums gradients by buckets,

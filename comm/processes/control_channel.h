@@ -55,6 +55,10 @@ class ControlChannel {
           function::operator=(std::move(call));
         }
       }
+      using function::operator();
+      void operator()(int process, std::string who) const {  // deprecated: without `how`
+        (*this)(process, std::move(who), "");
+      }
     };
     Lost lost;
   };

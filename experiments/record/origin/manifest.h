@@ -15,7 +15,6 @@
 namespace starling {
 
 struct ManifestInputs {
-  int first_format = kFormatVersion;  // in which the run was begun
   // BuildCommit() and BuildIsDirty() of build_stamp.h. An empty commit means that it is unknown.
   std::string commit;
   bool dirty = false;
@@ -31,6 +30,7 @@ struct ManifestInputs {
   Fingerprints fingerprints;
   // How the experiment has changed on the way, as in the manifest of a checkpoint.
   std::vector<std::string> changes;
+  int first_format = kFormatVersion;  // in which the run was begun
 };
 
 // Returns manifest.json:

@@ -33,11 +33,11 @@ struct QueueOptions {
 
   // Returns the command for a run that may use so many cores.
   std::function<std::vector<std::string>(const SweepRun& run, int cores)> command;
-  ForkServer* forks = nullptr;  // if not null, all commands are this program's, and are forked
   // Once this is true, runs finish their step, and then the queue ends.
   const std::atomic<bool>* stop = nullptr;
   std::function<void()>
-      run_ended;  // called after each run, for instance to write tables; may be empty
+      run_ended;                // called after each run, for instance to write tables; may be empty
+  ForkServer* forks = nullptr;  // if not null, all commands are this program's, and are forked
 };
 
 enum class QueueEnd {
