@@ -97,8 +97,8 @@ starling_test(
 # (tests/layering/query.sh).
 starling_library(
     name = "meeting",
-    srcs = ["meeting.cc", "meeting_endpoints.cc", "meeting_identities.cc", "meeting_rules.cc"],
-    hdrs = ["meeting.h", "meeting_endpoints.h", "meeting_identities.h", "meeting_rules.h"],
+    srcs = ["meeting.cc", "meeting_identities.cc", "meeting_rules.cc"],
+    hdrs = ["meeting.h", "meeting_identities.h", "meeting_rules.h"],
     batched = False,
     visibility = ["//visibility:public"],
     deps = [
@@ -106,6 +106,7 @@ starling_library(
         ":gathering",
         ":key_check",
         ":meeting_cc_proto",
+        ":meeting_endpoints",
         ":meeting_place",
         ":names",
         ":network",
@@ -117,6 +118,12 @@ starling_library(
     ],
 )
 
+starling_library(
+    name = "meeting_endpoints",
+    batched = False,
+    deps = [":names", "//core/files:file_io"],
+)
+
 starling_proto(name = "meeting")
 
 starling_test(
@@ -126,6 +133,7 @@ starling_test(
         ":control_channel",
         ":gathering",
         ":meeting",
+        ":meeting_endpoints",
         "//core:clock",
         "//core:status",
         "//core/files:file_io",
