@@ -3,6 +3,7 @@ load("//experiments:experiment.bzl", "DEFAULT_PLUGINS")
 load("//python:testing.bzl", "package_test")
 load("//tests:driver.bzl", "driver_test")
 load("//third_party/unity:link.bzl", "from_batches")
+load("//tools/packages:needs.bzl", "python_test")
 
 starling_library(
     name = "config_names",
@@ -33,4 +34,16 @@ driver_test(
     data = ["interface.txt"],
 )
 
-package_test(name = "python_interface_test", data = ["interface.txt"], program = False)
+package_test(name = "python_interface_test", data = glob(["*/python.txt"]), program = False)
+
+py_library(name = "use_exports", srcs = ["use_exports.py"], data = glob(["**/*.txt"]))
+
+py_library(name = "declarations", srcs = ["declarations.py"], deps = [":use_exports"])
+
+python_test(
+    name = "declarations_test",
+    size = "small",
+    srcs = ["declarations_test.py"],
+    needs = ["python3-clang-14"],
+    deps = [":declarations", ":use_exports"],
+)

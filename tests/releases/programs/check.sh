@@ -9,7 +9,7 @@ set -euo pipefail
 
 here=$(cd -- "$(dirname -- "$0")" && pwd)
 starling=$(cd -- "$here/../../.." && pwd)
-releases=(4f9cbba 09275f9) # 0f58983e has the example of 09275f9.
+releases=(4f9cbba 09275f9) # The later ones have the example of 09275f9.
 example=docs/example/late_gossip # The examples include their message by this path.
 export PYTHONDONTWRITEBYTECODE=1
 
@@ -59,6 +59,13 @@ compile() {
   bazel build --nobuild "//$1:all"
 }
 
+# Reads a source with the headers of Starling and those that Bazel has generated.
+check_syntax() {
+  g++ -std=c++17 -fsyntax-only -iquote . -iquote "$starling" -iquote bazel-bin/external/starling \
+    -isystem "$starling/core/device/cuda/on_host" -isystem /usr/include/torch/csrc/api/include \
+    -isystem /usr/include/python3.11 "$1"
+}
+
 test_and_train() {
   bazel test "//$1:late_gossip_test"
   rm -rf -- "$scratch/run"
@@ -75,16 +82,24 @@ PYTHONPATH=$starling python3 "$starling/tools/new_plugin/new_plugin.py" \
   algorithm late_gossip --dir="$own/late_gossip"
 compile late_gossip
 [ -z "$train" ] || test_and_train late_gossip
-# The labels of 4f9cbba stand alone, so that those that replace them cannot make up for a gap.
-python3 "$here/use_exports.py" exports_4f9cbba "$here/4f9cbba/exports.txt"
-python3 "$here/use_exports.py" exports_later "$here"/{09275f9,0f58983e}/exports.txt
-for package in exports_4f9cbba exports_later; do
-  # Every deprecated label warns, so the log is shown only after a failure.
-  {
-    bazel build --keep_going --output_groups=compilation_outputs "//$package:headers" &&
-      bazel build --keep_going --nobuild "//$package:labels"
-  } > "$scratch/log" 2>&1 || { grep -v 'deprecated target' "$scratch/log" && exit 1; }
-done
+python3 "$here/use_exports.py"
+# Every deprecated label warns, so the log is shown only after a failure.
+{
+  bazel build --keep_going --output_groups=compilation_outputs //{first,later}:probe &&
+    bazel build --keep_going --nobuild //{first,later}:labels
+} > "$scratch/log" 2>&1 || { grep -v 'deprecated target\|proto is unused' "$scratch/log" && exit 1; }
+check_syntax plain/cuda.cc
+check_syntax plain/torch.cc
+
+echo '== the probe must fail without MeetingRules'
+# The compiler looks for a header in this workspace before it looks in Starling.
+mkdir -p comm/processes
+echo '#include "comm/processes/meeting_identities.h"' > comm/processes/meeting_rules.h
+if check_syntax plain/rules.cc 2> "$scratch/log" ||
+  ! grep -q 'probe.txt:.* error: .*MeetingRules' "$scratch/log"; then
+  cat "$scratch/log" && echo 'The probe did not miss MeetingRules.' && exit 1
+fi
+rm -r comm
 
 for release in "${releases[@]}"; do
   place_example "$release"

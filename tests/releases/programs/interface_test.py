@@ -170,7 +170,6 @@ class InterfaceTest(unittest.TestCase):
 
     def test_every_line_is_checked(self):
         known = {word for words in FINDERS for word in words}
-        known.add("python")  # python_interface_test checks these.
         self.assertEqual([line for line in listed() if line.split()[0] not in known], [])
 
 

@@ -1,14 +1,13 @@
-"""Holds the Python package to the lines of interface.txt that begin with `python`.
+"""Holds the Python package to each release's python.txt.
 
-    python starling.Run.summary                  a module, class or attribute
-    python starling.RunError is RuntimeError     a base class
-    python starling.check(part, *, quiet=...)    every call that fitted this signature still does
+    starling.Run.summary                  a module, class or attribute
+    starling.RunError is RuntimeError     a base class
+    starling.check(part, *, quiet=...)    every call that fitted this signature still does
 
-To add what is new:
-
-    ./bazelw run //tests/releases/programs:python_interface_test -- --extend
+With --print it writes such lines for the package on the path, as make_probe.py needs them.
 """
 
+import ast
 import dis
 import inspect
 import pathlib
@@ -21,8 +20,7 @@ from unittest import mock
 
 import starling
 
-# Resolved, so that --extend writes to the source tree.
-LIST = pathlib.Path(__file__).resolve().with_name("interface.txt")
+LISTS = sorted(pathlib.Path(__file__).parent.glob("*/python.txt"))
 # Python or a notebook calls these for the user.
 SPECIAL = "__init__ __call__ __getitem__ __iter__ __len__ _repr_html_ _repr_svg_".split()
 POSITIONAL = (Parameter.POSITIONAL_ONLY, Parameter.POSITIONAL_OR_KEYWORD)
@@ -62,8 +60,9 @@ def signature_text(function):
 
 
 def describe(path, thing):
-    yield path + (signature_text(thing) if inspect.isfunction(thing) else "")
-    if inspect.isclass(thing):
+    has_signature = inspect.isfunction(thing) or inspect.ismethod(thing)
+    yield path + (signature_text(thing) if has_signature else "")
+    if inspect.isclass(thing) and is_ours(thing):
         for base in thing.__bases__:
             if is_ours(base) and base.__name__ not in starling.__all__:
                 continue
@@ -71,6 +70,18 @@ def describe(path, thing):
                 yield f"{path} is {base.__name__}"
         for name in members(thing):
             yield from describe(f"{path}.{name}", getattr(thing, name, None))
+
+
+def own_names(module):
+    """Yields what a module defines, or imports as its own with `import NAME as NAME`."""
+    for node in ast.parse(inspect.getsource(module)).body:
+        if isinstance(node, ast.ClassDef | ast.FunctionDef):
+            yield node.name
+        elif isinstance(node, ast.ImportFrom):
+            yield from (alias.name for alias in node.names if alias.asname == alias.name)
+        elif isinstance(node, ast.Assign | ast.AnnAssign):
+            targets = node.targets if isinstance(node, ast.Assign) else [node.target]
+            yield from (target.id for target in targets if isinstance(target, ast.Name))
 
 
 def todays_lines():
@@ -81,10 +92,11 @@ def todays_lines():
         if "._" in found.name:
             continue
         yield found.name
-        for name, thing in vars(pkgutil.resolve_name(found.name)).items():
-            if name.startswith("_") or getattr(thing, "__module__", "") != found.name:
+        module = pkgutil.resolve_name(found.name)
+        for name in own_names(module):
+            if name.startswith("_"):
                 continue
-            path = f"{found.name}.{name}"
+            path, thing = f"{found.name}.{name}", getattr(module, name)
             yield from [path] if thing in exported else describe(path, thing)
 
 
@@ -127,8 +139,7 @@ def holds(line):
 
 
 def promised():
-    lines = LIST.read_text(encoding="utf-8").splitlines()
-    return [line.removeprefix("python ") for line in lines if line.startswith("python ")]
+    return [line for file in LISTS for line in file.read_text(encoding="utf-8").splitlines()]
 
 
 def broken():
@@ -137,6 +148,7 @@ def broken():
 
 class PythonInterfaceTest(unittest.TestCase):
     def test_nothing_has_vanished(self):
+        self.assertIn("starling.DataParallel", promised())
         self.assertEqual(broken(), [], "released, and now gone or changed")
 
     def test_a_removal_is_caught(self):
@@ -145,7 +157,7 @@ class PythonInterfaceTest(unittest.TestCase):
             with mock.patch.object(owner, name), mock.patch.dict(starling._MODULES):
                 delattr(owner, name)
                 starling._MODULES.pop(name, None)
-                lost = [line.partition("(")[0] for line in broken()]
+                lost = list({line.partition("(")[0] for line in broken()})
                 setattr(owner, name, None)
             return lost
 
@@ -180,9 +192,8 @@ class PythonInterfaceTest(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    if sys.argv[1:] == ["--extend"]:
-        lines = {*LIST.read_text(encoding="utf-8").splitlines()}
-        lines.update(f"python {line}" for line in todays_lines())
-        LIST.write_text("".join(f"{line}\n" for line in sorted(lines)), encoding="utf-8")
+    if sys.argv[1:] == ["--print"]:
+        sys.modules["starling._engine"] = mock.MagicMock()  # A release's sources lack it.
+        print(*sorted(set(todays_lines())), sep="\n")
     else:
         unittest.main(verbosity=2)
