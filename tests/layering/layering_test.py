@@ -61,6 +61,9 @@ class LayeringTest(unittest.TestCase):
     def test_public_interface_is_documented(self):
         self.check(public.documented(self.tree))
 
+    def test_only_what_a_template_needs_becomes_public(self):
+        self.check(public.needed(self.tree))
+
     def test_format(self):
         program = shutil.which("clang-format", path="/usr/local/bin:/usr/bin:/bin")
         if not program:

@@ -1,4 +1,7 @@
-"""Holds the table of public headers and labels in docs/plugins.md to the BUILD files."""
+"""Holds the table of public headers and labels in docs/plugins.md to the BUILD files.
+
+The table may gain a header only if a plug-in's template needs it.
+"""
 
 import ast
 import os
@@ -8,11 +11,16 @@ from tests.layering import rules
 
 PAGE = "docs/plugins.md"
 DEPRECATED = "tools/deprecated/table.bzl"
+TEMPLATES = "tools/new_plugin/"
+# What the releases made public. The first is left out, because it had no internal headers yet.
+RELEASED = re.compile(r"tests/releases/programs/(?!4f9cbba)\w+/exports\.txt")
 # Visible to all only because starling_experiment links them into users' programs.
 LINKED_BY_MACROS = ("//experiments/commands", "//experiments/launch:built_in_config")
 
 _ROW = re.compile(r"\| `//([\w/]+)` \| (.*) \|$")
 _ENTRY = re.compile(r"`([\w.]+)`(?: \(with ([^)]*)\))?")
+_SOURCES = (".cc", ".cu", ".h", ".proto")
+_USE = re.compile(r'^(?:#include|import) "(.*?)"', re.MULTILINE)
 
 Files = dict[str, set[str]]  # label -> the files that it exports, relative to its package
 
@@ -68,3 +76,30 @@ def documented(tree: rules.Tree) -> list[str]:
         if not label.startswith(LINKED_BY_MACROS):
             problems.append(f"{PAGE}:1: {label} is public; list it, or narrow its visibility")
     return problems
+
+
+def _reached_by_templates(tree: rules.Tree) -> set[str]:
+    """Returns the headers that a template includes or imports, directly or through others."""
+    files = set(tree.files)
+    waiting = [file for file in files if file.startswith(TEMPLATES) and file.endswith(_SOURCES)]
+    reached: set[str] = set()
+    while waiting:
+        text = "\n".join(tree.lines(waiting.pop()))
+        new = {path.replace(".pb.h", ".proto") for path in _USE.findall(text)} - reached
+        reached |= new
+        waiting += new & files
+    return reached
+
+
+def needed(tree: rules.Tree) -> list[str]:
+    """Returns a problem for each public header that no release had and no template needs."""
+    allowed = _reached_by_templates(tree)
+    for file in filter(RELEASED.fullmatch, tree.files):
+        allowed.update(" ".join(tree.lines(file)).replace(".pb.h", ".proto").split())
+    return [
+        f"{PAGE}:1: {path} is newly public, but no template in {TEMPLATES} needs it; keep it "
+        "internal, because what is public can never change"
+        for label, files in sorted(_listed(tree).items())
+        for file in sorted(files)
+        if (path := f"{label[2:].partition(':')[0]}/{file}") not in allowed
+    ]

@@ -19,17 +19,18 @@ starling_test(name = "a_test")
 ENTRIES = "`a.h` (with `a-inl.h`), `a.proto`, `main`"
 
 
-def problems(entries):
+def problems(entries, check=public.documented, more=()):
     root = pathlib.Path(tempfile.mkdtemp(dir=os.environ.get("TEST_TMPDIR")))
     files = {
         "core/BUILD": BUILD,
         public.PAGE: f"| `//core` | {entries} |\n",
         public.DEPRECATED: 'INTERNAL = [\n    "//core:old",\n]\n',
+        **dict(more),
     }
     for path, text in files.items():
-        (root / path).parent.mkdir(parents=True)
+        (root / path).parent.mkdir(parents=True, exist_ok=True)
         (root / path).write_text(text, encoding="utf-8")
-    found = public.documented(rules.Tree(str(root)))
+    found = check(rules.Tree(str(root)))
     return [problem.removeprefix("docs/plugins.md:1: ") for problem in found]
 
 
@@ -54,6 +55,22 @@ class PublicTest(unittest.TestCase):
                 "//core:a_proto is public; list it, or narrow its visibility",
             ],
         )
+
+    def test_a_header_becomes_public_only_for_a_template(self):
+        def unneeded(files):
+            return [problem.split()[0] for problem in problems(ENTRIES, public.needed, files)]
+
+        everything = ["core/a-inl.h", "core/a.h", "core/a.proto"]
+        self.assertEqual(unneeded({}), everything)
+        template = {"tools/new_plugin/kind/my_plugin.cc": '#include "core/a.h"'}
+        self.assertEqual(unneeded(template), ["core/a-inl.h", "core/a.proto"])
+        through_a = {"core/a.h": '#include "core/a-inl.h"\n#include "core/a.pb.h"'}
+        self.assertEqual(unneeded(through_a), everything)
+        self.assertEqual(unneeded(template | through_a), [])
+        exports = "//core:a core/a.h core/a-inl.h\n//core:a_cc_proto core/a.pb.h"
+        self.assertEqual(unneeded({"tests/releases/programs/09275f9/exports.txt": exports}), [])
+        first = {"tests/releases/programs/4f9cbba/exports.txt": exports}
+        self.assertEqual(unneeded(first), everything)
 
 
 if __name__ == "__main__":
