@@ -120,7 +120,7 @@ class AlgorithmAdapter:
             "but attributes are fixed after start(); make it with w.state() in start() and change "
             "it in place"
         )
-        if rank == 0 or not dry_run:
+        if not dry_run:
             self._attributes = AttributeState(self._algorithm, w)
         return [(name, state.data_ptr(), state.numel()) for name, state in w._states.items()]
 
@@ -170,8 +170,8 @@ class AlgorithmAdapter:
         for name, tensor, address, shape in self._memory:
             if tensor.data_ptr() != address or tensor.shape != shape:
                 _refuse(function, f"{name} has got other memory; change it in place, as by copy_()")
-        if attributes and (problem := attributes.after(step, mixes, ends_step=method == "step")):
-            _refuse(function, problem)
+        if attributes:
+            attributes.after(step, mixes, ends_step=method == "step")
 
 
 class TopologyAdapter:

@@ -66,7 +66,7 @@ class AttributeState:
     starts = 0  # of all algorithms in this process, which may set class attributes
 
     def __init__(self, algorithm: Any, w: Worker) -> None:
-        self._name, self._dry_run = type(algorithm).__name__, w.dry_run
+        self._name = type(algorithm).__name__
         self._arguments = repr(vars(algorithm).get("_starling_call"))
         vectors = {"w.x": w.x, "w.g": w.g, **{f"w.state({n!r})": v for n, v in w._states.items()}}
         mixers = {f"mixer {number}": mixer for number, mixer in enumerate(w._mixers)}
@@ -92,7 +92,7 @@ class AttributeState:
             if key not in addresses or not storage.size:
                 addresses.add(key)
                 self._storages[path] = storage
-                self._digests[path] = b"" if w.dry_run else storage.digest()
+                self._digests[path] = storage.digest()
         self._sizes = {path: storage.size for path, storage in self._storages.items()}
         self._may_change = any(
             content is not None and path not in roots and not isinstance(value, tuple)
@@ -106,60 +106,51 @@ class AttributeState:
         self._has_gap = False  # Steps are missing, and nobody has been told yet.
         self._steps = self._mixings = 0  # that have been watched
         self._shared_changes: dict[str, int] = {}  # the first step that has changed each path
+        self._unsaved_shared: list[str] = []  # the paths that have changed in several steps
+        self._has_told_of_resume = False
         self._before: tuple[int, _shared_state.Snapshot] | None = None
         self._settled: _shared_state.Snapshot | None = None  # once caches are filled
 
     def before(self, step: int, mixes: bool) -> None:
         """Is called before each `begin` and `step` of the algorithm."""
         if step > 0 > self._step:
-            self._has_gap = self._may_change and not self._dry_run
+            self._has_gap = self._may_change
         if self._steps < _WATCHED or (mixes and self._mixings < _WATCHED):
             self._before = AttributeState.starts, self._shared.snapshot()
 
-    def after(self, step: int, mixes: bool, ends_step: bool) -> str | None:
-        """Returns why the algorithm cannot be resumed, if the call has shown that."""
+    def after(self, step: int, mixes: bool, ends_step: bool) -> None:
+        """Warns of state that no checkpoint can hold. A run that is never resumed needs none."""
         self._step = step
         if self._before is None:
-            return None
+            return
         (starts, before), self._before = self._before, None
         self._settled = self._shared.snapshot()
         if starts == AttributeState.starts:
             # What changes in one step only may be a cache that was filled for other tensors.
-            again = [
+            self._unsaved_shared += [
                 path
                 for path in _shared_state.changes(before, self._settled)
                 if self._shared_changes.setdefault(path, step) != step and not _is_scripts(path)
             ]
-            if again:
-                return (
-                    f"it changes {_listed(again)}, which the workers of a process share and no "
-                    f"checkpoint holds; {_ADVICE}"
-                )
         if not ends_step:
-            return None
+            return
         self._steps += 1
         self._mixings += mixes
         _, _, lost, iterators = self._encode()
-        if iterators:
-            return self._of_iterators(iterators)
-        if not self._dry_run:
-            self._warn_of_losses([*lost, *self._shared_changes])
-            if self._has_gap:
-                self._warn_of_gap([*self._changed_storages(), *self._changed_objects()])
-        return None
+        self._warn_of_resume(iterators)
+        self._warn_of_losses([*lost, *self._shared_changes])
+        if self._has_gap:
+            self._warn_of_gap([*self._changed_storages(), *self._changed_objects()])
 
     def save(self) -> bytes:
         """Returns nothing if there is nothing that could be state."""
-        if self._dry_run:
-            return b""
         encoder, objects, lost, iterators = self._encode()
         changed = self._changed_storages()
         if self._settled is not None:
             shared = _shared_state.changes(self._settled, self._shared.snapshot(), with_growth=True)
             lost += [*self._shared_changes, *(path for path in shared if not _is_scripts(path))]
+        self._warn_of_resume(iterators)
         self._warn_of_losses(lost)
-        if iterators:
-            self._warn(f"the run cannot be resumed, because {self._of_iterators(iterators)}")
         self._warn_of_gap([*changed, *objects])
         if not (self._may_change or objects or lost or iterators):
             return b""
@@ -168,6 +159,7 @@ class AttributeState:
             "step": self._step,
             "lost": lost,
             "iterators": iterators,
+            **({"shared": self._unsaved_shared[:1]} if self._unsaved_shared else {}),
             "arguments": self._arguments,
             "storages": [
                 [path, self._sizes[path], self._storages[path].size, path in changed]
@@ -187,7 +179,8 @@ class AttributeState:
             header = json.loads(saved[:end])
             if header["format"] != _FORMAT:
                 raise ValueError(f"format {header['format']}")
-            if not header["iterators"]:
+            obstacle = self._obstacle(header["iterators"], header.get("shared", []))
+            if not obstacle:
                 with torch.no_grad():
                     self._fill(header, memoryview(saved)[end + 1 :])
         except (LookupError, TypeError, ValueError, RuntimeError, AttributeError) as error:
@@ -195,8 +188,8 @@ class AttributeState:
                 f"the saved attributes are damaged, or do not fit what start() has made ({error}); "
                 "start() must make the same objects in every run, or else keep state in w.state()"
             ) from None
-        if header["iterators"]:
-            raise ValueError(self._of_iterators(header["iterators"]))
+        if obstacle:
+            raise ValueError(f"the run cannot be resumed, because {obstacle}")
         self._step = header["step"]
         self._warn_of_losses(header["lost"])
 
@@ -258,11 +251,27 @@ class AttributeState:
                 return encoder, records, lost, iterators
 
     @staticmethod
-    def _of_iterators(paths: list[str]) -> str:
-        return f"no checkpoint can hold the position of the iterator in {paths[0]}; {_ADVICE}"
+    def _obstacle(iterators: list[str], shared: list[str]) -> str:
+        """Returns why a resume would be wrong, or an empty text."""
+        if iterators:
+            return (
+                f"no checkpoint can hold the position of the iterator in {iterators[0]}; {_ADVICE}"
+            )
+        if shared:
+            return (
+                f"it changes {shared[0]}, which the workers of a process share and no checkpoint "
+                f"holds; {_ADVICE}"
+            )
+        return ""
+
+    def _warn_of_resume(self, iterators: list[str]) -> None:
+        obstacle = self._obstacle(iterators, self._unsaved_shared)
+        if obstacle and not self._has_told_of_resume:
+            self._has_told_of_resume = True
+            self._warn(f"the run cannot be resumed, because {obstacle}")
 
     def _warn_of_losses(self, paths: list[str]) -> None:
-        if paths:
+        if paths and not self._has_told_of_resume:
             self._warn(
                 f"checkpoints cannot hold the changes of {_listed(paths)}. Unless that is only a "
                 f"cache or a log, a resume is not exact; {_ADVICE}"

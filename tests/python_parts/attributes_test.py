@@ -102,12 +102,26 @@ class AttributesTest(unittest.TestCase):
         with self.assertRaisesRegex(starling.Error, "saved attributes are damaged"):
             Loop(stateful.Tensors()).load(saved)
 
+    def test_what_cannot_be_saved_trains_and_only_its_resume_is_refused(self):
+        for kind, twin, words in [
+            (stateful.Counts, stateful.ByStep, "iterator in self.steps"),
+            (stateful.Yields, stateful.ByPower, "iterator in self.steps"),
+            (stateful.InClass, stateful.InAttribute, r"changes InClass.momenta\[0\]"),
+            (stateful.ListInClass, stateful.ByStep, "changes ListInClass.history"),
+        ]:
+            with self.subTest(kind.__name__), warnings.catch_warnings():
+                warnings.simplefilter("ignore")
+                problem = rf"cannot be resumed.*{words}.*w\.state"
+                with self.assertWarnsRegex(UserWarning, f"{kind.__name__}.*{problem}"):
+                    loop = Loop(kind()).run(5)
+                saved = loop.saved()
+                self.assertEqual(loop.weights(), Loop(twin()).run(5).weights())
+                with self.assertRaisesRegex(starling.Error, problem):
+                    Loop(kind()).load(saved)
+
     def test_what_cannot_be_saved_is_refused_at_once(self):
+        # A compressor serves all workers, so its state would be wrong without a resume too.
         for kind, words in [
-            (stateful.Counts, "iterator in self.steps"),
-            (stateful.Yields, "iterator in self.steps"),
-            (stateful.InClass, r"changes InClass.momenta\[0\]"),
-            (stateful.ListInClass, "changes ListInClass.history"),
             (stateful.WarmsUp, r"changes self.statistics\['calls'\]"),
             (stateful.KeepsResidual, "changes self.buffers"),
             (stateful.KeepsMaximum, "changes self.buffers"),

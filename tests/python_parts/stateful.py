@@ -189,6 +189,16 @@ class Yields(Counts):
         self.steps = (2**i for i in range(10_000))
 
 
+class ByStep(Gossip):
+    def direction(self, w):
+        return w.g / (w.step + 1)
+
+
+class ByPower(Gossip):
+    def direction(self, w):
+        return w.g / 2**w.step
+
+
 class CountsLate(Counts):
     def direction(self, w):
         return w.g if w.dry_run or w.step < 4 else super().direction(w)
@@ -204,8 +214,16 @@ class InClass(Gossip):
         return self.momenta[w.rank].lerp_(w.g, 0.5)
 
 
+class InAttribute(InClass):
+    def __init__(self):
+        self.momenta = {}
+
+
 class ListInClass(Gossip):
     history = []
+
+    def make(self, w):
+        self.history.clear()
 
     def direction(self, w):
         self.history.append(w.step)
