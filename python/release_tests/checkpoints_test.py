@@ -1,5 +1,7 @@
 """Checkpoints as scripts write them: a file per process, rank 0 alone, or a distributed one."""
 
+import copy
+import functools
 import itertools
 import tempfile
 import unittest
@@ -8,8 +10,14 @@ import starling
 import torch
 import torch.distributed as dist
 import torch.distributed.checkpoint as dcp
-from faces import FACES, Centred, adamw, told, wrap
-from torch.distributed.checkpoint.state_dict import StateDictOptions, get_state_dict, set_state_dict
+from faces import FACES, Centred, Loop, adamw, told, wrap
+from torch.distributed.checkpoint.state_dict import (
+    StateDictOptions,
+    get_state_dict,
+    set_model_state_dict,
+    set_optimizer_state_dict,
+    set_state_dict,
+)
 from torch.distributed.device_mesh import init_device_mesh
 from torch.distributed.fsdp import fully_shard
 from workers import assert_same, flat, mean, net, on, run, train
@@ -221,6 +229,33 @@ class DistributedCheckpointTest(unittest.TestCase):
         with told("through get_state_dict()"):
             loop.optimizer.load_state_dict(state["optimizer"])
 
+    def test_allreduce_resumes_with_another_number_of_shards(self):
+        def start(seed):
+            mesh = init_device_mesh("cpu", (dist.get_world_size(),))
+            model = fully_shard(net(seed), mesh=mesh)
+            starling.Optimizer(model, "methods/allreduce", inner := adamw(model), group=mesh)
+            return Loop(model, inner, None)
+
+        def moments(loop):
+            states = loop.optimizer.state.values()
+            return torch.cat([state["exp_avg"].full_tensor().flatten() for state in states])
+
+        def save(folder):
+            train(*(loop := start(0))[:2], range(3))
+            dcp.save(state_of(loop), checkpoint_id=f"{folder}/all")
+            torch.save([whole(loop.model), moments(loop)], f"{folder}/{dist.get_rank()}.pt")
+
+        def resume(folder):
+            load(loop := start(1), f"{folder}/all")
+            weights, averages = torch.load(f"{folder}/0.pt")
+            assert_same(whole(loop.model), weights, 0)
+            assert_same(moments(loop), averages, 0)
+            train(*loop[:2], range(3, 4))
+
+        with tempfile.TemporaryDirectory() as folder:
+            run(2, lambda: save(folder))
+            run(3, lambda: resume(folder))
+
     def test_the_number_of_workers_may_change(self):
         def start(face):
             model = net()
@@ -238,7 +273,7 @@ class DistributedCheckpointTest(unittest.TestCase):
             for face, distributed in itertools.product(FACES, [False, True]):
                 with told(f"had 3 workers and has {dist.get_world_size()}. The outer step's"):
                     if distributed:
-                        load(loop := start(face), f"{folder}/all", partial=True)
+                        load(loop := start(face), f"{folder}/all", partial=face == FACES[0])
                     else:
                         loop = resumed(face, "diloco", f"{folder}/0.pt", f"{folder}/0.pt")
                     train(*loop[:2], range(6, 8))
@@ -250,6 +285,128 @@ class DistributedCheckpointTest(unittest.TestCase):
             run(3, lambda: save(folder))
             for count in 2, 4:
                 run(count, lambda: resume(folder))
+
+
+def by_functions(loop, move, **options):
+    move(state := state_of(loop, **options))
+    if move.func is dcp.load:
+        model, optimizer = state.values()
+        chosen = StateDictOptions(**options)
+        set_state_dict(
+            *loop[:2], model_state_dict=model, optim_state_dict=optimizer, options=chosen
+        )
+
+
+def as_objects(loop, move):
+    state_of(loop)  # It gives a new optimizer the tensors to load into.
+    move({"model": loop.model, "optimizer": loop.optimizer})
+
+
+def as_dicts(loop, move):
+    state_of(loop)
+    move(state := {"model": loop.model.state_dict(), "optimizer": loop.optimizer.state_dict()})
+    if move.func is dcp.load:
+        loop.optimizer.load_state_dict(state["optimizer"])
+
+
+WAYS = [
+    by_functions,
+    functools.partial(by_functions, flatten_optimizer_state_dict=True),
+    functools.partial(by_functions, cpu_offload=True),
+    as_objects,
+    as_dicts,
+]
+
+
+def with_inner(method, seed, **options):
+    """Returns a loop that saves its torch optimizer, and steps Starling's."""
+    model = net(seed)
+    inner = adamw(model)
+    return Loop(model, inner, wrap("Optimizer", model, inner, method, **options).face)
+
+
+def assert_same_ends(*loops):
+    assert_same(*(train(loop.model, loop.face, range(4, 8)) for loop in loops), 0)
+
+
+class PlainCheckpointTest(unittest.TestCase):
+    """Release 0f58983e, like DDP and `legacy`, left the torch optimizer's state_dict alone."""
+
+    @on(2)
+    def test_allreduce_resumes_exactly_in_every_way(self):
+        for (k, way), legacy in itertools.product(enumerate(WAYS), [True, False]):
+            first = with_inner("allreduce", 0, legacy=legacy)
+            train(first.model, first.face, range(4)).zero_grad()
+            with told(None):
+                way(first, functools.partial(dcp.save, checkpoint_id=f"{k}{legacy}"))
+                second = with_inner("allreduce", 1)
+                way(second, functools.partial(dcp.load, checkpoint_id=f"{k}{legacy}"))
+                assert_same_ends(first, second)
+
+    @on(2)
+    def test_the_full_state_of_rank_0_resumes_allreduce(self):
+        for broadcast in False, True:
+            first, second = with_inner("allreduce", 0, legacy=True), with_inner("allreduce", 1)
+            train(first.model, first.face, range(4)).zero_grad()
+            state = copy.deepcopy(state_of(first, full_state_dict=True))
+            model, optimizer = ({}, {}) if broadcast and dist.get_rank() else state.values()
+            chosen = StateDictOptions(full_state_dict=True, broadcast_from_rank0=broadcast)
+            set_model_state_dict(second.model, model, options=chosen)
+            set_optimizer_state_dict(*second[:2], optimizer, options=chosen)
+            assert_same_ends(first, second)
+
+    @on(2)
+    def test_several_optimizers_resume_from_one_state(self):
+        def together(loops):
+            models = torch.nn.ModuleList(loop.model for loop in loops)
+            return Loop(models, [loop.optimizer for loop in loops], None)
+
+        firsts = [with_inner("allreduce", seed, legacy=True) for seed in (0, 1)]
+        seconds = [with_inner("allreduce", seed) for seed in (2, 3)]
+        for loop in firsts:
+            train(loop.model, loop.face, range(4)).zero_grad()
+        dcp.save(state_of(together(firsts)), checkpoint_id="both")
+        load(together(seconds), "both")
+        for pair in zip(firsts, seconds, strict=True):
+            assert_same_ends(*pair)
+
+    @on(2)
+    def test_other_methods_load_it_with_a_warning(self):
+        for k, way in enumerate(WAYS):
+            first, second = with_inner("diloco", 0, legacy=True), with_inner("diloco", 1)
+            train(first.model, first.face, range(3)).zero_grad()
+            way(first, functools.partial(dcp.save, checkpoint_id=str(k)))
+            with told("holds nothing of Starling's"):
+                way(second, functools.partial(dcp.load, checkpoint_id=str(k)))
+            assert_same(second.model, first.model, 0)
+            self.assertEqual({int(one["step"]) for one in second.optimizer.state.values()}, {3})
+            train(second.model, second.face, range(3, 6))
+
+    @on(2)
+    def test_a_record_of_each_process_resumes_exactly(self):
+        own = f"rank {dist.get_rank()}"
+        for as_object in False, True:
+            first, second = with_inner("diloco", 0, legacy=True), with_inner("diloco", 1)
+            train(first.model, first.face, range(4)).zero_grad()
+            # That release's starling.Optimizer had only the top-level key, with fewer entries.
+            record = first.face.state_dict()["starling"]
+            del record["loss"], record["sums_before_load"]
+            saved = {own: {**first.optimizer.state_dict(), "starling": record}}
+            dcp.save(saved, checkpoint_id=str(as_object))
+            state_of(second)
+            with told(None):
+                state = {own: second.face if as_object else second.face.state_dict()}
+                dcp.load(state, checkpoint_id=str(as_object))
+                if not as_object:
+                    second.face.load_state_dict(state[own])
+                assert_same_ends(first, second)
+
+    @on(2)
+    def test_a_key_of_the_script_is_still_missed(self):
+        loop = with_inner("allreduce", 0)
+        dcp.save({"model": loop.model}, checkpoint_id="model")
+        with self.assertRaisesRegex(dcp.CheckpointException, "Missing key.*optimizer.state"):
+            dcp.load(state_of(loop), checkpoint_id="model")
 
 
 if __name__ == "__main__":

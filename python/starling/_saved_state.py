@@ -16,7 +16,7 @@ from typing import Any
 
 import torch
 
-from starling import _audits, _engine_state, _inner
+from starling import _audits, _engine_state, _inner, _load_planner
 from starling._averaging import OwnModel
 from starling._errors import ConfigError, RunError
 from starling._parameters import checksum, local
@@ -89,6 +89,17 @@ def sum_of_moments(plain: Mapping[str, Any]) -> float:
     return sum(checksum(tensor) for tensor in tensors if tensor.is_floating_point())
 
 
+def _allow_plain_state(stepper: Stepper) -> None:
+    """A flattened state is rebuilt from the torch optimizer's own keys, so without Starling's."""
+    if stepper.optimizer is not None and stepper.facts["replicated"]:
+        return
+    problem = "flatten_optimizer_state_dict would lose Starling's state; leave it off"
+    # Release 0f58983e, which had only starling.Optimizer, left its torch optimizer alone.
+    if stepper.optimizer is None or stepper.options.is_module:
+        raise ConfigError(problem)
+    _audits.warn(problem)
+
+
 def state_dict(
     stepper: Stepper, plain: dict[str, Any], own: OwnModel | None, at_top: bool
 ) -> dict[str, Any]:
@@ -98,7 +109,9 @@ def state_dict(
     # Rank 0's state is loaded into every process's, which must therefore have the same keys.
     is_for_all = getattr(asked, "full_state_dict", False) or _inner.caller("_load_optim_state_dict")
     if getattr(asked, "flatten_optimizer_state_dict", False):
-        raise ConfigError("flatten_optimizer_state_dict would lose Starling's state; leave it off")
+        _allow_plain_state(stepper)
+        return plain
+    _load_planner.fit_in_loads(KEY)
     record = _record(stepper, own)
     engine, replicated = record["engine"], stepper.facts["replicated"]
     names = _engine_state.shared(engine, stepper.facts)

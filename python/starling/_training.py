@@ -183,7 +183,8 @@ class Training:
         plain, record = _saved_state.take_apart(state_dict, _saved_state.place(stepper))
         if record is not None:
             return _resume.load(stepper, plain, record, self.load_plain_state_dict)
-        if needs_record:
+        # torch.distributed.checkpoint gives an optimizer whatever the checkpoint has for it.
+        if needs_record and (stepper.optimizer is None or _inner.caller("") is None):
             raise ConfigError(
                 "this is not the state_dict of a starling.Optimizer; load that of a torch "
                 "optimizer into the torch optimizer"
