@@ -34,6 +34,11 @@ def _listed(paths: Iterable[str]) -> str:
     return ", ".join(names[:3]) + f" and {len(names) - 3} more" * (len(names) > 3)
 
 
+def _wholes(paths: Iterable[str]) -> list[str]:
+    """Leaves out the keys of shared containers, so that all workers give the same warning."""
+    return [path.partition("[")[0] for path in paths]
+
+
 def _is_scripts(path: str) -> bool:
     return path.startswith(_shared_state.GLOBAL) and _shared_state.in_own_loop()
 
@@ -127,18 +132,18 @@ class AttributeState:
         self._settled = self._shared.snapshot()
         if starts == AttributeState.starts:
             # What changes in one step only may be a cache that was filled for other tensors.
-            self._unsaved_shared += [
+            self._unsaved_shared += _wholes(
                 path
                 for path in _shared_state.changes(before, self._settled)
                 if self._shared_changes.setdefault(path, step) != step and not _is_scripts(path)
-            ]
+            )
         if not ends_step:
             return
         self._steps += 1
         self._mixings += mixes
         _, _, lost, iterators = self._encode()
         self._warn_of_resume(iterators)
-        self._warn_of_losses([*lost, *self._shared_changes])
+        self._warn_of_losses([*lost, *_wholes(self._shared_changes)])
         if self._has_gap:
             self._warn_of_gap([*self._changed_storages(), *self._changed_objects()])
 
@@ -148,7 +153,7 @@ class AttributeState:
         changed = self._changed_storages()
         if self._settled is not None:
             shared = _shared_state.changes(self._settled, self._shared.snapshot(), with_growth=True)
-            lost += [*self._shared_changes, *(path for path in shared if not _is_scripts(path))]
+            lost += _wholes([*self._shared_changes, *(p for p in shared if not _is_scripts(p))])
         self._warn_of_resume(iterators)
         self._warn_of_losses(lost)
         self._warn_of_gap([*changed, *objects])

@@ -106,7 +106,7 @@ class AttributesTest(unittest.TestCase):
         for kind, twin, words in [
             (stateful.Counts, stateful.ByStep, "iterator in self.steps"),
             (stateful.Yields, stateful.ByPower, "iterator in self.steps"),
-            (stateful.InClass, stateful.InAttribute, r"changes InClass.momenta\[0\]"),
+            (stateful.InClass, stateful.InAttribute, "changes InClass.momenta,"),
             (stateful.ListInClass, stateful.ByStep, "changes ListInClass.history"),
         ]:
             with self.subTest(kind.__name__), warnings.catch_warnings():
