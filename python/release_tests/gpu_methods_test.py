@@ -14,6 +14,7 @@ import warnings
 import gpus
 
 # isort: split
+import forked_job
 import torch
 import torch.distributed as dist
 from faces import FACES, Centred, adamw, told, wrap
@@ -174,7 +175,8 @@ class ScriptsTest(unittest.TestCase):
     def test_the_manuals_examples_learn(self):
         examples = [("gpt.py", 2), ("hugging_face.py", 2), ("diloco_fsdp.py", 4, "--every_steps=4")]
         for name, processes, *flags in examples:
-            text = self.printed(processes, gpus.ROOT / "docs/own_loop" / name, "--steps=8", *flags)
+            script = gpus.ROOT / "docs/own_loop" / name
+            text = forked_job.run(processes, script, "--steps=8", *flags, folder=self.folder)
             self.assertLess(
                 float(re.findall(r"validation loss ([\d.]+)", text)[0]), 5
             )  # ln 256 = 5.5

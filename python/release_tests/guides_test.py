@@ -1,19 +1,14 @@
 """The complete scripts of the manual, and its guides, do what their pages say."""
 
-import contextlib
-import io
 import json
-import multiprocessing
 import os
 import pathlib
 import re
-import runpy
 import shutil
-import socket
-import sys
 import tempfile
 import unittest
 
+import forked_job
 import site_jobs
 import torch
 import torch.distributed as dist
@@ -37,36 +32,10 @@ def patched(script, diff):
     return script
 
 
-def as_main(arguments, **replaced):
-    """Runs a script of the current folder in this process, and returns what it prints."""
-    sys.argv = arguments
-    sys.path.insert(0, os.getcwd())
-    with contextlib.redirect_stdout(io.StringIO()) as printed:
-        runpy.run_path(arguments[0], replaced, "__main__")
-    return printed.getvalue()
-
-
 def torchrun(script):
-    """Returns what rank 0 of two prints. Forking spares the seconds of importing torch."""
+    """Returns what rank 0 of two prints."""
     pathlib.Path("train.py").write_text(script)
-    with socket.socket() as free:
-        free.bind(("127.0.0.1", 0))
-        port = str(free.getsockname()[1])
-
-    def work(rank):
-        os.environ.update(MASTER_ADDR="127.0.0.1", MASTER_PORT=port, GLOO_SOCKET_IFNAME="lo")
-        os.environ.update(WORLD_SIZE="2", LOCAL_WORLD_SIZE="2", RANK=rank, LOCAL_RANK=rank)
-        torch.set_num_threads(1)
-        pathlib.Path(f"{rank}.out").write_text(as_main(["train.py"]))
-
-    processes = [multiprocessing.get_context("fork").Process(target=work, args=r) for r in "01"]
-    for process in processes:
-        process.start()
-    for process in processes:
-        process.join(240)
-        process.kill()
-    assert [process.exitcode for process in processes] == [0, 0]
-    return pathlib.Path("0.out").read_text()
+    return forked_job.run(2, "train.py")
 
 
 def numbers(text):
@@ -125,7 +94,8 @@ class GuidesTest(unittest.TestCase):
 
             def work():
                 dist.init_process_group = lambda *_: None  # site_jobs has made the group.
-                return as_main(["sites.py", sites.folder(number), "--steps=64"], print=say)
+                arguments = ["sites.py", sites.folder(number), "--steps=64"]
+                return forked_job.as_main(arguments, print=say)
 
             return work
 

@@ -9,6 +9,7 @@ import tempfile
 import unittest
 
 import datasets
+import forked_job
 import tokenizers
 import torch
 import torch.distributed as dist
@@ -177,25 +178,30 @@ class TrainerTest(unittest.TestCase):
             )
 
 
+def torchrun(processes, script, *flags, folder):
+    command = [sys.executable, "-m", "torch.distributed.run", f"--nproc_per_node={processes}"]
+    local = ["--rdzv_backend=c10d", "--rdzv_endpoint=127.0.0.1:0", "--local_addr=127.0.0.1"]
+    done = subprocess.run(
+        [*command, *local, script, *flags],
+        cwd=folder,
+        env={**os.environ, "GLOO_SOCKET_IFNAME": "lo"},
+        capture_output=True,
+        text=True,
+        timeout=600,
+    )
+    assert done.returncode == 0, done.stderr
+    return done.stdout
+
+
 class ExamplesTest(unittest.TestCase):
-    def assert_learns(self, script, processes):
-        torchrun = [sys.executable, "-m", "torch.distributed.run", f"--nproc_per_node={processes}"]
-        local = ["--rdzv_backend=c10d", "--rdzv_endpoint=127.0.0.1:0", "--local_addr=127.0.0.1"]
+    def assert_learns(self, script, processes, run=forked_job.run):
         with tempfile.TemporaryDirectory() as folder:
-            done = subprocess.run(
-                [*torchrun, *local, ROOT / "docs/own_loop" / script, "--steps=32"],
-                cwd=folder,
-                env={**os.environ, "GLOO_SOCKET_IFNAME": "lo", "HF_HUB_OFFLINE": "1"},
-                capture_output=True,
-                text=True,
-                timeout=600,
-            )
-        self.assertEqual(done.returncode, 0, done.stderr)
-        loss = float(re.search(r"validation loss ([\d.]+)", done.stdout)[1])
+            printed = run(processes, ROOT / "docs/own_loop" / script, "--steps=32", folder=folder)
+        loss = float(re.search(r"validation loss ([\d.]+)", printed)[1])
         self.assertLess(loss, 4.5)  # Guessing has ln 256 = 5.5.
 
     def test_gpt(self):
-        self.assert_learns("gpt.py", 2)
+        self.assert_learns("gpt.py", 2, torchrun)
 
     def test_hugging_face(self):
         self.assert_learns("hugging_face.py", 2)

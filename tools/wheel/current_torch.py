@@ -5,7 +5,6 @@
 The base knows no torch, so the libraries of this build serve.
 """
 
-import concurrent.futures
 import os
 import subprocess
 import sys
@@ -17,6 +16,7 @@ from debian_wheel import DebianWheel
 from environment import clean_variables, run
 
 _TESTS = Path(os.environ["BUILD_WORKSPACE_DIRECTORY"], "python/release_tests")
+_RUNNER = Path(os.environ["BUILD_WORKSPACE_DIRECTORY"], "tools/wheel/forked_tests.py")
 
 
 def _packages_of(venv: Path) -> Path:
@@ -40,22 +40,14 @@ def main(names: list[str]) -> int:
         python = _install(Path(scratch))
         # Starling would look for relative paths where `bazel run` was called.
         variables = {k: v for k, v in clean_variables().items() if k != "BUILD_WORKING_DIRECTORY"}
-
-        def run_test(test: Path) -> bool:
-            ended = subprocess.run(
-                [python, "-B", test, "--verbose"],
-                cwd=scratch,
-                env=variables,
-                stdout=subprocess.PIPE,
-                stderr=subprocess.STDOUT,
-                text=True,
-                check=False,
-            )
-            print(f"== {test.name}\n{ended.stdout}", end="", flush=True)
-            return ended.returncode == 0
-
-        with concurrent.futures.ThreadPoolExecutor(os.cpu_count()) as pool:
-            return 0 if all(list(pool.map(run_test, tests))) else 1
+        on_referee = [test for test in tests if "\nimport gpus" in test.read_text()]
+        others = [test for test in tests if test not in on_referee]
+        codes = [
+            subprocess.call([python, "-B", _RUNNER, *flags, *some], cwd=scratch, env=variables)
+            for flags, some in [(["--referee"], on_referee), ([], others)]
+            if some
+        ]
+        return 1 if any(codes) else 0
 
 
 if __name__ == "__main__":

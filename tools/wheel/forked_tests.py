@@ -1,0 +1,95 @@
+"""Runs files of tests as forks of one interpreter, which has imported torch.
+
+    forked_tests.py [--referee] FILE...
+
+The imports take longer than many of the files. --referee is for those that use tools/referee, which
+must be loaded before torch.
+"""
+
+import argparse
+import atexit
+import contextlib
+import gc
+import importlib
+import os
+import runpy
+import sys
+import tempfile
+import traceback
+from pathlib import Path
+from typing import IO, NoReturn
+
+_PRELOADED = """
+    torch torch._dynamo torch.distributed.fsdp torch.distributed.tensor
+    starling._data_parallel starling._optimizer
+""".split()
+
+
+def _preload(with_referee: bool) -> None:
+    gc.disable()
+    if with_referee:
+        sys.path.append(str(Path(__file__).resolve().parents[1] / "referee"))
+        importlib.import_module("referee")
+    for name in _PRELOADED:
+        importlib.import_module(name)
+    gc.freeze()
+    gc.enable()
+
+
+def _exit(passed: bool) -> NoReturn:
+    """Ends without taking torch's modules apart, which is slow and reports frozen ones as leaks."""
+    atexit._run_exitfuncs()
+    sys.stdout.flush()
+    os._exit(0 if passed else 1)
+
+
+def _start(test: Path, log: IO[bytes]) -> int:
+    """Returns the id of a process that runs the file as `python FILE --verbose` does."""
+    if process := os.fork():
+        return process
+    for stream in sys.stdout, sys.stderr:
+        os.dup2(log.fileno(), stream.fileno())
+    sys.argv, sys.path[0] = [str(test), "--verbose"], str(test.parent)
+    passed = False
+    try:
+        runpy.run_path(str(test), run_name="__main__")
+        passed = True
+    except SystemExit as ended:
+        passed = not ended.code
+    except BaseException:
+        traceback.print_exc()
+    _exit(passed)
+
+
+def _run_all(tests: list[Path]) -> bool:
+    """Runs one file per core at a time, and prints what each has said when it ends."""
+    waiting, passed = list(tests), True
+    running: dict[int, tuple[Path, IO[bytes]]] = {}  # by process id
+    while waiting or running:
+        while waiting and len(running) < (os.cpu_count() or 1):
+            test = waiting.pop(0)
+            log: IO[bytes] = tempfile.TemporaryFile()
+            running[_start(test, log)] = test, log
+        process, status = os.wait()
+        test, log = running.pop(process)
+        with log:
+            log.seek(0)
+            print(f"== {test.name}\n{log.read().decode(errors='replace')}", end="", flush=True)
+        passed = passed and status == 0
+    return passed
+
+
+def main() -> NoReturn:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--referee", action="store_true")
+    parser.add_argument("tests", nargs="+", type=Path)
+    options = parser.parse_args()
+    # A woken thread then displaces no running one, which saves gloo's workers an eighth in time.
+    with contextlib.suppress(OSError):
+        os.sched_setscheduler(0, os.SCHED_BATCH, os.sched_param(0))
+    _preload(options.referee)
+    _exit(_run_all(options.tests))
+
+
+if __name__ == "__main__":
+    main()
