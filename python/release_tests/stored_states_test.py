@@ -1,15 +1,93 @@
-"""The optimizer states of earlier releases, with real FSDP2 where CI has only a stand-in."""
+"""What the loops of earlier releases stored, as far as it needs a newer torch than Debian's.
 
+Each archive has the script that the release ran, and that script runs here unedited.
+"""
+
+import functools
+import importlib
+import json
 import pathlib
+import re
+import shutil
 import sys
+import tempfile
 import unittest
+from unittest import mock
 
-import torch._dynamo  # noqa: F401 (once, and not in each forked process)
+import site_jobs  # It finds `workers`.
+import torch
+import torch.distributed as dist
+import workers
 
-ROOT = pathlib.Path(__file__).absolute().parents[2]
-sys.path[:0] = [str(ROOT / "python/loop"), str(ROOT / "tests/releases/stored")]
+STORED = pathlib.Path(__file__).absolute().parents[2] / "tests/releases/stored"
+sys.path.insert(0, str(STORED))
 
 from loops_test import HAS_FSDP2, LoopsTest  # noqa: E402, F401
+
+RELEASES = ["36e5f7e9"]
+
+
+def assert_near(found, wanted):
+    # The tolerance is for other versions of torch, and other processors.
+    torch.testing.assert_close(found, wanted, rtol=0, atol=5e-6)
+
+
+class ScriptsTest(unittest.TestCase):
+    def each(self, part):
+        """Yields the folder of each release's archive, and the script in it."""
+        for release in RELEASES:
+            with tempfile.TemporaryDirectory() as scratch:
+                shutil.unpack_archive(STORED / f"{release}.{part}.tar.xz", scratch)
+                folder = pathlib.Path(scratch, f"{release}.{part}")
+                with mock.patch.object(sys, "path", [str(folder), *sys.path]):
+                    yield folder, importlib.import_module(part)
+                for file in folder.glob("*.py"):
+                    del sys.modules[file.stem]
+
+    def test_checkpoints_in_all_three_forms_resume(self):
+        def resume(folder, script):
+            wanted = torch.load(folder / f"ends.{dist.get_rank()}.pt")
+            assert_near(script.resume(folder), wanted)
+
+        for folder, script in self.each("checkpoints"):
+            ways = {case[2] for case in script.CASES if case[0] == "DataParallel"}
+            self.assertEqual(ways, {"rank_0", "each", "distributed"})
+            workers.run(2, functools.partial(resume, folder, script))
+
+    def test_sites_resume_from_their_folders_store_and_states(self):
+        for folder, script in self.each("loop_sites"):
+            for case in script.METHODS:
+                with self.subTest(case), site_jobs.sites(2, "embedded") as sites:
+                    self.put_back(folder / case, sites)
+                    for site in 0, 1:
+                        state = folder / case / f"state.{site}.pt"
+                        resume = functools.partial(script.resume, case, f"site{site}", state)
+                        sites.start(str(site), 1, resume)
+                    for site in 0, 1:
+                        wanted = torch.load(folder / case / f"end.{site}.pt")
+                        assert_near(sites.results(str(site)), [wanted])
+
+    @staticmethod
+    def put_back(stored, sites):
+        """Only the ports and the place of the store become those of this test."""
+        shutil.copytree(stored, ".", dirs_exist_ok=True)
+        for file in pathlib.Path().glob("site?/site.textproto"):
+            text = file.read_text().replace("/FOLDER", str(pathlib.Path.cwd()))
+            first, *rest = re.split(r"(?<=port: )\d+", text)
+            ports = [sites.folder(site).rpartition("_")[2] for site in (0, 1)]
+            file.write_text(first + "".join(a + b for a, b in zip(ports, rest, strict=True)))
+
+    def test_the_history_of_sites_replays(self):
+        def replay(folder, script):
+            for case in script.METHODS:
+                history = json.loads((folder / case / "history.json").read_text())
+                self.assertGreaterEqual(len(history["change"]), 2)  # a loss and a return
+                wanted = torch.load(folder / case / f"end.{dist.get_rank()}.pt")
+                assert_near(script.replay(case, history), wanted)
+
+        for folder, script in self.each("loop_sites"):
+            workers.run(2, functools.partial(replay, folder, script))
+
 
 if __name__ == "__main__":
     assert HAS_FSDP2

@@ -16,7 +16,8 @@ import without_fsdp2
 import workers
 
 HERE = Path(__file__).absolute().parent
-RELEASES = ["0f58983e"]
+# With the arguments of starling.Optimizer that docs/upgrade.md tells their scripts to add.
+RELEASES = {"0f58983e": {"broadcast_buffers": False}, "36e5f7e9": {}}
 HAS_FSDP2 = torch.__version__ >= "2.6"  # It compares as a version.
 
 
@@ -50,8 +51,7 @@ class LoopsTest(unittest.TestCase):
             folder = f"{scratch}/{release}.loops"
             loop = types.SimpleNamespace(**runpy.run_path(f"{folder}/loop.py"))
             self.assertLessEqual({"diloco", "sparseloco", "gossip", "fsdp2_diloco"}, {*loop.CASES})
-            # The release's buffers stay local under allreduce (docs/upgrade.md).
-            as_released = functools.partial(starling.Optimizer, broadcast_buffers=False)
+            as_released = functools.partial(starling.Optimizer, **RELEASES[release])
             with mock.patch.object(starling, "Optimizer", as_released):
                 workers.run(4, lambda: [resume(loop, folder, name) for name in loop.CASES])
 

@@ -6,6 +6,10 @@
       unshare --uts python3 tests/releases/stored/make.py 0f58983e ../release $part
     done
 
+A fourth argument names a virtual environment with a pip installation of the release, which then
+takes the place of the checkout's build; run the script with its Python. The parts `checkpoints` and
+`loop_sites`, which exist since 36e5f7e9, need that.
+
 `sites` needs root and etcd, and `loops` a Python 3.11 whose torch has FSDP2. The UTS namespace lets
 the script hide the host name, which is in sealed checkpoint manifests. Each archive also has the
 results that the release itself reached when it went on. Archives of past releases are never made
@@ -30,6 +34,7 @@ from typing import Any
 
 HERE = Path(__file__).resolve().parent
 CPU = "--cpu=avx2"
+SEALED = (".pt", ".distcp", ".metadata", "store-data")  # Replacing text would damage them.
 LONGER = "--set=train.max_steps=24"
 
 BOWL = 'model { name: "quadratic" config { tensors: 2 } } dataset { name: "no_data" }\n'
@@ -59,6 +64,19 @@ partition { name: "natural" }
 METHOD = """algorithm { name: "python" config { file: "method.py" make: "Smoothed(beta=0.5)" } }
 topology { name: "python" config { file: "method.py" make: "Pairs()" } }
 mixing { compressor { name: "python" config { file: "method.py" make: "Halves()" } } gamma: 0.5 }
+"""
+# Arms share a process, which imports torch once.
+ATTRIBUTES = """
+algorithm { name: "python" config { file: "remembering.py" make: "Remembering(3)" } }
+arm { name: "own" set: "topology.name=ring" }
+arm { name: "scaffold" set: "algorithm.config={make: 'Scaffold()'}" set: "mixing.every_steps=4" }
+"""
+FEEDBACK = """
+mixing { every_steps: 2 memory: 0.9 compressor { name: "top_k" config { fraction: 0.25 } } }
+faults { leave { worker: 1 at_step: 6 return_at_step: 14 } }
+"""
+CONDITIONS = """mixing { every_steps: 3 }
+conditions { sampled_workers: 3 message_loss: 0.1 byzantine_workers: 1 attack: NOISE }
 """
 SIM = 'backend { name: "sim" config { cluster: "laptop" compute_ms: 10 } }\n'
 
@@ -113,6 +131,14 @@ RUNS_OF = {
         "python": PYTHON + METHOD + train("eval_every_steps: 4"),
         "groups": MLP + GROUPS + RING + train("eval_every_steps: 4"),
     },
+    "36e5f7e9": {
+        "local_sgd": BOWL + TRAIL + algorithm("local_sgd") + "mixing { every_steps: 3 }",
+        "diloco": BOWL + TRAIL + algorithm("diloco", "delay: 2") + "mixing { every_steps: 3 }",
+        "ad_psgd": BOWL + RING + SIM + train() + algorithm("ad_psgd"),
+        "feedback": BOWL + TRAIL + algorithm("diloco") + FEEDBACK,
+        "conditions": BOWL + TRAIL + algorithm("local_sgd") + CONDITIONS,
+        "attributes": BOWL + train() + ATTRIBUTES,
+    },
 }
 ARMS = (
     BOWL
@@ -155,6 +181,12 @@ SWEEPS_OF = {
         arm { name: "slowmo" base_file: "methods/slowmo" set: "mixing.every_steps=5" }""",
     },
     "0f58983e": {"tuned": TUNED, "half_tuned": TUNED},
+    "36e5f7e9": {
+        "tuned": TUNED,
+        "tasks": f'base {{ {BOWL}{train()} }} metric: "worker_loss_mean" seeds: 2'
+        + """ axis { path: "topology" values: ["ring", "complete"] }
+        axis { path: "workers" values: ["4", "6"] }""",
+    },
 }
 HALF = f"base {{ {PACED}{RING}{train(steps=40)} }} seeds: 3"
 LOST = (
@@ -190,7 +222,7 @@ def npy(code: str, shape: tuple[int, ...], values: Sequence[float]) -> bytes:
 
 
 def write_inputs() -> None:
-    for name in "net.py", "method.py":
+    for name in "net.py", "method.py", "remembering.py":
         shutil.copy(HERE / "inputs" / name, ".")
     rows = [(i % 7 - 3, i % 5 - 2, i % 3 - 1) for i in range(80)]
     lines = [f"{a / 4},{b / 4},{c / 4},{int(a + b + c > 0)}\n" for a, b, c in rows]
@@ -313,7 +345,7 @@ def anonymize(binary: str) -> None:
         after = re.sub(rb'"kernel": "[^"]*"', b'"kernel": "Linux"', after)
         if after == before:
             continue
-        if {"checkpoints", "etcd-data"} & set(path.parts) or path.suffix == ".pt":
+        if {"checkpoints", "etcd-data"} & set(path.parts) or path.name.endswith(SEALED):
             raise RuntimeError(f"{path} names this machine")
         path.write_bytes(after)
 
@@ -342,24 +374,36 @@ def make_sites(checkout: Path, binary: str) -> None:
         subprocess.run([sys.executable, HERE / "site_disks.py", binary], env=env, check=True)
 
 
-def make_loops(checkout: Path) -> None:
-    shutil.copy(HERE / "inputs/loop.py", ".")
-    script = f"import loop, workers; workers.run(4, lambda: loop.store({os.getcwd()!r}))"
-    env = dict(os.environ, PYTHONPATH=f"{checkout}/bazel-bin/python:{checkout}/python/loop")
+def make_by_script(checkout: Path, call: str, *inputs: str) -> None:
+    """The archive keeps the `inputs`, so that the tests run the script that the release ran."""
+    for name in inputs:
+        shutil.copy(HERE / f"inputs/{name}.py", ".")
+    script = f"import {inputs[0]} as script, workers; folder = {os.getcwd()!r}; {call}"
+    # Without a build in the checkout, the package is the installed one.
+    folders = ["bazel-bin/python", "python/loop", "python/release_tests"]
+    env = dict(os.environ, PYTHONPATH=":".join(str(checkout / folder) for folder in folders))
     subprocess.run([sys.executable, "-c", script], env=env, check=True)
 
 
-def main(release: str, checkout: Path, part: str) -> None:
+def main(release: str, checkout: Path, part: str, installation: Path | None) -> None:
     socket.sethostname("localhost")
     os.environ["PYTHONDONTWRITEBYTECODE"] = "1"
-    binary = os.path.realpath(checkout / "bazel-bin/experiments/starling")
+    built = checkout / "bazel-bin/experiments/starling"
+    binary = os.path.realpath(installation / "bin/starling" if installation else built)
+    in_processes = "workers.run({}, lambda: script.store(folder))".format
     name = release if part == "runs" else f"{release}.{part}"
     os.mkdir(name)
     os.chdir(name)
     {
         "runs": lambda: make_runs(release, binary),
         "sites": lambda: make_sites(checkout, binary),
-        "loops": lambda: make_loops(checkout),
+        "loops": lambda: make_by_script(checkout, in_processes(4), "loop"),
+        "checkpoints": lambda: make_by_script(
+            checkout, in_processes(2), "checkpoints", "remembering", "small_task"
+        ),
+        "loop_sites": lambda: make_by_script(
+            checkout, "script.store(folder)", "loop_sites", "small_task"
+        ),
     }[part]()
     anonymize(binary)
     tar = "tar --create --xz --sparse --sort=name --mtime=@0 --owner=0 --group=0 --numeric-owner"
@@ -368,6 +412,7 @@ def main(release: str, checkout: Path, part: str) -> None:
 
 if __name__ == "__main__":
     source = Path(sys.argv[2]).resolve()
+    installed = Path(sys.argv[4]).resolve() if sys.argv[4:] else None
     with tempfile.TemporaryDirectory() as folder:
         os.chdir(folder)
-        main(sys.argv[1], source, sys.argv[3])
+        main(sys.argv[1], source, sys.argv[3], installed)

@@ -12,11 +12,12 @@ from pathlib import Path
 from tests import starling
 
 HERE = Path(__file__).absolute().parent
-RELEASES = {"4f9cbba": 1, "09275f9": 2, "0f58983e": 3}
+RELEASES = {"4f9cbba": 1, "09275f9": 2, "0f58983e": 3, "36e5f7e9": 4}
 CPU = "--cpu=avx2"
 # These need LibTorch, as do recipes. The others take the binary that starts faster.
 WITH_TORCH = set(
-    "groups images labels_from_1 micro_batches python table stages recipe recipes".split()
+    """attributes groups images labels_from_1 micro_batches python table stages recipe
+    recipes""".split()
 )
 # Runs whose results a later format has corrected, and words of the correction.
 CORRECTED = {
@@ -50,6 +51,12 @@ def unpack(release):
     return read_json("cases.json")
 
 
+def comparisons(sweep):
+    """Returns the rows of differences.csv without their numbers."""
+    rows = csv.DictReader(Path(sweep, "differences.csv").read_text().splitlines())
+    return [(row["combination"], row["compared_with"], row.get("task")) for row in rows]
+
+
 def toolchain(run):
     manifest = read_json(Path(run, "manifest.json"))
     libraries = manifest["libraries"]
@@ -60,8 +67,12 @@ class StoredTest(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
         _, run = starling.train(starling.CONFIG, "--set=train.max_steps=1")
-        unpack("09275f9")
-        cls.bitwise = toolchain(run) == toolchain("table")
+        cls.toolchain = toolchain(run)
+
+    @property
+    def bitwise(self):
+        """Whether the release in the current folder, if there is one, had today's toolchain."""
+        return self.toolchain == toolchain("images") if Path("images").exists() else True
 
     def call(self, *words, case="", code=0):
         binary = starling.BINARY if case in WITH_TORCH else starling.LIGHT_BINARY
@@ -189,6 +200,7 @@ class StoredTest(unittest.TestCase):
                     self.call("report", f"--sweep={directory}")
                 finished = [directory / "runs" / path.stem for path in directory.glob("outcomes/*")]
                 before = [contents(run) for run in finished]
+                compared = None if name == "half_tuned" else comparisons(directory)
                 self.assertEqual(len(finished) < len(case["resumed"]), name.startswith("half"))
                 # By the user's file, which finds its directory, and then by the recorded one.
                 for flags in (
@@ -199,6 +211,8 @@ class StoredTest(unittest.TestCase):
                     self.call("sweep", *flags, "--resume", CPU, case=name)
                     self.assertEqual(list(Path("sweeps").glob(f"{name}-*")), [directory])
                     self.assertEqual([contents(run) for run in finished], before)
+                    if compared is not None:
+                        self.assertEqual(comparisons(directory), compared)
                     table = (directory / "runs.csv").read_text()
                     if "trials" in case:
                         table += (directory / "tuning.csv").read_text()
@@ -221,6 +235,16 @@ class StoredTest(unittest.TestCase):
             planned = self.call("sweep", *words, "--dry_run", case=name).out
             ids = re.findall(r"^  (\w{16})  seed", planned, re.M)
             self.assertEqual(sorted(ids), sorted(case["resumed"]), name)
+
+    def test_a_sweep_that_asks_for_format_3_gets_its_comparisons(self):
+        stored = comparisons(unpack("36e5f7e9")["sweeps"]["tasks"]["directory"])
+        self.assertEqual(stored[0][:2], ("complete, workers=4", "ring, workers=4"))
+        edit("tasks.sweep", 'name: "tasks"', '# format_version: 3\nname: "tasks"')
+        self.call("sweep", "--config=tasks.sweep", "--sweep_dir=new", "--set=seeds=1")
+        others = [("ring", 6), ("complete", 4), ("complete", 6)]
+        first = "topology=ring, workers=4"
+        wanted = [(f"topology={name}, workers={count}", first, None) for name, count in others]
+        self.assertEqual(comparisons("new"), wanted)
 
     def earlier_recipe(self):
         """Puts a file in the place of a recipe. Once it is removed, the recipe has changed."""
