@@ -23,6 +23,12 @@ train { local_batch_size: 1 max_steps: 20 consensus_every_steps: 3 log_every_ste
 checkpoint { every_steps: 5 keep: 3 }
 """
 
+# Three seconds, in which a signal can arrive.
+PACED = CONFIG.replace("max_steps: 20", "max_steps: 300").replace(
+    "every_steps: 5 keep", "every_steps: 100 keep").replace(
+    '"quadratic" config { dimension: 100 tensors: 3 noise: 0.1 }',
+    '"paced" config { parameters: 100 tensors: 3 forward_ms: 10 backward_ms: 0 }')
+
 ALGORITHMS = [
     ['algorithm={name: "gossip" config {order: AWC}}'],
     ['algorithm={name: "gossip" config {order: ATC}}'],
@@ -427,8 +433,7 @@ class ResumeTest(unittest.TestCase):
 
     def stopped(self, sent, code, *flags):
         """A run that a signal stops soon after its first metrics."""
-        self.config = starling.write(CONFIG.replace("max_steps: 20", "max_steps: 3000").replace(
-            "every_steps: 5 keep", "every_steps: 1000 keep"))
+        self.config = starling.write(PACED)
         process = starling.start(self.config, self.directory, *flags)
         process.send_signal(sent)
         _, err = process.communicate(timeout=60)
@@ -442,7 +447,7 @@ class ResumeTest(unittest.TestCase):
             self.assertEqual(os.path.exists(os.path.join(self.directory, "hang_report.txt")),
                              sent == signal.SIGUSR1)
             steps = starling.summary(self.directory)["steps"]
-            self.assertIn("resumes after step %d of 3000" % steps, self.train("--resume"))
+            self.assertIn("resumes after step %d of 300" % steps, self.train("--resume"))
             self.assertEqual(self.digest(), self.whole())
 
     def test_python_reads_a_checkpoint(self):

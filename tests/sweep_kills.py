@@ -26,10 +26,10 @@ base {
   topology { name: "ring" }
   algorithm { name: "gossip" config { order: AWC } }
   optimizer { name: "accum_adam" config { window: 2 lr: 1e-3 } }
-  model { name: "quadratic" }
+  model { name: "paced" config { parameters: 16 forward_ms: 5 backward_ms: 0 } }
   dataset { name: "no_data" }
-  train { local_batch_size: 1 max_steps: 8000 dtype: F64 }
-  checkpoint { every_steps: 500 }
+  train { local_batch_size: 1 max_steps: 240 dtype: F64 }
+  checkpoint { every_steps: 15 }
 }
 axis { path: "topology.name" values: "ring" values: "complete" }
 seeds: 3

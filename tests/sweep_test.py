@@ -36,9 +36,16 @@ def timeless(rows):
     return [{k: v for k, v in row.items() if k != "wall_seconds"} for row in rows]
 
 
+def paced(step_ms):
+    """Returns QUADRATIC with a model that waits instead of computing."""
+    return starling.QUADRATIC.replace(
+        'name: "quadratic"',
+        'name: "paced" config { parameters: 16 forward_ms: %d backward_ms: 0 }' % step_ms)
+
+
 # Some seconds of steps, with checkpoints to go on from.
-LONG = starling.QUADRATIC.replace("max_steps: 20", "max_steps: 30000") + \
-    "checkpoint { every_steps: 2000 }"
+LONG = paced(30).replace("max_steps: 20", "max_steps: 150") + "checkpoint { every_steps: 10 }"
+ENDLESS = LONG.replace("max_steps: 150", "max_steps: 100000000")
 
 
 def processes_of(directory):
@@ -206,14 +213,15 @@ class Sweep(unittest.TestCase):
     def test_a_failure_does_not_end_the_sweep_and_can_be_retried(self):
         directory = starling.scratch()
         axis = 'axis { path: "train.max_steps" values: "100000000" values: "20" }\n'
-        result = sweep(definition(axis + "run_seconds: 1"), directory, "--jobs=1")
+        config = definition(axis + "run_seconds: 1", paced(2))
+        result = sweep(config, directory, "--jobs=1")
         self.assertEqual(result.code, 1)
         self.assertIn("took longer than run_seconds", result.err)
         self.assertIn("--retry_failed", result.out)
         self.assertEqual([row["status"] for row in table(directory)], ["failed", "done"])
         # Left alone unless asked for.
-        self.assertNotIn("took longer", sweep(definition(axis + "run_seconds: 1"), directory).err)
-        result = sweep(definition(axis + "run_seconds: 1"), directory, "--retry_failed")
+        self.assertNotIn("took longer", sweep(config, directory).err)
+        result = sweep(config, directory, "--retry_failed")
         self.assertIn("took longer", result.err)
         attempts = []
         for path in glob.glob(os.path.join(directory, "outcomes", "*")):
@@ -224,7 +232,8 @@ class Sweep(unittest.TestCase):
     def test_fail_fast_stops(self):
         directory = starling.scratch()
         axis = 'axis { path: "train.max_steps" values: "100000000" values: "20" values: "21" }\n'
-        result = sweep(definition(axis + "run_seconds: 1"), directory, "--jobs=1", "--fail_fast")
+        config = definition(axis + "run_seconds: 1", paced(2))
+        result = sweep(config, directory, "--jobs=1", "--fail_fast")
         self.assertEqual(result.code, 1)
         self.assertEqual([row["status"] for row in table(directory)],
                          ["failed", "pending", "pending"])
@@ -232,7 +241,7 @@ class Sweep(unittest.TestCase):
     @unittest.skipIf(len(os.sched_getaffinity(0)) < 2, "needs two cores")
     def test_runs_are_pinned_to_cores_of_their_own(self):
         directory = starling.scratch()
-        config = definition("seeds: 2", LONG.replace("30000", "100000000"))
+        config = definition("seeds: 2", ENDLESS)
         launcher = subprocess.Popen(
             [starling.LIGHT_BINARY, "sweep", "--config=" + config, "--sweep_dir=" + directory,
              "--jobs=2"], stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL,
@@ -271,7 +280,7 @@ class Sweep(unittest.TestCase):
 
     def test_runs_die_with_their_launcher_and_ctrl_c_lets_them_finish_their_step(self):
         directory = starling.scratch()
-        config = definition("seeds: 2", LONG.replace("30000", "100000000"))
+        config = definition("seeds: 2", ENDLESS)
 
         def launch(*flags):
             launcher = subprocess.Popen(
