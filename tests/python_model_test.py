@@ -135,8 +135,8 @@ numpy.savez("data.npz", image=image.astype("float32"), label=label)
                 text(name), text("model.config.net=" + net), text("model.config.loss=" + loss)))
         return "\n".join(lines)
 
-    def train(self, config, *flags):
-        result, directory = starling.train(config, *flags)
+    def train(self, config, *flags, **options):
+        result, directory = starling.train(config, *flags, **options)
         self.assertEqual(result.code, 0, result.err)
         return directory
 
@@ -167,7 +167,8 @@ numpy.savez("data.npz", image=image.astype("float32"), label=label)
         # Both ways of computing once more draw the numbers of the first time.
         self.assertEqual(threads["checkpointed"], threads["checkpointed_anew"])
         self.assertEqual(self.digests(self.train(config, "--cores=1"), RANDOM), threads)
-        self.assertEqual(self.digests(self.train(config, "--np=2"), RANDOM), threads)
+        # Each of these processes starts an interpreter of its own.
+        self.assertEqual(self.digests(self.train(config, "--np=2", cold=True), RANDOM), threads)
 
     def test_goes_on_from_a_checkpoint_and_is_exported(self):
         net = ["--set", "model.config.net=Normalized()"]

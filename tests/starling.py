@@ -1,18 +1,15 @@
 """Runs the starling binary as a user does, for tests."""
 
-import atexit
 import json
 import os
-import signal
-import socket
 import subprocess
-import sys
 import tempfile
 import time
 import unittest
 
 from tools import quick_start
 from tools.packages import needs
+from tools.warm_start import warm_start
 
 _RUNFILES = os.path.join(os.environ["TEST_SRCDIR"], os.environ["TEST_WORKSPACE"])
 BINARY = os.path.join(_RUNFILES, "experiments", "starling")
@@ -71,75 +68,32 @@ class Result:
         self.err = err
 
 
-class WarmStart:
-    """A binary that is loaded once and started many times (warm_start.cc)."""
-
-    def __init__(self, binary):
-        self._binary = binary
-        self._socket, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
-        with theirs:
-            self._process = subprocess.Popen(
-                [binary], stdin=subprocess.DEVNULL, pass_fds=[theirs.fileno()],
-                start_new_session=True,
-                env=dict(os.environ, LD_PRELOAD=os.path.join(_RUNFILES, "tests", "warm_start.so"),
-                         STARLING_WARM_START=str(theirs.fileno())))
-        atexit.register(self.close)
-
-    def run(self, args, environment, timeout):
-        arguments = [self._binary, *args]
-        words = [os.getcwd(), str(len(arguments)), *arguments,
-                 *(name + "=" + value for name, value in environment.items())]
-        with tempfile.TemporaryFile("w+") as out, tempfile.TemporaryFile("w+") as err:
-            self._socket.settimeout(timeout)
-            try:
-                socket.send_fds(self._socket, ["".join(word + "\0" for word in words).encode()],
-                                [out.fileno(), err.fileno()])
-                status = int.from_bytes(self._socket.recv(4), sys.byteorder)
-            except TimeoutError as error:
-                self.close(signal.SIGKILL)
-                raise subprocess.TimeoutExpired(arguments, timeout) from error
-            out.seek(0)
-            err.seek(0)
-            return Result(os.waitstatus_to_exitcode(status), out.read(), err.read())
-
-    def close(self, kill=None):
-        self._socket.close()
-        if kill:
-            os.killpg(self._process.pid, kill)
-        self._process.wait()
-
-
-# Those that run nothing now, by binary.
-_idle = {}
-
-
-def run(*args, binary=BINARY, env=None, timeout=120):
+def run(*args, binary=BINARY, env=None, timeout=120, cold=False):
     """Runs `starling ARGS`; returns its exit code, output and errors.
 
-    The case is skipped if the program needs Python's torch and this machine has none.
+    It is a fork of a loaded program (tools/warm_start) unless `cold`. The case is skipped if the
+    program needs Python's torch and this machine has none.
     """
-    result = _run(args, binary, env, timeout)
+    result = _run(args, binary, env, timeout, cold)
     if "has no module torch" in result.out + result.err:
         if reason := needs.reason_to_skip("python3-torch"):
             raise unittest.SkipTest(reason)
     return result
 
 
-def _run(args, binary, env, timeout):
+def _run(args, binary, env, timeout, cold):
     environment = dict(os.environ, **(env or {}))
-    # A variable may be meant for the loader, which a warm start has left behind.
-    if binary != LIGHT_BINARY or not env:
-        idle = _idle.setdefault(binary, [])
-        try:
-            warm = idle.pop()
-        except IndexError:  # Others run in other threads.
-            warm = WarmStart(binary)
-        result = warm.run(args, environment, timeout)
-        idle.append(warm)
-        return result
-    completed = subprocess.run([binary, *args], stdin=subprocess.DEVNULL, capture_output=True,
-                               text=True, env=environment, timeout=timeout, check=False)
-    return Result(completed.returncode, completed.stdout, completed.stderr)
+    # The light binary loads quickly, so it tests how variables and workers take a real start.
+    if not (cold or (binary == LIGHT_BINARY and env)):
+        environment |= warm_start.variables(binary, with_workers=binary == BINARY)
+        binary = warm_start.CLIENT
+    # Not pipes, which a process that the run leaves behind would keep open.
+    with tempfile.TemporaryFile("w+") as out, tempfile.TemporaryFile("w+") as err:
+        code = subprocess.run([binary, *args], stdin=subprocess.DEVNULL, stdout=out, stderr=err,
+                              env=environment, timeout=timeout, check=False).returncode
+        out.seek(0)
+        err.seek(0)
+        return Result(code, out.read(), err.read())
 
 
 def scratch():

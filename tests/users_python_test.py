@@ -43,7 +43,8 @@ class UsersPythonTest(unittest.TestCase):
 
     @classmethod
     def setUpClass(cls):
-        cls.result, _ = starling.train(CONFIG.replace("FILE", starling.write(FILE, "mine.py")))
+        config = CONFIG.replace("FILE", starling.write(FILE, "mine.py"))
+        cls.result, _ = starling.train(config, cold=True)  # Signals depend on how Python starts.
 
     def test_sigterm_ends_its_children(self):
         self.assertIn("children ended with -15 -15", self.result.out)

@@ -6,6 +6,9 @@ import subprocess
 import sys
 import tempfile
 from pathlib import Path
+from typing import Any
+
+from tools.warm_start import warm_start
 
 _DEBIAN = Path("/usr/lib/x86_64-linux-gnu")
 # Debian's LibTorch is linked with these and uses no symbol of them. They bring 186 libraries along.
@@ -38,8 +41,29 @@ def _inherit_cpu_level(program: list[str], folder: Path) -> None:
         del os.environ["STARLING_LAUNCHER"]
 
 
+def _spare_mpi_its_search() -> None:
+    """Open MPI would look for fast networks and GPUs at every start, and then choose ob1."""
+    os.environ.setdefault("OMPI_MCA_pml", "ob1")
+    os.environ.setdefault("HWLOC_PLUGINS_PATH", os.devnull)
+    os.environ.setdefault("HWLOC_COMPONENTS", "-x86,-linuxio")
+
+
 def prepare(*program: str) -> None:
     """Changes the environment that child processes get. `program` starts any driver."""
     folder = Path(tempfile.mkdtemp(dir=os.environ.get("TEST_TMPDIR")))
     _leave_out_unused_libraries(folder)
     _inherit_cpu_level(list(program), folder)
+    _spare_mpi_its_search()
+
+
+def warm(program: str) -> str:
+    """Prepares, and returns what starts `program` as a fork of a loaded one (tools/warm_start)."""
+    prepare(program)
+    os.environ.update(warm_start.variables(program))
+    return warm_start.CLIENT
+
+
+def warm_package(launcher: Any) -> None:
+    """Makes the package start its program warm. `launcher` is the module starling._launcher."""
+    client = warm(*launcher.command())
+    launcher.command = lambda: [client]

@@ -17,7 +17,8 @@ from experiments.league.program import Program
 from tools import quick_start
 from tools.packages import needs
 
-STARLING = Program(pathlib.Path(sys.argv.pop(1)).absolute())  # The tests do not know this argument.
+# The tests do not know this argument.
+STARLING = Program(pathlib.Path(quick_start.warm(sys.argv.pop(1))))
 
 TINY = """
 workers: 2
@@ -44,10 +45,6 @@ class Mine(starling.Algorithm):
         w.update(self.scale * w.g)
         self.mix(w.x)
 """
-
-
-def setUpModule():
-    quick_start.prepare(str(STARLING.binary))
 
 
 class Case(unittest.TestCase):

@@ -179,7 +179,7 @@ package_test(name = "optimizer_test", size = "medium", program = False, deps = [
 
 package_test(name = "failure_test", size = "medium", program = False, deps = [":workers"])
 
-package_test(name = "profile_test", size = "medium", deps = [":workers"])
+package_test(name = "profile_test", size = "medium", deps = [":workers", "//tools:quick_start"])
 
 package_test(name = "copies_test", size = "medium", deps = [":workers"])
 
@@ -187,7 +187,7 @@ package_test(
     name = "recipes_test",
     size = "medium",
     data = ["recipes_net.py", "//experiments/recipes:files"],
-    deps = [":workers"],
+    deps = [":workers", "//tools:quick_start"],
 )
 
 package_test(name = "example_test", size = "medium", data = ["//docs:own_loop"], program = False)

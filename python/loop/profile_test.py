@@ -18,6 +18,8 @@ import torch.distributed as dist
 from starling import _launcher, _link_rates, _profile, _timeline
 from workers import assert_same, net, on, train
 
+from tools import quick_start
+
 FEW = ["methods/allreduce", "methods/powersgd"]
 
 
@@ -34,6 +36,10 @@ def figure(file, name):
 def advise(*flags):
     line = [*_launcher.command(), "advise", *flags]
     return subprocess.run(line, capture_output=True, text=True, check=False)
+
+
+def setUpModule():
+    quick_start.warm_package(_launcher)
 
 
 class ProfileTest(unittest.TestCase):

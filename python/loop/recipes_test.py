@@ -10,7 +10,9 @@ import starling
 import torch
 import torch.distributed as dist
 import workers
-from starling import _safetensors
+from starling import _launcher, _safetensors
+
+from tools import quick_start
 
 RECIPES = pathlib.Path(__file__).parents[2] / "experiments/recipes/methods"
 REFUSED = {"ad_psgd", "swarm_sgd", "ist", "dssfn", "qsr"}
@@ -43,6 +45,10 @@ def by_the_program(names, folder):
         "arm": [arm(name) for name in names],
     }
     return starling.train(config, run_dir=folder, quiet=True)
+
+
+def setUpModule():
+    quick_start.warm_package(_launcher)
 
 
 class RecipesTest(unittest.TestCase):

@@ -17,6 +17,7 @@ import numpy
 
 from tests import starling
 from tools.packages import needs
+from tools.warm_start import warm_start
 
 SIZES = (100, 300, 800)
 NAMES = ("bird", "cat", "dog")
@@ -87,12 +88,14 @@ def png(colour):
 class Sites:
     """A process per worker. For each, the others' files are pipes, so opening one would block."""
 
-    def __init__(self, test, config, *flags):
+    def __init__(self, test, config, *flags, cold=False):
         self.root, self.processes = starling.scratch(), {}
         self.run = self.root + "/run"
         with socket.create_server(("127.0.0.1", 0)) as free:
             self.master = dict(MASTER_ADDR="127.0.0.1", MASTER_PORT=str(free.getsockname()[1]))
-        self.command = [starling.BINARY, "train", "--config=" + starling.write(config), TCP]
+        self.variables = {} if cold else warm_start.variables(starling.BINARY)
+        program = starling.BINARY if cold else warm_start.CLIENT
+        self.command = [program, "train", "--config=" + starling.write(config), TCP]
         self.command += ["--run_dir=" + self.run, "--resume", *flags]
         for site in range(3):
             for path in glob.glob("data/**", recursive=True):
@@ -111,7 +114,7 @@ class Sites:
             self.processes[site] = subprocess.Popen(
                 [*self.command, *flags],
                 cwd=f"{self.root}/{site}",
-                env=dict(os.environ, **self.master, **launcher),
+                env=dict(os.environ, **self.variables, **self.master, **launcher),
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=log,
@@ -218,6 +221,7 @@ class TablesTest(Case):
             GOSSIP.replace("epochs: 2", "epochs: 1e6") + OWN,
             "--set=min_workers=2",
             "--set=checkpoint.every_steps=100",
+            cold=True,  # `kill` looks for the supervisor's children.
         )
         for site in range(3):
             sites.start(site)

@@ -54,7 +54,7 @@ def weights(run):
 
 
 def setUpModule():
-    quick_start.prepare(*_launcher.command())
+    quick_start.warm_package(_launcher)
     os.chdir(tempfile.mkdtemp(dir=os.environ.get("TEST_TMPDIR")))
     # Open MPI's shared files would collide with those of other sandboxes.
     for name in "orte_tmpdir_base", "btl_vader_backing_directory":

@@ -28,7 +28,7 @@ TASK = {
 
 
 def setUpModule():
-    quick_start.prepare(*_launcher.command())
+    quick_start.warm_package(_launcher)
     os.chdir(tempfile.mkdtemp(dir=os.environ.get("TEST_TMPDIR")))
 
 

@@ -30,7 +30,7 @@ ATTACK = {"conditions": {"byzantine_ranks": [0], "attack": "NOISE", "attack_scal
 
 
 def setUpModule():
-    quick_start.prepare(*_launcher.command())
+    quick_start.warm_package(_launcher)
     os.chdir(tempfile.mkdtemp(dir=os.environ.get("TEST_TMPDIR")))
 
 

@@ -35,7 +35,7 @@ ALONE = {"workers": 1, "partition": "iid", "train.local_batch_size": 10}
 
 
 def setUpModule():
-    quick_start.prepare(*_launcher.command())
+    quick_start.warm_package(_launcher)
     os.chdir(tempfile.mkdtemp(dir=os.environ.get("TEST_TMPDIR")))
 
 

@@ -66,7 +66,7 @@ def weights(run, rank, names=(*SHARED, *HEAD)):
 
 
 def setUpModule():
-    quick_start.prepare(*_launcher.command())
+    quick_start.warm_package(_launcher)
     os.chdir(tempfile.mkdtemp(dir=os.environ.get("TEST_TMPDIR")))
 
 
