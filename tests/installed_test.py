@@ -42,7 +42,6 @@ class FirstRunTest(unittest.TestCase):
             (["train", "--config=quickstart", "--set=dataset.config.dir=/no"], "starling fetch"),
             (["train", bowl, "--set=backend.name=nccl"], "`pip install` a torch with CUDA"),
         ]:
-            # The warm binary was loaded, and its absent plug-ins noted, without the variable.
             binary = starling.BINARY if "--config=quickstart" in arguments else LIGHT
             result = starling.run(*arguments, binary=binary, env=installed)
             self.assertIn(remedy, " ".join((result.out + result.err).split()))
