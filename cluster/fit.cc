@@ -149,7 +149,7 @@ struct Objective {
 };
 
 // Searches from *logs, improves it, and returns the value of the objective there.
-double Search(nlopt_algorithm algorithm, int evaluations, Objective* objective, Logs* logs) {
+double Minimize(nlopt_algorithm algorithm, int evaluations, Objective* objective, Logs* logs) {
   nlopt_opt search = nlopt_create(algorithm, kFitted);
   std::array<double, kFitted> low, high;
   for (int f = 0; f < kFitted; ++f) {
@@ -268,7 +268,7 @@ absl::StatusOr<ClusterFit> ClusterFit::Create(absl::Span<const StepMeasurement> 
       objective.sgp_overlaps = overlaps;
       Logs logs = objective.usual;
       for (int i = 0; i < 3; ++i) logs[kNode + i] = std::log(network[i]);
-      const double value = Search(NLOPT_LN_BOBYQA, 160, &objective, &logs);
+      const double value = Minimize(NLOPT_LN_BOBYQA, 160, &objective, &logs);
       if (value >= best) continue;
       best = value;
       fit.logs_ = logs;
@@ -276,7 +276,7 @@ absl::StatusOr<ClusterFit> ClusterFit::Create(absl::Span<const StepMeasurement> 
     }
   }
   objective.sgp_overlaps = fit.sgp_overlaps_;
-  Search(NLOPT_LN_SBPLX, 300, &objective, &fit.logs_);
+  Minimize(NLOPT_LN_SBPLX, 300, &objective, &fit.logs_);
 
   fit.covariance_ = Covariance(predictor, fit.logs_, fit.sgp_overlaps_);
   fit.sgp_ms_ = has_sgp ? std::exp(fit.logs_[kSgp]) : 0;

@@ -281,7 +281,7 @@ void AppendRates(const NcclRun& run, std::vector<double>* gbps) {
   }
 }
 
-void AddSpread(absl::string_view field, double relative, ClusterSpec* spec) {
+void AddRelativeSpread(absl::string_view field, double relative, ClusterSpec* spec) {
   Spread* spread = spec->add_spread();
   spread->set_field(std::string(field));
   spread->set_relative(relative);
@@ -307,7 +307,7 @@ void FitLatency(absl::Span<const NcclRun* const> runs, ClusterSpec* spec) {
   }
   spec->set_collective_latency_us(collective);
   spec->set_hop_latency_us(hop);
-  AddSpread("collective_latency_us", relative, spec);
+  AddRelativeSpread("collective_latency_us", relative, spec);
 }
 
 }  // namespace
@@ -377,7 +377,7 @@ absl::StatusOr<ClusterSpec> FitNcclRuns(absl::Span<const NcclRun> runs) {
   if (!inside.empty()) {
     const Estimate rate = MedianOf(std::move(inside));
     spec.set_node_gbps(rate.value);
-    AddSpread("node_gbps", rate.relative, &spec);
+    AddRelativeSpread("node_gbps", rate.relative, &spec);
   }
   // A card can carry at least the rate of one stream.
   const bool both = !alone.empty() && !together.empty();
@@ -385,10 +385,10 @@ absl::StatusOr<ClusterSpec> FitNcclRuns(absl::Span<const NcclRun> runs) {
   const Estimate all = together.empty() ? one : MedianOf(std::move(together));
   const Estimate& card = all.value > one.value ? all : one;
   spec.set_nic_gbps(card.value);
-  AddSpread("nic_gbps", card.relative, &spec);
+  AddRelativeSpread("nic_gbps", card.relative, &spec);
   if (both) {
     spec.set_communicator_gbps(one.value);
-    AddSpread("communicator_gbps", one.relative, &spec);
+    AddRelativeSpread("communicator_gbps", one.relative, &spec);
   }
   FitLatency(across, &spec);
   return spec;

@@ -13,7 +13,7 @@
 namespace starling {
 namespace {
 
-constexpr int64_t kColours = 3, kSide = 32, kPadding = 4, kPixels = kColours * kSide * kSide;
+constexpr int64_t kColours = 3, kSide = 32, kCropPadding = 4, kPixels = kColours * kSide * kSide;
 
 // Returns the directory with the files, which may be the archive's folder in the one named.
 absl::StatusOr<std::string> FindCifarFiles(const CifarEdition& edition, const std::string& dir) {
@@ -119,8 +119,8 @@ class CifarImages final : public Dataset {
       View view;
       if (split == Split::kTrain && augment_) {
         Random random(StreamKey(stream, Purpose::kAugmentation, /*worker=*/0, examples[i]));
-        view.down = random.Below(2 * kPadding + 1) - kPadding;
-        view.right = random.Below(2 * kPadding + 1) - kPadding;
+        view.down = random.Below(2 * kCropPadding + 1) - kCropPadding;
+        view.right = random.Below(2 * kCropPadding + 1) - kCropPadding;
         view.mirrored = random.Below(2) == 1;
       }
       Write(first + examples[i] * kPixels, view, images.data() + i * kPixels);

@@ -6,7 +6,7 @@
 namespace starling {
 namespace {
 
-bool IsFloat(DType type) { return type == DType::kF32 || type == DType::kF64; }
+bool IsFloatField(DType type) { return type == DType::kF32 || type == DType::kF64; }
 
 bool IsInteger(DType type) { return type == DType::kI32 || type == DType::kI64; }
 
@@ -23,7 +23,7 @@ std::string ShapeText(absl::Span<const int64_t> shape) {
 absl::StatusOr<ClassificationSpec> ClassificationOf(absl::string_view model, const DataSpec& data,
                                                     bool any_extents) {
   const auto& fields = data.fields;
-  if (fields.size() != 2 || !IsFloat(fields[0].type) || !IsInteger(fields[1].type) ||
+  if (fields.size() != 2 || !IsFloatField(fields[0].type) || !IsInteger(fields[1].type) ||
       !fields[1].shape.empty() || data.classes < 2) {
     std::string given = "no fields";
     if (!fields.empty()) {

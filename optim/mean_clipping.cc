@@ -15,8 +15,8 @@
 namespace starling {
 namespace {
 
-absl::Status Check(const MeanClipping& clipping, const Worker& worker,
-                   const AlgorithmFacts& facts) {
+absl::Status CheckClipping(const MeanClipping& clipping, const Worker& worker,
+                           const AlgorithmFacts& facts) {
   if (!(clipping.max_norm > 0)) {
     return absl::InvalidArgumentError(absl::StrCat("the largest norm of the mean gradient is ",
                                                    clipping.max_norm, "; it must be at least 0"));
@@ -89,7 +89,7 @@ absl::StatusOr<std::function<absl::Status(int64_t)>> MakeMeanClipper(const MeanC
   if (clipping.max_norm == 0) return Clipper();
   // A simulation of time alone has no numbers, and may have another model's layout.
   if (g.place == Place::kVirtual) return Clipper([](int64_t) { return absl::OkStatus(); });
-  RETURN_IF_ERROR(Check(clipping, worker, facts));
+  RETURN_IF_ERROR(CheckClipping(clipping, worker, facts));
   if (clipping.stages.size() > 1) return Clipper(PipelineClipper(clipping, worker, g));
   ASSIGN_OR_RETURN(std::shared_ptr<const ops::NormClip> clip,
                    ops::NormClip::Create(*worker.layout, {0, g.count}, g.place));

@@ -25,7 +25,7 @@ using google::protobuf::Reflection;
 using google::protobuf::TextFormat;
 
 // Keeps the first error message, where protobuf would print all of them.
-class FirstError final : public ErrorCollector {
+class FirstTokenError final : public ErrorCollector {
  public:
   void OnError(int /*line*/, int /*column*/, absl::string_view message) override {
     if (message_.empty()) message_ = std::string(message);
@@ -127,7 +127,7 @@ std::string ParseScalar(const std::string& text, const FieldDescriptor& field, M
     plain = WithoutQuotes(text);
     if (field.enum_type()->FindValueByName(plain) == nullptr) return wrong;
   }
-  FirstError error;
+  FirstTokenError error;
   TextFormat::Parser parser;
   parser.RecordErrorsTo(&error);
   const bool parsed = parser.ParseFieldValueFromString(plain, &field, message);

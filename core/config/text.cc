@@ -17,7 +17,7 @@
 namespace starling {
 namespace {
 
-std::string Place(absl::string_view file, TextPosition position) {
+std::string PositionPrefix(absl::string_view file, TextPosition position) {
   return absl::StrCat(file, ":", position.line, ":", position.column);
 }
 
@@ -31,7 +31,7 @@ absl::Status Mistakes(std::vector<TextProblem> problems, absl::string_view file)
                    });
   std::vector<std::string> lines;
   for (const TextProblem& problem : problems) {
-    lines.push_back(absl::StrCat(Place(file, problem.position), ": ", problem.message));
+    lines.push_back(absl::StrCat(PositionPrefix(file, problem.position), ": ", problem.message));
   }
   return absl::InvalidArgumentError(absl::StrJoin(lines, "\n"));
 }
@@ -41,7 +41,7 @@ absl::Status ReadError(const std::string& path, int error) {
                       absl::StrCat("cannot read ", path, ": ", std::strerror(error)));
 }
 
-absl::StatusOr<std::string> ReadFile(const std::string& path) {
+absl::StatusOr<std::string> ReadConfigText(const std::string& path) {
   const std::unique_ptr<std::FILE, int (*)(std::FILE*)> file(std::fopen(path.c_str(), "rb"),
                                                              &std::fclose);
   if (file == nullptr) return ReadError(path, errno);
@@ -64,7 +64,7 @@ absl::Status ParseText(absl::string_view text, absl::string_view file,
   TextProblem syntax_problem;
   if (!ParseTextTree(text, &root, &syntax_problem)) return Mistakes({syntax_problem}, file);
   TextBuilder builder([&](const std::string& path, TextPosition position) {
-    if (locations != nullptr) locations->Record(path, Place(file, position));
+    if (locations != nullptr) locations->Record(path, PositionPrefix(file, position));
   });
   builder.FillMessage(root, "", message);
   if (!builder.problems().empty()) return Mistakes(builder.problems(), file);
@@ -73,7 +73,7 @@ absl::Status ParseText(absl::string_view text, absl::string_view file,
 
 absl::Status LoadText(const std::string& path, google::protobuf::Message* message,
                       TextLocations* locations) {
-  ASSIGN_OR_RETURN(const std::string text, ReadFile(path));
+  ASSIGN_OR_RETURN(const std::string text, ReadConfigText(path));
   return ParseText(text, path, message, locations);
 }
 

@@ -24,7 +24,7 @@ void AddVector(const std::vector<T>& values, Digester* digester) {
   digester->AddBytes(values.data(), static_cast<int64_t>(values.size() * sizeof(T)));
 }
 
-uint64_t FingerprintOf(const GraphContents& contents) {
+uint64_t GraphFingerprint(const GraphContents& contents) {
   Digester digester;
   AddVector(contents.graph.offsets, &digester);
   AddVector(contents.graph.neighbours, &digester);
@@ -72,7 +72,7 @@ void PredictEdges(GraphContents* contents) {
 
 GraphDataset::GraphDataset(GraphContents contents)
     : contents_(std::make_shared<const GraphContents>(std::move(contents))),
-      fingerprint_(FingerprintOf(*contents_)) {
+      fingerprint_(GraphFingerprint(*contents_)) {
   spec_.classes = contents_->classes;
   spec_.hops = static_cast<int>(contents_->fanout.size());
   spec_.fields = {{"features", {contents_->width}, DType::kF32}};

@@ -16,7 +16,7 @@ namespace {
 constexpr int64_t kSnapshotSteps = 4096;  // bounds the journals where checkpoints are rare
 constexpr char kInitFromField[] = "train.init_from";
 
-absl::Status Dropped() {
+absl::Status DroppedError() {
   return absl::AbortedError("the others have continued without this worker");
 }
 
@@ -49,7 +49,7 @@ absl::Status LiveTrainer::VisitRun(StateVisitor* visitor) {
   // A worker that was to join may be made a donor if all members are lost, and has loaded nothing.
   if (!has_state_ && members_->IsMember()) {
     members_->Leave(/*waits=*/false);
-    return Dropped();
+    return DroppedError();
   }
   std::string bytes = run_.SerializeAsString();
   RETURN_IF_ERROR(visitor->VisitBytes("run", &bytes));
@@ -145,7 +145,7 @@ absl::Status LiveTrainer::Save(int64_t step, Checkpointer::When when) {
   RETURN_IF_ERROR(engine_->Quiesce());
   RETURN_IF_ERROR(Collect(step));
   RETURN_IF_ERROR(Trainer::Save(step, when));
-  return members_->IsMember() ? Share(step) : Dropped();
+  return members_->IsMember() ? Share(step) : DroppedError();
 }
 
 absl::StatusOr<TrainedState> LiveTrainer::Finish(int64_t step) {
@@ -199,7 +199,7 @@ absl::StatusOr<TrainedState> LiveTrainer::RunSteps() {
   for (bool may_step = false;;) {
     ASSIGN_OR_RETURN(const Turn turn, TakeTurn(&step, may_step));
     if (!has_state_ && turn.kind != Turn::kDownload) members_->Leave(/*waits=*/false);
-    if (!members_->IsMember()) return Dropped();
+    if (!members_->IsMember()) return DroppedError();
     if (turn.change != nullptr) {
       RETURN_IF_ERROR(NoteChange(/*joins=*/turn.kind == Turn::kDownload));
     } else {

@@ -24,7 +24,7 @@ namespace starling {
 namespace {
 
 // A site may have to read all its data again. One that is lost is noticed long before.
-constexpr absl::Duration kPatience = absl::Hours(6);
+constexpr absl::Duration kPartsTimeout = absl::Hours(6);
 
 // Gives `job` the part of its plan that follows from the config alone.
 absl::Status PlanWithoutData(Job* job) {
@@ -243,12 +243,12 @@ absl::Status PrivateData::Complete(const Job& job, ProcessGroup* group) {
         absl::StrCat("{worker} in the data set needs a backend in which the launcher's process ",
                      Launch()->rank, " is worker ", Launch()->rank));
   }
-  ASSIGN_OR_RETURN(const auto told, group->AllGather(GreetingOf(job), kPatience));
+  ASSIGN_OR_RETURN(const auto told, group->AllGather(GreetingOf(job), kPartsTimeout));
   std::map<int, std::string> greetings;
   for (size_t i = 0; i < told.size(); ++i) greetings[group->workers()[i]] = told[i];
   RETURN_IF_ERROR(Complete(job, greetings));
   // No timeout of the training may run while a site still plans.
-  return group->AllGather("ready", kPatience).status();
+  return group->AllGather("ready", kPartsTimeout).status();
 }
 
 Fingerprints PrivateData::Shown(const Job& job) const {

@@ -23,9 +23,9 @@ constexpr double kLogarithmicFrom = 20;  // ratio of the largest to the smallest
 std::string Number(double value) { return absl::StrFormat("%.6g", value); }
 
 // Maps numbers to places on the paper.
-class Scale {
+class AxisScale {
  public:
-  Scale(double low, double high, bool logarithmic, double from, double to)
+  AxisScale(double low, double high, bool logarithmic, double from, double to)
       : low_(low), high_(high), logarithmic_(logarithmic), from_(from), to_(to) {
     if (!IsOneValue(low, high)) return;
     // A single value stands in the middle.
@@ -63,7 +63,7 @@ class Scale {
   double from_, to_;
 };
 
-struct Range {
+struct AxisRange {
   double low = INFINITY, high = -INFINITY;
 
   void Add(double value) {
@@ -104,7 +104,7 @@ std::string Polyline(const std::string& points, const char* colour, double width
 
 const char* DashesOf(size_t style) { return style < kLineStyles / 2 ? "" : "5 3"; }
 
-std::string Dot(double x, double y, const char* colour, bool open) {
+std::string Marker(double x, double y, const char* colour, bool open) {
   return absl::StrFormat(
       "<circle cx=\"%.1f\" cy=\"%.1f\" r=\"2.8\" fill=\"%s\" stroke=\"%s\" "
       "stroke-width=\"1.3\"/>\n",
@@ -112,7 +112,7 @@ std::string Dot(double x, double y, const char* colour, bool open) {
 }
 
 // Adds the band of a series to `bands`, and the rest to `lines`.
-void DrawSeries(const LineChart& chart, size_t index, const Scale& x, const Scale& y,
+void DrawSeries(const LineChart& chart, size_t index, const AxisScale& x, const AxisScale& y,
                 std::string* bands, std::string* lines) {
   const ChartSeries& series = chart.series[index];
   const size_t style = StyleOf(chart, index);
@@ -135,7 +135,7 @@ void DrawSeries(const LineChart& chart, size_t index, const Scale& x, const Scal
     }
     *lines += Polyline(absl::StrJoin(line, " "), colour, 1.6, DashesOf(style));
     if (line.size() == 1)
-      *lines += Dot(x.At(series.x[first]), y.At(series.mean[first]), colour, false);
+      *lines += Marker(x.At(series.x[first]), y.At(series.mean[first]), colour, false);
   }
   if (!series.test || !std::isfinite(series.test->mean)) return;
   if (!series.mean.empty() && std::isfinite(series.mean.back())) {
@@ -143,7 +143,7 @@ void DrawSeries(const LineChart& chart, size_t index, const Scale& x, const Scal
                                     place(series.test->x, series.test->mean)),
                        colour, 1.2, "1.5 2");
   }
-  *lines += Dot(x.At(series.test->x), y.At(series.test->mean), colour, true);
+  *lines += Marker(x.At(series.test->x), y.At(series.test->mean), colour, true);
 }
 
 struct PlotArea {
@@ -152,7 +152,7 @@ struct PlotArea {
 
 std::string PanelSvg(const LineChart& chart, size_t panel, const PlotArea& area) {
   std::vector<size_t> shown;
-  Range xs, means, ys;
+  AxisRange xs, means, ys;
   xs.Add(0);
   const auto add = [&](const ChartSeries& series, double at, double mean, double half) {
     if (!std::isfinite(mean)) return;
@@ -183,8 +183,8 @@ std::string PanelSvg(const LineChart& chart, size_t panel, const PlotArea& area)
     ys = {chart.least, chart.most};
   }
   const double right = area.left + area.width, bottom = area.top + area.height;
-  const Scale x(0, xs.high > 0 ? xs.high : 1, false, area.left, right);
-  const Scale y(ys.low, ys.high, logarithmic, bottom, area.top);
+  const AxisScale x(0, xs.high > 0 ? xs.high : 1, false, area.left, right);
+  const AxisScale y(ys.low, ys.high, logarithmic, bottom, area.top);
   std::string svg, lines;
   for (const double mark : y.Marks(5)) {
     absl::StrAppend(&svg,
@@ -237,7 +237,7 @@ std::string LegendSvg(const LineChart& chart, double* top, double* width) {
       *top += kTextRow;
     }
     if (style == kTestEntry) {
-      svg += Dot(left + 9, *top, "#5f6368", true);
+      svg += Marker(left + 9, *top, "#5f6368", true);
     } else if (style != kOmittedEntry) {
       svg += Polyline(absl::StrFormat("%.1f,%.1f %.1f,%.1f", left, *top, left + 18, *top),
                       SvgColour(style), 2.5, DashesOf(style));

@@ -16,7 +16,7 @@ constexpr int kNameWidth = 11;
 
 // Returns the range as "low - high". Fractions have four digits after the point. Other values have
 // as many digits as fit into `width`, because a loss can be of any size.
-std::string RangeText(double low, double high, bool fractions, size_t width) {
+std::string IntervalText(double low, double high, bool fractions, size_t width) {
   if (fractions) return absl::StrFormat("%.4f - %.4f", low, high);
   std::string text;
   for (int digits = 4; digits > 0; --digits) {
@@ -33,7 +33,7 @@ std::string NumberText(double value) {
 }
 
 // Returns the value of a number, or NaN if the variant does not have it.
-double ValueIn(const VariantResult& row, const std::string& name) {
+double ColumnValue(const VariantResult& row, const std::string& name) {
   const auto found = row.numbers.find(name);
   return found == row.numbers.end() ? NAN : found->second;
 }
@@ -61,7 +61,7 @@ std::string ResultTable(const std::string& metric, const std::vector<VariantResu
   const std::string of_workers = absl::StrCat("worker_", what);
   bool simulated = false;
   for (const VariantResult& row : rows) {
-    const auto number = [&](const std::string& name) { return ValueIn(row, name); };
+    const auto number = [&](const std::string& name) { return ColumnValue(row, name); };
     const auto known = [](double value, const std::string& shown) {
       return std::isnan(value) ? "-" : shown;
     };
@@ -75,7 +75,7 @@ std::string ResultTable(const std::string& metric, const std::vector<VariantResu
     lines.push_back(
         {row.name, row.status,
          known(result, fractions ? absl::StrFormat("%.4f", result) : NumberText(result)),
-         known(range.first, RangeText(range.first, range.second, fractions, /*width=*/17)),
+         known(range.first, IntervalText(range.first, range.second, fractions, /*width=*/17)),
          known(distance, absl::StrFormat("%.3g", distance)),
          known(megabytes, absl::StrFormat("%.4g", megabytes)),
          known(seconds, absl::StrFormat(seconds < 1e5 ? "%.1f" : "%.0f", seconds)),
@@ -108,9 +108,10 @@ std::string TrafficTable(const std::vector<VariantResult>& rows) {
   const absl::ParsedFormat<'s', 's', 's', 's', 's', 's'> format("%-13s %11s %13s %13s %13s %12s\n");
   std::string text;
   for (const VariantResult& row : rows) {
-    const double bytes[] = {
-        ValueIn(row, "bytes_sent_per_worker"), ValueIn(row, "measurement_bytes_per_worker"),
-        ValueIn(row, "checkpoint_bytes_per_worker"), ValueIn(row, "control_bytes_per_worker")};
+    const double bytes[] = {ColumnValue(row, "bytes_sent_per_worker"),
+                            ColumnValue(row, "measurement_bytes_per_worker"),
+                            ColumnValue(row, "checkpoint_bytes_per_worker"),
+                            ColumnValue(row, "control_bytes_per_worker")};
     const double total = bytes[0] + bytes[1] + bytes[2] + bytes[3];
     if (std::isnan(total)) continue;
     if (text.empty()) {
@@ -137,7 +138,7 @@ std::string TargetTable(const std::vector<VariantResult>& rows) {
       absl::StrAppendFormat(&text, format, "", "(validation)", "", "", "", "per worker");
     }
     const auto number = [&](const std::string& name, double scale, absl::string_view unit) {
-      const double value = ValueIn(row, name) * scale;
+      const double value = ColumnValue(row, name) * scale;
       return std::isnan(value) ? "-" : absl::StrCat(NumberText(value), unit);
     };
     const std::string steps = number("steps_to_target", 1, "");

@@ -181,7 +181,7 @@ const Advice& AllReduceOf(const std::vector<Advice>& advice) {
 }
 
 // Whom to take, and how sure that is. Nobody knows how many steps a compressor costs.
-std::string Verdict(const std::vector<Advice>& advice, bool compressed) {
+std::string AdviceVerdict(const std::vector<Advice>& advice, bool compressed) {
   const Advice& best = advice.front();
   const Advice& all_reduce = AllReduceOf(advice);
   if (&best == &all_reduce) {
@@ -291,7 +291,7 @@ std::string AdviceText(const PredictionInput& input, double all_reduce_steps,
     for (const std::string& reason : a.reasons) absl::StrAppend(&text, RowText("", reason, 4));
   }
   absl::StrAppend(
-      &text, "\n", RowText("Take", Verdict(advice, input.compressor != nullptr), 7), "\n",
+      &text, "\n", RowText("Take", AdviceVerdict(advice, input.compressor != nullptr), 7), "\n",
       RowText("steps",
               absl::StrFormat("to a target that All-Reduce reaches in %.0f: as many, and %.1f %% "
                               "more (between 0 and %.0f %%) for each step of mixing time but the "

@@ -21,7 +21,9 @@ using google::protobuf::FieldDescriptor;
 constexpr int kMostPoints = 2000;
 constexpr double kTie = 1e-3;  // relative
 
-absl::Status Wrong(const std::string& message) { return absl::InvalidArgumentError(message); }
+absl::Status SweepFlagError(const std::string& message) {
+  return absl::InvalidArgumentError(message);
+}
 
 std::vector<std::string> AxisNames() {
   std::vector<std::string> names = {"nodes", "workers_per_node", "jitter", "compute_ms",
@@ -62,14 +64,14 @@ absl::StatusOr<CrossoverAxis> ParseAxis(const std::string& word) {
   const std::vector<std::string> parts = absl::StrSplit(word, absl::MaxSplits('=', 1));
   const std::vector<std::string> names = AxisNames();
   if (parts.size() != 2) {
-    return Wrong(absl::StrCat("--sweep: \"", word, "\" is no axis; say nic_gbps=1:400"));
+    return SweepFlagError(absl::StrCat("--sweep: \"", word, "\" is no axis; say nic_gbps=1:400"));
   }
   CrossoverAxis axis;
   axis.name = parts[0];
   if (std::find(names.begin(), names.end(), axis.name) == names.end()) {
-    return Wrong(absl::StrCat("--sweep: no figure \"", axis.name, "\"",
-                              DidYouMean(axis.name, names),
-                              " Figures: ", absl::StrJoin(names, ", ")));
+    return SweepFlagError(absl::StrCat("--sweep: no figure \"", axis.name, "\"",
+                                       DidYouMean(axis.name, names),
+                                       " Figures: ", absl::StrJoin(names, ", ")));
   }
   const bool range = parts[1].find(':') != std::string::npos;
   std::vector<double> numbers;
@@ -77,7 +79,7 @@ absl::StatusOr<CrossoverAxis> ParseAxis(const std::string& word) {
     double number = 0;
     if (!absl::SimpleAtod(text, &number) || !std::isfinite(number) || number < 0 ||
         (IsCount(axis.name) && (number < 1 || number != std::floor(number)))) {
-      return Wrong(
+      return SweepFlagError(
           absl::StrCat("--sweep ", word, ": \"", text, "\" is no ",
                        IsCount(axis.name) ? "whole number from 1 on" : "number from 0 on"));
     }
@@ -90,7 +92,7 @@ absl::StatusOr<CrossoverAxis> ParseAxis(const std::string& word) {
   const double points = numbers.size() == 3 ? numbers[2] : 0;
   if (numbers.size() > 3 || numbers[0] > numbers[1] || points != std::floor(points) ||
       (numbers.size() == 3 && (points < 1 || points > kMostPoints))) {
-    return Wrong(absl::StrCat("--sweep ", word, ": a range is FROM:TO or FROM:TO:POINTS"));
+    return SweepFlagError(absl::StrCat("--sweep ", word, ": a range is FROM:TO or FROM:TO:POINTS"));
   }
   axis.values = Spaced(axis.name, numbers[0], numbers[1], static_cast<int>(points));
   return axis;
@@ -167,14 +169,15 @@ absl::StatusOr<std::vector<CrossoverAxis>> ParseAxes(const std::vector<std::stri
   for (const std::string& word : words) {
     ASSIGN_OR_RETURN(CrossoverAxis axis, ParseAxis(word));
     for (const CrossoverAxis& other : axes) {
-      if (other.name == axis.name) return Wrong(absl::StrCat("--sweep: ", axis.name, " twice"));
+      if (other.name == axis.name)
+        return SweepFlagError(absl::StrCat("--sweep: ", axis.name, " twice"));
     }
     points *= axis.values.size();
     axes.push_back(std::move(axis));
   }
   if (points > kMostPoints) {
-    return Wrong(absl::StrCat("--sweep asks for ", points, " points; at most ", kMostPoints,
-                              ": say FROM:TO:POINTS with fewer"));
+    return SweepFlagError(absl::StrCat("--sweep asks for ", points, " points; at most ",
+                                       kMostPoints, ": say FROM:TO:POINTS with fewer"));
   }
   return axes;
 }
@@ -197,7 +200,7 @@ absl::StatusOr<CrossoverMap> MapCrossovers(const PredictionInput& input,
                                        input.cluster.communicator_gbps(), ", of any NIC"));
     }
     if (axis.name == "nodes" && input.cluster.site_size() > 0) {
-      return Wrong("--sweep: the cluster's sites say how many nodes there are");
+      return SweepFlagError("--sweep: the cluster's sites say how many nodes there are");
     }
   }
   for (size_t p = 0; p < points; ++p) {

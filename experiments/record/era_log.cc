@@ -28,7 +28,7 @@ std::string EndPath(const std::string& run_directory, int worker) {
 }
 
 // May throw Json::exception.
-EraRecord EraOf(const Json& json) {
+EraRecord EraFromJson(const Json& json) {
   EraRecord era;
   era.step = json.at("step");
   era.workers = json.at("workers").get<std::vector<int>>();
@@ -119,7 +119,7 @@ absl::StatusOr<std::vector<EraRecord>> ParseEras(const std::string& text) {
   std::vector<EraRecord> eras;
   try {
     for (const absl::string_view line : absl::StrSplit(text, '\n', absl::SkipEmpty())) {
-      eras.push_back(EraOf(ParseJson(line)));
+      eras.push_back(EraFromJson(ParseJson(line)));
     }
   } catch (const Json::exception& error) {
     return absl::DataLossError(
@@ -135,7 +135,7 @@ absl::Status WriteEras(const std::string& run_directory, const std::vector<EraRe
 absl::StatusOr<std::vector<EraRecord>> ReadEras(const std::string& run_directory) {
   std::vector<EraRecord> eras;
   const absl::Status read = ForEachJsonLine(LogPath(run_directory), {}, [&](const Json& json) {
-    eras.push_back(EraOf(json));
+    eras.push_back(EraFromJson(json));
     return absl::OkStatus();
   });
   if (!read.ok() && !absl::IsNotFound(read)) return read;

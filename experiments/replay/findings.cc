@@ -10,7 +10,7 @@ namespace starling {
 namespace {
 
 // Writes all digits, because two values may differ only in the last one.
-std::string Number(std::optional<double> value) {
+std::string FindingNumber(std::optional<double> value) {
   if (!value) return "nothing";
   if (std::isnan(*value)) return "no number";
   char text[32];
@@ -23,8 +23,8 @@ std::string DifferenceText(const MetricDifference& difference, absl::string_view
                            absl::string_view b) {
   std::string where = absl::StrCat("step ", difference.key.step);
   if (difference.key.worker >= 0) absl::StrAppend(&where, ", worker ", difference.key.worker);
-  return absl::StrCat(where, ", ", difference.key.name, ": ", Number(difference.a), " ", a, ", ",
-                      Number(difference.b), " ", b);
+  return absl::StrCat(where, ", ", difference.key.name, ": ", FindingNumber(difference.a), " ", a,
+                      ", ", FindingNumber(difference.b), " ", b);
 }
 
 std::string CountsText(const TrailDifference& difference) {

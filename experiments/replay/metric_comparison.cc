@@ -30,7 +30,7 @@ bool IsCost(const std::string& name) {
 
 // Returns how much two values differ, relative to the larger one. It is infinite if only one of
 // them is NaN.
-double RelativeDifference(double a, double b) {
+double RelativeGap(double a, double b) {
   if (std::isnan(a) && std::isnan(b)) return 0;
   if (std::isnan(a) || std::isnan(b)) return std::numeric_limits<double>::infinity();
   return a == b ? 0 : std::abs(a - b) / std::max(std::abs(a), std::abs(b));
@@ -77,7 +77,7 @@ MetricComparison Compare(const Metrics& a, const Metrics& b,
     if (const auto found = a.find(key); found != a.end()) difference.a = found->second;
     if (const auto found = b.find(key); found != b.end()) difference.b = found->second;
     double relative = std::numeric_limits<double>::infinity();
-    if (difference.a && difference.b) relative = RelativeDifference(*difference.a, *difference.b);
+    if (difference.a && difference.b) relative = RelativeGap(*difference.a, *difference.b);
     ++comparison.values;
     comparison.largest = std::max(comparison.largest, relative);
     if (relative > options.tolerance && !comparison.difference) comparison.difference = difference;

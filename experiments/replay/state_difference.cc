@@ -52,7 +52,7 @@ std::string Shortest(T value) {
   return std::string(text, std::to_chars(text, text + sizeof(text), value).ptr);
 }
 
-std::string ValueText(const Buffer& values, int64_t i) {
+std::string ElementText(const Buffer& values, int64_t i) {
   const uint64_t bits = BitsOf(values, i);
   switch (values.type) {
     case DType::kI32:
@@ -78,7 +78,7 @@ std::vector<int64_t> IndexOf(int64_t i, const std::vector<int64_t>& shape) {
 }
 
 ElementDifference At(const ShapedBuffer& a, const ShapedBuffer& b, int64_t i) {
-  return {IndexOf(i, a.shape), ValueText(a.values, i), ValueText(b.values, i),
+  return {IndexOf(i, a.shape), ElementText(a.values, i), ElementText(b.values, i),
           std::abs(NumberOf(a.values, i) - NumberOf(b.values, i))};
 }
 

@@ -220,8 +220,8 @@ absl::Status Fill(const ReportInput& input, size_t points, Combination* combinat
 }
 
 // Compares the combinations from `begin` until before `end`.
-std::vector<Comparison> Compare(const std::vector<Combination>& combinations, size_t begin,
-                                size_t end, bool all_pairs) {
+std::vector<Comparison> CompareCombinations(const std::vector<Combination>& combinations,
+                                            size_t begin, size_t end, bool all_pairs) {
   std::vector<Comparison> comparisons;
   for (size_t a = begin; a < end && (all_pairs || a == begin); ++a) {
     for (size_t b = a + 1; b < end; ++b) {
@@ -266,7 +266,7 @@ void CompareInEachTask(Analysis* analysis) {
   size_t begin = 0;
   for (const size_t size : sizes) {
     const std::vector<Comparison> more =
-        Compare(combinations, begin, begin + size, analysis->all_pairs);
+        CompareCombinations(combinations, begin, begin + size, analysis->all_pairs);
     analysis->comparisons.insert(analysis->comparisons.end(), more.begin(), more.end());
     begin += size;
   }

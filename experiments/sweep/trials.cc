@@ -29,13 +29,13 @@ bool Has(const std::vector<int>& list, int entry) {
   return std::find(list.begin(), list.end(), entry) != list.end();
 }
 
-std::string SourceOf(const Sweep& sweep, const SweepCombination& trial) {
+std::string TrialSource(const Sweep& sweep, const SweepCombination& trial) {
   if (trial.extension > 0) return absl::StrCat("extension ", trial.extension);
   if (trial.is_own) return "own";
   return SearchTrials(sweep) > 0 ? "drawn" : "grid";
 }
 
-std::string Row(const Columns& columns, const Words& between, const Words& after) {
+std::string TrialRow(const Columns& columns, const Words& between, const Words& after) {
   Words fields = columns.fixed;
   for (const Words* part : {&between, &columns.tuned, &after}) {
     fields.insert(fields.end(), part->begin(), part->end());
@@ -56,8 +56,9 @@ std::vector<int> CombinationsOf(const std::vector<RankedTrial>& ranking) {
 std::string TrialsCsv(const SweepDefinition& definition, const Expansion& tuning,
                       const std::vector<RunResultRow>& rows, const std::vector<int>& chosen) {
   const Sweep& sweep = definition.sweep;
-  std::string csv = Row({sweep, tuning.columns}, {"trial", "source"},
-                        {"status", "n", sweep.tune_metric(), "rank", "chosen", "edge", "run_id"});
+  std::string csv =
+      TrialRow({sweep, tuning.columns}, {"trial", "source"},
+               {"status", "n", sweep.tune_metric(), "rank", "chosen", "edge", "run_id"});
   for (const std::vector<RankedTrial>& ranking : RankTrials(definition, tuning, rows)) {
     const std::vector<int> group = CombinationsOf(ranking);
     Words lines(group.size());
@@ -69,11 +70,11 @@ std::string TrialsCsv(const SweepDefinition& definition, const Expansion& tuning
       const bool is_chosen = Has(chosen, trial.combination);
       const Words edges =
           is_chosen ? PathsAtAnEdge(definition, tuning, group, trial.combination) : Words();
-      lines[at] =
-          Row({sweep, combination.values}, {absl::StrCat(at + 1), SourceOf(sweep, combination)},
-              {std::string(RunStateName(trial.state)), absl::StrCat(trial.seeds),
-               trial.seeds > 0 ? absl::StrFormat("%.10g", trial.mean) : "", absl::StrCat(rank + 1),
-               is_chosen ? "yes" : "no", absl::StrJoin(edges, " "), trial.run_id});
+      lines[at] = TrialRow(
+          {sweep, combination.values}, {absl::StrCat(at + 1), TrialSource(sweep, combination)},
+          {std::string(RunStateName(trial.state)), absl::StrCat(trial.seeds),
+           trial.seeds > 0 ? absl::StrFormat("%.10g", trial.mean) : "", absl::StrCat(rank + 1),
+           is_chosen ? "yes" : "no", absl::StrJoin(edges, " "), trial.run_id});
     }
     csv += absl::StrJoin(lines, "");
   }

@@ -16,7 +16,7 @@ namespace {
 using torch::autograd::Node;
 using Nodes = std::set<const Node*>;
 
-bool IsOneOf(const Node* node, std::initializer_list<const char*> prefixes) {
+bool IsNodeOneOf(const Node* node, std::initializer_list<const char*> prefixes) {
   const std::string name = node->name();
   return std::any_of(prefixes.begin(), prefixes.end(),
                      [&](const char* prefix) { return absl::StartsWith(name, prefix); });
@@ -24,8 +24,8 @@ bool IsOneOf(const Node* node, std::initializer_list<const char*> prefixes) {
 
 // Products with a vector are left out, because spectral norm makes weights with them.
 bool IsProduct(const Node* node) {
-  return IsOneOf(node, {"Addmm", "Mm", "Bmm", "Baddbmm", "Linear", "Trilinear", "Convolution",
-                        "Embedding", "CudnnRnn", "MkldnnRnn"});
+  return IsNodeOneOf(node, {"Addmm", "Mm", "Bmm", "Baddbmm", "Linear", "Trilinear", "Convolution",
+                            "Embedding", "CudnnRnn", "MkldnnRnn"});
 }
 
 // Visits each node at or below `pending` once. `descend` says whether to go on to its inputs.
@@ -56,7 +56,7 @@ std::optional<Nodes> WeightsOf(const Node* operand) {
 // Returns the trained weights of a layer, which are none if it is frozen, or nothing if the node is
 // no layer. A constant on the left, such as an adjacency matrix, makes no layer.
 std::optional<Nodes> LayerAt(const Node* node) {
-  if (!IsProduct(node) && !IsOneOf(node, {"Mv", "Addmv"})) return std::nullopt;
+  if (!IsProduct(node) && !IsNodeOneOf(node, {"Mv", "Addmv"})) return std::nullopt;
   Nodes weights;
   for (const auto& edge : node->next_edges()) {
     for (const Node* leaf : WeightsOf(edge.function.get()).value_or(Nodes())) {

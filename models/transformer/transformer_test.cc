@@ -37,7 +37,8 @@ std::vector<ModelCase> Cases() {
 
 INSTANTIATE_TEST_SUITE_P(Transformer, ModelConformance, testing::ValuesIn(Cases()), ModelCaseName);
 
-absl::StatusOr<std::unique_ptr<Model>> Make(const std::string& config, const DataSpec& data) {
+absl::StatusOr<std::unique_ptr<Model>> MakeTransformer(const std::string& config,
+                                                       const DataSpec& data) {
   Model::Context context;
   context.data = &data;
   context.dtype = DType::kF64;
@@ -95,7 +96,7 @@ class TransformerTest : public testing::Test {
  protected:
   explicit TransformerTest(const std::string& config = kPlain)
       : data_(TranslationSpec(kVocabulary)),
-        model_(Make(kTiny + config, data_).value()),
+        model_(MakeTransformer(kTiny + config, data_).value()),
         arenas_(model_->layout(), DType::kF64),
         reference_(&model_->layout(), arenas_.x(), 3, 2, 2) {
     CHECK_OK(model_->Initialize(5, arenas_.x()));
@@ -267,7 +268,8 @@ TEST(TransformerParametersTest, NumbersOfTheBaseAndTheBigModel) {
 
 TEST(TransformerParametersTest, StartsAsDescribed) {
   const DataSpec data = TranslationSpec(500);
-  const auto model = Make("d_model: 64 heads: 4 encoder_layers: 1 decoder_layers: 1", data).value();
+  const auto model =
+      MakeTransformer("d_model: 64 heads: 4 encoder_layers: 1 decoder_layers: 1", data).value();
   const Arenas arenas(model->layout(), DType::kF64);
   CHECK_OK(model->Initialize(1, arenas.x()));
   std::vector<std::string> names;
@@ -301,19 +303,19 @@ TEST(TransformerParametersTest, StartsAsDescribed) {
 }
 
 TEST(TransformerErrorsTest, SaysWhatItNeeds) {
-  EXPECT_EQ(Make("", LabelledSpec({1, 28, 28}, 10)).status(),
+  EXPECT_EQ(MakeTransformer("", LabelledSpec({1, 28, 28}, 10)).status(),
             absl::InvalidArgumentError(
                 "model \"transformer\" needs sentence pairs, with the fields source, target_in "
                 "and target_out and a vocabulary of at least 5 tokens; data set gives the fields "
                 "image, label and a vocabulary of 0"));
-  EXPECT_EQ(Make("d_model: 12 heads: 5", TranslationSpec(9)).status(),
+  EXPECT_EQ(MakeTransformer("d_model: 12 heads: 5", TranslationSpec(9)).status(),
             absl::InvalidArgumentError("model \"transformer\": d_model is 12 with 5 heads; it must "
                                        "be even and a multiple of heads"));
 }
 
 TEST(TransformerErrorsTest, SaysHowLongASequenceMayBe) {
   const DataSpec data = TranslationSpec(kVocabulary);
-  const auto model = Make("d_model: 2 heads: 1 ff: 1 max_length: 4", data).value();
+  const auto model = MakeTransformer("d_model: 2 heads: 1 ff: 1 max_length: 4", data).value();
   const Arenas arenas(model->layout(), DType::kF64);
   CHECK_OK(model->Bind(arenas.x(), arenas.g()));
   MetricSums sums;

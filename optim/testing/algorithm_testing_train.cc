@@ -396,7 +396,7 @@ class TestTrainer {
   std::set<std::tuple<uint16_t, int64_t, int32_t>> started_;  // exchanges: stream, round, bucket
 };
 
-void Add(const std::vector<int64_t>& from, std::vector<int64_t>* to) {
+void AddCounts(const std::vector<int64_t>& from, std::vector<int64_t>* to) {
   to->resize(from.size());
   for (size_t i = 0; i < from.size(); ++i) (*to)[i] += from[i];
 }
@@ -422,9 +422,9 @@ absl::StatusOr<TestRunResult> Train(const TestRun& run) {
   for (WorkerResult& worker : workers) {
     const bool alive = last.alive[&worker - workers.data()];
     EXPECT_TRUE(!alive || worker.average == result.average) << "workers disagree on the average";
-    Add(worker.started_in_begin, &result.started_in_begin);
-    Add(worker.started_in_ready, &result.started_in_ready);
-    Add(worker.started_in_end, &result.started_in_end);
+    AddCounts(worker.started_in_begin, &result.started_in_begin);
+    AddCounts(worker.started_in_ready, &result.started_in_ready);
+    AddCounts(worker.started_in_end, &result.started_in_end);
     result.bytes_sent += worker.bytes_sent;
     result.x.push_back(std::move(worker.x));
     result.trained.push_back(std::move(worker.trained));

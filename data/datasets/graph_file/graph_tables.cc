@@ -26,7 +26,7 @@ constexpr int64_t kMostNumbers = int64_t{1} << 31;  // 8 GiB of features
 using Row = std::vector<std::string>;
 
 // Returns where `header` has the columns `names`, or nothing unless it has each once.
-std::vector<size_t> PlacesOf(const Row& names, Row header) {
+std::vector<size_t> ColumnPlaces(const Row& names, Row header) {
   for (std::string& name : header) absl::AsciiStrToLower(&name);
   std::vector<size_t> places;
   for (const std::string& name : names) {
@@ -55,7 +55,7 @@ absl::Status ReadRows(const std::string& path, const Row& names,
     };
     if (std::exchange(is_first, false) &&
         std::none_of(cells.begin(), cells.end(), has_digit_in_front)) {
-      places = PlacesOf(names, cells);
+      places = ColumnPlaces(names, cells);
       continue;
     }
     chosen.clear();

@@ -24,7 +24,7 @@ bool IsOneIntegerEach(const ShapedBuffer& array) {
 
 // Returns the label that the row of an example tells, or nothing if it tells none.
 template <typename T>
-std::optional<int64_t> LabelOf(absl::Span<const T> row) {
+std::optional<int64_t> LabelOfRow(absl::Span<const T> row) {
   if (row.size() == 1) {
     // Up to here T holds every whole number. Larger ones may have been rounded.
     const double most = std::ldexp(1.0, std::numeric_limits<T>::digits);
@@ -39,11 +39,11 @@ std::optional<int64_t> LabelOf(absl::Span<const T> row) {
 }
 
 template <typename T>
-absl::Status ReadRows(const Buffer& from, absl::Span<int64_t> labels) {
+absl::Status ReadLabelRows(const Buffer& from, absl::Span<int64_t> labels) {
   const size_t columns = from.count / labels.size();
   for (size_t i = 0; i < labels.size(); ++i) {
     const absl::Span<const T> row = from.as<T>().subspan(i * columns, columns);
-    const auto label = LabelOf(row);
+    const auto label = LabelOfRow(row);
     if (!label.has_value()) {
       constexpr size_t kShown = 10;
       return absl::InvalidArgumentError(absl::StrCat(absl::StrJoin(row.subspan(0, kShown), ", "),
@@ -56,11 +56,11 @@ absl::Status ReadRows(const Buffer& from, absl::Span<int64_t> labels) {
 }
 
 absl::Status ReadRowsOfAnyType(const Buffer& from, absl::Span<int64_t> labels) {
-  if (from.type == DType::kF32) return ReadRows<float>(from, labels);
-  if (from.type == DType::kF64) return ReadRows<double>(from, labels);
-  if (from.type == DType::kI32) return ReadRows<int32_t>(from, labels);
-  if (from.type == DType::kI64) return ReadRows<int64_t>(from, labels);
-  return ReadRows<uint8_t>(from, labels);
+  if (from.type == DType::kF32) return ReadLabelRows<float>(from, labels);
+  if (from.type == DType::kF64) return ReadLabelRows<double>(from, labels);
+  if (from.type == DType::kI32) return ReadLabelRows<int32_t>(from, labels);
+  if (from.type == DType::kI64) return ReadLabelRows<int64_t>(from, labels);
+  return ReadLabelRows<uint8_t>(from, labels);
 }
 
 }  // namespace

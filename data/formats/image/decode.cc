@@ -21,13 +21,13 @@ namespace {
 
 constexpr absl::string_view kJpeg = "\xff\xd8\xff", kPng = "\x89PNG\r\n\x1a\n";
 
-absl::Status Broken(const std::string& path, absl::string_view what) {
+absl::Status BrokenImage(const std::string& path, absl::string_view what) {
   return absl::DataLossError(absl::StrCat(path, " ", what));
 }
 
 absl::Status TooLarge(const std::string& path, int64_t width, int64_t height) {
-  return Broken(path, absl::StrCat("claims ", width, " x ", height, " pixels; at most ",
-                                   kMostPixels, " are read"));
+  return BrokenImage(path, absl::StrCat("claims ", width, " x ", height, " pixels; at most ",
+                                        kMostPixels, " are read"));
 }
 
 // libjpeg reports errors by calling a function that must not return. That function jumps back to
@@ -131,7 +131,7 @@ absl::StatusOr<Image> DecodeJpeg(const std::string& path, absl::string_view byte
   }
   jpeg_destroy_decompress(&reader.info);
   if (too_large) return TooLarge(path, image.width, image.height);
-  if (!complete) return Broken(path, absl::StrCat("is a broken JPEG file: ", reader.message));
+  if (!complete) return BrokenImage(path, absl::StrCat("is a broken JPEG file: ", reader.message));
   return std::move(image);
 }
 
@@ -190,7 +190,7 @@ absl::StatusOr<Image> DecodePng(const std::string& path, absl::string_view bytes
   }
   png_destroy_read_struct(&reader.png, &reader.info, /*end_info=*/nullptr);
   if (too_large) return TooLarge(path, image.width, image.height);
-  if (!complete) return Broken(path, absl::StrCat("is a broken PNG file: ", reader.message));
+  if (!complete) return BrokenImage(path, absl::StrCat("is a broken PNG file: ", reader.message));
   return std::move(image);
 }
 
@@ -199,7 +199,8 @@ absl::StatusOr<Image> DecodePng(const std::string& path, absl::string_view bytes
 absl::StatusOr<Image> DecodeImage(const std::string& path, absl::string_view bytes) {
   if (absl::StartsWith(bytes, kJpeg)) return DecodeJpeg(path, bytes);
   if (absl::StartsWith(bytes, kPng)) return DecodePng(path, bytes);
-  return Broken(path, "is neither a JPEG nor a PNG file; convert it to one of them, or delete it");
+  return BrokenImage(path,
+                     "is neither a JPEG nor a PNG file; convert it to one of them, or delete it");
 }
 
 bool IsJpegOrPng(absl::string_view bytes) {

@@ -47,7 +47,7 @@ bool Accepts(FeatureSet traits, Feature option) {
   return AreCompatible(traits);
 }
 
-std::string Row(absl::string_view name, const std::vector<std::string>& refused) {
+std::string RefusalRow(absl::string_view name, const std::vector<std::string>& refused) {
   return absl::StrCat("| ", name, " | ", absl::StrJoin(refused, ", "), " |\n");
 }
 
@@ -60,7 +60,7 @@ std::string AlgorithmRows() {
     if (!algorithm.ok()) continue;  // it has no default config
     std::vector<std::string> refused = SupportOf(CurrentFacts(**algorithm)).refused;
     if (refused.empty()) refused = {"nothing"};
-    absl::StrAppend(&rows, Row(absl::StrCat("`", name, "`"), refused));
+    absl::StrAppend(&rows, RefusalRow(absl::StrCat("`", name, "`"), refused));
   }
   return rows;
 }
@@ -83,7 +83,7 @@ std::string OptionRows() {
                         ")");
       }
     }
-    if (!refused.empty()) absl::StrAppend(&rows, Row(info.name, refused));
+    if (!refused.empty()) absl::StrAppend(&rows, RefusalRow(info.name, refused));
   }
   return rows;
 }

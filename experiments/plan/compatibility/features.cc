@@ -21,7 +21,7 @@ bool HasStages(S s) { return s.config.pipeline().stages() > 1; }
 
 bool LosesMessages(S s) { return s.config.conditions().message_loss() > 0; }
 
-bool Rank0Leaves(S s) {
+bool HasRank0Leaving(S s) {
   const auto& leaves = s.config.faults().leave();
   return std::any_of(leaves.begin(), leaves.end(), [](const Faults::Leave& leave) {
     return leave.has_worker() && leave.worker() == 0;
@@ -58,7 +58,7 @@ constexpr FeatureInfo kFeatures[] = {
      [](S s) { return s.config.has_min_workers() && s.config.min_workers() < s.config.workers(); },
      F::kMinWorkers},
     {F::kLeave, kOption, "faults.leave", [](S s) { return s.config.faults().leave_size() > 0; }},
-    {F::kRank0Leaves, kOption, "faults.leave of worker 0", Rank0Leaves, F::kLeave},
+    {F::kRank0Leaves, kOption, "faults.leave of worker 0", HasRank0Leaving, F::kLeave},
     {F::kSlowLink, kOption, "faults.slow_link",
      [](S s) { return s.config.faults().slow_link_size() > 0; }},
     {F::kSyncSeconds, kOption, "train.sync_seconds",

@@ -22,7 +22,7 @@ using google::protobuf::FieldDescriptor;
 using google::protobuf::Message;
 using google::protobuf::Reflection;
 
-absl::string_view NameOf(const FieldDescriptor& field) {
+absl::string_view FieldName(const FieldDescriptor& field) {
   return absl::StripPrefix(field.full_name(), "starling.");
 }
 
@@ -36,7 +36,7 @@ bool IsSet(const Message& message, const FieldDescriptor& field) {
 std::unique_ptr<Message> WithOnly(const Message& like, const FieldDescriptor& field,
                                   absl::string_view value) {
   std::unique_ptr<Message> message(like.New());
-  CHECK_OK(ParseText(absl::StrCat(field.name(), ": ", value), NameOf(field), message.get()));
+  CHECK_OK(ParseText(absl::StrCat(field.name(), ": ", value), FieldName(field), message.get()));
   return message;
 }
 
@@ -75,7 +75,7 @@ void FillDefaultsOf(int format, Message* config, absl::Span<const FieldChange> c
   for (int i = 0; i < config->GetDescriptor()->field_count(); ++i) {
     const FieldDescriptor& field = *config->GetDescriptor()->field(i);
     const bool is_open = !IsSet(*config, field) && field.real_containing_oneof() == nullptr;
-    const FieldChange* change = ChangeAfter(format, NameOf(field), changes);
+    const FieldChange* change = ChangeAfter(format, FieldName(field), changes);
     if (is_open && change != nullptr && !change->before.empty()) {
       config->MergeFrom(*WithOnly(*config, field, change->before));
     }
@@ -98,8 +98,8 @@ void OmitFieldsAddedAfter(int format, Message* config, absl::Span<const FieldCha
   reflection.ListFields(*config, &fields);
   for (const FieldDescriptor* field : fields) {
     ChangeChildren(*field, omit, config);
-    if (!IsAddedAfter(format, NameOf(*field), changes)) continue;
-    const absl::string_view before = ChangeAfter(format, NameOf(*field), changes)->before;
+    if (!IsAddedAfter(format, FieldName(*field), changes)) continue;
+    const absl::string_view before = ChangeAfter(format, FieldName(*field), changes)->before;
     bool is_as_before = IsPlainMessage(*field) && !field->is_repeated() &&
                         reflection.GetMessage(*config, field).ByteSizeLong() == 0;
     if (!before.empty()) {

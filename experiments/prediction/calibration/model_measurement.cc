@@ -29,7 +29,7 @@ double Mean(const std::vector<double>& values) {
 }
 
 // One worker's passes.
-class Passes {
+class MeasuredPasses {
  public:
   // What one step took, in seconds.
   struct Times {
@@ -39,7 +39,7 @@ class Passes {
     double pass() const { return forward + std::accumulate(backward.begin(), backward.end(), 0.0); }
   };
 
-  Passes(const Plan& plan, Communicator* comm) : plan_(plan), comm_(comm) {}
+  MeasuredPasses(const Plan& plan, Communicator* comm) : plan_(plan), comm_(comm) {}
 
   absl::Status Start() {
     ASSIGN_OR_RETURN(parts_, MakeWorkerParts(plan_, comm_));
@@ -142,33 +142,35 @@ void SetJitter(std::vector<double> factors, Jitter* jitter) {
 
 absl::Status MeasureModel(const Plan& plan, Communicator* comm, int64_t* number, const Say& say,
                           ClusterSpec* cluster) {
-  Passes passes(plan, comm);
+  MeasuredPasses passes(plan, comm);
   RETURN_IF_ERROR(passes.Start());
   const auto gather = [&](double own) { return GatherMeasured(comm, (*number)++, own); };
   double slowest = 0;
   for (int64_t step = 0; step < kWarmUpSteps; ++step) {
-    ASSIGN_OR_RETURN(const Passes::Times times, passes.Step(step));
+    ASSIGN_OR_RETURN(const MeasuredPasses::Times times, passes.Step(step));
     ASSIGN_OR_RETURN(const auto all, gather(times.pass() + times.update));
     slowest = *std::max_element(all.begin(), all.end());
   }
   const int64_t steps =
       std::clamp(static_cast<int64_t>(kSeconds / slowest), kFewestSteps, kMostSteps);
-  std::vector<Passes::Times> measured;
+  std::vector<MeasuredPasses::Times> measured;
   for (int64_t step = 0; step < steps; ++step) {
     ASSIGN_OR_RETURN(measured.emplace_back(), passes.Step(kWarmUpSteps + step));
   }
   // The mean over all workers and steps.
   const auto mean = [&](const auto& part) -> absl::StatusOr<double> {
     double own = 0;
-    for (const Passes::Times& times : measured) own += part(times) / static_cast<double>(steps);
+    for (const MeasuredPasses::Times& times : measured)
+      own += part(times) / static_cast<double>(steps);
     ASSIGN_OR_RETURN(const auto all, gather(own));
     return Mean(all);
   };
   double own_pass = 0;
-  for (const Passes::Times& times : measured) own_pass += times.pass() / static_cast<double>(steps);
+  for (const MeasuredPasses::Times& times : measured)
+    own_pass += times.pass() / static_cast<double>(steps);
   ASSIGN_OR_RETURN(const auto pass, gather(own_pass));
   std::vector<double> factors;
-  for (const Passes::Times& times : measured) {
+  for (const MeasuredPasses::Times& times : measured) {
     ASSIGN_OR_RETURN(const auto all, gather(times.pass() / own_pass));
     factors.insert(factors.end(), all.begin(), all.end());
   }

@@ -50,7 +50,7 @@ std::string Ranges(const std::vector<int>& numbers) {
 
 // Says how many of the workers are where: "4 in ohio, 2 each in oregon, virginia", or "1 each on
 // machines 0-7" if the cluster has no sites.
-std::string PlacesOf(const ClusterSpec& cluster, const std::vector<int>& workers) {
+std::string PlacesText(const ClusterSpec& cluster, const std::vector<int>& workers) {
   std::map<int, int> count;  // by site or machine
   for (const int worker : workers) {
     const int node = worker / cluster.workers_per_node();
@@ -79,9 +79,9 @@ std::string StagesText(const ClusterSpec& cluster, const Replicas& replicas) {
   const StageGroups groups = Transposed(replicas);
   std::string text;
   for (size_t stage = 0; stage < groups.size();) {
-    const std::string places = PlacesOf(cluster, groups[stage]);
+    const std::string places = PlacesText(cluster, groups[stage]);
     size_t end = stage + 1;
-    while (end < groups.size() && PlacesOf(cluster, groups[end]) == places) ++end;
+    while (end < groups.size() && PlacesText(cluster, groups[end]) == places) ++end;
     const std::string stages = end == stage + 1 ? absl::StrCat("stage ", stage)
                                                 : absl::StrCat("stages ", stage, "-", end - 1);
     absl::StrAppend(&text, RowText("", absl::StrCat(stages, ": ", places), 4));

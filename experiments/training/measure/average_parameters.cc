@@ -21,7 +21,7 @@ namespace {
 // Up to this many parameters a model costs little more to send than its sketch.
 constexpr int64_t kSmallModel = 16 * kSketchSize;
 
-Buffer Number(double* value) { return AsBuffer(absl::MakeSpan(value, 1)); }
+Buffer ScalarBuffer(double* value) { return AsBuffer(absl::MakeSpan(value, 1)); }
 
 }  // namespace
 
@@ -102,7 +102,7 @@ absl::StatusOr<bool> AverageParameters::AreEqual(const Share& own) {
       const std::vector<bool> equal,
       replicas()->AllEqual({CombineDigests({digest, absl::bit_cast<uint64_t>(own.weight)})}));
   double unequal = equal[0] ? 0 : 1;
-  if (in_stages()) RETURN_IF_ERROR(all()->Sum(Number(&unequal)));
+  if (in_stages()) RETURN_IF_ERROR(all()->Sum(ScalarBuffer(&unequal)));
   return unequal == 0;
 }
 
@@ -124,7 +124,7 @@ absl::Status AverageParameters::Update() {
     } else {
       RETURN_IF_ERROR(SumShared());
     }
-    RETURN_IF_ERROR(all()->Sum(Number(&total)));
+    RETURN_IF_ERROR(all()->Sum(ScalarBuffer(&total)));
   }
   if (total == 0 && !parts_.attackers.empty()) {
     return absl::FailedPreconditionError("only Byzantine workers are left, so there is no model");
@@ -145,7 +145,7 @@ absl::Status AverageParameters::ContinueFromAverage() {
 
 absl::StatusOr<double> AverageParameters::RootOfMean(double squares) {
   if (!is_honest()) squares = 0;
-  RETURN_IF_ERROR(all()->Sum(Number(&squares)));
+  RETURN_IF_ERROR(all()->Sum(ScalarBuffer(&squares)));
   return std::sqrt(squares / static_cast<double>(Honest().size()));
 }
 

@@ -12,7 +12,7 @@ namespace {
 
 // Sequences need more memory than other examples, since there is a logit for every token and every
 // entry of the vocabulary. Nodes of a graph need less, because they share their neighbourhoods.
-constexpr int64_t kExamples = 250, kTokens = 2048, kNodes = 10000;
+constexpr int64_t kExamples = 250, kTokens = 2048, kGraphNodes = 10000;
 
 // Returns the bytes of the inputs and logits of an example that is padded to `length`.
 double BytesOfExample(const DataSpec& spec, int64_t length) {
@@ -46,7 +46,7 @@ int64_t EvaluationBatches::SizeOfNext(const Dataset& dataset, Split split,
   const DataSpec& spec = dataset.spec();
   const auto left = static_cast<int64_t>(examples.size());
   if (size.value_or(0) > 0) return std::min(*size, left);
-  const int64_t most = std::min(left, spec.hops > 0 && spec.classes > 0 ? kNodes : kExamples);
+  const int64_t most = std::min(left, spec.hops > 0 && spec.classes > 0 ? kGraphNodes : kExamples);
   const bool follows_training = !size && spec.hops == 0;
   int64_t fixed_length = -1;
   if (spec.vocabulary > 0) {

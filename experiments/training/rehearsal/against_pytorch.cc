@@ -21,9 +21,9 @@ namespace {
 constexpr int kSteps = 4;
 constexpr int kEvaluatedAfter = 2;  // steps, so that training after an evaluation is compared too
 
-class Comparison {
+class ModuleComparison {
  public:
-  explicit Comparison(const Plan& plan) : plan_(plan), sampler_(MakeSampler(plan, 0)) {}
+  explicit ModuleComparison(const Plan& plan) : plan_(plan), sampler_(MakeSampler(plan, 0)) {}
 
   absl::StatusOr<std::string> Run() {
     Model::Context context;
@@ -135,7 +135,7 @@ class Comparison {
 
 absl::StatusOr<std::string> CompareWithPytorch(const Plan& plan) {
   RETURN_IF_ERROR(plan.dataset->Available());
-  return Comparison(plan).Run();
+  return ModuleComparison(plan).Run();
 }
 
 }  // namespace starling

@@ -24,7 +24,7 @@ constexpr int kTrialWorkers = 2;
 // What the passes of all workers have come to, by a name that can stand in a sentence.
 using PassResults = std::map<std::string, std::vector<double>>;
 
-void Append(Buffer values, std::vector<double>* all) {
+void AppendValues(Buffer values, std::vector<double>* all) {
   if (values.type == DType::kF32)
     all->insert(all->end(), values.as<float>().begin(), values.as<float>().end());
   if (values.type == DType::kF64)
@@ -59,14 +59,14 @@ absl::StatusOr<PassResults> ResultsOfPasses(const Plan& plan, const std::vector<
                                                   {x.buffer(), g.buffer(), losses.buffer()}));
   }
   PassResults results;
-  Append(g.buffer(), &results["gradient"]);
+  AppendValues(g.buffer(), &results["gradient"]);
   for (int w = 0; w < kTrialWorkers; ++w) {
     const Forwarded& forwarded = workers[w].forwarded;
-    if (forwarded.targets > 0) Append(losses.buffer().Slice(w, 1), &results["loss"]);
+    if (forwarded.targets > 0) AppendValues(losses.buffer().Slice(w, 1), &results["loss"]);
     results["number of targets"].push_back(
         forwarded.weight > 0 ? forwarded.weight : static_cast<double>(forwarded.targets));
     EachArray collect([&](absl::string_view name, Buffer state) {
-      Append(state, &results[absl::StrCat("buffer \"", name, "\"")]);
+      AppendValues(state, &results[absl::StrCat("buffer \"", name, "\"")]);
       return absl::OkStatus();
     });
     RETURN_IF_ERROR(workers[w].model->VisitState(&collect));
