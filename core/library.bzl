@@ -17,14 +17,17 @@ that includes LibTorch's headers. It is compiled with the options that these nee
 sanitizers.
 
 In Starling's own workspace, Clang compiles tests and conformance suites if it is installed
-(third_party/clang), and tests link the program's libraries from unity batches (third_party/unity). In
-other workspaces, everything is compiled file by file by the usual toolchain.
+(third_party/clang). The tests of a top-level directory are one program, which links the libraries from unity
+batches (third_party/unity). In other workspaces, everything is compiled file by file by the usual
+toolchain, and each test is a cc_test.
 """
 
 load("//third_party/clang:objects.bzl", "CLANG_COMPILES_TESTS", "clang_objects")
 load("//third_party/torch:torch.bzl", "TORCH_COPTS")
 load("//third_party/unity:batches.bzl", "BATCHED")
 load("//third_party/unity:link.bzl", "from_batches")
+load("//third_party/unity:test_list.bzl", "CC_TESTS")
+load("//third_party/unity:test_programs.bzl", "chosen_cases_test", "is_listed", "program_of", "test_source", "test_units")
 
 _ABSL = str(Label("//third_party/absl"))
 _GTEST_MAIN = str(Label("//third_party/gtest:gtest_main"))
@@ -37,6 +40,7 @@ _NOT_FOR_COMPILING = [
     "env",
     "flaky",
     "shard_count",
+    "size",
     "target_compatible_with",
     "testonly",
     "timeout",
@@ -87,7 +91,7 @@ def starling_library(name, srcs = None, hdrs = None, deps = [], tags = [], batch
     )
 
 def starling_test(name, srcs = None, size = "small", main = _GTEST_MAIN, deps = [], tags = [], **kwargs):
-    """Declares a cc_test from <name>.cc.
+    """Declares a test from <name>.cc.
 
     Args:
       name: of the target.
@@ -99,22 +103,57 @@ def starling_test(name, srcs = None, size = "small", main = _GTEST_MAIN, deps = 
       **kwargs: passed on to cc_test.
     """
     srcs = srcs or [name + ".cc"]
-    attributes = dict(kwargs, testonly = True)
-    if _clang_compiles(srcs, kwargs):
-        deps = deps + [_ABSL] + ([main] if main else [])
-        objects = _clang_objects(name, srcs, deps, tags, kwargs)
-        deps = from_batches(name, deps, attributes)
-        native.cc_test(name = name, size = size, srcs = objects, tags = tags, deps = deps, **kwargs)
+    program = program_of(name, main, tags, kwargs) if is_listed(name) else None
+    if is_listed(name):
+        test_source(
+            name = name + "_source",
+            testonly = True,
+            srcs = srcs if program else [],
+            program = program,
+            tags = ["manual"],
+            visibility = ["//tests/programs:__pkg__"],
+            deps = deps if program else [],
+        )
+    if not program:
+        _test_binary(native.cc_test, name, srcs, deps + ([main] if main else []), tags, dict(kwargs, size = size))
         return
-    header = None if "torch" in tags else "test"
-    native.cc_test(
+    _test_binary(native.cc_binary, name + "_alone", srcs, deps + [main], tags + [BATCHED], {"testonly": True})
+    chosen_cases_test(
         name = name,
         size = size,
+        srcs = srcs,
+        program = select({
+            "//third_party/unity:enabled": "//tests/programs:" + program,
+            "//conditions:default": name + "_alone",
+        }),
+        tags = tags,
+        **kwargs
+    )
+
+def starling_test_program(name, main, tags = []):
+    """Links the tests that third_party/unity/test_programs.bzl assigns to the program `name`."""
+    top = "models" if name == "torch_models" else name
+    tags = tags + ["manual"]
+    tests = [test + "_source" for test in CC_TESTS if test.startswith(("//%s/" % top, "//%s:" % top))]
+    test_units(name = name + "_units", program = name, tags = tags, tests = tests)
+    units = [name + "_units"]
+    _test_binary(native.cc_binary, name, units, units + [main], tags, {"testonly": True}, is_shared = True)
+
+def _test_binary(rule, name, srcs, deps, tags, kwargs, is_shared = False):
+    attributes = dict(kwargs, testonly = True)
+    if _clang_compiles([] if is_shared else srcs, kwargs):
+        deps = deps + [_ABSL]
+        objects = _clang_objects(name, srcs, deps, tags, kwargs)
+        rule(name = name, srcs = objects, tags = tags, deps = from_batches(name, deps, attributes, more_plugins = is_shared), **kwargs)
+        return
+    header = None if "torch" in tags else "test"
+    rule(
+        name = name,
         srcs = srcs,
         # The test's own file is not optimized, which takes a third less time.
         copts = ["-O0"] + _copts(header, tags),
         tags = tags,
-        deps = from_batches(name, deps + _common_deps(header) + ([main] if main else []), attributes),
+        deps = from_batches(name, deps + _common_deps(header), attributes, more_plugins = is_shared),
         **kwargs
     )
 
@@ -203,7 +242,7 @@ def _clang_compiles(files, kwargs):
 # Returns the `srcs` of a target whose files Clang compiles.
 def _clang_objects(name, files, deps, tags, kwargs):
     # Only models/ includes LibTorch; elsewhere the tag means that it is linked.
-    torch = "torch" in tags and native.package_name().startswith("models/")
+    torch = "torch" in tags and native.package_name().startswith(("models/", "tests/programs"))
     clang_objects(
         name = name + "_objects",
         testonly = True,

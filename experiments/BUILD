@@ -7,7 +7,12 @@ load("//tools/deprecated:labels.bzl", "deprecated_aliases")
 package(default_visibility = ["//experiments:__subpackages__", "//python:__subpackages__", "//tests:__subpackages__"])
 
 # The one binary with everything.
-starling_experiment(name = "starling", visibility = ["//visibility:public"])
+starling_experiment(
+    name = "starling",
+    # starling::WarmUpPython(), for tools/warm_start.
+    linkopts = ["-Wl,--export-dynamic-symbol=_ZN8starling12WarmUpPythonEv"],
+    visibility = ["//visibility:public"],
+)
 
 # Only what the quickstart needs, so that a newcomer waits half as long for the first table; and all
 # algorithms, optimizers and topologies, to play with.
@@ -34,13 +39,13 @@ cc_library(name = "all_libraries", deps = [":main"] + DEFAULT_PLUGINS + VERBS.va
 
 cc_library(name = "quickstart_libraries", deps = [":main", VERBS["train"]] + QUICKSTART_PLUGINS)
 
-# The quickstart and the Python engine are parts of the program, and compile no more than they hold.
+# The quickstart and the Python engine are parts of the program, and compile little more than they hold.
 unity_batches(
     name = "batches",
-    programs = [":all_libraries", ":quickstart_libraries"] + select({
+    programs = select({
         "//third_party/pybind11:is_there": ["//python:libstarling_core.so_deps"],
         "//conditions:default": [],
-    }),
+    }) + [":quickstart_libraries", ":all_libraries"],
     tags = ["manual"],
     visibility = ["//third_party/unity:__pkg__"],
 )

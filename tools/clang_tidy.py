@@ -1,7 +1,9 @@
 """Runs clang-tidy on several sources as one translation unit, for tools/lint.
 
 Most of its time goes into the headers of libraries, which a batch reads once. A batch can only
-acquit: a source that it complains about is checked again alone, and that result counts.
+acquit: a source that it complains about is checked again alone, and that result counts. As in the
+build (third_party/unity), a batch follows a top-level directory, and tests, plug-ins and
+subcommands get namespaces of their own.
 
 In a batch of sources Clang skips the bodies of templates that nobody instantiates, which is a third
 of the time. So our own headers with templates are in a batch of headers, where it reads everything.
@@ -11,11 +13,8 @@ import json
 import os
 import re
 import subprocess
-import sys
+import tempfile
 from pathlib import Path
-
-sys.path.append(str(Path(__file__).resolve().parents[1] / "third_party/unity"))
-from units import Source, units
 
 _CLANG_TIDY = "/usr/bin/clang-tidy-22"
 _BATCH = 48
@@ -23,8 +22,11 @@ _BATCH = 48
 _HUGE_PAGES = {"GLIBC_TUNABLES": "glibc.malloc.hugetlb=1"}
 # Would change what the sources behind it mean, or needs the one check that a batch turns off.
 _ALONE = re.compile(r'^(#define|#undef|using namespace|#include [<"].*\.c(c|pp|xx)?[>"])', re.M)
-# Definitions whose collisions `units` does not see.
-_COLLIDES = re.compile(r"^(void Fuzz\(|\[\[maybe_unused\]\] )", re.M)
+_PROGRAM = re.compile(r"^(int main\(|void Fuzz\()", re.M)
+_REGISTERS = re.compile(r"^(STARLING_REGISTER_PLUGIN\(|const bool registered =)", re.M)
+_NAMESPACE = re.compile(r"^(namespace starling(::\w+)*) \{", re.M)
+# Some tests declare starling::testing, which would hide GoogleTest's namespace from the others.
+_TESTING = "namespace testing {} namespace starling::testing { using namespace ::testing; } "
 _TEMPLATE = re.compile(r"\btemplate\s*<")
 _OWN_INCLUDE = re.compile(r'^#include "(.+)"', re.M)
 _SEARCH_PATH = ("-I", "-iquote", "-isystem")
@@ -45,27 +47,31 @@ class ClangTidy:
         text = "".join(self._texts[name] for name in sources)
         found = [[name for name, own in self._texts.items() if name.endswith(".h")
                   and (f'#include "{name}"' not in text or _TEMPLATE.search(own))]]
-        kinds: dict[tuple[object, ...], list[Source]] = {}
+        kinds: dict[tuple[object, ...], list[str]] = {}
         for name in sources:
-            source = Source.read(name)
-            # Nothing is linked, so that fewer must be alone than in the build. clang-tidy borrows
-            # the options of a neighbour for a file that the build lacks.
-            source.alone = name not in self._arguments or any(
-                pattern.search(self._texts[name]) for pattern in (_ALONE, _COLLIDES))
-            standard = [word for word in self._arguments.get(name, []) if word.startswith("-std=")]
+            # clang-tidy borrows the options of a neighbour for a file that the build lacks.
+            if name not in self._arguments or any(
+                    pattern.search(self._texts[name]) for pattern in (_ALONE, _PROGRAM)):
+                found.append([name])
+                continue
+            standard = [word for word in self._arguments[name] if word.startswith("-std=")]
+            top = name.partition("/")[0]
             # These folders have the headers of LibTorch and pybind11, which take longest.
-            heavy = name.startswith(("models/", "python/"))
-            kinds.setdefault((name.endswith("_test.cc"), heavy, *standard), []).append(source)
-        for kind in kinds.values():
-            for unit in units(kind):
-                found += [[source.path for source in unit[first:first + _BATCH]]
-                          for first in range(0, len(unit), _BATCH)]
+            joins_any = self._is_closed(name) and top not in ("models", "python")
+            kind = (name.endswith("_test.cc"), "" if joins_any else top, *standard)
+            kinds.setdefault(kind, []).append(name)
+        for names in kinds.values():
+            count = -(-len(names) // _BATCH)
+            found += [names[i * len(names) // count:(i + 1) * len(names) // count]
+                      for i in range(count)]
         return sorted(filter(None, found), key=len, reverse=True)  # All cores then end together.
 
     def findings(self, batch: list[str]) -> str:
         """Returns what clang-tidy says about the files of a batch, or nothing if they are clean."""
-        done = subprocess.run(self._command(batch), stdout=subprocess.PIPE,
-                              stderr=subprocess.STDOUT, text=True, env=os.environ | _HUGE_PAGES)
+        with tempfile.TemporaryDirectory() as folder:
+            command = [*self._command(batch), self._overlay(batch[:-1], Path(folder))]
+            done = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
+                                  text=True, env=os.environ | _HUGE_PAGES)
         if done.returncode == 0:
             return ""
         if len(batch) == 1:
@@ -78,6 +84,25 @@ class ClangTidy:
             parts = [batch[:len(batch) // 2], batch[len(batch) // 2:]]
         # Both halves may include the header that is at fault.
         return "".join(dict.fromkeys(self.findings(part) for part in parts if part))
+
+    def _is_closed(self, name: str) -> bool:
+        """Says whether a source defines nothing for other files."""
+        return name.endswith("_test.cc") or bool(
+            _REGISTERS.search(self._texts[name]) and not Path(name).with_suffix(".h").exists())
+
+    def _overlay(self, sources: list[str], folder: Path) -> str:
+        """Returns the option by which clang-tidy sees closed sources in namespaces of their own."""
+        roots = []
+        for number, name in enumerate(filter(self._is_closed, sources)):
+            copy = folder / f"{number}.cc"
+            begin = _TESTING if name.endswith("_test.cc") else ""
+            text = _NAMESPACE.sub(rf"{begin}\1::file{number} {{", self._texts[name])
+            copy.write_text(text, encoding="utf-8")
+            roots.append({"type": "file", "name": os.path.abspath(name),
+                          "external-contents": str(copy)})
+        overlay = folder / "overlay.json"
+        overlay.write_text(json.dumps({"version": 0, "use-external-names": False, "roots": roots}))
+        return f"--vfsoverlay={overlay}"
 
     def _options_of(self, sources: list[str]) -> list[tuple[str, ...]]:
         """Returns the search paths and macros with which they are compiled."""

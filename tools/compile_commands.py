@@ -38,6 +38,8 @@ def entries(aquery, workspace, execution_root, output_base):
         if "-c" not in arguments:
             continue
         source = absolute(arguments[arguments.index("-c") + 1])
+        if "/batches/" in source or source.endswith(".unit.cc"):
+            continue  # Editors open the files that these are made of.
         kept = []
         skip = 0
         for word in arguments:

@@ -107,6 +107,12 @@ class LintTest(unittest.TestCase):
         self.assertEqual(self.lint(), (0, "lint: 3 C++, 0 Python and 0 shell files: clean\n"))
         self.expect_fault({"core/c.cc": USE_AFTER_MOVE}, "c.cc:5.*use-after-move")
 
+    def test_tests_with_the_same_names_share_a_batch_and_are_all_read(self):
+        text = "namespace starling {\nint One() { return 1; }\n}\n"
+        self.compiled({f"core/{name}_test.cc": text for name in "abc"})
+        self.assertEqual(self.lint(), (0, "lint: 3 C++, 0 Python and 0 shell files: clean\n"))
+        self.expect_fault({"core/a_test.cc": USE_AFTER_MOVE + text}, "a_test.cc:5.*use-after-move")
+
     def test_ruff_reads_tests(self):
         self.expect_fault({"new_test.py": UNUSED_IMPORT}, "F401")
 

@@ -1,8 +1,8 @@
 """Writes the lists of plug-ins (plugins.bzl) from the tree:  ./bazelw run //tools:update_plugins
 
 A plug-in is a folder whose BUILD calls plugin_library; its interface says which list it belongs to.
-The lists are files, not something Bazel computes, because Bazel cannot glob over packages; a test
-holds them to the tree.
+It also writes the list of C++ tests, from which the test programs are made. The lists are files, not
+something Bazel computes, because Bazel cannot glob over packages; a test holds them to the tree.
 """
 
 import ast
@@ -26,9 +26,12 @@ KINDS = {
 }
 
 
-def find_plugins(root):
-    """Returns [(label, interface)] of every plugin_library below `root`, sorted."""
-    found = []
+# The top-level directories that have a program in tests/programs.
+TESTED = ("cluster", "comm", "core", "data", "experiments", "models", "optim", "topology")
+
+
+def _calls(root):
+    """Yields (package, macro, its constant attributes) for the calls in the BUILD files below `root`."""
     for folder, children, files in os.walk(root):
         children[:] = [c for c in children if not c.startswith((".", "bazel-")) and c != "third_party"]
         if "BUILD" not in files:
@@ -38,15 +41,28 @@ def find_plugins(root):
                      if isinstance(statement, ast.Expr) and isinstance(statement.value, ast.Call)]
         package = os.path.relpath(folder, root).replace(os.sep, "/")
         for call in calls:
-            if getattr(call.func, "id", "") != "plugin_library":
-                continue
-            attributes = {keyword.arg: getattr(keyword.value, "value", None)
-                          for keyword in call.keywords}
+            yield package, getattr(call.func, "id", ""), {
+                keyword.arg: getattr(keyword.value, "value", None) for keyword in call.keywords}
+
+
+def find_plugins(root):
+    """Returns [(label, interface)] of every plugin_library below `root`, sorted."""
+    found = []
+    for package, macro, attributes in _calls(root):
+        if macro == "plugin_library":
             name = attributes["name"]
             same = package.rsplit("/", 1)[-1] == name
             label = "//%s" % package if same else "//%s:%s" % (package, name)
             found.append((label, attributes["interface"]))
     return sorted(found)
+
+
+def find_tests(root):
+    """Returns the labels of the C++ tests in the directories TESTED, by package."""
+    endings = {"starling_test": "", "plugin_library": "_test"}
+    return ["//%s:%s" % test for test in sorted(
+        (package, attributes["name"] + endings[macro]) for package, macro, attributes in _calls(root)
+        if macro in endings and package.split("/")[0] in TESTED)]
 
 
 def linked_plugins(root):
@@ -56,7 +72,7 @@ def linked_plugins(root):
 
 
 def render(root):
-    """Returns {path of a plugins.bzl: its contents}."""
+    """Returns {path of a list: its contents}."""
     plugins = linked_plugins(root)
     unknown = [p for p in plugins if p[1] not in {interface for interface, _ in KINDS.values()}]
     if unknown:
@@ -68,6 +84,9 @@ def render(root):
         files.setdefault(path, '"""The plug-ins of this folder; written by `./bazelw run '
                                '//tools:update_plugins`."""\n')
         files[path] += "\n%s_PLUGINS = [\n%s]\n" % (kind.upper(), entries)
+    files["third_party/unity/test_list.bzl"] = (
+        '"""The C++ tests; written by `./bazelw run //tools:update_plugins`."""\n\n'
+        "CC_TESTS = [\n%s]\n" % "".join('    "%s",\n' % label for label in find_tests(root)))
     return files
 
 

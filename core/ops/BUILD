@@ -27,6 +27,7 @@ starling_library(
 
 starling_library(
     name = "ops",
+    batched = False,  # Highway includes it once for each kind of vector unit.
     visibility = ["//visibility:public"],
     deps = [":vector", "//core:buffer", "//core/device", "//third_party/glog", "//third_party/hwy"],
 )
@@ -43,6 +44,7 @@ starling_library(
 
 starling_library(
     name = "matrix_product",
+    batched = False,  # Highway includes it once for each kind of vector unit.
     visibility = ["//visibility:public"],
     deps = [
         ":ops",

@@ -19,12 +19,17 @@ starling_test(name = "random_test", deps = [":random"])
 
 starling_library(
     name = "random_words",
+    batched = False,  # Highway includes it once for each kind of vector unit.
     visibility = ["//visibility:public"],
     deps = [":philox", "//third_party/hwy"],
 )
 
 starling_test(name = "random_words_test", deps = [":random", ":random_words", "//core/ops:testing"])
 
-starling_library(name = "normal_values", deps = [":random_words", "//third_party/hwy"])
+starling_library(
+    name = "normal_values",
+    batched = False,  # Highway includes it once for each kind of vector unit.
+    deps = [":random_words", "//third_party/hwy"],
+)
 
 starling_test(name = "normal_values_test", deps = [":normal_values", ":random", "//core/ops:testing"])

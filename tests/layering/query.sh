@@ -1,8 +1,9 @@
 #!/bin/bash
 # Proves on Bazel's own graph that no folder depends on one above it and no plug-in on another.
 # rules.py checks the #include lines; this sees every path between targets. Tests are left out, since
-# one may run what it tests in a simulated cluster, and so are the aliases of deprecated labels. A
-# test cannot call Bazel, so .ci/run calls this: tests/layering/query.sh
+# one may run what it tests in a simulated cluster, and so are the aliases of deprecated labels. It
+# also finds test files that no test runs. A test cannot call Bazel, so .ci/run calls this:
+# tests/layering/query.sh
 set -u
 cd -- "$(dirname -- "$0")/../.." || exit 1
 
@@ -57,6 +58,16 @@ none 'the program and the Python package do not link the frozen Meeting' \
     //comm/processes:meeting + //comm/processes:meeting_proto)'
 none 'a test that uses LibTorch needs the tag torch, by which sanitizers leave it out' \
   'somepath(tests(//...) - attr(tags, "\b(torch|mpi|manual)\b", //...), //third_party/torch)'
+
+# The templates of plug-ins are built by tests/new_plugins.sh.
+built=$(./bazelw query --noshow_progress --ui_event_filters=-info \
+  'filter("_test[.]cc$", kind("source file", deps(tests(//...), 2)))' < /dev/null)
+for file in $(git ls-files --cached --others --exclude-standard '*_test.cc' ':!tools/new_plugin'); do
+  if [ -f "$file" ] && ! grep -qxF "//${file%/*}:${file##*/}" <<< "$built"; then
+    echo "layering: $file is in no test program"
+    failures=$((failures + 1))
+  fi
+done
 
 [ "$failures" -eq 0 ] && echo 'layering: every dependency points downwards'
 exit $((failures > 0))

@@ -59,7 +59,8 @@ class Compiler:
             "--show_progress_rate_limit=15",
             "--define=unity=on",
             "--define=optimize=hot_code",
-            "--strategy=CppBatch=local",
+            # A warning that another torch or Python brings must not stop an installation.
+            "--per_file_copt=.*@-Wno-error",
         ]
         if "cuda" in names and torch:
             variables["CUDA_HOME"] = str(pytorch.cuda_home(str(torch.cuda), self.prefix))

@@ -1,0 +1,27 @@
+# The programs that hold the C++ tests of each top-level directory (third_party/unity/test_programs.bzl).
+load("//core:library.bzl", "starling_library", "starling_test_program")
+
+package(default_testonly = True, default_visibility = ["//:__subpackages__"])
+
+starling_library(name = "chosen_cases", copts = ["-O0"], deps = ["//third_party/gtest"])
+
+starling_library(name = "main", hdrs = [], deps = [":chosen_cases"])
+
+starling_library(
+    name = "torch_main",
+    hdrs = [],
+    deps = [":chosen_cases", "//core:cpu_level", "//core:status"],
+)
+
+[starling_test_program(name = name, main = ":main") for name in [
+    "cluster",
+    "comm",
+    "core",
+    "data",
+    "experiments",
+    "models",
+    "optim",
+    "topology",
+]]
+
+starling_test_program(name = "torch_models", main = ":torch_main", tags = ["torch"])
