@@ -19,6 +19,8 @@ fi
 scratch=$(mktemp -d)
 trap 'rm -rf -- "$scratch"' EXIT
 flags=(--noshow_progress --keep_going --color=no --curses=no)
+# For `run` as for `test`, because Bazel analyses everything again when this flag changes.
+flags+=(--run_under=//tools:processor_time)
 
 # Only these parts run, if there are any.
 chosen=()
@@ -88,8 +90,8 @@ finish() {
   # On a machine that is thrown away, nobody comes back for the server.
   [ -z "${CI:-}" ] || ./bazelw shutdown
   took total "$begun" > /dev/null
-  section 'slowest tests'
-  /usr/bin/python3 -m tools.slowest "$scratch"/*.json
+  section 'processor time of each test'
+  /usr/bin/python3 -m tools.slowest "$scratch"/*.logs
   section result
   cat "$scratch/times"
   tally count "$scratch" .ci/allowed-skips.txt

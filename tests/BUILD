@@ -1,6 +1,24 @@
 load("//core:library.bzl", "starling_library")
 load("//experiments:experiment.bzl", "DEFAULT_PLUGINS", "starling_experiment")
 load("//tests:driver.bzl", "driver_proof", "driver_test", "light_driver")
+load("//third_party/unity:test_list.bzl", "CC_TESTS")
+
+# They take long, or need more than third_party/debian-packages-quick.txt.
+NOT_QUICK = [
+    "//experiments/sites:etcd_member_test",
+    "//experiments/sites:once_stores_test",
+]
+
+# The README's tests: those in C++, trainings from configs, and a PyTorch script.
+test_suite(
+    name = "quick",
+    tags = ["-manual"],
+    tests = [test for test in CC_TESTS if test not in NOT_QUICK] + [
+        "//python:import_test",
+        "//python/loop:example_test",
+        "//tests/golden:golden_test",
+    ],
+)
 
 # What crosses folders: the binary as a user meets it.
 
@@ -14,18 +32,9 @@ py_library(
     name = "starling",
     testonly = True,
     srcs = ["starling.py"],
-    data = [":starling_without_torch", ":warm_start.so", "//experiments:starling"],
+    data = [":starling_without_torch", "//experiments:starling"],
     visibility = ["//tests:__subpackages__"],
-    deps = ["//tools:quick_start", "//tools/packages:needs"],
-)
-
-cc_binary(
-    name = "warm_start.so",
-    testonly = True,
-    srcs = ["warm_start.cc"],
-    copts = ["-fPIC"],
-    linkopts = ["-ldl"],
-    linkshared = True,
+    deps = ["//tools:quick_start", "//tools/packages:needs", "//tools/warm_start"],
 )
 
 driver_test(name = "analysis_test", data = ["//docs:results.md"])
@@ -111,6 +120,8 @@ driver_test(name = "memory_check_test", size = "small")
 driver_test(name = "users_python_test", size = "small")
 
 driver_test(name = "verify_test", size = "small")
+
+driver_test(name = "warm_start_test", size = "small")
 
 driver_test(
     name = "without_cpp_test",

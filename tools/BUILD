@@ -21,10 +21,18 @@ py_test(
     deps = [":tally"],
 )
 
-# Names the slowest tests of .ci/run.
+# The processor time of each test in .ci/run.
+sh_binary(name = "processor_time", srcs = ["processor_time.sh"], visibility = ["//visibility:public"])
+
 py_library(name = "slowest", srcs = ["slowest.py"])
 
-py_test(name = "slowest_test", size = "small", srcs = ["slowest_test.py"], deps = [":slowest"])
+py_test(
+    name = "slowest_test",
+    size = "small",
+    srcs = ["slowest_test.py"],
+    data = ["processor_time.sh"],
+    deps = [":slowest"],
+)
 
 cc_binary(
     name = "tally_planted",
@@ -55,4 +63,5 @@ py_library(
     testonly = True,
     srcs = ["quick_start.py"],
     visibility = ["//experiments:__subpackages__", "//python:__subpackages__", "//tests:__subpackages__"],
+    deps = ["//tools/warm_start"],
 )

@@ -1,42 +1,35 @@
-"""Prints the test targets that took longest in .ci/run.   slowest.py BUILD_EVENTS.json..."""
+"""Prints the processor time of each test target in .ci/run, longest last.   slowest.py NAME.logs...
 
-import collections
+`tally keep` writes these files, and tools/processor_time.sh the times in them. A cached result has
+the time of the run that made it.
+"""
+
 import json
+import re
 import sys
 from pathlib import Path
 
-_SHOWN = 20
+_TIME = re.compile(r"^processor seconds: ([\d.]+) \+ ([\d.]+)$", re.M)
 
 
-def seconds_by_target(events: str) -> dict[str, float]:
-    """Returns how long each test ran, over all its shards. A cached result took no time."""
-    seconds: dict[str, float] = collections.defaultdict(float)
-    for line in events.splitlines():
-        try:
-            event = json.loads(line)
-        except ValueError:
-            continue  # Bazel was stopped while it wrote.
-        result = event.get("testResult", {})
-        execution = result.get("executionInfo", {})
-        cached = result.get("cachedLocally") or execution.get("cachedRemotely")
-        if "testAttemptDurationMillis" in result and not cached:
-            label = event["id"]["testResult"]["label"]
-            seconds[label] += int(result["testAttemptDurationMillis"]) / 1000
-    return seconds
+def seconds(log: str) -> float:
+    """Returns the user and system time in the logs of all shards of a test."""
+    return sum(float(user) + float(system) for user, system in _TIME.findall(log))
 
 
-def table(events_by_part: dict[str, str]) -> list[str]:
-    rows = [
-        (seconds, label, part)
-        for part, events in events_by_part.items()
-        for label, seconds in seconds_by_target(events).items()
+def table(logs_by_part: dict[str, dict[str, str]]) -> list[str]:
+    rows = sorted(
+        (seconds(log), f"{label} ({part})")
+        for part, logs in logs_by_part.items()
+        for label, log in logs.items()
+    )
+    totals = [
+        (sum(map(seconds, logs.values())), f"all {len(logs)} targets of {part}")
+        for part, logs in logs_by_part.items()
     ]
-    return [
-        f"{seconds:6.1f} s  {label} ({part})"
-        for seconds, label, part in sorted(rows, reverse=True)[:_SHOWN]
-    ]
+    return [f"{time:7.1f} s  {name}" for time, name in rows + totals]
 
 
 if __name__ == "__main__":
     files = [path for path in map(Path, sys.argv[1:]) if path.exists()]
-    print("\n".join(table({path.stem: path.read_text(errors="replace") for path in files})))
+    print("\n".join(table({path.stem: json.loads(path.read_text()) for path in files})))

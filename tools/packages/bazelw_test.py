@@ -122,6 +122,16 @@ class InstallTest(Machine):
         self.assertEqual(self.bazelw("test").stderr, "Executed 1 test\n")
         self.assertFalse(log.exists())
 
+    def test_the_quick_tests_alone_get_only_their_own_packages(self):
+        first = (self.root / "third_party/debian-packages-test.txt").read_text().splitlines()[1]
+        write(self.root / "third_party/debian-packages-quick.txt", first + "\n")
+        ended = self.bazelw("test", "//tests:quick", STARLING_NO_INSTALL="1")
+        self.assertRegex(ended.stderr, r"missing: pkg-a\n.*\n.*debian-packages-quick\.txt")
+        ended = self.bazelw("test", "--jobs", "2", "--profile=a/b", "//tests:quick")
+        self.assertEqual((self.installed(), ended.stderr), (["pkg-a"], "Executed 1 test\n"))
+        self.bazelw("test", "//tests:quick", "core/...")
+        self.assertEqual(self.installed(), ["pkg-a", "pkg-b"])
+
     def test_coverage_in_a_subfolder_installs_too(self):
         self.bazelw("coverage", cwd=self.root / "tools")
         self.assertEqual(self.installed(), ["pkg-a", "pkg-b"])

@@ -37,9 +37,9 @@ class Package(NamedTuple):
             return False
 
 
-def listed() -> dict[str, Package]:
+def listed(path: Path = LIST) -> dict[str, Package]:
     found = {}
-    for line in LIST.read_text(encoding="utf-8").splitlines():
+    for line in path.read_text(encoding="utf-8").splitlines():
         name, _, comment = (part.strip() for part in line.partition("#"))
         if not name:
             continue

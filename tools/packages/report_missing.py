@@ -11,6 +11,7 @@ import os
 import shlex
 import signal
 import sys
+from pathlib import Path
 
 import needs
 
@@ -18,6 +19,8 @@ _STOPS = {signal.SIGHUP, signal.SIGINT, signal.SIGQUIT, signal.SIGTERM}
 # Python ignores these, which a program that it starts would inherit.
 _IGNORED = [signal.SIGPIPE, signal.SIGXFSZ]
 _SI_USER = 0
+# What the chosen tests need.
+_LIST = Path(os.environ.get("STARLING_TEST_PACKAGES", needs.LIST))
 
 
 def find_missing(locked_prefix: str | None) -> list[needs.Package]:
@@ -25,7 +28,7 @@ def find_missing(locked_prefix: str | None) -> list[needs.Package]:
     path = f"{locked_prefix}/share/programs" if locked_prefix else "/usr/local/bin"
     return [
         package
-        for package in needs.listed().values()
+        for package in needs.listed(_LIST).values()
         if not package.is_there(path + ":/usr/bin:/bin")
         and not (locked_prefix and package.name == "clang-14")  # which has a compiler of its own
     ]
@@ -36,7 +39,7 @@ def remedies(missing: list[needs.Package], locked: bool) -> list[str]:
     if not locked:
         allow = "STARLING_NO_INSTALL=0 " if os.environ.get("STARLING_NO_INSTALL") == "1" else ""
         installer = needs.LIST.with_name("install-packages")
-        return [(sudo or allow) + shlex.join([str(installer), str(needs.LIST)])]
+        return [(sudo or allow) + shlex.join([str(installer), str(_LIST)])]
     modules = [each.name.removeprefix("python3-") for each in missing if each.kind == "module"]
     programs = [each.name for each in missing if each.kind == "program"]
     commands = []
