@@ -13,15 +13,17 @@ starling_library(
     deps = [":chosen_cases", "//core:cpu_level", "//core:status"],
 )
 
-[starling_test_program(name = name, main = ":main") for name in [
-    "cluster",
-    "comm",
-    "core",
-    "data",
-    "experiments",
-    "models",
-    "optim",
-    "topology",
-]]
+PROGRAMS = ["cluster", "comm", "core", "data", "experiments", "models", "optim", "topology"]
+
+[starling_test_program(name = name, main = ":main") for name in PROGRAMS]
 
 starling_test_program(name = "torch_models", main = ":torch_main", tags = ["torch"])
+
+py_test(
+    name = "programs_test",
+    size = "small",
+    srcs = ["programs_test.py"],
+    args = PROGRAMS + ["torch_models"],
+    data = PROGRAMS + ["torch_models"],
+    tags = ["torch"],
+)
