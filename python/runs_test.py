@@ -248,7 +248,8 @@ class StoredTest(unittest.TestCase):
                 continue
             first = sweep.runs.iloc[0]
             self.assertEqual(sweep[first.run_id].summary["eval_loss"], first.eval_loss)
-            self.assertIn("eval_loss_mean", sweep._repr_html_())
+            metric = "worker_loss_mean" if sweep.path.name.startswith("tasks") else "eval_loss"
+            self.assertIn(metric + "_mean", sweep._repr_html_())
 
     def test_csv_stands_in_for_jsonl(self):
         run = self.copy()

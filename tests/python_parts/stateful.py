@@ -186,7 +186,7 @@ class Counts(Gossip):
 
 class Yields(Counts):
     def make(self, w):
-        self.steps = (2**i for i in range(10_000))
+        self.steps = (2 ** (i % 8) for i in range(10_000))
 
 
 class ByStep(Gossip):
@@ -196,7 +196,7 @@ class ByStep(Gossip):
 
 class ByPower(Gossip):
     def direction(self, w):
-        return w.g / 2**w.step
+        return w.g / 2 ** (w.step % 8)
 
 
 class CountsLate(Counts):

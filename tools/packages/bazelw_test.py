@@ -128,7 +128,8 @@ class InstallTest(Machine):
         ended = self.bazelw("test", "//tests:quick", STARLING_NO_INSTALL="1")
         self.assertRegex(ended.stderr, r"missing: pkg-a\n.*\n.*debian-packages-quick\.txt")
         ended = self.bazelw("test", "--jobs", "2", "--profile=a/b", "//tests:quick")
-        self.assertEqual((self.installed(), ended.stderr), (["pkg-a"], "Executed 1 test\n"))
+        self.assertEqual(self.installed(), ["pkg-a"])
+        self.assertTrue(ended.stdout.endswith("| none\n"), ended.stdout)
         self.bazelw("test", "//tests:quick", "core/...")
         self.assertEqual(self.installed(), ["pkg-a", "pkg-b"])
 
