@@ -37,7 +37,8 @@ forbid() {
   local from=$1 && shift
   none "$from/ must not depend on $*" \
     "let own = $(targets "$from") in somepath(
-      \$own - kind('_test|test_suite|clang_objects|unity_deps|test_source', \$own) - attr(tags, deprecated, \$own),
+      \$own - kind('_test|test_suite|clang_objects|unity_deps|test_source', \$own)
+        - filter('_test_alone$', \$own) - attr(tags, deprecated, \$own),
       $(targets "$@"))"
 }
 
@@ -49,15 +50,18 @@ forbid cluster data models comm optim experiments tests
 forbid comm data models optim experiments tests
 forbid optim data models cluster experiments tests
 forbid experiments tests
+# A test of a shared program depends on all others in it. NAME_alone has its own dependencies and tags.
+shared='kind(chosen_cases_test, //...)'
 none 'in comm/ only comm/backends/sim may depend on cluster' \
-  "somepath($(targets comm) - $(targets comm/backends/sim), $(targets cluster))"
+  "somepath($(targets comm) - $(targets comm/backends/sim) - $shared, $(targets cluster))"
 none 'no plug-in depends on another' \
   'attr(tags, starling_plugin, deps(labels(deps, attr(tags, starling_plugin, //...))))'
 none 'the program and the Python package do not link the frozen Meeting' \
   'somepath(//experiments:starling + //experiments:main + //python:package + //python/native:all,
     //comm/processes:meeting + //comm/processes:meeting_proto)'
 none 'a test that uses LibTorch needs the tag torch, by which sanitizers leave it out' \
-  'somepath(tests(//...) - attr(tags, "\b(torch|mpi|manual)\b", //...), //third_party/torch)'
+  "somepath(tests(//...) - $shared + filter('_test_alone$', //...)
+    - attr(tags, '\b(torch|mpi|manual)\b', //...), //third_party/torch)"
 
 # The templates of plug-ins are built by tests/new_plugins.sh.
 built=$(./bazelw query --noshow_progress --ui_event_filters=-info \
