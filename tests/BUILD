@@ -3,17 +3,35 @@ load("//experiments:experiment.bzl", "DEFAULT_PLUGINS", "starling_experiment")
 load("//tests:driver.bzl", "driver_proof", "driver_test", "light_driver")
 load("//third_party/unity:test_list.bzl", "CC_TESTS")
 
-# They take long, or need more than third_party/debian-packages-quick.txt.
-NOT_QUICK = [
+# The beginnings of the labels that //tests:quick leaves out.
+NOT_QUICK = (
+    # They need etcd.
     "//experiments/sites:etcd_member_test",
     "//experiments/sites:once_stores_test",
-]
+    # They compute long. //optim/testing:all_algorithms_test has every algorithm.
+    "//cluster:fit_test",
+    "//comm/live:live_members_test",
+    "//data/testing:all_data_test",
+    "//experiments/training/rehearsal:rehearse_all_test",
+    "//optim/algorithms/diloco:",
+    "//optim/algorithms/gradient_tracking:",
+    "//optim/algorithms/qg_dsgdm:",
+    "//optim/algorithms/sgp:",
+    # They are programs of their own, for which many plug-ins would compile once more.
+    "//experiments/plan/faults:faults_test",
+    "//experiments/prediction:advise_test",
+    "//experiments/prediction:predict_test",
+    "//experiments/training:conditions_test",
+    "//experiments/training/pipeline:delayed_updates_test",
+    "//experiments/training/pipeline:stages_test",
+    "//experiments/training/pipeline:unequal_replicas_test",
+)
 
 # The README's tests: those in C++, trainings from configs, and a PyTorch script.
 test_suite(
     name = "quick",
     tags = ["-manual"],
-    tests = [test for test in CC_TESTS if test not in NOT_QUICK] + [
+    tests = [test for test in CC_TESTS if not test.startswith(NOT_QUICK)] + [
         "//python:import_test",
         "//python/loop:example_test",
         "//tests/golden:golden_test",
