@@ -124,8 +124,11 @@ class ClangTidy:
         else:
             options = [*self._options_of(others), ("-fdelayed-template-parsing",)]
             # Headers come first, where they see no source's own names.
-            options += [("-include", header) for name in batch if others
-                        for header in _OWN_INCLUDE.findall(self._texts[name])]
+            headers = [header for name in batch if others
+                       for header in _OWN_INCLUDE.findall(self._texts[name])]
+            # Those of test support come last: their function Train would hide the message.
+            options += [("-include", header)
+                        for header in sorted(headers, key=lambda header: "testing" in header)]
         options += [("-include", name) for name in others]
         extra = ["--extra-arg=" + word for option in dict.fromkeys(options) for word in option]
         extra += ["--checks=-bugprone-suspicious-include"] if others else []
