@@ -8,7 +8,6 @@ must be loaded before torch.
 
 import argparse
 import atexit
-import contextlib
 import gc
 import importlib
 import os
@@ -84,9 +83,6 @@ def main() -> NoReturn:
     parser.add_argument("--referee", action="store_true")
     parser.add_argument("tests", nargs="+", type=Path)
     options = parser.parse_args()
-    # A woken thread then displaces no running one, which saves gloo's workers an eighth in time.
-    with contextlib.suppress(OSError):
-        os.sched_setscheduler(0, os.SCHED_BATCH, os.sched_param(0))
     _preload(options.referee)
     _exit(_run_all(options.tests))
 
