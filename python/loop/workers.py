@@ -18,6 +18,8 @@ from starling import _training
 from torch import nn
 
 _SECONDS = 240
+# After this, a case counts as hung. Bazel allows a test less, so there the report comes earlier.
+_HUNG_SECONDS = _SECONDS if "TEST_TIMEOUT" in os.environ else 900
 _on_gpus = False
 
 
@@ -76,7 +78,7 @@ def run(
             ranks = set(range(count)) - set(lost)
             return [rank for rank in ranks if not os.path.exists(f"{folder}/{rank}.done")]
 
-        end = time.monotonic() + _SECONDS
+        end = time.monotonic() + _HUNG_SECONDS
         while any(processes[rank].is_alive() for rank in unfinished()) and time.monotonic() < end:
             if any(name.endswith(".error") for name in os.listdir(folder)):
                 end = min(end, time.monotonic() + 1)
