@@ -11,7 +11,7 @@ load(":testing.bzl", "package_test")
 package(default_visibility = ["//:__subpackages__"])
 
 # The program carries their text.
-exports_files(["starling/_drawing.py", "starling/fetch.py"])
+exports_files(["starling/_experiments/_drawing.py", "starling/fetch.py"])
 
 # The module starling._engine, which needs no LibTorch.
 starling_shared_library(
@@ -24,7 +24,7 @@ starling_shared_library(
 
 embedded_texts(
     name = "sources",
-    srcs = glob(["starling/*.py"]),
+    srcs = glob(["starling/**/*.py"]),
     below = "starling",
     function = "PackageInPython",
     header = "python/embedded.h",

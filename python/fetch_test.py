@@ -17,7 +17,7 @@ import zipfile
 from unittest import mock
 
 import starling
-from starling import _launcher, fetch
+from starling import _installation, fetch
 
 TEXT = "".join(f"line {i} of {i * i}\n" for i in range(300)).encode()
 FASHION = pathlib.Path("/usr/share/datasets/fashion-mnist")
@@ -159,7 +159,10 @@ class FetchTest(unittest.TestCase):
         files = {f"/fashion_mnist/{file.name}": file.read_bytes() for file in FASHION.glob("*.gz")}
         self.server.files = files
         folder = self.folder.with_name("fashion_mnist")
-        for command in ([*_launcher.command(), "fetch"], [sys.executable, "-IS", fetch.__file__]):
+        for command in (
+            [*_installation.command(), "fetch"],
+            [sys.executable, "-IS", fetch.__file__],
+        ):
             printed = subprocess.check_output([*command, "fashion_mnist", "--mirror", self.url])
             self.assertEqual(printed.decode(), f"fashion_mnist: {folder}\n")
         self.assertEqual(len(self.server.requests), 4)

@@ -18,7 +18,8 @@ import xml.etree.ElementTree
 import numpy
 import starling
 import torch
-from starling import _config, _launcher, _program
+from starling import _config, _installation
+from starling._experiments import _program
 
 from tools import quick_start
 
@@ -57,7 +58,7 @@ def has_begun(directory):
 
 
 def setUpModule():
-    quick_start.prepare(*_launcher.command())
+    quick_start.prepare(*_installation.command())
     os.chdir(tempfile.mkdtemp(prefix="a b ", dir=os.environ["TEST_TMPDIR"]))
 
 

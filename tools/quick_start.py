@@ -63,7 +63,7 @@ def warm(program: str) -> str:
     return warm_start.CLIENT
 
 
-def warm_package(launcher: Any) -> None:
-    """Makes the package start its program warm. `launcher` is the module starling._launcher."""
-    client = warm(*launcher.command())
-    launcher.command = lambda: [client]
+def warm_package(installation: Any) -> None:
+    """Makes the package start its program warm. `installation` is starling._installation."""
+    client = warm(*installation.command())
+    installation.command = lambda: [client]

@@ -204,10 +204,11 @@ class Embedded:
 
 
 def embed(package: str, files: Files) -> None:
-    texts = {f"{package}.{file.removesuffix('.py')}": text for file, text in files}
-    Embedded.packages.add(package)
-    Embedded.texts[package] = texts.pop(package + ".__init__", "")
-    Embedded.texts.update(texts)
+    for file, text in [("__init__.py", ""), *files]:
+        name = f"{package}/{file}".removesuffix(".py").replace("/", ".")
+        if name.endswith(".__init__"):
+            Embedded.packages.add(name := name.removesuffix(".__init__"))
+        Embedded.texts[name] = text
 
 
 def import_embedded(package: str, files: Files, name: str) -> ModuleType:

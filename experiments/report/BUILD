@@ -115,8 +115,8 @@ starling_test(
 
 embedded_texts(
     name = "drawing_script",
-    srcs = ["//python:starling/_drawing.py"],
-    below = "python/starling",
+    srcs = ["//python:starling/_experiments/_drawing.py"],
+    below = "python/starling/_experiments",
     function = "DrawingScript",
     header = "experiments/report/pdf_figures.h",
 )

@@ -14,7 +14,8 @@ namespace starling {
 // Writes NAME.pdf beside each NAME.svg. Returns FAILED_PRECONDITION with the cause if that fails.
 absl::Status WritePdfFigures(const std::vector<std::string>& svg_files);
 
-// Returns the name and the text of python/starling/_drawing.py. The build generates the function.
+// Returns the name and the text of python/starling/_experiments/_drawing.py. The build generates
+// the function.
 const std::vector<std::pair<const char*, const char*>>& DrawingScript();
 
 }  // namespace starling

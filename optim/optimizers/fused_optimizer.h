@@ -82,7 +82,7 @@ class FusedOptimizer : public Optimizer {
   // Runs the rule over `pass`, whose states are in the order of `state_names`.
   virtual void RunPass(const ops::FusedPass& pass, double lr, double weight_decay) = 0;
 
-  // Returns what RunPass does, if python/starling/_update_rules.py has it too.
+  // Returns what RunPass does, if python/starling/_gpu/_update_rules.py has it too.
   virtual std::optional<NamedRule> RuleOf(double /*lr*/, double /*weight_decay*/) const {
     return std::nullopt;
   }

@@ -12,7 +12,7 @@ import unittest
 import starling
 import torch
 import workers
-from starling import _config, _launcher
+from starling import _config, _installation
 from torch import nn
 
 # The sizes are far enough apart that a megabyte or two of Python's own is no tenth of a copy.
@@ -37,7 +37,7 @@ def copies_in_the_program():
         "train": {"local_batch_size": 1, "max_steps": 8},
         "arm": [{"name": f"a{k}", "set": _config.assignments(m)} for k, m in enumerate(METHODS)],
     }
-    command = [*_launcher.command(), "verify", "--config=/dev/stdin"]
+    command = [*_installation.command(), "verify", "--config=/dev/stdin"]
     done = subprocess.run(command, input=_config.text(config), capture_output=True, text=True)
     found = re.findall(r"([\d.]+) copies of the model", done.stdout + done.stderr)
     assert len(found) == len(METHODS), done.stdout + done.stderr

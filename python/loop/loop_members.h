@@ -1,5 +1,5 @@
-// The changing members of a training loop, live or replayed (starling/_membership.py). They outlast
-// the loop's engines, which a resume or a download replaces.
+// The changing members of a training loop, live or replayed (starling/_loop/engine/_membership.py).
+// They outlast the loop's engines, which a resume or a download replaces.
 #ifndef PYTHON_LOOP_LOOP_MEMBERS_H_
 #define PYTHON_LOOP_LOOP_MEMBERS_H_
 

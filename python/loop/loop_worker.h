@@ -1,4 +1,4 @@
-// One worker's engine, as a training loop in Python steps it (starling/_optimizer.py).
+// One worker's engine, as a training loop in Python steps it (starling/_loop/_optimizer.py).
 //
 // No step is told of a next one. So parameters are sent when a step begins, and the user may change
 // them until then.

@@ -1,4 +1,4 @@
-// LoopMembers, for starling/_membership.py.
+// LoopMembers, for starling/_loop/engine/_membership.py.
 #include <pybind11/stl.h>
 
 #include <cstdint>
@@ -22,7 +22,7 @@ namespace {
 
 namespace py = pybind11;
 
-// A starling._hand_over.HandOver.
+// A starling._loop.checkpoints._hand_over.HandOver.
 class PythonHandOver final : public ElasticWorker::Loop {
  public:
   explicit PythonHandOver(py::handle loop) : loop_(loop) {}

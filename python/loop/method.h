@@ -45,7 +45,7 @@ struct LoopMethod {
   std::optional<MemberSettings> members;  // at a site, and in a replay
 
   // train.sync_seconds. The config lacks it, because the steps that mix stay those of every_steps,
-  // and a worker whose time is up skips ahead to the next one (starling/_pace.py).
+  // and a worker whose time is up skips ahead to the next one (starling/_loop/stepping/_pace.py).
   std::optional<double> sync_seconds;
 };
 

@@ -15,7 +15,9 @@ from unittest import mock
 import starling
 import torch
 import torch.distributed as dist
-from starling import _launcher, _link_rates, _profile, _timeline
+from starling import _installation
+from starling._comm import _timeline
+from starling._loop.profiling import _link_rates, _profile
 from workers import assert_same, net, on, train
 
 from tools import quick_start
@@ -34,12 +36,12 @@ def figure(file, name):
 
 
 def advise(*flags):
-    line = [*_launcher.command(), "advise", *flags]
+    line = [*_installation.command(), "advise", *flags]
     return subprocess.run(line, capture_output=True, text=True, check=False)
 
 
 def setUpModule():
-    quick_start.warm_package(_launcher)
+    quick_start.warm_package(_installation)
 
 
 class ProfileTest(unittest.TestCase):

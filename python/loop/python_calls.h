@@ -24,7 +24,7 @@ uintptr_t AddressOf(const void* memory);
 void* MemoryAt(uintptr_t address);
 pybind11::tuple ToPython(Buffer buffer);
 
-// `wire` is a starling._wire.Wire, which the caller keeps alive.
+// `wire` is a starling._comm._wire.Wire, which the caller keeps alive.
 std::unique_ptr<Wire> MakePythonWire(pybind11::handle wire);
 
 }  // namespace starling

@@ -10,7 +10,8 @@ import starling
 import torch
 import torch.distributed as dist
 import workers
-from starling import _launcher, _safetensors
+from starling import _installation
+from starling._experiments import _safetensors
 
 from tools import quick_start
 
@@ -48,7 +49,7 @@ def by_the_program(names, folder):
 
 
 def setUpModule():
-    quick_start.warm_package(_launcher)
+    quick_start.warm_package(_installation)
 
 
 class RecipesTest(unittest.TestCase):

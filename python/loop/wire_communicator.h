@@ -1,4 +1,4 @@
-// A communicator over torch.distributed, whose calls are made in Python (starling/_wire.py).
+// A communicator over torch.distributed, whose calls are made in Python (starling/_comm/_wire.py).
 //
 // Keys never leave it: messages are matched by their order alone, as NCCL matches them, and the
 // plan's rehearsal has checked that order. Whatever an exchange sends is posted when it starts, so

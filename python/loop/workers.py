@@ -14,7 +14,7 @@ from typing import Any
 
 import torch
 import torch.distributed as dist
-from starling import _training
+from starling._loop import _training
 from torch import nn
 
 _SECONDS = 240

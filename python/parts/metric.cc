@@ -1,4 +1,4 @@
-// Calls a user's metric (models/user_metric.h) through starling/_metric.py.
+// Calls a user's metric (models/user_metric.h) through starling/_plugins/_metric.py.
 #include <pybind11/pybind11.h>
 #include <pybind11/stl.h>
 
@@ -20,7 +20,7 @@ absl::StatusOr<double> CallMetricInPython(const UserMetric& metric,
                                           const Predictions& predictions) {
   double value = 0;
   RETURN_IF_ERROR(RunPython(metric.seed, [&] {
-    const py::object helpers = py::module_::import("starling._metric");
+    const py::object helpers = py::module_::import("starling._plugins._metric");
     const auto tensor = [&](const PredictedArray& array) {
       const py::bytearray copy(reinterpret_cast<const char*>(array.values.data()),
                                array.values.size() * sizeof(double));

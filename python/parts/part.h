@@ -1,5 +1,5 @@
-// What the plug-ins "python" share. Each drives an adapter of starling/_adapters.py, which calls
-// the user's object. Buffers cross as memoryviews, so nothing here needs LibTorch.
+// What the plug-ins "python" share. Each drives an adapter of starling/_plugins/_adapters.py, which
+// calls the user's object. Buffers cross as memoryviews, so nothing here needs LibTorch.
 #ifndef PYTHON_PARTS_PART_H_
 #define PYTHON_PARTS_PART_H_
 

@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Any
 
 import torch
-from starling import _training
+from starling._loop import _training
 
 _SECONDS = 600
 

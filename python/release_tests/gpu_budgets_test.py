@@ -13,7 +13,8 @@ import gpus
 import starling
 import torch
 import torch.distributed as dist
-from starling import _compressors, _device, _wire
+from starling._comm import _wire
+from starling._gpu import _compressors, _device
 from torch import nn
 from torch.distributed.device_mesh import init_device_mesh
 from torch.distributed.fsdp import fully_shard

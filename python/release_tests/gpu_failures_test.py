@@ -12,7 +12,7 @@ import starling
 import torch
 import torch.distributed as dist
 from faces import FACES, adamw, started, wrap
-from starling import _watchdog
+from starling._comm import _watchdog, _wire
 from workers import assert_same, flat, loss, net, on, run, train
 
 _watchdog._TICK_SECONDS = 0.1
@@ -107,7 +107,7 @@ class FailureTest(unittest.TestCase):
         def work():
             loop = impatient("Optimizer", "gossip", 2)
             if dist.get_rank() == 1:
-                starling._wire.Wire.exchange = lambda *_: os._exit(1)
+                _wire.Wire.exchange = lambda *_: os._exit(1)
             with self.assertRaisesRegex(starling.RunError, "worker 1 is dead"):
                 train(*loop[:2])
             loop.face.close()

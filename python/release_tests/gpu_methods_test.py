@@ -18,8 +18,10 @@ import forked_job
 import torch
 import torch.distributed as dist
 from faces import FACES, Centred, adamw, told, wrap
-from starling import _device, _engine, _wire
-from starling._gpu_doctor import shortened
+from starling import _engine
+from starling._cli._gpu_doctor import shortened
+from starling._comm import _wire
+from starling._gpu import _device
 from torch.distributed.device_mesh import init_device_mesh
 from torch.distributed.fsdp import fully_shard
 from workers import assert_same, flat, loss, net, on, train

@@ -6,7 +6,7 @@ import unittest
 import starling
 import torch.distributed as dist
 from faces import FACES, Centred, adamw, started, wrap
-from starling import _watchdog
+from starling._comm import _watchdog
 from workers import assert_same, flat, loss, mean, net, on, run, train
 
 _watchdog._TICK_SECONDS = 0.1

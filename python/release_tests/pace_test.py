@@ -9,7 +9,7 @@ import site_jobs
 import starling
 import torch
 import torch.distributed as dist
-from starling import _pace
+from starling._loop.stepping import _pace
 from torch.distributed.fsdp import fully_shard
 from workers import assert_same, flat, loss, net, on
 

@@ -20,7 +20,7 @@ import faces  # noqa: F401 (It finds `workers`.)
 import torch
 import torch.distributed as dist
 import workers
-from starling import _training
+from starling._loop import _training
 
 _SECONDS = 240
 _PORTS_OF_SITE = 8

@@ -3,28 +3,29 @@
 import importlib
 from typing import Any
 
+from starling import _moved
 from starling._errors import ConfigError, Error, RunError
 
 # Public names and their modules, which are imported on first use because torch and pandas take
 # seconds. Type checkers read __init__.pyi.
 _MODULES: dict[str, str] = {
-    "Algorithm": "_parts",
+    "Algorithm": "_plugins._parts",
     "Arms": "results",
-    "Compressor": "_parts",
-    "DataParallel": "_data_parallel",
+    "Compressor": "_plugins._parts",
+    "DataParallel": "_loop._data_parallel",
     "Figure": "results",
-    "Gatherer": "_worker",
-    "Generators": "_worker",
-    "Messages": "_worker",
-    "Mixer": "_worker",
-    "Optimizer": "_optimizer",
-    "Partition": "_parts",
+    "Gatherer": "_plugins._worker",
+    "Generators": "_plugins._worker",
+    "Messages": "_plugins._worker",
+    "Mixer": "_plugins._worker",
+    "Optimizer": "_loop._optimizer",
+    "Partition": "_plugins._parts",
     "Run": "results",
     "Sweep": "results",
-    "Topology": "_parts",
-    "Worker": "_worker",
+    "Topology": "_plugins._parts",
+    "Worker": "_plugins._worker",
     "accelerate": "accelerate",
-    "check": "_check",
+    "check": "_experiments._check",
     "hf": "hf",
     "lightning": "lightning",
     "load": "results",
@@ -37,6 +38,8 @@ _MODULES: dict[str, str] = {
 # Without these, so that help() and `import *` work where their frameworks are not installed.
 _OF_FRAMEWORKS = ("accelerate", "hf", "lightning")
 __all__ = ["ConfigError", "Error", "RunError", *(n for n in _MODULES if n not in _OF_FRAMEWORKS)]
+
+_moved.forward()
 
 
 def __getattr__(name: str) -> Any:

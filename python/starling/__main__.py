@@ -1,5 +1,5 @@
 """`python -m starling` is the command `starling`."""
 
-from starling._launcher import main
+from starling._cli._launcher import main
 
 main()

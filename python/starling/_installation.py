@@ -1,6 +1,6 @@
-"""Loads the program of a wheel, with the Open MPI of this machine.
+"""Finds the program, and loads that of a wheel with the Open MPI of this machine.
 
-tools/wheel/contents.py lays the wheel out. In a checkout there is nothing to do.
+tools/wheel/contents.py lays the wheel out. In a checkout the program is an executable.
 """
 
 import ctypes
@@ -11,12 +11,34 @@ import sys
 import sysconfig
 from pathlib import Path
 
+from starling._errors import Error
+
 NATIVE = Path(__file__).parent / "_native"
 _LIBMPI = "libmpi.so.40"  # of Open MPI 3 to 5
 
 
 def is_installed() -> bool:
     return NATIVE.is_dir()
+
+
+def script() -> str:
+    """Returns the console script, through which the program starts further processes."""
+    packages = Path(__file__).parents[1]
+    candidates = [packages / "bin/starling"]  # pip install --target
+    for record in packages.glob("starling_train-*.dist-info/RECORD"):
+        paths = [line.rsplit(",", 2)[0].strip('"') for line in record.read_text().splitlines()]
+        candidates += [packages / path for path in paths if path.endswith("bin/starling")]
+    for candidate in candidates:
+        if os.access(candidate, os.X_OK):
+            return os.path.realpath(candidate)
+    raise Error(f"the package in {packages} has lost its command `starling`; install it again")
+
+
+def command() -> list[str]:
+    """Returns the words that start the program."""
+    if is_installed():
+        return [sys.executable, script()]
+    return [str(Path(__file__).parents[2] / "experiments" / "starling")]
 
 
 def _load_mpi() -> None:

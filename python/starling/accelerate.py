@@ -7,9 +7,10 @@ from typing import Any
 
 import torch
 
-from starling import _config, _inner
-from starling._data_parallel import DataParallel, in_place_of_ddp
+from starling import _config
 from starling._errors import ConfigError
+from starling._loop._data_parallel import DataParallel, in_place_of_ddp
+from starling._loop.model import _inner
 
 
 def _own_file(accelerator: Any, folder: str) -> str:

@@ -7,9 +7,10 @@ from typing import Any, TypeVar
 import torch
 import transformers
 
-from starling import _config, _inner
+from starling import _config
 from starling._errors import ConfigError
-from starling._optimizer import Optimizer
+from starling._loop._optimizer import Optimizer
+from starling._loop.model import _inner
 from starling.accelerate import prepare as prepare
 
 _T = TypeVar("_T")

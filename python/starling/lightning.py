@@ -7,7 +7,7 @@ from typing import Any
 import torch
 
 from starling import _config
-from starling._data_parallel import DataParallel
+from starling._loop._data_parallel import DataParallel
 
 try:
     from lightning.pytorch.strategies import DDPStrategy

@@ -12,8 +12,8 @@ from collections.abc import Sequence
 
 import torch
 
-from starling._parts import Algorithm
-from starling._worker import Worker
+from starling._plugins._parts import Algorithm
+from starling._plugins._worker import Worker
 
 __all__ = [
     "ClippedGossip",

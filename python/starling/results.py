@@ -11,8 +11,8 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal
 
-from starling import _drawing, _program
 from starling._errors import ConfigError, Error, RunError
+from starling._experiments import _drawing, _program
 
 if TYPE_CHECKING:
     import pandas
@@ -162,7 +162,7 @@ class Run(_Training):
         Args:
             worker: Whose model; by default the average of all.
         """
-        from starling import _safetensors
+        from starling._experiments import _safetensors
 
         if worker is not None and worker < 0:
             raise ConfigError(f"worker is {worker}; ranks count from 0")

@@ -8,9 +8,10 @@ from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
-from starling import _config, _program
+from starling import _config
 from starling._config import Config, Overrides
 from starling._errors import ConfigError, RunError
+from starling._experiments import _program
 from starling.results import Arms, Run, StrPath, Sweep, load
 
 # The values of each field, or for tuning and `combine="RANDOM"` their range: {"min": 1, "max": 9}.

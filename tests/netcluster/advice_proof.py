@@ -13,7 +13,7 @@ import unittest
 from pathlib import Path
 from statistics import mean
 
-from starling import _launcher
+from starling import _installation
 
 HERE = Path(__file__).parent
 PROFILED_MBIT = 200
@@ -34,7 +34,7 @@ def on_hosts(mbit, *arguments):
 def predicted(folder, mbit):
     """Returns ms per step by method."""
     flags = [f"--cluster={folder}/cluster.textproto", f"--link_gbps={mbit / 1e3}", "--json"]
-    rows = json.loads(subprocess.check_output([*_launcher.command(), "advise", *flags]))
+    rows = json.loads(subprocess.check_output([*_installation.command(), "advise", *flags]))
     return {row["method"]: row["step_ms"] for row in rows}
 
 

@@ -15,7 +15,7 @@ from unittest import mock
 import numpy
 import starling
 import stateful
-from starling import _config, _launcher
+from starling import _config, _installation
 from support import LR, STEPS, place_of, samples, signed, tracked, tracking
 
 from tools import quick_start
@@ -54,7 +54,7 @@ def weights(run):
 
 
 def setUpModule():
-    quick_start.warm_package(_launcher)
+    quick_start.warm_package(_installation)
     os.chdir(tempfile.mkdtemp(dir=os.environ.get("TEST_TMPDIR")))
     # Open MPI's shared files would collide with those of other sandboxes.
     for name in "orte_tmpdir_base", "btl_vader_backing_directory":
@@ -119,7 +119,7 @@ class RunsTest(unittest.TestCase):
         words = ["train", "--config=hand.textproto", "--set=backend.config.mode=TIME_ONLY"]
         with mock.patch.dict(os.environ):
             os.environ.pop("PYTHONPATH", None)
-            done = subprocess.run(_launcher.command() + words, capture_output=True, text=True)
+            done = subprocess.run(_installation.command() + words, capture_output=True, text=True)
         self.assertEqual(done.returncode, 0, done.stderr)
         self.assertIn("over LikeRing()", done.stdout + done.stderr)
 
@@ -160,7 +160,7 @@ class CheckTest(unittest.TestCase):
 
     def test_plugins_in_cpp_and_wrong_usage(self):
         for words, code in (["topology", "hypercube"], 0), (["topology", "rng"], 2), ([], 2):
-            done = subprocess.run([*_launcher.command(), "check", *words], capture_output=True)
+            done = subprocess.run([*_installation.command(), "check", *words], capture_output=True)
             self.assertEqual(done.returncode, code, done.stderr)
 
 

@@ -14,7 +14,8 @@ import numpy
 import partitions
 import starling
 import torch
-from starling import _adapters, _launcher
+from starling import _installation
+from starling._plugins import _adapters
 
 from tools import quick_start
 
@@ -28,7 +29,7 @@ TASK = {
 
 
 def setUpModule():
-    quick_start.warm_package(_launcher)
+    quick_start.warm_package(_installation)
     os.chdir(tempfile.mkdtemp(dir=os.environ.get("TEST_TMPDIR")))
 
 
@@ -79,7 +80,7 @@ class RunsTest(unittest.TestCase):
     def test_workers_get_their_classes(self):
         words = ["describe", "partition", "python", "--set", f"file={partitions.__file__}"]
         words += ["--set", "make=ByClass()", "--dataset=synthetic_classification", "--workers=2"]
-        done = subprocess.run(_launcher.command() + words, capture_output=True, text=True)
+        done = subprocess.run(_installation.command() + words, capture_output=True, text=True)
         self.assertEqual(done.returncode, 0, done.stderr)
         rows = [line.split() for line in done.stdout.splitlines()]
         first = next(i for i, row in enumerate(rows) if row[:2] == ["worker", "examples"]) + 1

@@ -8,7 +8,7 @@ import unittest
 import scoring
 import starling
 import torch
-from starling import _config, _launcher
+from starling import _config, _installation
 
 from tools import quick_start
 
@@ -30,7 +30,7 @@ ATTACK = {"conditions": {"byzantine_ranks": [0], "attack": "NOISE", "attack_scal
 
 
 def setUpModule():
-    quick_start.warm_package(_launcher)
+    quick_start.warm_package(_installation)
     os.chdir(tempfile.mkdtemp(dir=os.environ.get("TEST_TMPDIR")))
 
 

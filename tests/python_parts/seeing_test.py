@@ -7,7 +7,7 @@ import unittest
 import seeing
 import starling
 import torch
-from starling import _config, _launcher
+from starling import _config, _installation
 
 from tools import quick_start
 
@@ -35,7 +35,7 @@ ALONE = {"workers": 1, "partition": "iid", "train.local_batch_size": 10}
 
 
 def setUpModule():
-    quick_start.warm_package(_launcher)
+    quick_start.warm_package(_installation)
     os.chdir(tempfile.mkdtemp(dir=os.environ.get("TEST_TMPDIR")))
 
 

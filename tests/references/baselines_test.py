@@ -18,7 +18,8 @@ import starling
 import torch
 import torch.distributed as dist
 import workers
-from starling import _config, _launcher, _safetensors, methods
+from starling import _config, _installation, methods
+from starling._experiments import _safetensors
 
 from tools import quick_start
 
@@ -66,7 +67,7 @@ def weights(run, rank, names=(*SHARED, *HEAD)):
 
 
 def setUpModule():
-    quick_start.warm_package(_launcher)
+    quick_start.warm_package(_installation)
     os.chdir(tempfile.mkdtemp(dir=os.environ.get("TEST_TMPDIR")))
 
 

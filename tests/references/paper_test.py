@@ -8,7 +8,7 @@ import tempfile
 import unittest
 
 import starling
-from starling import _launcher
+from starling import _installation
 
 from tools import quick_start
 
@@ -17,7 +17,7 @@ SCRIPT = pathlib.Path(__file__).absolute().parents[2] / "docs/paper/robust_gossi
 
 class PaperTest(unittest.TestCase):
     def test_gossip_fails_under_attack_and_a_robust_rule_holds(self):
-        quick_start.prepare(*_launcher.command())
+        quick_start.prepare(*_installation.command())
         os.chdir(tempfile.mkdtemp(dir=os.environ.get("TEST_TMPDIR")))
         subprocess.run([sys.executable, SCRIPT, "--seeds=2"], check=True)
 

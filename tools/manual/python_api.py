@@ -103,7 +103,7 @@ def reference(root: Path) -> str:
             continue
         source = (statement.module or "").partition(".")[2]
         for name in (alias.name for alias in statement.names):
-            module = parse(f"{source or name}.py")
+            module = parse(f"{source.replace('.', '/') or name}.py")
             for node in module.body:
                 if not isinstance(node, ast.FunctionDef | ast.ClassDef) or node.name[0] == "_":
                     continue

@@ -103,7 +103,7 @@ def write_metadata(tree: Path, python_versions: list[str]) -> Path:
         f"Wheel-Version: 1.0\nGenerator: starling\nRoot-Is-Purelib: false\n{tags}"
     )
     (info / "entry_points.txt").write_text(
-        "[console_scripts]\nstarling = starling._launcher:main\n"
+        "[console_scripts]\nstarling = starling._cli._launcher:main\n"
     )
     return info
 

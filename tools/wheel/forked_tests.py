@@ -20,7 +20,7 @@ from typing import IO, NoReturn
 
 _PRELOADED = """
     torch torch._dynamo torch.distributed.fsdp torch.distributed.tensor
-    starling._data_parallel starling._optimizer
+    starling._loop._data_parallel starling._loop._optimizer
 """.split()
 
 

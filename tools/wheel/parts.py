@@ -1,6 +1,6 @@
 """Builds and packs the optional parts, for a wheel or, as a script, for an installed base.
 
-python/starling/_optional_parts.py runs the script, and reads why it failed from standard output.
+starling/_cli/_optional_parts.py runs the script, and reads why it failed from standard output.
 """
 
 from __future__ import annotations

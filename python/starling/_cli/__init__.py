@@ -1,0 +1,1 @@
+"""The command `starling`, and those of its subcommands that are written in Python."""

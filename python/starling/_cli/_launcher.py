@@ -1,0 +1,71 @@
+"""Starts the program `starling`: the installed command, and `python -m starling`.
+
+In a wheel the program is a library that this Python loads and calls. So it needs no libpython, and
+Python models run with this environment's packages.
+"""
+
+import ctypes
+import os
+import signal
+import sys
+from typing import NoReturn
+
+from starling import _installation
+from starling._cli import _optional_parts
+from starling._errors import Error
+
+# What core/python/interpreter.cc sets in an interpreter of its own.
+_SETTINGS = {"PYTHONHASHSEED": "0", "PYTHONUNBUFFERED": "1", "PYTHONDONTWRITEBYTECODE": "1"}
+
+
+def _run_installed(arguments: list[str]) -> NoReturn:
+    script = _installation.script()
+    if any(os.environ.get(name) != value for name, value in _SETTINGS.items()):
+        os.execve(sys.executable, [sys.executable, script, *arguments], os.environ | _SETTINGS)
+    os.environ.update(STARLING_INSTALLED="1", STARLING_LAUNCHER=script)
+    os.environ["STARLING_PYTHON"] = sys.executable  # It has pip's sentencepiece, if any does.
+    # Neither the script's folder nor the current one is searched for modules, as in a checkout.
+    if (
+        sys.path
+        and sys.path[0] in [os.path.dirname(script), os.getcwd()]
+        and not getattr(sys.flags, "safe_path", 0)
+    ):
+        del sys.path[0]
+    program = _installation.load_program()
+    _optional_parts.offer_to(program)
+    # The program hides these from its children, but cannot reach the copy in os.environ.
+    for name in ("STARLING_EVENTS_FD", "OMPI_STARLING_EVENTS_FD"):
+        if name in os.environ:
+            os.putenv(name, os.environ.pop(name))
+    words = [os.fsencode(word) for word in [script, *arguments]]
+    sys.argv = [""]  # The user's files must not take our flags for their own.
+    code = program.main(len(words), (ctypes.c_char_p * (len(words) + 1))(*words, None))
+    ctypes.CDLL(None).exit(code)  # The interpreter is never finalized, as in a checkout.
+    raise AssertionError("exit has returned")
+
+
+def main() -> NoReturn:
+    # Undoes what Python sets up for itself.
+    if signal.getsignal(signal.SIGINT) is signal.default_int_handler:
+        signal.signal(signal.SIGINT, signal.SIG_DFL)
+    signal.signal(signal.SIGPIPE, signal.SIG_DFL)
+    signal.signal(signal.SIGXFSZ, signal.SIG_DFL)
+    arguments = sys.argv[1:]
+    if arguments[:1] == ["fetch"]:  # which needs no torch
+        from starling import fetch
+
+        sys.exit(fetch.main(arguments[1:]))
+    try:
+        if arguments[:1] == ["doctor"] and {"--gpu", "--gpu=true"} & set(arguments):
+            from starling._cli import _gpu_doctor
+
+            sys.exit(_gpu_doctor.main(arguments[1:]))
+        if _installation.is_installed() and arguments[:1] == ["build"]:
+            sys.exit(_optional_parts.main(arguments[1:]))
+        if _installation.is_installed():
+            _run_installed(arguments)
+        command = _installation.command()
+        os.execv(command[0], command + arguments)
+    except (Error, ImportError, OSError) as error:
+        print(f"starling: {error}", file=sys.stderr)
+        sys.exit(2)

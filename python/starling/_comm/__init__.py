@@ -1,0 +1,1 @@
+"""Workers, and their messages over torch.distributed, with timeouts and deadlock detection."""

@@ -1,0 +1,134 @@
+"""Keeps mixing.timeout_seconds where only a GPU's stream waits for the peers, as under NCCL.
+
+The host runs ahead of such a wait, so a thread follows it. When it takes too long or the backend
+fails, the thread aborts the process groups. That frees the stream, and leaves garbage where values
+were to arrive.
+"""
+
+import collections
+import sys
+import threading
+import time
+from collections.abc import Callable
+from typing import Any, NamedTuple
+
+import torch
+
+from starling._comm._watchdog import Progress, Wait
+from starling._errors import RunError
+
+_TICK_SECONDS = 0.05
+_POLL_SECONDS = 0.0005  # while the host itself waits
+_UNHEARD_SECONDS = 10.0
+
+
+class _Entry(NamedTuple):
+    event: Any  # in the stream behind the wait; None in a wait of the host
+    wait: Wait
+    since: float
+
+
+class Deadlines:
+    """`explain` takes the wait that has failed and its seconds, and returns the message."""
+
+    def __init__(
+        self,
+        progress: Progress,
+        device: torch.device,
+        timeout: float,
+        explain: Callable[[Wait, float], str],
+    ) -> None:
+        self._progress, self._device, self._timeout = progress, device, timeout
+        self._explain, self._runtime = explain, getattr(torch, device.type)
+        self.groups: list[Any] = []
+        self.has_aborted = False
+        self.has_left_garbage = False  # which the stream has gone on to compute with
+        self._entries: collections.deque[_Entry] = collections.deque()
+        self._blocked: _Entry | None = None
+        self._last_end = 0.0
+        self._failure = ""
+        self._lock = threading.Lock()  # for taking entries out; the training thread only appends
+        self._stop = threading.Event()
+        self._thread = threading.Thread(target=self._run, name="starling-deadlines", daemon=True)
+        self._thread.start()
+
+    def follow(self, work: Any, wait: Wait) -> None:
+        """Makes the current stream wait for `work`."""
+        work.wait()  # With a timeout it would poll.
+        # The work would count as complete once it has failed, while the stream is still held up.
+        event = self._runtime.current_stream(self._device).record_event()
+        self._entries.append(_Entry(event, wait, time.monotonic()))
+
+    def block(self, wait: Wait, has_ended: Callable[[], bool]) -> None:
+        """Makes the host wait, under the same deadline."""
+        self._blocked = _Entry(None, wait, time.monotonic())
+        try:
+            pause = _POLL_SECONDS
+            while not (self.has_aborted or has_ended()):
+                time.sleep(pause := min(2 * pause, _TICK_SECONDS))
+        finally:
+            self._blocked = None
+        self.check()
+
+    def check(self) -> None:
+        if self.has_aborted:
+            self._stop.set()
+            self._thread.join()
+            raise RunError(self._failure or "the exchanges were aborted")
+
+    def settle(self) -> None:
+        """Waits until the stream has passed its waits. Without an error, their values are good."""
+        while not self.has_aborted and self._oldest() is not None:
+            time.sleep(_POLL_SECONDS)
+        self.check()
+
+    def abort(self) -> None:
+        is_waiting = self._oldest() is not None
+        with self._lock:
+            if self.has_aborted:
+                return
+            self.has_aborted, self.has_left_garbage = True, is_waiting
+        # At the same time, because NCCL's abort of one communicator may wait for another's kernel.
+        threads = [threading.Thread(target=group.abort, daemon=True) for group in self.groups]
+        for thread in threads:
+            thread.start()
+        for thread in threads:
+            thread.join()
+
+    def close(self) -> None:
+        self._stop.set()
+        self._thread.join()
+        self._entries.clear()
+        self.groups = []
+
+    def _backend_has_failed(self) -> bool:
+        backends = [group._get_backend(self._device) for group in self.groups]
+        return any(hasattr(one, "get_error") and int(one.get_error()) != 0 for one in backends)
+
+    def _oldest(self) -> _Entry | None:
+        """Returns the first wait of the stream that has not ended well."""
+        with self._lock:
+            entries = self._entries
+            while entries and not self.has_aborted and entries[0].event.query():
+                if self._backend_has_failed():  # It may have freed the stream by itself.
+                    break
+                entries.popleft()
+                self._last_end = time.monotonic()
+            return entries[0] if entries else None
+
+    def _run(self) -> None:
+        self._runtime.set_device(self._device)
+        while not (self._stop.wait(_TICK_SECONDS) or self.has_aborted):
+            entry = self._oldest() or self._blocked
+            self._progress.wait = entry and entry.wait
+            if entry is None:
+                continue
+            # The stream begins a wait when it has ended the one before.
+            waited = time.monotonic() - max(entry.since, self._last_end)
+            if waited > self._timeout or self._progress.verdict or self._backend_has_failed():
+                self.abort()
+                self._progress.wait = None
+                self._failure = self._explain(entry.wait, waited)
+                # The script may be stuck in a collective of its own with the same peer.
+                if not self._stop.wait(_UNHEARD_SECONDS):
+                    print(f"starling: {self._failure}", file=sys.stderr, flush=True)

@@ -1,0 +1,259 @@
+"""Finds workers that are out of step, and wait for each other in different calls.
+
+A thread looks at this process once a second. While the process stands still in a wait of Starling's
+or in a collective of torch.distributed, the thread publishes that in torch.distributed's store. Two
+workers are in a deadlock if each waits for something that the other has not begun. A worker that is
+merely slow waits for nobody, and is left to mixing.timeout_seconds.
+"""
+
+import contextlib
+import itertools
+import json
+import os
+import sys
+import threading
+from collections.abc import Callable, Iterator, Sequence
+from typing import Any, NamedTuple
+
+import torch.distributed as dist
+
+from starling._comm._team import Team
+
+_TICK_SECONDS = 1.0
+_STORE_SECONDS = 2.0  # for how long the script itself waits for the store
+_PEERS_PER_TICK = 16  # The store serves all workers.
+_POINT_TO_POINT = {"batch_isend_irecv", "irecv", "isend", "recv", "send"}
+
+_State = dict[str, Any]
+
+
+class Wait(NamedTuple):
+    """A wait for workers, and the `Progress` at its start. On a GPU the host runs ahead of it."""
+
+    workers: Sequence[int]
+    steps: int
+    in_step: bool
+    calls: int
+    call: str
+
+
+class Progress:
+    """How far this process has come on one wire. `cut` ends its waits after a verdict."""
+
+    def __init__(self, team: Team, cut: Callable[[], None]) -> None:
+        self.team, self.cut = team, cut
+        self.store = dist.distributed_c10d._get_default_store()
+        self.steps = 0  # that the engine has ended
+        self.in_step = False
+        self.calls = 0  # that have begun
+        self.call = ""  # the one whose beginning this process waits for
+        self.wait: Wait | None = None
+        self.verdict = ""
+
+    def wait_for(self, workers: Sequence[int]) -> Wait:
+        return Wait(workers, self.steps, self.in_step, self.calls, self.call)
+
+    @contextlib.contextmanager
+    def calling(self, name: str) -> Iterator[None]:
+        self.calls, self.call = self.calls + 1, name
+        try:
+            yield
+        finally:
+            self.call = ""
+
+    def key(self, what: str) -> str:
+        return f"starling/{self.team.token}/{what}"
+
+
+def out_of_step(own: str, other: str) -> str:
+    return (
+        f"the workers are out of step: {own}, and {other}. All must make the same calls in the "
+        "same order. If their numbers of batches differ, train inside join(); where one worker "
+        "alone leaves out optimizer.step(), call skip_step() in its place"
+    )
+
+
+def _write(store: Any, key: str, value: str) -> None:
+    store.set(key, value)
+    store.add(f"{key}/writes", 1)
+
+
+def _read(store: Any, key: str) -> tuple[int, str]:
+    """Returns how often a key was written, and its value. `get` alone would wait for the key."""
+    writes = store.add(f"{key}/writes", 0)
+    return writes, store.get(key).decode() if writes else ""
+
+
+def _collective_of_script() -> tuple[str, list[int]] | None:
+    """Returns the function of torch.distributed in which the main thread is, and its ranks."""
+    frame, found = sys._current_frames().get(threading.main_thread().ident or 0), None
+    while frame is not None and f"torch{os.sep}distributed" in frame.f_code.co_filename:
+        code = frame.f_code
+        if code.co_filename.endswith("distributed_c10d.py") and "group" in code.co_varnames:
+            found = frame
+        frame = frame.f_back
+    if found is None or found.f_code.co_name in _POINT_TO_POINT:
+        return None
+    group = found.f_locals.get("group") or dist.group.WORLD
+    return found.f_code.co_name, dist.distributed_c10d.get_process_group_ranks(group)
+
+
+def _state_in(wait: Wait, team: Team, counts: dict[str, list[int]]) -> _State:
+    is_step = wait.in_step and not wait.call
+    where = f"is in its step {wait.steps + 1}"
+    if not is_step:
+        where = f"is in {wait.call or 'a call between steps'} after {wait.steps} steps"
+    return {
+        "where": where,
+        "ranks": [team.lane[worker] for worker in wait.workers],
+        # Workers that wait in the same step wait for a third one, or for a slow link.
+        "counts": {**counts, team.token: [wait.steps + is_step, wait.calls]},
+        "wire": team.token,
+        # A peer must have come this far for the wait to end.
+        "needs": [0, wait.calls] if wait.call else [wait.steps + is_step, 0],
+    }
+
+
+def _state(wires: list[Progress]) -> _State | None:
+    """Returns what this process waits for, if anything."""
+    counts = {wire.team.token: [wire.steps, wire.calls] for wire in wires}
+    for wire in wires:
+        if (wait := wire.wait) is not None:
+            return _state_in(wait, wire.team, counts)
+    if collective := _collective_of_script():
+        steps = max(wire.steps for wire in wires)
+        where = f"is in torch.distributed.{collective[0]}() after {steps} steps"
+        return {"where": where, "ranks": collective[1], "counts": counts, "wire": None}
+    return None
+
+
+def _waits_in_vain(state: _State, rank: int, counts: dict[str, list[int]]) -> bool:
+    """Returns whether `state` waits for something that `rank`, with `counts`, has not begun."""
+    if rank not in state["ranks"] or state["wire"] is None:
+        return rank in state["ranks"]
+    has: Any = counts.get(state["wire"], state["needs"])
+    return any(needed > count for needed, count in zip(state["needs"], has, strict=True))
+
+
+def _ended(wire: Progress, state: _State, workers: Sequence[int]) -> str:
+    """Returns a verdict if one of `workers` has closed the wire before what `state` waits for."""
+    team = wire.team
+    for worker in workers:
+        counts = _read(wire.store, wire.key(f"ended/{team.lane[worker]}"))[1]
+        if counts and _waits_in_vain(state, team.lane[worker], {team.token: json.loads(counts)}):
+            return out_of_step(
+                f"{team.name(team.worker)} {state['where']}",
+                f"{team.name(worker)} has ended its training after {json.loads(counts)[0]} steps",
+            )
+    return ""
+
+
+class _Watchdog(threading.Thread):
+    def __init__(self) -> None:
+        super().__init__(name="starling-watchdog", daemon=True)
+        self.wires: list[Progress] = []
+        self.stop = threading.Event()
+        self._writes: dict[int, list[int]] = {}  # by rank: the versions of its state in a deadlock
+
+    def run(self) -> None:
+        last, ticks = None, itertools.count()
+        while not self.stop.wait(_TICK_SECONDS):
+            # The store or the script's groups may be gone.
+            with contextlib.suppress(RuntimeError, ValueError, KeyError, AttributeError):
+                wires = list(self.wires)
+                state = _state(wires) if wires else None
+                if state is None or state != last:
+                    self._writes.clear()
+                else:
+                    self._look(wires, state, next(ticks))
+                last = state
+
+    def _look(self, wires: list[Progress], state: _State, tick: int) -> None:
+        for one in wires:
+            _write(one.store, one.key(f"waits/{one.team.rank}"), json.dumps(state))
+        wire = next((wire for wire in wires if wire.team.token == state["wire"]), None)
+        if wire is None or wire.verdict:
+            return
+        workers = [wire.team.lane.index(rank) for rank in state["ranks"]]
+        first = tick // 3 * _PEERS_PER_TICK % max(1, len(workers))
+        workers = (workers[first:] + workers[:first])[:_PEERS_PER_TICK]
+        found = (
+            _read(wire.store, wire.key("verdict"))[1]  # Over NCCL, a peer's abort may go unnoticed.
+            or _ended(wire, state, workers)
+            or self._deadlock(wire, state, workers)
+        )
+        if not found:
+            return
+        _write(wire.store, wire.key("verdict"), found)
+        wire.verdict = found
+        wire.cut()
+
+    def _deadlock(self, wire: Progress, state: _State, workers: list[int]) -> str:
+        team = wire.team
+        for worker in workers:
+            rank = team.lane[worker]
+            writes, text = _read(wire.store, wire.key(f"waits/{rank}"))
+            theirs = json.loads(text) if writes else None
+            if not (
+                theirs
+                and _waits_in_vain(state, rank, theirs["counts"])
+                and _waits_in_vain(theirs, team.rank, state["counts"])
+            ):
+                self._writes.pop(rank, None)
+                continue
+            self._writes.setdefault(rank, []).append(writes)
+            if len(set(self._writes[rank])) > 2:  # Otherwise the peer may have gone on since.
+                return out_of_step(
+                    f"{team.name(team.worker)} {state['where']}",
+                    f"{team.name(worker)} {theirs['where']}",
+                )
+        return ""
+
+
+_watchdog: _Watchdog | None = None
+
+
+def watch(wire: Progress) -> None:
+    global _watchdog
+    if _watchdog is None or not _watchdog.is_alive():  # A forked process has no threads.
+        _watchdog = _Watchdog()
+        _watchdog.start()
+    _watchdog.wires.append(wire)
+
+
+def _with_patience(function: Callable[[], None]) -> None:
+    """Calls `function` in a thread, because the store may be in a process that hangs."""
+
+    def call() -> None:
+        with contextlib.suppress(RuntimeError, ValueError):
+            function()
+
+    thread = threading.Thread(target=call, daemon=True)
+    thread.start()
+    thread.join(_STORE_SECONDS)
+
+
+def forget(wire: Progress, has_ended: bool) -> None:
+    """`has_ended` tells the peers that this process has closed the wire in good health."""
+    global _watchdog
+    if has_ended:
+        counts = json.dumps([wire.steps, wire.calls])
+        _with_patience(lambda: _write(wire.store, wire.key(f"ended/{wire.team.rank}"), counts))
+    if _watchdog is not None and wire in _watchdog.wires:
+        _watchdog.wires.remove(wire)
+        if not _watchdog.wires:
+            _watchdog.stop.set()
+            _watchdog.join(_STORE_SECONDS)
+            _watchdog = None
+
+
+def verdict(wire: Progress, wait: Wait) -> str:
+    """After `wait` has failed, returns who was out of step, if anybody was."""
+    found, state = [wire.verdict], _state_in(wait, wire.team, {})
+
+    def ask() -> None:
+        found.append(_read(wire.store, wire.key("verdict"))[1] or _ended(wire, state, wait.workers))
+
+    if not wire.verdict:
+        _with_patience(ask)
+    return found[-1]

@@ -1,0 +1,410 @@
+"""The engine's messages over torch.distributed (python/loop/wire_communicator.h)."""
+
+import collections
+import contextlib
+import dataclasses
+import datetime
+import functools
+import itertools
+import math
+import os
+import time
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Any, NoReturn
+
+import torch
+import torch.distributed as dist
+
+from starling._comm import _roll_call, _timeline, _watchdog
+from starling._comm._deadlines import Deadlines
+from starling._comm._lane import Lane
+from starling._comm._team import Team
+from starling._errors import RunError
+from starling._gpu import _device
+
+# Tags of gloo's messages beside the engine's, which have tag 0.
+_FAREWELL, _NEVER_SENT = 1, 2
+_FAREWELL_SECONDS = 10.0
+_BACKEND_MARGIN_SECONDS = 30.0  # Our own timeout must come first.
+# A GPU hands over the whole model at once. It travels in pieces, each with a timeout of its own.
+_PIECE_BYTES = 32 << 20
+# With these, an error of NCCL neither ends the process nor holds up the group for a dump.
+_WITHOUT_WATCHDOG = {
+    "TORCH_NCCL_ASYNC_ERROR_HANDLING": "0",
+    "TORCH_NCCL_WAIT_TIMEOUT_DUMP_MILSEC": "0",
+}
+# What all workers do together between steps, as messages name it.
+_CALLS = (
+    "the start of training",
+    "its first step after a start or a resume",
+    "its first step after load_state_dict() of the model",
+    "its first step with more parameters",
+    "averaged()",
+    "join()",
+    "the end of profile()",
+)
+START, FIRST_STEP, NEW_WEIGHTS, NEW_PARAMETERS, AVERAGED, JOIN, PROFILE = range(len(_CALLS))
+
+
+def _duration(seconds: float) -> datetime.timedelta:
+    # For torch 0 means no limit, and gloo counts milliseconds in 32 bits.
+    return datetime.timedelta(seconds=min(max(seconds, 1e-3), 2e6))
+
+
+@contextlib.contextmanager
+def _without_nccl_watchdog() -> Iterator[None]:
+    """A process group reads these variables when it is made."""
+    before = {name: os.environ[name] for name in _WITHOUT_WATCHDOG if name in os.environ}
+    os.environ.update(_WITHOUT_WATCHDOG)
+    try:
+        yield
+    finally:
+        for name in _WITHOUT_WATCHDOG:
+            del os.environ[name]
+        os.environ.update(before)
+
+
+@dataclasses.dataclass
+class _Exchange:
+    works: list[tuple[Any, Sequence[int]]]  # each with the workers that it waits for
+    tensors: list[torch.Tensor]  # in use until then
+    landings: list[tuple[torch.Tensor, torch.Tensor]]  # where values belong, and where they arrive
+
+
+class Wire(Lane):
+    """This process's connection to its lane. All processes of the job make theirs together."""
+
+    def __init__(
+        self,
+        team: Team,
+        subgroups: Iterable[Sequence[int]],
+        device: torch.device,
+        timeout: float,
+        deterministic: bool,
+        in_pieces: bool,
+    ) -> None:
+        self._team, self._timeout, self._deterministic = team, timeout, deterministic
+        default = str(dist.get_backend())
+        self._is_gloo = default != "mpi" and (
+            default == "gloo" or device.type == "cpu" or f"{device.type}:gloo" in default
+        )
+        backend = "gloo" if self._is_gloo else None
+        self.library = backend or ("nccl" if "nccl" in default else default)
+        # Values that lie elsewhere are copied: gloo sends from CPU memory only, NCCL from a GPU's.
+        self._device = torch.device("cpu") if self._is_gloo else device
+        self._others = [worker for worker in range(team.workers) if worker != team.worker]
+        self._piece_bytes = _PIECE_BYTES if in_pieces else 1 << 62
+        self._pending: dict[int, _Exchange] = {}
+        self._tickets = itertools.count()
+        self._peers: set[int] = set()  # with whom anything was exchanged
+        self._ways: set[tuple[int, int]] = set()  # that NCCL has connected
+        self.progress = _watchdog.Progress(team, self._cut)
+        self._deadlines: Deadlines | None = None
+        if not self._is_gloo and default != "mpi":
+            self._deadlines = Deadlines(self.progress, device, timeout, self._explain)
+        # NCCL's watchdog counts from the posting of an exchange, also if nobody waits for it yet.
+        limit = _duration(math.inf if self._deadlines else timeout + _BACKEND_MARGIN_SECONDS)
+
+        def connect(members: Sequence[int]) -> Any:
+            with _without_nccl_watchdog() if self._deadlines else contextlib.nullcontext():
+                group = [
+                    dist.new_group([lane[worker] for worker in members], limit, backend)
+                    for lane in team.lanes
+                ][team.position]
+            if self._deadlines and team.worker in members:
+                # NCCL wants all members in a group's first call, and cannot abort that.
+                self._deadlines.groups.append(group)
+                others = [worker for worker in members if worker != team.worker]
+                self.wait(self._collective(group.allreduce, torch.zeros(1, device=device), others))
+            return group
+
+        # Groups of our own keep the user's collectives out of the order of our messages.
+        everyone = tuple(range(team.workers))
+        self._groups: dict[tuple[int, ...], Any] = {}
+        try:
+            with _device.current(self._device):
+                self._side = connect(everyone)  # for what happens between steps
+                for members in [everyone, *map(tuple, subgroups)]:
+                    group = connect(members)
+                    if team.worker in members:
+                        self._groups[members] = group
+            self._main = self._groups[everyone]
+        except RuntimeError as error:
+            raise RunError(f"the workers could not connect: {error}") from error
+        _watchdog.watch(self.progress)
+
+    @property
+    def orders_streams(self) -> bool:
+        return self._deadlines is not None
+
+    @property
+    def has_aborted(self) -> bool:
+        return self._deadlines is not None and self._deadlines.has_aborted
+
+    @property
+    def has_left_garbage(self) -> bool:
+        return self._deadlines is not None and self._deadlines.has_left_garbage
+
+    def settle(self) -> None:
+        if self._deadlines is not None:
+            self._deadlines.settle()
+
+    def _start(self, workers: Sequence[int], start: Any, *arguments: Any) -> Any:
+        if self._deadlines is not None:
+            self._deadlines.check()
+        try:
+            return start(*arguments)
+        except RuntimeError as error:
+            self._fail(workers, error)
+
+    def _await_contact(self, deadlines: Deadlines, ways: set[tuple[int, int]]) -> None:
+        """Returns when both ends of each way, from one worker to another, are about to use it.
+
+        NCCL's first use of a way blocks until then too, but where no abort reaches it.
+        """
+        store, team = self.progress.store, self._team
+        keys = {way: self.progress.key(f"way/{team.position}/{way[0]}/{way[1]}") for way in ways}
+
+        def has_both_ends(key: str) -> bool:
+            return bool(store.add(key, 0) == 2)
+
+        for key in keys.values():
+            store.add(key, 1)
+        for way, key in keys.items():
+            wait = self.progress.wait_for([sum(way) - team.worker])
+            deadlines.block(wait, functools.partial(has_both_ends, key))
+        self._ways |= ways
+
+    def exchange(
+        self,
+        sends: list[tuple[int, _device.Buffer]],
+        receives: list[tuple[int, _device.Buffer]],
+    ) -> int:
+        """Starts to send and receive, and returns a ticket for `wait`."""
+        exchange = _Exchange([], [], [])
+        batches: dict[int, list[tuple[int, Any]]] = collections.defaultdict(list)
+        for function, messages in (dist.irecv, receives), (dist.isend, sends):
+            offsets: collections.Counter[int] = collections.Counter()  # by worker
+            for worker, buffer in messages:
+                values = _device.view(buffer).view(torch.uint8)
+                moved = self._staged(values, exchange, lands=function is dist.irecv)
+                for piece in self._pieces(moved):
+                    operation = dist.P2POp(function, piece, self._team.lane[worker], self._main)
+                    batches[offsets[worker] // self._piece_bytes].append((worker, operation))
+                    offsets[worker] += len(piece)
+        if self._deadlines is not None:
+            own = self._team.worker
+            ways = {(own, to) for to, _ in sends} | {(sender, own) for sender, _ in receives}
+            if ways := ways - self._ways:
+                peers = [worker for worker, _ in receives + sends]
+                self._start(peers, self._await_contact, self._deadlines, ways)
+        for _, batch in sorted(batches.items()):
+            peers, operations = map(list, zip(*batch, strict=True))
+            self._peers.update(peers)
+            awaited = sorted(set(peers))
+            works = self._start(awaited, dist.batch_isend_irecv, operations)
+            one_each = len(works) == len(peers)
+            exchange.works += [
+                (w, [peers[i]] if one_each else awaited) for i, w in enumerate(works)
+            ]
+        if _timeline.recording is not None:
+            sent = sum(tensor.numel() for tensor in exchange.tensors[len(receives) :])
+            peers_of = {"to": [to for to, _ in sends], "from": [sender for sender, _ in receives]}
+            detail = id(exchange), "send and receive", {"bytes": sent, **peers_of}
+            _timeline.recording.add(_timeline.POSTED, detail)
+        return self._ticket(exchange)
+
+    def _pieces(self, values: torch.Tensor) -> Sequence[torch.Tensor]:
+        count = self._piece_bytes // values.element_size()
+        return values.split(count) if len(values) > count else [values]
+
+    def all_reduce(self, members: list[int], buffer: _device.Buffer) -> int | None:
+        """Starts a sum and returns a ticket for `wait`, or None to leave it to the engine."""
+        group = self._groups.get(tuple(members))
+        if group is None or (self._deterministic and len(members) > 2):
+            return None
+        if buffer[2] == "BF16" and self._is_gloo and torch.__version__ < "2.1":
+            return None
+        others = [worker for worker in members if worker != self._team.worker]
+        return self._collective(group.allreduce, _device.view(buffer), others)
+
+    def start_sum(self, values: torch.Tensor) -> int:
+        """Starts a sum over all workers, and returns a ticket for `wait`."""
+        return self._collective(self._group().allreduce, values, self._others)
+
+    def wait(self, ticket: int) -> None:
+        exchange = self._pending[ticket]
+        with _timeline.span(_timeline.WAIT):
+            self._complete(exchange)
+        if _timeline.recording is not None:
+            _timeline.recording.add(_timeline.ARRIVED, id(exchange))
+        del self._pending[ticket]
+
+    def _complete(self, exchange: _Exchange) -> None:
+        while exchange.works:
+            (work, awaited), start = exchange.works[0], time.monotonic()
+            try:
+                self._wait_for(work, self.progress.wait_for(awaited), start + self._timeout)
+            except RuntimeError as error:
+                self._fail(awaited, error, time.monotonic() - start)
+            del exchange.works[0]  # gloo would wait for a second message.
+        for values, moved in exchange.landings:
+            self.settle()  # The host is about to read them.
+            values.copy_(moved)
+
+    def _wait_for(self, work: Any, wait: _watchdog.Wait, end: float) -> None:
+        if self._deadlines is not None:
+            return self._deadlines.follow(work, wait)
+        self.progress.wait = wait
+        try:
+            work.wait(_duration(end - time.monotonic()))
+        finally:
+            self.progress.wait = None
+
+    def meet(self, call: int, *numbers: int) -> list[list[int]]:
+        rows = torch.zeros(self._team.workers, 8, dtype=torch.int64, device="cpu")
+        rows[self._team.worker, : 1 + len(numbers)] = torch.tensor([call, *numbers], device="cpu")
+        with self.progress.calling(_CALLS[call]):
+            answers = self.sum(rows.view(-1)).view(-1, 8).tolist()
+        for worker, (theirs, *_) in enumerate(answers):
+            if theirs != call:
+                own, other = (self._team.name(one) for one in (self._team.worker, worker))
+                raise RunError(
+                    _watchdog.out_of_step(
+                        f"{own} is in {_CALLS[call]}", f"{other} is in {_CALLS[theirs]}"
+                    )
+                )
+        return [row[1 : 1 + len(numbers)] for row in answers]
+
+    def _group(self) -> Any:
+        # What belongs to a step must not meet a call that another worker makes in its place.
+        return self._main if self.is_ending_step else self._side
+
+    def sum(self, values: torch.Tensor) -> torch.Tensor:
+        self.wait(self.start_sum(values))
+        return values
+
+    def average(self, values: torch.Tensor, weight: float | None = None) -> torch.Tensor:
+        if weight is None:
+            return self.sum(values.div_(self._team.workers))
+        total = self.sum(torch.tensor([weight], dtype=torch.float64, device="cpu"))
+        return self.sum(values).div_(total.item())
+
+    def broadcast(self, tensor: torch.Tensor, worker: int = 0) -> None:
+        options = dist.BroadcastOptions()
+        options.rootRank = sorted(self._team.lane).index(self._team.lane[worker])
+        flat = tensor.reshape(-1).contiguous()
+        self.wait(
+            self._collective(
+                lambda tensors: self._group().broadcast(tensors, options),
+                flat.view(torch.uint8),
+                self._others,
+                "broadcast",
+            )
+        )
+        # An expanded tensor cannot be written to, and is a constant that all have.
+        if flat.data_ptr() != tensor.data_ptr() and not torch.equal(flat, tensor.reshape(-1)):
+            tensor.copy_(flat.view(tensor.shape))
+
+    def mean(self, tensor: torch.Tensor) -> None:
+        own = tensor.reshape(-1).to(torch.promote_types(tensor.dtype, torch.float32))
+        first = own.clone()
+        self.broadcast(first)
+        change = self.sum((own - first).masked_fill_(own == first, 0))
+        if change.any():
+            tensor.copy_(first.add_(change.div_(self._team.workers)).view(tensor.shape))
+
+    def _cut(self) -> None:
+        # gloo has no call for this, but closes a group's connections when a receive times out.
+        # `Deadlines` acts on a verdict by itself.
+        for members, group in self._all_groups() if self._is_gloo else ():
+            own = sorted(self._team.lane[worker] for worker in members).index(self._team.rank)
+            for peer in set(range(len(members))) - {own}:
+                with contextlib.suppress(RuntimeError):
+                    group.recv([self._byte()], peer, _NEVER_SENT).wait(_duration(0))
+
+    def hang_up(self) -> None:
+        if self._deadlines is not None:
+            self._deadlines.abort()
+        if not self._is_gloo:
+            return
+        self._cut()
+        for exchange in self._pending.values():
+            for work, _ in exchange.works:
+                with contextlib.suppress(RuntimeError):
+                    work.wait(_duration(1))
+        self._pending.clear()
+
+    def close(self, wait: bool) -> None:
+        _watchdog.forget(self.progress, has_ended=wait)
+        if wait and self._is_gloo:
+            self._say_farewell()
+        if self._pending or (self.orders_streams and not wait):
+            self.hang_up()
+        if self._deadlines is not None:
+            self._deadlines.close()
+        for _, group in self._all_groups():
+            # The user may have destroyed all groups.
+            with contextlib.suppress(RuntimeError, ValueError, AssertionError):
+                dist.destroy_process_group(group)
+        self._groups, self._main, self._side = {}, None, None
+
+    def _say_farewell(self) -> None:
+        # gloo resets a connection when it closes it, which loses what the peer has not received.
+        ranks = sorted(self._team.lane)
+        works = []
+        for worker, post in itertools.product(self._peers, (self._main.recv, self._main.send)):
+            with contextlib.suppress(RuntimeError):
+                works.append(post([self._byte()], ranks.index(self._team.lane[worker]), _FAREWELL))
+        end = time.monotonic() + _FAREWELL_SECONDS
+        for work in works:
+            with contextlib.suppress(RuntimeError):
+                work.wait(_duration(end - time.monotonic()))
+
+    def _all_groups(self) -> list[tuple[Sequence[int], Any]]:
+        return [*self._groups.items(), (range(self._team.workers), self._side)]
+
+    @staticmethod
+    def _byte() -> torch.Tensor:
+        return torch.zeros(1, dtype=torch.uint8, device="cpu")
+
+    def _staged(self, values: torch.Tensor, exchange: _Exchange, lands: bool) -> torch.Tensor:
+        moved = values.to(self._device)
+        exchange.tensors.append(moved)
+        if lands and moved is not values:
+            exchange.landings.append((values, moved))
+        return moved
+
+    def _collective(
+        self, start: Any, values: torch.Tensor, others: Sequence[int], name: str = "all-reduce"
+    ) -> int:
+        exchange = _Exchange([], [], [])
+        moved = self._staged(values, exchange, lands=True)
+        self._peers.update(others)
+        exchange.works = [
+            (self._start(others, start, [one]), others) for one in self._pieces(moved)
+        ]
+        if _timeline.recording is not None:
+            arguments = {"bytes": moved.numel() * moved.element_size(), "with": list(others)}
+            _timeline.recording.add(_timeline.POSTED, (id(exchange), name, arguments))
+        return self._ticket(exchange)
+
+    def _ticket(self, exchange: _Exchange) -> int:
+        ticket = next(self._tickets)
+        self._pending[ticket] = exchange
+        return ticket
+
+    def _fail(self, awaited: Sequence[int], error: Exception, waited: float = 0) -> NoReturn:
+        if self._deadlines is not None:
+            self._deadlines.check()  # Its abort may have caused this error.
+        self.hang_up()
+        raise RunError(self._explain(self.progress.wait_for(awaited), waited)) from error
+
+    def _explain(self, wait: _watchdog.Wait, waited: float) -> str:
+        if verdict := _watchdog.verdict(self.progress, wait):
+            return verdict
+        what = "lost a connection"
+        if waited >= 0.99 * self._timeout:
+            what = f"has waited for {self._timeout:g} s (mixing.timeout_seconds)"
+        own = self._team.name(self._team.worker)
+        return f"{own} {what}: {_roll_call.blame(self._team, wait.workers)}"

@@ -1,0 +1,365 @@
+"""The built-in compressors in torch's operations, for a model on a GPU.
+
+They write and read the messages of comm/compressors, which has the rules and is the reference. No
+operation makes the host wait, and none adds in an order that varies. Values and messages have a row
+for each of several equally long vectors, because `dct` may compress each tile by itself.
+"""
+
+import abc
+import functools
+import json
+import math
+from collections.abc import Iterator, Sequence
+from typing import Any, NamedTuple
+
+import torch
+
+from starling._gpu import _philox
+from starling._gpu._packing import from_bytes, pack, packed_bytes, scalar, to_bytes, unpack
+from starling._gpu._philox import Stream
+
+_SLAB = 1 << 23  # Chunks are taken so many entries at a time, which bounds the temporaries.
+
+Terms = Sequence[tuple[float, torch.Tensor]]  # each a weight and a message
+
+
+class Streams(NamedTuple):
+    shared: Stream
+    own: Stream
+
+
+class Compressor(abc.ABC):
+    """`rows` is the first axis of the matrix that each vector stands for."""
+
+    is_random = False
+
+    @abc.abstractmethod
+    def encode(self, values: torch.Tensor, rows: int, streams: Streams) -> torch.Tensor: ...
+
+    @abc.abstractmethod
+    def add(self, terms: Terms, rows: int, shared: Stream, out: torch.Tensor) -> None: ...
+
+
+def _share(fraction: float, count: int) -> int:
+    return max(1, math.ceil(fraction * count * (1 - 1e-12))) if count else 0
+
+
+def _slabs(values: torch.Tensor, length: int) -> Iterator[torch.Tensor]:
+    """Yields views with a last axis for chunks of `length`. A shorter chunk comes last."""
+    whole = values.shape[1] // length * length
+    step = max(1, _SLAB // length) * length
+    for begin in range(0, whole, step):
+        yield values[:, begin : min(begin + step, whole)].unflatten(1, (-1, length))
+    if whole < values.shape[1]:
+        yield values[:, None, whole:]
+
+
+def _tile(count: int, rows: int, largest: int) -> tuple[int, int]:
+    height, width = (
+        next(side for side in range(largest, 0, -1) if extent % side == 0)
+        for extent in (rows, count // rows)
+    )
+    return height, width
+
+
+def _tiles(values: torch.Tensor, rows: int, largest: int) -> torch.Tensor:
+    """Returns a view whose axes are the vector, the tile's row and column, and then the entry's."""
+    height, width = _tile(values.shape[1], rows, largest)
+    return values.unflatten(1, (rows // height, height, -1, width)).transpose(2, 3)
+
+
+def _infinite_unless(finite: torch.Tensor, values: torch.Tensor) -> torch.Tensor:
+    return values.masked_fill(~finite, math.inf)
+
+
+class Sign(Compressor):
+    def __init__(self, _: dict[str, Any]) -> None:
+        pass
+
+    def encode(self, values: torch.Tensor, rows: int, streams: Streams) -> torch.Tensor:
+        sums = [part.abs().sum(1, True, dtype=torch.float64) for part in values.split(_SLAB, 1)]
+        mean = functools.reduce(torch.add, sums) / values.shape[1]
+        scale = _infinite_unless(mean.isfinite(), mean).to(values.dtype)
+        return torch.cat([to_bytes(scale), pack((values < 0).view(torch.uint8), 1)], 1)
+
+    def add(self, terms: Terms, rows: int, shared: Stream, out: torch.Tensor) -> None:
+        item = out.element_size()
+        for weight, message in terms:
+            amount = from_bytes(message[:, :item], out.dtype) * weight
+            out += torch.where(unpack(message[:, item:], 1, out.shape[1]).bool(), -amount, amount)
+
+
+class Quantize(Compressor):
+    _PIECE = 512  # kQuantizePiece
+
+    def __init__(self, config: dict[str, Any]) -> None:
+        self._bits, self._chunk = config["bits"], config["chunk"]
+        self._levels = (1 << self._bits - 1) - 1
+        self.is_random = config["rounding"] == "STOCHASTIC"
+
+    def _uniform(self, stream: Stream, before: torch.Tensor, chunks: torch.Tensor) -> torch.Tensor:
+        """`before` counts the chunks that have drawn numbers before each."""
+        length, blocks_per_chunk = (
+            chunks.shape[2],
+            -(-self._chunk // self._PIECE) * self._PIECE // 4,
+        )
+        blocks = before * blocks_per_chunk + torch.arange(-(-length // 4), device=chunks.device)
+        words = _philox.words(stream, blocks.flatten(1)).view(*chunks.shape[:2], -1)
+        return (words[..., :length] >> 8).to(chunks.dtype).mul_(2.0**-24)
+
+    def encode(self, values: torch.Tensor, rows: int, streams: Streams) -> torch.Tensor:
+        parts, drawn = [], values.new_zeros((), dtype=torch.int64)
+        for chunks in _slabs(values, self._chunk):
+            sizes = chunks.abs()
+            scales = sizes.amax(2, keepdim=True)
+            is_finite = scales.isfinite()
+            is_rounded = is_finite & (scales > 0)
+            up: Any = 0.5
+            if self.is_random:
+                counts = is_rounded.cumsum(1) + drawn
+                up, drawn = self._uniform(streams.own, counts - 1, chunks), counts[:, -1:]
+            levels = (
+                sizes.div_(scales).mul_(self._levels).add_(up).clamp_(max=self._levels).floor_()
+            )
+            codes = levels.copysign_(chunks).masked_fill_(~is_rounded, 0).add_(self._levels)
+            scales = to_bytes(_infinite_unless(is_finite, scales))
+            parts.append(torch.cat([scales, pack(codes.to(torch.uint8), self._bits)], 2).flatten(1))
+        return torch.cat(parts, 1)
+
+    def add(self, terms: Terms, rows: int, shared: Stream, out: torch.Tensor) -> None:
+        item, begin = out.element_size(), 0
+        for chunks in _slabs(out, self._chunk):
+            _, count, length = chunks.shape
+            end = begin + count * (item + packed_bytes(length, self._bits))
+            for weight, message in terms:
+                data = message[:, begin:end].unflatten(1, (count, -1))
+                values = unpack(data[..., item:], self._bits, length).to(out.dtype)
+                values.sub_(self._levels).mul_(1 / self._levels)
+                chunks += values.mul_(from_bytes(data[..., :item], out.dtype)).mul_(weight)
+            begin = end
+
+
+class Bins(Compressor):
+    _LANES = 256  # of the sums, so that few threads add to one address
+
+    def __init__(self, config: dict[str, Any]) -> None:
+        self._bits, self._bins = config["bits"], 1 << config["bits"]
+
+    def _means(self, distances: torch.Tensor, codes: torch.Tensor) -> torch.Tensor:
+        """Returns NaN for an empty bin. It adds in fixed point, where the order does not matter."""
+        vectors, count = codes.shape
+        lanes = min(self._LANES, -(-count // self._LANES))
+        places = (
+            torch.arange(count, device=codes.device).fmod_(scalar(lanes)).mul_(self._bins) + codes
+        )
+        largest, units = distances.abs().amax(1, keepdim=True), 2.0 ** (62 - count.bit_length())
+        whole = (distances / largest).mul_(units).round_().nan_to_num_(0).long()
+        sums, counts = (
+            places.new_zeros(vectors, lanes * self._bins)
+            .scatter_add_(1, places, terms)
+            .view(vectors, lanes, -1)
+            .sum(1)
+            for terms in (whole, places.new_ones(()).expand_as(places))
+        )
+        return sums.double().div_(counts).div_(units).mul_(largest)
+
+    def encode(self, values: torch.Tensor, rows: int, streams: Streams) -> torch.Tensor:
+        count, bins = values.shape[1], self._bins
+        mean = values.sum(1, keepdim=True, dtype=torch.float64) / count
+        distances = values - mean
+        deviation = (distances.square().sum(1, keepdim=True) / max(1, count - 1)).sqrt()
+        per_unit = torch.where(deviation > 0, bins / (6 * deviation), 0)
+        places = (distances * per_unit).add_(bins // 2).nan_to_num_(0).clamp_(0, bins - 1)
+        codes = places.add_(0.5).to(torch.uint8)
+        centres = (self._means(distances, codes) + mean).nan_to_num_(0).to(values.dtype)
+        centres = _infinite_unless(mean.isfinite(), centres)
+        return torch.cat([to_bytes(centres), pack(codes, self._bits)], 1)
+
+    def add(self, terms: Terms, rows: int, shared: Stream, out: torch.Tensor) -> None:
+        head = self._bins * out.element_size()
+        for weight, message in terms:
+            codes = unpack(message[:, head:], self._bits, out.shape[1]).long()
+            out += (from_bytes(message[:, :head], out.dtype) * weight).gather(1, codes)
+
+
+class RandomK(Compressor):
+    is_random = True
+
+    def __init__(self, config: dict[str, Any]) -> None:
+        self._fraction = config["fraction"]
+
+    def _drawn(self, values: torch.Tensor, stream: Stream) -> torch.Tensor:
+        count, device = values.shape[1], values.device
+        runs = _share(self._fraction, count)
+        bounds = torch.arange(runs + 1, device=device) * count // runs
+        words = _philox.words(stream, torch.arange(-(-runs // 4), device=device)[None])[:, :runs]
+        return (bounds[:-1] + (words * bounds.diff() >> 32)).expand(len(values), runs)
+
+    def encode(self, values: torch.Tensor, rows: int, streams: Streams) -> torch.Tensor:
+        least, most = values.aminmax(dim=1, keepdim=True)
+        drawn = values.gather(1, self._drawn(values, streams.shared))
+        return to_bytes(drawn.masked_fill_(~(least.isfinite() & most.isfinite()), math.nan))
+
+    def add(self, terms: Terms, rows: int, shared: Stream, out: torch.Tensor) -> None:
+        entries = self._drawn(out, shared)
+        for weight, message in terms:
+            out.scatter_add_(1, entries, from_bytes(message, out.dtype).mul_(weight))
+
+
+class TopK(Compressor):
+    def __init__(self, config: dict[str, Any]) -> None:
+        self._fraction, self._chunk = config["fraction"], config["chunk"]
+        self._side = math.isqrt(self._chunk) if config["tiles"] else 0
+        self._is_fixed, self._over_senders = config["fixedCount"], config["mean"] == "SENDERS"
+        self._of_values = _make(config["values"]) if "values" in config else None
+        self.is_random = self._of_values is not None and self._of_values.is_random
+
+    def _length(self, count: int, rows: int) -> int:
+        return math.prod(_tile(count, rows, self._side)) if self._side else self._chunk
+
+    def _kept(self, length: int) -> int:
+        return min(length, _share(self._fraction, self._chunk if self._is_fixed else length))
+
+    def _chosen(self, count: int, rows: int) -> int:
+        length = self._length(count, rows)
+        return count // length * self._kept(length) + self._kept(count % length)
+
+    def encode(self, values: torch.Tensor, rows: int, streams: Streams) -> torch.Tensor:
+        length = self._length(values.shape[1], rows)
+        if self._side:
+            values = _tiles(values, rows, self._side).flatten(1)
+        indices, chosen = [], []
+        for chunks in _slabs(values, length):
+            # As integers, magnitudes keep their order and NaN is the largest. Unlike topk, a stable
+            # sort takes the first of equal ones.
+            sizes = chunks.abs().view(torch.int32 if chunks.element_size() == 4 else torch.int64)
+            order = sizes.sort(stable=True, dim=2, descending=True).indices
+            kept = order[..., : self._kept(chunks.shape[2])].sort(2).values
+            indices.append(to_bytes(kept.flatten(1).to(torch.int16)))
+            chosen.append(chunks.gather(2, kept).flatten(1))
+        few, inner = torch.cat(chosen, 1), self._of_values
+        return torch.cat([*indices, inner.encode(few, 1, streams) if inner else to_bytes(few)], 1)
+
+    def _entries(self, data: torch.Tensor, count: int, rows: int) -> torch.Tensor:
+        """Returns the entries of the vector that indices within chunks stand for."""
+        length = self._length(count, rows)
+        indices = from_bytes(data, torch.int16).long().bitwise_and_(scalar(0xFFFF))
+        chunks = torch.arange(indices.shape[-1], device=data.device) // self._kept(length)
+        if self._side:
+            (height, width), columns = _tile(count, rows, self._side), count // rows
+            across = columns // width
+            corners = chunks // across * (height * columns) + chunks % scalar(across) * width
+            entries = indices // width * columns + indices % scalar(width) + corners
+        else:
+            entries = indices + chunks * length
+        # An aborted exchange leaves garbage, and an index out of range would end the CUDA context.
+        return entries.clamp_(max=count - 1)
+
+    def add(self, terms: Terms, rows: int, shared: Stream, out: torch.Tensor) -> None:
+        chosen = self._chosen(out.shape[1], rows)
+        indices = torch.stack([message[:, : 2 * chosen] for _, message in terms])
+        entries = self._entries(indices, out.shape[1], rows)
+        if self._over_senders and len(terms) > 1:
+            every = entries.transpose(0, 1).flatten(1)
+            counts = torch.zeros_like(out).scatter_add_(1, every, out.new_ones(every.shape))
+            senders = counts.gather(1, every).unflatten(1, (len(terms), -1))
+            shares = torch.full_like(senders, len(terms)).div_(senders)
+        for j, (weight, message) in enumerate(terms):
+            if self._of_values is None:
+                few = from_bytes(message[:, 2 * chosen :], out.dtype)
+            else:
+                few = out.new_zeros(len(out), chosen)
+                self._of_values.add([(1, message[:, 2 * chosen :])], 1, shared, few)
+            few *= shares[:, j] * weight if self._over_senders and len(terms) > 1 else weight
+            out.scatter_add_(1, entries[j], few)
+
+
+@functools.cache
+def _basis(size: int, dtype: torch.dtype, device: torch.device) -> torch.Tensor:
+    at = torch.arange(size, dtype=torch.float64, device="cpu")
+    basis = ((2 * at + 1) * at[:, None] % (4 * size) * math.pi / (2 * size)).cos()
+    basis[0] *= math.sqrt(1 / size)
+    basis[1:] *= math.sqrt(2 / size)
+    return basis.to(device, dtype)
+
+
+class Dct(Compressor):
+    def __init__(self, config: dict[str, Any]) -> None:
+        self._tile, self._per_tile, self._of = (
+            config["tile"],
+            config["perTile"],
+            _make(config["of"]),
+        )
+        self.is_random = self._of.is_random
+
+    def _parts(self, count: int, rows: int) -> int:
+        return count // math.prod(_tile(count, rows, self._tile)) if self._per_tile else 1
+
+    def _of_parts(self, stream: Stream, values: torch.Tensor, parts: int) -> Stream:
+        if not (self._per_tile and self.is_random):
+            return stream
+        return _philox.of_parts(stream, len(values), parts, values.device)
+
+    @staticmethod
+    def _transformed(tiles: torch.Tensor, inverse: bool) -> torch.Tensor:
+        left, right = (_basis(size, tiles.dtype, tiles.device) for size in tiles.shape[-2:])
+        with torch.autocast(tiles.device.type, enabled=False):
+            tiles = tiles @ (right if inverse else right.T)
+            return tiles if len(left) == 1 else (left.T if inverse else left) @ tiles
+
+    def encode(self, values: torch.Tensor, rows: int, streams: Streams) -> torch.Tensor:
+        parts = self._parts(values.shape[1], rows)
+        frequencies = self._transformed(_tiles(values, rows, self._tile), inverse=False)
+        streams = Streams(*(self._of_parts(stream, values, parts) for stream in streams))
+        messages = self._of.encode(frequencies.reshape(len(values) * parts, -1), 1, streams)
+        return messages.reshape(len(values), -1)
+
+    def add(self, terms: Terms, rows: int, shared: Stream, out: torch.Tensor) -> None:
+        parts, tiles = self._parts(out.shape[1], rows), _tiles(out, rows, self._tile)
+        frequencies = out.new_zeros(len(out) * parts, out.shape[1] // parts)
+        terms = [(weight, message.reshape(len(frequencies), -1)) for weight, message in terms]
+        self._of.add(terms, 1, self._of_parts(shared, out, parts), frequencies)
+        tiles += self._transformed(frequencies.view(tiles.shape), inverse=True)
+
+
+class _UnknownError(Exception):
+    pass
+
+
+def _make(plugin: dict[str, Any]) -> Compressor:
+    kinds: dict[str, Any] = {
+        "bins": Bins,
+        "dct": Dct,
+        "quantize": Quantize,
+        "random_k": RandomK,
+        "sign": Sign,
+        "top_k": TopK,
+    }
+    if plugin["name"] not in kinds:
+        raise _UnknownError
+    compressor: Compressor = kinds[plugin["name"]](plugin.get("config", {}))
+    return compressor
+
+
+@functools.cache
+def of_config(text: str) -> Compressor | None:
+    """Takes a resolved PluginRef as JSON. Returns None if it or one inside is not built in."""
+    try:
+        return _make(json.loads(text))
+    except _UnknownError:
+        return None
+
+
+def run(verb: str, config: str, numbers: list[float], tensors: list[torch.Tensor]) -> float:
+    """Runs an operation of TorchKernels in python/loop/torch_device.cc."""
+    compressor = of_config(config)
+    if compressor is None or verb == "knows":
+        return float(compressor is not None)
+    rows, low, high = map(int, numbers[:3])
+    first, *others = (tensor[None] for tensor in tensors)
+    if verb == "encode":
+        own = int(numbers[3]), int(numbers[4])
+        others[0].copy_(compressor.encode(first, rows, Streams((low, high), own)))
+    else:
+        compressor.add(list(zip(numbers[3:], others, strict=True)), rows, (low, high), first)
+    return 0.0

@@ -1,0 +1,218 @@
+"""Tensors over the engine's buffers, and the operations of its GPU (python/loop/torch_device.h)."""
+
+import contextlib
+import ctypes
+import functools
+import itertools
+from collections.abc import Callable, Iterator
+from typing import Any
+
+import torch
+
+from starling._errors import ConfigError, RunError
+from starling._gpu import _compressors, _update_rules
+
+# Address, number of elements, and their type.
+Buffer = tuple[int, int, str]
+
+_TYPES = {
+    "F32": (torch.float32, 4),
+    "F64": (torch.float64, 8),
+    "F16": (torch.float16, 2),
+    "BF16": (torch.bfloat16, 2),
+    "I32": (torch.int32, 4),
+    "I64": (torch.int64, 8),
+    "U8": (torch.uint8, 1),
+}
+# Operations take this many elements at a time, so that no temporary is as large as the model.
+_CHUNK = 1 << 23
+
+_gpu: torch.device | None = None
+_has_bits_of_cpu = False
+# The memory that the engine knows, by address: its size, and what returns it as a flat tensor.
+_blocks: dict[int, tuple[int, Callable[[], torch.Tensor]]] = {}
+# The engine only passes a GPU's addresses back to us, so these need not be real.
+_handles = itertools.count(1 << 62, 1 << 40)
+
+
+def is_gpu(device: torch.device) -> bool:
+    """Returns whether the engine must leave all work on this device's memory to torch."""
+    return device.type != "cpu"
+
+
+def of(model: Any) -> torch.device:
+    """Returns where a module or a list of them lies. Anything else is refused later."""
+    modules = model if isinstance(model, list | tuple) else [model]
+    parameters = (p for m in modules if isinstance(m, torch.nn.Module) for p in m.parameters())
+    return next((p.device for p in parameters if is_gpu(p.device)), torch.device("cpu"))
+
+
+def current(device: torch.device) -> contextlib.AbstractContextManager[Any]:
+    """Inside, `device` is this thread's current one."""
+    choose = getattr(getattr(torch, device.type, None), "device", None)
+    return choose(device) if choose and is_gpu(device) else contextlib.nullcontext()
+
+
+def use(device: torch.device, deterministic: bool) -> None:
+    """Makes `device` the GPU on which the engine allocates."""
+    global _gpu, _has_bits_of_cpu
+    if _blocks and device != _gpu:
+        raise ConfigError(f"this process trains on {_gpu} already, so it cannot use {device}")
+    _gpu, _has_bits_of_cpu = device, deterministic or (_has_bits_of_cpu and bool(_blocks))
+
+
+def lend(size: int, provide: Callable[[], torch.Tensor]) -> int:
+    """Returns an address for the engine, until `free`. Each use of it calls `provide`."""
+    address = next(_handles)
+    _blocks[address] = size, provide
+    return address
+
+
+def address_of(tensor: torch.Tensor) -> int:
+    """Returns the address by which `view` finds a flat tensor, until `free`."""
+    if not is_gpu(tensor.device):
+        return tensor.data_ptr()
+    return lend(len(tensor) * tensor.element_size(), lambda: tensor)
+
+
+def synchronize(device: torch.device) -> None:
+    if is_gpu(device):
+        getattr(torch, device.type).synchronize(device)
+
+
+def _register(block: torch.Tensor) -> int:
+    _blocks[block.data_ptr()] = len(block), lambda: block
+    return block.data_ptr()
+
+
+def allocate(size: int) -> int:
+    return _register(torch.zeros(size, dtype=torch.uint8, device=_gpu))
+
+
+def allocate_page_locked(size: int) -> int:
+    pinned = _gpu is not None and _gpu.type == "cuda"
+    return _register(torch.zeros(size, dtype=torch.uint8, device="cpu", pin_memory=pinned))
+
+
+def free(address: int) -> None:
+    _blocks.pop(address, None)
+
+
+@functools.lru_cache(maxsize=1024)
+def _array_type(size: int) -> Any:
+    return ctypes.c_char * size
+
+
+def view(buffer: Buffer, owner: object = None) -> torch.Tensor:
+    """Returns a flat tensor that shares the buffer's memory, and keeps its `owner` alive."""
+    address, count, name = buffer
+    dtype, size = _TYPES[name]
+    if count == 0:
+        return torch.empty(0, dtype=dtype, device="cpu")
+    for start, (length, provide) in tuple(_blocks.items()):
+        if start <= address < start + length:
+            block = provide().data.view(torch.uint8)
+            return block[address - start : address - start + count * size].view(dtype)
+    memory = _array_type(count * size).from_address(address)
+    memory.owner = owner
+    return torch.frombuffer(memory, dtype=dtype)
+
+
+def _chunks(*tensors: torch.Tensor) -> Iterator[tuple[torch.Tensor, ...]]:
+    return zip(*(tensor.split(_CHUNK) for tensor in tensors), strict=True)
+
+
+def _weighted_sum(weights: list[float], out: torch.Tensor, *sources: torch.Tensor) -> None:
+    """Makes one pass for each source after the first, and needs no temporary."""
+    terms = list(zip(weights, sources, strict=True))
+    terms.sort(key=lambda term: term[1].data_ptr() != out.data_ptr())  # before it is overwritten
+    (total, first), *others = terms
+    reads_out_twice = any(values.data_ptr() == out.data_ptr() for _, values in others)
+    if _has_bits_of_cpu or reads_out_twice or out.element_size() < 4:
+        return _weighted_sum_as_on_cpu(weights, out, *sources)
+    if first.dtype != out.dtype:
+        first = out.copy_(first)
+    is_mean = min(weights) > 0 and abs(sum(weights) - 1) < 1e-12
+    if others and is_mean and all(values.dtype == out.dtype for _, values in others):
+        for weight, values in others:
+            total += weight
+            first = torch.lerp(first, values, weight / total, out=out)
+        return
+    if others and others[0][0] == 1:
+        first = torch.add(others.pop(0)[1], first, alpha=total, out=out)
+    elif total != 1 or not others:
+        first = torch.mul(first, total, out=out)
+    for weight, values in others:
+        first = torch.add(first, values, alpha=weight, out=out)
+
+
+def _weighted_sum_as_on_cpu(weights: list[float], *tensors: torch.Tensor) -> None:
+    # In this order, and with no multiplication fused into an addition.
+    wide = torch.promote_types(tensors[0].dtype, torch.float32)
+    for out, first, *others in _chunks(*tensors):
+        total = first.to(wide) * weights[0]
+        for weight, values in zip(weights[1:], others, strict=True):
+            total += values if weight == 1 else values.to(wide) * weight
+        out.copy_(total)
+
+
+def _dot(_: list[float], x: torch.Tensor, y: torch.Tensor) -> float:
+    return float(sum(a.double().dot(b.double()) for a, b in _chunks(x, y)))
+
+
+def _squared_distance(_: list[float], x: torch.Tensor, y: torch.Tensor) -> float:
+    return float(sum((a.double() - b).square_().sum() for a, b in _chunks(x, y)))
+
+
+def _normalize(eps: list[float], x: torch.Tensor) -> None:
+    x.div_(torch.linalg.vector_norm(x, dtype=torch.float64).add_(eps[0]))
+
+
+def _sums_of_squares(
+    _: list[float], x: torch.Tensor, pieces: torch.Tensor, sums: torch.Tensor
+) -> None:
+    # Only their total is read, and the pieces of a whole gradient leave out nothing but zeros.
+    sums.zero_()
+    sums[0] = sum(chunk.double().square().sum() for chunk in x.split(_CHUNK))
+
+
+def _scale_to_norm(limit: list[float], sums: torch.Tensor, x: torch.Tensor) -> None:
+    norm = sums.sum().sqrt()
+    x.mul_(torch.where(norm > limit[0], limit[0] / norm, 1.0))
+
+
+def _matrix_product(
+    forms: list[float], a: torch.Tensor, b: torch.Tensor, out: torch.Tensor
+) -> None:
+    sizes = [int(number) for number in forms]  # of each factor its shape, then its strides
+    left, right = a.as_strided(sizes[0:2], sizes[2:4]), b.as_strided(sizes[4:6], sizes[6:8])
+    torch.mm(left, right, out=out.view(sizes[0], sizes[5]))
+
+
+_OPERATIONS: dict[str, Callable[..., Any]] = {
+    "zero": lambda _, x: x.zero_(),
+    "convert": lambda _, source, target: target.copy_(source),
+    "multiply": lambda _, x, y: y.mul_(x),
+    "normalize": _normalize,
+    "matrix_product": _matrix_product,
+    "weighted_sum": _weighted_sum,
+    "dot": _dot,
+    "squared_distance": _squared_distance,
+    "sums_of_squares": _sums_of_squares,
+    "scale_to_norm": _scale_to_norm,
+}
+
+
+def run(name: str, numbers: list[float], buffers: list[Buffer]) -> float:
+    """Runs an operation for the engine, and returns its result if that is a number."""
+    tensors, (verb, _, compressor) = [*map(view, buffers)], name.partition(" ")
+    if compressor:
+        return _compressors.run(verb, compressor, numbers, tensors)
+    if name in _update_rules.RULES:
+        for parts in _chunks(*tensors):
+            _update_rules.RULES[name](numbers, *parts)
+        return 0.0
+    if name not in _OPERATIONS:
+        raise RunError(f"the algorithm uses the operation {name}, which needs the model on the CPU")
+    result = _OPERATIONS[name](numbers, *tensors)
+    return result if isinstance(result, float) else 0.0

@@ -1,0 +1,1 @@
+"""Training in a script's own loop: starling.DataParallel and starling.Optimizer."""

@@ -1,0 +1,367 @@
+"""starling.DataParallel: the module that takes the place of DistributedDataParallel."""
+
+import contextlib
+import inspect
+import os
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Any, NoReturn
+
+import torch
+import torch.distributed as dist
+from torch.distributed.utils import _to_kwargs
+from torch.nn.parallel import DistributedDataParallel
+
+from starling import _config
+from starling._comm._team import ranks_of
+from starling._errors import ConfigError
+from starling._loop._wrapped import Wrapped
+from starling._loop.engine import _averaging, _membership
+from starling._loop.engine._loop_plan import Options
+from starling._loop.engine._stepper import not_compiled
+from starling._loop.model import _hooks
+from starling._loop.model._parameters import is_sharded
+from starling._loop.profiling import _profile
+from starling._loop.stepping import _steps
+
+# DDP's arguments that only tune how it reduces, or what it checks.
+_HARMLESS = {
+    "batched_grad_copy",
+    "bucket_cap_mb_list",
+    "check_reduction",
+    "dim",
+    "gradient_as_bucket_view",
+    "lazy_bucket_allocation",
+    "output_device",
+    "skip_all_reduce_unused_params",
+    "static_graph",
+}
+_REFUSED = {
+    "delay_all_reduce_named_params": "Starling orders its buckets itself",
+    "param_to_hook_all_reduce": "Starling orders its buckets itself",
+    "mixed_precision": "use torch.autocast",
+}
+_OF_DDP = inspect.signature(DistributedDataParallel.__init__)
+
+
+def _ddp_arguments(arguments: Sequence[Any], options: dict[str, Any]) -> dict[str, Any]:
+    """Returns the arguments by name, if Starling can honour or ignore each."""
+    try:
+        given = dict(_OF_DDP.bind(None, None, *arguments, **options).arguments)
+    except TypeError as error:
+        raise ConfigError(f"starling.DataParallel {error}") from error
+    given = {k: v for k, v in given.items() if v is not None and k not in ("self", "module")}
+    for name in "process_group", "device_mesh":
+        if name in given and len(ranks_of(given[name])) != dist.get_world_size():
+            raise ConfigError(
+                f"{name} must hold all processes; group= names those that form one worker"
+            )
+    honoured = "broadcast_buffers bucket_cap_mb device_ids device_mesh find_unused_parameters"
+    honoured += " forward_sync_buffers init_sync process_group"
+    for name in sorted(given.keys() - _HARMLESS - set(honoured.split())):
+        if given[name] != _OF_DDP.parameters[name].default:
+            raise ConfigError(f"{name} is not supported: {_REFUSED.get(name, 'leave it out')}")
+    return given
+
+
+def _input_device(module: torch.nn.Module, device_ids: Sequence[Any] | None) -> torch.device | None:
+    if not device_ids:
+        return None
+    device, (named, *more) = next(module.parameters()).device, device_ids
+    if device.type == "cpu":
+        return None
+    named = torch.device(device.type, named) if isinstance(named, int) else torch.device(named)
+    if more or named.index not in (None, device.index):
+        raise ConfigError(f"device_ids is {list(device_ids)}, and the model is on {device}")
+    return device
+
+
+def _process_group(group: Any) -> Any:
+    return group if isinstance(group, dist.ProcessGroup) else group.get_group()
+
+
+class DataParallel(DistributedDataParallel):
+    """Trains `module` with one of Starling's methods, in the line that had DistributedDataParallel.
+
+        model = starling.DataParallel(model, method="methods/diloco", device_ids=[rank])
+
+    The script keeps its torch optimizers and schedulers, made before or after this line. Their
+    `step()` also mixes, and their `state_dict()` holds the method's state.
+
+    Args:
+        module: On its final device.
+        *arguments: DDP's, from `device_ids` on.
+        method: A recipe's name, a config file or a dict, as for `starling.Optimizer`.
+        set: Overrides by path, such as `{"mixing.every_steps": 100}`.
+        group: The ProcessGroup or DeviceMesh of the processes that form one worker. They run DDP
+            among themselves, unless `fully_shard` has sharded the module over them.
+        site: As for `starling.Optimizer`. The model then has one optimizer.
+        offload: As for `starling.Optimizer`.
+        in_backward: As for `starling.Optimizer`.
+        deterministic: As for `starling.Optimizer`.
+        average_buffers: As for `starling.Optimizer`.
+        **options: DDP's. Each is honoured, has no effect on the result, or is refused.
+
+    Raises:
+        ConfigError: An argument is wrong or unsupported, or differs between workers.
+        RunError: A peer is dead, out of step, or slower than `mixing.timeout_seconds`.
+    """
+
+    _in_group: torch.nn.Module
+
+    # It derives from DDP so that isinstance() finds it, and uses nothing of it.
+    def __init__(
+        self,
+        module: torch.nn.Module,
+        *arguments: Any,
+        method: _config.Config,
+        set: _config.Overrides | None = None,
+        group: Any = None,
+        site: str | os.PathLike[str] | None = None,
+        offload: bool | None = None,
+        in_backward: bool = False,
+        deterministic: bool = False,
+        average_buffers: bool = False,
+        **options: Any,
+    ) -> None:
+        torch.nn.Module.__init__(self)
+        if torch.__version__ < "2.7":
+            raise ConfigError("starling.DataParallel needs torch 2.7; use starling.Optimizer")
+        if not isinstance(module, torch.nn.Module):
+            raise ConfigError(
+                f"the first argument is a module, not a {type(module).__name__}; wrap each of "
+                "several modules by itself"
+            )
+        given = _ddp_arguments(arguments, options)
+        if "bucket_cap_mb" in given:
+            set = {"train.bucket_mb": given["bucket_cap_mb"], **(set or {})}
+        self.module = module
+        self.device_ids, self.output_device = given.get("device_ids"), given.get("output_device")
+        self.process_group = dist.group.WORLD
+        self.broadcast_buffers = given.get("broadcast_buffers", True)
+        self.find_unused_parameters = given.get("find_unused_parameters", False)
+        self.require_backward_grad_sync = self.require_forward_param_sync = True
+        self.static_graph = False
+        self.parameters_to_ignore: list[str] = []
+        self.device = next((p.device for p in module.parameters()), torch.device("cpu"))
+        self._input_device = _input_device(module, self.device_ids)
+        sharded = any(map(is_sharded, module.parameters()))
+        in_group, group = module, _membership.group_of(module, group, site)
+        if group is not None and not sharded and len(ranks_of(group)) > 1:
+            if not isinstance(module, DistributedDataParallel):
+                given.pop("device_mesh", None)
+                given["process_group"] = _process_group(group)
+                in_group = DistributedDataParallel(module, **given)
+        # Outside _modules, so that state_dict() has each tensor once.
+        object.__setattr__(self, "_in_group", in_group)
+        chosen = Options(
+            method,
+            set,
+            group,
+            site=site,
+            offload=offload,
+            in_backward=in_backward,
+            deterministic=deterministic,
+            is_module=True,
+            broadcast_buffers=given.get("forward_sync_buffers", self.broadcast_buffers),
+            average_buffers=average_buffers,
+            find_unused_parameters=self.find_unused_parameters,
+        )
+        self._wrapped: Wrapped | None = Wrapped(in_group, chosen, given.get("init_sync", True))
+        self._is_hooked = sharded
+        if sharded:  # Scripts for FSDP2 go on calling the module itself.
+            hook = _hooks.before_forward(module, lambda *_: self._before_forward())
+            self._wrapped.base.on_close.append(hook.remove)
+
+    @not_compiled
+    def _before_forward(self) -> None:
+        if self._wrapped is not None and torch.is_grad_enabled():
+            self._wrapped.before_forward(self.require_backward_grad_sync)
+
+    def forward(self, *inputs: Any, **options: Any) -> Any:
+        if not self._is_hooked:
+            self._before_forward()
+        if self._in_group is not self.module:
+            self._in_group.require_backward_grad_sync = self.require_backward_grad_sync
+        elif self._input_device is not None and (inputs or options):
+            (inputs,), (options,) = _to_kwargs(inputs, options, self._input_device, False)
+        return self._in_group(*inputs, **options)
+
+    def train(self, mode: bool = True) -> "DataParallel":
+        return torch.nn.Module.train(self, mode)
+
+    def __getstate__(self) -> dict[str, Any]:
+        # A copy, such as a moving average, only computes.
+        return {**vars(self), "_wrapped": None, "_in_group": self.module, "process_group": None}
+
+    def __setstate__(self, state: dict[str, Any]) -> None:
+        torch.nn.Module.__setstate__(self, state)
+
+    @property
+    def _own(self) -> Wrapped:
+        if self._wrapped is None:
+            raise ConfigError("this is a copy of a starling.DataParallel, which has no workers")
+        return self._wrapped
+
+    @contextlib.contextmanager
+    def no_sync(self) -> Iterator[None]:
+        """Backward passes of the forward passes inside only accumulate gradients, as with DDP."""
+        before, self.require_backward_grad_sync = self.require_backward_grad_sync, False
+        try:
+            yield
+        finally:
+            self.require_backward_grad_sync = before
+
+    def join(
+        self,
+        divide_by_initial_world_size: bool = True,
+        enable: bool = True,
+        throw_on_early_termination: bool = False,
+    ) -> contextlib.AbstractContextManager[None]:
+        """Inside, workers may make different numbers of steps. The arguments are DDP's.
+
+        A worker at the end skips steps until all are there. Each step costs a small all-reduce.
+        """
+        if not enable:
+            return contextlib.nullcontext()
+        return self._own.join(throw_on_early_termination, not divide_by_initial_world_size)
+
+    def steps(self, total: int, *, share: Iterable[Any] = ()) -> Iterator[int]:
+        """Yields the numbers of the steps up to `total`, from that of a loaded state on.
+
+        Each iteration makes one step. With `site`, members change only between iterations, and a
+        site that joins begins at a later step, with a peer's model and learning rates.
+
+        Args:
+            total: The number of steps of the whole run.
+            share: What else such a site takes over: dicts, and objects with a `state_dict`.
+        """
+        return _steps.steps(self._own.start_for_steps(), total, share)
+
+    def add_tokens(self, tokens: float) -> None:
+        """Adds to this process's weight in DiLoCo's next outer step. Call it before `step`."""
+        self._own.add_tokens(tokens)
+
+    @property
+    def members(self) -> list[int]:
+        """The workers that make this step. With `site` they are known from `steps` on."""
+        return self._own.first.members
+
+    @property
+    def contributions(self) -> dict[int, float]:
+        """Each worker's weight in the last average over all. Those without any are left out."""
+        return self._own.first.contributions if self._own.first.is_running else {}
+
+    @property
+    def logged(self) -> dict[str, float]:
+        """The latest value of each name that this worker's method has given to `w.log`."""
+        return self._own.first.stepper.engine.logged() if self._own.first.is_running else {}
+
+    @property
+    def history(self) -> dict[str, Any]:
+        """The changes of members so far. `set={"faults": history}` replays them."""
+        return self._own.first.history
+
+    def skip_step(self) -> None:
+        """Takes the place of the optimizers' `step()` where this worker alone leaves it out.
+
+        The worker drops its gradients, and still mixes. Under plain `allreduce` all see the same
+        gradient, so all must skip.
+        """
+        self._own.skip_step()
+
+    @contextlib.contextmanager
+    def averaged(self) -> Iterator[torch.nn.Module]:
+        """Inside, the model is the average of all workers' parameters and floating-point buffers.
+
+        All processes must enter. Afterwards each has its own model again, bit for bit.
+        """
+        with contextlib.ExitStack() as stack:
+            for training in self._own.trainings(start_loaded=True):
+                stack.enter_context(training.averaged())
+            yield self.module
+
+    def average(self) -> None:
+        """Replaces every worker's model by the average, as at the end of training.
+
+        All processes call it. Until the next step, `averaged` then needs no other process.
+        """
+        for training in self._own.trainings(start_loaded=True):
+            _averaging.average(training.stepper)
+
+    def profile(
+        self,
+        folder: str | os.PathLike[str],
+        *,
+        steps: int = 20,
+        methods: _profile.Methods | None = None,
+    ) -> None:
+        """Records the coming steps for `starling advise`, without changing what they train.
+
+        All processes call it. After the last of these steps they measure their process group, and
+        rank 0 writes `model.textproto`, `cluster.textproto` and `timeline.json`.
+
+        Args:
+            folder: Where the files go.
+            steps: How many steps to record, after three that warm up.
+            methods: What `advise` is to rank: a list of recipes or config files, or a dict of
+                names and methods. By default all-reduce, gossip, local steps and compression.
+        """
+        self._own.profile(folder, steps, methods)
+
+    @property
+    def bytes_sent(self) -> int:
+        """The payload that this process has sent for training so far, without buffers."""
+        return self._own.bytes_sent
+
+    @property
+    def worker(self) -> int:
+        """This process's worker: its rank, the number of its `group`, or the rank of its `site`."""
+        return self._own.base.stepper.plan.worker
+
+    @property
+    def workers(self) -> int:
+        """The number of workers. With `site` it is an upper bound."""
+        return self._own.base.stepper.plan.workers
+
+    def close(self) -> None:
+        """Lets go of the model and its optimizers, and frees the process groups.
+
+        All processes call it. It also runs at exit, and when the module is wrapped again.
+        """
+        self._own.base.close()
+
+    def register_comm_hook(self, state: object, hook: Any) -> NoReturn:
+        """Is refused, because the method decides what is sent."""
+        raise ConfigError(
+            "communication hooks are not supported; choose a method with a compressor, such as "
+            'methods/powersgd, or set={"mixing.precision": "BF16"}'
+        )
+
+    def join_hook(self, **_: Any) -> NoReturn:
+        """Is refused: use `join`."""
+        raise ConfigError("torch's Join is not supported; train inside `with model.join():`")
+
+    def _set_static_graph(self) -> None:
+        pass
+
+    def _get_ddp_logging_data(self) -> dict[str, Any]:
+        return {}
+
+
+@contextlib.contextmanager
+def in_place_of_ddp(made: list[DataParallel], **options: Any) -> Iterator[None]:
+    """Inside, a framework's DistributedDataParallel is a DataParallel, and is added to `made`."""
+
+    class Substitute(type):
+        def __call__(cls, *arguments: Any, **of_ddp: Any) -> DataParallel:
+            made.append(DataParallel(*arguments, **{**of_ddp, **options}))
+            return made[-1]
+
+        def __instancecheck__(cls, instance: Any) -> bool:
+            return isinstance(instance, DistributedDataParallel)
+
+    torch.nn.parallel.DistributedDataParallel = Substitute("DistributedDataParallel", (), {})
+    try:
+        yield
+    finally:
+        torch.nn.parallel.DistributedDataParallel = DistributedDataParallel

@@ -1,0 +1,1 @@
+"""Saves and restores a worker's state, for checkpoints and for sites that join."""

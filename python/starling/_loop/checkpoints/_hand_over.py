@@ -1,0 +1,186 @@
+"""What a site gives to one that joins, beside the engine's state (optim/elastic_worker.h)."""
+
+import ctypes
+import hashlib
+import io
+import pickle
+from collections.abc import Iterable, Mapping, MutableMapping, Sequence
+from typing import Any
+
+import torch
+
+from starling import _engine
+from starling._errors import ConfigError
+from starling._loop._training import Training
+from starling._loop.engine import _engine_state
+from starling._loop.engine._phase import Phase
+from starling._loop.model._parameters import ignored, is_sharded, local
+
+_SHARD = "starling shard"
+
+
+def _digest(tensors: Iterable[torch.Tensor]) -> str:
+    digest = hashlib.sha256()
+    for tensor in tensors:
+        values = tensor.cpu().contiguous()
+        if size := values.numel() * values.element_size():
+            digest.update((ctypes.c_char * size).from_address(values.data_ptr()))
+    return digest.hexdigest()
+
+
+def _mapped(value: Any, convert: Any) -> Any:
+    """Returns a copy of nested containers in which `convert` has replaced the tensors."""
+    if isinstance(value, torch.Tensor) or (type(value) is dict and _SHARD in value):
+        return convert(value)
+    if isinstance(value, dict):
+        copy = value.copy()  # of its own type, with a state_dict's metadata left behind
+        for key, item in value.items():
+            copy[key] = _mapped(item, convert)
+        return copy
+    if type(value) in (list, tuple):
+        return type(value)(_mapped(item, convert) for item in value)
+    return value
+
+
+def _pack(tensor: Any) -> Any:
+    values = local(tensor).to("cpu", copy=True)
+    if tensor.device.type == "cpu" and not is_sharded(tensor):
+        return values
+    dims = [getattr(one, "dim", None) for one in tensor.placements] if is_sharded(tensor) else []
+    return {_SHARD: values, "dims": dims, "shape": list(tensor.shape)}
+
+
+def _to_bytes(state: Any) -> bytes:
+    file = io.BytesIO()
+    torch.save(_mapped(state, _pack), file)
+    return file.getvalue()
+
+
+def _from_bytes(saved: bytes) -> Any:
+    # Older versions of torch read not even numbers in this way.
+    return torch.load(io.BytesIO(saved), weights_only=torch.__version__ >= "2.4")
+
+
+def _state_of(one: Any) -> Any:
+    return dict(one) if isinstance(one, MutableMapping) else one.state_dict()
+
+
+def check_share(share: Any, travels: bool) -> list[Any]:
+    if isinstance(share, Mapping) or not isinstance(share, Iterable):
+        raise ConfigError(f"share is a list, such as [scheduler], not a {type(share).__name__}")
+    objects = list(share)
+    for one in objects:
+        name = type(one).__name__
+        if isinstance(one, torch.optim.Optimizer):
+            raise ConfigError("share takes no optimizer; Starling hands over what a joiner needs")
+        if not (isinstance(one, MutableMapping) or hasattr(one, "load_state_dict")):
+            raise ConfigError(f"share takes dicts and objects with a state_dict(), not a {name}")
+        try:
+            if travels:
+                _from_bytes(_to_bytes(_state_of(one)))
+        except (pickle.PickleError, AttributeError, TypeError) as error:
+            raise ConfigError(
+                f"the state of the {name} in share cannot be sent; it may hold only tensors, "
+                "numbers, strings, lists and dicts"
+            ) from error
+    return objects
+
+
+class HandOver:
+    """The engine calls it between two steps, when the members change."""
+
+    def __init__(self, training: Training, share: Sequence[Any]) -> None:
+        self._training, self._stepper, self._share = training, training.stepper, share
+        self._has_read = False
+
+    def engine(self, anew: bool) -> _engine.LoopWorker:
+        stepper = self._stepper
+        if not self._has_read:  # Later on, x may hold a download.
+            self._has_read = True
+            stepper.read()
+            stepper.enter(Phase.IDLE)
+        if anew:
+            stepper.restart()
+        return stepper.engine
+
+    def end(self) -> None:
+        """Gives the model what was downloaded."""
+        if self._has_read:
+            self._has_read = False
+            self._stepper.parameters.write()
+
+    def _frozen(self) -> list[torch.Tensor]:
+        model = self._stepper.model
+        left_out = {*map(id, self._stepper.parameters.params), *ignored(model)}
+        return [local(p) for p in model.parameters() if id(p) not in left_out]
+
+    def _buffers(self) -> dict[str, torch.Tensor]:
+        model = self._stepper.model
+        own = ignored(model)
+        stay = {local(b).data_ptr() for b in model.buffers() if id(b) in own}
+        buffers = self._stepper.parameters.buffers().items()
+        return {name: b for name, b in buffers if b.data_ptr() not in stay and 0 not in b.stride()}
+
+    def digest_of_state(self) -> str:
+        stepper, entries = self._stepper, self._stepper.entries()
+        names = sorted(_engine_state.shared(entries, stepper.facts) - _engine_state.COUNTERS)
+        tensors = [entry for name in names if isinstance(entry := entries[name], torch.Tensor)]
+        if stepper.steps == 0 or stepper.facts["workers_are_equal"]:
+            tensors = [stepper.parameters.x, *self._buffers().values()]
+        return _digest(tensors)
+
+    def digest_of_frozen(self) -> str:
+        return _digest(self._frozen())
+
+    def save_frozen(self) -> bytes:
+        return _to_bytes({"frozen": self._frozen()})
+
+    def save(self, with_optimizer: bool) -> bytes:
+        entries, plain = self._stepper.entries(), self._training.plain_state_dict()
+        return _to_bytes(
+            {
+                "counters": {name: entries[name] for name in _engine_state.COUNTERS},
+                "buffers": self._buffers(),
+                "optimizer": plain if with_optimizer else {**plain, "state": {}},
+                "share": [*map(_state_of, self._share)],
+            }
+        )
+
+    def _unpack(self, packed: Any) -> torch.Tensor:
+        if isinstance(packed, torch.Tensor):
+            return packed
+        parameters = self._stepper.parameters
+        values = packed[_SHARD].to(parameters.device)
+        if not packed["dims"]:
+            return values
+        from torch.distributed.tensor import DTensor, Replicate, Shard
+
+        mesh = next(p.device_mesh for p in parameters.params if is_sharded(p))
+        placements = [Replicate() if dim is None else Shard(dim) for dim in packed["dims"]]
+        whole = torch.empty(packed["shape"], device="meta")
+        return DTensor.from_local(
+            values, mesh, placements, shape=whole.shape, stride=whole.stride()
+        )
+
+    def load(self, saved: bytes) -> None:
+        stepper, state = self._stepper, _mapped(_from_bytes(saved), self._unpack)
+        if "frozen" in state:
+            for own, theirs in zip(self._frozen(), state["frozen"], strict=True):
+                own.copy_(theirs)
+            return
+        if len(state["share"]) != len(self._share):
+            raise ConfigError(
+                f"share has {len(self._share)} objects here, and {len(state['share'])} at the "
+                "site that gives this one its model"
+            )
+        _engine_state.restore(stepper.engine, state["counters"], whole=False)
+        stepper.steps, stepper.tokens.count = stepper.engine.steps(), 0
+        for name, buffer in self._buffers().items():
+            buffer.copy_(state["buffers"][name])
+        self._training.load_plain_state_dict(state["optimizer"])
+        for one, theirs in zip(self._share, state["share"], strict=True):
+            if isinstance(one, MutableMapping):
+                one.clear()
+                one.update(theirs)
+            else:
+                one.load_state_dict(theirs)

@@ -1,0 +1,185 @@
+"""Starling's state inside the state_dict of an optimizer.
+
+A record is a flat dict with all that one process needs to resume. starling.Optimizer puts it under
+the top-level key "starling". torch drops that key, and keeps those of a parameter group. So the
+first group holds the same values once more, which costs nothing in a file:
+
+    "starling": {"format": 2, "steps": ..., "workers": ..., "method": ...,
+                 "shard 0 of 1": {"shared": {...}, "worker 3": {...}}}
+
+torch.distributed.checkpoint stores each key once. It therefore keeps one copy of what all workers
+share, such as DiLoCo's anchor, and each worker's own state.
+"""
+
+from collections.abc import Mapping
+from typing import Any
+
+import torch
+
+from starling._errors import ConfigError, RunError
+from starling._loop.checkpoints import _load_planner
+from starling._loop.engine import _engine_state
+from starling._loop.engine._averaging import OwnModel
+from starling._loop.engine._phase import Phase
+from starling._loop.engine._stepper import Stepper
+from starling._loop.model import _audits, _inner
+from starling._loop.model._parameters import checksum, local
+
+KEY = "starling"
+Record = dict[str, Any]
+
+_FORMAT_OF_RECORD, _FORMAT_IN_GROUP = 1, 2
+_OF_RUN = ("method", "workers")
+_OF_SHARD = ("tensors", "weight_decays")
+_NEEDED = {
+    *_OF_RUN,
+    *_OF_SHARD,
+    *"worker shard shards parameters buffers engine bytes_sent".split(),
+}
+
+
+def place(stepper: Stepper) -> dict[str, int]:
+    team, sharded = stepper.team, stepper.parameters.sharded
+    return {
+        "worker": stepper.plan.worker,
+        "workers": stepper.plan.workers,
+        "shard": team.position if sharded else 0,
+        "shards": len(team.lanes) if sharded else 1,
+    }
+
+
+def _record(stepper: Stepper, own: OwnModel | None) -> Record:
+    parameters, renewal = stepper.parameters, stepper.renewal
+    if (own.phase if own else stepper.phase) is Phase.BEGUN and stepper.facts["in_python"]:
+        raise RunError(
+            "a forward pass has begun the algorithm's next step; save after step(), and evaluate "
+            "in torch.no_grad()"
+        )
+    stepper.quiesce()
+    if own is None:
+        renewal.reclaim()
+        stepper.read()
+        renewal.start_from_model()
+    return {
+        "format": _FORMAT_OF_RECORD,
+        **place(stepper),
+        "method": stepper.facts["method"],
+        "tensors": parameters.describe(),
+        "weight_decays": stepper.plan.weight_decays,
+        "parameters": parameters.x if own is None else own.x.clone(),
+        "buffers": parameters.buffers() if own is None else own.buffers,
+        "engine": stepper.entries(),
+        "bytes_sent": stepper.bytes_sent,
+        # What the first step after a resume still has to attend to.
+        "loss": "" if renewal.is_exact else renewal.loss,
+        "sums_before_load": repr(renewal.sums),
+        # torch.distributed.checkpoint refuses a checkpoint that lacks a key.
+        **({"tokens": stepper.tokens.count} if stepper.tokens.are_weights else {}),
+    }
+
+
+def _copied(value: Any) -> Any:
+    if isinstance(value, Mapping):
+        return {str(key): _copied(item) for key, item in value.items()}
+    return local(value).to("cpu", copy=True) if isinstance(value, torch.Tensor) else value
+
+
+def sum_of_moments(plain: Mapping[str, Any]) -> float:
+    """Tells the state of one worker's torch optimizer from another's."""
+    states = [state for state in plain["state"].values() if isinstance(state, Mapping)]
+    tensors = [v for state in states for v in state.values() if isinstance(v, torch.Tensor)]
+    return sum(checksum(tensor) for tensor in tensors if tensor.is_floating_point())
+
+
+def _allow_plain_state(stepper: Stepper) -> None:
+    """A flattened state is rebuilt from the torch optimizer's own keys, so without Starling's."""
+    if stepper.optimizer is not None and stepper.facts["replicated"]:
+        return
+    problem = "flatten_optimizer_state_dict would lose Starling's state; leave it off"
+    # Release 0f58983e, which had only starling.Optimizer, left its torch optimizer alone.
+    if stepper.optimizer is None or stepper.options.is_module:
+        raise ConfigError(problem)
+    _audits.warn(problem)
+
+
+def state_dict(
+    stepper: Stepper, plain: dict[str, Any], own: OwnModel | None, at_top: bool
+) -> dict[str, Any]:
+    """Returns the optimizer's `plain` state_dict with Starling's state."""
+    frame = _inner.caller("_get_optim_state_dict")
+    asked = frame.f_locals.get("info") if frame else None
+    # Rank 0's state is loaded into every process's, which must therefore have the same keys.
+    is_for_all = getattr(asked, "full_state_dict", False) or _inner.caller("_load_optim_state_dict")
+    if getattr(asked, "flatten_optimizer_state_dict", False):
+        _allow_plain_state(stepper)
+        return plain
+    _load_planner.fit_in_loads(KEY)
+    record = _record(stepper, own)
+    engine, replicated = record["engine"], stepper.facts["replicated"]
+    names = _engine_state.shared(engine, stepper.facts)
+    steps = int(engine["steps"])
+    shared = {key: record[key] for key in _OF_SHARD}
+    shared.update(steps=steps, engine={name: engine[name] for name in names})
+    mine = {k: v for k, v in record.items() if k not in {"format", *_OF_RUN, *_OF_SHARD}}
+    mine.update(steps=steps, engine={k: v for k, v in engine.items() if k not in names})
+    if _inner.caller("") is not None:
+        if stepper.tokens.count and stepper.membership is None:
+            _audits.warn(
+                "torch.distributed.checkpoint will not restore what add_tokens() has counted since "
+                "the last outer step; for an exact resume, save right after one"
+            )
+        # It loads in place, so no two keys may share memory, and it mixes the workers' "state".
+        moments = {} if replicated or is_for_all else {"moments": plain["state"]}
+        mine, at_top = _copied({**mine, **moments}), False
+    elif not replicated:
+        mine["sum_of_moments"] = sum_of_moments(plain)
+    worker = f"worker {0 if replicated or is_for_all else record['worker']}"
+    in_group = {"format": _FORMAT_IN_GROUP, "steps": steps, **{key: record[key] for key in _OF_RUN}}
+    if not (is_for_all and record["shards"] > 1):
+        in_group["shard {shard} of {shards}".format_map(record)] = {"shared": shared, worker: mine}
+    first, *others = plain["param_groups"]
+    state = {**plain, "param_groups": [{**first, KEY: in_group}, *others]}
+    return {**state, KEY: record} if at_top else state
+
+
+def _check_format(saved: Any, expected: int) -> None:
+    found = saved.get("format") if isinstance(saved, Mapping) else None
+    if found != expected:
+        raise ConfigError(f"the state has format {found}; this release reads {expected}")
+
+
+def _record_in(in_group: Mapping[str, Any], here: Mapping[str, int]) -> Record:
+    """Returns this worker's record, else that of another one, else only what the run's says."""
+    run = {key: in_group[key] for key in (*_OF_RUN, "steps")}
+    shard = in_group.get("shard {shard} of {shards}".format_map(here), {})
+    # What a checkpoint lacks keeps the values of the optimizer that it was loaded into.
+    current = {key: part for key, part in shard.items() if part["steps"] == run["steps"]}
+    shared = current.pop("shared", None)
+    if shared is None:
+        return run
+    mine: Record = current.get(f"worker {here['worker']}") or next(iter(current.values()), {})
+    # Flattening a state_dict drops its empty dicts.
+    engine = {**mine.get("engine", {}), **shared["engine"]}
+    return {**run, **shared, "buffers": {}, **mine, "engine": engine}
+
+
+def take_apart(state: Any, here: Mapping[str, int]) -> tuple[dict[str, Any], Record | None]:
+    """Returns the optimizer's plain state_dict, and Starling's record if there is one."""
+    if not isinstance(state, Mapping):
+        raise ConfigError(f"this is not the state_dict of an optimizer, but a {type(state)}")
+    plain = {key: value for key, value in state.items() if key != KEY}
+    groups = [dict(group) for group in plain.get("param_groups", ())]
+    in_group = groups[0].pop(KEY, None) if groups else None
+    plain["param_groups"] = groups
+    if KEY in state:
+        _check_format(state[KEY], _FORMAT_OF_RECORD)
+        if missing := _NEEDED - state[KEY].keys():
+            raise ConfigError(f"the state is damaged: it lacks {', '.join(sorted(missing))}")
+        return plain, dict(state[KEY])
+    if in_group is None:
+        return plain, None
+    _check_format(in_group, _FORMAT_IN_GROUP)
+    try:
+        return plain, _record_in(in_group, here)
+    except (KeyError, TypeError, AttributeError) as error:
+        raise ConfigError(f"the state is damaged: {error!r}") from error

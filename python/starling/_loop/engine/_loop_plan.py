@@ -1,0 +1,167 @@
+"""What a script asks of the own loop, checked and turned into the engine's plan."""
+
+import dataclasses
+import hashlib
+import os
+from collections.abc import Collection
+from typing import Any
+
+import torch
+
+from starling import _config, _engine
+from starling._comm._team import Team
+from starling._errors import ConfigError
+from starling._gpu import _device
+from starling._loop.model import _parameters
+from starling._loop.model._inner import Inner
+from starling._loop.model._shards import SumOverShards
+
+# Entries of a parameter group that are no setting of the update rule. Schedulers add most of them.
+_NOT_OF_THE_RULE = {"params", "param_names", "name", "initial_lr", "max_lr", "min_lr", "swa_lr"}
+
+
+@dataclasses.dataclass(frozen=True)
+class Options:
+    """The arguments of starling.Optimizer, and how starling.DataParallel differs from it."""
+
+    method: _config.Config
+    overrides: _config.Overrides | None = None
+    group: Any = None
+    in_backward: bool = False
+    deterministic: bool = False
+    broadcast_buffers: bool = True
+    average_buffers: bool = False
+    find_unused_parameters: bool = False
+    legacy: bool = False
+    site: str | os.PathLike[str] | None = None
+    offload: bool | None = None
+    is_module: bool = False  # A DataParallel tells of forward passes, and the model holds weights.
+    gradients_only: bool = False  # The script's optimizers step by themselves, as with DDP.
+
+
+def _digest(value: object) -> str:
+    return hashlib.sha256(repr(value).encode()).hexdigest()
+
+
+def weight_decays(groups: _parameters.Groups) -> list[float | None]:
+    """Returns what groups for Starling's optimizers set beside the learning rate."""
+    for k, group in enumerate(groups):
+        if others := group.keys() - _NOT_OF_THE_RULE - {"lr", "weight_decay"}:
+            raise ConfigError(
+                f"parameter group {k} sets {', '.join(sorted(others))}; with Starling's optimizers "
+                "a group has only lr and weight_decay: set the rest in the method, or give a torch "
+                "optimizer"
+            )
+    return [float(group["weight_decay"]) if "weight_decay" in group else None for group in groups]
+
+
+def learning_rate(group: dict[str, Any]) -> float:
+    """A torch optimizer may choose its rates itself, and the engine does not use them."""
+    return 1.0 if group.get("lr") is None else float(group["lr"])
+
+
+def _place(team: Team, options: Options) -> tuple[int, int]:
+    """Returns this worker's rank, and how many sites its folder lists."""
+    if options.site is None:
+        return team.worker, 0
+    if not isinstance(options.site, str | os.PathLike):
+        raise ConfigError(f"site is a folder that `starling sites` wrote, not {options.site!r}")
+    if team.workers > 1:
+        raise ConfigError("with site= the whole job is one worker; leave out group=")
+    if options.legacy:
+        raise ConfigError("legacy=True takes no site=")
+    return _engine.read_site(os.fsencode(options.site))
+
+
+class Plan:
+    """Making one checks everything and changes nothing. `also` names frozen parameters to mix."""
+
+    def __init__(
+        self,
+        team: Team,
+        options: Options,
+        model: torch.nn.Module,
+        optimizer: torch.optim.Optimizer | None,
+        groups: _parameters.Groups,
+        also: Collection[str] = (),
+    ) -> None:
+        self._options = options
+        self.worker, sites = _place(team, options)
+        two_levels = options.group is not None
+        has_inner = optimizer is not None or options.gradients_only
+        self.parameters = parameters = _parameters.of_model(
+            model, groups, team.own_ranks if two_levels else None, also
+        )
+        if parameters.has_half and not has_inner:
+            raise ConfigError(
+                "Starling's optimizers train no 16-bit weights: give a torch optimizer, or use "
+                "model.float() and torch.autocast"
+            )
+        self.inner = None if optimizer is None else Inner(optimizer, parameters)
+        one_update = self.inner is not None and not self.inner.by_bucket
+        if options.in_backward and (two_levels or one_update):
+            raise ConfigError(
+                "in_backward updates bucket by bucket, which neither group= allows, nor a torch "
+                "optimizer that has step hooks or is not one of torch.optim's"
+            )
+        self.weight_decays = [None] * len(groups) if has_inner else weight_decays(groups)
+        self.on_gpu = _device.is_gpu(parameters.device)
+        if self.on_gpu:
+            _device.use(parameters.device, options.deterministic or team.has_cpus)
+        # A GPU gains nothing from small pieces, unless they overlap with the backward pass.
+        self.is_whole = not (team.has_cpus or options.in_backward)
+        source = _config.source(options.method)
+        self._request: dict[str, Any] = dict(
+            text=source.text,
+            file_or_recipe=source.file_or_recipe or "",
+            set=_config.assignments(options.overrides),
+            workers=team.workers,
+            workers_per_node=team.workers_per_node,
+            sites=sites,
+            offload=options.offload,
+            float64=parameters.dtype == torch.float64,
+            on_gpu=self.on_gpu,
+            has_inner=has_inner,
+            sharded=parameters.sharded,
+            one_update=one_update or self.is_whole,
+            may_send_x=not (options.legacy or options.deterministic or parameters.is_copy),
+            may_defer=not (options.in_backward or (two_levels and options.legacy)),
+            rehearse=team.rank == 0,
+            tensors=parameters.for_engine(),
+            groups=[
+                (learning_rate(group) if has_inner or "lr" in group else None, decay)
+                for group, decay in zip(groups, self.weight_decays, strict=True)
+            ],
+        )
+        self.of_engine = _engine.LoopPlan(**self._request)
+        self.facts = self.of_engine.facts()
+        self.workers: int = self.facts["workers"]
+        if self.inner and self.workers > 1 and not (self.facts["replicated"] or options.legacy):
+            self.inner.keep_local()
+        self.sum_over_shards = None
+        if len(team.lanes) > 1 and self.facts["takes_tokens"]:
+            takes_norms = self.facts["takes_norms"]
+            self.sum_over_shards = SumOverShards(options.group, parameters, takes_norms)
+
+    def facts_of_all_reduce(self) -> dict[str, Any]:
+        """Returns the facts of plain all-reduce for the same tensors."""
+        method: dict[str, Any] = {"text": None, "file_or_recipe": "methods/allreduce", "set": []}
+        others = {"may_defer": True, "rehearse": False}
+        return _engine.LoopPlan(**{**self._request, **method, **others}).facts()
+
+    def agreement(self) -> dict[str, Any]:
+        """Returns what all workers must agree on."""
+        parameters, facts, options = self.parameters, self.facts, self._options
+        return {
+            "the trained parameters (names, shapes, types or groups)": _digest(
+                parameters.describe()
+            ),
+            "the model's frozen parameters or buffers": _digest(
+                [(tensor.shape, tensor.dtype) for tensor in parameters.others()]
+            ),
+            "the method": _digest((facts["method"], facts["clip_norm"])),
+            "the buckets (train.bucket_mb)": _digest(facts["bucket_ends"]),
+            **{name: bool(on) for name, on in vars(options).items() if isinstance(on, int)},
+            "offload": facts["offloads"],
+            "train.sync_seconds": facts["sync_seconds"],
+        }

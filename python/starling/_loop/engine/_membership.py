@@ -1,0 +1,181 @@
+"""The members of a run across sites, live or replayed (python/loop/loop_members.h)."""
+
+import ctypes
+import math
+import os
+import sys
+import weakref
+from typing import Any
+
+import torch
+import torch.distributed as dist
+from torch.nn.parallel import DistributedDataParallel
+
+from starling import _engine, _installation
+from starling._comm import _team, _watchdog
+from starling._comm._lane import Lane
+from starling._comm._team import Team
+from starling._comm._wire import Wire
+from starling._errors import ConfigError, RunError
+from starling._loop.engine._loop_plan import Options, Plan
+from starling._loop.model._parameters import is_sharded
+
+_HOST = "STARLING_SITE_HOST"
+_open: "weakref.WeakSet[Membership]" = weakref.WeakSet()
+
+
+def _leak_in_child() -> None:
+    # A forked process lacks the threads for which their destructors would wait.
+    for membership in _open:
+        ctypes.pythonapi.Py_IncRef(ctypes.py_object(membership.of_engine))
+    _open.clear()
+
+
+os.register_at_fork(after_in_child=_leak_in_child)
+
+
+def group_of(model: Any, group: Any, site: Any) -> Any:
+    """Returns the processes that form this worker. At a site they are the whole job."""
+    if site is None or group is not None or not (dist.is_available() and dist.is_initialized()):
+        return group
+    roots = model if isinstance(model, list | tuple) else [model]
+    modules = [m for root in roots if isinstance(root, torch.nn.Module) for m in root.modules()]
+    is_wrapped = any(
+        isinstance(module, DistributedDataParallel)
+        or any(map(is_sharded, module.parameters(recurse=False)))
+        for module in modules
+    )
+    return dist.group.WORLD if is_wrapped or dist.get_world_size() > 1 else None
+
+
+class Membership(Lane):
+    """Until a worker has joined, it is alone in all calls. Then they leave out lost members."""
+
+    def __init__(self, team: Team, options: Options, plan: Plan) -> None:
+        self._team, self._options, self._plan = team, options, plan
+        self.progress = _watchdog.Progress(team, lambda: None)
+        self.has_joined = False
+        self._of_engine: _engine.LoopMembers | None = None
+        self._wire: Wire | None = None  # of a replay
+        self._at_end: tuple[list[int], list[Any]] = [], []  # members and history
+
+    def open(self) -> None:
+        """It is a collective call, and waits for no other site."""
+        team, plan, device = self._team, self._plan, self._plan.parameters.device
+        try:
+            if self._options.site is None:
+                # A worker that is away waits for as long as the others train without it.
+                self._wire = Wire(team, [], device, math.inf, deterministic=True, in_pieces=False)
+                self._of_engine = _engine.replay(
+                    plan.of_engine, plan.worker, team.position, self._wire
+                )
+            elif len(set(_team.gather(self._open_site, device))) > 1:
+                raise ConfigError("the processes of a job have the folders of different sites")
+        except BaseException:
+            self.close(wait=False)
+            raise
+        _open.add(self)
+
+    def _open_site(self) -> int:
+        team, plan = self._team, self._plan
+        if int(os.environ.get("GROUP_RANK", 0)) > 0 and _HOST not in os.environ:
+            raise ConfigError(
+                f"this job has several machines; on each but the first, set {_HOST} to the name "
+                "at which the other sites reach it"
+            )
+        speaks = team.rank == 0
+
+        def tell(text: str) -> None:
+            if speaks:
+                print(f"starling: {text}\n", end="", file=sys.stderr, flush=True)  # one write
+
+        self._of_engine = _engine.open_site(
+            plan.of_engine,
+            plan.worker,
+            tell,
+            folder=os.fsencode(self._options.site or ""),
+            job=f"{team.started:020}{team.token}",
+            shard=team.position,
+            shards=len(team.lanes),
+            host=os.environ.get(_HOST, ""),
+            program=[*map(os.fsencode, _installation.command())],
+            agreement={what: str(value) for what, value in plan.agreement().items()},
+        )
+        return plan.worker
+
+    @property
+    def of_engine(self) -> _engine.LoopMembers:
+        if self._of_engine is None:
+            raise RunError("this site has left the run")
+        return self._of_engine
+
+    @property
+    def members(self) -> list[int]:
+        return self._of_engine.living() if self._of_engine else self._at_end[0]
+
+    @property
+    def has_been_dropped(self) -> bool:
+        return self._options.site is not None and not self.of_engine.is_member()
+
+    @property
+    def history(self) -> list[Any]:
+        return self._of_engine.history() if self._of_engine else self._at_end[1]
+
+    def settle(self) -> None:
+        pass  # Values have arrived on the host when a wait ends.
+
+    def _sum(self, values: torch.Tensor) -> list[int]:
+        """Returns the members that have counted."""
+        if not self.has_joined:
+            return [self._plan.worker]
+        dtype = torch.float32 if values.dtype == torch.float32 else torch.float64
+        staged = values.to("cpu", dtype).contiguous()
+        counted = self.of_engine.sum(staged.data_ptr(), staged.numel(), dtype == torch.float64)
+        if staged is not values:
+            values.copy_(staged)
+        return counted
+
+    def sum(self, values: torch.Tensor) -> torch.Tensor:
+        self._sum(values)
+        return values
+
+    def average(self, values: torch.Tensor, weight: float | None = None) -> torch.Tensor:
+        assert weight in (None, 1), "push-sum takes no site"
+        return values.div_(len(self._sum(values)))
+
+    def meet(self, call: int, *numbers: int) -> list[list[int]]:
+        rows = torch.zeros(self._plan.facts["workers"], 7, dtype=torch.int64, device="cpu")
+        rows[self._plan.worker, : len(numbers)] = torch.tensor(numbers, device="cpu")
+        return [rows[worker, : len(numbers)].tolist() for worker in self._sum(rows.view(-1))]
+
+    def broadcast(self, tensor: torch.Tensor, worker: int = 0) -> None:
+        """`worker` counts among the members. If that one is lost, nothing changes."""
+        if not self.has_joined:
+            return
+        root, own = self.members[worker], tensor.reshape(-1).contiguous().view(torch.uint8)
+        # Any four bytes survive a sum with zeros as a float64.
+        padded = torch.zeros(-(-len(own) // 4) * 4, dtype=torch.uint8, device="cpu")
+        if root == self._plan.worker:
+            padded[: len(own)] = own
+        if root in self._sum(padded.view(torch.int32)):
+            tensor.copy_(padded[: len(own)].view(tensor.dtype).view(tensor.shape))
+
+    def mean(self, tensor: torch.Tensor) -> None:
+        assert not self.has_joined, "shards would make different numbers of calls"
+
+    def hang_up(self) -> None:
+        if self._of_engine is not None:
+            self._of_engine.leave(False)
+        if self._wire is not None:
+            self._wire.hang_up()
+
+    def close(self, wait: bool) -> None:
+        try:
+            if self._of_engine is not None:
+                self._of_engine.leave(wait)
+        finally:
+            _open.discard(self)
+            self._at_end, self._of_engine = (self.members, self.history), None
+            if self._wire is not None:
+                self._wire.close(wait)
+                self._wire = None

@@ -1,0 +1,1 @@
+"""A script's model and torch optimizer, as the engine sees them."""

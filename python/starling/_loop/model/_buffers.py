@@ -1,0 +1,82 @@
+"""Synchronizes a model's buffers during training."""
+
+from typing import Any
+
+import torch
+
+from starling._comm._lane import Lane
+from starling._loop.model._parameters import ignored, local
+
+
+def _is_dense(buffer: torch.Tensor | None) -> bool:
+    # An expanded tensor cannot be written to, and is a constant that all have.
+    return (
+        buffer is not None
+        and buffer.layout == torch.strided
+        and local(buffer).numel() > 0
+        and 0 not in buffer.stride()
+    )
+
+
+def _form(buffer: torch.Tensor | None) -> Any:
+    return (local(buffer).shape, buffer.dtype) if buffer is not None and _is_dense(buffer) else None
+
+
+class Buffers:
+    """The buffers that `model` has now, also if it replaces their tensors later."""
+
+    def __init__(self, model: torch.nn.Module, device: torch.device) -> None:
+        self._device = device
+        self._flags: dict[tuple[bool, ...], torch.Tensor] = {}  # Copying one to a GPU would wait.
+        self._states: list[tuple[dict[str, Any], str]] = []
+        # What is not persistent may be a cache, and grow in one worker alone.
+        self._caches: list[tuple[dict[str, Any], str, Any]] = []
+        left_out = ignored(model)
+        for module in model.modules():
+            for name, buffer in module._buffers.items():
+                if id(buffer) in left_out:
+                    continue
+                if name not in module._non_persistent_buffers_set:
+                    self._states.append((module._buffers, name))
+                elif _is_dense(buffer):
+                    self._caches.append((module._buffers, name, _form(buffer)))
+
+    def __bool__(self) -> bool:
+        return bool(self._states or self._caches)
+
+    def _persistent(self) -> list[torch.Tensor]:
+        return [local(held[name]) for held, name in self._states if _is_dense(held.get(name))]
+
+    def broadcast(self, wire: Lane, worker: int) -> None:
+        """Gives all workers the buffers of `worker`, in one message."""
+        fits = tuple(_form(held.get(name)) == form for held, name, form in self._caches)
+        caches = [
+            local(held[name]) if fit else torch.zeros(form[0], dtype=form[1], device=self._device)
+            for (held, name, form), fit in zip(self._caches, fits, strict=True)
+        ]
+        arrived = [cache.clone() for cache in caches]
+        if fits not in self._flags:
+            self._flags[fits] = torch.tensor(fits, dtype=torch.bool, device=self._device)
+        theirs_fit = self._flags[fits].clone()
+        tensors = [*self._persistent(), *arrived, *[theirs_fit] * bool(fits)]
+        if not tensors:
+            return
+        tensors.sort(key=lambda tensor: -tensor.element_size())  # so that each is aligned
+        parts = [t.contiguous().view(-1).view(torch.uint8).to(self._device) for t in tensors]
+        flat = torch.cat(parts)
+        wire.broadcast(flat, worker)
+        for tensor, values in zip(tensors, flat.split([*map(len, parts)]), strict=True):
+            tensor.copy_(values.view(tensor.dtype).view(tensor.shape))
+        for cache, theirs, fit in zip(caches, arrived, theirs_fit, strict=True):
+            cache.copy_(torch.where(fit.to(cache.device), theirs, cache))
+
+    def average(self, wire: Lane) -> None:
+        """Gives all workers the mean of their persistent floating-point buffers."""
+        buffers = [buffer for buffer in self._persistent() if buffer.is_floating_point()]
+        if not buffers:
+            return
+        # In float64, so that a buffer that all workers share stays as it is.
+        flat = torch.cat([b.flatten().to(self._device, torch.float64) for b in buffers])
+        parts = wire.average(flat).split([buffer.numel() for buffer in buffers])
+        for buffer, values in zip(buffers, parts, strict=True):
+            buffer.copy_(values.view(buffer.shape))

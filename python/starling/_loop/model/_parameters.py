@@ -1,0 +1,513 @@
+"""A torch model's trained parameters and their gradients, as the engine's flat vectors x and g."""
+
+import bisect
+import contextlib
+import sys
+from collections.abc import Collection, Iterator, Sequence
+from typing import Any
+
+import torch
+from torch.nn.parallel import DistributedDataParallel
+from torch.utils import dlpack
+
+from starling._comm._team import ranks_of
+from starling._errors import ConfigError, RunError
+from starling._gpu import _device
+
+Groups = list[dict[str, Any]]
+
+_HALF = (torch.bfloat16, torch.float16)
+
+
+def is_sharded(tensor: torch.Tensor) -> bool:
+    return hasattr(tensor, "to_local")  # a DTensor
+
+
+def local(tensor: torch.Tensor) -> torch.Tensor:
+    """Returns the values of a tensor that this process has, outside autograd."""
+    with torch.no_grad():
+        return tensor.to_local().detach() if is_sharded(tensor) else tensor.data
+
+
+def checksum(tensor: torch.Tensor) -> float:
+    """Returns a number that changes with a tensor's values, and is linear in them."""
+    return float(local(tensor).sum(dtype=torch.float64).nan_to_num())
+
+
+def ignored(model: torch.nn.Module) -> set[int]:
+    """Returns the ids of the tensors that the script has told DDP to leave alone."""
+    return {
+        id(tensor)
+        for module in model.modules()
+        if (names := vars(module).get("_ddp_params_and_buffers_to_ignore"))
+        for name, tensor in [*module.named_parameters(), *module.named_buffers()]
+        if name in names
+    }
+
+
+def _reshard(model: torch.nn.Module) -> None:
+    # After a forward pass FSDP2 keeps whole parameters, which do not follow the shards.
+    kind = getattr(sys.modules.get("torch.distributed.fsdp"), "FSDPModule", ())
+    for module in model.modules():
+        if isinstance(module, kind):
+            module.reshard()
+
+
+def _is_channels_last(tensor: torch.Tensor) -> bool:
+    form = {4: torch.channels_last, 5: torch.channels_last_3d}.get(tensor.dim())
+    return (
+        form is not None and not tensor.is_contiguous() and tensor.is_contiguous(memory_format=form)
+    )
+
+
+def _check_wrappers(model: torch.nn.Module, group: Sequence[int] | None) -> bool:
+    """Checks what synchronizes the model beside Starling, and returns whether it is sharded."""
+    wrappers = [module for module in model.modules() if isinstance(module, DistributedDataParallel)]
+    shards = [parameter for parameter in model.parameters() if is_sharded(parameter)]
+    if any(type(module).__name__ == "FullyShardedDataParallel" for module in model.modules()):
+        raise ConfigError("FullyShardedDataParallel is not supported; use fully_shard (FSDP2)")
+    if group is None:
+        if wrappers:
+            raise ConfigError(
+                "Starling takes the place of DistributedDataParallel: give it the model "
+                "itself, or give group= if DDP runs inside each worker"
+            )
+        if shards:
+            raise ConfigError("the model is sharded: give group=, the processes that share it")
+        return False
+    for wrapper in wrappers:
+        if (ranks := sorted(ranks_of(wrapper.process_group))) != sorted(group):
+            raise ConfigError(
+                f"DistributedDataParallel runs over the ranks {ranks}, but group has {list(group)}"
+            )
+    for mesh in {id(shard.device_mesh): shard.device_mesh for shard in shards}.values():
+        if set(ranks := ranks_of(mesh)) != set(group):
+            raise ConfigError(
+                f"the model is sharded over the ranks {ranks}, but group has {list(group)}; "
+                "give fully_shard and group= the same mesh"
+            )
+    covered = {p for wrapper in wrappers for p in wrapper.parameters()} | set(shards)
+    for name, parameter in model.named_parameters() if len(group) > 1 else ():
+        if parameter.requires_grad and parameter not in covered:
+            raise ConfigError(
+                f"nothing keeps the processes of a group equal in {name}: with group=, give the "
+                "whole model in DistributedDataParallel(process_group=group), or after fully_shard"
+            )
+    return bool(shards)
+
+
+def of_model(
+    model: torch.nn.Module, groups: Groups, group: Sequence[int] | None, also: Collection[str]
+) -> "Parameters":
+    """Returns the parameters of `groups` that are trained, or are named in `also`.
+
+    `group` has a worker's ranks.
+    """
+    _reshard(model)
+    sharded = _check_wrappers(model, group)
+    parameters = Parameters(model, groups, also)
+    if not (sharded or parameters.has_half):
+        return parameters
+    parameters = Copies(model, groups, also)
+    parameters.sharded = sharded
+    return parameters
+
+
+class Parameters:
+    """Parameters and gradients that live in x and g, so that nothing is held twice."""
+
+    sharded = is_copy = False
+
+    def __init__(self, model: torch.nn.Module, groups: Groups, also: Collection[str]) -> None:
+        self.model = model
+        group_of = {p: k for k, group in enumerate(groups) for p in group["params"]}
+        names = {p: name.replace("_orig_mod.", "") for name, p in model.named_parameters()}
+        if any(p not in names for p in group_of):
+            raise ConfigError(
+                "the optimizer has parameters that are not the model's; give Starling every module "
+                "that is trained, also a loss that has parameters"
+            )
+        if any(torch.nn.parameter.is_lazy(p) or p.is_meta for p in names):
+            raise ConfigError("the model has parameters without values; initialize them first")
+        self._trains = [(p, names[p], p.requires_grad) for p in group_of]
+        # In reverse, which is roughly the order in which backward completes their gradients.
+        candidates = [p for p in reversed(names) if p in group_of and local(p).numel()]
+        self.params = [p for p in candidates if p.requires_grad or names[p] in also]
+        self._frozen = [p for p in candidates if not (p.requires_grad or names[p] in also)]
+        self._sizes = [len(group["params"]) for group in groups]
+        if not self.params:
+            raise ConfigError("the optimizer has no parameter that requires a gradient")
+        self.names = [names[p] for p in self.params]
+        local_ids = ignored(model)
+        if unmixed := [names[p] for p in self.params if id(p) in local_ids]:
+            raise ConfigError(
+                f"{unmixed[0]} is trained, and is in _ddp_params_and_buffers_to_ignore; only "
+                "buffers and frozen parameters can stay local"
+            )
+        self.group_of = [group_of[p] for p in self.params]
+        values = [local(p) for p in self.params]
+        self._dtypes = [value.dtype for value in values]
+        self.has_half = any(dtype in _HALF for dtype in self._dtypes)
+        self.dtype = torch.float32 if values[0].dtype in _HALF else values[0].dtype
+        self.device = values[0].device
+        self.missing: set[int] = set()  # those that had no gradient when they were collected
+        self._apart: set[int] = set()  # those whose gradient is only copied to g
+        for name, value in zip(self.names, values, strict=True):
+            self._check(name, value)
+        self._shapes = [tuple(value.shape) for value in values]
+        self._channels_last = [_is_channels_last(value) for value in values]
+        self._strides = [
+            value.stride()
+            if last or value.is_contiguous()
+            else torch.empty(value.shape, device="meta").stride()
+            for value, last in zip(values, self._channels_last, strict=True)
+        ]
+
+    def _check(self, name: str, value: torch.Tensor) -> None:
+        if type(value) is not torch.Tensor or value.layout != torch.strided:
+            raise ConfigError(f"{name} is trained, so it must be a plain dense tensor")
+        if value.dtype not in (
+            (torch.float64,) if self.dtype == torch.float64 else (torch.float32, *_HALF)
+        ):
+            raise ConfigError(
+                f"{name} is {value.dtype}; trained parameters must be all float64, or each "
+                "float32, bfloat16 or float16"
+            )
+        if value.device != self.device:
+            raise ConfigError(
+                f"{name} is on {value.device} and {self.names[0]} on {self.device}; trained "
+                "parameters must be on one device"
+            )
+
+    def for_engine(self) -> list[tuple[str, tuple[int, ...], int]]:
+        """Returns each tensor's name, shape in the order of memory, and group."""
+        return [
+            (name, (shape[0], *shape[2:], shape[1]) if last else shape, group)
+            for name, shape, last, group in zip(
+                self.names, self._shapes, self._channels_last, self.group_of, strict=True
+            )
+        ]
+
+    def describe(self) -> list[str]:
+        """Returns a line for each tensor. Vectors mean the same where all lines are equal."""
+        return [
+            f"{name} {list(shape)} of {dtype}{' channels_last' * last} in group {group}"
+            for name, shape, dtype, last, group in zip(
+                self.names,
+                self._shapes,
+                self._dtypes,
+                self._channels_last,
+                self.group_of,
+                strict=True,
+            )
+        ]
+
+    def others(self) -> list[torch.Tensor]:
+        """Returns the model's dense tensors that are not in x: other parameters, and buffers."""
+        left_out = {*map(id, self.params), *ignored(self.model)}
+        tensors = [*self.model.parameters(), *self.model.buffers()]
+        tensors = [tensor for tensor in tensors if id(tensor) not in left_out]
+        return [local(t) for t in tensors if t.layout == torch.strided and local(t).numel()]
+
+    def buffers(self) -> dict[str, torch.Tensor]:
+        """Returns the dense buffers that are state. Caches may differ in size between workers."""
+        return {
+            f"{prefix}.{name}".replace("_orig_mod.", "").lstrip("."): local(buffer)
+            for prefix, module in self.model.named_modules()
+            for name, buffer in module.named_buffers(recurse=False)
+            if name not in module._non_persistent_buffers_set and buffer.layout == torch.strided
+        }
+
+    def allocate(self, offsets: list[int], size: int, gradients_only: bool, lazy: bool) -> None:
+        """With `gradients_only` the parameters stay where they are, and x is not to be used.
+
+        If `lazy`, a step copies into x and g only when somebody asks for them, which a local step
+        with a torch optimizer does not. That needs a GPU, where the engine asks for each use.
+        """
+        self._offsets, self._is_lazy = offsets, lazy
+        self.starts = torch.tensor(offsets, device=self.device)
+        self._x = torch.zeros(size, dtype=self.dtype, device=self.device)
+        self._g: torch.Tensor | None = None
+        self._x_is_stale = self._g_was_used = self._g_stays = False
+        if not gradients_only:
+            # Each with a storage of its own, or saving one tensor would save all, and safetensors
+            # would take them for tied weights.
+            self._xs = self._cut(self.x, self.between(0, size), own_storage=True)
+            self.read()
+        if not lazy:
+            self._g = self._x if gradients_only else torch.zeros_like(self._x)
+            self._gs = self.cut(self._g)
+        # The addresses of x and g for the engine.
+        if _device.is_gpu(self.device):
+            size *= self._x.element_size()
+            self.addresses = _device.lend(size, lambda: self.x), _device.lend(size, lambda: self.g)
+        else:
+            self.addresses = self.x.data_ptr(), self.g.data_ptr()
+
+    @property
+    def x(self) -> torch.Tensor:
+        if self._x_is_stale:
+            self.read()
+        return self._x
+
+    @property
+    def g(self) -> torch.Tensor:
+        self._g_was_used = True
+        if self._g is None:
+            self._g = torch.zeros_like(self._x)
+            self._gs = self.cut(self._g)
+            with torch.no_grad():
+                for index in range(len(self.params)):
+                    self.collect(index)
+        return self._g
+
+    @property
+    def g_version(self) -> int | None:
+        """It changes when g does, and is None while there is no g."""
+        return None if self._g is None else int(self._g._version)
+
+    def end_step(self) -> None:
+        """Frees a lazy g, unless the update has needed it and the next one will too."""
+        if self._is_lazy and not self._g_stays:
+            self._g, self._gs = None, []
+        self._g_was_used = False
+
+    def cut(self, vector: torch.Tensor) -> list[torch.Tensor]:
+        """Returns each parameter's part of a vector that is laid out as x is."""
+        return self._cut(vector, range(len(self.params)))
+
+    def between(self, begin: int, end: int) -> range:
+        """Returns the indices of the tensors in this part of a vector."""
+        return range(*(bisect.bisect_left(self._offsets, at) for at in (begin, end)))
+
+    def _cut(
+        self, flat: torch.Tensor, indices: range, own_storage: bool = False
+    ) -> list[torch.Tensor]:
+        views = []
+        for i in indices:
+            at = self._offsets[i] - self._offsets[indices[0]]
+            part = flat[at : at + torch.Size(self._shapes[i]).numel()]
+            if own_storage:
+                part = dlpack.from_dlpack(dlpack.to_dlpack(part))
+            views.append(part.as_strided(self._shapes[i], self._strides[i]))
+        return views
+
+    def have_grown(self, groups: Groups) -> bool:
+        """Returns whether `groups` train a parameter that is not in x."""
+        return self._sizes != [len(group["params"]) for group in groups] or any(
+            parameter.requires_grad for parameter in self._frozen
+        )
+
+    def check_trained(self) -> None:
+        for parameter, name, trained in self._trains:
+            if parameter.requires_grad != trained:
+                raise ConfigError(
+                    f"{name} was {'frozen' if trained else 'unfrozen'} after starling.Optimizer "
+                    "was made; give it a torch optimizer, or make a new one"
+                )
+
+    def read(self) -> None:
+        """Makes x hold the model's parameters."""
+        for name, parameter, own in zip(self.names, self.params, self._xs, strict=True):
+            if parameter.data_ptr() == own.data_ptr():
+                continue
+            # Somebody has assigned to `data`, as vector_to_parameters does.
+            if (parameter.shape, parameter.dtype, parameter.device) != (
+                own.shape,
+                own.dtype,
+                own.device,
+            ):
+                raise RunError(
+                    f"{name} has changed its device, type or shape; call model.to() before "
+                    "you give the model to Starling"
+                )
+            parameter.data = own.copy_(parameter.data)
+
+    def read_for_step(self) -> None:
+        self.read()
+
+    def write(self) -> None:
+        """Makes the model's parameters those in x, after `read`."""
+
+    def take(self, index: int) -> None:
+        """Moves a new gradient into g, so that the tensor which autograd has allocated is freed."""
+        if self._g is not None:
+            self.collect(index)
+
+    def _prepare(self, index: int) -> torch.Tensor | None:
+        """Returns a parameter's gradient, which it makes fit for a torch optimizer."""
+        parameter = self.params[index]
+        if parameter.grad is None:
+            self.missing.add(index)
+            return None
+        self.missing.discard(index)
+        if parameter.grad.is_sparse:
+            parameter.grad = parameter.grad.to_dense()
+        elif is_sharded(parameter) and parameter.grad.placements != parameter.placements:
+            parameter.grad = parameter.grad.redistribute(placements=parameter.placements)
+        return parameter.grad
+
+    def collect(self, index: int) -> None:
+        """Makes g, if there is one, hold a parameter's gradient, which is zero if it has none."""
+        if self._g is None:
+            self._prepare(index)
+            return
+        parameter, own = self.params[index], self._gs[index]
+        gradient = parameter.grad
+        if self.missing or self._apart:
+            self.missing.discard(index)
+            self._apart.discard(index)
+        if gradient is own:
+            return
+        if gradient is None:
+            self.missing.add(index)
+            own.zero_()
+            return
+        own.copy_((gradient.to_dense() if gradient.is_sparse else gradient).detach())
+        if gradient.requires_grad:  # backward(create_graph=True), whose graph g cannot hold
+            self._apart.add(index)
+        else:
+            parameter.grad = own
+
+    def _give(self, index: int, values: torch.Tensor) -> None:
+        """Makes `values` a parameter's gradient."""
+        if index in self._apart:
+            self.params[index].grad.data.copy_(values)
+        else:
+            self.params[index].grad = values
+
+    def give_back(self, unused: Collection[int]) -> None:
+        """Makes the parameters' gradients those in g. The `unused` stay without one."""
+        for index in (self.missing | self._apart).difference(unused):
+            self._give(index, self._gs[index])
+
+    def zero_gradients(self) -> set[int]:
+        """Returns the parameters whose part of g is zero, for the price of one element of each."""
+        firsts = self.g[self.starts].tolist()
+        if 0 not in firsts:
+            return set()
+        return {i for i, first in enumerate(firsts) if first == 0 and not self._gs[i].any()}
+
+    def drop_gradients(self) -> None:
+        for parameter in self.params:
+            parameter.grad = None
+
+    def release_g(self) -> None:
+        """Cuts the model's ties to g."""
+        self.drop_gradients()
+
+    def _vectors(
+        self, offset: int, x: _device.Buffer, g: _device.Buffer
+    ) -> tuple[range, list[torch.Tensor] | None, list[torch.Tensor] | None]:
+        # Push-sum updates another vector than x, and gradient tracking by another one than g. That
+        # one is copied, because some of torch's optimizers overwrite gradients.
+        indices, skipped = self.between(offset, offset + x[1]), offset * self._x.element_size()
+        is_x, is_g = x[0] == self.addresses[0] + skipped, g[0] == self.addresses[1] + skipped
+        if not is_g:
+            _ = self.g  # It keeps the model's gradients meanwhile.
+        self._g_stays = self._g_was_used
+        return (
+            indices,
+            None if is_x else self._cut(_device.view(x), indices),
+            None if is_g else self._cut(_device.view(g).clone(), indices),
+        )
+
+    def _give_for_update(
+        self, indices: range, gs: list[torch.Tensor] | None, unused: Collection[int] | None
+    ) -> None:
+        if self._g is None:
+            return
+        for i in indices if gs else (self.missing | self._apart).intersection(indices):
+            values = gs[i - indices.start] if gs else self._gs[i]
+            # An algorithm may have put another gradient where this worker had none.
+            if i not in self.missing or (values.any() if unused is None else i not in unused):
+                self._give(i, values)
+
+    @contextlib.contextmanager
+    def exposing(
+        self, offset: int, x: _device.Buffer, g: _device.Buffer, unused: Collection[int] | None
+    ) -> Iterator[range]:
+        """Inside, the parameters with the yielded indices are `x`, and their gradients `g`.
+
+        The `unused` have no gradient. By default they are the missing ones whose `g` is zero.
+        """
+        indices, xs, gs = self._vectors(offset, x, g)
+        try:
+            for i, values in enumerate(xs or (), indices.start):
+                self.params[i].data = values
+            if gs or self.missing or self._apart:
+                self._give_for_update(indices, gs, unused)
+            yield indices
+        finally:
+            for i in indices if xs or gs else ():
+                self.params[i].data = self._xs[i]
+                if self._g is not None and i not in self._apart:
+                    self.params[i].grad = None if i in self.missing else self._gs[i]
+
+
+class Copies(Parameters):
+    """Parameters that cannot live in x, so values are copied in and out.
+
+    FSDP2 owns the memory of its shards, and 16-bit weights are mixed in float32.
+    """
+
+    is_copy = True
+
+    def read(self) -> None:
+        self._x_is_stale = False
+        for parameter, own in zip(self.params, self._xs, strict=True):
+            own.copy_(local(parameter))
+
+    def read_for_step(self) -> None:
+        self._x_is_stale = True
+        if not self._is_lazy:
+            self.read()
+
+    def write(self) -> None:
+        if self.sharded:
+            _reshard(self.model)
+        if self._x_is_stale:
+            return
+        for parameter, own in zip(self.params, self._xs, strict=True):
+            local(parameter).copy_(own)
+
+    def take(self, index: int) -> None:
+        pass
+
+    def collect(self, index: int) -> None:
+        gradient = self._prepare(index)
+        if self._g is None:
+            return
+        if gradient is None:
+            self._apart.discard(index)
+            self._gs[index].zero_()
+        else:
+            self._apart.add(index)
+            self._gs[index].copy_(local(gradient))
+
+    def _give(self, index: int, values: torch.Tensor) -> None:
+        parameter = self.params[index]
+        if parameter.grad is None:
+            parameter.grad = torch.empty_like(parameter)
+        local(parameter.grad).copy_(values)
+
+    def release_g(self) -> None:
+        pass
+
+    @contextlib.contextmanager
+    def exposing(
+        self, offset: int, x: _device.Buffer, g: _device.Buffer, unused: Collection[int] | None
+    ) -> Iterator[range]:
+        indices, xs, gs = self._vectors(offset, x, g)
+        part = slice(indices.start, indices.stop)
+        pairs = list(zip(self.params[part], xs or self._xs[part], strict=True))
+        if xs:
+            _ = self.x  # It keeps the model's parameters meanwhile.
+        elif self._x_is_stale:
+            pairs = []
+        for parameter, values in pairs:
+            local(parameter).copy_(values)
+        self._give_for_update(indices, gs, unused)
+        yield indices
+        for parameter, values in pairs:
+            values.copy_(local(parameter))

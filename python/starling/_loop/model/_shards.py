@@ -1,0 +1,46 @@
+"""Adds up norms and tokens over the processes of one worker."""
+
+import math
+from typing import Any
+
+import torch
+import torch.distributed as dist
+
+from starling._comm._team import ranks_of
+from starling._errors import ConfigError
+from starling._loop.model._parameters import Parameters, is_sharded
+
+
+def _copies(parameter: Any, processes: int) -> int:
+    """Returns in how many processes each of a parameter's values lies."""
+    if not is_sharded(parameter):
+        return processes
+    sizes = zip(parameter.device_mesh.shape, parameter.placements, strict=True)
+    return math.prod(size for size, placement in sizes if placement.is_replicate())
+
+
+class SumOverShards:
+    """The engine's Worker::sum_over_shards. It uses the script's own process groups."""
+
+    def __init__(self, group: Any, parameters: Parameters, takes_norms: bool) -> None:
+        self._groups = [group] if isinstance(group, dist.ProcessGroup) else group.get_all_groups()
+        self._is_sharded, self._device = parameters.sharded, parameters.device
+        processes = len(ranks_of(group))
+        copies = {_copies(one, processes) for one in parameters.params} if takes_norms else {1}
+        if len(copies) > 1:
+            raise ConfigError(
+                "outer_clip_norm, norm_penalty and reject_above need the norm of the whole model, "
+                "so all parameters must be sharded over equally many processes"
+            )
+        self._copies = min(copies)
+
+    def __call__(self, squares: float, tokens: float | None) -> tuple[float, float]:
+        if tokens is None and not self._is_sharded:
+            return squares, 0
+        sums = torch.tensor([squares, tokens or 0], dtype=torch.float64, device="cpu")
+        for group in self._groups:
+            own = sums if "gloo" in str(dist.get_backend(group)) else sums.to(self._device)
+            parts = [torch.empty_like(own) for _ in range(dist.get_world_size(group))]
+            dist.all_gather(parts, own, group)  # An all-reduce would add in any order.
+            sums = torch.stack(parts).cpu().sum(0)
+        return sums[0].item() / self._copies, sums[1].item()

@@ -1,0 +1,1 @@
+"""Measures a script's steps, links and methods for `starling advise`."""

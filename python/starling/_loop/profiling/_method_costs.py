@@ -1,0 +1,130 @@
+"""Measures what a method computes beside the optimizer: mixing, compressing and outer steps.
+
+The engine runs it on made-up tensors of the model's shapes, and nothing is sent.
+"""
+
+import contextlib
+import copy
+import math
+import random
+import statistics
+import time
+from collections.abc import Iterator, Sequence
+
+import torch
+
+from starling import _config, _engine
+from starling._errors import ConfigError, Error
+from starling._gpu import _device
+from starling._loop.engine._loop_plan import Options, Plan
+from starling._loop.engine._stepper import Stepper
+
+_MOST_ELEMENTS = 1 << 25  # Of a larger model a sample of the tensors is measured.
+_LONGEST_INTERVAL = 10_000
+_INTERVALS = 5
+
+_Messages = list[tuple[int, _device.Buffer]]
+
+
+def plan_of(stepper: Stepper, method: _config.Config, shapes: Sequence[Sequence[int]]) -> Plan:
+    """Returns the plan of `method` for a torch optimizer and new tensors."""
+    team, like = copy.copy(stepper.team), stepper.parameters
+    team.workers, team.worker, team.rank = max(team.workers, 2), 0, -1  # Rank 0 would rehearse.
+    tensors = [torch.zeros(tuple(shape), dtype=like.dtype, device=like.device) for shape in shapes]
+    model = torch.nn.ParameterList(map(torch.nn.Parameter, reversed(tensors)))
+    options = Options(method, deterministic=stepper.options.deterministic, gradients_only=True)
+    plan = Plan(team, options, model, None, [{"params": list(model), "lr": 1e-3}])
+    if 'name: "python"' in plan.facts["method"]:
+        raise ConfigError("its parts in Python could keep state that training shares")
+    if plan.facts["has_members"] or plan.facts["sync_seconds"] is not None:
+        raise ConfigError("with a history or train.sync_seconds, its steps are not alike")
+    return plan
+
+
+class _Surroundings:
+    """Stands for the other workers and for the optimizer, and adds up the time that this takes."""
+
+    def __init__(self, device: torch.device) -> None:
+        self._device = device
+        self.seconds, self.updates = 0.0, False
+
+    def now(self) -> float:
+        _device.synchronize(self._device)
+        return time.perf_counter()
+
+    @contextlib.contextmanager
+    def _timed(self) -> Iterator[None]:
+        begin = self.now()
+        yield
+        self.seconds += self.now() - begin
+
+    def exchange(self, sends: _Messages, receives: _Messages) -> int:
+        with (
+            self._timed()
+        ):  # Each peer answers with the worker's own message, which can be decoded.
+            for _, into in receives:
+                if sent := next((sent for _, sent in sends if sent[1:] == into[1:]), None):
+                    _device.view(into).copy_(_device.view(sent))
+        return 0
+
+    def all_reduce(self, members: list[int], buffer: _device.Buffer) -> int:
+        return 0
+
+    def wait(self, ticket: int) -> None:
+        pass
+
+    def update(self, offset: int, x: _device.Buffer, g: _device.Buffer) -> None:
+        if self.updates:
+            with self._timed():
+                _device.view(x).sub_(_device.view(g), alpha=1e-3)
+
+
+def _ms_per_step(plan: Plan) -> float | None:
+    facts, parameters = plan.facts, plan.parameters
+    every, ends, around = (
+        facts["every_steps"],
+        facts["bucket_ends"],
+        _Surroundings(parameters.device),
+    )
+    if every > _LONGEST_INTERVAL:
+        return None
+    parameters.allocate(facts["offsets"], ends[-1], gradients_only=False, lazy=False)
+    try:
+        generator = torch.Generator().manual_seed(
+            0
+        )  # The script's random numbers stay as they are.
+        noise = torch.randn(ends[-1], generator=generator, device="cpu").to(parameters.g)
+        x, g = parameters.addresses
+        engine = _engine.LoopWorker(plan.of_engine, 0, x, g, around, around.update, None)
+        engine.set_lrs(facts["lrs"])
+        engine.skip_steps(every << 20)  # past any warm-up without compression
+        intervals = []
+        for _ in range(1 + _INTERVALS):
+            parameters.g.copy_(noise)
+            around.seconds, begin = 0, around.now()
+            for step in range(every):
+                around.updates = step == every - 1  # One update makes the differences nonzero.
+                engine.begin_step()
+                for bucket in range(len(ends)):
+                    engine.bucket_ready(bucket)
+                engine.end_step()
+            intervals.append(around.now() - begin - around.seconds)
+        return 1e3 * statistics.median(intervals[1:]) / int(every)
+    finally:
+        for address in parameters.addresses:
+            _device.free(address)
+
+
+def measure(stepper: Stepper, method: _config.Config) -> float | None:
+    """Returns the mean ms per step, or None if the method cannot run, as for lack of memory."""
+    shapes = [shape for _, shape, _ in stepper.parameters.for_engine()]
+    sizes, room, sample = [*map(math.prod, shapes)], _MOST_ELEMENTS, []
+    for index in random.Random(0).sample(range(len(shapes)), len(shapes)):
+        if sizes[index] <= room:
+            sample.append(index)
+            room -= sizes[index]
+    try:
+        ms = _ms_per_step(plan_of(stepper, method, [shapes[i] for i in sorted(sample)]))
+    except (Error, RuntimeError, MemoryError):
+        return None
+    return None if ms is None else ms * sum(sizes) / (_MOST_ELEMENTS - room)

@@ -1,0 +1,330 @@
+"""profile(): records steps of the own loop, and writes the files that `starling advise` reads."""
+
+import collections
+import dataclasses
+import json
+import os
+import socket
+import statistics
+import sys
+import tempfile
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import Any
+
+import torch
+
+from starling import _config
+from starling._comm import _team, _timeline, _wire
+from starling._comm._timeline import Event
+from starling._errors import ConfigError
+from starling._loop.engine._stepper import Stepper
+from starling._loop.model import _audits
+from starling._loop.profiling import _link_rates, _method_costs
+
+Methods = Sequence[str] | Mapping[str, _config.Config]
+
+ONE_OPTIMIZER = "profile() describes one optimizer that steps once in each iteration"
+
+_RECIPES = "allreduce gossip local_sgd diloco powersgd qsgd top_k_sgd"
+_USUAL_METHODS: dict[str, _config.Config] = {
+    **{f"methods/{name}": f"methods/{name}" for name in _RECIPES.split()},
+    "allreduce in BF16": {"algorithm": "allreduce", "mixing": {"precision": "BF16"}},
+    "one-peer gossip": {"algorithm": "gossip", "topology": "one_peer_exp"},
+}
+_WARMUP_STEPS = 3
+
+
+@dataclasses.dataclass
+class _Compute:
+    """A worker's own work in a step, in ms: without waiting, and without the method's work."""
+
+    forward: float
+    backward: list[float]  # by bucket
+    rest: float
+    by_step: dict[int, float]  # both passes, in the steps that count
+
+    @property
+    def passes(self) -> float:
+        return self.forward + sum(self.backward)
+
+
+def _in_own_time(start: float, events: list[Event], method_updates: bool) -> list[Event]:
+    """Returns a step's events by a clock that begins at 0, and runs only for the worker's work."""
+    own, last, spans, result = 0.0, start, list[str](), []
+    for ms, kind, detail in events:
+        inside = spans[-1] if spans else _timeline.OPTIMIZER
+        if inside == _timeline.OPTIMIZER or (method_updates and inside != _timeline.WAIT):
+            own += max(ms - last, 0)
+        if kind == _timeline.BEGIN:
+            spans.append(detail)
+        elif kind == _timeline.END:
+            spans.pop()
+        last = ms
+        result.append((own, kind, detail))
+    return result
+
+
+def _compute(
+    events: list[Event], last: int, buckets: list[range], method_updates: bool
+) -> _Compute | None:
+    """Describes the `last` steps."""
+    rows = {}
+    for number, (start, step) in enumerate(list(_timeline.steps_of(events))[-last:]):
+        own = _in_own_time(start, step, method_updates)
+        forward, gradients = _timeline.passes_of(0, own)
+        if gradients:
+            times = [max(ms - forward, 0) for ms in _timeline.bucket_times(gradients, buckets)]
+            rows[number] = [*times, own[-1][0] - times[-1]]
+    if not rows:
+        return None
+    rest = statistics.median(row.pop() for row in rows.values())  # An evaluation does not count.
+    # Passes are delayed more often than sped up, so their median would predict too little. One that
+    # takes twice as long is taken for a single event, such as a compilation.
+    longest = 2 * statistics.median(row[-1] for row in rows.values())
+    rows = {number: row for number, row in rows.items() if row[-1] <= longest}
+    times = [*map(statistics.mean, zip(*rows.values(), strict=True))]
+    backward = [end - begin for begin, end in zip(times, times[1:], strict=False)]
+    return _Compute(times[0], backward, rest, {number: row[-1] for number, row in rows.items()})
+
+
+def _jitter(workers: list[dict[int, float]]) -> float:
+    """Returns the independent noise that would make the slowest worker wait as long as it did.
+
+    The spread of the passes would say too much: what delays all workers at once makes none wait.
+    """
+    common = set(workers[0]).intersection(*workers)
+    slowest = max(sum(passes[step] for step in common) for passes in workers)
+    if len(workers) == 1 or slowest == 0:
+        return 0
+    together = sum(max(passes[step] for passes in workers) for step in common)
+    # Blom's estimate of the mean of the largest among so many standard normal values
+    largest = statistics.NormalDist().inv_cdf((len(workers) - 0.375) / (len(workers) + 0.25))
+    return (together / slowest - 1) / largest
+
+
+def _text(fields: Mapping[str, Any], indent: str = "") -> str:
+    """Returns fields in protobuf's text format, with a line for each entry of a list."""
+
+    def rounded(value: Any) -> Any:
+        if isinstance(value, dict):
+            return {name: rounded(one) for name, one in value.items()}
+        return float(f"{value:.9g}") if isinstance(value, float) else value
+
+    lines = []
+    for name, values in fields.items():
+        for value in values if isinstance(values, list) else [values]:
+            if isinstance(value, dict) and any(isinstance(v, list) for v in value.values()):
+                lines.append(f"{indent}{name} {{\n{_text(value, indent + '  ')}{indent}}}\n")
+            else:
+                lines.append(f"{indent}{name}: {_config.value(rounded(value), name)}\n")
+    return "".join(lines)
+
+
+def _described(name: str, method: _config.Config) -> dict[str, Any]:
+    """Returns a method as the profile holds it, which then needs no other file."""
+    text, path = _config.source(method)
+    if path is not None and not os.path.isfile(path):
+        return {"name": name, "recipe": path}
+    text = text if path is None else Path(path).read_text(encoding="utf-8")
+    return {"name": name, "config": text}
+
+
+class Profiler:
+    """Making one is a collective call. The stepper that holds it tells it of its steps."""
+
+    def __init__(self, stepper: Stepper, folder: Any, steps: int, methods: Methods | None) -> None:
+        stepper.check_usable()
+        self._steps, self._count = steps, 0
+        # Messages slow down the passes beside them, which methods that send less would not see. So
+        # under plain all-reduce the later half of the steps sends after the backward pass.
+        self.holds_buckets_back = False
+        self._plan: object = None  # under which the steps so far were made
+        self._recording: _timeline.Recording | None = None
+        answers = _team.gather(
+            lambda: (self._check(stepper, folder, methods), socket.gethostname()),
+            stepper.parameters.device,
+        )
+        if any(request != answers[0][0] for request, _ in answers):
+            raise ConfigError("all workers must call profile() in the same step, and alike")
+        # Only torchrun says how many processes a machine has.
+        neighbours = sum(host == answers[0][1] for _, host in answers)
+        self._per_node = min(stepper.team.workers_per_node, neighbours)
+        if stepper.team.workers % self._per_node:
+            raise ConfigError("profile() needs the same number of workers on each machine")
+
+    def _check(self, stepper: Stepper, folder: Any, methods: Methods | None) -> Any:
+        """Returns what all workers must agree on."""
+        if stepper.needs_steps:
+            raise ConfigError(
+                "profile() needs workers that make the same steps over a process group, which "
+                "site=, a history and train.sync_seconds rule out; profile without them"
+            )
+        if len(stepper.team.lanes) > 1 or stepper.options.group is not None:
+            raise ConfigError(
+                "profile() takes no group=, because predictions know nothing of the traffic inside "
+                "a worker; profile with one process per worker"
+            )
+        if stepper.profiler is not None or _timeline.recording is not None:
+            raise ConfigError("another profile is still being recorded")
+        if isinstance(self._steps, bool) or not isinstance(self._steps, int) or self._steps < 1:
+            raise ConfigError(f"profile() records at least 1 step, not {self._steps!r}")
+        if not isinstance(folder, str | os.PathLike):
+            raise ConfigError(f"profile() takes the folder to write to, not {folder!r}")
+        self._methods = _USUAL_METHODS if methods is None else self._checked(stepper, methods)
+        self._described = [_described(name, method) for name, method in self._methods.items()]
+        self._folder = Path(folder).absolute()
+        try:
+            if stepper.team.rank == 0:
+                self._folder.mkdir(parents=True, exist_ok=True)
+                tempfile.TemporaryFile(dir=self._folder).close()
+        except OSError as error:
+            raise ConfigError(f"profile() cannot write to {folder}: {error.strerror}") from error
+        return stepper.steps, self._steps, self._described
+
+    @staticmethod
+    def _checked(stepper: Stepper, methods: Any) -> dict[str, _config.Config]:
+        if isinstance(methods, list | tuple) and all(isinstance(one, str) for one in methods):
+            methods = dict(zip(methods, methods, strict=True))
+        if not (isinstance(methods, Mapping) and methods):
+            raise ConfigError(
+                f"methods is a list of recipes or files, or a dict of names and methods, not "
+                f"{methods!r}"
+            )
+        for name, method in methods.items():
+            try:
+                _method_costs.plan_of(stepper, method, [(8, 8)])
+            except ConfigError as error:
+                raise ConfigError(f"profile() cannot measure {name!r}: {error}") from error
+        return {str(name): method for name, method in methods.items()}
+
+    def add(self, kind: int, detail: Any = None) -> None:
+        if self._recording is not None:
+            self._recording.add(kind, detail)
+
+    def _stop(self) -> None:
+        if _timeline.recording is self._recording:
+            _timeline.recording = None
+        self._recording = None
+
+    def give_up(self, stepper: Stepper, why: str) -> None:
+        self._stop()
+        stepper.profiler = None
+        if stepper.team.rank == 0:
+            _audits.warn(f"no profile was written to {self._folder}: {why}")
+
+    def end_step(self, stepper: Stepper) -> None:
+        if self._plan is not stepper.plan:  # Parameters were added, so the steps are others.
+            self._stop()
+            self._plan, self._count = stepper.plan, 0
+        self._count += 1
+        if self._count == _WARMUP_STEPS:
+            _timeline.recording = self._recording = _timeline.Recording(stepper.parameters.device)
+        self.add(_timeline.STEP_END, stepper.steps - 1)
+        left = _WARMUP_STEPS + self._steps - self._count
+        self.holds_buckets_back = stepper.defers and left <= self._steps // 2
+        if left == 0:
+            self._finish(stepper)
+
+    def _finish(self, stepper: Stepper) -> None:
+        recording, wire, team = self._recording, stepper.wire, stepper.team
+        assert recording is not None and isinstance(wire, _wire.Wire)
+        self._stop()
+        stepper.profiler = None
+        stepper.meet(_wire.PROFILE)
+        wire.meet(_wire.PROFILE)  # Nothing holds this one up, so all leave it together.
+        events = recording.events()
+        buckets, sizes = _buckets(stepper)
+        device, links = stepper.parameters.device, None
+        if team.workers > 1:
+            links = _link_rates.measure(team, wire, device, sizes, self._per_node)
+        # All measure at once, and disturb each other as they would in training.
+        costs = [_method_costs.measure(stepper, method) for method in self._methods.values()]
+        records = _gather(wire, team.worker, [events, costs])
+        if team.rank != 0:
+            return
+        timelines = [events for events, _ in records]
+        # Starling's optimizers update inside the method's calls.
+        method_updates = stepper.plan.inner is None and not stepper.defers
+        last = max(self._steps // 2, 1) if stepper.defers else self._steps
+        computes = [c for one in timelines if (c := _compute(one, last, buckets, method_updates))]
+        if not computes:
+            return self.give_up(stepper, "no recorded step had a backward pass")
+        # No method outruns the slowest worker.
+        slowest = max(computes, key=lambda one: one.passes + one.rest)
+        source = f"{last} steps, {team.workers} workers, torch {torch.__version__}, {device.type}"
+        model = self._model(stepper, source, slowest, sizes, [costs for _, costs in records])
+        files = {
+            "model.textproto": _text(model),
+            "timeline.json": json.dumps(_timeline.trace(timelines, buckets)),
+        }
+        if links is not None:
+            jitter = _jitter([one.by_step for one in computes])
+            noise = {"distribution": "LOGNORMAL", "relative": jitter}
+            cluster = {"name": "measured", **links, "jitter": noise, "model": model}
+            files["cluster.textproto"] = _text(cluster)
+        self._write(stepper, files)
+
+    def _model(
+        self,
+        stepper: Stepper,
+        source: str,
+        compute: _Compute,
+        sizes: list[int],
+        costs: list[list[float | None]],
+    ) -> dict[str, Any]:
+        backward = sum(compute.backward)
+        shapes = collections.Counter(shape for _, shape, _ in stepper.parameters.for_engine())
+        methods = []
+        for method, *times in zip(self._described, *costs, strict=True):
+            known = [ms for ms in times if ms is not None]
+            methods.append({**method, "ms": statistics.median(known) if known else None})
+        return {
+            "name": type(stepper.model).__name__,
+            "source": source,
+            "fixed_ms": compute.passes,
+            "forward_share": compute.forward / compute.passes if compute.passes else 0,
+            "update_ms": compute.rest,
+            "bucket": [
+                {"mb": size / 1e6, "backward_share": ms / backward if backward else None}
+                for size, ms in zip(sizes, compute.backward, strict=True)
+            ],
+            "loop": {
+                "workers": stepper.team.workers,
+                "on_gpu": stepper.plan.on_gpu,
+                "float64": stepper.parameters.dtype == torch.float64,
+                "method": methods,
+                "tensor": [{"shape": shape, "count": count} for shape, count in shapes.items()],
+            },
+        }
+
+    def _write(self, stepper: Stepper, files: dict[str, str]) -> None:
+        try:
+            for name, text in files.items():
+                (self._folder / name).write_text(text, encoding="utf-8")
+        except OSError as error:  # Training matters more.
+            return self.give_up(stepper, str(error))
+        flags = f"--cluster={self._folder}/cluster.textproto"
+        if "cluster.textproto" not in files:
+            flags = f"--model={self._folder}/model.textproto --cluster=NAME --workers=N"
+        print(f"starling: the profile is written; run `starling advise {flags}`", file=sys.stderr)
+
+
+def _buckets(stepper: Stepper) -> tuple[list[range], list[int]]:
+    """Returns the tensors and the bytes of each bucket in which all-reduce would send the model."""
+    facts, parameters = stepper.facts, stepper.parameters
+    if len(facts["bucket_ends"]) == 1 and not stepper.defers:  # as other methods have it on a GPU
+        facts = stepper.plan.facts_of_all_reduce()
+    pairs = list(zip([0, *facts["bucket_ends"]], facts["bucket_ends"], strict=False))
+    size = torch.finfo(parameters.dtype).bits // 8
+    return [parameters.between(*pair) for pair in pairs], [size * (b - a) for a, b in pairs]
+
+
+def _gather(wire: _wire.Wire, worker: int, own: Any) -> list[Any]:
+    """Returns what each worker has. The wire, unlike torch's gather, names a peer that is lost."""
+    data, results = bytearray(json.dumps(own).encode()), []
+    for sender, (size,) in enumerate(wire.meet(_wire.PROFILE, len(data))):
+        text = data if sender == worker else bytearray(size)
+        wire.broadcast(torch.frombuffer(text, dtype=torch.uint8), sender)
+        results.append(json.loads(text) if worker == 0 else None)
+    return results

@@ -1,0 +1,1 @@
+"""Algorithms, topologies, compressors, partitions and metrics that users write in Python."""

@@ -1,0 +1,440 @@
+"""Calls users' parts for the plug-ins "python" (python/parts), and checks what they return."""
+
+import hashlib
+import inspect
+import itertools
+import math
+import os
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from typing import Any, NoReturn
+
+import numpy
+import torch
+
+from starling._plugins import _parts, _shared_state
+from starling._plugins._attribute_state import AttributeState
+from starling._plugins._worker import Generators, Worker
+
+Memory = tuple[memoryview, str]  # of the engine, and the name of its type
+Streams = tuple[int, int]  # the seeds of this worker and of all workers
+
+_TYPES = {"F32": torch.float32, "F64": torch.float64, "U8": torch.uint8}
+_LONGEST_PERIOD = 65536  # A generator of matrices may never end.
+
+
+def made_here(make: str, methods: Any) -> Any:
+    """Returns the value of `make` if its class is in `methods` or has no file, or else None."""
+    hidden = os.environ.get(_parts.WITHOUT_FILE_VARIABLE, "").split()
+    classes = {name: getattr(methods, name) for name in methods.__all__ if name not in hidden}
+    classes |= _parts.without_file
+    known = make.partition("(")[0].strip() in {*classes, *(f"methods.{n}" for n in methods.__all__)}
+    return eval(make, {"methods": methods, **classes}) if known else None
+
+
+def adapt(
+    part: Any, make: str
+) -> "AlgorithmAdapter | TopologyAdapter | CompressorAdapter | PartitionAdapter":
+    if isinstance(part, _parts.Algorithm):
+        return AlgorithmAdapter(part)
+    if isinstance(part, _parts.Topology):
+        return TopologyAdapter(part)
+    if isinstance(part, _parts.Compressor):
+        return CompressorAdapter(part)
+    if isinstance(part, _parts.Partition):
+        return PartitionAdapter(part)
+    if isinstance(part, type) and issubclass(part, _parts.Part):
+        raise TypeError(f"{make} is a class; write {make}()")
+    raise TypeError(f"{make} is no starling.Algorithm, Topology, Compressor or Partition")
+
+
+def _refuse(method: Callable[..., Any], problem: str) -> NoReturn:
+    """Raises an error that the engine reports at the first line of the user's `method`."""
+    error = ValueError(problem)
+    vars(error)["blamed_code"] = getattr(inspect.unwrap(method), "__code__", None)
+    raise error
+
+
+def _view(memory: Memory) -> torch.Tensor:
+    return torch.frombuffer(memory[0], dtype=_TYPES[memory[1]])
+
+
+class AlgorithmAdapter:
+    kind = "algorithm"
+
+    def __init__(self, algorithm: _parts.Algorithm) -> None:
+        self._algorithm = algorithm
+
+    def facts(self) -> dict[str, float]:
+        algorithm = self._algorithm
+        names = "needs_topology needs_symmetric needs_static takes_compressor own_local_rule"
+        facts = {name: getattr(algorithm, name) for name in names.split()}
+        for name, value in facts.items():
+            if not isinstance(value, bool):
+                raise TypeError(f"{name} is {value!r}; it must be True or False")
+        # A class written for a release without these two may use their names for something else.
+        facts["gathers"] = algorithm.gathers is True
+        facts["keeps_average"] = algorithm.keeps_average is not False
+        vectors = algorithm.vectors
+        if not isinstance(vectors, int | float) or not 0 <= vectors < math.inf:
+            raise TypeError(f"vectors is {vectors!r}; it must be a number of at least 0")
+        has_begin = type(algorithm).begin is not _parts.Algorithm.begin
+        return {**facts, "vectors": vectors, "has_begin": has_begin}
+
+    def start(
+        self,
+        rank: int,
+        workers: int,
+        dry_run: bool,
+        x: Memory,
+        g: Memory,
+        layout: Sequence[tuple[str, Sequence[int], int]],
+        services: Mapping[str, Callable[..., Any]],
+        streams: Streams,
+    ) -> list[tuple[str, int, int]]:
+        """Returns the name, address and number of elements of each state."""
+        own = vars(self._algorithm)
+        if "_starling_started" in own:
+            raise ValueError("every worker needs its own object, so `make` must call the class")
+        own["_starling_started"] = True
+        w = self._worker = Worker(
+            rank=rank,
+            workers=workers,
+            dry_run=dry_run,
+            x=_view(x),
+            g=_view(g),
+            _layout=layout,
+            _services=services,
+            _needs_topology=self._algorithm.needs_topology,
+            _gathers=self._algorithm.gathers is True,
+        )
+        self._memory = [(n, t, t.data_ptr(), t.shape) for n, t in (("w.x", w.x), ("w.g", w.g))]
+        self._attributes: AttributeState | None = None
+        AttributeState.starts += 1
+        self._call("start", -1, math.nan, False, streams)
+        AttributeState.starts += 1
+        for name, state in w._states.items():
+            if state.dtype != w.x.dtype or state.shape not in ((), w.x.shape):
+                _refuse(self._algorithm.start, f"state {name!r} has changed its type or shape")
+            self._memory.append((f"state {name!r}", state, state.data_ptr(), state.shape))
+        own["_starling_frozen"] = (
+            "but attributes are fixed after start(); make it with w.state() in start() and change "
+            "it in place"
+        )
+        if not dry_run:
+            self._attributes = AttributeState(self._algorithm, w)
+        return [(name, state.data_ptr(), state.numel()) for name, state in w._states.items()]
+
+    def begin(self, step: int, lr: float, mixes: bool, streams: Streams) -> None:
+        self._call("begin", step, lr, mixes, streams)
+
+    def step(self, step: int, lr: float, mixes: bool, streams: Streams) -> None:
+        self._call("step", step, lr, mixes, streams)
+        w = self._worker
+        if any(mixer._vector is not None for mixer in w._mixers):
+            _refuse(self._algorithm.step, "an exchange has begun, and step() does not end() it")
+        if w._updated_in != step and w._services["needs_update"]():
+            _refuse(
+                self._algorithm.step,
+                "w.update() is not called, so the optimizer would be ignored; only plain sgd "
+                "without parameter groups allows that",
+            )
+
+    def save_attributes(self) -> bytes:
+        return self._attributes.save() if self._attributes else b""
+
+    def load_attributes(self, saved: bytes) -> None:
+        if self._attributes:
+            self._attributes.load(saved)
+
+    def refuse_global_generators(self, method: str) -> NoReturn:
+        _refuse(
+            getattr(self._algorithm, method),
+            "it draws from a global random generator, so the run would not be reproducible; pass "
+            "generator=w.random or w.shared_random",
+        )
+
+    def _call(self, method: str, step: int, lr: float, mixes: bool, streams: Streams) -> None:
+        w = vars(self._worker)
+        if w.get("step") != step:  # begin() and step() share the generators.
+            w["_generators"] = Generators(shared=streams[1], own=streams[0])
+        w.update(step=step, lr=lr, mixes=mixes, _method=method)
+        function = getattr(self._algorithm, method)
+        attributes = self._attributes
+        if attributes:
+            attributes.before(step, mixes)
+        try:
+            with torch.no_grad():
+                function(self._worker)
+        finally:
+            w["_method"] = None
+        for name, tensor, address, shape in self._memory:
+            if tensor.data_ptr() != address or tensor.shape != shape:
+                _refuse(function, f"{name} has got other memory; change it in place, as by copy_()")
+        if attributes:
+            attributes.after(step, mixes, ends_step=method == "step")
+
+
+class TopologyAdapter:
+    kind = "topology"
+
+    def __init__(self, topology: _parts.Topology) -> None:
+        self._topology = topology
+
+    def serves(self, workers: int, workers_per_node: int) -> bool:
+        return bool(self._topology.serves(workers, workers_per_node))
+
+    def edges(
+        self, workers: int, workers_per_node: int, seed: int
+    ) -> Iterator[list[tuple[int, int, float]]]:
+        """Yields each matrix as its entries (to, from, weight) that are not zero."""
+        matrices = self._topology.matrices(workers, workers_per_node, seed)
+        if getattr(matrices, "ndim", None) == 2:  # a static topology
+            matrices = [matrices]
+        if not hasattr(matrices, "__iter__"):
+            self.refuse(f"expected a list of matrices, not {type(matrices).__name__}")
+        number = -1
+        for number, matrix in enumerate(matrices):
+            if number == _LONGEST_PERIOD:
+                self.refuse(f"expected one period, of at most {_LONGEST_PERIOD} matrices")
+            try:
+                weights = numpy.asarray(matrix, dtype=float)
+            except (TypeError, ValueError):
+                self.refuse(f"matrix {number} is no array of numbers")
+            if weights.shape != (workers, workers):
+                self.refuse(
+                    f"matrix {number} has shape {list(weights.shape)}, not {[workers, workers]}"
+                )
+            if not (numpy.isfinite(weights) & (weights >= 0)).all():
+                self.refuse(f"matrix {number} has a weight that is negative or not finite")
+            yield [(int(i), int(j), float(weights[i, j])) for i, j in numpy.argwhere(weights)]
+        if number < 0:
+            self.refuse("expected at least one matrix")
+
+    def refuse(self, problem: str) -> NoReturn:
+        _refuse(self._topology.matrices, problem)
+
+
+class PartitionAdapter:
+    kind = "partition"
+
+    def __init__(self, partition: _parts.Partition) -> None:
+        self._partition = partition
+
+    def assign(
+        self, examples: int, labels: bytes, groups: bytes, workers: int, seed: int
+    ) -> list[bytes]:
+        """Returns each worker's sorted indices as int64. Labels are int32, and groups int64."""
+        partition = self._partition
+        shares = partition.assign(
+            examples,
+            numpy.frombuffer(labels, numpy.int32).astype(numpy.int64) if labels else None,
+            numpy.frombuffer(groups, numpy.int64).copy() if groups else None,
+            workers,
+            numpy.random.default_rng(seed),
+        )
+        if isinstance(shares, Mapping):
+            if set(shares) != set(range(workers)):
+                self.refuse(f"the keys of the dict must be the workers, 0 to {workers - 1}")
+            shares = [shares[worker] for worker in range(workers)]
+        shares = self._first(shares, workers + 1, "the result")
+        if len(shares) != workers:
+            found = len(shares) if len(shares) < workers else "more"
+            self.refuse(f"expected a list of indices for each of {workers} workers, not {found}")
+        owned = [self._indices(share, worker, examples) for worker, share in enumerate(shares)]
+        owners = numpy.bincount(numpy.concatenate(owned), minlength=examples)
+        for name, wrong, whose in (
+            ("allows_overlap", owners > 1, "several workers"),
+            ("allows_unused", owners == 0, "no worker"),
+        ):
+            if wrong.any() and not getattr(partition, name):
+                self.refuse(
+                    f"{wrong.sum()} of {examples} examples belong to {whose}, such as example "
+                    f"{wrong.argmax()}; if that is meant, set {name} = True in the class"
+                )
+        return [indices.tobytes() for indices in owned]
+
+    def refuse(self, problem: str) -> NoReturn:
+        _refuse(self._partition.assign, problem)
+
+    def _first(self, values: Any, most: int, what: str) -> list[Any]:
+        """Returns at most `most` values, because a generator may never end."""
+        if not hasattr(values, "__iter__") or getattr(values, "ndim", None) == 0:
+            self.refuse(f"{what} must be a list, not {type(values).__name__}")
+        return list(itertools.islice(values, most))
+
+    def _indices(self, share: Any, worker: int, examples: int) -> Any:
+        whose = f"worker {worker}'s indices"
+        if not getattr(share, "ndim", 0):
+            share = self._first(share, examples + 1, whose)
+        try:
+            indices = numpy.asarray(share)
+        except (TypeError, ValueError, RuntimeError):
+            self.refuse(f"{whose} are no flat list of integers")
+        if indices.size == 0:
+            self.refuse(f"worker {worker} gets no example, and every worker needs one")
+        if indices.ndim != 1:
+            self.refuse(f"{whose} have shape {list(indices.shape)}; they must be a flat list")
+        if indices.dtype.kind not in "iu":
+            advice = {"b": "; use numpy.flatnonzero(mask)", "f": "; use astype(int)"}
+            self.refuse(
+                f"{whose} are {indices.dtype}, not integers{advice.get(indices.dtype.kind, '')}"
+            )
+        indices = numpy.sort(indices)
+        for index in int(indices[0]), int(indices[-1]):
+            if not 0 <= index < examples:
+                self.refuse(f"{whose} include {index}; training examples are 0 to {examples - 1}")
+        if (repeated := indices[1:][indices[1:] == indices[:-1]]).size:
+            self.refuse(f"{whose} include {repeated[0]} twice")
+        return indices.astype(numpy.int64)
+
+
+class CompressorAdapter:
+    """A message is the bytes of the tensors that `encode` returns, one after the other."""
+
+    kind = "compressor"
+
+    def __init__(self, compressor: _parts.Compressor) -> None:
+        self._compressor = compressor
+        # By the type and shape of a tensor, those of its message's parts.
+        self._forms: dict[tuple[Any, ...], list[tuple[torch.dtype, list[int], int]]] = {}
+        vars(compressor)["_starling_frozen"] = f"but {_KEEPS_NO_STATE}"
+        self._shared = _shared_state.SharedState(compressor)
+        self._first = self._shared.snapshot()
+        self._outcomes: dict[tuple[Any, ...], bytes] = {}  # of the trials, by the keys of _forms
+        self._calls = itertools.count(1)
+
+    def try_encode(self, shape: list[int], type_name: str) -> int:
+        """Learns the form of messages for such a tensor, and returns their length in bytes."""
+        parts, again = (self._trial(shape, type_name) for _ in range(2))
+        if not sum(part.numel() for part in parts):
+            _refuse(self._compressor.encode, f"the message for shape {shape} is empty")
+        if not torch.equal(_packed(parts), _packed(again)):
+            self._refuse_state(self._compressor.encode, self._changed())
+            _refuse(self._compressor.encode, _NOT_REPEATABLE + "random.own or random.shared")
+        self._forms[(type_name, *shape)] = _form_of(parts)
+        return len(_packed(parts))
+
+    def try_decode(self, shape: list[int], type_name: str) -> None:
+        message = _packed(self._trial(shape, type_name))
+        first, second = (self._decode(shape, type_name, message, 0) for _ in range(2))
+        if not torch.equal(_packed([first]), _packed([second])):
+            self._refuse_state(self._compressor.decode, self._changed())
+            _refuse(self._compressor.decode, _NOT_REPEATABLE + "random.shared")
+        is_first = not self._outcomes  # Later, other workers may be calling it too.
+        self._outcomes[(type_name, *shape)] = _digest(message, first)
+        if is_first and self._changed():
+            # Equal calls leave scratch memory and caches as they were, unlike a counter.
+            before = self._shared.snapshot()
+            self._repeat_trial(shape, type_name)
+            changed = _shared_state.changes(before, self._shared.snapshot())
+            self._refuse_state(self._compressor.encode, changed)
+            # Other values show what remembers its inputs, such as a running maximum.
+            self._trial(shape, type_name, seed=1, scale=16)
+            self._repeat_trial(shape, type_name)
+
+    def encode(
+        self, shape: list[int], values: Memory, shared: int, own: int, message: Memory
+    ) -> None:
+        # A copy, because the engine still needs the values.
+        parts = self._encode(_view(values).view(shape).clone(), Generators(shared, own))
+        found, expected = _form_of(parts), self._forms[(values[1], *shape)]
+        if found != expected:
+            _refuse(
+                self._compressor.encode,
+                f"it returns {_text(found)} now and {_text(expected)} for other values of shape "
+                f"{shape}; the size of a message must not depend on the values",
+            )
+        _view(message).copy_(_packed(parts))
+        calls = next(self._calls)
+        if calls & (calls - 1) == 0:  # State may take effect late.
+            prefix = "self" if _shared_state.in_own_loop() else ""
+            if any(path.startswith(prefix) for path in self._changed()):
+                self._repeat_trial(shape, values[1])
+
+    def add(
+        self, shape: list[int], message: Memory, weight: float, shared: int, out: Memory
+    ) -> None:
+        _view(out).add_(self._decode(shape, out[1], _view(message), shared) * weight)
+
+    def _changed(self) -> list[str]:
+        return _shared_state.changes(self._first, self._shared.snapshot(), with_growth=True)
+
+    def _refuse_state(self, method: Callable[..., Any], changed: list[str]) -> None:
+        if changed:
+            _refuse(method, f"it changes {changed[0]} from call to call, but {_KEEPS_NO_STATE}")
+
+    def _repeat_trial(self, shape: list[int], type_name: str) -> None:
+        """Refuses a compressor whose earlier calls have changed the outcome of the trial."""
+        key, parts = (type_name, *shape), self._trial(shape, type_name)
+        if _form_of(parts) == self._forms[key]:
+            message = _packed(parts)
+            if _digest(message, self._decode(shape, type_name, message, 0)) == self._outcomes[key]:
+                return
+        self._refuse_state(self._compressor.encode, self._changed())
+
+    def _trial(
+        self, shape: list[int], type_name: str, seed: int = 0, scale: float = 1
+    ) -> list[torch.Tensor]:
+        generator = torch.Generator().manual_seed(seed)
+        values = torch.randn(shape, dtype=_TYPES[type_name], generator=generator, device="cpu")
+        return self._encode(values.mul_(scale), Generators(shared=0, own=1))
+
+    def _encode(self, values: torch.Tensor, random: Generators) -> list[torch.Tensor]:
+        with torch.no_grad():
+            result = self._compressor.encode(values, random)
+        parts = list(result) if isinstance(result, tuple | list) else [result]
+        for part in parts:
+            if not isinstance(part, torch.Tensor) or part.layout != torch.strided:
+                _refuse(
+                    self._compressor.encode,
+                    f"it must return dense tensors, not a {type(part).__name__}",
+                )
+        return parts
+
+    def _decode(
+        self, shape: list[int], type_name: str, message: torch.Tensor, shared: int
+    ) -> torch.Tensor:
+        """Returns the flat tensor that `message` stands for."""
+        form = self._forms[(type_name, *shape)]
+        pieces = message.split([size for _, _, size in form])
+        # The copies are aligned, and the user's to change.
+        parts = [
+            piece.clone().view(dtype).view(extent) if size else piece.new_empty(extent, dtype=dtype)
+            for piece, (dtype, extent, size) in zip(pieces, form, strict=True)
+        ]
+        with torch.no_grad():
+            values = self._compressor.decode(parts, torch.Size(shape), Generators(shared))
+        if not isinstance(values, torch.Tensor) or list(values.shape) != shape:
+            found = list(values.shape) if torch.is_tensor(values) else type(values).__name__
+            _refuse(
+                self._compressor.decode, f"it must return a tensor of shape {shape}, not {found}"
+            )
+        return values.detach().to("cpu", _TYPES[type_name]).reshape(-1)
+
+
+_NOT_REPEATABLE = (
+    "two calls with equal arguments differ, so workers would disagree; draw random numbers with "
+    "generator="
+)
+_KEEPS_NO_STATE = (
+    "a compressor serves all workers and keeps no state; the engine does the error feedback, and "
+    "other state belongs in an algorithm's w.state()"
+)
+
+
+def _digest(*tensors: torch.Tensor) -> bytes:
+    return hashlib.sha256(_packed(list(tensors)).numpy()).digest()
+
+
+def _form_of(parts: list[torch.Tensor]) -> list[tuple[torch.dtype, list[int], int]]:
+    return [(part.dtype, list(part.shape), part.numel() * part.element_size()) for part in parts]
+
+
+def _text(form: list[tuple[torch.dtype, list[int], int]]) -> str:
+    return ", ".join(f"{dtype} {shape}" for dtype, shape, _ in form)
+
+
+def _packed(parts: list[torch.Tensor]) -> torch.Tensor:
+    # Not reshape(), which keeps the stride of a single element, and view() refuses that.
+    flat = (part.new_empty(part.numel(), device="cpu").copy_(part.flatten()) for part in parts)
+    return torch.cat([part.detach().view(torch.uint8) for part in flat if part.numel()])

@@ -1,0 +1,271 @@
+"""Reads and replaces what one Python object holds, without running the code of its class."""
+
+import array
+import collections
+import contextlib
+import dataclasses
+import decimal
+import enum
+import fractions
+import functools
+import gc
+import io
+import itertools
+import json
+import logging
+import operator
+import pathlib
+import random
+import threading
+import types
+from collections.abc import Iterable, Iterator
+from typing import Any
+
+import numpy
+import torch
+
+from starling._plugins._parts import Part
+
+ATOMS = (
+    *(type(None), type(...), bool, int, float, complex, str, bytes, range, slice, enum.Enum),
+    *(fractions.Fraction, decimal.Decimal, pathlib.PurePath),
+    *(numpy.generic, numpy.dtype, torch.dtype, torch.device, torch.Size),
+)
+SCALARS = frozenset((type(None), bool, int, float, str))  # JSON has them
+
+# Objects of these modules belong to the process or to the engine, and are no state of a method.
+_RESOURCES = tuple(
+    "_thread. asyncio. concurrent. logging. matplotlib. mlflow. multiprocessing. socket. "
+    "starling._ subprocess. tempfile. tensorboard threading. torch._dynamo. torch.cuda. "
+    "torch.distributed. torch.profiler. torch.utils.tensorboard. tqdm. typing. wandb. "
+    "weakref.".split()
+)
+
+
+@dataclasses.dataclass
+class Content:
+    """The objects that an object refers to, in lists by their role, and its `plain` values."""
+
+    parts: dict[str, list[Any]] = dataclasses.field(default_factory=dict)
+    plain: Any = None
+
+    def is_same(self, other: "Content") -> bool:
+        if self.plain != other.plain or self.parts.keys() != other.parts.keys():
+            return False
+        return all(
+            len(mine) == len(other.parts[role]) and all(map(operator.is_, mine, other.parts[role]))
+            for role, mine in self.parts.items()
+        )
+
+    def children(self) -> Iterator[tuple[str, Any]]:
+        """Yields the objects that are no atoms, each with what follows its owner in a path."""
+        for role, values in self.parts.items():
+            if not set(map(type, values)) <= SCALARS:
+                for label, value in zip(self.labels(role), values, strict=True):
+                    if not isinstance(value, ATOMS):
+                        yield label, value
+
+    def labels(self, role: str) -> Iterable[str]:
+        if role == "attributes":
+            return (f".{name}" for name in self.parts["names"])
+        if role == "values":
+            keys = enumerate(self.parts["keys"])
+            return (f"[{key!r}]" if _is_literal(key) else f"[#{i}]" for i, key in keys)
+        prefix = "" if role == "entries" else f".{role}"
+        count = len(self.parts[role])
+        return [prefix] if prefix and count == 1 else (f"{prefix}[{i}]" for i in range(count))
+
+
+def _is_literal(key: Any) -> bool:
+    return all(map(_is_literal, key)) if type(key) is tuple else isinstance(key, ATOMS)
+
+
+def is_resource(value: Any) -> bool:
+    """Returns whether `value` is code, a file, a lock or the like, which nobody looks into."""
+    if isinstance(value, Part):
+        return False
+    kinds = (type, types.ModuleType, io.IOBase, threading.Thread, logging.Logger, logging.Handler)
+    return isinstance(value, kinds) or f"{type(value).__module__}.".startswith(_RESOURCES)
+
+
+def is_iterator(value: Any) -> bool:
+    """Returns whether `value` has a position that Python lets nobody set."""
+    return isinstance(value, Iterator) and not hasattr(value, "__dict__") and not _slots(value)
+
+
+def is_dense(value: Any) -> bool:
+    return (
+        type(value) in (torch.Tensor, torch.nn.Parameter)
+        and value.layout == torch.strided
+        and not (value.is_quantized or value.is_meta or value.is_nested)
+        and not (value.is_conj() or value.is_neg())
+    )
+
+
+def _slots(value: Any) -> dict[str, Any]:
+    return {
+        name: slot
+        for kind in type(value).__mro__
+        if "__slots__" in vars(kind)
+        for name, slot in vars(kind).items()
+        if isinstance(slot, types.MemberDescriptorType)
+    }
+
+
+def _attributes(value: Any) -> dict[str, Any]:
+    found = dict(vars(value)) if type(value).__dictoffset__ else {}
+    for name, slot in _slots(value).items():
+        with contextlib.suppress(AttributeError):  # It is not set.
+            found[name] = slot.__get__(value)
+    return {name: item for name, item in found.items() if not str(name).startswith("_starling_")}
+
+
+def _dict_type(value: Any) -> Any:
+    return collections.OrderedDict if isinstance(value, collections.OrderedDict) else dict
+
+
+def _as_text(state: Any) -> str:
+    return json.dumps(state, default=lambda values: values.tolist())
+
+
+def _of_iterator(value: Any, content: Content) -> None:
+    held = gc.get_referents(value)
+    if isinstance(value, types.GeneratorType):
+        frame = value.gi_frame
+        content.parts["locals"] = list(frame.f_locals.values()) if frame else []
+        held = [item for item in held if is_iterator(item)]  # those of its `for` loops
+        content.plain = frame and frame.f_lasti
+    elif isinstance(value, itertools.count):
+        content.plain = repr(value)
+    else:
+        content.plain = operator.length_hint(value, -1)
+    content.parts["source"] = held
+
+
+def _of_function(value: types.FunctionType, content: Content) -> None:
+    content.parts["closure"] = list(value.__closure__ or ())
+    content.parts["defaults"] = [
+        *(value.__defaults__ or ()),
+        *(value.__kwdefaults__ or {}).values(),
+    ]
+
+
+def content_of(value: Any) -> Content:
+    """Returns what `value` holds, apart from the memory of a dense tensor or an array."""
+    content = Content()
+    parts = content.parts
+    attributes = _attributes(value)
+    parts["names"], parts["attributes"] = list(attributes), list(attributes.values())
+    if isinstance(value, dict):
+        items = list(_dict_type(value).items(value))
+        parts["keys"], parts["values"] = [k for k, _ in items], [v for _, v in items]
+        if isinstance(value, collections.defaultdict):
+            parts["default_factory"] = [value.default_factory]
+    elif isinstance(value, list | tuple | set | frozenset | collections.deque):
+        parts["entries"] = list(value)
+        content.plain = value.maxlen if isinstance(value, collections.deque) else None
+    elif isinstance(value, torch.Tensor):
+        parts["grad"] = [value.grad if value.is_leaf else None]
+        if is_dense(value):
+            content.plain = [value.data_ptr(), str(value.dtype), value.shape, value.stride()]
+        else:
+            content.plain = value._version
+    elif isinstance(value, numpy.ndarray):
+        if value.dtype == object:
+            parts["entries"] = list(value.flat)
+    elif isinstance(value, bytearray | array.array):
+        content.plain = bytes(value).hex()
+    elif isinstance(value, torch.Generator):
+        content.plain = _as_text(value.get_state())
+    elif isinstance(value, random.Random) and not isinstance(value, random.SystemRandom):
+        content.plain = _as_text(value.getstate())
+    elif isinstance(value, numpy.random.RandomState):
+        content.plain = _as_text(value.get_state(legacy=False))
+    elif isinstance(value, numpy.random.BitGenerator):
+        content.plain = _as_text(value.state)
+    elif isinstance(value, numpy.random.Generator):
+        parts["bit_generator"] = [value.bit_generator]
+    elif isinstance(value, types.CellType):
+        parts["cell_contents"] = []
+        with contextlib.suppress(ValueError):  # It is empty.
+            parts["cell_contents"] = [value.cell_contents]
+    elif isinstance(value, types.FunctionType):
+        _of_function(value, content)
+    elif isinstance(value, types.MethodType | types.BuiltinMethodType | types.MethodWrapperType):
+        parts["__self__"] = [value.__self__]
+    elif isinstance(value, functools.partial):
+        parts["arguments"] = [value.func, *value.args, *value.keywords.values()]
+    elif is_iterator(value):
+        _of_iterator(value, content)
+    return content
+
+
+def _put_attributes(value: Any, attributes: dict[str, Any]) -> None:
+    slots = _slots(value)
+    for name in _attributes(value).keys() - attributes.keys():
+        if name in slots:
+            slots[name].__delete__(value)
+        else:
+            del vars(value)[name]
+    for name, item in attributes.items():
+        if name in slots:
+            slots[name].__set__(value, item)
+        else:
+            vars(value)[name] = item
+
+
+def put(value: Any, content: Content) -> None:
+    """Gives `value` the content that an object of its type had, apart from a tensor's data."""
+    parts, plain = content.parts, content.plain
+    _put_attributes(value, dict(zip(parts["names"], parts["attributes"], strict=True)))
+    if isinstance(value, dict):
+        kind = _dict_type(value)
+        kind.clear(value)
+        for key, item in zip(parts["keys"], parts["values"], strict=True):
+            kind.__setitem__(value, key, item)
+        if isinstance(value, collections.defaultdict):
+            [value.default_factory] = parts["default_factory"]
+    elif isinstance(value, list):
+        list.__init__(value, parts["entries"])
+    elif isinstance(value, set):
+        set.__init__(value, parts["entries"])
+    elif isinstance(value, collections.deque):
+        collections.deque.__init__(value, parts["entries"], plain)
+    elif isinstance(value, torch.Tensor):
+        if value.is_leaf:
+            [value.grad] = parts["grad"]
+    elif isinstance(value, numpy.ndarray):
+        for i, item in enumerate(parts.get("entries", ())):
+            value[numpy.unravel_index(i, value.shape)] = item
+    elif isinstance(value, bytearray):
+        value[:] = bytes.fromhex(plain)
+    elif isinstance(value, array.array):
+        value[:] = array.array(value.typecode, bytes.fromhex(plain))
+    elif isinstance(value, torch.Generator):
+        value.set_state(torch.tensor(json.loads(plain), dtype=torch.uint8, device="cpu"))
+    elif isinstance(value, random.Random) and plain is not None:
+        version, words, gaussian = json.loads(plain)
+        value.setstate((version, tuple(words), gaussian))
+    elif isinstance(value, numpy.random.RandomState):
+        value.set_state(json.loads(plain))
+    elif isinstance(value, numpy.random.BitGenerator):
+        value.state = json.loads(plain)
+    elif isinstance(value, types.CellType) and parts["cell_contents"]:
+        [value.cell_contents] = parts["cell_contents"]
+
+
+def empty(kind: Any) -> Any:
+    """Returns an object for `put` to fill. Raises TypeError if `kind` hides what it holds."""
+    if kind in (torch.Generator, numpy.random.RandomState, bytearray):
+        return kind()
+    if issubclass(kind, numpy.random.BitGenerator) and kind.__module__.startswith("numpy."):
+        return kind(0)
+    bases: Any = (collections.OrderedDict, collections.defaultdict, dict, list, set)
+    bases += (collections.deque, types.SimpleNamespace, random.Random)
+    base = next((base for base in bases if issubclass(kind, base)), None)
+    if base is not None:
+        return base.__new__(kind)
+    # A class written in Python has attributes, and no other room than an object's header for them.
+    if kind is not object and not kind.__dictoffset__ and not hasattr(kind, "__slots__"):
+        raise TypeError(kind)
+    return object.__new__(kind)

@@ -1,0 +1,249 @@
+"""Writes Python objects as JSON and raw memory, and reads them back.
+
+Unlike pickle, reading imports nothing and calls no code that the data name, so a state_dict that
+torch.load takes with weights_only stays harmless. Objects that both sides know go by their paths.
+"""
+
+import decimal
+import enum
+import fractions
+import pathlib
+import sys
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+import numpy
+import torch
+
+from starling._plugins import _contents
+from starling._plugins._contents import Content
+from starling._plugins._storages import Storage
+
+# The atoms that their text describes.
+_BY_TEXT: dict[str, Any] = {
+    kind.__name__: kind
+    for kind in (complex, fractions.Fraction, decimal.Decimal, pathlib.PosixPath, torch.device)
+}
+_BY_BOUNDS: dict[str, Any] = {"range": range, "slice": slice}
+
+
+class UnsavableError(Exception):
+    """An object holds something that Python gives no access to."""
+
+    def __init__(self, value: Any) -> None:
+        super().__init__(type(value).__name__)
+        self.is_iterator = _contents.is_iterator(value)
+
+
+def _named(module: str, name: str) -> Any:
+    found: Any = sys.modules.get(module)
+    for word in name.split("."):
+        found = getattr(found, word, None)
+    return found
+
+
+def _torch_type(name: str) -> Any:
+    return vars(torch)[name.removeprefix("torch.")]
+
+
+class Encoder:
+    """`paths` are those of the known objects, by their ids. `storages` are known too."""
+
+    def __init__(self, paths: Mapping[int, str], storages: Mapping[str, Storage]) -> None:
+        self._paths = paths
+        self._known = [(p, s.device, s.address, s.address + s.size) for p, s in storages.items()]
+        self._numbers: dict[int, tuple[int, Any]] = {}  # It keeps the objects, and so their ids.
+        self._addresses: dict[tuple[torch.device, int, int], int] = {}
+        self.new_storages: list[Storage] = []
+
+    def content(self, value: Any) -> dict[str, Any]:
+        content = _contents.content_of(value)
+        record: dict[str, Any] = {"plain": content.plain, "parts": {}}
+        if isinstance(value, torch.Tensor):
+            record["plain"], record["data"] = None, self._tensor(value)
+        for role, items in content.parts.items():
+            record["parts"][role] = [self.value(item) for item in items]
+        return record
+
+    def value(self, value: Any) -> Any:
+        kind = type(value)
+        if kind in _contents.SCALARS:
+            return value
+        if id(value) in self._paths:
+            return ["known", self._paths[id(value)]]
+        if id(value) in self._numbers:
+            return ["again", self._numbers[id(value)][0]]
+        if (record := self._immutable(value)) is not None:
+            return record
+        number = len(self._numbers)
+        self._numbers[id(value)] = number, value
+        if isinstance(value, torch.Tensor):
+            is_parameter = kind is torch.nn.Parameter
+            needs_grad = value.requires_grad and value.is_leaf
+            return ["tensor", number, is_parameter, needs_grad, self.content(value)]
+        if kind is numpy.ndarray and not value.dtype.hasobject:
+            return ["array", number, *self._array(value)]
+        if kind is numpy.random.Generator:
+            return ["generator", number, self.value(value.bit_generator)]
+        if _contents.is_resource(value) or _contents.is_iterator(value):
+            raise UnsavableError(value)
+        try:
+            _contents.empty(kind)
+        except TypeError:
+            raise UnsavableError(value) from None
+        return ["object", number, self.value(kind), self.content(value)]
+
+    def _immutable(self, value: Any) -> list[Any] | None:
+        kind = type(value)
+        if _BY_TEXT.get(kind.__name__) is kind:
+            return ["text", kind.__name__, str(value)]
+        if _BY_BOUNDS.get(kind.__name__) is kind:
+            return ["bounds", kind.__name__, self.value((value.start, value.stop, value.step))]
+        if kind is bytes:
+            return ["bytes", value.hex()]
+        if kind is torch.dtype:
+            return ["torch type", str(value)]
+        if isinstance(value, numpy.dtype):
+            return ["numpy type", self.value(numpy.lib.format.dtype_to_descr(value))]
+        if isinstance(value, numpy.generic):
+            return ["scalar", self.value(value.dtype), value.tobytes().hex()]
+        if isinstance(value, enum.Enum):
+            return ["member", self.value(kind), value.name]
+        if kind in (tuple, frozenset, torch.Size) or (
+            isinstance(value, tuple) and hasattr(kind, "_make")  # a named tuple
+        ):
+            return ["tuple", self.value(kind), [self.value(item) for item in value]]
+        if isinstance(value, _contents.ATOMS):
+            raise UnsavableError(value)
+        if callable(value):
+            module = getattr(value, "__module__", None) or ""
+            for name in getattr(value, "__qualname__", ""), getattr(value, "__name__", ""):
+                if _named(module, name) is value:
+                    return ["named", module, name]
+        return None
+
+    def _place(self, storage: Storage, address: int, unit: int) -> tuple[str | int, int]:
+        """Returns the path or number of the storage that holds `address`, and the offset in it."""
+        key = device, first, size = storage.device, storage.address, storage.size
+        for path, its_device, begin, end in self._known:
+            is_inside = begin <= first < first + size <= end and device == its_device
+            if is_inside and (address - begin) % unit == 0:
+                return path, (address - begin) // unit
+        if key not in self._addresses or not size:
+            self._addresses[key] = len(self.new_storages)
+            self.new_storages.append(storage)
+        return self._addresses[key], (address - first) // unit
+
+    def _tensor(self, tensor: torch.Tensor) -> list[Any]:
+        if tensor.layout == torch.sparse_coo:
+            parts = tensor._indices(), tensor._values()
+            return ["sparse", *map(self._tensor, parts), list(tensor.shape), tensor.is_coalesced()]
+        if not _contents.is_dense(tensor):
+            raise UnsavableError(tensor)
+        storage, unit = Storage(tensor), tensor.element_size()
+        place = self._place(storage, storage.address + tensor.storage_offset() * unit, unit)
+        return [str(tensor.dtype), *place, list(tensor.shape), list(tensor.stride())]
+
+    def _array(self, values: Any) -> list[Any]:
+        if not values.nbytes:
+            return [self.value(values.dtype), values.shape, None]
+        if Storage.of(values) is None:
+            values = values.copy()
+        storage = Storage.of(values)
+        assert storage is not None
+        place = self._place(storage, values.ctypes.data, 1)
+        return [self.value(values.dtype), values.shape, [*place, values.strides]]
+
+
+class Decoder:
+    """Raises LookupError, TypeError, ValueError or RuntimeError for data that do not fit."""
+
+    def __init__(
+        self, known: Mapping[str, Any], storages: Mapping[str, Storage], new: Sequence[Storage]
+    ) -> None:
+        self._known = known
+        self._storages: dict[str | int, Storage] = dict(enumerate(new))
+        self._storages.update(storages.items())
+        self._made: dict[int, Any] = {}
+
+    def fill(self, value: Any, record: Mapping[str, Any]) -> None:
+        """Gives a known object the content of `record`."""
+        if "data" in record:
+            data = self._tensor(record["data"])
+            if data.is_sparse:
+                value.copy_(data)
+            elif _geometry(value) != _geometry(data):
+                value.data = data
+        self._put(value, record)
+
+    def _put(self, value: Any, record: Mapping[str, Any]) -> None:
+        parts = {role: list(map(self.value, items)) for role, items in record["parts"].items()}
+        _contents.put(value, Content(parts, record["plain"]))
+
+    def value(self, record: Any) -> Any:
+        match record:
+            case ["known", path]:
+                return self._known[path]
+            case ["again", number]:
+                return self._made[number]
+            case ["named", module, name]:
+                if (found := _named(module, name)) is None:
+                    raise LookupError(f"{module}.{name}")
+                return found
+            case ["text", kind, text]:
+                return _BY_TEXT[kind](text)
+            case ["bounds", kind, bounds]:
+                return _BY_BOUNDS[kind](*self.value(bounds))
+            case ["bytes", text]:
+                return bytes.fromhex(text)
+            case ["torch type", name]:
+                return _torch_type(name)
+            case ["numpy type", description]:
+                return numpy.lib.format.descr_to_dtype(self.value(description))
+            case ["scalar", dtype, text]:
+                return numpy.frombuffer(bytes.fromhex(text), self.value(dtype))[0]
+            case ["member", kind, name]:
+                return self.value(kind).__members__[name]
+            case ["tuple", kind, items]:
+                kind, items = self.value(kind), list(map(self.value, items))
+                return (
+                    kind(items) if kind in (frozenset, torch.Size) else tuple.__new__(kind, items)
+                )
+            case ["tensor", number, is_parameter, needs_grad, content]:
+                made = self._tensor(content["data"])
+                made = torch.nn.Parameter(made, requires_grad=False) if is_parameter else made
+                self._made[number] = made.requires_grad_(needs_grad)
+                self._put(made, content)
+            case ["array", number, dtype, shape, place]:
+                self._made[number] = self._array(self.value(dtype), shape, place)
+            case ["generator", number, bits]:
+                self._made[number] = numpy.random.Generator(self.value(bits))
+            case ["object", number, kind, content]:
+                self._made[number] = _contents.empty(self.value(kind))
+                self._put(self._made[number], content)
+            case list() | dict():
+                raise ValueError("an entry is of no known kind")
+            case _:
+                return record
+        return self._made[number]
+
+    def _tensor(self, record: Sequence[Any]) -> torch.Tensor:
+        if record[0] == "sparse":
+            _, indices, values, shape, is_coalesced = record
+            made = torch.sparse_coo_tensor(self._tensor(indices), self._tensor(values), shape)
+            return made.coalesce() if is_coalesced else made
+        dtype, storage, offset, shape, stride = record
+        return self._storages[storage].view(_torch_type(dtype), offset, shape, stride)
+
+    def _array(self, dtype: Any, shape: Sequence[int], place: Sequence[Any] | None) -> Any:
+        if dtype.hasobject:
+            raise TypeError("an array holds objects")
+        if place is None:
+            return numpy.empty(shape, dtype)
+        storage, offset, strides = place
+        memory = self._storages[storage].view(torch.uint8).numpy()
+        return numpy.ndarray(shape, dtype, memory, offset, strides)
+
+
+def _geometry(tensor: torch.Tensor) -> tuple[Any, ...]:
+    return tensor.data_ptr(), tensor.dtype, tensor.shape, tensor.stride()

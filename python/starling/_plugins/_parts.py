@@ -1,0 +1,210 @@
+"""The classes that users derive their algorithms, topologies, compressors and partitions from."""
+
+from __future__ import annotations
+
+import abc
+import ast
+import linecache
+import math
+import os
+import sys
+from collections.abc import Iterable, Mapping, Sequence
+from types import FrameType
+from typing import TYPE_CHECKING, Any
+
+from starling._errors import ConfigError
+
+if TYPE_CHECKING:
+    import numpy
+    import torch
+    from numpy.typing import NDArray
+
+    from starling._plugins._worker import Generators, Worker
+
+# The classes that no run could import, by name. An engine in this process finds them here.
+without_file: dict[str, type] = {}
+# Tells a child process their names, so that it takes no class of starling.methods in their place.
+WITHOUT_FILE_VARIABLE = "STARLING_CLASSES_WITHOUT_FILE"
+
+
+class _RecordsCall(abc.ABCMeta):
+    def __call__(cls, *arguments: Any, **options: Any) -> Any:
+        part = super().__call__(*arguments, **options)
+        vars(part)["_starling_call"] = arguments, options
+        return part
+
+
+class Part(metaclass=_RecordsCall):
+    """An object that stands in a config for its file and the call that made it."""
+
+    def __setattr__(self, name: str, value: Any) -> None:
+        own = vars(self)
+        # `self.m += g` assigns the same tensor again.
+        if "_starling_call" in own and getattr(self, name, own) is not value:
+            if "_starling_frozen" in own:
+                raise AttributeError(f"self.{name} is assigned, {own['_starling_frozen']}")
+            own["_starling_changed"] = name
+        super().__setattr__(name, value)
+
+    def _as_config(self) -> dict[str, Any]:
+        kind, own = type(self), vars(self)
+        if "_starling_changed" in own:
+            raise ConfigError(
+                f"{kind.__name__}.{own['_starling_changed']} was assigned after construction, but "
+                "workers build their own objects from the constructor's arguments; pass it there"
+            )
+        arguments, options = own["_starling_call"]
+        words = [_literal(value, kind) for value in arguments]
+        words += [f"{name}={_literal(value, kind)}" for name, value in options.items()]
+        is_built_in = kind.__module__ == "starling.methods"
+        file = None if is_built_in else _importable_file(kind)
+        if file is None and not is_built_in:
+            without_file[kind.__name__] = kind
+        make = f"{kind.__qualname__ if file else kind.__name__}({', '.join(words)})"
+        if is_built_in and kind.__name__ in without_file:
+            make = "methods." + make
+        return {"name": "python", "config": {"file": file, "make": make}}
+
+
+class Algorithm(Part):
+    """A training algorithm, written for one worker. Every worker builds its own object.
+
+    Define `step`, and `start` and `begin` if you need them. Configs are checked against the class
+    attributes below.
+    """
+
+    vectors: float = 1
+    """How many vectors of the model's size it exchanges per mixing. Predictions use it."""
+    needs_topology: bool = True
+    """False if it uses averagers only."""
+    needs_symmetric: bool = False
+    """Whether the mixing matrix must be symmetric."""
+    needs_static: bool = False
+    """Whether the mixing matrix must be the same in every step."""
+    takes_compressor: bool = True
+    """Whether it works with `mixing.compressor`."""
+    own_local_rule: bool = False
+    """Whether it brings its own momentum, so that the optimizer must be plain SGD."""
+    gathers: bool = False
+    """Whether it uses `w.gatherer()`. It then takes neither a compressor nor `mixing.rounds`."""
+    keeps_average: bool = True
+    """False if mixing is not meant to keep the workers' mean. `gathers` implies that."""
+
+    def start(self, w: Worker) -> None:
+        """Makes state, mixers, averagers and gatherers. A resumed run loads the state then."""
+
+    def begin(self, w: Worker) -> None:
+        """Runs before the forward pass, to start exchanges that overlap with it."""
+
+    def step(self, w: Worker) -> None:
+        """Runs after the backward pass, and leaves the next step's parameters in `w.x`."""
+        raise NotImplementedError("an algorithm defines step(self, w)")
+
+
+class Topology(Part):
+    """A periodic sequence of mixing matrices. Define `matrices`."""
+
+    def matrices(self, workers: int, workers_per_node: int, seed: int) -> Iterable[Any]:
+        """Returns one period of `workers` x `workers` matrices W, for x_i <- sum_j W[i, j] x_j.
+
+        Weights are not negative, and each column sums to one in float64.
+        """
+        raise NotImplementedError("define matrices(self, workers, workers_per_node, seed)")
+
+    def serves(self, workers: int, workers_per_node: int) -> bool:
+        """Returns whether the topology exists for so many workers."""
+        return True
+
+
+class Compressor(Part):
+    """A lossy encoding of one tensor. It keeps no state: the engine does the error feedback."""
+
+    def encode(
+        self, values: torch.Tensor, random: Generators
+    ) -> torch.Tensor | Sequence[torch.Tensor]:
+        """Returns the tensors to send. Their shapes and types must not depend on the values."""
+        raise NotImplementedError("a compressor defines encode(self, values, random)")
+
+    def decode(
+        self, parts: Sequence[torch.Tensor], shape: torch.Size, random: Generators
+    ) -> torch.Tensor:
+        """Returns the tensor of `shape` that `parts`, the result of `encode`, stand for."""
+        raise NotImplementedError("a compressor defines decode(self, parts, shape, random)")
+
+
+class Partition(Part):
+    """An assignment of the training examples to the workers. Define `assign`."""
+
+    allows_overlap: bool = False
+    """Whether several workers may own an example. Each then trains on it as on its others."""
+    allows_unused: bool = False
+    """Whether an example may belong to no worker. Nobody then trains on it."""
+
+    def assign(
+        self,
+        examples: int,
+        labels: NDArray[numpy.int64] | None,
+        groups: NDArray[numpy.int64] | None,
+        workers: int,
+        random: numpy.random.Generator,
+    ) -> Iterable[Any]:
+        """Returns each worker's indices, from 0 to `examples` - 1, in a list or a dict by rank.
+
+        `labels` and `groups` have an entry per example, or are None if the dataset has none.
+        `random` follows the run's seed. The order of a worker's indices has no effect.
+        """
+        raise NotImplementedError("define assign(self, examples, labels, groups, workers, random)")
+
+
+def _literal(value: Any, kind: type) -> str:
+    """Returns an expression that evaluates to an argument of `kind` in any file."""
+    if getattr(value, "ndim", None) == 0:  # a scalar of NumPy or torch
+        value = value.item()
+    if type(value) is float and not math.isfinite(value):
+        return f"float('{value}')"
+    if value is None or type(value) in (bool, int, float, str):
+        return repr(value)
+    if type(value) in (list, tuple):
+        items = ", ".join(_literal(item, kind) for item in value)
+        return f"[{items}]" if type(value) is list else f"({items}{',' * (len(value) == 1)})"
+    if isinstance(value, Mapping):
+        pairs = (f"{_literal(key, kind)}: {_literal(item, kind)}" for key, item in value.items())
+        return "{" + ", ".join(pairs) + "}"
+    raise ConfigError(
+        f"the arguments of {kind.__name__} become part of the config, so they must be numbers, "
+        f"strings, or lists, tuples and dicts of them, not a {type(value).__name__}"
+    )
+
+
+def _importable_file(kind: type) -> str | None:
+    """Returns the file from which another process can import `kind`, if there is one."""
+    found: Any = sys.modules.get(kind.__module__)
+    file = getattr(found, "__file__", None)
+    for name in kind.__qualname__.split("."):
+        found = getattr(found, name, None)
+    # By name, because a module may have been reloaded since the object was made.
+    if not file or not file.endswith(".py") or not isinstance(found, type):
+        return None
+    if kind.__module__ == "__main__" and not _is_under_main_guard(file):
+        return None
+    return os.path.abspath(file)
+
+
+def _is_under_main_guard(script: str) -> bool:
+    """Returns whether importing the running script would leave out the line that it is at."""
+    frame: FrameType | None = sys._getframe()
+    line = 0
+    while frame is not None:
+        if frame.f_code.co_name == "<module>" and frame.f_globals.get("__name__") == "__main__":
+            line = frame.f_lineno if frame.f_globals.get("__file__") == script else line
+        frame = frame.f_back
+    try:
+        statements = ast.parse("".join(linecache.getlines(script))).body
+    except SyntaxError:  # It has been edited since it started.
+        return False
+    return any(
+        isinstance(statement, ast.If)
+        and ast.unparse(statement.test) == "__name__ == '__main__'"
+        and statement.lineno <= line <= (statement.body[-1].end_lineno or 0)
+        for statement in statements
+    )

@@ -1,0 +1,174 @@
+"""Watches what no worker owns: class attributes, global variables, and all of a compressor.
+
+The workers of a process and the dry runs share these objects, so no checkpoint can hold them.
+Constants, caches, and logs that the method never reads are harmless.
+"""
+
+import collections
+import functools
+import sys
+import types
+from collections.abc import Iterable, Iterator
+from typing import Any
+
+import numpy
+import torch
+
+from starling._plugins import _contents, _parts
+from starling._plugins._names_in_code import names_in
+from starling._plugins._storages import Storage
+
+Snapshot = dict[str, Any]  # something comparable for each path, and None for what is still empty
+GLOBAL = "the variable "
+
+# A method may name a whole data set. Of larger objects only a sample is compared.
+_MOST_BYTES, _MOST_ENTRIES = 1 << 18, 1000
+_GENERATED = ("__repr__", "__eq__", "__hash__")  # by dataclasses, and they read every field
+_DESCRIPTORS = (staticmethod, classmethod, property, functools.cached_property)
+
+
+def changes(before: Snapshot, after: Snapshot, with_growth: bool = False) -> list[str]:
+    """Returns the paths that differ. Filling what was empty or absent counts only `with_growth`."""
+    return [
+        path
+        for path, mark in after.items()
+        if mark != before.get(path) and (with_growth or before.get(path) is not None)
+    ]
+
+
+def in_own_loop() -> bool:
+    """Returns whether a script trains here, which may change its variables and save them."""
+    return "starling._loop._training" in sys.modules
+
+
+def _mark(value: Any, content: _contents.Content) -> Any:
+    if isinstance(value, torch.Tensor | numpy.ndarray):
+        storage = Storage.of(value)
+        if storage is None:
+            return content.plain
+        return storage.digest(step=storage.size // _MOST_BYTES | 1) or None
+    if isinstance(value, list | tuple | collections.deque):
+        return len(value) or None
+    return type(value).__name__, content.plain
+
+
+class SharedState:
+    """What the code of a part can reach by name.
+
+    Args:
+        part: The part. It is watched itself if it is a compressor.
+        code: Further classes and functions that it uses.
+        engine: Memory that the engine saves.
+    """
+
+    def __init__(self, part: Any, code: Iterable[Any] = (), engine: Iterable[Storage] = ()) -> None:
+        self._home = type(part).__module__
+        self._roots = [("", item) for item in (type(part), *code)]
+        if isinstance(part, _parts.Compressor):
+            self._roots.append(("self", part))
+        self._engine = list(engine)
+        self._read: set[str] = set()
+        self._written: set[str] = set()
+        known = -1
+        while known < len(self._read):  # A name that is read may lead to more code.
+            known = len(self._read)
+            reached = [value for _, value, _ in self._walk()]
+        self.ids = set(map(id, reached))
+
+    def snapshot(self) -> Snapshot:
+        found: Snapshot = {}
+        for path, value, content in self._walk():
+            if isinstance(value, _contents.ATOMS):
+                # Not repr() of an int, which has a limit on digits.
+                found[path] = value if value is None or type(value) is int else repr(value)
+            elif content is not None and not self._is_engines(value):
+                found[path] = _mark(value, content)
+        return found
+
+    def _is_engines(self, value: Any) -> bool:
+        storage = Storage.of(value)
+        return storage is not None and any(known.holds(storage) for known in self._engine)
+
+    def _is_users(self, module: str | None) -> bool:
+        if module in (self._home, "__main__"):
+            return True
+        file = getattr(sys.modules.get(module or ""), "__dict__", {}).get("__file__")
+        if not file or not file.endswith(".py") or f"{module}.".startswith("starling."):
+            return False
+        if f"{module}.".startswith(self._home.partition(".")[0] + "."):
+            return True
+        from starling_interpreter import libraries  # It exists once the engine has run Python.
+
+        return not libraries.include(file)
+
+    def _walk(self) -> Iterator[tuple[str, Any, _contents.Content | None]]:
+        queue = collections.deque(self._roots)
+        seen: dict[int, Any] = {}
+        while queue:
+            path, value = queue.popleft()
+            if isinstance(value, _contents.ATOMS):
+                yield path, value, None
+                continue
+            if id(value) in seen:
+                continue
+            seen[id(value)] = value
+            content = None
+            if isinstance(value, (type, types.FunctionType, types.ModuleType, *_DESCRIPTORS)):
+                queue.extend(self._of_code(value))
+            elif not self._belongs_to_others(path, value):
+                content = _contents.content_of(value)
+                queue.append(("", type(value)))
+                queue.extend((path + label, item) for label, item in self._inside(content))
+            yield path, value, content
+
+    def _belongs_to_others(self, path: str, value: Any) -> bool:
+        if isinstance(value, _parts.Algorithm):
+            return "_starling_started" in vars(value)
+        # A script saves its own model and optimizer.
+        is_scripts = isinstance(value, torch.nn.Module | torch.optim.Optimizer)
+        return _contents.is_resource(value) or (is_scripts and path.startswith(GLOBAL))
+
+    def _inside(self, content: _contents.Content) -> Iterator[tuple[str, Any]]:
+        for role, values in content.parts.items():
+            if role in ("names", "keys"):
+                continue
+            for _, label, value in zip(
+                range(_MOST_ENTRIES), content.labels(role), values, strict=False
+            ):
+                if label[1:] in self._read or label[1:] not in self._written:
+                    yield label, value
+
+    def _of_code(self, value: Any) -> Iterator[tuple[str, Any]]:
+        if isinstance(value, _DESCRIPTORS):
+            yield from (("", getattr(value, name, None)) for name in ("__func__", "fget", "func"))
+        elif isinstance(value, types.FunctionType):
+            yield "", vars(value).get("__wrapped__")
+            if self._is_users(value.__globals__.get("__name__")):
+                yield from self._of_function(value)
+        elif isinstance(value, types.ModuleType):
+            if self._is_users(vars(value).get("__name__")):
+                for name in sorted(self._read & vars(value).keys()):
+                    yield f"{GLOBAL}{value.__name__}.{name}", vars(value)[name]
+        elif self._is_users(value.__module__):
+            yield from (("", base) for base in value.__bases__)
+            for name, item in list(vars(value).items()):
+                if isinstance(item, (types.FunctionType, *_DESCRIPTORS)):
+                    if name not in _GENERATED:
+                        yield "", item
+                elif name in self._read and not name.startswith("__"):
+                    yield f"{value.__name__}.{name}", item
+
+    def _of_function(self, function: types.FunctionType) -> Iterator[tuple[str, Any]]:
+        code = function.__code__
+        read, written = names_in(code)
+        self._read |= read
+        self._written |= written
+        for name in sorted(read & function.__globals__.keys()):
+            if not name.startswith("__"):
+                yield GLOBAL + name, function.__globals__[name]
+        content = _contents.content_of(function)
+        for name, cell in zip(code.co_freevars, content.parts["closure"], strict=True):
+            if name in read:
+                yield GLOBAL + name, cell
+        for number, default in enumerate(content.parts["defaults"]):
+            yield f"default argument {number} of {function.__qualname__}", default
