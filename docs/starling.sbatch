@@ -10,7 +10,7 @@
 #SBATCH --output=%x-%j.log
 set -eu
 
-starling=${STARLING:-./starling}
+starling=${STARLING:-$(command -v ./starling || echo starling)}  # a clone's, or pip's
 per_node=$SLURM_NTASKS_PER_NODE
 
 # Every task is one worker. Whoever fails ends the job, instead of leaving the others to wait.
