@@ -47,7 +47,7 @@ These tests are not blind. The table lists what was decided with results in view
 | AccumAdam | It fell behind all-reduce in short runs. | The claim is tested at three lengths. |
 | DT-FM | The search was no faster than workers in rank order. | The workers are listed in a random order. |
 | linear speedup, D-Adam | Most methods missed the criterion. | The remark on the transient was added. The criterion stayed. |
-| AD-PSGD | It had 1.947, with less than half of the published averaging. | The algorithm was corrected, and the sweep repeated with the same seeds. |
+| AD-PSGD | It missed the criterion while it did less than half of the published averaging. | The algorithm was corrected, and the sweep repeated with the same seeds. |
 | AD-PSGD, D-PSGD | The corrected AD-PSGD stayed far behind D-PSGD. | D-PSGD with AWC was added, which decides no verdict. |
 | MC-DSGT | It missed linear speedup with 1.088, and a NumPy simulation of the sequential form did not. | That form was added to both sweeps, beside the first. |
 | CD-Adam, D-Adam | CD-Adam had 2.043 with an untuned gamma of 0.2, and D-Adam 0.956. | Gamma is tuned, and every arm has 12 trials in place of 5. The seeds are the same. |

@@ -168,8 +168,8 @@ PAPERS = [
                 for form in ("MC-DSGT", "sequential MC-DSGT")),
           limits="Neither form is checked against the paper's text. MC-DSGT is reconstructed from the abstract, and "
           "mixes the tracker before the new gradient is added. [The sequential form]"
-          "(../optim/algorithms/gradient_tracking/README.md#sequential-exchanges) is the published one as we recall "
-          "it, and mixes the tracker afterwards.",
+          "(../optim/algorithms/gradient_tracking/README.md#sequential-exchanges) is meant to be the published "
+          "one, and mixes the tracker afterwards.",
           untried=(("With contraction factor beta, any method needs on the order of 1 / (1 - beta) rounds.",
                     "No experiment can show a lower bound."),)),
     Paper("dtfm", "DT-FM",
