@@ -185,7 +185,7 @@ class DocsTest(unittest.TestCase):
 
     def test_parts_named_in_the_readme_exist(self):
         listed = set(re.findall(r"^  (\S+)", starling.run("list").out, re.MULTILINE))
-        table = re.search(r"^\| part \|(?:.*\n)+?\n", read("README.md"), re.MULTILINE).group(0)
+        table = re.search(r"^\| component \|(?:.*\n)+?\n", read("README.md"), re.MULTILINE).group(0)
         names = set(re.findall(r"`(\w+)`", table)) - {"nccl"}  # in programs with CUDA only
         self.assertGreater(len(names), 20)
         self.assertLessEqual(names, listed)
