@@ -144,7 +144,7 @@ class FailureTest(unittest.TestCase):
             train(model, optimizer, range(4 - dist.get_rank()))
             time.sleep(pause)
             train(model, optimizer, range(4 - dist.get_rank(), 7))
-            group = optimizer._stepper.wire._main._get_backend(torch.device("cuda"))
+            group = optimizer._own.base.session.wire._main._get_backend(torch.device("cuda"))
             self.assertGreater(group.options._timeout.days, 20)
             optimizer.close()
             return model

@@ -63,7 +63,7 @@ class OutOfStepTest(unittest.TestCase):
         pair = dist.new_group([1, 2])
         loop = started("DataParallel", "allreduce")
         train(*loop[:2], range(2))
-        progress = loop.face._own.base.stepper.wire.progress
+        progress = loop.face._own.base.session.wire.progress
         while (
             dist.get_rank() == 2 and _watchdog._read(progress.store, progress.key("waits/0"))[0] < 8
         ):
@@ -78,7 +78,7 @@ class OutOfStepTest(unittest.TestCase):
     def test_two_that_wait_in_one_step_for_a_third_are_not_out_of_step(self):
         loop = started("DataParallel", "allreduce")
         train(*loop[:2], range(2))
-        progress = loop.face._own.base.stepper.wire.progress
+        progress = loop.face._own.base.session.wire.progress
         while (
             dist.get_rank() == 2 and not _watchdog._read(progress.store, progress.key("verdict"))[0]
         ):

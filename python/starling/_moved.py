@@ -11,7 +11,7 @@ _MOVED = {
     "_data_parallel": ("_loop._data_parallel", "DataParallel"),
     "_optimizer": ("_loop._optimizer", "Optimizer"),
     "_parts": ("_plugins._parts", "Algorithm Compressor Part Partition Topology"),
-    "_stepper": ("_loop.engine._stepper", "_BeforeForward"),
+    "_stepper": ("_loop.model._hooks", "_BeforeForward"),
     "_worker": ("_plugins._worker", "Gatherer Generators Messages Mixer Worker"),
 }
 
@@ -19,7 +19,7 @@ _MOVED = {
 def _find(module: str, classes: str, name: str) -> Any:
     if name not in classes.split():  # Libraries that search all modules must not import torch.
         raise AttributeError(name)
-    return getattr(importlib.import_module(f"starling.{module}"), name)
+    return getattr(importlib.import_module(f"starling.{module}"), name.lstrip("_"))
 
 
 def forward() -> None:

@@ -7,13 +7,21 @@ from typing import Any, TypeVar
 import torch
 import transformers
 
-from starling import _config
+from starling import _config, _torch_internals
 from starling._errors import ConfigError
 from starling._loop._optimizer import Optimizer
-from starling._loop.model import _inner
+from starling._loop.model import _adoption
 from starling.accelerate import prepare as prepare
 
 _T = TypeVar("_T")
+_TESTED = "transformers 5.27"
+_NEEDS = [
+    ("transformers:Trainer", "_save_optimizer_and_scheduler", "checkpoints lack workers' states"),
+    ("transformers:Trainer", "_load_optimizer_and_scheduler", "a resume is not exact"),
+    ("transformers:Trainer", "_load_best_model", "the best model may be averaged with others"),
+    ("transformers:Trainer", "create_accelerator_and_postprocess", "training will fail"),
+    ("accelerate:Accelerator", "prepare_model no_sync", "training will fail"),
+]
 
 
 class _Events(transformers.TrainerCallback):
@@ -62,6 +70,7 @@ class Trainer(transformers.Trainer):
 
     def _use(self, method: _config.Config, options: dict[str, Any]) -> None:
         self._method, self._options = method, options
+        _torch_internals.expect(_NEEDS, _TESTED)
         self._refuse_unsupported()
         self.callback_handler.callbacks.insert(0, _Events(self))
 
@@ -100,7 +109,7 @@ class Trainer(transformers.Trainer):
 
     def _optimizer(self) -> Optimizer:
         """Returns Starling's optimizer around whichever one the Trainer has."""
-        own, inner = self.starling, _inner.unwrapped(self.optimizer)
+        own, inner = self.starling, _adoption.unwrapped(self.optimizer)
         if own is not None and (inner is own or inner is own._inner):
             return own
         if own is not None:
@@ -111,7 +120,7 @@ class Trainer(transformers.Trainer):
         elif self._options.get("legacy"):  # The torch optimizer's own step() would not mix.
             self.optimizer.optimizer = own
         # Counting the tokens of all workers would make them wait for each other in every step.
-        if not own._stepper.facts["workers_are_equal"]:
+        if not own._own.base.session.facts.workers_are_equal:
             self.args.average_tokens_across_devices = False
         return own
 

@@ -6,13 +6,19 @@ from typing import Any
 
 import torch
 
-from starling import _config
+from starling import _config, _torch_internals
 from starling._loop._data_parallel import DataParallel
 
 try:
     from lightning.pytorch.strategies import DDPStrategy
 except ImportError:
     from pytorch_lightning.strategies import DDPStrategy
+
+_TESTED = "lightning 2.6"
+_NEEDS = [
+    (f"{DDPStrategy.__module__}:DDPStrategy", "_setup_model", "plain DDP will refuse the method"),
+    (f"{DDPStrategy.__module__}:DDPStrategy.__init__", "_ddp_kwargs", "training will fail"),
+]
 
 
 class Strategy(DDPStrategy):
@@ -29,6 +35,7 @@ class Strategy(DDPStrategy):
     """
 
     def __init__(self, method: _config.Config, **options: Any) -> None:
+        _torch_internals.expect(_NEEDS, _TESTED)
         super().__init__(method=method, **options)
         self._in_validation = contextlib.ExitStack()
 

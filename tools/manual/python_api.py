@@ -13,6 +13,7 @@ from tools.manual.fields import prose
 from tools.manual.pages import ManualError
 
 PACKAGE = "python/starling"
+FACE = "Face"  # the base of Optimizer and DataParallel
 SECTION = re.compile(r"^(Args|Attributes|Raises|Returns|Yields):\n((?:    .*\n?)+)", re.MULTILINE)
 
 
@@ -42,12 +43,12 @@ def signature(name: str, function: ast.FunctionDef) -> str:
 
 
 def methods(node: ast.ClassDef, module: ast.Module) -> dict[str, ast.FunctionDef]:
-    """Returns the methods of a class, with those of its private bases in the module."""
+    """Returns the methods of a class, with those of its private bases in the module, and Face's."""
     found = {}
     bases = [ast.unparse(base) for base in node.bases]
     for other in module.body:
-        if isinstance(other, ast.ClassDef) and other.name in bases and other.name[0] == "_":
-            found.update(methods(other, module))
+        if isinstance(other, ast.ClassDef) and other.name in bases:
+            found.update(methods(other, module) if other.name.startswith(("_", FACE)) else {})
     for member in node.body:
         # A setter has the name of its property, and no docstring.
         if isinstance(member, ast.FunctionDef) and (
@@ -91,6 +92,10 @@ def entry(name: str, node: ast.FunctionDef | ast.ClassDef, module: ast.Module) -
     return "\n".join(parts)
 
 
+def file_of(statement: ast.ImportFrom) -> str:
+    return (statement.module or "").partition(".")[2].replace(".", "/")
+
+
 def reference(root: Path) -> str:
     """Returns an entry for each name that `__init__.pyi` exports, and for a module's own."""
 
@@ -101,10 +106,14 @@ def reference(root: Path) -> str:
     for statement in parse("__init__.pyi").body:
         if not isinstance(statement, ast.ImportFrom):
             continue
-        source = (statement.module or "").partition(".")[2]
+        source = file_of(statement)
         for name in (alias.name for alias in statement.names):
-            module = parse(f"{source.replace('.', '/') or name}.py")
-            for node in module.body:
+            module = parse(f"{source or name}.py")
+            own = list(module.body)
+            for node in own:  # The base's methods are looked up in the module that imports it.
+                if isinstance(node, ast.ImportFrom) and FACE in [one.name for one in node.names]:
+                    module.body += parse(f"{file_of(node)}.py").body
+            for node in own:
                 if not isinstance(node, ast.FunctionDef | ast.ClassDef) or node.name[0] == "_":
                     continue
                 if node.name == name or not source:

@@ -14,6 +14,7 @@ from typing import Any, NamedTuple
 
 import torch
 
+from starling import _torch_internals
 from starling._comm._watchdog import Progress, Wait
 from starling._errors import RunError
 
@@ -40,7 +41,7 @@ class Deadlines:
     ) -> None:
         self._progress, self._device, self._timeout = progress, device, timeout
         self._explain, self._runtime = explain, getattr(torch, device.type)
-        self.groups: list[Any] = []
+        self._groups: list[Any] = []
         self.has_aborted = False
         self.has_left_garbage = False  # which the stream has gone on to compute with
         self._entries: collections.deque[_Entry] = collections.deque()
@@ -51,6 +52,9 @@ class Deadlines:
         self._stop = threading.Event()
         self._thread = threading.Thread(target=self._run, name="starling-deadlines", daemon=True)
         self._thread.start()
+
+    def include(self, group: Any) -> None:
+        self._groups.append(group)
 
     def follow(self, work: Any, wait: Wait) -> None:
         """Makes the current stream wait for `work`."""
@@ -89,7 +93,7 @@ class Deadlines:
                 return
             self.has_aborted, self.has_left_garbage = True, is_waiting
         # At the same time, because NCCL's abort of one communicator may wait for another's kernel.
-        threads = [threading.Thread(target=group.abort, daemon=True) for group in self.groups]
+        threads = [threading.Thread(target=group.abort, daemon=True) for group in self._groups]
         for thread in threads:
             thread.start()
         for thread in threads:
@@ -99,11 +103,10 @@ class Deadlines:
         self._stop.set()
         self._thread.join()
         self._entries.clear()
-        self.groups = []
+        self._groups = []
 
     def _backend_has_failed(self) -> bool:
-        backends = [group._get_backend(self._device) for group in self.groups]
-        return any(hasattr(one, "get_error") and int(one.get_error()) != 0 for one in backends)
+        return any(_torch_internals.has_failed(group, self._device) for group in self._groups)
 
     def _oldest(self) -> _Entry | None:
         """Returns the first wait of the stream that has not ended well."""
@@ -120,14 +123,14 @@ class Deadlines:
         self._runtime.set_device(self._device)
         while not (self._stop.wait(_TICK_SECONDS) or self.has_aborted):
             entry = self._oldest() or self._blocked
-            self._progress.wait = entry and entry.wait
+            self._progress.set_wait(entry and entry.wait)
             if entry is None:
                 continue
             # The stream begins a wait when it has ended the one before.
             waited = time.monotonic() - max(entry.since, self._last_end)
             if waited > self._timeout or self._progress.verdict or self._backend_has_failed():
                 self.abort()
-                self._progress.wait = None
+                self._progress.set_wait(None)
                 self._failure = self._explain(entry.wait, waited)
                 # The script may be stuck in a collective of its own with the same peer.
                 if not self._stop.wait(_UNHEARD_SECONDS):

@@ -11,7 +11,6 @@ class Lane(abc.ABC):
     """Connects this process to those at the same position in the other workers."""
 
     progress: Progress
-    is_ending_step = False
 
     @property
     def orders_streams(self) -> bool:

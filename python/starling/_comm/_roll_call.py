@@ -5,14 +5,12 @@ who is missing. So each worker that fails writes whom it has waited for into tor
 store. Following these entries leads to those who have written none.
 """
 
-import contextlib
-import threading
 import time
 from collections.abc import Sequence
 from typing import Any
 
-import torch.distributed as dist
-
+from starling import _torch_internals
+from starling._comm import _watchdog
 from starling._comm._team import Team
 
 # For how long the others may take to notice the failure.
@@ -38,21 +36,17 @@ def blame(team: Team, awaited: Sequence[int]) -> str:
     findings: list[list[int]] = []
 
     def call() -> None:
-        with contextlib.suppress(RuntimeError, ValueError):
-            store = dist.distributed_c10d._get_default_store()
-            store.set(f"{prefix}/{team.worker}", " ".join(map(str, awaited)))
-            store.add(f"{prefix}/{team.worker}/failed", 1)
-            end = time.monotonic() + _GRACE_SECONDS
-            while time.monotonic() < end:
-                findings.append(_silent(store, prefix, team.worker, awaited))
-                if team.workers == 2:
-                    return
-                time.sleep(0.1)
+        store = _torch_internals.default_store()
+        store.set(f"{prefix}/{team.worker}", " ".join(map(str, awaited)))
+        store.add(f"{prefix}/{team.worker}/failed", 1)
+        end = time.monotonic() + _GRACE_SECONDS
+        while time.monotonic() < end:
+            findings.append(_silent(store, prefix, team.worker, awaited))
+            if team.workers == 2:
+                return
+            time.sleep(0.1)
 
-    # In a thread, because the store may be in the very process that hangs.
-    thread = threading.Thread(target=call, daemon=True)
-    thread.start()
-    thread.join(_GRACE_SECONDS + 1)
+    _watchdog.with_patience(call, _GRACE_SECONDS + 1)
     names = [team.name(worker) for worker in (findings[-1] if findings else awaited)]
     if not names:
         return (

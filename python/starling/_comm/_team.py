@@ -1,5 +1,6 @@
 """Which processes form which worker, and how they agree on what they train."""
 
+import copy
 import os
 import secrets
 import time
@@ -95,6 +96,12 @@ class Team:
         self.has_gpus = any(on_gpu for *_, on_gpu in answers)
         self.has_cpus = not all(on_gpu for *_, on_gpu in answers)  # gloo can connect both kinds.
         self.workers_per_node = max(1, min(self.workers, processes_per_node // len(self.lanes)))
+
+    def for_trial(self) -> "Team":
+        """Returns the team as worker 0 of at least two sees it, for a plan that sends nothing."""
+        team = copy.copy(self)
+        vars(team).update(workers=max(self.workers, 2), worker=0, rank=-1)  # Rank 0 would rehearse.
+        return team
 
     def name(self, worker: int) -> str:
         """Returns what messages call the process of `worker` in this lane."""

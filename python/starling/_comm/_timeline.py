@@ -44,6 +44,10 @@ class Recording:
         finally:
             self.add(END, name)
 
+    def stop(self) -> None:
+        global recording
+        recording = None if recording is self else recording
+
     def events(self) -> list[Event]:
         """Times count from now and are negative, so workers that have just met share a clock."""
         now = self._now()
@@ -55,6 +59,12 @@ class Recording:
 
 # One for the whole process, so that waiting in any of its connections is told from computing.
 recording: Recording | None = None
+
+
+def record(device: torch.device) -> Recording:
+    global recording
+    recording = Recording(device)
+    return recording
 
 
 def span(name: str) -> contextlib.AbstractContextManager[None]:

@@ -9,15 +9,12 @@ merely slow waits for nobody, and is left to mixing.timeout_seconds.
 import contextlib
 import itertools
 import json
-import os
-import sys
 import threading
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any, NamedTuple
 
-import torch.distributed as dist
-
-from starling._comm._team import Team
+from starling import _torch_internals
+from starling._comm._team import Team, ranks_of
 
 _TICK_SECONDS = 1.0
 _STORE_SECONDS = 2.0  # for how long the script itself waits for the store
@@ -41,25 +38,42 @@ class Progress:
     """How far this process has come on one wire. `cut` ends its waits after a verdict."""
 
     def __init__(self, team: Team, cut: Callable[[], None]) -> None:
-        self.team, self.cut = team, cut
-        self.store = dist.distributed_c10d._get_default_store()
+        self.team, self._cut = team, cut
+        self.store = _torch_internals.default_store()
         self.steps = 0  # that the engine has ended
-        self.in_step = False
+        self._in_step = self.is_ending_step = False
         self.calls = 0  # that have begun
-        self.call = ""  # the one whose beginning this process waits for
+        self._call = ""  # the one whose beginning this process waits for
         self.wait: Wait | None = None
         self.verdict = ""
 
     def wait_for(self, workers: Sequence[int]) -> Wait:
-        return Wait(workers, self.steps, self.in_step, self.calls, self.call)
+        return Wait(workers, self.steps, self._in_step, self.calls, self._call)
 
     @contextlib.contextmanager
     def calling(self, name: str) -> Iterator[None]:
-        self.calls, self.call = self.calls + 1, name
+        self.calls, self._call = self.calls + 1, name
         try:
             yield
         finally:
-            self.call = ""
+            self._call = ""
+
+    def set_in_step(self, in_step: bool) -> None:
+        self._in_step = in_step
+
+    @contextlib.contextmanager
+    def ending_step(self) -> Iterator[None]:
+        self.is_ending_step = True
+        yield
+        self.steps += 1
+        self._in_step = self.is_ending_step = False
+
+    def set_wait(self, wait: Wait | None) -> None:
+        self.wait = wait
+
+    def end_with(self, verdict: str) -> None:
+        self.verdict = verdict
+        self._cut()
 
     def key(self, what: str) -> str:
         return f"starling/{self.team.token}/{what}"
@@ -84,20 +98,6 @@ def _read(store: Any, key: str) -> tuple[int, str]:
     return writes, store.get(key).decode() if writes else ""
 
 
-def _collective_of_script() -> tuple[str, list[int]] | None:
-    """Returns the function of torch.distributed in which the main thread is, and its ranks."""
-    frame, found = sys._current_frames().get(threading.main_thread().ident or 0), None
-    while frame is not None and f"torch{os.sep}distributed" in frame.f_code.co_filename:
-        code = frame.f_code
-        if code.co_filename.endswith("distributed_c10d.py") and "group" in code.co_varnames:
-            found = frame
-        frame = frame.f_back
-    if found is None or found.f_code.co_name in _POINT_TO_POINT:
-        return None
-    group = found.f_locals.get("group") or dist.group.WORLD
-    return found.f_code.co_name, dist.distributed_c10d.get_process_group_ranks(group)
-
-
 def _state_in(wait: Wait, team: Team, counts: dict[str, list[int]]) -> _State:
     is_step = wait.in_step and not wait.call
     where = f"is in its step {wait.steps + 1}"
@@ -120,10 +120,11 @@ def _state(wires: list[Progress]) -> _State | None:
     for wire in wires:
         if (wait := wire.wait) is not None:
             return _state_in(wait, wire.team, counts)
-    if collective := _collective_of_script():
+    call = _torch_internals.call_of_main_thread()
+    if call is not None and call[0] not in _POINT_TO_POINT:
         steps = max(wire.steps for wire in wires)
-        where = f"is in torch.distributed.{collective[0]}() after {steps} steps"
-        return {"where": where, "ranks": collective[1], "counts": counts, "wire": None}
+        where = f"is in torch.distributed.{call[0]}() after {steps} steps"
+        return {"where": where, "ranks": ranks_of(call[1]), "counts": counts, "wire": None}
     return None
 
 
@@ -182,11 +183,9 @@ class _Watchdog(threading.Thread):
             or _ended(wire, state, workers)
             or self._deadlock(wire, state, workers)
         )
-        if not found:
-            return
-        _write(wire.store, wire.key("verdict"), found)
-        wire.verdict = found
-        wire.cut()
+        if found:
+            _write(wire.store, wire.key("verdict"), found)
+            wire.end_with(found)
 
     def _deadlock(self, wire: Progress, state: _State, workers: list[int]) -> str:
         team = wire.team
@@ -221,7 +220,7 @@ def watch(wire: Progress) -> None:
     _watchdog.wires.append(wire)
 
 
-def _with_patience(function: Callable[[], None]) -> None:
+def with_patience(function: Callable[[], None], seconds: float = _STORE_SECONDS) -> None:
     """Calls `function` in a thread, because the store may be in a process that hangs."""
 
     def call() -> None:
@@ -230,7 +229,7 @@ def _with_patience(function: Callable[[], None]) -> None:
 
     thread = threading.Thread(target=call, daemon=True)
     thread.start()
-    thread.join(_STORE_SECONDS)
+    thread.join(seconds)
 
 
 def forget(wire: Progress, has_ended: bool) -> None:
@@ -238,7 +237,7 @@ def forget(wire: Progress, has_ended: bool) -> None:
     global _watchdog
     if has_ended:
         counts = json.dumps([wire.steps, wire.calls])
-        _with_patience(lambda: _write(wire.store, wire.key(f"ended/{wire.team.rank}"), counts))
+        with_patience(lambda: _write(wire.store, wire.key(f"ended/{wire.team.rank}"), counts))
     if _watchdog is not None and wire in _watchdog.wires:
         _watchdog.wires.remove(wire)
         if not _watchdog.wires:
@@ -255,5 +254,5 @@ def verdict(wire: Progress, wait: Wait) -> str:
         found.append(_read(wire.store, wire.key("verdict"))[1] or _ended(wire, state, wait.workers))
 
     if not wire.verdict:
-        _with_patience(ask)
+        with_patience(ask)
     return found[-1]

@@ -7,9 +7,8 @@ import datetime
 import functools
 import itertools
 import math
-import os
 import time
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Sequence
 from typing import Any, NoReturn
 
 import torch
@@ -21,6 +20,7 @@ from starling._comm._lane import Lane
 from starling._comm._team import Team
 from starling._errors import RunError
 from starling._gpu import _device
+from starling._torch_internals import without_nccl_watchdog
 
 # Tags of gloo's messages beside the engine's, which have tag 0.
 _FAREWELL, _NEVER_SENT = 1, 2
@@ -28,11 +28,6 @@ _FAREWELL_SECONDS = 10.0
 _BACKEND_MARGIN_SECONDS = 30.0  # Our own timeout must come first.
 # A GPU hands over the whole model at once. It travels in pieces, each with a timeout of its own.
 _PIECE_BYTES = 32 << 20
-# With these, an error of NCCL neither ends the process nor holds up the group for a dump.
-_WITHOUT_WATCHDOG = {
-    "TORCH_NCCL_ASYNC_ERROR_HANDLING": "0",
-    "TORCH_NCCL_WAIT_TIMEOUT_DUMP_MILSEC": "0",
-}
 # What all workers do together between steps, as messages name it.
 _CALLS = (
     "the start of training",
@@ -49,19 +44,6 @@ START, FIRST_STEP, NEW_WEIGHTS, NEW_PARAMETERS, AVERAGED, JOIN, PROFILE = range(
 def _duration(seconds: float) -> datetime.timedelta:
     # For torch 0 means no limit, and gloo counts milliseconds in 32 bits.
     return datetime.timedelta(seconds=min(max(seconds, 1e-3), 2e6))
-
-
-@contextlib.contextmanager
-def _without_nccl_watchdog() -> Iterator[None]:
-    """A process group reads these variables when it is made."""
-    before = {name: os.environ[name] for name in _WITHOUT_WATCHDOG if name in os.environ}
-    os.environ.update(_WITHOUT_WATCHDOG)
-    try:
-        yield
-    finally:
-        for name in _WITHOUT_WATCHDOG:
-            del os.environ[name]
-        os.environ.update(before)
 
 
 @dataclasses.dataclass
@@ -106,14 +88,14 @@ class Wire(Lane):
         limit = _duration(math.inf if self._deadlines else timeout + _BACKEND_MARGIN_SECONDS)
 
         def connect(members: Sequence[int]) -> Any:
-            with _without_nccl_watchdog() if self._deadlines else contextlib.nullcontext():
+            with without_nccl_watchdog() if self._deadlines else contextlib.nullcontext():
                 group = [
                     dist.new_group([lane[worker] for worker in members], limit, backend)
                     for lane in team.lanes
                 ][team.position]
             if self._deadlines and team.worker in members:
                 # NCCL wants all members in a group's first call, and cannot abort that.
-                self._deadlines.groups.append(group)
+                self._deadlines.include(group)
                 others = [worker for worker in members if worker != team.worker]
                 self.wait(self._collective(group.allreduce, torch.zeros(1, device=device), others))
             return group
@@ -255,11 +237,11 @@ class Wire(Lane):
     def _wait_for(self, work: Any, wait: _watchdog.Wait, end: float) -> None:
         if self._deadlines is not None:
             return self._deadlines.follow(work, wait)
-        self.progress.wait = wait
+        self.progress.set_wait(wait)
         try:
             work.wait(_duration(end - time.monotonic()))
         finally:
-            self.progress.wait = None
+            self.progress.set_wait(None)
 
     def meet(self, call: int, *numbers: int) -> list[list[int]]:
         rows = torch.zeros(self._team.workers, 8, dtype=torch.int64, device="cpu")
@@ -278,7 +260,7 @@ class Wire(Lane):
 
     def _group(self) -> Any:
         # What belongs to a step must not meet a call that another worker makes in its place.
-        return self._main if self.is_ending_step else self._side
+        return self._main if self.progress.is_ending_step else self._side
 
     def sum(self, values: torch.Tensor) -> torch.Tensor:
         self.wait(self.start_sum(values))

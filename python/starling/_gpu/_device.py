@@ -114,7 +114,7 @@ def view(buffer: Buffer, owner: object = None) -> torch.Tensor:
             block = provide().data.view(torch.uint8)
             return block[address - start : address - start + count * size].view(dtype)
     memory = _array_type(count * size).from_address(address)
-    memory.owner = owner
+    vars(memory)["owner"] = owner
     return torch.frombuffer(memory, dtype=dtype)
 
 

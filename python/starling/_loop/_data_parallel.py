@@ -3,25 +3,22 @@
 import contextlib
 import inspect
 import os
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from typing import Any, NoReturn
 
 import torch
 import torch.distributed as dist
-from torch.distributed.utils import _to_kwargs
 from torch.nn.parallel import DistributedDataParallel
 
-from starling import _config
+from starling import _config, _torch_internals
 from starling._comm._team import ranks_of
 from starling._errors import ConfigError
-from starling._loop._wrapped import Wrapped
-from starling._loop.engine import _averaging, _membership
+from starling._loop._face import Face
+from starling._loop._wrapped import Wrapped, wrap
+from starling._loop.engine import _membership
 from starling._loop.engine._loop_plan import Options
-from starling._loop.engine._stepper import not_compiled
-from starling._loop.model import _hooks
+from starling._loop.model._hooks import not_compiled
 from starling._loop.model._parameters import is_sharded
-from starling._loop.profiling import _profile
-from starling._loop.stepping import _steps
 
 # DDP's arguments that only tune how it reduces, or what it checks.
 _HARMLESS = {
@@ -79,7 +76,7 @@ def _process_group(group: Any) -> Any:
     return group if isinstance(group, dist.ProcessGroup) else group.get_group()
 
 
-class DataParallel(DistributedDataParallel):
+class DataParallel(Face, _torch_internals.DdpInName):
     """Trains `module` with one of Starling's methods, in the line that had DistributedDataParallel.
 
         model = starling.DataParallel(model, method="methods/diloco", device_ids=[rank])
@@ -108,7 +105,6 @@ class DataParallel(DistributedDataParallel):
 
     _in_group: torch.nn.Module
 
-    # It derives from DDP so that isinstance() finds it, and uses nothing of it.
     def __init__(
         self,
         module: torch.nn.Module,
@@ -166,11 +162,11 @@ class DataParallel(DistributedDataParallel):
             average_buffers=average_buffers,
             find_unused_parameters=self.find_unused_parameters,
         )
-        self._wrapped: Wrapped | None = Wrapped(in_group, chosen, given.get("init_sync", True))
+        self._wrapped: Wrapped | None = wrap(module, in_group, chosen, given.get("init_sync", True))
         self._is_hooked = sharded
         if sharded:  # Scripts for FSDP2 go on calling the module itself.
-            hook = _hooks.before_forward(module, lambda *_: self._before_forward())
-            self._wrapped.base.on_close.append(hook.remove)
+            hook = _torch_internals.before_forward(module, lambda *_: self._before_forward())
+            self._wrapped.base.on_close(hook.remove)
 
     @not_compiled
     def _before_forward(self) -> None:
@@ -183,7 +179,7 @@ class DataParallel(DistributedDataParallel):
         if self._in_group is not self.module:
             self._in_group.require_backward_grad_sync = self.require_backward_grad_sync
         elif self._input_device is not None and (inputs or options):
-            (inputs,), (options,) = _to_kwargs(inputs, options, self._input_device, False)
+            inputs, options = _torch_internals.moved_as_by_ddp(inputs, options, self._input_device)
         return self._in_group(*inputs, **options)
 
     def train(self, mode: bool = True) -> "DataParallel":
@@ -225,111 +221,6 @@ class DataParallel(DistributedDataParallel):
             return contextlib.nullcontext()
         return self._own.join(throw_on_early_termination, not divide_by_initial_world_size)
 
-    def steps(self, total: int, *, share: Iterable[Any] = ()) -> Iterator[int]:
-        """Yields the numbers of the steps up to `total`, from that of a loaded state on.
-
-        Each iteration makes one step. With `site`, members change only between iterations, and a
-        site that joins begins at a later step, with a peer's model and learning rates.
-
-        Args:
-            total: The number of steps of the whole run.
-            share: What else such a site takes over: dicts, and objects with a `state_dict`.
-        """
-        return _steps.steps(self._own.start_for_steps(), total, share)
-
-    def add_tokens(self, tokens: float) -> None:
-        """Adds to this process's weight in DiLoCo's next outer step. Call it before `step`."""
-        self._own.add_tokens(tokens)
-
-    @property
-    def members(self) -> list[int]:
-        """The workers that make this step. With `site` they are known from `steps` on."""
-        return self._own.first.members
-
-    @property
-    def contributions(self) -> dict[int, float]:
-        """Each worker's weight in the last average over all. Those without any are left out."""
-        return self._own.first.contributions if self._own.first.is_running else {}
-
-    @property
-    def logged(self) -> dict[str, float]:
-        """The latest value of each name that this worker's method has given to `w.log`."""
-        return self._own.first.stepper.engine.logged() if self._own.first.is_running else {}
-
-    @property
-    def history(self) -> dict[str, Any]:
-        """The changes of members so far. `set={"faults": history}` replays them."""
-        return self._own.first.history
-
-    def skip_step(self) -> None:
-        """Takes the place of the optimizers' `step()` where this worker alone leaves it out.
-
-        The worker drops its gradients, and still mixes. Under plain `allreduce` all see the same
-        gradient, so all must skip.
-        """
-        self._own.skip_step()
-
-    @contextlib.contextmanager
-    def averaged(self) -> Iterator[torch.nn.Module]:
-        """Inside, the model is the average of all workers' parameters and floating-point buffers.
-
-        All processes must enter. Afterwards each has its own model again, bit for bit.
-        """
-        with contextlib.ExitStack() as stack:
-            for training in self._own.trainings(start_loaded=True):
-                stack.enter_context(training.averaged())
-            yield self.module
-
-    def average(self) -> None:
-        """Replaces every worker's model by the average, as at the end of training.
-
-        All processes call it. Until the next step, `averaged` then needs no other process.
-        """
-        for training in self._own.trainings(start_loaded=True):
-            _averaging.average(training.stepper)
-
-    def profile(
-        self,
-        folder: str | os.PathLike[str],
-        *,
-        steps: int = 20,
-        methods: _profile.Methods | None = None,
-    ) -> None:
-        """Records the coming steps for `starling advise`, without changing what they train.
-
-        All processes call it. After the last of these steps they measure their process group, and
-        rank 0 writes `model.textproto`, `cluster.textproto` and `timeline.json`.
-
-        Args:
-            folder: Where the files go.
-            steps: How many steps to record, after three that warm up.
-            methods: What `advise` is to rank: a list of recipes or config files, or a dict of
-                names and methods. By default all-reduce, gossip, local steps and compression.
-        """
-        self._own.profile(folder, steps, methods)
-
-    @property
-    def bytes_sent(self) -> int:
-        """The payload that this process has sent for training so far, without buffers."""
-        return self._own.bytes_sent
-
-    @property
-    def worker(self) -> int:
-        """This process's worker: its rank, the number of its `group`, or the rank of its `site`."""
-        return self._own.base.stepper.plan.worker
-
-    @property
-    def workers(self) -> int:
-        """The number of workers. With `site` it is an upper bound."""
-        return self._own.base.stepper.plan.workers
-
-    def close(self) -> None:
-        """Lets go of the model and its optimizers, and frees the process groups.
-
-        All processes call it. It also runs at exit, and when the module is wrapped again.
-        """
-        self._own.base.close()
-
     def register_comm_hook(self, state: object, hook: Any) -> NoReturn:
         """Is refused, because the method decides what is sent."""
         raise ConfigError(
@@ -340,28 +231,3 @@ class DataParallel(DistributedDataParallel):
     def join_hook(self, **_: Any) -> NoReturn:
         """Is refused: use `join`."""
         raise ConfigError("torch's Join is not supported; train inside `with model.join():`")
-
-    def _set_static_graph(self) -> None:
-        pass
-
-    def _get_ddp_logging_data(self) -> dict[str, Any]:
-        return {}
-
-
-@contextlib.contextmanager
-def in_place_of_ddp(made: list[DataParallel], **options: Any) -> Iterator[None]:
-    """Inside, a framework's DistributedDataParallel is a DataParallel, and is added to `made`."""
-
-    class Substitute(type):
-        def __call__(cls, *arguments: Any, **of_ddp: Any) -> DataParallel:
-            made.append(DataParallel(*arguments, **{**of_ddp, **options}))
-            return made[-1]
-
-        def __instancecheck__(cls, instance: Any) -> bool:
-            return isinstance(instance, DistributedDataParallel)
-
-    torch.nn.parallel.DistributedDataParallel = Substitute("DistributedDataParallel", (), {})
-    try:
-        yield
-    finally:
-        torch.nn.parallel.DistributedDataParallel = DistributedDataParallel

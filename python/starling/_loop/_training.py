@@ -15,13 +15,20 @@ from typing import Any
 
 import torch
 
+from starling import _torch_internals
 from starling._comm import _wire
 from starling._errors import ConfigError, Error
 from starling._loop.checkpoints import _resume, _saved_state
 from starling._loop.engine import _averaging
-from starling._loop.engine._stepper import Stepper, not_compiled
-from starling._loop.model import _audits, _inner
+from starling._loop.engine._renewal import Renewal
+from starling._loop.engine._session import Session
+from starling._loop.engine._stepper import Phase, Stepper
+from starling._loop.model import _audits
+from starling._loop.model._adoption import Adoption
+from starling._loop.model._hooks import not_compiled
 from starling._loop.model._parameters import checksum, ignored, local
+from starling._loop.stepping import _overlap, _steps
+from starling._loop.stepping._guards import Guards
 
 # Those that are not closed, oldest first, with the process that made each. They do not close when
 # they are collected, because workers would do that at different times.
@@ -41,8 +48,8 @@ def close_all() -> None:
 
 def synchronized() -> set[int]:
     """Returns the ids of the parameters that Starling trains now."""
-    running = [training.stepper for training in _open if training.is_running]
-    return {id(parameter) for stepper in running for parameter in stepper.parameters.params}
+    running = [training.session for training in _open if training.is_running]
+    return {id(parameter) for session in running for parameter in session.parameters.params}
 
 
 def has_trained(optimizer: torch.optim.Optimizer) -> bool:
@@ -53,122 +60,132 @@ def has_trained(optimizer: torch.optim.Optimizer) -> bool:
 class Training:
     """Making one is a collective call. It connects the workers, and `run` starts the engine."""
 
-    def __init__(self, stepper: Stepper) -> None:
-        self.stepper, self.is_running = stepper, False
-        self.on_close: list[Callable[[], None]] = []
+    _Guards, _Renewal = Guards, Renewal
+
+    def __init__(self, session: Session) -> None:
+        self.session, self.stepper, self.is_running = session, Stepper(session), False
+        self._renewal = self._Renewal(self.stepper)
+        self.mode = _overlap.mode_of(session)(self.stepper, self._renewal, self._Guards(session))
+        self._on_close: list[Callable[[], None]] = []
         self._own_model: _averaging.OwnModel | None = None  # inside averaged()
-        self._adoption: _inner.Adoption | None = None
-        self._strays = _audits.Strays(stepper.model, synchronized)
-        team = stepper.team
-        notes = list(stepper.facts["notes"])
-        if stepper.plan.workers == 1 and len(team.lanes) > 1 and not stepper.facts["replicated"]:
+        self._strays = _audits.Strays(session.model, synchronized)
+        self._belongs_to_module = session.options.is_module and session.optimizer is not None
+        team, facts = session.team, session.facts
+        notes = list(facts.notes)
+        if facts.workers == 1 and len(team.lanes) > 1 and not facts.replicated:
             notes.append(
                 "starling: group= holds all processes, so no method has anybody to mix with"
             )
         for note in notes if team.rank == 0 and not self._belongs_to_module else ():
             warnings.warn(note, stacklevel=3)
-        own = {id(parameter) for parameter in stepper.parameters.params}
+        own = {id(parameter) for parameter in session.parameters.params}
         for earlier in list(_open):  # Its hooks would go on exchanging these parameters.
-            if any(id(parameter) in own for parameter in earlier.stepper.parameters.params):
+            if any(id(parameter) in own for parameter in earlier.session.parameters.params):
                 if earlier.is_running or not self._belongs_to_module:
                     earlier.close()
-        stepper.connect()
+        session.connect()
         _open[self] = os.getpid()
 
     @property
-    def _belongs_to_module(self) -> bool:
-        return self.stepper.options.is_module and self.stepper.optimizer is not None
+    def is_waiting(self) -> bool:
+        """Whether it belongs to a DataParallel whose method waits for an optimizer."""
+        return self.session.options.is_module and not self.is_running
+
+    def on_close(self, notify: Callable[[], None]) -> None:
+        self._on_close.append(notify)
 
     def equalize(self) -> None:
         """Gives all workers worker 0's model, or their mean where they have trained it."""
-        stepper, wire = self.stepper, self.stepper.wire
-        with stepper.failing():
+        session, wire = self.session, self.session.wire
+        with session.failing():
             wire.meet(_wire.START)
             if self._belongs_to_module:  # The module has done the rest.
-                for parameter in stepper.parameters.params:
+                for parameter in session.parameters.params:
                     wire.mean(local(parameter))
                 return
-            taken = set() if stepper.options.legacy else synchronized()
-            parameters = [p for p in stepper.model.parameters() if id(p) not in taken]
-            averaged = self._were_trained(parameters)
-            is_trained = any(averaged) or any(id(p) in taken for p in stepper.model.parameters())
-            tensors = [*zip(parameters, averaged, strict=True)]
-            tensors += [(buffer, is_trained) for buffer in stepper.model.buffers()]
-            left_out = ignored(stepper.model)
+            parameters, of_buffers = self._were_trained()
+            tensors = [*parameters.items(), *((one, of_buffers) for one in session.model.buffers())]
+            left_out = ignored(session.model)
             for tensor, is_mean in [pair for pair in tensors if id(pair[0]) not in left_out]:
                 if tensor.layout == torch.strided and local(tensor).numel():
                     is_mean &= tensor.is_floating_point()
                     (wire.mean if is_mean else wire.broadcast)(local(tensor))
 
-    def _were_trained(self, parameters: list[torch.Tensor]) -> list[bool]:
-        stepper = self.stepper
+    def _were_trained(self) -> tuple[dict[torch.Tensor, bool], bool]:
+        """Answers for each parameter that no other training has now, and for the buffers."""
+        session, taken, every = self.session, synchronized(), [*self.session.model.parameters()]
+        parameters = [parameter for parameter in every if id(parameter) not in taken]
         rows = [[0, 0, 0]]  # each worker counts: has trained, has replaced, worker 0 has replaced
         for parameter in parameters:
             reference, then = _left.get(id(parameter), (lambda: None, None))
-            is_ours = reference() is parameter and not stepper.options.legacy
+            is_ours = reference() is parameter
             has_replaced = is_ours and checksum(parameter) != then
-            rows.append([is_ours, has_replaced, has_replaced and stepper.team.worker == 0])
-        counts = stepper.wire.sum(torch.tensor(rows, device="cpu").view(-1)).view(-1, 3).tolist()
+            rows.append([is_ours, has_replaced, has_replaced and session.team.worker == 0])
+        counts = session.wire.sum(torch.tensor(rows, device="cpu").view(-1)).view(-1, 3).tolist()
         # Worker 0 may load weights for all, as it does for DDP.
-        return [
-            trained > 0 and not replaced == first == 1 for trained, replaced, first in counts[1:]
-        ]
+        found = [count > 0 and not replaced == first == 1 for count, replaced, first in counts[1:]]
+        return dict(zip(parameters, found, strict=True)), any(found) or len(found) < len(every)
 
     def run(self, plain_methods: Any = None) -> None:
         """`plain_methods` saves and loads the plain state, if there is no torch optimizer."""
-        stepper, optimizer = self.stepper, self.stepper.optimizer
-        stepper.start()
-        self.is_running, self._plain = True, plain_methods
+        optimizer = self.session.optimizer
+        self.mode.start()
+        self.is_running, self._plain = True, optimizer or plain_methods
         if optimizer is None:
             return
-        if not stepper.options.legacy:
-            self._adoption = _inner.Adoption(optimizer, self)
+        self._adopt(optimizer)
         # The script has loaded a checkpoint into the torch optimizer already.
         if _saved_state.KEY in optimizer.param_groups[0]:
-            state = self.plain_state_dict()
-            plain, record = _saved_state.take_apart(state, _saved_state.place(stepper))
+            plain, record = _saved_state.take_apart(self._plain.state_dict(), self.session)
             del optimizer.param_groups[0][_saved_state.KEY]
             if record is not None:
-                _resume.load(stepper, plain, record, None)
+                _resume.load(self.stepper, self._renewal, plain, record, None)
         elif has_trained(optimizer):
             self._warn_of_plain_state()
 
+    def _adopt(self, optimizer: torch.optim.Optimizer) -> None:
+        adoption = Adoption(optimizer, self)
+        self._plain = adoption.plain
+        self._on_close.insert(0, adoption.release)
+
     def _warn_of_plain_state(self) -> None:
-        if self.stepper.team.rank == 0 and not self.stepper.facts["replicated"]:
+        if self.session.team.rank == 0 and not self.session.facts.replicated:
             _audits.warn(
                 "the torch optimizer has a state that holds nothing of Starling's, so the method's "
                 "own state, such as an outer momentum, is not restored"
             )
 
-    def plain_state_dict(self) -> dict[str, Any]:
-        if self._adoption is not None:
-            return dict(self._adoption.plain_state_dict())
-        return dict((self.stepper.optimizer or self._plain).state_dict())
-
-    def load_plain_state_dict(self, plain: dict[str, Any]) -> None:
-        if self._adoption is not None:
-            self._adoption.plain_load_state_dict(plain)
-        else:
-            (self.stepper.optimizer or self._plain).load_state_dict(plain)
-
     @not_compiled
     def step(self, closure: Any, scale: torch.Tensor | None, found_inf: torch.Tensor | None) -> Any:
-        stepper, loss = self.stepper, None
-        if not stepper.groups()[0].get("lr", 1) and _inner.only_makes_state(stepper.optimizer):
-            return stepper.plan.inner.step() if stepper.plan.inner else None
+        session, loss = self.session, None
+        has_no_rate = not session.groups()[0].get("lr", 1)
+        if has_no_rate and _torch_internals.only_makes_state(session.optimizer):
+            return session.plan.inner.step() if session.plan.inner else None
         if closure is not None:
             with torch.enable_grad():
                 loss = closure()
         with torch.no_grad():
-            stepper.step(scale, found_inf)
-        if not (stepper.options.is_module or stepper.options.legacy):
-            self._strays.tick()
+            self.mode.step(scale, found_inf)
+        self._look_for_strays()
         return loss
+
+    def _look_for_strays(self) -> None:
+        if not self.session.options.is_module:  # which looks in its forward pass
+            self._strays.tick()
+
+    def steps(self, total: int, share: Any) -> Iterator[int]:
+        return _steps.steps(self.stepper, self._renewal, self.mode, self._plain, total, share)
+
+    def add_tokens(self, tokens: Any) -> None:
+        self.stepper.tokens.add(tokens, self._renewal.is_first_step)
+
+    def average(self) -> None:
+        _averaging.average(self.stepper, self._renewal)
 
     @contextlib.contextmanager
     def averaged(self) -> Iterator[None]:
         outer = self._own_model
-        with _averaging.averaged(self.stepper) as own:
+        with _averaging.averaged(self.stepper, self._renewal) as own:
             self._own_model = own or outer
             try:
                 yield
@@ -177,54 +194,39 @@ class Training:
 
     def state_dict(self, at_top: bool = False) -> dict[str, Any]:
         self.stepper.check_common_step()
-        return _saved_state.state_dict(
-            self.stepper, self.plain_state_dict(), self._own_model, at_top
-        )
+        plain = dict(self._plain.state_dict())
+        return _saved_state.state_dict(self.stepper, self._renewal, plain, self._own_model, at_top)
 
     def load_state_dict(self, state_dict: Any, needs_record: bool = False) -> None:
-        stepper = self.stepper
-        plain, record = _saved_state.take_apart(state_dict, _saved_state.place(stepper))
+        plain, record = _saved_state.take_apart(state_dict, self.session)
+        load_plain = self._plain.load_state_dict
         if record is not None:
-            return _resume.load(stepper, plain, record, self.load_plain_state_dict)
+            return _resume.load(self.stepper, self._renewal, plain, record, load_plain)
         # torch.distributed.checkpoint gives an optimizer whatever the checkpoint has for it.
-        if needs_record and (stepper.optimizer is None or _inner.caller("") is None):
+        if needs_record and not (
+            self.session.optimizer and _torch_internals.in_distributed_checkpoint()
+        ):
             raise ConfigError(
                 "this is not the state_dict of a starling.Optimizer; load that of a torch "
                 "optimizer into the torch optimizer"
             )
-        self.load_plain_state_dict(plain)
+        load_plain(plain)
         self._warn_of_plain_state()
-
-    def add_tokens(self, tokens: Any) -> None:
-        self.stepper.tokens.add(tokens, self.stepper.renewal.is_first_step)
-
-    @property
-    def members(self) -> list[int]:
-        membership = self.stepper.membership
-        return membership.members if membership else list(range(self.stepper.plan.workers))
-
-    @property
-    def contributions(self) -> dict[int, float]:
-        return {worker: share for worker, share in enumerate(self.stepper.engine.shares()) if share}
-
-    @property
-    def history(self) -> dict[str, Any]:
-        membership = self.stepper.membership
-        return {"change": membership.history} if membership else {}
 
     def close(self, wait: bool = True, at_exit: bool = False) -> None:
         if _open.pop(self, None) is None:
             return
-        stepper = self.stepper
-        if self._adoption is not None:
-            self._adoption.release()
-        for notify in self.on_close:
+        session = self.session
+        for notify in self._on_close:
             notify()
-        if self.is_running and not (at_exit or stepper.facts["workers_are_equal"]):
-            pairs = zip(stepper.parameters.params, stepper.renewal.changed(), strict=True)
-            for parameter, was_loaded in pairs if stepper.steps else ():
+        if self.is_running and not (at_exit or session.facts.workers_are_equal):
+            pairs = zip(session.parameters.params, self._renewal.changed(), strict=True)
+            for parameter, was_loaded in pairs if self.stepper.steps else ():
                 forget = functools.partial(_left.pop, id(parameter))
                 then = None if was_loaded else checksum(parameter)
                 _left[id(parameter)] = weakref.ref(parameter, forget), then
         self.is_running = False
-        stepper.close(wait)
+        try:
+            session.close(wait, self.stepper.phase in (Phase.IDLE, Phase.REDUCED))
+        finally:
+            self.mode.give_up_profile("training ended before all steps were recorded")

@@ -109,9 +109,9 @@ class AlgorithmAdapter:
         )
         self._memory = [(n, t, t.data_ptr(), t.shape) for n, t in (("w.x", w.x), ("w.g", w.g))]
         self._attributes: AttributeState | None = None
-        AttributeState.starts += 1
+        AttributeState.count_start()
         self._call("start", -1, math.nan, False, streams)
-        AttributeState.starts += 1
+        AttributeState.count_start()
         for name, state in w._states.items():
             if state.dtype != w.x.dtype or state.shape not in ((), w.x.shape):
                 _refuse(self._algorithm.start, f"state {name!r} has changed its type or shape")

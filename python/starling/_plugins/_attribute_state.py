@@ -70,6 +70,10 @@ class AttributeState:
 
     starts = 0  # of all algorithms in this process, which may set class attributes
 
+    @classmethod
+    def count_start(cls) -> None:
+        cls.starts += 1
+
     def __init__(self, algorithm: Any, w: Worker) -> None:
         self._name = type(algorithm).__name__
         self._arguments = repr(vars(algorithm).get("_starling_call"))

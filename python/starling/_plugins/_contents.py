@@ -24,6 +24,7 @@ from typing import Any
 import numpy
 import torch
 
+from starling import _torch_internals
 from starling._plugins._parts import Part
 
 ATOMS = (
@@ -169,7 +170,7 @@ def content_of(value: Any) -> Content:
         if is_dense(value):
             content.plain = [value.data_ptr(), str(value.dtype), value.shape, value.stride()]
         else:
-            content.plain = value._version
+            content.plain = _torch_internals.version(value)
     elif isinstance(value, numpy.ndarray):
         if value.dtype == object:
             parts["entries"] = list(value.flat)

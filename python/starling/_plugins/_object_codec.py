@@ -15,6 +15,7 @@ from typing import Any
 import numpy
 import torch
 
+from starling import _torch_internals
 from starling._plugins import _contents
 from starling._plugins._contents import Content
 from starling._plugins._storages import Storage
@@ -136,7 +137,7 @@ class Encoder:
 
     def _tensor(self, tensor: torch.Tensor) -> list[Any]:
         if tensor.layout == torch.sparse_coo:
-            parts = tensor._indices(), tensor._values()
+            parts = _torch_internals.sparse_parts(tensor)
             return ["sparse", *map(self._tensor, parts), list(tensor.shape), tensor.is_coalesced()]
         if not _contents.is_dense(tensor):
             raise UnsavableError(tensor)

@@ -25,6 +25,7 @@ GLOBAL = "the variable "
 _MOST_BYTES, _MOST_ENTRIES = 1 << 18, 1000
 _GENERATED = ("__repr__", "__eq__", "__hash__")  # by dataclasses, and they read every field
 _DESCRIPTORS = (staticmethod, classmethod, property, functools.cached_property)
+_in_own_loop = False
 
 
 def changes(before: Snapshot, after: Snapshot, with_growth: bool = False) -> list[str]:
@@ -36,9 +37,14 @@ def changes(before: Snapshot, after: Snapshot, with_growth: bool = False) -> lis
     ]
 
 
+def enter_own_loop() -> None:
+    global _in_own_loop
+    _in_own_loop = True
+
+
 def in_own_loop() -> bool:
     """Returns whether a script trains here, which may change its variables and save them."""
-    return "starling._loop._training" in sys.modules
+    return _in_own_loop
 
 
 def _mark(value: Any, content: _contents.Content) -> Any:

@@ -11,6 +11,8 @@ from typing import Any, NamedTuple, TypeVar
 
 import torch
 
+from starling._torch_internals import version
+
 
 class Generators:
     """The random numbers of one message."""
@@ -50,7 +52,7 @@ class _Channel:
         address = w._address(vector)
         if w._method == "begin" and address == w.g.data_ptr():
             raise ValueError("w.g is not computed yet in begin()")
-        self._last_step, self._vector, self._version = w.step, vector, vector._version
+        self._last_step, self._vector, self._version = w.step, vector, version(vector)
         if w.mixes:
             w._services["begin"](self._index, address)
 
@@ -59,7 +61,7 @@ class _Channel:
         w._only_in("end()", "begin", "step")
         if vector is None:
             raise ValueError("end() needs a begin() before it")
-        if vector._version != self._version:
+        if version(vector) != self._version:
             raise ValueError("the vector has changed between begin() and end()")
         if w.mixes:
             w._services["end"](self._index, vector.data_ptr())

@@ -11,9 +11,8 @@ import torch
 
 from starling import _engine
 from starling._errors import ConfigError
-from starling._loop._training import Training
 from starling._loop.engine import _engine_state
-from starling._loop.engine._phase import Phase
+from starling._loop.engine._stepper import Phase, Stepper
 from starling._loop.model._parameters import ignored, is_sharded, local
 
 _SHARD = "starling shard"
@@ -89,44 +88,44 @@ def check_share(share: Any, travels: bool) -> list[Any]:
 class HandOver:
     """The engine calls it between two steps, when the members change."""
 
-    def __init__(self, training: Training, share: Sequence[Any]) -> None:
-        self._training, self._stepper, self._share = training, training.stepper, share
-        self._has_read = False
+    def __init__(self, stepper: Stepper, plain: Any, share: Sequence[Any]) -> None:
+        self._stepper, self._session = stepper, stepper.session
+        self._plain, self._share, self._has_read = plain, share, False
 
     def engine(self, anew: bool) -> _engine.LoopWorker:
-        stepper = self._stepper
+        stepper, session = self._stepper, self._session
         if not self._has_read:  # Later on, x may hold a download.
             self._has_read = True
-            stepper.read()
+            session.parameters.read()
             stepper.enter(Phase.IDLE)
         if anew:
             stepper.restart()
-        return stepper.engine
+        return session.engine
 
     def end(self) -> None:
         """Gives the model what was downloaded."""
         if self._has_read:
             self._has_read = False
-            self._stepper.parameters.write()
+            self._session.parameters.write()
 
     def _frozen(self) -> list[torch.Tensor]:
-        model = self._stepper.model
-        left_out = {*map(id, self._stepper.parameters.params), *ignored(model)}
+        model = self._session.model
+        left_out = {*map(id, self._session.parameters.params), *ignored(model)}
         return [local(p) for p in model.parameters() if id(p) not in left_out]
 
     def _buffers(self) -> dict[str, torch.Tensor]:
-        model = self._stepper.model
+        model = self._session.model
         own = ignored(model)
         stay = {local(b).data_ptr() for b in model.buffers() if id(b) in own}
-        buffers = self._stepper.parameters.buffers().items()
+        buffers = self._session.parameters.buffers().items()
         return {name: b for name, b in buffers if b.data_ptr() not in stay and 0 not in b.stride()}
 
     def digest_of_state(self) -> str:
-        stepper, entries = self._stepper, self._stepper.entries()
-        names = sorted(_engine_state.shared(entries, stepper.facts) - _engine_state.COUNTERS)
+        session, entries = self._session, self._stepper.entries()
+        names = sorted(_engine_state.shared(entries, session.facts) - _engine_state.COUNTERS)
         tensors = [entry for name in names if isinstance(entry := entries[name], torch.Tensor)]
-        if stepper.steps == 0 or stepper.facts["workers_are_equal"]:
-            tensors = [stepper.parameters.x, *self._buffers().values()]
+        if self._stepper.steps == 0 or session.facts.workers_are_equal:
+            tensors = [session.parameters.x, *self._buffers().values()]
         return _digest(tensors)
 
     def digest_of_frozen(self) -> str:
@@ -136,7 +135,7 @@ class HandOver:
         return _to_bytes({"frozen": self._frozen()})
 
     def save(self, with_optimizer: bool) -> bytes:
-        entries, plain = self._stepper.entries(), self._training.plain_state_dict()
+        entries, plain = self._stepper.entries(), dict(self._plain.state_dict())
         return _to_bytes(
             {
                 "counters": {name: entries[name] for name in _engine_state.COUNTERS},
@@ -149,7 +148,7 @@ class HandOver:
     def _unpack(self, packed: Any) -> torch.Tensor:
         if isinstance(packed, torch.Tensor):
             return packed
-        parameters = self._stepper.parameters
+        parameters = self._session.parameters
         values = packed[_SHARD].to(parameters.device)
         if not packed["dims"]:
             return values
@@ -163,7 +162,7 @@ class HandOver:
         )
 
     def load(self, saved: bytes) -> None:
-        stepper, state = self._stepper, _mapped(_from_bytes(saved), self._unpack)
+        session, state = self._session, _mapped(_from_bytes(saved), self._unpack)
         if "frozen" in state:
             for own, theirs in zip(self._frozen(), state["frozen"], strict=True):
                 own.copy_(theirs)
@@ -173,11 +172,11 @@ class HandOver:
                 f"share has {len(self._share)} objects here, and {len(state['share'])} at the "
                 "site that gives this one its model"
             )
-        _engine_state.restore(stepper.engine, state["counters"], whole=False)
-        stepper.steps, stepper.tokens.count = stepper.engine.steps(), 0
+        _engine_state.restore(session.engine, state["counters"], whole=False)
+        self._stepper.resume_at(session.engine.steps(), tokens=0)
         for name, buffer in self._buffers().items():
             buffer.copy_(state["buffers"][name])
-        self._training.load_plain_state_dict(state["optimizer"])
+        self._plain.load_state_dict(state["optimizer"])
         for one, theirs in zip(self._share, state["share"], strict=True):
             if isinstance(one, MutableMapping):
                 one.clear()

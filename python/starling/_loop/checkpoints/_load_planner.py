@@ -8,40 +8,26 @@ are saved. Only the planner sees both sides, so Starling's keys are fitted to th
 
 import functools
 import operator
-import sys
 from typing import Any
 
 import torch
 
+KEY = "starling"
 _Path = tuple[str | int, ...]
 
 
-def fit_in_loads(key: str) -> None:
-    """From now on, loads fit what lies under `key` in an optimizer's state to the checkpoint."""
-    module = sys.modules.get("torch.distributed.checkpoint.default_planner")
-    if module is not None:  # Importing it would cost every script a second.
-        _extend(module.DefaultLoadPlanner, key)
-
-
-@functools.cache
-def _extend(kind: Any, key: str) -> None:
-    create_local_plan = kind.create_local_plan
-
-    @functools.wraps(create_local_plan)
-    def fit_and_create(planner: Any) -> Any:
-        # A partial load keeps what the checkpoint lacks, and the script may count on that.
-        if planner.metadata is not None and not getattr(planner, "allow_partial_load", False):
-            _Template(planner, key).fit()
-        return create_local_plan(planner)
-
-    kind.create_local_plan = fit_and_create
+def fit(planner: Any) -> None:
+    """Fits what lies under KEY in an optimizer's state to the checkpoint."""
+    # A partial load keeps what the checkpoint lacks, and the script may count on that.
+    if planner.metadata is not None and not getattr(planner, "allow_partial_load", False):
+        _Template(planner).fit()
 
 
 class _Template:
     """The state_dict that a planner fills, which it holds both nested and flat."""
 
-    def __init__(self, planner: Any, key: str) -> None:
-        self._planner, self._key = planner, key
+    def __init__(self, planner: Any) -> None:
+        self._planner = planner
         self._stored = planner.metadata.state_dict_metadata
 
     def fit(self) -> None:
@@ -52,14 +38,14 @@ class _Template:
             path[: i + 3]
             for path in missing
             for i in range(len(path) - 2)
-            if path[i] == "param_groups" and path[i + 2] == self._key
+            if path[i] == "param_groups" and path[i + 2] == KEY
         }
         for path in in_groups:
             if self._stored_below(path):
                 self._drop_absent_parts(path, levels=2)  # shards and workers
             else:
                 self._drop(path)
-                self._take_record((*path[:-3], self._key))
+                self._take_record((*path[:-3], KEY))
 
     def _at(self, path: _Path) -> Any:
         return functools.reduce(operator.getitem, path, self._planner.original_state_dict)
@@ -91,7 +77,7 @@ class _Template:
             if hasattr(stored, "size"):
                 value = torch.empty(stored.size, dtype=stored.properties.dtype, device="cpu")
             # Flattening has dropped the record's empty dicts.
-            owner = self._at(path[:-1]).setdefault(self._key, {"buffers": {}})
+            owner = self._at(path[:-1]).setdefault(KEY, {"buffers": {}})
             for part in place[len(path) : -1]:
                 owner = owner.setdefault(part, {})
             owner[place[-1]] = self._planner.state_dict[name] = value

@@ -11,14 +11,16 @@ from typing import Any
 
 import torch
 
+from starling import _torch_internals
 from starling._errors import ConfigError, RunError
 from starling._loop.checkpoints import _saved_state
 from starling._loop.checkpoints._saved_state import Record
 from starling._loop.engine import _engine_state
-from starling._loop.engine._phase import Phase
-from starling._loop.engine._stepper import Stepper
+from starling._loop.engine._renewal import Loaded, Renewal
+from starling._loop.engine._session import Session
+from starling._loop.engine._stepper import Phase, Stepper
 from starling._loop.model import _audits
-from starling._loop.model._parameters import checksum, local
+from starling._loop.model._parameters import local
 
 # For how long a worker waits to hear what the others have loaded. It goes on without.
 _PATIENCE_SECONDS = 60.0
@@ -32,11 +34,10 @@ def _name(place: Mapping[str, int]) -> str:
 class _Notices:
     """What each worker has loaded, through the store: workers may load one after the other."""
 
-    def __init__(self, stepper: Stepper) -> None:
-        stepper.renewal.resumes += 1
-        self._progress, self._team = stepper.wire.progress, stepper.team
-        self._number = stepper.renewal.resumes
-        self._patience = min(_PATIENCE_SECONDS, stepper.facts["timeout"])
+    def __init__(self, session: Session, number: int) -> None:
+        self._progress, self._team = session.wire.progress, session.team
+        self._number = number
+        self._patience = min(_PATIENCE_SECONDS, session.facts.timeout)
 
     def _key(self, worker: int) -> str:
         return self._progress.key(f"resume/{self._number}/{self._team.lane[worker]}")
@@ -53,48 +54,27 @@ class _Notices:
             found += [json.loads(store.get(key))] if told else []
         return found
 
-
-class Loaded:
-    """A worker's saved weights, which the model of the same checkpoint may yet overwrite."""
-
-    def __init__(self, stepper: Stepper, record: Record, notices: _Notices) -> None:
-        self._stepper, self._notices = stepper, notices
-        # The record may share memory with the model.
-        self._x = record["parameters"].to("cpu", copy=True)
-        self._buffers = {k: v.to("cpu", copy=True) for k, v in record["buffers"].items()}
-        # A distributed checkpoint's model has tensors of workers that may be gone, unrecognized.
-        self.is_certain = "moments" in record and record["workers"] != stepper.plan.workers
-        self.sums = [checksum(part) for part in stepper.parameters.cut(self._x)]
-
-    def sums_of_workers(self) -> list[list[float]]:
-        notices = self._notices.of(range(self._stepper.team.workers))
+    def sums(self) -> list[list[float]]:
+        notices = self.of(range(self._team.workers))
         return [notice["sums"] for notice in notices if notice.get("sums")]
 
-    def give_to_model(self) -> None:
-        parameters = self._stepper.parameters
-        parameters.read()
-        parameters.x.copy_(self._x)
-        parameters.write()
-        for name, buffer in parameters.buffers().items():
-            buffer.copy_(self._buffers[name])
 
-
-def _check_model(stepper: Stepper, record: Record) -> None:
-    parameters = stepper.parameters
+def _check_model(session: Session, renewal: Renewal, record: Record) -> None:
+    parameters = session.parameters
     # The run may have unfrozen parameters that this script will unfreeze later.
-    frozen = {name.replace("_orig_mod.", "") for name, _ in stepper.model.named_parameters()}
+    frozen = {_torch_internals.uncompiled(name) for name, _ in session.model.named_parameters()}
     frozen -= set(parameters.names)
     trained = frozen.intersection(line.rpartition(" [")[0] for line in record["tensors"])
-    if stepper.optimizer is not None:
-        stepper.renewal.grow(also=trained)
-        parameters = stepper.parameters
+    if session.optimizer is not None:
+        renewal.grow(also=trained)
+        parameters = session.parameters
     for theirs, ours in itertools.zip_longest(record["tensors"], parameters.describe()):
         if theirs != ours:
             raise ConfigError(f"the state is that of another model: it has {theirs}, not {ours}")
-    if list(record["weight_decays"]) != stepper.plan.weight_decays:
+    if list(record["weight_decays"]) != session.plan.weight_decays:
         raise ConfigError(
             f"the state's groups have the weight decays {record['weight_decays']}, not "
-            f"{stepper.plan.weight_decays}"
+            f"{session.plan.weight_decays}"
         )
     if "parameters" not in record:
         return
@@ -105,23 +85,27 @@ def _check_model(stepper: Stepper, record: Record) -> None:
             raise ConfigError(f"the state is that of another model: it has no such buffer {name}")
 
 
-def _check(stepper: Stepper, record: Record, notices: _Notices) -> Loaded | None:
+def _check(session: Session, renewal: Renewal, record: Record) -> Loaded | None:
     """Refuses a record that does not fit this worker, model and method."""
-    here, loaded = _saved_state.place(stepper), None
+    notices = _Notices(session, renewal.count_resume())
+    here, loaded = _saved_state.place(session), None
     is_foreign = record.get("worker", here["worker"]) != here["worker"]
-    is_foreign &= record["workers"] == here["workers"] and not stepper.facts["replicated"]
+    is_foreign &= record["workers"] == here["workers"] and not session.facts.replicated
     of_other_shard = any(record.get(key, here[key]) != here[key] for key in ("shard", "shards"))
     refusal = ConfigError(
         f"this is the state of {_name({**here, **record})}, and this process is {_name(here)}; "
         "workers differ, so each process saves and loads its own, or all load that of worker 0"
     )
     try:
-        stepper.plan.of_engine.check_same_method(record["method"])
+        session.plan.of_engine.check_same_method(record["method"])
         if of_other_shard or (is_foreign and record["worker"] != 0):
             raise refusal
         if "tensors" in record:
-            _check_model(stepper, record)
-        loaded = Loaded(stepper, record, notices) if "parameters" in record else None
+            _check_model(session, renewal, record)
+        if "parameters" in record:
+            # A distributed checkpoint's model has tensors of workers that may be gone.
+            is_certain = "moments" in record and record["workers"] != here["workers"]
+            loaded = Loaded(session.parameters, record, None if is_certain else notices.sums)
     finally:
         notices.tell({"worker": record.get("worker"), "sums": loaded and loaded.sums})
     if is_foreign and any(notice["worker"] != 0 for notice in notices.of(range(1))):
@@ -131,8 +115,8 @@ def _check(stepper: Stepper, record: Record, notices: _Notices) -> Loaded | None
 
 def _loss(stepper: Stepper, record: Record) -> str:
     """Returns what a resume from `record` loses, in words."""
-    here = _saved_state.place(stepper)
-    if stepper.facts["replicated"] or record.get("loss"):
+    session, here = stepper.session, _saved_state.place(stepper.session)
+    if session.facts.replicated or record.get("loss"):
         return str(record.get("loss", ""))
     entries = stepper.entries()
     if "engine" not in record:
@@ -150,7 +134,7 @@ def _loss(stepper: Stepper, record: Record) -> str:
         )
     else:
         return ""
-    kept = _engine_state.portable(entries, stepper.facts)
+    kept = _engine_state.portable(entries, session.facts)
     lost = [name.removeprefix("algorithm/") for name in _engine_state.others(entries, kept)]
     return (
         cause
@@ -173,20 +157,22 @@ def _load_moments(optimizer: torch.optim.Optimizer, moments: Mapping[str, Any]) 
 
 def load(
     stepper: Stepper,
+    renewal: Renewal,
     plain: Mapping[str, Any],
     record: Record,
     load_plain: Callable[[Any], Any] | None,
 ) -> None:
     """Resumes. Without `load_plain` the torch optimizer has its `plain` state already."""
-    stepper.check_usable()
+    session = stepper.session
+    session.check_usable()
     if stepper.phase is Phase.AVERAGED:
         raise RunError("load_state_dict() was called inside averaged()")
-    stepper.renewal.check_before_joining("load_state_dict()")
-    if stepper.membership is not None and not stepper.facts["has_topology"]:
-        record = {**record, "workers": stepper.plan.workers}  # It is only an upper bound.
-    loaded = _check(stepper, record, _Notices(stepper))
+    renewal.check_before_joining("load_state_dict()")
+    if session.membership is not None and not session.facts.has_topology:
+        record = {**record, "workers": session.facts.workers}  # It is only an upper bound.
+    loaded = _check(session, renewal, record)
     loss = _loss(stepper, record)
-    if "sum_of_moments" in record and not stepper.parameters.sharded:
+    if "sum_of_moments" in record and not session.parameters.sharded:
         moments = _saved_state.sum_of_moments(plain)
         if not math.isclose(moments, record["sum_of_moments"], rel_tol=1e-6, abs_tol=1e-9):
             _audits.warn(
@@ -195,31 +181,19 @@ def load(
             )
     if load_plain is not None:
         load_plain(plain)
-    if stepper.optimizer is not None:
-        _load_moments(stepper.optimizer, record.get("moments", {}))
+    if session.optimizer is not None:
+        _load_moments(session.optimizer, record.get("moments", {}))
 
-    renewal = stepper.renewal
-    stepper.read()
+    session.parameters.read()
     stepper.restart()
     entries = record.get("engine") or {"steps": torch.tensor([record["steps"]], device="cpu")}
-    with stepper.failing():
+    with session.failing():
         whole = not loss and loaded is not None
-        kept = entries if whole else _engine_state.portable(entries, stepper.facts)
-        _engine_state.restore(stepper.engine, kept, whole)
-    stepper.steps, stepper.is_average = int(entries["steps"]), False
-    stepper.tokens.count = record.get("tokens", 0) if whole else 0
-    stepper.tokens.are_given |= stepper.tokens.count > 0
-    stepper.earlier_bytes = record.get("bytes_sent", 0) - stepper.engine.bytes_sent()
-    renewal.is_first_step, renewal.is_exact, renewal.loss = True, not loss, loss
-    renewal.loaded, renewal.sums = None if stepper.facts["replicated"] else loaded, None
-    renewal.has_weights = loaded is not None
-    if loaded is None:  # The anchor must be the model's weights, whenever they are loaded.
-        renewal.sums = [math.nan] * len(stepper.parameters.params)
-    elif stepper.options.is_module:
-        renewal.sums = loaded.sums  # As with DDP, the script loads the model by itself.
-    else:
-        loaded.give_to_model()
+        kept = entries if whole else _engine_state.portable(entries, session.facts)
+        _engine_state.restore(session.engine, kept, whole)
+    stepper.resume_at(int(entries["steps"]), record.get("tokens", 0) if whole else 0)
+    session.restore_bytes_sent(record.get("bytes_sent", 0))
+    sums = None
     with contextlib.suppress(ValueError):
-        if sums := ast.literal_eval(record.get("sums_before_load", "None")):
-            renewal.reclaim()
-            renewal.sums = sums
+        sums = ast.literal_eval(record.get("sums_before_load", "None"))
+    renewal.after_resume(loaded, loss, sums)

@@ -16,16 +16,18 @@ from typing import Any
 
 import torch
 
+from starling import _torch_internals
 from starling._errors import ConfigError, RunError
 from starling._loop.checkpoints import _load_planner
 from starling._loop.engine import _engine_state
 from starling._loop.engine._averaging import OwnModel
-from starling._loop.engine._phase import Phase
-from starling._loop.engine._stepper import Stepper
-from starling._loop.model import _audits, _inner
+from starling._loop.engine._renewal import Renewal
+from starling._loop.engine._session import Session
+from starling._loop.engine._stepper import Phase, Stepper
+from starling._loop.model import _audits
 from starling._loop.model._parameters import checksum, local
 
-KEY = "starling"
+KEY = _load_planner.KEY
 Record = dict[str, Any]
 
 _FORMAT_OF_RECORD, _FORMAT_IN_GROUP = 1, 2
@@ -38,40 +40,38 @@ _NEEDED = {
 }
 
 
-def place(stepper: Stepper) -> dict[str, int]:
-    team, sharded = stepper.team, stepper.parameters.sharded
+def place(session: Session) -> dict[str, int]:
+    team, sharded = session.team, session.parameters.sharded
     return {
-        "worker": stepper.plan.worker,
-        "workers": stepper.plan.workers,
+        "worker": session.plan.worker,
+        "workers": session.facts.workers,
         "shard": team.position if sharded else 0,
         "shards": len(team.lanes) if sharded else 1,
     }
 
 
-def _record(stepper: Stepper, own: OwnModel | None) -> Record:
-    parameters, renewal = stepper.parameters, stepper.renewal
-    if (own.phase if own else stepper.phase) is Phase.BEGUN and stepper.facts["in_python"]:
+def _record(stepper: Stepper, renewal: Renewal, own: OwnModel | None) -> Record:
+    session, parameters = stepper.session, stepper.session.parameters
+    if (own.phase if own else stepper.phase) is Phase.BEGUN and session.facts.in_python:
         raise RunError(
             "a forward pass has begun the algorithm's next step; save after step(), and evaluate "
             "in torch.no_grad()"
         )
     stepper.quiesce()
     if own is None:
-        renewal.reclaim()
-        stepper.read()
-        renewal.start_from_model()
+        renewal.catch_up()
     return {
         "format": _FORMAT_OF_RECORD,
-        **place(stepper),
-        "method": stepper.facts["method"],
+        **place(session),
+        "method": session.facts.method,
         "tensors": parameters.describe(),
-        "weight_decays": stepper.plan.weight_decays,
+        "weight_decays": session.plan.weight_decays,
         "parameters": parameters.x if own is None else own.x.clone(),
         "buffers": parameters.buffers() if own is None else own.buffers,
         "engine": stepper.entries(),
-        "bytes_sent": stepper.bytes_sent,
+        "bytes_sent": session.bytes_sent,
         # What the first step after a resume still has to attend to.
-        "loss": "" if renewal.is_exact else renewal.loss,
+        "loss": renewal.loss,
         "sums_before_load": repr(renewal.sums),
         # torch.distributed.checkpoint refuses a checkpoint that lacks a key.
         **({"tokens": stepper.tokens.count} if stepper.tokens.are_weights else {}),
@@ -91,39 +91,38 @@ def sum_of_moments(plain: Mapping[str, Any]) -> float:
     return sum(checksum(tensor) for tensor in tensors if tensor.is_floating_point())
 
 
-def _allow_plain_state(stepper: Stepper) -> None:
+def _allow_plain_state(session: Session) -> None:
     """A flattened state is rebuilt from the torch optimizer's own keys, so without Starling's."""
-    if stepper.optimizer is not None and stepper.facts["replicated"]:
+    if session.optimizer is not None and session.facts.replicated:
         return
     problem = "flatten_optimizer_state_dict would lose Starling's state; leave it off"
     # Release 0f58983e, which had only starling.Optimizer, left its torch optimizer alone.
-    if stepper.optimizer is None or stepper.options.is_module:
+    if session.optimizer is None or session.options.is_module:
         raise ConfigError(problem)
     _audits.warn(problem)
 
 
 def state_dict(
-    stepper: Stepper, plain: dict[str, Any], own: OwnModel | None, at_top: bool
+    stepper: Stepper, renewal: Renewal, plain: dict[str, Any], own: OwnModel | None, at_top: bool
 ) -> dict[str, Any]:
     """Returns the optimizer's `plain` state_dict with Starling's state."""
-    frame = _inner.caller("_get_optim_state_dict")
-    asked = frame.f_locals.get("info") if frame else None
+    session = stepper.session
     # Rank 0's state is loaded into every process's, which must therefore have the same keys.
-    is_for_all = getattr(asked, "full_state_dict", False) or _inner.caller("_load_optim_state_dict")
-    if getattr(asked, "flatten_optimizer_state_dict", False):
-        _allow_plain_state(stepper)
+    is_flattened, is_for_all = _torch_internals.form_of_state()
+    if is_flattened:
+        _allow_plain_state(session)
         return plain
-    _load_planner.fit_in_loads(KEY)
-    record = _record(stepper, own)
-    engine, replicated = record["engine"], stepper.facts["replicated"]
-    names = _engine_state.shared(engine, stepper.facts)
+    _torch_internals.before_load_plans(_load_planner.fit)
+    record = _record(stepper, renewal, own)
+    engine, replicated = record["engine"], session.facts.replicated
+    names = _engine_state.shared(engine, session.facts)
     steps = int(engine["steps"])
     shared = {key: record[key] for key in _OF_SHARD}
     shared.update(steps=steps, engine={name: engine[name] for name in names})
     mine = {k: v for k, v in record.items() if k not in {"format", *_OF_RUN, *_OF_SHARD}}
     mine.update(steps=steps, engine={k: v for k, v in engine.items() if k not in names})
-    if _inner.caller("") is not None:
-        if stepper.tokens.count and stepper.membership is None:
+    if _torch_internals.in_distributed_checkpoint():
+        if stepper.tokens.count and session.membership is None:
             _audits.warn(
                 "torch.distributed.checkpoint will not restore what add_tokens() has counted since "
                 "the last outer step; for an exact resume, save right after one"
@@ -163,7 +162,7 @@ def _record_in(in_group: Mapping[str, Any], here: Mapping[str, int]) -> Record:
     return {**run, **shared, "buffers": {}, **mine, "engine": engine}
 
 
-def take_apart(state: Any, here: Mapping[str, int]) -> tuple[dict[str, Any], Record | None]:
+def take_apart(state: Any, session: Session) -> tuple[dict[str, Any], Record | None]:
     """Returns the optimizer's plain state_dict, and Starling's record if there is one."""
     if not isinstance(state, Mapping):
         raise ConfigError(f"this is not the state_dict of an optimizer, but a {type(state)}")
@@ -180,6 +179,6 @@ def take_apart(state: Any, here: Mapping[str, int]) -> tuple[dict[str, Any], Rec
         return plain, None
     _check_format(in_group, _FORMAT_IN_GROUP)
     try:
-        return plain, _record_in(in_group, here)
+        return plain, _record_in(in_group, place(session))
     except (KeyError, TypeError, AttributeError) as error:
         raise ConfigError(f"the state is damaged: {error!r}") from error

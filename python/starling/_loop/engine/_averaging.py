@@ -7,8 +7,9 @@ from typing import NamedTuple
 import torch
 
 from starling._comm import _wire
-from starling._loop.engine._phase import Phase
-from starling._loop.engine._stepper import Stepper
+from starling._loop.engine._renewal import Renewal
+from starling._loop.engine._session import Session
+from starling._loop.engine._stepper import Phase, Stepper
 
 
 class OwnModel(NamedTuple):
@@ -19,62 +20,60 @@ class OwnModel(NamedTuple):
     phase: Phase
 
 
-def _meet(stepper: Stepper) -> None:
-    stepper.check_usable()
-    stepper.renewal.reclaim()
-    stepper.read()
-    stepper.renewal.start_from_model()
+def _meet(stepper: Stepper, renewal: Renewal) -> None:
+    stepper.session.check_usable()
+    renewal.catch_up()
     stepper.meet(_wire.AVERAGED)
 
 
-def _replace(stepper: Stepper) -> None:
-    parameters, wire = stepper.parameters, stepper.wire
-    with stepper.failing():
-        if not stepper.facts["workers_are_equal"]:
-            weight = stepper.engine.estimate_in_place()
+def _replace(session: Session) -> None:
+    parameters, wire = session.parameters, session.wire
+    with session.failing():
+        if not session.facts.workers_are_equal:
+            weight = session.engine.estimate_in_place()
             wire.average(parameters.x, weight)
             parameters.write()
-        stepper.buffers.average(wire)
+        session.buffers.average(wire)
         wire.settle()
 
 
 def _is_g_free(stepper: Stepper) -> bool:
-    if stepper.parameters.g_version is None or stepper.phase is Phase.REDUCED:
+    parameters = stepper.session.parameters
+    if not parameters.has_g or stepper.phase is Phase.REDUCED:
         return False
-    return not (stepper.holds_new_gradients() and stepper.parameters.g.count_nonzero())
+    return not (parameters.has_new_gradients and parameters.g.count_nonzero())
 
 
-def average(stepper: Stepper) -> None:
+def average(stepper: Stepper, renewal: Renewal) -> None:
     if not stepper.is_average:
-        _meet(stepper)
-        _replace(stepper)
-        stepper.is_average = True
+        _meet(stepper, renewal)
+        _replace(stepper.session)
+        stepper.set_average(True)
 
 
 @contextlib.contextmanager
-def averaged(stepper: Stepper) -> Iterator[OwnModel | None]:
+def averaged(stepper: Stepper, renewal: Renewal) -> Iterator[OwnModel | None]:
     """Yields None if the model is the average already, which needs no other worker."""
     if stepper.is_average or stepper.phase is Phase.AVERAGED:
         yield None
         return
-    _meet(stepper)
-    parameters = stepper.parameters
+    _meet(stepper, renewal)
+    session, parameters = stepper.session, stepper.session.parameters
     x = kept = parameters.x
-    in_g = not stepper.facts["workers_are_equal"] and _is_g_free(stepper)
+    in_g = not session.facts.workers_are_equal and _is_g_free(stepper)
     if in_g:
         parameters.release_g()
         kept = parameters.g.data.copy_(x)
-    elif not stepper.facts["workers_are_equal"]:
+    elif not session.facts.workers_are_equal:
         kept = x.clone()
     buffers = {name: buffer.clone() for name, buffer in parameters.buffers().items()}
     own = OwnModel(kept, buffers, stepper.phase)
     stepper.enter(Phase.AVERAGED)
     try:
-        _replace(stepper)
+        _replace(session)
         yield own
     finally:
-        if not stepper.phase.is_final:
-            stepper.enter(own.phase)
+        stepper.enter(own.phase)
         if kept is not x:
             parameters.read()
             x.copy_(kept)

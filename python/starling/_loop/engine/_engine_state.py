@@ -8,6 +8,7 @@ import torch
 from starling import _engine
 from starling._errors import ConfigError
 from starling._gpu import _device
+from starling._loop.engine._loop_plan import Facts
 
 Entries = dict[str, torch.Tensor | str]
 
@@ -67,14 +68,14 @@ def restore(engine: _engine.LoopWorker, saved: Mapping[str, Any], whole: bool) -
         raise ConfigError(f"the state is of another optimizer: it has {', '.join(left)}")
 
 
-def shared(names: Mapping[str, Any], facts: Mapping[str, Any]) -> set[str]:
+def shared(names: Mapping[str, Any], facts: Facts) -> set[str]:
     """Returns those of an engine's entries that are equal in all workers."""
     # With eager updates each worker has an anchor of its own.
-    is_shared = facts["state_is_shared"] and "algorithm/own_share" not in names
+    is_shared = facts.state_is_shared and "algorithm/own_share" not in names
     return names.keys() & (COUNTERS | (_OF_OUTER_STEP if is_shared else set()))
 
 
-def portable(saved: Mapping[str, Any], facts: Mapping[str, Any]) -> Entries:
+def portable(saved: Mapping[str, Any], facts: Facts) -> Entries:
     """Returns the entries that do not depend on the other workers' state."""
     common = shared(saved, facts)
     return {k: v for k, v in saved.items() if k in common or k.startswith("optimizer/")}

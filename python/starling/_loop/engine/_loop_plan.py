@@ -39,11 +39,50 @@ class Options:
     gradients_only: bool = False  # The script's optimizers step by themselves, as with DDP.
 
 
+@dataclasses.dataclass(frozen=True)
+class Facts:
+    """What the engine has made of the method and the tensors (FactsOf in loop/bindings.cc)."""
+
+    method: str  # its resolved config
+    notes: tuple[str, ...]  # warnings
+    workers: int
+    offsets: tuple[int, ...]  # of the tensors in a vector
+    bucket_ends: tuple[int, ...]
+    lrs: tuple[float, ...]  # by parameter group
+    subgroups: tuple[list[int], ...]  # the workers that all-reduce among themselves
+    timeout: float
+    clip_norm: float
+    every_steps: int
+    sync_seconds: float | None
+    replicated: bool  # The method is all-reduce without compression.
+    defers_update: bool  # Its update can wait for the script's step().
+    workers_are_equal: bool
+    sends_early: bool  # It can send weights before it has a gradient.
+    state_is_shared: bool
+    in_python: bool
+    has_topology: bool
+    has_members: bool  # They may change, with site= or a history.
+    offloads: bool
+    takes_tokens: bool
+    takes_norms: bool
+
+    @classmethod
+    def of(cls, plan: _engine.LoopPlan) -> "Facts":
+        facts: dict[str, Any] = plan.facts()
+        facts.update({name: tuple(one) for name, one in facts.items() if isinstance(one, list)})
+        return cls(**facts)
+
+    @property
+    def needs_steps(self) -> bool:
+        """Whether the loop steps once in each iteration of steps(), and nowhere else."""
+        return self.has_members or self.sync_seconds is not None
+
+
 def _digest(value: object) -> str:
     return hashlib.sha256(repr(value).encode()).hexdigest()
 
 
-def weight_decays(groups: _parameters.Groups) -> list[float | None]:
+def _weight_decays(groups: _parameters.Groups) -> list[float | None]:
     """Returns what groups for Starling's optimizers set beside the learning rate."""
     for k, group in enumerate(groups):
         if others := group.keys() - _NOT_OF_THE_RULE - {"lr", "weight_decay"}:
@@ -104,7 +143,7 @@ class Plan:
                 "in_backward updates bucket by bucket, which neither group= allows, nor a torch "
                 "optimizer that has step hooks or is not one of torch.optim's"
             )
-        self.weight_decays = [None] * len(groups) if has_inner else weight_decays(groups)
+        self.weight_decays = [None] * len(groups) if has_inner else _weight_decays(groups)
         self.on_gpu = _device.is_gpu(parameters.device)
         if self.on_gpu:
             _device.use(parameters.device, options.deterministic or team.has_cpus)
@@ -134,20 +173,36 @@ class Plan:
             ],
         )
         self.of_engine = _engine.LoopPlan(**self._request)
-        self.facts = self.of_engine.facts()
-        self.workers: int = self.facts["workers"]
-        if self.inner and self.workers > 1 and not (self.facts["replicated"] or options.legacy):
+        self.facts = Facts.of(self.of_engine)
+        if self.inner and self.facts.workers > 1 and not (self.facts.replicated or options.legacy):
             self.inner.keep_local()
         self.sum_over_shards = None
-        if len(team.lanes) > 1 and self.facts["takes_tokens"]:
-            takes_norms = self.facts["takes_norms"]
+        if len(team.lanes) > 1 and self.facts.takes_tokens:
+            takes_norms = self.facts.takes_norms
             self.sum_over_shards = SumOverShards(options.group, parameters, takes_norms)
 
-    def facts_of_all_reduce(self) -> dict[str, Any]:
+    def allocate(self) -> None:
+        facts, options = self.facts, self._options
+        lazy = self.is_whole and self.inner is not None
+        lazy &= not (facts.workers_are_equal or options.legacy)
+        self.parameters.allocate(facts.offsets, facts.bucket_ends, options.gradients_only, lazy)
+
+    def check_optimizer(self, groups: _parameters.Groups) -> None:
+        """Refuses what the script has changed since, and a step cannot follow."""
+        if self.inner is not None:
+            return self.inner.check(1 if self.facts.defers_update else len(self.facts.bucket_ends))
+        self.parameters.check_trained()
+        if _weight_decays(groups) != self.weight_decays:
+            raise ConfigError(
+                "a group's weight_decay has changed; Starling's optimizers follow only lr, so "
+                "give a torch optimizer"
+            )
+
+    def facts_of_all_reduce(self) -> Facts:
         """Returns the facts of plain all-reduce for the same tensors."""
         method: dict[str, Any] = {"text": None, "file_or_recipe": "methods/allreduce", "set": []}
         others = {"may_defer": True, "rehearse": False}
-        return _engine.LoopPlan(**{**self._request, **method, **others}).facts()
+        return Facts.of(_engine.LoopPlan(**{**self._request, **method, **others}))
 
     def agreement(self) -> dict[str, Any]:
         """Returns what all workers must agree on."""
@@ -159,9 +214,9 @@ class Plan:
             "the model's frozen parameters or buffers": _digest(
                 [(tensor.shape, tensor.dtype) for tensor in parameters.others()]
             ),
-            "the method": _digest((facts["method"], facts["clip_norm"])),
-            "the buckets (train.bucket_mb)": _digest(facts["bucket_ends"]),
+            "the method": _digest((facts.method, facts.clip_norm)),
+            "the buckets (train.bucket_mb)": _digest(list(facts.bucket_ends)),
             **{name: bool(on) for name, on in vars(options).items() if isinstance(on, int)},
-            "offload": facts["offloads"],
-            "train.sync_seconds": facts["sync_seconds"],
+            "offload": facts.offloads,
+            "train.sync_seconds": facts.sync_seconds,
         }

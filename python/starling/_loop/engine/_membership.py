@@ -109,6 +109,12 @@ class Membership(Lane):
             raise RunError("this site has left the run")
         return self._of_engine
 
+    def before_step(self, step: int, hand_over: Any) -> int | None:
+        """Applies the changes that are due. Returns the step to make, or None after the run."""
+        following = self.of_engine.before_step(step, hand_over)
+        self.has_joined = True
+        return following
+
     @property
     def members(self) -> list[int]:
         return self._of_engine.living() if self._of_engine else self._at_end[0]
@@ -144,7 +150,7 @@ class Membership(Lane):
         return values.div_(len(self._sum(values)))
 
     def meet(self, call: int, *numbers: int) -> list[list[int]]:
-        rows = torch.zeros(self._plan.facts["workers"], 7, dtype=torch.int64, device="cpu")
+        rows = torch.zeros(self._plan.facts.workers, 7, dtype=torch.int64, device="cpu")
         rows[self._plan.worker, : len(numbers)] = torch.tensor(numbers, device="cpu")
         return [rows[worker, : len(numbers)].tolist() for worker in self._sum(rows.view(-1))]
 

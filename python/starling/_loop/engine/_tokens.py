@@ -33,3 +33,10 @@ class Tokens:
             )
         self.are_given = True
         self.count += number if self.are_taken else 0
+
+    def agree(self, any_worker_gives: bool) -> None:
+        self.are_weights |= self.are_taken and any_worker_gives
+
+    def restart(self, count: float = 0) -> None:
+        self.count = count
+        self.are_given |= count > 0

@@ -6,6 +6,7 @@ from typing import Any
 
 import torch
 
+from starling import _torch_internals
 from starling._comm._lane import Lane
 from starling._loop.model._parameters import Parameters, checksum, is_sharded, local
 
@@ -61,7 +62,7 @@ class Edits:
         self._marked: tuple[int, torch.Tensor] | None = None
 
     def _now(self) -> tuple[int, torch.Tensor]:
-        versions = sum([parameter._version for parameter in self._parameters.params])
+        versions = sum(map(_torch_internals.version, self._parameters.params))
         return versions, self._parameters.x.index_select(0, self._samples).view(torch.int32)
 
     def mark(self) -> None:
@@ -130,14 +131,17 @@ class Replicas:
 
     def __init__(self, wire: Lane, parameters: Parameters, by_sample: bool) -> None:
         self._wire, self._parameters, self._by_sample = wire, parameters, by_sample
-        self.count, self._warned = 0, False
+        self._count, self._warned = 0, False
         self._flags = _Flags(len(parameters.params), wire)
+
+    def count_from(self, step: int) -> None:
+        self._count = step
 
     def tick(self) -> None:
         """All workers call it in the same step."""
-        self.count += 1
+        self._count += 1
         self._look(self._flags.receive(waits=False))
-        if self.count < 4 or not _is_due(self.count):
+        if self._count < 4 or not _is_due(self._count):
             return
         own = _fingerprints(self._parameters, self._by_sample)
         first = own.clone()

@@ -4,6 +4,7 @@ from typing import Any
 
 import torch
 
+from starling import _torch_internals
 from starling._comm._lane import Lane
 from starling._loop.model._parameters import ignored, local
 
@@ -33,13 +34,14 @@ class Buffers:
         self._caches: list[tuple[dict[str, Any], str, Any]] = []
         left_out = ignored(model)
         for module in model.modules():
-            for name, buffer in module._buffers.items():
+            held, caches = _torch_internals.buffers_of(module)
+            for name, buffer in held.items():
                 if id(buffer) in left_out:
                     continue
-                if name not in module._non_persistent_buffers_set:
-                    self._states.append((module._buffers, name))
+                if name not in caches:
+                    self._states.append((held, name))
                 elif _is_dense(buffer):
-                    self._caches.append((module._buffers, name, _form(buffer)))
+                    self._caches.append((held, name, _form(buffer)))
 
     def __bool__(self) -> bool:
         return bool(self._states or self._caches)

@@ -1,35 +1,58 @@
-"""Hooks on a module that its copies and pickles do not have, such as a moving average."""
+"""Hooks on a script's model and its parameters."""
 
-import collections
-import functools
 from collections.abc import Callable
-from typing import Any
+from typing import Any, TypeVar
 
 import torch
 
+from starling import _torch_internals
 from starling._errors import RunError
 
+_F = TypeVar("_F", bound=Callable[..., Any])
 
-def _without_ours(hooks: Any, protocol: int) -> Any:
-    theirs = [(key, hook) for key, hook in hooks.items() if key not in hooks.starling_keys]
-    return collections.OrderedDict, (), None, None, iter(theirs)
+HAS_GRADIENT_HOOKS = hasattr(torch.Tensor, "register_post_accumulate_grad_hook")
 
 
-def _hidden(hooks: Any, handle: Any) -> Any:
-    # The dict itself must stay, because the handles of the script's own hooks refer to it.
-    vars(hooks).setdefault("starling_keys", set()).add(handle.id)
-    hooks.__reduce_ex__ = functools.partial(_without_ours, hooks)
+def not_compiled(function: _F) -> _F:
+    """Keeps torch.compile from tracing `function`."""
+    return torch.compiler.disable(function) if hasattr(torch, "compiler") else function
+
+
+class BeforeForward:
+    """A forward pre-hook. Modules that release 0f58983e has pickled hold one that does nothing."""
+
+    def __init__(self, call: Callable[[], None] | None = None, optional: bool = False) -> None:
+        self._call = call and not_compiled(call)
+        self._optional = optional and hasattr(torch, "compiler")
+
+    def __call__(self, module: torch.nn.Module, _: Any) -> None:
+        if self._call is None or (self._optional and torch.compiler.is_compiling()):
+            return
+        if module.training and torch.is_grad_enabled():
+            self._call()
+
+
+def after_gradient(parameter: torch.Tensor, hook: Callable[..., None]) -> Any:
+    trains = parameter.requires_grad
+    parameter.requires_grad_()
+    if HAS_GRADIENT_HOOKS:
+        handle = parameter.register_post_accumulate_grad_hook(hook)
+    else:
+        with torch.enable_grad():
+            node = parameter.view_as(parameter).grad_fn.next_functions[0][0]
+        handle = node.register_hook(hook)
+        vars(handle)["node"] = node  # Nothing else keeps it alive.
+    parameter.requires_grad_(trains)
     return handle
 
 
-def before_forward(module: torch.nn.Module, hook: Callable[..., None]) -> Any:
-    handle = module.register_forward_pre_hook(hook)
-    module._forward_pre_hooks.move_to_end(handle.id, last=False)  # before FSDP2 gathers the shards
-    return _hidden(module._forward_pre_hooks, handle)
+def _with_weights(model: torch.nn.Module) -> list[torch.nn.Module]:
+    return [module for module in model.modules() if list(module.parameters(recurse=False))]
 
 
-def before_save(module: torch.nn.Module, hook: Callable[..., None]) -> Any:
-    return _hidden(module._state_dict_pre_hooks, module.register_state_dict_pre_hook(hook))
+def before_load(model: torch.nn.Module, hook: Callable[..., None]) -> list[Any]:
+    """Calls `hook` when load_state_dict() is about to change any part of `model`."""
+    return [_torch_internals.before_load(module, hook) for module in _with_weights(model)]
 
 
 def refuse_saving(model: torch.nn.Module, why: str) -> None:
@@ -42,14 +65,5 @@ def refuse_saving(model: torch.nn.Module, why: str) -> None:
         while handles:
             handles.pop().remove()
 
-    handles = [before_save(module, refuse) for module in model.modules() if module._parameters]
+    handles = [_torch_internals.before_save(module, refuse) for module in _with_weights(model)]
     before_load(model, allow)
-
-
-def before_load(model: torch.nn.Module, hook: Callable[..., None]) -> list[Any]:
-    """Calls `hook` when load_state_dict() is about to change any part of `model`."""
-    return [
-        _hidden(module._load_state_dict_pre_hooks, module._register_load_state_dict_pre_hook(hook))
-        for module in model.modules()
-        if module._parameters
-    ]

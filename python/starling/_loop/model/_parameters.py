@@ -2,6 +2,7 @@
 
 import bisect
 import contextlib
+import itertools
 import sys
 from collections.abc import Collection, Iterator, Sequence
 from typing import Any
@@ -13,6 +14,7 @@ from torch.utils import dlpack
 from starling._comm._team import ranks_of
 from starling._errors import ConfigError, RunError
 from starling._gpu import _device
+from starling._torch_internals import IGNORED_BY_DDP, buffers_of, is_fsdp1, uncompiled, version
 
 Groups = list[dict[str, Any]]
 
@@ -39,7 +41,7 @@ def ignored(model: torch.nn.Module) -> set[int]:
     return {
         id(tensor)
         for module in model.modules()
-        if (names := vars(module).get("_ddp_params_and_buffers_to_ignore"))
+        if (names := vars(module).get(IGNORED_BY_DDP))
         for name, tensor in [*module.named_parameters(), *module.named_buffers()]
         if name in names
     }
@@ -64,7 +66,7 @@ def _check_wrappers(model: torch.nn.Module, group: Sequence[int] | None) -> bool
     """Checks what synchronizes the model beside Starling, and returns whether it is sharded."""
     wrappers = [module for module in model.modules() if isinstance(module, DistributedDataParallel)]
     shards = [parameter for parameter in model.parameters() if is_sharded(parameter)]
-    if any(type(module).__name__ == "FullyShardedDataParallel" for module in model.modules()):
+    if any(map(is_fsdp1, model.modules())):
         raise ConfigError("FullyShardedDataParallel is not supported; use fully_shard (FSDP2)")
     if group is None:
         if wrappers:
@@ -105,23 +107,21 @@ def of_model(
     """
     _reshard(model)
     sharded = _check_wrappers(model, group)
-    parameters = Parameters(model, groups, also)
-    if not (sharded or parameters.has_half):
-        return parameters
-    parameters = Copies(model, groups, also)
-    parameters.sharded = sharded
-    return parameters
+    parameters = Parameters(model, groups, also, sharded)
+    return Copies(model, groups, also, sharded) if sharded or parameters.has_half else parameters
 
 
 class Parameters:
     """Parameters and gradients that live in x and g, so that nothing is held twice."""
 
-    sharded = is_copy = False
+    is_copy = False
 
-    def __init__(self, model: torch.nn.Module, groups: Groups, also: Collection[str]) -> None:
-        self.model = model
+    def __init__(
+        self, model: torch.nn.Module, groups: Groups, also: Collection[str], sharded: bool
+    ) -> None:
+        self.model, self.sharded = model, sharded
         group_of = {p: k for k, group in enumerate(groups) for p in group["params"]}
-        names = {p: name.replace("_orig_mod.", "") for name, p in model.named_parameters()}
+        names = {p: uncompiled(name) for name, p in model.named_parameters()}
         if any(p not in names for p in group_of):
             raise ConfigError(
                 "the optimizer has parameters that are not the model's; give Starling every module "
@@ -141,7 +141,7 @@ class Parameters:
         local_ids = ignored(model)
         if unmixed := [names[p] for p in self.params if id(p) in local_ids]:
             raise ConfigError(
-                f"{unmixed[0]} is trained, and is in _ddp_params_and_buffers_to_ignore; only "
+                f"{unmixed[0]} is trained, and is in {IGNORED_BY_DDP}; only "
                 "buffers and frozen parameters can stay local"
             )
         self.group_of = [group_of[p] for p in self.params]
@@ -212,27 +212,33 @@ class Parameters:
     def buffers(self) -> dict[str, torch.Tensor]:
         """Returns the dense buffers that are state. Caches may differ in size between workers."""
         return {
-            f"{prefix}.{name}".replace("_orig_mod.", "").lstrip("."): local(buffer)
+            uncompiled(f"{prefix}.{name}").lstrip("."): local(buffer)
             for prefix, module in self.model.named_modules()
             for name, buffer in module.named_buffers(recurse=False)
-            if name not in module._non_persistent_buffers_set and buffer.layout == torch.strided
+            if name not in buffers_of(module)[1] and buffer.layout == torch.strided
         }
 
-    def allocate(self, offsets: list[int], size: int, gradients_only: bool, lazy: bool) -> None:
+    def allocate(
+        self, offsets: Sequence[int], ends: Sequence[int], gradients_only: bool, lazy: bool
+    ) -> None:
         """With `gradients_only` the parameters stay where they are, and x is not to be used.
 
         If `lazy`, a step copies into x and g only when somebody asks for them, which a local step
         with a torch optimizer does not. That needs a GPU, where the engine asks for each use.
         """
-        self._offsets, self._is_lazy = offsets, lazy
+        self._offsets, self._is_lazy, size = offsets, lazy, ends[-1]
+        self.buckets = [self.between(*pair) for pair in itertools.pairwise([0, *ends])]
+        self.bucket_of = [bisect.bisect_right(ends, offset) for offset in offsets]
         self.starts = torch.tensor(offsets, device=self.device)
         self._x = torch.zeros(size, dtype=self.dtype, device=self.device)
         self._g: torch.Tensor | None = None
         self._x_is_stale = self._g_was_used = self._g_stays = False
+        self._in_x: list[tuple[str, torch.Tensor, torch.Tensor]] = []  # name, parameter, its part
         if not gradients_only:
             # Each with a storage of its own, or saving one tensor would save all, and safetensors
             # would take them for tied weights.
             self._xs = self._cut(self.x, self.between(0, size), own_storage=True)
+            self._in_x = list(zip(self.names, self.params, self._xs, strict=True))
             self.read()
         if not lazy:
             self._g = self._x if gradients_only else torch.zeros_like(self._x)
@@ -243,6 +249,7 @@ class Parameters:
             self.addresses = _device.lend(size, lambda: self.x), _device.lend(size, lambda: self.g)
         else:
             self.addresses = self.x.data_ptr(), self.g.data_ptr()
+        self.mark_gradients()
 
     @property
     def x(self) -> torch.Tensor:
@@ -262,15 +269,23 @@ class Parameters:
         return self._g
 
     @property
-    def g_version(self) -> int | None:
-        """It changes when g does, and is None while there is no g."""
-        return None if self._g is None else int(self._g._version)
+    def has_g(self) -> bool:
+        return self._g is not None
+
+    def mark_gradients(self) -> None:
+        self._g_version = None if self._g is None else version(self._g)
+
+    @property
+    def has_new_gradients(self) -> bool:
+        """Whether g has changed since `mark_gradients`."""
+        return self._g is not None and version(self._g) != self._g_version
 
     def end_step(self) -> None:
         """Frees a lazy g, unless the update has needed it and the next one will too."""
         if self._is_lazy and not self._g_stays:
             self._g, self._gs = None, []
         self._g_was_used = False
+        self.mark_gradients()
 
     def cut(self, vector: torch.Tensor) -> list[torch.Tensor]:
         """Returns each parameter's part of a vector that is laid out as x is."""
@@ -308,7 +323,7 @@ class Parameters:
 
     def read(self) -> None:
         """Makes x hold the model's parameters."""
-        for name, parameter, own in zip(self.names, self.params, self._xs, strict=True):
+        for name, parameter, own in self._in_x:
             if parameter.data_ptr() == own.data_ptr():
                 continue
             # Somebody has assigned to `data`, as vector_to_parameters does.
@@ -455,7 +470,7 @@ class Copies(Parameters):
 
     def read(self) -> None:
         self._x_is_stale = False
-        for parameter, own in zip(self.params, self._xs, strict=True):
+        for _, parameter, own in self._in_x:
             own.copy_(local(parameter))
 
     def read_for_step(self) -> None:
@@ -468,7 +483,7 @@ class Copies(Parameters):
             _reshard(self.model)
         if self._x_is_stale:
             return
-        for parameter, own in zip(self.params, self._xs, strict=True):
+        for _, parameter, own in self._in_x:
             local(parameter).copy_(own)
 
     def take(self, index: int) -> None:

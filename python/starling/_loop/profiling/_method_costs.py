@@ -4,7 +4,6 @@ The engine runs it on made-up tensors of the model's shapes, and nothing is sent
 """
 
 import contextlib
-import copy
 import math
 import random
 import statistics
@@ -17,7 +16,7 @@ from starling import _config, _engine
 from starling._errors import ConfigError, Error
 from starling._gpu import _device
 from starling._loop.engine._loop_plan import Options, Plan
-from starling._loop.engine._stepper import Stepper
+from starling._loop.engine._session import Session
 
 _MOST_ELEMENTS = 1 << 25  # Of a larger model a sample of the tensors is measured.
 _LONGEST_INTERVAL = 10_000
@@ -26,17 +25,16 @@ _INTERVALS = 5
 _Messages = list[tuple[int, _device.Buffer]]
 
 
-def plan_of(stepper: Stepper, method: _config.Config, shapes: Sequence[Sequence[int]]) -> Plan:
+def plan_of(session: Session, method: _config.Config, shapes: Sequence[Sequence[int]]) -> Plan:
     """Returns the plan of `method` for a torch optimizer and new tensors."""
-    team, like = copy.copy(stepper.team), stepper.parameters
-    team.workers, team.worker, team.rank = max(team.workers, 2), 0, -1  # Rank 0 would rehearse.
+    team, like = session.team.for_trial(), session.parameters
     tensors = [torch.zeros(tuple(shape), dtype=like.dtype, device=like.device) for shape in shapes]
     model = torch.nn.ParameterList(map(torch.nn.Parameter, reversed(tensors)))
-    options = Options(method, deterministic=stepper.options.deterministic, gradients_only=True)
+    options = Options(method, deterministic=session.options.deterministic, gradients_only=True)
     plan = Plan(team, options, model, None, [{"params": list(model), "lr": 1e-3}])
-    if 'name: "python"' in plan.facts["method"]:
+    if 'name: "python"' in plan.facts.method:
         raise ConfigError("its parts in Python could keep state that training shares")
-    if plan.facts["has_members"] or plan.facts["sync_seconds"] is not None:
+    if plan.facts.needs_steps:
         raise ConfigError("with a history or train.sync_seconds, its steps are not alike")
     return plan
 
@@ -59,9 +57,8 @@ class _Surroundings:
         self.seconds += self.now() - begin
 
     def exchange(self, sends: _Messages, receives: _Messages) -> int:
-        with (
-            self._timed()
-        ):  # Each peer answers with the worker's own message, which can be decoded.
+        # Each peer answers with the worker's own message, which can be decoded.
+        with self._timed():
             for _, into in receives:
                 if sent := next((sent for _, sent in sends if sent[1:] == into[1:]), None):
                     _device.view(into).copy_(_device.view(sent))
@@ -81,22 +78,16 @@ class _Surroundings:
 
 def _ms_per_step(plan: Plan) -> float | None:
     facts, parameters = plan.facts, plan.parameters
-    every, ends, around = (
-        facts["every_steps"],
-        facts["bucket_ends"],
-        _Surroundings(parameters.device),
-    )
+    every, ends, around = facts.every_steps, facts.bucket_ends, _Surroundings(parameters.device)
     if every > _LONGEST_INTERVAL:
         return None
-    parameters.allocate(facts["offsets"], ends[-1], gradients_only=False, lazy=False)
+    parameters.allocate(facts.offsets, ends, gradients_only=False, lazy=False)
     try:
-        generator = torch.Generator().manual_seed(
-            0
-        )  # The script's random numbers stay as they are.
+        generator = torch.Generator().manual_seed(0)  # The script's stays as it is.
         noise = torch.randn(ends[-1], generator=generator, device="cpu").to(parameters.g)
         x, g = parameters.addresses
         engine = _engine.LoopWorker(plan.of_engine, 0, x, g, around, around.update, None)
-        engine.set_lrs(facts["lrs"])
+        engine.set_lrs(list(facts.lrs))
         engine.skip_steps(every << 20)  # past any warm-up without compression
         intervals = []
         for _ in range(1 + _INTERVALS):
@@ -109,22 +100,22 @@ def _ms_per_step(plan: Plan) -> float | None:
                     engine.bucket_ready(bucket)
                 engine.end_step()
             intervals.append(around.now() - begin - around.seconds)
-        return 1e3 * statistics.median(intervals[1:]) / int(every)
+        return 1e3 * statistics.median(intervals[1:]) / every
     finally:
         for address in parameters.addresses:
             _device.free(address)
 
 
-def measure(stepper: Stepper, method: _config.Config) -> float | None:
+def measure(session: Session, method: _config.Config) -> float | None:
     """Returns the mean ms per step, or None if the method cannot run, as for lack of memory."""
-    shapes = [shape for _, shape, _ in stepper.parameters.for_engine()]
+    shapes = [shape for _, shape, _ in session.parameters.for_engine()]
     sizes, room, sample = [*map(math.prod, shapes)], _MOST_ELEMENTS, []
     for index in random.Random(0).sample(range(len(shapes)), len(shapes)):
         if sizes[index] <= room:
             sample.append(index)
             room -= sizes[index]
     try:
-        ms = _ms_per_step(plan_of(stepper, method, [shapes[i] for i in sorted(sample)]))
+        ms = _ms_per_step(plan_of(session, method, [shapes[i] for i in sorted(sample)]))
     except (Error, RuntimeError, MemoryError):
         return None
     return None if ms is None else ms * sum(sizes) / (_MOST_ELEMENTS - room)

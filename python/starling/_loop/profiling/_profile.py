@@ -18,6 +18,7 @@ from starling import _config
 from starling._comm import _team, _timeline, _wire
 from starling._comm._timeline import Event
 from starling._errors import ConfigError
+from starling._loop.engine._session import Session
 from starling._loop.engine._stepper import Stepper
 from starling._loop.model import _audits
 from starling._loop.profiling import _link_rates, _method_costs
@@ -131,51 +132,55 @@ def _described(name: str, method: _config.Config) -> dict[str, Any]:
 
 
 class Profiler:
-    """Making one is a collective call. The stepper that holds it tells it of its steps."""
+    """Making one is a collective call. The mode that holds it tells it of its steps."""
 
-    def __init__(self, stepper: Stepper, folder: Any, steps: int, methods: Methods | None) -> None:
-        stepper.check_usable()
-        self._steps, self._count = steps, 0
+    def __init__(
+        self, stepper: Stepper, is_busy: bool, folder: Any, steps: int, methods: Methods | None
+    ) -> None:
+        session = stepper.session
+        session.check_usable()
+        self._steps, self._count, self._speaks = steps, 0, session.team.rank == 0
         # Messages slow down the passes beside them, which methods that send less would not see. So
         # under plain all-reduce the later half of the steps sends after the backward pass.
         self.holds_buckets_back = False
         self._plan: object = None  # under which the steps so far were made
         self._recording: _timeline.Recording | None = None
         answers = _team.gather(
-            lambda: (self._check(stepper, folder, methods), socket.gethostname()),
-            stepper.parameters.device,
+            lambda: (self._check(stepper, is_busy, folder, methods), socket.gethostname()),
+            session.parameters.device,
         )
         if any(request != answers[0][0] for request, _ in answers):
             raise ConfigError("all workers must call profile() in the same step, and alike")
         # Only torchrun says how many processes a machine has.
         neighbours = sum(host == answers[0][1] for _, host in answers)
-        self._per_node = min(stepper.team.workers_per_node, neighbours)
-        if stepper.team.workers % self._per_node:
+        self._per_node = min(session.team.workers_per_node, neighbours)
+        if session.team.workers % self._per_node:
             raise ConfigError("profile() needs the same number of workers on each machine")
 
-    def _check(self, stepper: Stepper, folder: Any, methods: Methods | None) -> Any:
+    def _check(self, stepper: Stepper, is_busy: bool, folder: Any, methods: Methods | None) -> Any:
         """Returns what all workers must agree on."""
-        if stepper.needs_steps:
+        session = stepper.session
+        if session.facts.needs_steps:
             raise ConfigError(
                 "profile() needs workers that make the same steps over a process group, which "
                 "site=, a history and train.sync_seconds rule out; profile without them"
             )
-        if len(stepper.team.lanes) > 1 or stepper.options.group is not None:
+        if len(session.team.lanes) > 1 or session.options.group is not None:
             raise ConfigError(
                 "profile() takes no group=, because predictions know nothing of the traffic inside "
                 "a worker; profile with one process per worker"
             )
-        if stepper.profiler is not None or _timeline.recording is not None:
+        if is_busy or _timeline.recording is not None:
             raise ConfigError("another profile is still being recorded")
         if isinstance(self._steps, bool) or not isinstance(self._steps, int) or self._steps < 1:
             raise ConfigError(f"profile() records at least 1 step, not {self._steps!r}")
         if not isinstance(folder, str | os.PathLike):
             raise ConfigError(f"profile() takes the folder to write to, not {folder!r}")
-        self._methods = _USUAL_METHODS if methods is None else self._checked(stepper, methods)
+        self._methods = _USUAL_METHODS if methods is None else self._checked(session, methods)
         self._described = [_described(name, method) for name, method in self._methods.items()]
         self._folder = Path(folder).absolute()
         try:
-            if stepper.team.rank == 0:
+            if session.team.rank == 0:
                 self._folder.mkdir(parents=True, exist_ok=True)
                 tempfile.TemporaryFile(dir=self._folder).close()
         except OSError as error:
@@ -183,7 +188,7 @@ class Profiler:
         return stepper.steps, self._steps, self._described
 
     @staticmethod
-    def _checked(stepper: Stepper, methods: Any) -> dict[str, _config.Config]:
+    def _checked(session: Session, methods: Any) -> dict[str, _config.Config]:
         if isinstance(methods, list | tuple) and all(isinstance(one, str) for one in methods):
             methods = dict(zip(methods, methods, strict=True))
         if not (isinstance(methods, Mapping) and methods):
@@ -193,7 +198,7 @@ class Profiler:
             )
         for name, method in methods.items():
             try:
-                _method_costs.plan_of(stepper, method, [(8, 8)])
+                _method_costs.plan_of(session, method, [(8, 8)])
             except ConfigError as error:
                 raise ConfigError(f"profile() cannot measure {name!r}: {error}") from error
         return {str(name): method for name, method in methods.items()}
@@ -203,57 +208,59 @@ class Profiler:
             self._recording.add(kind, detail)
 
     def _stop(self) -> None:
-        if _timeline.recording is self._recording:
-            _timeline.recording = None
+        if self._recording is not None:
+            self._recording.stop()
         self._recording = None
 
-    def give_up(self, stepper: Stepper, why: str) -> None:
+    def give_up(self, why: str) -> None:
         self._stop()
-        stepper.profiler = None
-        if stepper.team.rank == 0:
+        if self._speaks:
             _audits.warn(f"no profile was written to {self._folder}: {why}")
 
-    def end_step(self, stepper: Stepper) -> None:
-        if self._plan is not stepper.plan:  # Parameters were added, so the steps are others.
+    def end_step(self, stepper: Stepper) -> bool:
+        """Returns whether it needs more steps."""
+        session = stepper.session
+        if self._plan is not session.plan:  # Parameters were added, so the steps are others.
             self._stop()
-            self._plan, self._count = stepper.plan, 0
+            self._plan, self._count = session.plan, 0
         self._count += 1
         if self._count == _WARMUP_STEPS:
-            _timeline.recording = self._recording = _timeline.Recording(stepper.parameters.device)
+            self._recording = _timeline.record(session.parameters.device)
         self.add(_timeline.STEP_END, stepper.steps - 1)
         left = _WARMUP_STEPS + self._steps - self._count
-        self.holds_buckets_back = stepper.defers and left <= self._steps // 2
+        self.holds_buckets_back = session.facts.defers_update and left <= self._steps // 2
         if left == 0:
             self._finish(stepper)
+        return left > 0
 
     def _finish(self, stepper: Stepper) -> None:
-        recording, wire, team = self._recording, stepper.wire, stepper.team
+        session = stepper.session
+        recording, wire, team = self._recording, session.wire, session.team
         assert recording is not None and isinstance(wire, _wire.Wire)
         self._stop()
-        stepper.profiler = None
         stepper.meet(_wire.PROFILE)
         wire.meet(_wire.PROFILE)  # Nothing holds this one up, so all leave it together.
         events = recording.events()
-        buckets, sizes = _buckets(stepper)
-        device, links = stepper.parameters.device, None
+        buckets, sizes = _buckets(session)
+        device, links = session.parameters.device, None
         if team.workers > 1:
             links = _link_rates.measure(team, wire, device, sizes, self._per_node)
         # All measure at once, and disturb each other as they would in training.
-        costs = [_method_costs.measure(stepper, method) for method in self._methods.values()]
+        costs = [_method_costs.measure(session, method) for method in self._methods.values()]
         records = _gather(wire, team.worker, [events, costs])
         if team.rank != 0:
             return
         timelines = [events for events, _ in records]
         # Starling's optimizers update inside the method's calls.
-        method_updates = stepper.plan.inner is None and not stepper.defers
-        last = max(self._steps // 2, 1) if stepper.defers else self._steps
+        method_updates = session.plan.inner is None and not session.facts.defers_update
+        last = max(self._steps // 2, 1) if session.facts.defers_update else self._steps
         computes = [c for one in timelines if (c := _compute(one, last, buckets, method_updates))]
         if not computes:
-            return self.give_up(stepper, "no recorded step had a backward pass")
+            return self.give_up("no recorded step had a backward pass")
         # No method outruns the slowest worker.
         slowest = max(computes, key=lambda one: one.passes + one.rest)
         source = f"{last} steps, {team.workers} workers, torch {torch.__version__}, {device.type}"
-        model = self._model(stepper, source, slowest, sizes, [costs for _, costs in records])
+        model = self._model(session, source, slowest, sizes, [costs for _, costs in records])
         files = {
             "model.textproto": _text(model),
             "timeline.json": json.dumps(_timeline.trace(timelines, buckets)),
@@ -263,24 +270,24 @@ class Profiler:
             noise = {"distribution": "LOGNORMAL", "relative": jitter}
             cluster = {"name": "measured", **links, "jitter": noise, "model": model}
             files["cluster.textproto"] = _text(cluster)
-        self._write(stepper, files)
+        self._write(files)
 
     def _model(
         self,
-        stepper: Stepper,
+        session: Session,
         source: str,
         compute: _Compute,
         sizes: list[int],
         costs: list[list[float | None]],
     ) -> dict[str, Any]:
         backward = sum(compute.backward)
-        shapes = collections.Counter(shape for _, shape, _ in stepper.parameters.for_engine())
+        shapes = collections.Counter(shape for _, shape, _ in session.parameters.for_engine())
         methods = []
         for method, *times in zip(self._described, *costs, strict=True):
             known = [ms for ms in times if ms is not None]
             methods.append({**method, "ms": statistics.median(known) if known else None})
         return {
-            "name": type(stepper.model).__name__,
+            "name": type(session.model).__name__,
             "source": source,
             "fixed_ms": compute.passes,
             "forward_share": compute.forward / compute.passes if compute.passes else 0,
@@ -290,32 +297,34 @@ class Profiler:
                 for size, ms in zip(sizes, compute.backward, strict=True)
             ],
             "loop": {
-                "workers": stepper.team.workers,
-                "on_gpu": stepper.plan.on_gpu,
-                "float64": stepper.parameters.dtype == torch.float64,
+                "workers": session.team.workers,
+                "on_gpu": session.plan.on_gpu,
+                "float64": session.parameters.dtype == torch.float64,
                 "method": methods,
                 "tensor": [{"shape": shape, "count": count} for shape, count in shapes.items()],
             },
         }
 
-    def _write(self, stepper: Stepper, files: dict[str, str]) -> None:
+    def _write(self, files: dict[str, str]) -> None:
         try:
             for name, text in files.items():
                 (self._folder / name).write_text(text, encoding="utf-8")
         except OSError as error:  # Training matters more.
-            return self.give_up(stepper, str(error))
+            return self.give_up(str(error))
         flags = f"--cluster={self._folder}/cluster.textproto"
         if "cluster.textproto" not in files:
             flags = f"--model={self._folder}/model.textproto --cluster=NAME --workers=N"
         print(f"starling: the profile is written; run `starling advise {flags}`", file=sys.stderr)
 
 
-def _buckets(stepper: Stepper) -> tuple[list[range], list[int]]:
+def _buckets(session: Session) -> tuple[list[range], list[int]]:
     """Returns the tensors and the bytes of each bucket in which all-reduce would send the model."""
-    facts, parameters = stepper.facts, stepper.parameters
-    if len(facts["bucket_ends"]) == 1 and not stepper.defers:  # as other methods have it on a GPU
-        facts = stepper.plan.facts_of_all_reduce()
-    pairs = list(zip([0, *facts["bucket_ends"]], facts["bucket_ends"], strict=False))
+    facts, parameters = session.facts, session.parameters
+    if (
+        len(facts.bucket_ends) == 1 and not session.facts.defers_update
+    ):  # as other methods have it on a GPU
+        facts = session.plan.facts_of_all_reduce()
+    pairs = list(zip([0, *facts.bucket_ends], facts.bucket_ends, strict=False))
     size = torch.finfo(parameters.dtype).bits // 8
     return [parameters.between(*pair) for pair in pairs], [size * (b - a) for a, b in pairs]
 

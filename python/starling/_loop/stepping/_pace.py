@@ -9,31 +9,31 @@ from typing import Any
 import torch
 from torch.optim import lr_scheduler
 
+from starling import _torch_internals
 from starling._loop.engine._stepper import Stepper
 from starling._loop.model import _audits
 from starling._loop.model._shards import SumOverShards
-
-_Scheduler = getattr(lr_scheduler, "LRScheduler", lr_scheduler._LRScheduler)
 
 
 class Pace:
     """All workers make the first and the last step of an interval, so members change there."""
 
     def __init__(self, stepper: Stepper, total: int, share: Sequence[Any]) -> None:
-        self._stepper, self._total = stepper, total
-        self._seconds, self._every = stepper.facts["sync_seconds"], stepper.facts["every_steps"]
+        self._stepper, self._total, session = stepper, total, stepper.session
+        self._seconds, self._every = session.facts.sync_seconds, session.facts.every_steps
         self._schedulers = [
             one
             for one in share
-            if isinstance(one, _Scheduler) and not isinstance(one, lr_scheduler.ReduceLROnPlateau)
+            if isinstance(one, _torch_internals.Scheduler)
+            if not isinstance(one, lr_scheduler.ReduceLROnPlateau)
         ]
         self._began, self._made = 0.0, 0
         self._sum = None
         if self._seconds is None:
             return
-        if len(stepper.team.lanes) > 1:
-            self._sum = SumOverShards(stepper.options.group, stepper.parameters, takes_norms=False)
-        if not self._schedulers and any("initial_lr" in group for group in stepper.groups()):
+        if len(session.team.lanes) > 1:
+            self._sum = SumOverShards(session.options.group, session.parameters, takes_norms=False)
+        if not self._schedulers and any("initial_lr" in group for group in session.groups()):
             _audits.warn(
                 "with train.sync_seconds a slow worker skips steps; put the learning rate's "
                 "scheduler into share=, so that it skips them too"
@@ -42,31 +42,31 @@ class Pace:
     def _last_of_interval(self, step: int) -> int:
         return math.ceil(min(self._total, (step // self._every + 1) * self._every)) - 1
 
-    def before(self, step: int) -> None:
+    def before(self, step: int) -> bool:
+        """Returns whether all workers make this step."""
         if self._seconds is None:
-            return
+            return True
         if step % self._every == 0 or self._made == 0:
             self._began, self._made = time.monotonic(), 0
-        self._stepper.is_common_step = self._made == 0 or step == self._last_of_interval(step)
+        return self._made == 0 or step == self._last_of_interval(step)
 
     def after(self, step: int) -> None:
         """Skips to the interval's last step, if the time is up when one more has ended."""
         if self._seconds is None:
             return
         self._made += 1
-        stepper, count = self._stepper, self._last_of_interval(step) - step - 1
-        if count <= 0 or not self._is_time_up():
+        count = self._last_of_interval(step) - step - 1
+        if count <= 0 or not self._is_time_up(self._seconds):
             return
-        stepper.engine.skip_steps(count)
-        stepper.steps += count
+        self._stepper.skip_ahead(count)
         with warnings.catch_warnings():
             warnings.simplefilter("ignore")  # Schedulers expect an update between their steps.
             for scheduler in self._schedulers * count:
                 scheduler.step()
 
-    def _is_time_up(self) -> bool:
-        device = self._stepper.parameters.device
+    def _is_time_up(self, seconds: float) -> bool:
+        device = self._stepper.session.parameters.device
         if device.type != "cpu":  # The host runs ahead of it.
             getattr(torch, device.type).current_stream(device).synchronize()
-        is_up = (time.monotonic() - self._began) * (1 + 1 / self._made) >= self._seconds
+        is_up = (time.monotonic() - self._began) * (1 + 1 / self._made) >= seconds
         return self._sum(0, is_up)[1] > 0 if self._sum else bool(is_up)

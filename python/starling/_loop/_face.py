@@ -1,0 +1,176 @@
+"""The methods that starling.Optimizer and starling.DataParallel have in common."""
+
+import contextlib
+import os
+from collections.abc import Iterable, Iterator
+from typing import Any
+
+import torch
+
+from starling._loop._training import Training
+from starling._loop.profiling import _profile
+from starling._loop.stepping._join import Join
+
+
+class Trainings:
+    """Those of one model: starling.Optimizer has one, and _wrapped.py may add one per optimizer."""
+
+    def __init__(self, base: Training, module: torch.nn.Module) -> None:
+        self.base, self.module = base, module
+        self.first = base  # the oldest one that runs, if any
+        self._running = [base]
+        self._join: Join | None = None
+
+    def running(self) -> list[Training]:
+        """It is a collective call, which may resume from loaded checkpoints."""
+        return self._running
+
+    def start_for_steps(self) -> Training:
+        """Returns the training whose steps count. It is a collective call."""
+        return self.base
+
+    def add_tokens(self, tokens: Any) -> None:
+        for training in self._running or [self.base]:
+            training.add_tokens(tokens)
+
+    def skip_step(self) -> None:
+        for training in self._running:
+            training.mode.skip()
+
+    def profile(self, folder: Any, steps: int, methods: _profile.Methods | None) -> None:
+        training = (self._running or [self.base])[0]
+        is_busy = training.mode.profiler is not None
+        profiler = _profile.Profiler(training.stepper, is_busy, folder, steps, methods)
+        training.mode.set_profiler(profiler)
+
+    @property
+    def bytes_sent(self) -> int:
+        return sum(training.session.bytes_sent for training in self._running)
+
+    def join(self, throws: bool, of_active: bool) -> contextlib.AbstractContextManager[None]:
+        modes = lambda: [training.mode for training in self._running]  # noqa: E731
+        return self._inside(Join(self.base.session, modes, throws, of_active))
+
+    @contextlib.contextmanager
+    def _inside(self, join: Join) -> Iterator[None]:
+        self._join = join
+        try:
+            with join.entered():
+                yield
+        finally:
+            self._join = None
+
+
+class Face:
+    @property
+    def _own(self) -> Trainings:
+        raise NotImplementedError
+
+    def steps(self, total: int, *, share: Iterable[Any] = ()) -> Iterator[int]:
+        """Yields the numbers of the steps up to `total`, from that of a loaded state on.
+
+        Each iteration makes one step. With `site`, members change only between iterations, and a
+        site that joins begins at a later step, with a peer's model and learning rates.
+
+        Args:
+            total: The number of steps of the whole run.
+            share: What else such a site takes over: dicts, and objects with a `state_dict`.
+        """
+        return self._own.start_for_steps().steps(total, share)
+
+    def skip_step(self) -> None:
+        """Takes the place of the optimizers' `step()` where this worker alone leaves it out.
+
+        The worker drops its gradients, and still mixes. Under plain `allreduce` all see the same
+        gradient, so all must skip.
+        """
+        self._own.skip_step()
+
+    def add_tokens(self, tokens: float) -> None:
+        """Adds to this process's weight in DiLoCo's next outer step. Call it before `step`."""
+        self._own.add_tokens(tokens)
+
+    @contextlib.contextmanager
+    def averaged(self) -> Iterator[torch.nn.Module]:
+        """Inside, the model is the average of all workers' parameters and floating-point buffers.
+
+        All processes must enter. Afterwards each has its own model again, bit for bit.
+        """
+        with contextlib.ExitStack() as stack:
+            for training in self._own.running():
+                stack.enter_context(training.averaged())
+            yield self._own.module
+
+    def average(self) -> None:
+        """Replaces every worker's model by the average, as at the end of training.
+
+        All processes call it. Until the next step, `averaged` then needs no other process.
+        """
+        for training in self._own.running():
+            training.average()
+
+    def profile(
+        self,
+        folder: str | os.PathLike[str],
+        *,
+        steps: int = 20,
+        methods: _profile.Methods | None = None,
+    ) -> None:
+        """Records the coming steps for `starling advise`, without changing what they train.
+
+        All processes call it. After the last of these steps they measure their process group, and
+        rank 0 writes `model.textproto`, `cluster.textproto` and `timeline.json`.
+
+        Args:
+            folder: Where the files go.
+            steps: How many steps to record, after three that warm up.
+            methods: What `advise` is to rank: a list of recipes or config files, or a dict of
+                names and methods. By default all-reduce, gossip, local steps and compression.
+        """
+        self._own.profile(folder, steps, methods)
+
+    @property
+    def worker(self) -> int:
+        """This process's worker: its rank, the number of its `group`, or the rank of its `site`."""
+        return self._own.base.session.plan.worker
+
+    @property
+    def workers(self) -> int:
+        """The number of workers. With `site` it is an upper bound."""
+        return self._own.base.session.facts.workers
+
+    @property
+    def members(self) -> list[int]:
+        """The workers that make this step. With `site` they are known from `steps` on."""
+        membership = self._own.first.session.membership
+        return membership.members if membership else list(range(self.workers))
+
+    @property
+    def history(self) -> dict[str, Any]:
+        """The changes of members so far. `set={"faults": history}` replays them."""
+        membership = self._own.first.session.membership
+        return {"change": membership.history} if membership else {}
+
+    @property
+    def contributions(self) -> dict[int, float]:
+        """Each worker's weight in the last average over all. Those without any are left out."""
+        first = self._own.first
+        shares = [] if first.is_waiting else first.session.engine.shares()
+        return {worker: share for worker, share in enumerate(shares) if share}
+
+    @property
+    def logged(self) -> dict[str, float]:
+        """The latest value of each name that this worker's method has given to `w.log`."""
+        return {} if self._own.first.is_waiting else self._own.first.session.engine.logged()
+
+    @property
+    def bytes_sent(self) -> int:
+        """The payload that this process has sent for training so far, without buffers."""
+        return self._own.bytes_sent
+
+    def close(self) -> None:
+        """Waits for exchanges in flight, lets go of the model, and frees the process groups.
+
+        All processes call it. It also runs at exit, and when Starling gets the parameters again.
+        """
+        self._own.base.close()

@@ -1,0 +1,46 @@
+"""legacy=True: what release 0f58983e did without (docs/upgrade.md). Plan has the engine's side."""
+
+import torch
+
+from starling._loop._training import Training
+from starling._loop.engine._renewal import Renewal
+from starling._loop.stepping._guards import Guards
+
+
+class _Guards(Guards):
+    def start(self) -> None:
+        super().start()
+        self.trust_weights()
+
+    def mark_weights(self) -> None:
+        pass
+
+    def unused_in_mean(self) -> set[int]:
+        return set()
+
+    def unused_in_update(self, has_sent: bool, active: list[int] | None) -> set[int]:
+        return set()
+
+    def keep_equal(self) -> None:
+        pass
+
+
+class _Renewal(Renewal):
+    def _renew_anchor(self, changed: list[bool]) -> None:
+        pass
+
+    def _follow_new_weights(self, changed: list[bool]) -> None:
+        pass
+
+
+class LegacyTraining(Training):
+    _Guards, _Renewal = _Guards, _Renewal
+
+    def _were_trained(self) -> tuple[dict[torch.Tensor, bool], bool]:
+        return dict.fromkeys(self.session.model.parameters(), False), False
+
+    def _adopt(self, optimizer: torch.optim.Optimizer) -> None:
+        pass
+
+    def _look_for_strays(self) -> None:
+        pass

@@ -1,0 +1,210 @@
+"""The lifetime of one process's engine: its plan, its connections, its restarts and its end."""
+
+import contextlib
+from collections.abc import Callable, Collection, Iterator
+from typing import Any
+
+import torch
+
+from starling import _engine, _torch_internals
+from starling._comm._lane import Lane
+from starling._comm._team import Team
+from starling._comm._wire import Wire
+from starling._errors import RunError
+from starling._gpu import _device
+from starling._loop.engine._loop_plan import Options, Plan
+from starling._loop.engine._membership import Membership
+from starling._loop.model import _hooks
+from starling._loop.model._buffers import Buffers
+from starling._loop.model._parameters import Groups, local
+from starling._plugins import _shared_state
+
+_UNDEFINED = (
+    "the weights are undefined, so resume from the last checkpoint: the GPU has continued without "
+    "the values of an exchange when the training {}"
+)
+
+
+class Session:
+    """Making one is a collective call, and `connect` and `start` follow it.
+
+    `prepare` returns the model and the torch optimizer. If it raises in one process, all raise.
+    """
+
+    def __init__(
+        self,
+        options: Options,
+        device: torch.device,
+        prepare: Callable[[], tuple[torch.nn.Module, torch.optim.Optimizer | None]],
+        groups: Callable[[], Groups],
+    ) -> None:
+        _torch_internals.check()
+        _shared_state.enter_own_loop()
+        self.options, self.groups = options, groups
+        self.team = Team(options.group, device)
+        self.has_ended = False  # by a failure or by `close`
+        self._failure, self._is_closed = "", False
+        self._engine: _engine.LoopWorker | None = None
+        self._earlier_bytes = 0  # sent by other engines than the present one
+        self._hooks: list[Any] = []
+
+        def plan() -> dict[str, Any]:
+            self.model, self.optimizer = prepare()
+            self._use(Plan(self.team, options, self.model, self.optimizer, groups()))
+            return self.plan.agreement()
+
+        self.team.agree(plan)
+        has_members = self.facts.has_members
+        self.membership = Membership(self.team, options, self.plan) if has_members else None
+
+    def _use(self, plan: Plan) -> None:
+        self.plan, self.parameters, self.facts = plan, plan.parameters, plan.facts
+
+    def connect(self) -> None:
+        self.wire: Lane = self.membership or Wire(
+            self.team,
+            self.facts.subgroups,
+            self.parameters.device,
+            self.facts.timeout,
+            self.options.deterministic,
+            in_pieces=self.plan.is_whole and not self.facts.defers_update,
+        )
+
+    def start(self, hook: Callable[[], list[Any]], on_stop: Callable[[], None]) -> None:
+        """Starts the engine on the plan's parameters.
+
+        Args:
+            hook: Hooks into the model and returns the handles, now and for each later plan.
+            on_stop: Is called whenever an engine makes way for another.
+        """
+        self._hook, self._on_stop = hook, on_stop
+        if self.plan.inner is None:
+            for group, lr in zip(self.groups(), self.facts.lrs, strict=True):
+                group.setdefault("lr", lr)
+        if self.membership is not None:
+            self.membership.open()
+        with self.failing():
+            self.plan.allocate()
+            self._start_engine()
+        self.buffers = Buffers(self.model, self.parameters.device)
+        self._hooks = hook()
+
+    def _start_engine(self) -> None:
+        x, g = self.parameters.addresses
+        plan, peers = self.plan, self.membership.of_engine if self.membership else self.wire
+        self._engine = _engine.LoopWorker(
+            plan.of_engine, plan.worker, x, g, peers, plan.inner, plan.sum_over_shards
+        )
+        self._rejections = 0
+
+    def _stop_engine(self) -> None:
+        self._earlier_bytes, self._engine = self.bytes_sent, None
+
+    @property
+    def engine(self) -> _engine.LoopWorker:
+        if self.has_ended:
+            self.check_usable()
+        assert self._engine is not None
+        return self._engine
+
+    @property
+    def bytes_sent(self) -> int:
+        return self._earlier_bytes + (self._engine.bytes_sent() if self._engine else 0)
+
+    def restore_bytes_sent(self, total: int) -> None:
+        self._earlier_bytes = total - self.engine.bytes_sent()
+
+    def was_rejected(self) -> bool:
+        """Returns whether an outer step has left this worker out since the last call."""
+        before, self._rejections = self._rejections, self.engine.rejections()
+        return before != self._rejections
+
+    def check_usable(self) -> None:
+        if not self.has_ended and self.wire.has_aborted:
+            self.settle()
+        if self.has_ended:
+            face = "DataParallel" if self.options.is_module else "Optimizer"
+            what = "is closed" if self._is_closed else self._failure
+            raise RunError(f"this starling.{face} {what}")
+
+    @contextlib.contextmanager
+    def failing(self) -> Iterator[None]:
+        """An exception inside leaves the worker out of step with the others, so they are told."""
+        try:
+            yield
+        except BaseException as error:
+            if not self.has_ended:
+                self._failure = f"has failed earlier: {str(error) or type(error).__name__}"
+                self.has_ended = True
+                self.wire.hang_up()
+            raise
+
+    def settle(self) -> None:
+        """On a GPU, waits until the steps that were made have ended well."""
+        with self.failing():
+            self.wire.settle()
+
+    def before_save(self, *_: Any) -> None:
+        """Keeps a checkpoint from holding what a failed exchange has left on the GPU."""
+        if not self.has_ended:
+            self.settle()
+        elif self.wire.has_left_garbage:
+            raise RunError(_UNDEFINED.format(self._failure))
+
+    def quiesce(self) -> None:
+        """Waits for the exchanges in flight."""
+        engine = self.engine
+        with self.failing():
+            engine.quiesce()
+            self.wire.settle()
+
+    def restart(self) -> None:
+        """Replaces the engine, which has nothing in flight, by one that has made no step."""
+        self._stop_engine()  # first, so that its memory is free
+        self._on_stop()
+        with self.failing():
+            self._start_engine()
+
+    def plan_again(self, also: Collection[str]) -> Plan:
+        """Returns the plan for what is trained by now or named in `also`. All must call it."""
+        plans, names = [], {*self.parameters.names, *also}
+
+        def plan() -> dict[str, Any]:
+            arguments = self.model, self.optimizer, self.groups(), names
+            plans.append(Plan(self.team, self.options, *arguments))
+            return plans[0].agreement()
+
+        self.team.agree(plan)
+        return plans[0]
+
+    def restart_with(self, plan: Plan) -> None:
+        """As `restart`, with the parameters of `plan`. New ones begin at the workers' mean."""
+        old = set(self.parameters.names)
+        self._stop_engine()
+        self._unhook()
+        self._use(plan)
+        for name, parameter in zip(self.parameters.names, self.parameters.params, strict=True):
+            if name not in old:
+                self.wire.mean(local(parameter))
+        self.start(self._hook, self._on_stop)
+
+    def _unhook(self) -> None:
+        for hook in self._hooks:
+            hook.remove()
+        for address in self.parameters.addresses if self._hooks else ():
+            _device.free(address)
+        self._hooks = []
+
+    def close(self, wait: bool, is_between_steps: bool) -> None:
+        """Unhooks the model and frees what belongs to the engine."""
+        try:
+            # What a forward pass has begun may have no counterpart.
+            if wait and not self.has_ended:
+                self.quiesce() if self._engine and is_between_steps else self.settle()
+        finally:
+            self.wire.close(wait and not self.has_ended)
+            self._stop_engine()
+            self.has_ended = self._is_closed = True
+            self._unhook()
+            if self.wire.has_left_garbage:
+                _hooks.refuse_saving(self.model, _UNDEFINED.format(self._failure or "was closed"))

@@ -1,0 +1,92 @@
+"""Keeps a step right where a script edits weights, leaves parameters unused or has buffers."""
+
+import torch
+
+from starling._loop.engine._session import Session
+from starling._loop.model import _audits
+
+
+class Guards:
+    """`active` is always None outside join(), and inside it the workers that make the step."""
+
+    def __init__(self, session: Session) -> None:
+        self._session = session
+        # Whether the weights of a forward pass are still those of step(). None: not known yet.
+        self.may_send_early: bool | None = None
+        self._has_warned_of_unused = False
+
+    def start(self) -> None:
+        """Turns to the parameters of the session's plan."""
+        wire, parameters = self._session.wire, self._session.parameters
+        self._edits = _audits.Edits(wire, parameters)
+        self._replicas = _audits.Replicas(wire, parameters, self._session.team.has_gpus)
+
+    def count_from(self, step: int) -> None:
+        """Forgets what a site that has just joined would not know."""
+        self._replicas.count_from(step)
+
+    def mark_weights(self) -> None:
+        if self.may_send_early is not False:
+            self._session.parameters.read()
+            self._edits.mark()
+
+    def forget_weights(self) -> None:
+        self._edits.forget()
+
+    def trust_weights(self) -> None:
+        self.may_send_early = True
+
+    def check_weights(self) -> None:
+        found = self._edits.found()
+        if found and self.may_send_early:
+            _audits.warn(
+                "weights were changed between a forward pass and step(), when they had been sent, "
+                "so this step mixes the change with older weights. From now on step() sends them"
+            )
+        if found is not None:
+            self.may_send_early = not found
+
+    def _unused_everywhere(self) -> set[int]:
+        parameters = self._session.parameters
+        users = torch.ones_like(parameters.starts, dtype=torch.int32)
+        if missing := parameters.missing:
+            users[[*missing]] = 0
+        self._session.wire.sum(users)
+        totals = users.tolist() if missing else []  # On a GPU, reading them stops the host.
+        return {i for i in missing if totals[i] == 0}
+
+    def unused_in_mean(self) -> set[int]:
+        """Returns the parameters without a mean gradient. All workers and shards ask, or none."""
+        session = self._session
+        if session.membership is not None and session.parameters.sharded:
+            asks = session.options.find_unused_parameters
+        else:  # On a GPU, looking at the mean would stop the host.
+            asks = session.membership is None and session.team.has_gpus
+            asks = asks or bool(session.parameters.zero_gradients())
+        return self._unused_everywhere() if asks else set()
+
+    def unused_in_update(self, has_sent: bool, active: list[int] | None) -> set[int] | None:
+        """Returns the parameters that the torch optimizer leaves alone, for `exposing`."""
+        facts, parameters = self._session.facts, self._session.parameters
+        if facts.defers_update or not facts.workers_are_equal:
+            return None
+        if self._session.options.find_unused_parameters and not has_sent:
+            return self._unused_everywhere()
+        if parameters.missing and active is None and not self._has_warned_of_unused:
+            self._has_warned_of_unused = True
+            _audits.warn(
+                f"{parameters.names[min(parameters.missing)]} has no gradient, and is "
+                "updated with the others' or with zeros. With find_unused_parameters=True and "
+                "without in_backward, a parameter that no worker has used is left alone"
+            )
+        return set()
+
+    def broadcast_buffers(self, active: list[int] | None) -> None:
+        session = self._session
+        if session.options.broadcast_buffers and session.buffers:
+            session.buffers.broadcast(session.wire, max(active or [0]))
+
+    def keep_equal(self) -> None:
+        """Ends a step of a method whose workers are equal."""
+        self.broadcast_buffers(None)
+        self._replicas.tick()

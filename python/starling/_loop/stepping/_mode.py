@@ -1,0 +1,250 @@
+"""Turns a script's forward passes, backward passes and step() into the engine's steps."""
+
+import functools
+from collections.abc import Callable
+from typing import Any
+
+import torch
+from torch.nn.parallel import DistributedDataParallel
+
+from starling import _torch_internals
+from starling._comm import _timeline
+from starling._errors import RunError
+from starling._loop.engine._renewal import Renewal
+from starling._loop.engine._stepper import Phase, Stepper
+from starling._loop.model import _hooks
+from starling._loop.profiling._profile import Profiler
+from starling._loop.stepping._guards import Guards
+
+
+class Mode:
+    """The usual mode, in which step() makes the engine's step. _overlap.py has the others."""
+
+    _FORWARD_IS_OPTIONAL = False  # torch.compile may then leave out the hook.
+
+    def __init__(self, stepper: Stepper, renewal: Renewal, guards: Guards) -> None:
+        self._session, self._stepper = stepper.session, stepper
+        self._renewal, self._guards = renewal, guards
+        self.profiler: Profiler | None = None  # while profile() records
+        self._syncs = True  # False in no_sync()
+        self._sends_in_backward = False
+        self.join(None)
+
+    def start(self) -> None:
+        self._session.start(self._hook, self._guards.forget_weights)
+
+    def _hook(self) -> list[Any]:
+        session, model = self._session, self._session.model
+        self._guards.start()
+        roots = list(model) if type(model) is torch.nn.ModuleList else [model]
+        wrappers = [one for one in model.modules() if isinstance(one, DistributedDataParallel)]
+        self._switches = roots + wrappers
+        hooks = _hooks.before_load(model, self._renewal.before_load)
+        for module in roots if session.wire.orders_streams else ():
+            hooks.append(_torch_internals.before_save(module, session.before_save))
+        for module in () if session.options.is_module else roots:
+            hook = _hooks.BeforeForward(self._on_forward_of_model, self._FORWARD_IS_OPTIONAL)
+            hooks.append(_torch_internals.before_forward(module, hook))
+        if on_gradient := self._gradient_hook():
+            for index, parameter in enumerate(session.parameters.params):
+                hooks.append(
+                    _hooks.after_gradient(parameter, functools.partial(on_gradient, index))
+                )
+        return hooks
+
+    def _gradient_hook(self) -> Callable[..., None] | None:
+        # FSDP2 keeps its gradients, and an old torch's hooks would come before those of DDP.
+        can_take = _hooks.HAS_GRADIENT_HOOKS and not self._session.parameters.sharded
+        return self._on_gradient if self._session.options.group is None or can_take else None
+
+    def set_syncs(self, syncs: bool) -> bool:
+        """Says whether backward passes may communicate, and returns what held so far."""
+        before, self._syncs = self._syncs, syncs
+        return before
+
+    def _may_sync(self) -> bool:
+        # A script that was written for DDP sets its switch on the model.
+        return self._syncs and all(
+            vars(module).get("require_backward_grad_sync", True) for module in self._switches
+        )
+
+    def set_profiler(self, profiler: Profiler | None) -> Profiler | None:
+        """Returns the one that it replaces."""
+        before, self.profiler = self.profiler, profiler
+        return before
+
+    def give_up_profile(self, why: str) -> None:
+        if profiler := self.set_profiler(None):
+            profiler.give_up(why)
+
+    def join(self, announce: Callable[[], list[int]] | None, of_active: bool = False) -> None:
+        """Inside join(), `announce` comes before each step and returns the workers that make it."""
+        self._announce, self._mean_of_active = announce, of_active
+        if announce is None:
+            self._active: list[int] | None = None
+
+    def broadcast_buffers(self) -> None:
+        self._guards.broadcast_buffers(self._active)
+
+    def forget_until(self, step: int) -> None:
+        """Forgets what a site that has just joined would not know."""
+        self._stepper.set_average(False)
+        self._guards.count_from(step)
+
+    def _begin(self) -> None:
+        """Begins the engine's step, unless that was done."""
+        session, stepper = self._session, self._stepper
+        session.check_usable()
+        if stepper.phase is not Phase.IDLE:
+            return
+        if not stepper.may_step:
+            raise RunError(
+                "with site=, a history or train.sync_seconds, train in `for step in steps(total)`, "
+                "with one step in each iteration: a worker may have to resume at a later step"
+            )
+        session.parameters.read_for_step()
+        with session.failing():
+            self._active = self._announce() if self._announce else None
+            self._renewal.before_step()
+            if self._broadcasts_at_begin():
+                self.broadcast_buffers()
+        stepper.begin()
+
+    def _broadcasts_at_begin(self) -> bool:
+        # Inside join(), only then is it known whose buffers count.
+        session = self._session
+        return bool(self._announce and session.facts.workers_are_equal and session.buffers)
+
+    def _on_forward_of_model(self) -> None:
+        wrapper = _torch_internals.running_ddp()
+        if wrapper is not None and self._session.options.group is None:
+            if any(p is self._session.parameters.params[0] for p in wrapper.parameters()):
+                raise RunError(
+                    "the model was put into DistributedDataParallel, which averages every "
+                    "gradient; leave that out, or use starling.hf.Trainer, "
+                    "starling.accelerate.prepare or starling.lightning.Strategy"
+                )
+        self._on_forward()
+
+    def on_forward_of_wrapper(self, syncs: bool, is_training: bool) -> None:
+        self._syncs = syncs
+        if is_training:
+            self._on_forward()
+
+    def _on_forward(self) -> None:
+        """Before a forward pass that records gradients."""
+        if self.profiler is not None:
+            self.profiler.add(_timeline.FORWARD)
+        if self._stepper.phase is not Phase.IDLE:
+            return
+        self._renew_before_forward()
+        if self._broadcasts_at_begin():
+            self._begin()
+        # A forward pass may be one worker's alone, so it does nothing for which all must meet. An
+        # exchange over NCCL would hold up every later collective of that worker.
+        if self._session.facts.sends_early and self._session.wire.orders_streams:
+            self._sends_in_backward = True
+        elif self._session.facts.sends_early:
+            self._send_early()
+
+    def _renew_before_forward(self) -> None:
+        self._renewal.reclaim()
+
+    def _send_early(self) -> None:
+        if self._stepper.may_step:
+            if self._guards.may_send_early and not self._renewal.is_due():
+                self._begin()
+            self._guards.mark_weights()
+
+    def _on_gradient(self, index: int, *_: Any) -> None:
+        phase = self._stepper.phase
+        if phase is not Phase.AVERAGED:
+            if self.profiler is not None:
+                self.profiler.add(_timeline.GRADIENT, index)
+            self._take_gradient(index, phase)
+
+    def _take_gradient(self, index: int, phase: Phase) -> None:
+        if self._sends_in_backward and phase is Phase.IDLE and self._may_sync():
+            self._sends_in_backward = False
+            self._send_early()
+        self._session.parameters.take(index)
+
+    def step(
+        self, scale: torch.Tensor | None = None, found_inf: torch.Tensor | None = None
+    ) -> None:
+        """The script's step(). The arguments are GradScaler's."""
+        session, stepper = self._session, self._stepper
+        if stepper.phase is Phase.AVERAGED:
+            raise RunError("step() was called inside averaged(), where the model is the average")
+        session.check_usable()
+        self._renew_before_step()
+        session.plan.check_optimizer(session.groups())
+        stepper.set_lrs()
+        if stepper.phase is not Phase.IDLE:
+            session.parameters.read_for_step()
+        self._begin()
+        with session.failing():
+            self._update(scale, found_inf)
+            session.parameters.write()
+        stepper.leave()
+        self._sends_in_backward = False
+
+    def _renew_before_step(self) -> None:
+        self._renewal.grow()
+
+    def _update(self, scale: torch.Tensor | None, found_inf: torch.Tensor | None) -> None:
+        self._guards.check_weights()
+        self._collect(self._stepper.next_bucket)
+        self._unscale(scale, found_inf)
+        self._end()
+
+    def _collect(self, first_bucket: int) -> None:
+        parameters = self._session.parameters
+        for bucket in parameters.buckets[first_bucket:]:
+            for index in bucket:
+                parameters.collect(index)
+
+    def _unscale(self, scale: torch.Tensor | None, found_inf: torch.Tensor | None) -> bool:
+        """Returns whether the gradient is finite."""
+        parameters = self._session.parameters
+        if found_inf is not None and found_inf:
+            parameters.g.zero_()  # The others wait for this worker, so it cannot skip the step.
+            return False
+        if scale is not None:
+            parameters.g.div_(scale.to(parameters.device))
+        return True
+
+    def _end(self) -> None:
+        session, stepper, facts = self._session, self._stepper, self._session.facts
+        with stepper.ending():
+            if session.plan.inner is not None:
+                unused = self._guards.unused_in_update(stepper.next_bucket > 0, self._active)
+                session.plan.inner.leave_alone(unused)
+            self._end_in_engine()
+            if not facts.workers_are_equal:
+                if session.options.average_buffers and stepper.steps % facts.every_steps == 0:
+                    session.buffers.average(session.wire)
+            elif self._active is None:
+                self._guards.keep_equal()
+        if profiler := self.set_profiler(None):
+            self.profiler = profiler if profiler.end_step(stepper) else None
+
+    def _end_in_engine(self) -> None:
+        self._stepper.end()
+
+    def skip(self) -> None:
+        """Takes part in a step without a gradient of its own."""
+        self._session.check_usable()
+        self._session.parameters.drop_gradients()
+        with torch.no_grad():
+            self.step()
+
+    def stand_in(self) -> None:
+        """Takes part in the backward pass and the step of the others, inside join()."""
+        self.skip()
+
+    def after_idle_iteration(self, step: int) -> None:
+        """An iteration of steps() has left the engine's count as it was."""
+        raise RunError(
+            f"iteration {step} of steps() has made no step; each calls step() or skip_step() once"
+        )

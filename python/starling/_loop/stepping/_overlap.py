@@ -1,0 +1,192 @@
+"""The modes in which a backward pass makes the engine's step, and so overlaps with its messages."""
+
+from collections.abc import Callable
+from typing import Any
+
+import torch
+
+from starling import _torch_internals
+from starling._errors import RunError
+from starling._loop.engine._session import Session
+from starling._loop.engine._stepper import Phase
+from starling._loop.stepping._mode import Mode
+
+
+def mode_of(session: Session) -> type[Mode]:
+    if not session.facts.defers_update:
+        return InBackward if session.options.in_backward else Mode
+    if not session.options.gradients_only:
+        return Deferred
+    # A site that joins needs the optimizer's state, so each optimizer gets a training of its own.
+    return Mode if session.facts.has_members else GradientsOnly
+
+
+class _ByBucket(Mode):
+    """Hands over each bucket when its gradients are complete."""
+
+    def __init__(self, *arguments: Any) -> None:
+        super().__init__(*arguments)
+        self._seen: set[int] = set()  # the parameters that this backward pass has completed
+        self._is_unreduced = False  # The model has gradients that no step has taken.
+
+    def _renew_before_forward(self) -> None:
+        super()._renew_before_forward()
+        self._renewal.grow()
+
+    def _take_gradient(self, index: int, phase: Phase) -> None:
+        session, stepper = self._session, self._stepper
+        if phase is not Phase.REDUCING:
+            if phase is Phase.REDUCED:
+                self._reduce_again()
+            if not self._may_sync():
+                self._is_unreduced = True
+                return super()._take_gradient(index, phase)
+            stepper.set_lrs()
+            self._begin()
+            stepper.enter(Phase.REDUCING)
+            self._lacking = [*map(len, session.parameters.buckets)]
+            self._call_after_backward()
+        if index in self._seen:
+            with session.failing():
+                raise RunError(
+                    f"{session.parameters.names[index]} got a second gradient before its backward "
+                    "pass had ended; if it is checkpointed, pass use_reentrant=False"
+                )
+        session.parameters.collect(index)
+        self._seen.add(index)
+        lacking, bucket = self._lacking, session.parameters.bucket_of[index]
+        lacking[bucket] -= 1
+        if self.profiler is not None and self.profiler.holds_buckets_back:
+            return  # They leave when the backward pass has ended.
+        if bucket == stepper.next_bucket and lacking[bucket] == 0:
+            with session.failing():
+                while stepper.next_bucket < len(lacking) and lacking[stepper.next_bucket] == 0:
+                    stepper.hand_over()
+
+    def _reduce_again(self) -> None:
+        self._stepper.enter(Phase.IDLE)  # Averaging the mean once more leaves it as it is.
+
+    def _call_after_backward(self) -> None:
+        _torch_internals.after_backward(self._after_backward)
+
+    def _after_backward(self) -> None:
+        # Reentrant checkpointing runs a backward pass inside a node of the real one.
+        if (outer := _torch_internals.running_node()) is not None:
+            again = self._call_after_backward
+            outer.register_hook(lambda *_: _torch_internals.after_backward(again))
+        elif self._seen:
+            self._reduce()
+
+    def _reduce(self) -> None:
+        """Makes the engine's step from the gradients that the model has."""
+        if self._stepper.phase is Phase.REDUCED:
+            self._stepper.enter(Phase.IDLE)
+        self._begin()
+        with self._session.failing(), torch.no_grad():
+            self._collect(self._stepper.next_bucket)
+            self._end()
+
+    def _end_in_engine(self) -> None:
+        super()._end_in_engine()
+        self._seen.clear()
+        self._is_unreduced = False
+
+
+class InBackward(_ByBucket):
+    """in_backward=True: the backward pass also makes the update, and step() has nothing left."""
+
+    def _reduce_again(self) -> None:
+        raise RunError(
+            "with in_backward, a step's backward passes but the last belong in no_sync()"
+        )
+
+    def _renew_before_step(self) -> None:
+        if self._stepper.phase is not Phase.REDUCED:
+            super()._renew_before_step()
+
+    def _update(self, scale: torch.Tensor | None, found_inf: torch.Tensor | None) -> None:
+        is_reduced = self._stepper.phase is Phase.REDUCED
+        if found_inf is not None or (is_reduced and self._session.parameters.has_new_gradients):
+            raise RunError(
+                "with in_backward the update is made when backward() returns; leave it out to "
+                "clip or scale gradients"
+            )
+        self._guards.trust_weights()
+        if not is_reduced:
+            self._collect(self._stepper.next_bucket)
+            self._end()
+
+    def skip(self) -> None:
+        if self._stepper.phase is Phase.REDUCED:
+            raise RunError("with in_backward the update is made when backward() returns")
+        super().skip()
+
+
+class Deferred(_ByBucket):
+    """Plain all-reduce: backward leaves the mean gradient, as with DDP, and step() updates."""
+
+    _FORWARD_IS_OPTIONAL = True
+
+    def _gradient_hook(self) -> Callable[..., None]:
+        return self._on_gradient if self._session.options.group is None else self._on_in_group
+
+    def _on_in_group(self, index: int, *_: Any) -> None:
+        if self._stepper.phase is Phase.AVERAGED:
+            return
+        self._is_unreduced = True
+        if not self._seen and self._may_sync():
+            self._seen.add(index)
+            # DDP and FSDP2 finish the group's gradients in callbacks, which must come first.
+            _torch_internals.after_backward(self._call_after_backward)
+
+    def _end_in_engine(self) -> None:
+        super()._end_in_engine()
+        session = self._session
+        if self._active and self._mean_of_active:
+            session.parameters.g.mul_(session.team.workers / len(self._active))
+        session.parameters.give_back(self._guards.unused_in_mean())
+
+    def _update(self, scale: torch.Tensor | None, found_inf: torch.Tensor | None) -> None:
+        if self._stepper.phase is not Phase.REDUCED:
+            super()._update(scale, found_inf)
+        else:
+            self._collect(0)
+            if not self._unscale(scale, found_inf):
+                return  # The mean has overflowed, so all skip the update.
+        self._session.engine.deferred_update()
+
+    def skip(self) -> None:
+        self._session.check_usable()
+        self._session.parameters.drop_gradients()
+        if self._stepper.phase is Phase.REDUCED:
+            self._stepper.enter(Phase.IDLE)
+
+    def stand_in(self) -> None:
+        self.skip()
+        self._reduce()
+        self.skip()
+
+    def after_idle_iteration(self, step: int) -> None:
+        self._session.engine.skip_steps(1)  # Only updates count themselves.
+
+
+class GradientsOnly(Deferred):
+    """Plain all-reduce in starling.DataParallel, whose optimizers step by themselves."""
+
+    def start(self) -> None:
+        super().start()
+        self._syncs = False  # until a forward pass of the wrapper
+
+    def on_forward_of_wrapper(self, syncs: bool, is_training: bool) -> None:
+        phase = self._stepper.phase
+        if phase is Phase.REDUCED:
+            self._stepper.enter(Phase.IDLE)
+        elif phase is not Phase.AVERAGED and self._syncs and is_training and not self._announce:
+            with self._session.failing():  # DDP does so between two forward passes too.
+                self.broadcast_buffers()
+        super().on_forward_of_wrapper(syncs, is_training=True)
+
+    def before_plain_step(self) -> None:
+        if self._is_unreduced:  # The last backward pass was inside no_sync(), or past the wrapper.
+            self._reduce()
+        self._syncs = False

@@ -1,0 +1,312 @@
+"""All that rests on private names of torch, or on behaviour that it does not promise.
+
+`_NEEDS` lists these names, and `check` warns of each one that is missing.
+python/release_tests/torch_internals_test.py shows that they still do what we use them for.
+"""
+
+import collections
+import contextlib
+import functools
+import inspect
+import operator
+import os
+import sys
+import threading
+import types
+import warnings
+from collections.abc import Callable, Iterator
+from typing import Any
+
+import torch
+import torch.distributed as dist
+from torch.nn.parallel import DistributedDataParallel
+
+TESTED = "torch 2.7 and 2.16"
+OF_SCALER = ("grad_scale", "found_inf")  # what GradScaler sets on an optimizer during its step()
+IGNORED_BY_DDP = "_ddp_params_and_buffers_to_ignore"
+
+_CHECKPOINT = "torch.distributed.checkpoint"
+_DDP = "torch.nn.parallel.distributed:DistributedDataParallel"
+_FAILS = "training will fail"
+_MISPLACES = f"{_CHECKPOINT} may mix up the workers' states"
+# "module:path" of a class or function, the names that it has or uses, and the cost of their loss.
+_NEEDS = [
+    ("torch:Tensor", "_version _indices _values", _FAILS),
+    ("torch:_C", "_current_autograd_node", "reentrant checkpointing reduces gradients too early"),
+    ("torch._dynamo:OptimizedModule.__init__", "_orig_mod", "compiled models cannot resume"),
+    ("torch.amp:GradScaler.step", "_step_supports_amp_scaling", "an overflow stops the training"),
+    ("torch.amp:GradScaler.step", " ".join(OF_SCALER), "GradScaler's gradients stay scaled"),
+    ("torch.autograd:Variable._execution_engine", "queue_callback", _FAILS),
+    ("torch.distributed:ProcessGroup", "_get_backend", _FAILS),
+    ("torch.distributed:ProcessGroup", "_get_sequence_number_for_group", "ZeRO is not refused"),
+    ("torch.distributed:distributed_c10d", "_get_default_store", _FAILS),
+    ("torch.distributed:distributed_c10d.all_reduce", "group", "a deadlock ends in a timeout"),
+    ("torch.distributed.fsdp:", "FullyShardedDataParallel", "FSDP1 is not refused"),
+    ("torch.distributed.utils:", "_to_kwargs", _FAILS),
+    (f"{_CHECKPOINT}:DefaultLoadPlanner.set_up_planner", "mappings original_state_dict", _FAILS),
+    (f"{_CHECKPOINT}.state_dict:", "_init_optim_state _load_optim_state_dict", _MISPLACES),
+    (f"{_CHECKPOINT}.state_dict:_get_optim_state_dict", "info", _MISPLACES),
+    ("torch.nn:Module", "_buffers _non_persistent_buffers_set _forward_pre_hooks", _FAILS),
+    ("torch.nn:Module", "_state_dict_pre_hooks _load_state_dict_pre_hooks", _FAILS),
+    ("torch.nn:Module", "_register_load_state_dict_pre_hook", _FAILS),
+    (_DDP, "_active_ddp_module", "DDP around starling.Optimizer's model is not refused"),
+    (f"{_DDP}.__init__", IGNORED_BY_DDP, "tensors that DDP ignores may be synchronized"),
+    ("torch.optim:Optimizer.register_step_pre_hook", "_optimizer_step_pre_hooks", "hooks repeat"),
+    ("torch.optim:Optimizer.register_step_post_hook", "_optimizer_step_post_hooks", "hooks repeat"),
+]
+if dist.is_available() and dist.is_nccl_available():
+    _NEEDS += [("torch.distributed:ProcessGroupNCCL", "get_error", "NCCL's errors are timeouts")]
+
+
+def _has(owner: Any, name: str) -> bool:
+    if hasattr(owner, name) or name in getattr(owner, "__annotations__", ()):
+        return True
+    code = getattr(inspect.unwrap(owner), "__code__", None)
+    return code is not None and name in (*code.co_names, *code.co_varnames, *code.co_consts)
+
+
+def _warn(lacking: str, loss: str, tested: str) -> None:
+    warnings.warn(f"starling: {lacking}, so {loss}. Starling is tested with {tested}", stacklevel=2)
+
+
+def expect(needs: list[tuple[str, str, str]], tested: str) -> None:
+    """Warns of each name of `needs` that a loaded module lacks. The form is that of `_NEEDS`."""
+    for place, names, loss in needs:
+        module, _, path = place.partition(":")
+        if (owner := sys.modules.get(module)) is None:
+            continue
+        for word in filter(None, path.split(".")):
+            owner = getattr(owner, word, None)
+        for name in names.split():
+            if not _has(owner, name):
+                _warn(f"{module}.{path}".rstrip(".") + f" lacks {name}", loss, tested)
+
+
+def check() -> None:
+    if torch.__version__ >= "2.7":  # Older ones are known to lack some of the names.
+        expect(_NEEDS, TESTED)
+
+
+# Tensors and modules.
+
+version: Callable[[torch.Tensor], int] = operator.attrgetter("_version")  # counts edits in place
+
+
+def sparse_parts(tensor: torch.Tensor) -> tuple[torch.Tensor, torch.Tensor]:
+    """Returns the indices and values, also of a tensor that is not coalesced."""
+    return tensor._indices(), tensor._values()
+
+
+def uncompiled(name: str) -> str:
+    """Returns the name that a parameter or buffer has without torch.compile."""
+    return name.replace("_orig_mod.", "")
+
+
+def buffers_of(module: torch.nn.Module) -> tuple[dict[str, Any], set[str]]:
+    """Returns the module's own live dict of buffers, and the names that are not persistent."""
+    return module._buffers, module._non_persistent_buffers_set
+
+
+def is_fsdp1(module: torch.nn.Module) -> bool:
+    return type(module).__name__ == "FullyShardedDataParallel"
+
+
+def _without_ours(hooks: Any, protocol: int) -> Any:
+    theirs = [(key, hook) for key, hook in hooks.items() if key not in hooks.starling_keys]
+    return collections.OrderedDict, (), None, None, iter(theirs)
+
+
+def _hidden(hooks: Any, handle: Any) -> Any:
+    """Keeps a hook out of the module's copies and pickles, such as a moving average."""
+    # The dict itself must stay, because the handles of the script's own hooks refer to it.
+    vars(hooks).setdefault("starling_keys", set()).add(handle.id)
+    hooks.__reduce_ex__ = functools.partial(_without_ours, hooks)
+    return handle
+
+
+def before_forward(module: torch.nn.Module, hook: Callable[..., None]) -> Any:
+    handle = module.register_forward_pre_hook(hook)
+    module._forward_pre_hooks.move_to_end(handle.id, last=False)  # before FSDP2 gathers the shards
+    return _hidden(module._forward_pre_hooks, handle)
+
+
+def before_save(module: torch.nn.Module, hook: Callable[..., None]) -> Any:
+    return _hidden(module._state_dict_pre_hooks, module.register_state_dict_pre_hook(hook))
+
+
+def before_load(module: torch.nn.Module, hook: Callable[..., None]) -> Any:
+    handle = module._register_load_state_dict_pre_hook(hook)
+    return _hidden(module._load_state_dict_pre_hooks, handle)
+
+
+# Autograd.
+
+
+def after_backward(callback: Callable[[], None]) -> None:
+    torch.autograd.Variable._execution_engine.queue_callback(callback)
+
+
+def running_node() -> Any:
+    """Returns the node of a backward pass that this thread is in, if any."""
+    return getattr(torch._C, "_current_autograd_node", lambda: None)()
+
+
+# Optimizers.
+
+# GradScaler then calls step() after an overflow too, and leaves unscaling to it.
+UNSCALES = {"_step_supports_amp_scaling": True}
+Unscaling: Any = type("Unscaling", (torch.optim.Optimizer,), UNSCALES)
+Scheduler: Any = vars(torch.optim.lr_scheduler).get("LRScheduler")
+Scheduler = Scheduler or torch.optim.lr_scheduler._LRScheduler
+
+
+def has_step_hooks(optimizer: torch.optim.Optimizer) -> bool:
+    return any(getattr(optimizer, f"_optimizer_step_{when}_hooks", ()) for when in ("pre", "post"))
+
+
+def is_stand_in(optimizer: torch.optim.Optimizer) -> bool:
+    return "starling_stand_in" in vars(optimizer)
+
+
+class _Probe(torch.optim.Optimizer):
+    def step(self) -> Any:
+        return self
+
+
+@functools.cache
+def _check_stand_in() -> None:
+    probe = _Probe([torch.zeros(1, device="cpu")], {})
+    probe.starling_stand_in = True
+    probe.register_step_pre_hook(lambda *_: ((None,), {}))
+    if probe.step() is probe:
+        _warn("a pre-hook cannot replace the optimizer", "step() may update twice", TESTED)
+
+
+def end_of_step(optimizer: torch.optim.Optimizer, loss: Any) -> Any:
+    """Returns the result of a pre-hook with which step() only returns `loss`."""
+    _check_stand_in()
+    # A hook cannot end the call. So that goes on with an optimizer that has no parameters.
+    stand_in: Any = object.__new__(type(optimizer))
+    groups = [{**group, "params": []} for group in optimizer.param_groups]
+    stand_in.__dict__.update(vars(optimizer), starling_stand_in=True, param_groups=groups)
+    return (stand_in,), {} if loss is None else {"closure": lambda: loss}
+
+
+# DistributedDataParallel and process groups.
+
+
+class DdpInName(DistributedDataParallel):
+    """Passes for DDP in isinstance() and in the private calls of frameworks, and has no reducer."""
+
+    def _set_static_graph(self) -> None:
+        pass
+
+    def _get_ddp_logging_data(self) -> dict[str, Any]:
+        return {}
+
+
+def running_ddp() -> Any:
+    """Returns the DistributedDataParallel whose forward pass runs now, if any."""
+    return getattr(DistributedDataParallel, "_active_ddp_module", None)
+
+
+def moved_as_by_ddp(inputs: Any, options: Any, device: torch.device) -> tuple[Any, Any]:
+    (inputs,), (options,) = dist.utils._to_kwargs(inputs, options, device, False)
+    return inputs, options
+
+
+def default_store() -> Any:
+    return dist.distributed_c10d._get_default_store()
+
+
+def collectives() -> int:
+    """Returns how many collectives the default process group has started."""
+    try:
+        return int(dist.group.WORLD._get_sequence_number_for_group())
+    except (AttributeError, RuntimeError):
+        return 0
+
+
+def has_failed(group: Any, device: torch.device) -> bool:
+    backend = group._get_backend(device)
+    return hasattr(backend, "get_error") and int(backend.get_error()) != 0
+
+
+# With these, an error of NCCL neither ends the process nor holds up the group for a dump.
+_WITHOUT_WATCHDOG = {
+    "TORCH_NCCL_ASYNC_ERROR_HANDLING": "0",
+    "TORCH_NCCL_WAIT_TIMEOUT_DUMP_MILSEC": "0",
+}
+
+
+@contextlib.contextmanager
+def without_nccl_watchdog() -> Iterator[None]:
+    """A process group reads these variables when it is made."""
+    before = {name: os.environ[name] for name in _WITHOUT_WATCHDOG if name in os.environ}
+    os.environ.update(_WITHOUT_WATCHDOG)
+    try:
+        yield
+    finally:
+        for name in _WITHOUT_WATCHDOG:
+            del os.environ[name]
+        os.environ.update(before)
+
+
+def call_of_main_thread() -> tuple[str, Any] | None:
+    """Returns the function of torch.distributed in which that thread is, and its process group."""
+    frame, found = sys._current_frames().get(threading.main_thread().ident or 0), None
+    while frame is not None and f"torch{os.sep}distributed" in frame.f_code.co_filename:
+        code = frame.f_code
+        if code.co_filename.endswith("distributed_c10d.py") and "group" in code.co_varnames:
+            found = code.co_name, frame.f_locals.get("group") or dist.group.WORLD
+        frame = frame.f_back
+    return found
+
+
+# torch.distributed.checkpoint has no hooks, and treats an optimizer's state as equal in all ranks.
+
+
+def _caller(name: str) -> types.FrameType | None:
+    frame = sys._getframe().f_back
+    while frame is not None:
+        module = frame.f_globals.get("__name__", "")
+        if module.startswith(_CHECKPOINT) and name in frame.f_code.co_name:
+            return frame
+        frame = frame.f_back
+    return None
+
+
+def in_distributed_checkpoint() -> bool:
+    return _caller("") is not None
+
+
+def only_makes_state(optimizer: torch.optim.Optimizer | None) -> bool:
+    """Returns whether step() is called only so that get_state_dict() finds the state's tensors."""
+    return not (optimizer and optimizer.state) and _caller("_init_optim_state") is not None
+
+
+def form_of_state() -> tuple[bool, bool]:
+    """Returns whether the state that is asked for will be flattened, and is one for all ranks."""
+    check()  # Scripts often import that package late.
+    frame = _caller("_get_optim_state_dict")
+    asked = frame.f_locals.get("info") if frame else None
+    is_for_all = getattr(asked, "full_state_dict", False) or _caller("_load_optim_state_dict")
+    return getattr(asked, "flatten_optimizer_state_dict", False), bool(is_for_all)
+
+
+def before_load_plans(fit: Callable[[Any], None]) -> None:
+    """From now on, `fit` gets each planner of a load before that looks for its keys."""
+    if module := sys.modules.get(_CHECKPOINT):  # Importing it would cost every script a second.
+        _extend(module.DefaultLoadPlanner, fit)
+
+
+@functools.cache
+def _extend(kind: Any, fit: Callable[[Any], None]) -> None:
+    create_local_plan = kind.create_local_plan
+
+    @functools.wraps(create_local_plan)
+    def fit_and_create(planner: Any) -> Any:
+        fit(planner)
+        return create_local_plan(planner)
+
+    kind.create_local_plan = fit_and_create
