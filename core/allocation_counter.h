@@ -1,4 +1,5 @@
-// Counts calls of `new`, for tests. A program that links this gets another global operator new.
+// Counts calls of `new`, for tests. A program that links this gets another global operator new,
+// except under ThreadSanitizer, where calls of malloc count too.
 #ifndef CORE_ALLOCATION_COUNTER_H_
 #define CORE_ALLOCATION_COUNTER_H_
 

@@ -348,6 +348,7 @@ TEST_P(CompressorConformanceTest, AllocatesNothingForATensorItHasSeen) {
     };
     exchange();
     const int64_t before = AllocationsOfThisThread();
+    ASSERT_GT(before, 0) << "the counter does not count";
     exchange();
     EXPECT_EQ(AllocationsOfThisThread(), before);
   });
