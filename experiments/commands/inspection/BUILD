@@ -12,6 +12,7 @@ starling_library(
         "//core:plugin_table",
         "//core:registry",
         "//core:status",
+        "//core/config:fields",
         "//core/config:nearest",
         "//core/config:resolve",
         "//core/config:text",

@@ -2,7 +2,6 @@
 // are.
 #include <algorithm>
 #include <cstdio>
-#include <map>
 #include <optional>
 #include <string>
 #include <vector>
@@ -17,6 +16,7 @@
 #include "absl/types/span.h"
 #include "cluster/cluster.h"
 #include "cluster/library.h"
+#include "core/config/fields.h"
 #include "core/config/nearest.h"
 #include "core/config/resolve.h"
 #include "core/config/text.h"
@@ -123,7 +123,7 @@ void ListKind(const std::string& kind) {
 }
 
 // Prints the name, type, default, range and meaning of each field of a config message.
-void PrintFields(const google::protobuf::Descriptor& config) {
+void PrintOwnFields(const google::protobuf::Descriptor& config) {
   std::printf("config (%s):\n", std::string(config.full_name()).c_str());
   if (config.field_count() == 0) std::printf("  nothing to configure\n");
   for (int i = 0; i < config.field_count(); ++i) {
@@ -142,6 +142,20 @@ void PrintFields(const google::protobuf::Descriptor& config) {
     if (rules.has_min() || rules.has_max()) absl::StrAppend(&type, ", ", RangeText(rules));
     Row(std::string(field.name()), type, 24);
     if (!rules.help().empty()) Row("", rules.help(), 24);
+  }
+}
+
+// Prints them for every message inside too, once each. A sweep's experiment is described apart.
+void PrintFields(const google::protobuf::Descriptor& config) {
+  std::vector<const google::protobuf::Descriptor*> messages = {&config};
+  for (size_t m = 0; m < messages.size(); ++m) {
+    PrintOwnFields(*messages[m]);
+    for (int i = 0; i < messages[m]->field_count(); ++i) {
+      const auto& field = *messages[m]->field(i);
+      const auto* inner = field.message_type();
+      if (!IsPlainMessage(field) || inner == Experiment::descriptor()) continue;
+      if (std::count(messages.begin(), messages.end(), inner) == 0) messages.push_back(inner);
+    }
   }
 }
 
@@ -291,20 +305,12 @@ absl::StatusOr<int> List(const ListOptions&, const Call& call) {
 // topology it also computes and draws the rounds for --workers and --workers_per_node, and for a
 // partition what it makes of --dataset.
 absl::StatusOr<int> Describe(const DescribeOptions& options, const Call& call) {
-  using Descriptors = std::vector<const google::protobuf::Descriptor*>;
-  const std::map<std::string, Descriptors> definitions = {
-      {"experiment",
-       {Experiment::descriptor(), Train::descriptor(), Mixing::descriptor(),
-        Checkpoint::descriptor(), Pipeline::descriptor(), Arm::descriptor()}},
-      {"sweep",
-       {Sweep::descriptor(), Axis::descriptor(), SweepArm::descriptor(), Exclusion::descriptor(),
-        EarlyStopping::descriptor()}}};
-  const auto definition = definitions.find(call.words.size() == 1 ? call.words[0] : std::string());
-  if (definition != definitions.end()) {
-    for (const auto* message : definition->second) PrintFields(*message);
+  const std::string only = call.words.size() == 1 ? call.words[0] : "";
+  if (only == "experiment" || only == "sweep") {
+    PrintFields(only == "sweep" ? *Sweep::descriptor() : *Experiment::descriptor());
     return 0;
   }
-  if (call.words == std::vector<std::string>{"compatibility"}) {
+  if (only == "compatibility") {
     std::printf("%s", CompatibilityPage().c_str());
     return 0;
   }

@@ -42,6 +42,8 @@ starling_test(
         "//core/config:fields",
         "//core/config:text",
         "//core/files:file_io",
+        "//experiments/commands",
+        "//experiments/commands/inspection:describe_command",
         "//experiments/plan/migration:field_changes",
         "//experiments/plan/migration:format_version",
         "//experiments/sweep:sweep_cc_proto",

@@ -15,6 +15,7 @@
 #include "core/config/text.h"
 #include "core/files/file_io.h"
 #include "core/plugin_table.h"
+#include "experiments/commands/commands.h"
 #include "experiments/plan/migration/field_changes.h"
 #include "experiments/plan/migration/format_version.h"
 #include "experiments/sweep/sweep.pb.h"
@@ -163,6 +164,34 @@ TEST(FieldsTest, TheTableIsInOrderAndItsValuesParse) {
               absl::OkStatus());
   }
   EXPECT_LE(last, kFormatVersion);
+}
+
+TEST(FieldsTest, DescribeShowsEveryField) {
+  const auto described = [](const std::vector<std::string>& words) {
+    testing::internal::CaptureStdout();
+    EXPECT_EQ(LinkedCommands().at("describe").run(words, {}).value_or(-1), 0);
+    return testing::internal::GetCapturedStdout();
+  };
+  const auto expect_all = [](const Descriptor& root, const std::string& text) {
+    std::map<std::string, const Descriptor*> types;
+    AddTypes(root, &types);
+    for (const auto& [name, type] : types) {
+      const std::string title = absl::StrCat("config (", type->full_name(), "):");
+      const size_t begin = text.find(title);
+      ASSERT_NE(begin, std::string::npos) << name;
+      EXPECT_EQ(text.rfind(title), begin) << name << " is shown twice";
+      const std::string section = text.substr(begin, text.find("\nconfig (", begin) - begin);
+      for (int i = 0; i < type->field_count(); ++i) {
+        EXPECT_THAT(section, testing::ContainsRegex("\n  " + type->field(i)->name() + "[ \n]"));
+      }
+    }
+  };
+  const std::string experiment = described({"experiment"});
+  expect_all(*Experiment::descriptor(), experiment);
+  expect_all(*Sweep::descriptor(), described({"sweep"}) + experiment);
+  for (const PluginInfo* info : PluginTable::Global().List("dataset")) {
+    expect_all(*info->default_config->GetDescriptor(), described({"dataset", info->facts.name}));
+  }
 }
 
 // The file among the test's outputs is the one to add here with the next release.
