@@ -294,8 +294,8 @@ std::string AdviceText(const PredictionInput& input, double all_reduce_steps,
       &text, "\n", RowText("Take", AdviceVerdict(advice, input.compressor != nullptr), 7), "\n",
       RowText("steps",
               absl::StrFormat("to a target that All-Reduce reaches in %.0f: as many, and %.1f %% "
-                              "more (between 0 and %.0f %%) for each step of mixing time but the "
-                              "first. That is a guess, which published runs do not contradict; the "
+                              "more (between 0 and %.0f %%) for each step of mixing time. "
+                              "That is a guess, which published runs do not contradict; the "
                               "range holds it and the doubt about step times.",
                               all_reduce_steps, 100 * kPenalty, 100 * kMostPenalty),
               7));

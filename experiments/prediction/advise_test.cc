@@ -115,6 +115,16 @@ TEST(AdviseTest, MixingTimesMakeSteps) {
   EXPECT_EQ(one_peer.disagreement_growth, 0);
 }
 
+TEST(AdviseTest, TheTextStatesTheRuleThatMakesTheSteps) {
+  const PredictionInput input = Input(400, 0.2);
+  const auto advice = AdviceFor(input);
+  EXPECT_DOUBLE_EQ(advice[PlaceOf(advice, "complete")].steps.value, 10050);
+  const std::vector<std::string> words =
+      absl::StrSplit(AdviceText(input, 10000, advice), absl::ByAnyChar(" \n"), absl::SkipEmpty());
+  EXPECT_THAT(absl::StrJoin(words, " "),
+              HasSubstr("0.5 % more (between 0 and 2 %) for each step of mixing time. "));
+}
+
 TEST(AdviseTest, WhatDrivesTheConfigsWorkersApartComesLast) {
   PredictionInput input = Input(5, 0);
   input.config.mutable_algorithm()->set_name("d2");
