@@ -38,11 +38,11 @@ std::vector<std::filesystem::path> MissingForLock(const std::string& run_directo
 
 // The parent keeps the site's part of the store running, so that this outlives a worker.
 absl::StatusOr<int> KeepSite(const SiteFolder& site, const std::string& run_directory,
-                             std::vector<std::string> command) {
+                             const std::vector<std::string>& command) {
   RETURN_IF_ERROR(RecallClusterFromRun(site, run_directory));
   const std::vector<std::filesystem::path> made = MissingForLock(run_directory, site.worker);
   ASSIGN_OR_RETURN(const auto store, OpenSiteStore(site, {ProgramFile()}, /*may_start=*/true));
-  const absl::StatusOr<int> code = KeepWorker(site.worker, run_directory, std::move(command));
+  const absl::StatusOr<int> code = KeepWorker(site.worker, run_directory, command);
   std::error_code not_empty;  // A site that was refused leaves nothing behind.
   for (const std::filesystem::path& path : made) std::filesystem::remove(path, not_empty);
   return code;
@@ -114,8 +114,8 @@ absl::StatusOr<std::optional<int>> SuperviseIfNeeded(const ConfigOptions& config
   command_line[0] = ProgramFile();
   command_line.insert(command_line.end(), {"--run_dir=" + found.directory, "--resume=auto"});
   RequestEventsOfWorkers();
-  if (OwnSite() != nullptr) return KeepSite(*OwnSite(), found.directory, std::move(command_line));
-  return KeepWorker(Launch()->rank, found.directory, std::move(command_line));
+  if (OwnSite() != nullptr) return KeepSite(*OwnSite(), found.directory, command_line);
+  return KeepWorker(Launch()->rank, found.directory, command_line);
 }
 
 bool SurvivesFailures(const Plan& plan, const RunPlace& place) {

@@ -43,9 +43,9 @@ std::string WorkerLockFile(const std::string& run_directory, int worker) {
 }
 
 absl::StatusOr<int> KeepWorker(int worker, const std::string& run_directory,
-                               std::vector<std::string> command) {
+                               const std::vector<std::string>& command) {
   ASSIGN_OR_RETURN(const auto lock, LockWorker(worker, run_directory));
-  command.insert(command.begin(), {"env", absl::StrCat(kWorkerVariable, "=", worker)});
+  const std::string variable = absl::StrCat(kWorkerVariable, "=", worker);
   // A finished run may be resumed for more steps, so only a new end counts.
   const std::string earlier_end = RunDirectory::EndAt(run_directory);
   const CheckpointDirectory checkpoints(run_directory);
@@ -55,7 +55,7 @@ absl::StatusOr<int> KeepWorker(int worker, const std::string& run_directory,
   absl::Duration pause;
   for (int starts = 1;; ++starts) {
     const std::vector<int64_t> before = checkpoints.Steps();
-    ASSIGN_OR_RETURN(const ProcessEnd end, RunProcess(command));
+    ASSIGN_OR_RETURN(const ProcessEnd end, RunProcess(command, {variable}));
     if (end.signal == 0) return end.code;
     if (end.stopped) return kResumableExitCode;
     const std::string reason =

@@ -23,7 +23,7 @@ std::string WorkerLockFile(const std::string& run_directory, int worker);
 // return holds up the others. After twelve starts without any new checkpoint in the run directory,
 // the result is an error that says so.
 absl::StatusOr<int> KeepWorker(int worker, const std::string& run_directory,
-                               std::vector<std::string> command);
+                               const std::vector<std::string>& command);
 
 }  // namespace starling
 

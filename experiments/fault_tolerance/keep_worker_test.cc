@@ -1,5 +1,6 @@
 #include "experiments/fault_tolerance/keep_worker.h"
 
+#include <filesystem>
 #include <string>
 
 #include "absl/strings/str_cat.h"
@@ -31,6 +32,17 @@ TEST(KeepWorker, StartsAWorkerAgainThatWasLost) {
   EXPECT_EQ(ReadFile(run + "/log").value_or(""), "3\n3\n3\n3\n");
   EXPECT_THAT(ReadFile(WorkersDirectory(run) + "/3.end").value_or(""),
               HasSubstr("ended by signal 9 (Killed)"));
+}
+
+TEST(KeepWorker, StartsAProgramWithAnEqualsSignInItsPath) {
+  const std::string run = NewDirectory(), program = run + "/lr=0.1";
+  std::filesystem::create_symlink("/bin/sh", program);
+  EXPECT_EQ(KeepWorker(3, run, {program, "-c", "exit $STARLING_WORKER"}).value_or(-1), 3);
+}
+
+TEST(KeepWorker, NamesAProgramThatIsGone) {
+  const std::string run = NewDirectory();
+  EXPECT_THAT(KeepWorker(3, run, {run + "/gone"}).status().ToString(), HasSubstr(run + "/gone"));
 }
 
 TEST(KeepWorker, LeavesAWorkerAloneWhoseRunIsOver) {

@@ -176,7 +176,8 @@ absl::StatusOr<ProcessStart> MpirunCommand(int np, const std::string& hosts,
   return ProcessStart{std::move(command), world_setting};
 }
 
-absl::StatusOr<ProcessEnd> RunProcess(const std::vector<std::string>& command) {
+absl::StatusOr<ProcessEnd> RunProcess(const std::vector<std::string>& command,
+                                      const std::vector<std::string>& variables) {
   sigset_t signals = RunSignals(), before;
   sigaddset(&signals, SIGCHLD);
   pthread_sigmask(SIG_BLOCK, &signals, &before);
@@ -184,6 +185,7 @@ absl::StatusOr<ProcessEnd> RunProcess(const std::vector<std::string>& command) {
   options.group = SubprocessOptions::Group::kOwn;
   options.death_signal = SIGINT;
   options.default_sigint = true;
+  options.variables = variables;
   // SIGTERM stays blocked: a scheduler sends it to mpirun too, which would kill the workers in the
   // middle of their checkpoint.
   options.unblocked = signals;
@@ -191,13 +193,7 @@ absl::StatusOr<ProcessEnd> RunProcess(const std::vector<std::string>& command) {
   absl::StatusOr<Subprocess> child = Subprocess::Start(command, options);
   if (!child.ok()) {
     pthread_sigmask(SIG_SETMASK, &before, nullptr);
-    if (absl::IsUnavailable(child.status())) return child.status();
-    const std::string remedy =
-        Remedy("; it comes with Open MPI (Debian: openmpi-bin)", absl::StrCat("; ", kInstallMpi)) +
-        ". Backend tcp needs no MPI: --set backend.name=tcp";
-    PrintAndSendError(absl::StrCat(child.status().message(),
-                                   absl::IsNotFound(child.status()) ? remedy.c_str() : ""));
-    return ProcessEnd{1};
+    return child.status();
   }
   int first_stop = 0;
   while (true) {
@@ -229,8 +225,15 @@ absl::StatusOr<ProcessEnd> RunProcess(const std::vector<std::string>& command) {
 }
 
 absl::StatusOr<int> RunProcesses(const std::vector<std::string>& command) {
-  ASSIGN_OR_RETURN(const ProcessEnd end, RunProcess(command));
-  return end.code;
+  const absl::StatusOr<ProcessEnd> end = RunProcess(command);
+  if (end.ok()) return end->code;
+  if (absl::IsUnavailable(end.status())) return end.status();
+  const std::string remedy =
+      Remedy("; it comes with Open MPI (Debian: openmpi-bin)", absl::StrCat("; ", kInstallMpi)) +
+      ". Backend tcp needs no MPI: --set backend.name=tcp";
+  PrintAndSendError(
+      absl::StrCat(end.status().message(), absl::IsNotFound(end.status()) ? remedy.c_str() : ""));
+  return 1;
 }
 
 }  // namespace starling

@@ -70,12 +70,13 @@ struct ProcessEnd {
   bool stopped = false;  // whether this process was asked to stop meanwhile
 };
 
-// Runs `command` and returns how it has ended, or UNAVAILABLE if it cannot be started. Signals that
-// this process gets meanwhile reach the run. After the first one that asks it to stop (interrupt.h)
+// Runs `command` and returns how it has ended, or why it cannot be started. Signals that this
+// process gets meanwhile reach the run. After the first one that asks it to stop (interrupt.h)
 // all workers finish their step. They are told with SIGUSR1, which mpirun passes on, because after
 // a SIGTERM mpirun would kill them within a second. A Ctrl-C after that ends the run at once.
-// SIGUSR2 is passed on as it is.
-absl::StatusOr<ProcessEnd> RunProcess(const std::vector<std::string>& command);
+// SIGUSR2 is passed on as it is. `variables` are as in SubprocessOptions.
+absl::StatusOr<ProcessEnd> RunProcess(const std::vector<std::string>& command,
+                                      const std::vector<std::string>& variables = {});
 
 // Does the same with a command that MpirunCommand has made, and returns the exit code.
 absl::StatusOr<int> RunProcesses(const std::vector<std::string>& command);
