@@ -71,18 +71,12 @@ void CheckShards(const LoopPlan& plan, const Optimizer& optimizer, std::vector<P
 }
 
 void CheckMembers(const LoopPlan& plan, std::vector<Problem>* problems) {
-  if (!plan.facts.survives_cuts) {
-    problems->push_back(
-        {"algorithm",
-         absl::StrCat(Named("algorithm", plan.config.algorithm()),
-                      " cannot continue when a site is lost in mid-step, so it takes no "
-                      "site=; allreduce, diloco and gossip can")});
-  }
-  if (plan.config.mixing().staleness() > 0) {
-    problems->push_back({"mixing.staleness",
-                         "mixing.staleness keeps exchanges in flight across the steps at which "
-                         "members change, so it takes no site="});
-  }
+  // train.sync_seconds is no obstacle here, and ReadMethod has taken it out of the config.
+  auto obstacle = ObstacleToLiveMembers(plan.config, plan.facts, plan.conditions);
+  if (!obstacle) return;
+  obstacle->message += " cannot continue when a site is lost in mid-step, so it takes no site=";
+  if (obstacle->path == "algorithm") obstacle->message += "; allreduce, diloco and gossip can";
+  problems->push_back(*std::move(obstacle));
 }
 
 void CheckOwnPace(const LoopPlan& plan, double seconds, std::vector<Problem>* problems) {

@@ -18,7 +18,13 @@ starling_library(
 
 starling_library(
     name = "compatibility",
-    deps = [":features", "//core/config:problem", "//core/python:part_names", "//optim:demands"],
+    deps = [
+        ":features",
+        "//core/config:problem",
+        "//core/python:part_names",
+        "//optim:condition_options",
+        "//optim:demands",
+    ],
 )
 
 starling_library(

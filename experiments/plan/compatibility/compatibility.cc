@@ -450,4 +450,19 @@ void CheckCompatibility(const RunSetup& setup, std::vector<Problem>* problems) {
   }
 }
 
+std::optional<Problem> ObstacleToLiveMembers(const Experiment& config, const AlgorithmFacts& facts,
+                                             const ConditionOptions& conditions) {
+  if (!facts.survives_cuts || !facts.takes_membership) {
+    return Of("algorithm", " \"", config.algorithm().name(), "\"");
+  }
+  if (config.pipeline().stages() > 1) return Of("pipeline.stages");
+  if (conditions.affects_messages()) return Of("conditions");
+  if (config.local_parameters_size() > 0) return Of("local_parameters");
+  if (config.mixing().staleness() > 0) return Of("mixing.staleness");
+  if (config.train().has_sync_seconds()) return Of("train.sync_seconds");
+  if (config.train().continue_from_average()) return Of("train.continue_from_average");
+  if (config.train().autocast() == Train::F16) return Of("train.autocast", " F16");
+  return std::nullopt;
+}
+
 }  // namespace starling

@@ -10,6 +10,7 @@
 #include "absl/types/span.h"
 #include "core/config/problem.h"
 #include "experiments/plan/compatibility/features.h"
+#include "optim/condition_options.h"
 
 namespace starling {
 
@@ -37,6 +38,10 @@ bool AreCompatible(const FeatureSet& features);
 // Appends a problem for each conflict that `setup` knows of so far. An option that the algorithm
 // refuses is reported once, because its other conflicts go away with it.
 void CheckCompatibility(const RunSetup& setup, std::vector<Problem>* problems);
+
+// Returns the setting that keeps members from changing in mid-step, with its name as the message.
+std::optional<Problem> ObstacleToLiveMembers(const Experiment& config, const AlgorithmFacts& facts,
+                                             const ConditionOptions& conditions);
 
 }  // namespace starling
 

@@ -142,6 +142,24 @@ TEST(Faults, MistakesAreNamed) {
               HasSubstr("faults.slow_link[0] is from worker 3 to itself; there must be two"));
 }
 
+TEST(Faults, NamesWhatLiveMembersCannotRun) {
+  Experiment config;
+  config.mutable_algorithm()->set_name("mine");
+  AlgorithmFacts facts;
+  const auto obstacle = [&] {
+    const auto found = ObstacleToLiveMembers(config, facts, {});
+    return found ? found->path + ": " + found->message : "";
+  };
+  facts.survives_cuts = true;
+  EXPECT_EQ(obstacle(), "algorithm: algorithm \"mine\"");
+  facts.takes_membership = true;
+  EXPECT_EQ(obstacle(), "");
+  config.mutable_train()->set_autocast(Train::F16);
+  EXPECT_EQ(obstacle(), "train.autocast: train.autocast F16");
+  config.mutable_mixing()->set_staleness(1);
+  EXPECT_EQ(obstacle(), "mixing.staleness: mixing.staleness");
+}
+
 TEST(Faults, Worker0StaysWhereItsProcessWritesTheRecords) {
   EXPECT_TRUE(PlanWith("leave { worker: 0 at_step: 3 }").ok());
   Experiment config;

@@ -10,6 +10,7 @@ starling_library(
         "//comm:streams",
         "//comm/live:members",
         "//core:status",
+        "//experiments/plan/compatibility",
         "//experiments/record/checkpoints:checkpoint_directory",
         "//experiments/training:trainer",
         "//optim:elastic_worker",

@@ -7,6 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "comm/streams.h"
 #include "core/status.h"
+#include "experiments/plan/compatibility/compatibility.h"
 #include "optim/item_visitor.h"
 
 namespace starling {
@@ -17,17 +18,8 @@ constexpr char kFrozenPart = 'f', kOtherPart = 'o';
 }  // namespace
 
 std::string ObstacleToLiveMembers(const Plan& plan) {
-  const Train& train = plan.config.train();
-  if (!plan.facts.survives_cuts || !plan.facts.takes_membership) {
-    return absl::StrCat("algorithm \"", plan.config.algorithm().name(), "\"");
-  }
-  if (StagesOf(plan.config) > 1) return "pipeline.stages";
-  if (plan.conditions.affects_messages()) return "conditions";
-  if (plan.config.local_parameters_size() > 0) return "local_parameters";
-  if (plan.config.mixing().staleness() > 0) return "mixing.staleness";
-  if (train.has_sync_seconds()) return "train.sync_seconds";
-  if (train.continue_from_average()) return "train.continue_from_average";
-  if (train.autocast() == Train::F16) return "train.autocast F16";
+  const auto obstacle = ObstacleToLiveMembers(plan.config, plan.facts, plan.conditions);
+  if (obstacle) return obstacle->message;
   return plan.dataset != nullptr && plan.reads_together() ? "features on other workers" : "";
 }
 
