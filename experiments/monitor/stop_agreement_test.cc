@@ -1,5 +1,7 @@
 #include "experiments/monitor/stop_agreement.h"
 
+#include <chrono>
+#include <future>
 #include <memory>
 #include <string>
 #include <thread>
@@ -104,16 +106,25 @@ TEST(StopAgreement, ProcessesStopAtTheSameStep) {
 }
 
 TEST(StopAgreement, AFailureReleasesThoseWhoAreHeld) {
-  StopAgreement stop(nullptr, 1);
+  auto lead = ControlChannel::Listen(2);
+  CHECK_OK(lead);
+  const std::string address = (*lead)->address();
+  const auto ignore = [](const absl::Status&) {};
+  ProcessGroup leads(*std::move(lead));
+  std::thread start([&] { CHECK_OK(leads.Start(ignore, kPatience)); });
+  ProcessGroup group(ControlChannel::Join(address, 1, kPatience).value());
+  CHECK_OK(group.Start(ignore, kPatience));
+  start.join();
+  StopAgreement stop(&group, 2);
+  EXPECT_TRUE(stop.Enter(1, 0));
   RunMessage hold;
   hold.mutable_hold();
-  auto lead = ControlChannel::Listen(1);
-  CHECK_OK(lead);
-  ProcessGroup group(*std::move(lead));
-  StopAgreement held(&group, 1);
-  std::thread worker([&] { held.Enter(0, 0); });
-  held.Release();
-  worker.join();
+  stop.OnMessage(0, hold);  // The lead never decides.
+  auto entered = std::async(std::launch::async, [&] { return stop.Enter(1, 1); });
+  EXPECT_EQ(entered.wait_for(std::chrono::milliseconds(50)), std::future_status::timeout);
+  stop.Release();
+  EXPECT_FALSE(entered.get());
+  EXPECT_EQ(stop.last_begun(), 0);
 }
 
 }  // namespace
