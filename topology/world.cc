@@ -1,5 +1,6 @@
 #include "topology/world.h"
 
+#include "absl/strings/cord.h"
 #include "absl/strings/str_cat.h"
 #include "glog/logging.h"
 
@@ -24,9 +25,11 @@ absl::Status CheckWorld(absl::string_view topology, absl::string_view need, int 
     CHECK_GE(below, 1) << topology << ": a world of one worker must be legal";
   }
   while (!legal(above)) ++above;
-  return absl::InvalidArgumentError(absl::StrCat("topology \"", topology, "\" needs ", need,
-                                                 ", not ", workers, "; nearest: ", below, " or ",
-                                                 above, hint.empty() ? "" : "; ", hint));
+  absl::Status refusal = absl::InvalidArgumentError(
+      absl::StrCat("topology \"", topology, "\" needs ", need, ", not ", workers,
+                   "; nearest: ", below, " or ", above, hint.empty() ? "" : "; ", hint));
+  refusal.SetPayload(kWorldRefusedPayload, absl::Cord());
+  return refusal;
 }
 
 }  // namespace starling

@@ -22,6 +22,7 @@ int CeilLog2(int n);
 // semicolon. `legal` must accept 1, and for every number some larger one.
 absl::Status CheckWorld(absl::string_view topology, absl::string_view need, int workers,
                         absl::FunctionRef<bool(int)> legal, absl::string_view hint = "");
+inline constexpr char kWorldRefusedPayload[] = "starling/world_refused";  // marks that error
 
 }  // namespace starling
 

@@ -26,6 +26,7 @@ TEST(World, NamesTheNearestLegalWorlds) {
   EXPECT_EQ(status.code(), absl::StatusCode::kInvalidArgument);
   EXPECT_EQ(status.message(),
             "topology \"cube\" needs a power of two workers, not 7; nearest: 4 or 8");
+  EXPECT_TRUE(status.GetPayload(kWorldRefusedPayload).has_value());
 }
 
 TEST(World, PutsTheHintLast) {

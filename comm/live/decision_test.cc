@@ -203,7 +203,9 @@ TEST_F(DecisionTest, NoRunStartsFromHalfADownload) {
   rules_.first_sites = {0};
   Alarm("by: 0 applies: true");
   Report(0, "step: -1", "k");
-  EXPECT_THAT(After(30).value().refusal().at("k0"), HasSubstr("start again from a checkpoint"));
+  const live::Entry entry = After(30).value();
+  EXPECT_THAT(entry.refusal().at("k0"), HasSubstr("start again from a checkpoint"));
+  EXPECT_LT(entry.change().at_step(), 0);  // by which `train` tells this from a misfit
 }
 
 }  // namespace

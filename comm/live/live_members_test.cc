@@ -280,6 +280,16 @@ TEST_P(LiveMembersTest, TooFewSitesWaitForAnother) {
   for (const MadeStep& step : sites.job(0).shards[0].steps) EXPECT_EQ(step.members.size(), 2u);
 }
 
+TEST_P(LiveMembersTest, ChangesMayGoUntold) {
+  RosterOptions options = Options({0, 1});
+  options.tells_changes = false;
+  options.tell = [](const std::string& news) {
+    EXPECT_EQ(news.find("the members are"), std::string::npos) << news;
+  };
+  TestSites sites(options, 0, Sum);
+  EXPECT_TRUE(EndsWell(&sites, {0, 1}));
+}
+
 TEST_P(LiveMembersTest, AllSitesStartAgainOverTheStoreOfARunThatDiedInAChange) {
   AtEveryMessage([&](int message, uint64_t seed) {
     if (message >= 6) return false;

@@ -375,7 +375,7 @@ void Roster::NoteApplied() {
   } else if (change.lost_size() == 0) {
     return;
   }
-  untold_.push_back(ChangeText(entry));
+  if (options_.tells_changes) untold_.push_back(ChangeText(entry));
 }
 
 Roster::Era Roster::Now() {

@@ -39,6 +39,7 @@ struct RosterOptions {
   absl::Duration grace = absl::InfiniteDuration();
   bool gossips = false;
   std::map<std::string, std::string> agreement;  // as in live::Report
+  bool tells_changes = true;                     // whether the news include changes of members
 
   // The training thread calls both: the first with news for the user, and the second while it
   // waits, which ends with its error.

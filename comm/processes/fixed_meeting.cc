@@ -9,7 +9,6 @@
 #include <utility>
 #include <vector>
 
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "absl/time/clock.h"
@@ -23,10 +22,6 @@
 
 namespace starling {
 namespace {
-
-std::string NamedWorkers(const std::string& list) {
-  return absl::StrCat(absl::StrContains(list, ",") ? "workers " : "worker ", list);
-}
 
 // The workers form a first group, in rounds, so that nobody is counted who came long ago and has
 // died. In it they compare their identities and learn of the run's channel.
@@ -60,12 +55,12 @@ class MeetingOfAll final : public FixedMeeting {
       const absl::Status come = round.get();
       if (come.ok()) break;
       if (absl::Now() < end) continue;
-      const std::string why(come.message());  // The lead's ends in those who have not come.
+      const bool lead_has_come = absl::IsDeadlineExceeded(come);  // It names the absent ones.
       return absl::UnavailableError(absl::StrCat(
           "worker ", options_.worker, " has waited ", absl::FormatDuration(options_.patience),
-          " for ",
-          NamedWorkers(absl::IsDeadlineExceeded(come) ? why.substr(why.rfind(": ") + 2) : "0"),
-          "; the run begins when all ", options_.workers, " have come"));
+          " for ", lead_has_come ? "others" : "worker 0", "; the run begins when all ",
+          options_.workers, " have come",
+          lead_has_come ? absl::StrCat(" (", come.message(), ")") : ""));
     }
     absl::StatusOr<Gathering> gathering = Begin();
     if (!gathering.ok()) group_->Finish(gathering.status()).IgnoreError();
@@ -130,9 +125,9 @@ class MeetingOfAll final : public FixedMeeting {
       if (first.empty()) first = reason;
     }
     if (misfits.empty()) return absl::OkStatus();
-    return absl::FailedPreconditionError(
-        absl::StrCat("worker ", options_.worker, " cannot train with ",
-                     NamedWorkers(absl::StrJoin(misfits, ", ")), ": ", first));
+    return absl::FailedPreconditionError(absl::StrCat(
+        "worker ", options_.worker, " cannot train with ",
+        misfits.size() > 1 ? "workers " : "worker ", absl::StrJoin(misfits, ", "), ": ", first));
   }
 
   absl::StatusOr<Gathering> Begin() {

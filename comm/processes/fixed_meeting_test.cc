@@ -100,8 +100,9 @@ TEST_F(FixedMeetingTest, NamesWhoIsMissing) {
             absl::UnavailableError("worker 1 has waited 1.2s for worker 0; the run begins when "
                                    "all 4 have come"));
   EXPECT_EQ(Arrive(OptionsOf(0)).get().status,
-            absl::UnavailableError("worker 0 has waited 1.2s for workers 1, 2, 3; the run begins "
-                                   "when all 4 have come"));
+            absl::UnavailableError("worker 0 has waited 1.2s for others; the run begins when all 4 "
+                                   "have come (control channel: of 4 processes these have not "
+                                   "come within 1.2s: 1, 2, 3)"));
 }
 
 TEST_F(FixedMeetingTest, AllAreToldWhoDoesNotFit) {

@@ -167,10 +167,7 @@ absl::StatusOr<ShapedBuffer> ArrayStore::FromSafetensors(const std::string& path
     return ShapedBuffer{tensor.shape, converted_.back().buffer()};
   }
   const auto other = file->others().find(name);
-  if (other == file->others().end()) {
-    return absl::NotFoundError(absl::StrCat(path, " has no array \"", name, "\"; it has ",
-                                            absl::StrJoin(NamesIn(*file), ", ")));
-  }
+  if (other == file->others().end()) return NoArrayError(path, name, NamesIn(*file));
   const OtherTensor& tensor = other->second;
   if (const auto format = FormatNamed(tensor.dtype)) {
     return FromNumbers(title, *format, tensor.shape, tensor.elements);

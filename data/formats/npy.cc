@@ -216,13 +216,18 @@ std::vector<std::string> NpzFile::names() const {
   return names;
 }
 
+absl::Status NoArrayError(absl::string_view path, absl::string_view name,
+                          const std::vector<std::string>& names) {
+  absl::Status status = absl::NotFoundError(
+      absl::StrCat(path, " has no array \"", name, "\"; it has ", absl::StrJoin(names, ", ")));
+  status.SetPayload(kNoArrayPayload, absl::Cord());
+  return status;
+}
+
 absl::StatusOr<std::string> NpzFile::Read(absl::string_view name) const {
   const zip_int64_t index =
       zip_name_locate(archive_, absl::StrCat(name, kSuffix).c_str(), /*flags=*/0);
-  if (index < 0) {
-    return absl::NotFoundError(
-        absl::StrCat(path_, " has no array \"", name, "\"; it has ", absl::StrJoin(names(), ", ")));
-  }
+  if (index < 0) return NoArrayError(path_, name, names());
   const auto broken = [&](absl::string_view reason) {
     return absl::DataLossError(
         absl::StrCat(path_, ": array \"", name, "\" cannot be unpacked: ", reason));

@@ -36,6 +36,11 @@ struct NpyArray {
 // numbers, but texts or Python's objects, and says what to save instead.
 absl::StatusOr<NpyArray> ParseNpy(absl::string_view file);
 
+// Returns NOT_FOUND with this payload, which tells a missing array from a missing file.
+inline constexpr char kNoArrayPayload[] = "starling/no_array";
+absl::Status NoArrayError(absl::string_view path, absl::string_view name,
+                          const std::vector<std::string>& names);
+
 // An open .npz file. Its arrays may be compressed (numpy.savez_compressed).
 class NpzFile {
  public:

@@ -34,6 +34,7 @@ starling_library(
         "//core/config:plugin_ref_cc_proto",
         "//core/config:worker_placeholder",
         "//data:dataset",
+        "//data/formats:npy",
     ],
 )
 

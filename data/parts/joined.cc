@@ -5,7 +5,6 @@
 #include <string>
 
 #include "absl/strings/cord.h"
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "core/state.h"
 #include "core/status.h"
@@ -168,16 +167,18 @@ absl::Status WithoutExamples(const Dataset& dataset, const absl::Status& status)
 }
 
 absl::Status WithoutExamples(const absl::Status& status) {
-  constexpr char kInstead[] =
-      "its reason could quote private data, so only this worker's own standard error has it";
+  constexpr char kWithheld[] = "starling/reason_withheld";
   // These come from the network, from other workers or from the machine.
   if (status.ok() || absl::IsUnavailable(status) || absl::IsDeadlineExceeded(status) ||
       absl::IsAborted(status) || absl::IsCancelled(status) || absl::IsResourceExhausted(status) ||
-      absl::StrContains(status.message(), kInstead)) {
+      status.GetPayload(kWithheld)) {
     return status;
   }
   LOG(ERROR) << status.message();
-  absl::Status instead(status.code(), absl::StrCat("it has failed; ", kInstead));
+  absl::Status instead(status.code(),
+                       "it has failed; its reason could quote private data, so only this worker's "
+                       "own standard error has it");
+  instead.SetPayload(kWithheld, absl::Cord());
   status.ForEachPayload([&instead](absl::string_view type, const absl::Cord& data) {
     instead.SetPayload(type, data);
   });

@@ -11,6 +11,7 @@
 #include "core/config/worker_placeholder.h"
 #include "core/registry.h"
 #include "core/status.h"
+#include "data/formats/npy.h"
 #include "data/parts/description.h"
 
 namespace starling {
@@ -77,7 +78,7 @@ std::vector<std::string> NotesOn(const std::vector<DataPart>& parts, const Parts
 
 absl::Status WithWayForOneSite(const absl::Status& status) {
   const bool lacks_file = absl::IsNotFound(status)
-                              ? !absl::StrContains(status.message(), "has no array")
+                              ? !status.GetPayload(kNoArrayPayload)
                               : absl::StrContains(status.message(), "FileNotFoundError");
   if (!lacks_file) return status;
   return {

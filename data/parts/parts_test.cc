@@ -115,6 +115,32 @@ TEST(PartsTest, TheRecordStandsForAnAbsentWorker) {
   EXPECT_EQ(WithoutExamples(*all, quoting), quoting);
 }
 
+TEST(PartsTest, AReasonIsWithheldOnceWhateverItSays) {
+  const absl::Status withheld = WithoutExamples(absl::InvalidArgumentError("Alice"));
+  const absl::Status placed = WithContext(withheld, "worker 1");
+  EXPECT_EQ(WithoutExamples(placed), placed);
+  const absl::Status quoting =
+      absl::InvalidArgumentError(absl::StrCat("Alice: ", withheld.message()));
+  EXPECT_EQ(WithoutExamples(quoting), withheld);
+}
+
+TEST(PartsTest, OnlyAMissingFileSuggestsThatASiteHasOnlyItsOwn) {
+  const auto error = [](const std::string& place) {
+    const std::string field = absl::StrCat("field { name: 'x' train: '", place, "' }");
+    return OpenAllParts({Named("tensor_file", field), {/*seed=*/0, /*workers=*/1}})
+        .status()
+        .ToString();
+  };
+  const std::string header = R"({"y":{"dtype":"U8","shape":[1],"data_offsets":[0,1]}})";
+  std::string bytes(8, '\0');
+  bytes[0] = static_cast<char>(header.size());
+  const std::string file = Write({bytes + header + "1"}, ".safetensors");
+  EXPECT_THAT(error(file + ":x"), HasSubstr("has no array \"x\""));
+  EXPECT_THAT(error(file + ":x"), Not(HasSubstr("needs the data of all workers")));
+  EXPECT_THAT(error(testing::TempDir() + "/has no array {worker}.safetensors:x"),
+              HasSubstr("needs the data of all workers"));
+}
+
 TEST(PartsTest, NumberedLabelsKeepTheirNumbers) {
   const auto data = OpenAllParts(TwoTables("x,label\n5,3\n", "x,label\n6,0\n")).value();
   EXPECT_EQ(data->spec().classes, 4);

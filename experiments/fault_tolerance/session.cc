@@ -94,9 +94,9 @@ RosterOptions Session::RosterOptionsOfJob() {
   options.workers_per_node = plan.config.workers_per_node();
   options.gossips = plan.facts.needs_topology;
   options.interruption = [this] { return Look(); };
+  options.tells_changes = false;  // The coordinator does.
   options.tell = [this](const std::string& news) {
-    // The coordinator tells of changes, and the start of what it waits for.
-    if (absl::StartsWith(news, "from step") || !HasListener()) return;
+    if (!HasListener()) return;
     job_->options.progress->Finish();
     std::fprintf(stderr, "%s\n", news.c_str());
   };
@@ -209,8 +209,9 @@ absl::StatusOr<int64_t> Session::Enter() {
   for (;; roster()->Pause()) {
     if (const absl::Status status = roster()->Poll(); !status.ok()) {
       if (!absl::IsInvalidArgument(status)) return status;
-      // Members also refuse if none of them has an intact checkpoint.
-      if (absl::StrContains(status.message(), " cannot train with ")) {
+      // An entry without a step refuses all, because none has an intact checkpoint.
+      const live::Entry* const entry = roster()->Now().entry;
+      if (entry == nullptr || entry->change().at_step() >= 0) {
         return absl::FailedPreconditionError(status.message());
       }
       return !own_.damage.ok() ? own_.damage

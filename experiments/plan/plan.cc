@@ -290,9 +290,9 @@ absl::Status TryParamGroups(Optimizer* optimizer, const TextLocations& locations
       WithContext(optimizer->SetGroups(plan->param_groups),
                   absl::StrCat("optimizer \"", plan->config.optimizer().name(), "\""));
   std::string field = "optimizer";
-  if (status.ok()) {
-    status = CheckGroupsMatch(plan->param_groups, layout);
-    field = std::string(status.message().substr(0, status.message().find('.')));
+  for (size_t i = 0; status.ok() && i < plan->param_groups.size(); ++i) {
+    status = CheckGroupsMatch(absl::MakeConstSpan(plan->param_groups).first(i + 1), layout);
+    field = absl::StrCat("param_group[", i, "]");
   }
   if (!status.ok()) return ProblemsStatus({{field, std::string(status.message())}}, locations);
   for (std::string& note : DescribeGroups(plan->param_groups, layout)) {

@@ -200,6 +200,13 @@ TEST(PlanTest, LocalAndGlobalBatches) {
             "worker's batch");
 }
 
+TEST(PlanTest, PointsAtTheGroupThatMatchesNothing) {
+  EXPECT_THAT(Problem(Changed({{"workers: 4",
+                                "workers: 4 param_group { match: '*' lr_factor: 2 }\n"
+                                "param_group { match: 'nothing' lr_factor: 3 }"}})),
+              testing::ContainsRegex("^e.txt:2:[0-9]+: param_group.1..match is \"nothing\""));
+}
+
 TEST(PlanTest, AMachineHoldsAtMostAllWorkers) {
   EXPECT_EQ(Problem(Changed({{"workers: 4", "workers: 4 workers_per_node: 5"}})),
             "e.txt:1:30: workers_per_node is 5, but workers is only 4; it must be at most 4");

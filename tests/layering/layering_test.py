@@ -37,6 +37,9 @@ class LayeringTest(unittest.TestCase):
     def test_torch_only_in_models(self):
         self.check(rules.torch_only_in_models(self.tree))
 
+    def test_no_branch_on_wording(self):
+        self.check(rules.no_branch_on_wording(self.tree))
+
     def test_external_labels(self):
         self.check(rules.external_labels(self.tree))
 

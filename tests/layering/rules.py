@@ -173,6 +173,23 @@ def torch_only_in_models(tree):
             for line, included in tree.includes(path) if included.startswith(TORCH)]
 
 
+_READS_MESSAGE = re.compile(
+    r"\b(?:StrContains|StartsWith|EndsWith|Consume\w+fix)\(\s*[\w.()>&-]*message\(\)[^;]*"
+    r'|message\(\)(?:\.r?find\(|\s*[=!]=\s*")[^;]*')
+# The words of protobuf, Python and Slurm, which give no other sign.
+_FOREIGN_WORDS = ("Integer out of range", "FileNotFoundError", "Invalid job id")
+_TEST_CODE = re.compile(r"^tests/|/testing/|_test\.|_testutil\.|_conformance|/skip_without_")
+
+
+def no_branch_on_wording(tree):
+    texts = {path: "\n".join(tree.lines(path))
+             for path in tree.sources() if not _TEST_CODE.search(path)}
+    return ["%s:%d: depends on the wording of a message; use a status code or a payload" % (
+        path, text.count("\n", 0, found.start()) + 1)
+            for path, text in texts.items() for found in _READS_MESSAGE.finditer(text)
+            if found.group().partition('"')[2].partition('"')[0] not in _FOREIGN_WORDS]
+
+
 def external_labels(tree):
     problems = []
     for path in tree.files:

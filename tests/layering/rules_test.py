@@ -93,6 +93,15 @@ class RulesTest(unittest.TestCase):
             "optim/a.cc:1: only models/ may include LibTorch (ATen/Parallel.h); go through "
             "models/model.h")
 
+    def test_branch_on_wording(self):
+        self.expect(
+            rules.no_branch_on_wording, {
+                "core/a.cc": '\nif (absl::StrContains(\n    made.status().message(), "no")) {}',
+                "core/a_test.cc": 'if (status.message() == "no") {}',
+                "core/b.cc": 'if (absl::StrContains(status.message(), "Invalid job id")) {}',
+            },
+            "core/a.cc:2: depends on the wording of a message; use a status code or a payload")
+
     def test_external_labels(self):
         self.expect(
             rules.external_labels, {

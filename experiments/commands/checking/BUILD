@@ -12,6 +12,7 @@ starling_library(
         "//optim:disagreement",
         "//optim/testing:algorithm_suite",
         "//third_party/gtest",
+        "//topology:world",
         "//topology/testing:make_topology",
         "//topology/testing:suite",
     ],

@@ -4,7 +4,6 @@
 #include <cstdlib>
 #include <vector>
 
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "comm/testing/compressor_conformance.h"
 #include "core/python/part_names.h"
@@ -14,6 +13,7 @@
 #include "optim/testing/algorithm_conformance.h"
 #include "topology/testing/conformance.h"
 #include "topology/testing/make_topology.h"
+#include "topology/world.h"
 
 namespace starling {
 namespace {
@@ -31,10 +31,9 @@ std::vector<TopologyCase> TopologyCases() {
   const std::string ref =
       absl::StrCat("name: \"", checked->ref.name(), "\" config { [",
                    checked->ref.config().type_url(), "] { ", checked->config, " } }");
-  // It may refuse any world in the words of CheckWorld. Other errors are failures.
+  // It may refuse any world through CheckWorld. Other errors are failures.
   const auto legal = [ref](int workers, int workers_per_node) {
-    const absl::Status status = MakeTopology(ref, workers, workers_per_node).status();
-    return !absl::StrContains(status.message(), "; nearest: ");
+    return !MakeTopology(ref, workers, workers_per_node).status().GetPayload(kWorldRefusedPayload);
   };
   return {{"Checked", ref, legal}};
 }
