@@ -3,13 +3,15 @@
 import contextlib
 import copy
 import io
+import pickle
 import random
 import unittest
 
 import starling
 import torch
 import torch.distributed as dist
-from faces import FACES, METHODS, Centred, adamw, started, told, wrap
+from faces import EVERY, FACES, METHODS, Centred, adamw, started, told, wrap
+from starling._loop.model import _hooks
 from torch import nn
 from torch.nn.parallel import DistributedDataParallel
 from workers import assert_same, flat, loss, mean, net, on, train
@@ -34,6 +36,43 @@ class ModuleTest(unittest.TestCase):
         ):
             train(other, adamw(other), range(3 * dist.get_rank()))
         self.assertEqual(model.bytes_sent, sent)
+
+    @on(2)
+    def test_a_later_optimizer_gets_only_the_tokens_of_its_own_steps(self):
+        def shares(optimizers, tokens):
+            for step in range(EVERY):
+                if tokens:
+                    model.add_tokens(tokens[dist.get_rank()])
+                for optimizer in optimizers:
+                    train(model, optimizer, [step])
+            return [round(share, 9) for share in model.contributions.values()]
+
+        for layers in [[slice(None)], [slice(1), slice(1, None)]]:
+            model = starling.DataParallel(net(), **METHODS["diloco"])
+            for tokens, wanted in ((9, 1), [0.9, 0.1]), ((1, 3), [0.25, 0.75]), (None, [0.5, 0.5]):
+                optimizers = [adamw(model.module[part]) for part in layers]
+                self.assertEqual(shares(optimizers, tokens), wanted)
+
+    @on(2)
+    def test_pickles_of_releases_name_other_modules(self):
+        model = starling.DataParallel(net(), **METHODS["diloco"])
+        model.module.register_forward_pre_hook(_hooks.BeforeForward())  # as 0f58983e left it
+        saved = io.BytesIO()
+        pickler = pickle.Pickler(saved, protocol=2)
+        pickler.persistent_id = lambda one: id(one) if isinstance(one, torch.Tensor) else None
+        pickler.dump(model)
+        data = saved.getvalue()
+        for today, released in [
+            (b"_loop._data_parallel\nDataParallel", b"_data_parallel\nDataParallel"),
+            (b"_loop.model._hooks\nBeforeForward", b"_stepper\n_BeforeForward"),
+        ]:
+            self.assertIn(today, data)
+            data = data.replace(today, released)
+        unpickler = pickle.Unpickler(io.BytesIO(data))
+        unpickler.persistent_load = {id(one): one for one in model.parameters()}.__getitem__
+        self.assertEqual(loss(unpickler.load(), 0).item(), loss(model, 0).item())
+        self.assertIs(pickle.loads(b"cstarling._worker\nMessages\n."), starling.Messages)
+        self.assertIs(pickle.loads(b"cstarling._parts\nAlgorithm\n."), starling.Algorithm)
 
     @on(2)
     def test_each_argument_of_ddp_is_honoured_harmless_or_refused(self):

@@ -106,6 +106,22 @@ class RunsTest(unittest.TestCase):
         resumed = train(method, run_dir="with_attributes", resume=True)
         self.assertEqual(resumed.summary["state_digest"], whole.summary["state_digest"])
 
+    def test_importing_the_own_loop_does_not_excuse_global_state(self):
+        file = pathlib.Path("counting.py").absolute()
+        file.write_text(
+            "from starling import Algorithm, DataParallel\n"
+            "calls = [0]\n"
+            "class Counting(Algorithm):\n"
+            "    def step(self, w):\n"
+            "        calls[0] += 1\n"
+            "        w.update(w.g / calls[0])\n"
+        )
+        python = {"name": "python", "config": {"file": str(file), "make": "Counting()"}}
+        method = {"algorithm": python, "topology": "complete"}
+        train({**method, "train.max_steps": 4}, run_dir="counted")
+        with self.assertRaisesRegex(starling.Error, "the variable calls"):
+            train(method, run_dir="counted", resume=True)
+
     def test_scratch_memory_is_in_no_digest(self):
         arms = train_arms(
             scratch={"algorithm": stateful.Scratch()}, plain={"algorithm": stateful.Gossip()}

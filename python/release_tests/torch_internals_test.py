@@ -1,0 +1,190 @@
+"""The private names of torch and the frameworks exist, and do what we use them for."""
+
+import copy
+import importlib
+import mmap
+import pathlib
+import re
+import threading
+import time
+import unittest
+import warnings
+from unittest import mock
+
+import faces
+import starling.accelerate
+import starling.hf
+import starling.lightning
+import torch
+import torch.distributed as dist
+import torch.distributed.checkpoint as dcp
+from starling import _torch_internals as internals
+from torch import nn
+from torch.distributed.checkpoint import state_dict
+from torch.distributed.fsdp import FullyShardedDataParallel
+from torch.nn.parallel import DistributedDataParallel
+from torch.utils.checkpoint import checkpoint
+from workers import net, on
+
+ADAPTERS = [starling.accelerate, starling.hf, starling.lightning]
+
+
+def warnings_of(call):
+    with warnings.catch_warnings(record=True) as caught:
+        warnings.simplefilter("always")
+        call()
+    return [str(one.message) for one in caught if str(one.message).startswith("starling")]
+
+
+class NamesTest(unittest.TestCase):
+    def test_each_name_exists_and_its_loss_would_be_told(self):
+        for module in internals, *ADAPTERS:
+            for place, names, loss in module._NEEDS:
+                importlib.import_module(place.partition(":")[0])
+                for name in names.split():
+                    found, lost = (
+                        warnings_of(lambda: internals.expect([(place, one, loss)], "v1"))  # noqa: B023
+                        for one in (name, name + "_renamed")
+                    )
+                    self.assertEqual(found, [])
+                    self.assertRegex(lost[0], f"lacks {name}_renamed, so .* tested with v1")
+
+    def test_the_named_versions_are_the_pinned_ones(self):
+        pinned = pathlib.Path(__file__).with_name("requirements.txt").read_text()
+        for text in internals.TESTED, *(module._TESTED for module in ADAPTERS):
+            package, *_, version = text.split()
+            self.assertRegex(pinned, rf"(?m)^{package}=={re.escape(version)}\.")
+
+    @on(2)
+    def test_a_script_hears_of_a_missing_name(self):
+        with faces.told(None):
+            faces.started("Optimizer", "diloco")
+        with mock.patch.object(torch.amp.GradScaler, "step", lambda self, optimizer: None):
+            with faces.told("lacks found_inf, so GradScaler's gradients stay scaled. Starling is"):
+                faces.started("DataParallel", "diloco")
+
+    @unittest.skipUnless(dist.is_nccl_available(), "this torch has no NCCL")
+    def test_nccl_reads_our_variables(self):
+        with open(pathlib.Path(torch.__file__).parent / "lib/libtorch_cuda.so", "rb") as file:
+            with mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ) as library:
+                for name in internals._WITHOUT_WATCHDOG:
+                    self.assertGreater(library.find(name.encode()), 0, name)
+
+
+class BehaviourTest(unittest.TestCase):
+    def test_tensors(self):
+        values = torch.zeros(2)
+        before = internals.version(values)
+        values[1:].add_(1)
+        self.assertGreater(internals.version(values), before)
+        parts = internals.sparse_parts(torch.sparse_coo_tensor([[1, 1]], [2.0, 3.0], [4]))
+        self.assertEqual([part.tolist() for part in parts], [[[1, 1]], [2, 3]])
+
+    def test_modules(self):
+        model = nn.Linear(1, 1)
+        names = [name for name, _ in torch.compile(model).named_parameters()]
+        self.assertEqual([*map(internals.uncompiled, names)], ["weight", "bias"])
+        model.register_buffer("cache", torch.zeros(1), persistent=False)
+        held, caches = internals.buffers_of(model)
+        model.cache = torch.ones(1)
+        self.assertEqual((held["cache"].item(), caches), (1, {"cache"}))
+        self.assertTrue(internals.is_fsdp1(object.__new__(FullyShardedDataParallel)))
+
+    def test_our_hooks_come_first_and_stay_out_of_copies(self):
+        model, calls = nn.Linear(1, 1), []
+        model.register_forward_pre_hook(lambda *_: calls.append("script"))
+        for name in "forward", "save", "load":
+            getattr(internals, f"before_{name}")(model, lambda *_, name=name: calls.append(name))
+        for one in model, copy.deepcopy(model):
+            one(torch.zeros(1))
+            one.load_state_dict(one.state_dict())
+        self.assertEqual(calls, ["forward", "script", "save", "load", "script"])
+
+    @on(1)  # A process that has run a backward pass cannot fork.
+    def test_the_end_of_a_backward_pass_knows_whether_it_is_nested(self):
+        def at_end():
+            nested.append(internals.running_node() is not None)
+
+        model, nested, x = nn.Linear(1, 1), [], torch.ones(1, requires_grad=True)
+        model.weight.register_hook(lambda _: internals.after_backward(at_end))
+        model(x).backward()
+        checkpoint(model, x, use_reentrant=True).backward()
+        self.assertEqual(nested, [False, True])
+
+    @on(1)
+    def test_grad_scaler_leaves_an_overflow_and_the_scale_to_the_optimizer(self):
+        class Recording(internals.Unscaling):
+            def step(self):
+                return [float(vars(self)[name]) for name in internals.OF_SCALER]
+
+        weight, scaler = nn.Parameter(torch.ones(1)), torch.amp.GradScaler("cpu", init_scale=8)
+        scaler.scale(weight.sum() * torch.inf).backward()
+        self.assertEqual(scaler.step(Recording([weight], {})), [8, 1])
+
+    def test_a_pre_hook_can_end_a_step(self):
+        weight = nn.Parameter(torch.ones(1))
+        weight.grad, optimizer = torch.ones(1), torch.optim.SGD([weight], 0.5)
+        self.assertFalse(internals.has_step_hooks(optimizer))
+        with optimizer.register_step_post_hook(lambda *_: None):
+            self.assertTrue(internals.has_step_hooks(optimizer))
+        optimizer.register_step_pre_hook(lambda *_: internals.end_of_step(optimizer, 7))
+        self.assertTrue(internals.has_step_hooks(optimizer))
+        self.assertEqual(warnings_of(lambda: self.assertEqual(optimizer.step(), 7)), [])
+        self.assertEqual(weight.item(), 1)
+
+    @on(2)
+    def test_ddp(self):
+        model, seen = net(), []
+        model.register_forward_pre_hook(lambda *_: seen.append(internals.running_ddp()))
+        setattr(model, internals.IGNORED_BY_DDP, ["0.bias"])
+        model[0].bias.data.fill_(dist.get_rank())
+        ddp, x = DistributedDataParallel(model), torch.zeros(1, 5).double()
+        ddp(x), model(x)
+        self.assertEqual((seen, model[0].bias[0].item()), ([ddp, None], dist.get_rank()))
+        moved = internals.moved_as_by_ddp((x,), {"y": [x]}, x.device)
+        self.assertEqual((moved[0][0].shape, moved[1]["y"][0].shape), (x.shape, x.shape))
+
+    @on(2)
+    def test_process_groups(self):
+        def watch():
+            while (call := internals.call_of_main_thread()) != ("barrier", group):
+                time.sleep(0.01)
+            internals.default_store().set("seen", call[0])
+
+        before = internals.collectives()
+        dist.all_reduce(torch.zeros(1))
+        self.assertEqual(internals.collectives(), before + 1)
+        group = dist.new_group()
+        self.assertFalse(internals.has_failed(group, torch.device("cpu")))
+        if dist.get_rank() == 0:
+            threading.Thread(target=watch, daemon=True).start()
+        else:
+            self.assertEqual(internals.default_store().get("seen"), b"barrier")
+        dist.barrier(group)
+
+    @on(1)
+    def test_distributed_checkpoints(self):
+        class Recording(torch.optim.AdamW):
+            def step(self, closure=None):
+                seen.append(internals.only_makes_state(self))
+                return super().step()
+
+            def state_dict(self):
+                seen.append((internals.in_distributed_checkpoint(), *internals.form_of_state()))
+                return super().state_dict()
+
+        model, seen, options = net(), [], state_dict.StateDictOptions
+        optimizer = Recording(model.parameters())
+        for one in None, options(flatten_optimizer_state_dict=True), options(full_state_dict=True):
+            state = state_dict.get_optimizer_state_dict(model, optimizer, options=one)
+        optimizer.state_dict()
+        forms = [(True, False, False), (True, True, False), (True, False, True), (False,) * 3]
+        self.assertEqual(seen, [True, *forms])
+        dcp.save(state, checkpoint_id="saved")
+        internals.before_load_plans(lambda planner: seen.append(planner.original_state_dict))
+        dcp.load(state, checkpoint_id="saved")
+        self.assertIs(seen[-1]["state"], state["state"])
+
+
+if __name__ == "__main__":
+    unittest.main(verbosity=2)
