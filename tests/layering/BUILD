@@ -18,11 +18,20 @@ py_test(
     deps = [":rules", ":type_names"],
 )
 
+py_library(name = "python_package", srcs = ["python_package.py"])
+
+py_test(
+    name = "python_package_test",
+    size = "small",
+    srcs = ["python_package_test.py"],
+    deps = [":python_package", ":rules"],
+)
+
 # Reads files that it does not declare, so it runs outside the sandbox and is never cached.
 py_test(
     name = "layering_test",
     size = "small",
     srcs = ["layering_test.py"],
     tags = ["external", "local", "no-sandbox"],
-    deps = [":engine", ":public", ":rules", ":type_names"],
+    deps = [":engine", ":public", ":python_package", ":rules", ":type_names"],
 )

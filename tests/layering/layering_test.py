@@ -5,7 +5,7 @@ import shutil
 import subprocess
 import unittest
 
-from tests.layering import engine, public, rules, type_names
+from tests.layering import engine, public, python_package, rules, type_names
 
 # The source tree itself, not the copy of declared files that Bazel makes: what is undeclared is
 # checked too.
@@ -33,6 +33,15 @@ class LayeringTest(unittest.TestCase):
 
     def test_the_engine_stands_alone(self):
         self.check(engine.stands_alone(self.tree))
+
+    def test_the_python_package_imports_downwards(self):
+        self.check(python_package.directions(self.tree))
+
+    def test_in_python_only_the_owner_writes_a_field(self):
+        self.check(python_package.foreign_writes(self.tree))
+
+    def test_private_parts_of_torch_have_one_home(self):
+        self.check(python_package.private_parts_of_torch(self.tree))
 
     def test_torch_only_in_models(self):
         self.check(rules.torch_only_in_models(self.tree))

@@ -1,0 +1,61 @@
+"""The rules for the Python package, on made-up sources."""
+
+import pathlib
+import tempfile
+import unittest
+
+from tests.layering import python_package, rules
+
+
+def problems(rule, files):
+    with tempfile.TemporaryDirectory() as root:
+        for name, text in files.items():
+            path = pathlib.Path(root, python_package.ROOT, name)
+            path.parent.mkdir(parents=True, exist_ok=True)
+            path.write_text(text, encoding="utf-8")
+        return "\n".join(rule(rules.Tree(root)))
+
+
+class PythonPackageTest(unittest.TestCase):
+    def test_no_form_of_import_leads_upwards(self):
+        for text in [
+            "from starling._loop import b",
+            "from starling._loop.b import B",
+            "import starling._loop.b",
+            "from .._loop import b",
+            "def f():\n    from starling._loop import b",
+            "if TYPE_CHECKING:\n    from starling._loop.b import B",
+            "importlib.import_module('starling._loop.b')",
+        ]:
+            found = problems(python_package.directions, {"_gpu/a.py": text, "_loop/b.py": ""})
+            self.assertIn("_loop lies above _gpu", found, text)
+        downwards = {"_gpu/a.py": "", "_loop/b.py": "from starling._gpu import a"}
+        self.assertEqual(problems(python_package.directions, downwards), "")
+
+    def test_a_cycle_inside_a_folder(self):
+        files = {"_gpu/a.py": "from . import b", "_gpu/b.py": "def f():\n    from . import a"}
+        self.assertIn("import each other", problems(python_package.directions, files))
+
+    def test_a_new_folder_needs_a_layer(self):
+        self.assertIn("place in LAYERS", problems(python_package.directions, {"_new/a.py": ""}))
+
+    def test_only_the_owner_writes_a_field(self):
+        owner = "class A:\n    def __init__(self):\n        self.steps = 0"
+        for text, is_wrong in [
+            ("a.steps = 1", True),
+            ("self._a.steps += 1", True),
+            ("a.steps, b = 1, 2", True),
+            ("b = a.steps", False),
+            ("tensor.grad = None", False),
+        ]:
+            found = problems(python_package.foreign_writes, {"_gpu/a.py": owner, "_gpu/b.py": text})
+            self.assertEqual("has another owner" in found, is_wrong, text)
+
+    def test_private_names_have_one_home(self):
+        rule = python_package.private_parts_of_torch
+        for name, is_wrong in ("_gpu/a.py", True), ("_torch_internals.py", False), ("hf.py", False):
+            self.assertEqual("is private" in problems(rule, {name: "x._version"}), is_wrong, name)
+
+
+if __name__ == "__main__":
+    unittest.main(verbosity=2)
