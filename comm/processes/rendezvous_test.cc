@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include <map>
+#include <optional>
 #include <string>
 #include <thread>
 #include <vector>
@@ -26,12 +27,15 @@ const absl::Duration kPatience = absl::Seconds(20);
 // A port of this machine that somebody listens at.
 class TakenPort {
  public:
-  TakenPort() : socket_(socket(AF_INET, SOCK_STREAM, 0)) {
+  // port() is 0 if the `wanted` one is not free.
+  explicit TakenPort(int wanted = 0) : socket_(socket(AF_INET, SOCK_STREAM, 0)) {
     sockaddr_in at{};
     at.sin_family = AF_INET;
     at.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
+    at.sin_port = htons(wanted);
     socklen_t size = sizeof(at);
-    PCHECK(bind(socket_, reinterpret_cast<sockaddr*>(&at), size) == 0 && listen(socket_, 1) == 0 &&
+    if (bind(socket_, reinterpret_cast<sockaddr*>(&at), size) != 0) return;
+    PCHECK(listen(socket_, 1) == 0 &&
            getsockname(socket_, reinterpret_cast<sockaddr*>(&at), &size) == 0);
     port_ = ntohs(at.sin_port);
   }
@@ -96,8 +100,10 @@ TEST(Rendezvous, ThePortCanBeUsedAgainAtOnce) {
 }
 
 TEST(Rendezvous, LeavesTorchrunsAgentItsPort) {
-  const TakenPort agent;
-  Variables variables = At("127.0.0.1", agent.port());
+  // The run takes the next port, which other tests may hold where Bazel has no network namespaces.
+  std::optional<TakenPort> agent(std::in_place);
+  while (TakenPort(agent->port() + 1).port() == 0) agent.emplace();
+  Variables variables = At("127.0.0.1", agent->port());
   variables["TORCHELASTIC_USE_AGENT_STORE"] = "True";
   EXPECT_EQ(MeetAll(variables, 2), absl::OkStatus());
 }
