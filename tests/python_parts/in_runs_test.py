@@ -112,9 +112,12 @@ class RunsTest(unittest.TestCase):
             "from starling import Algorithm, DataParallel\n"
             "calls = [0]\n"
             "class Counting(Algorithm):\n"
+            "    def start(self, w):\n"
+            "        self.mix = w.mixer()\n"
             "    def step(self, w):\n"
             "        calls[0] += 1\n"
             "        w.update(w.g / calls[0])\n"
+            "        self.mix(w.x)\n"
         )
         python = {"name": "python", "config": {"file": str(file), "make": "Counting()"}}
         method = {"algorithm": python, "topology": "complete"}

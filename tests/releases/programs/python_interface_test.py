@@ -163,7 +163,8 @@ class PythonInterfaceTest(unittest.TestCase):
 
         self.assertEqual(without(starling, "check"), ["starling.check"])
         self.assertEqual(without(starling.Run, "replay"), ["starling.Run.replay"])
-        self.assertEqual(without(starling.Optimizer, "workers"), ["starling.Optimizer.workers"])
+        of_both = ["starling.DataParallel.workers", "starling.Optimizer.workers"]
+        self.assertCountEqual(without(starling.Optimizer.__bases__[0], "workers"), of_both)
         with mock.patch.dict(starling.Worker.__annotations__):
             del starling.Worker.__annotations__["lr"]
             self.assertEqual(broken(), ["starling.Worker.lr"])
