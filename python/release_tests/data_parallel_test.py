@@ -10,7 +10,7 @@ import unittest
 import starling
 import torch
 import torch.distributed as dist
-from faces import EVERY, FACES, METHODS, Centred, adamw, started, told, wrap
+from faces import EVERY, FACES, METHODS, Centred, Sharing, adamw, started, told, wrap
 from starling._loop.model import _hooks
 from torch import nn
 from torch.nn.parallel import DistributedDataParallel
@@ -83,9 +83,8 @@ class ModuleTest(unittest.TestCase):
         self.assertGreater(len(loop.face._own.base.session.facts.bucket_ends), 1)
         own = starling.DataParallel(net(dist.get_rank()), init_sync=False, **METHODS["gossip"])
         assert_same(own, net(dist.get_rank()), 0)
-        alone = [dist.new_group([0]), dist.new_group([1])][dist.get_rank()]
         for options, words in [
-            ({"process_group": alone}, "group= names"),
+            ({"process_group": dist.GroupMember.NON_GROUP_MEMBER}, "that this process belongs to"),
             ({"mixed_precision": object()}, "torch.autocast"),
             ({"device_id": [0]}, "device_id"),
         ]:
@@ -226,18 +225,22 @@ def random_loop(seed, face, method):
     is_early, has_closure = draw.random() < 0.5, draw.random() < 0.3
     small = {"train.bucket_mb": draw.choice([1e-4, 1])}
 
+    is_held = draw.random() < 0.3
+
     def start(state=None):
         model = Sometimes()
         optimizer = rule(model.parameters(), lr=0.02, eps=1e-3, weight_decay=0.1)
         schedule = torch.optim.lr_scheduler.ExponentialLR(optimizer, 0.9) if is_early else None
         options = {} if face == "plain" else {"set": {**METHODS[method].get("set", {}), **small}}
         loop = wrap(face, model, optimizer, method, **options)
+        if is_held and face == "DataParallel":
+            loop = loop._replace(optimizer=Sharing(optimizer))
         schedule = schedule or torch.optim.lr_scheduler.ExponentialLR(loop.optimizer, 0.9)
         for part, saved in zip([model, loop.optimizer, schedule], state or [], strict=False):
             part.load_state_dict(saved)
-        return model, loop, schedule
+        return model, loop, schedule, model.state_dict()["rare.weight"]
 
-    model, loop, schedule = start()
+    model, loop, schedule, taken_once = start()
     for step in range(10):
         parts, clips, drops = draw.randint(1, 3), draw.random() < 0.5, draw.random() < 0.2
         quiet = draw.random() < 0.7
@@ -260,8 +263,11 @@ def random_loop(seed, face, method):
             loop.optimizer.step()
         schedule.step()
         draw.choice([model, loop.optimizer]).zero_grad(set_to_none=draw.random() < 0.7)
-        habit = draw.choice(["clamp", "load", "evaluate", "resume", "copy", "nothing"])
-        if habit == "clamp":
+        assert torch.equal(taken_once, model.rare.weight)
+        habit = draw.choice(["clamp", "load", "evaluate", "resume", "stop", "copy", "nothing"])
+        if habit == "stop" and face != "plain":
+            assert loop.face.should_stop(requested=True)
+        elif habit == "clamp":
             model.net[0].weight.data.clamp_(-0.3, 0.3)
         elif habit == "load":
             model.net[3].load_state_dict(net(seed=step + 1)[3].state_dict())
@@ -276,7 +282,7 @@ def random_loop(seed, face, method):
                 state = [part.state_dict() for part in (model, loop.optimizer, schedule)]
                 state = copy.deepcopy(state)
                 loop.face.close()
-                model, loop, schedule = start(state)
+                model, loop, schedule, taken_once = start(state)
     return model
 
 

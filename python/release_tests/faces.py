@@ -122,6 +122,23 @@ class Centred(nn.Module):
         return self.net(y)
 
 
+class Sharing(torch.optim.Optimizer):
+    """Holds an optimizer, shares its groups and state, and leaves saving them to torch."""
+
+    def __init__(self, inner: torch.optim.Optimizer) -> None:
+        super().__init__(inner.param_groups, inner.defaults)
+        self.inner, self.param_groups, self.state = inner, inner.param_groups, inner.state
+
+    def step(self, closure: Any = None) -> Any:
+        return self.inner.step(closure)
+
+    def load_state_dict(self, state_dict: dict[str, Any]) -> None:
+        super().load_state_dict(state_dict)
+        inner: Any = self
+        while inner := getattr(inner, "inner", None):
+            inner.param_groups, inner.state = self.param_groups, self.state
+
+
 @contextlib.contextmanager
 def told(words: str | None) -> Iterator[None]:
     """Expects a warning of Starling's with these words in some process, or with None in none."""

@@ -147,11 +147,11 @@ class BehaviourTest(unittest.TestCase):
     @on(2)
     def test_process_groups(self):
         def watch():
-            while (call := internals.call_of_main_thread()) != ("barrier", group):
+            while (call := internals.call_of_thread(script)) != ("barrier", group):
                 time.sleep(0.01)
             internals.default_store().set("seen", call[0])
 
-        before = internals.collectives()
+        before, script = internals.collectives(), threading.get_ident()
         dist.all_reduce(torch.zeros(1))
         self.assertEqual(internals.collectives(), before + 1)
         group = dist.new_group()
@@ -161,6 +161,26 @@ class BehaviourTest(unittest.TestCase):
         else:
             self.assertEqual(internals.default_store().get("seen"), b"barrier")
         dist.barrier(group)
+
+    @on(3)
+    def test_a_group_that_only_its_members_make_leaves_later_ones_intact(self):
+        heard, plain = [], vars(dist.ProcessGroup)["allreduce"]
+        if dist.get_rank() > 0:
+            group = internals.new_group_among([1, 2], "ours", None, None)
+            self.assertIn(group, internals.process_groups())
+            for listens in True, False:
+                internals.hear_collectives(heard.append, listens)
+                dist.all_reduce(torch.zeros(1), group=group)
+                dist.all_gather_into_tensor(torch.zeros(2), torch.zeros(1), group)
+            self.assertEqual(heard, [group] * 2)
+        self.assertIs(vars(dist.ProcessGroup)["allreduce"], plain)
+        dist.barrier(dist.new_group())
+
+    def test_a_shared_storage_is_known(self):
+        tensor = torch.zeros(2)
+        self.assertFalse(internals.is_shared(tensor))
+        view = tensor[1:]
+        self.assertTrue(internals.is_shared(view))
 
     @on(1)
     def test_distributed_checkpoints(self):

@@ -10,8 +10,8 @@ import functools
 import inspect
 import operator
 import os
+import re
 import sys
-import threading
 import types
 import warnings
 from collections.abc import Callable, Iterator
@@ -33,12 +33,16 @@ _MISPLACES = f"{_CHECKPOINT} may mix up the workers' states"
 _NEEDS = [
     ("torch:Tensor", "_version _indices _values", _FAILS),
     ("torch:_C", "_current_autograd_node", "reentrant checkpointing reduces gradients too early"),
+    ("torch:_C", "_storage_Use_Count", "the weights may be held twice"),
     ("torch._dynamo:OptimizedModule.__init__", "_orig_mod", "compiled models cannot resume"),
     ("torch.amp:GradScaler.step", "_step_supports_amp_scaling", "an overflow stops the training"),
     ("torch.amp:GradScaler.step", " ".join(OF_SCALER), "GradScaler's gradients stay scaled"),
     ("torch.autograd:Variable._execution_engine", "queue_callback", _FAILS),
     ("torch.distributed:ProcessGroup", "_get_backend", _FAILS),
-    ("torch.distributed:ProcessGroup", "_get_sequence_number_for_group", "ZeRO is not refused"),
+    ("torch.distributed:ProcessGroup", "_get_sequence_number_for_group", "collectives go unseen"),
+    ("torch.distributed:ProcessGroup", "bound_device_id", "process_group= will fail"),
+    ("torch.distributed:distributed_c10d", "_process_group_name", "process_group= will fail"),
+    ("torch.distributed:distributed_c10d._world", "pg_map", _FAILS),
     ("torch.distributed:distributed_c10d", "_get_default_store", _FAILS),
     ("torch.distributed:distributed_c10d.all_reduce", "group", "a deadlock ends in a timeout"),
     ("torch.distributed.fsdp:", "FullyShardedDataParallel", "FSDP1 is not refused"),
@@ -50,6 +54,8 @@ _NEEDS = [
     ("torch.nn:Module", "_state_dict_pre_hooks _load_state_dict_pre_hooks", _FAILS),
     ("torch.nn:Module", "_register_load_state_dict_pre_hook", _FAILS),
     (_DDP, "_active_ddp_module", "DDP around starling.Optimizer's model is not refused"),
+    (_DDP, "_inside_ddp_forward", _FAILS),
+    (f"{_DDP}.__init__", "bucket_bytes_cap", "a compiled model may fail"),
     (f"{_DDP}.__init__", IGNORED_BY_DDP, "tensors that DDP ignores may be synchronized"),
     ("torch.optim:Optimizer.register_step_pre_hook", "_optimizer_step_pre_hooks", "hooks repeat"),
     ("torch.optim:Optimizer.register_step_post_hook", "_optimizer_step_post_hooks", "hooks repeat"),
@@ -95,6 +101,14 @@ version: Callable[[torch.Tensor], int] = operator.attrgetter("_version")  # coun
 def sparse_parts(tensor: torch.Tensor) -> tuple[torch.Tensor, torch.Tensor]:
     """Returns the indices and values, also of a tensor that is not coalesced."""
     return tensor._indices(), tensor._values()
+
+
+def is_shared(tensor: torch.Tensor) -> bool:
+    """Returns whether another tensor may have this one's storage."""
+    if not hasattr(torch._C, "_storage_Use_Count"):
+        return True
+    storage = tensor.untyped_storage()
+    return bool(torch._C._storage_Use_Count(storage._cdata) > 2)  # `storage` counts too.
 
 
 def uncompiled(name: str) -> str:
@@ -204,6 +218,11 @@ class DdpInName(DistributedDataParallel):
     def _get_ddp_logging_data(self) -> dict[str, Any]:
         return {}
 
+    def compiled_by_bucket(self) -> contextlib.AbstractContextManager[None]:
+        """Inside, torch.compile cuts its graphs after each `bucket_bytes_cap` of parameters."""
+        inside: contextlib.AbstractContextManager[None] = self._inside_ddp_forward()
+        return inside
+
 
 def running_ddp() -> Any:
     """Returns the DistributedDataParallel whose forward pass runs now, if any."""
@@ -219,12 +238,56 @@ def default_store() -> Any:
     return dist.distributed_c10d._get_default_store()
 
 
-def collectives() -> int:
-    """Returns how many collectives the default process group has started."""
+def process_groups() -> list[Any]:
+    """Returns those that this process belongs to."""
+    return list(dist.distributed_c10d._world.pg_map)
+
+
+def new_group_among(ranks: list[int], name: str, timeout: Any, backend: str | None) -> Any:
+    """Makes a process group that only its members ask for. `name` is new, and the same in all."""
+    # torch would name it by a count that all processes must share, and would split NCCL's
+    # communicator off the default group's, which needs all processes too.
+    c10d, default = dist.distributed_c10d, dist.group.WORLD
+    before = c10d._process_group_name, default.bound_device_id
+    c10d._process_group_name, default.bound_device_id = lambda *_, **__: name, None
     try:
-        return int(dist.group.WORLD._get_sequence_number_for_group())
+        return dist.new_group(ranks, timeout, backend, use_local_synchronization=True)
+    finally:
+        c10d._process_group_name, default.bound_device_id = before
+
+
+def collectives(group: Any = None) -> int:
+    """Returns how many collectives a process group has started, by default that of all."""
+    try:
+        return int((group or dist.group.WORLD)._get_sequence_number_for_group())
     except (AttributeError, RuntimeError):
         return 0
+
+
+_COLLECTIVE = re.compile("_?(all_?(gather|reduce|to)|barrier|broadcast|gather|reduce|scatter)")
+_listeners: list[Callable[[Any], None]] = []
+_unheard: dict[str, Any] = {}  # ProcessGroup's own methods, while anybody listens
+
+
+def _heard(method: Callable[..., Any]) -> Any:
+    def call(group: Any, *arguments: Any, **options: Any) -> Any:
+        for listener in _listeners:
+            listener(group)
+        return method(group, *arguments, **options)
+
+    return torch.compiler.disable(call) if hasattr(torch, "compiler") else call
+
+
+def hear_collectives(listener: Callable[[Any], None], listens: bool) -> None:
+    """Begins or ends to give `listener` the group of each collective that Python code starts."""
+    kind = dist.ProcessGroup
+    _listeners.append(listener) if listens else _listeners.remove(listener)
+    if _listeners and not _unheard:
+        _unheard.update({name: one for name, one in vars(kind).items() if _COLLECTIVE.match(name)})
+        for name in _unheard:
+            setattr(kind, name, _heard(getattr(kind, name)))
+    while _unheard and not _listeners:
+        setattr(kind, *_unheard.popitem())
 
 
 def has_failed(group: Any, device: torch.device) -> bool:
@@ -232,9 +295,11 @@ def has_failed(group: Any, device: torch.device) -> bool:
     return hasattr(backend, "get_error") and int(backend.get_error()) != 0
 
 
-# With these, an error of NCCL neither ends the process nor holds up the group for a dump.
+# With these, an error of NCCL neither ends the process nor holds up the group for a dump, and a
+# wait leaves the host free.
 _WITHOUT_WATCHDOG = {
     "TORCH_NCCL_ASYNC_ERROR_HANDLING": "0",
+    "TORCH_NCCL_BLOCKING_WAIT": "0",  # It wins over the older NCCL_BLOCKING_WAIT.
     "TORCH_NCCL_WAIT_TIMEOUT_DUMP_MILSEC": "0",
 }
 
@@ -252,9 +317,9 @@ def without_nccl_watchdog() -> Iterator[None]:
         os.environ.update(before)
 
 
-def call_of_main_thread() -> tuple[str, Any] | None:
-    """Returns the function of torch.distributed in which that thread is, and its process group."""
-    frame, found = sys._current_frames().get(threading.main_thread().ident or 0), None
+def call_of_thread(thread: int) -> tuple[str, Any] | None:
+    """Returns the function of torch.distributed in which a thread is, and its process group."""
+    frame, found = sys._current_frames().get(thread), None
     while frame is not None and f"torch{os.sep}distributed" in frame.f_code.co_filename:
         code = frame.f_code
         if code.co_filename.endswith("distributed_c10d.py") and "group" in code.co_varnames:

@@ -10,7 +10,8 @@ import posixpath
 ROOT = "python/starling/"
 # Its modules and folders from the ground up. Each may import its own files and those before it.
 LAYERS = """
-    _errors _engine _moved __init__ _config _installation _torch_internals fetch topologies
+    _errors _warnings _engine _moved __init__ _config _installation _torch_internals fetch
+    topologies
     _gpu _comm _plugins methods
     _loop/model _loop/engine _loop/checkpoints _loop/profiling _loop/stepping _loop
     accelerate hf lightning _experiments results runs _cli __main__

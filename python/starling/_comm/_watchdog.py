@@ -46,6 +46,10 @@ class Progress:
         self._call = ""  # the one whose beginning this process waits for
         self.wait: Wait | None = None
         self.verdict = ""
+        self.thread = threading.get_ident()  # in which the script's loop runs
+
+    def note_thread(self) -> None:
+        self.thread = threading.get_ident()
 
     def wait_for(self, workers: Sequence[int]) -> Wait:
         return Wait(workers, self.steps, self._in_step, self.calls, self._call)
@@ -83,16 +87,17 @@ def out_of_step(own: str, other: str) -> str:
     return (
         f"the workers are out of step: {own}, and {other}. All must make the same calls in the "
         "same order. If their numbers of batches differ, train inside join(); where one worker "
-        "alone leaves out optimizer.step(), call skip_step() in its place"
+        "alone leaves out optimizer.step(), call skip_step() in its place. Their losses differ "
+        "too, so leave a decision such as early stopping to should_stop()"
     )
 
 
-def _write(store: Any, key: str, value: str) -> None:
+def write(store: Any, key: str, value: str) -> None:
     store.set(key, value)
     store.add(f"{key}/writes", 1)
 
 
-def _read(store: Any, key: str) -> tuple[int, str]:
+def read(store: Any, key: str) -> tuple[int, str]:
     """Returns how often a key was written, and its value. `get` alone would wait for the key."""
     writes = store.add(f"{key}/writes", 0)
     return writes, store.get(key).decode() if writes else ""
@@ -120,11 +125,11 @@ def _state(wires: list[Progress]) -> _State | None:
     for wire in wires:
         if (wait := wire.wait) is not None:
             return _state_in(wait, wire.team, counts)
-    call = _torch_internals.call_of_main_thread()
-    if call is not None and call[0] not in _POINT_TO_POINT:
-        steps = max(wire.steps for wire in wires)
-        where = f"is in torch.distributed.{call[0]}() after {steps} steps"
-        return {"where": where, "ranks": ranks_of(call[1]), "counts": counts, "wire": None}
+    for call in map(_torch_internals.call_of_thread, sorted({wire.thread for wire in wires})):
+        if call is not None and call[0] not in _POINT_TO_POINT:
+            steps = max(wire.steps for wire in wires)
+            where = f"is in torch.distributed.{call[0]}() after {steps} steps"
+            return {"where": where, "ranks": ranks_of(call[1]), "counts": counts, "wire": None}
     return None
 
 
@@ -140,7 +145,7 @@ def _ended(wire: Progress, state: _State, workers: Sequence[int]) -> str:
     """Returns a verdict if one of `workers` has closed the wire before what `state` waits for."""
     team = wire.team
     for worker in workers:
-        counts = _read(wire.store, wire.key(f"ended/{team.lane[worker]}"))[1]
+        counts = read(wire.store, wire.key(f"ended/{team.lane[worker]}"))[1]
         if counts and _waits_in_vain(state, team.lane[worker], {team.token: json.loads(counts)}):
             return out_of_step(
                 f"{team.name(team.worker)} {state['where']}",
@@ -171,7 +176,7 @@ class _Watchdog(threading.Thread):
 
     def _look(self, wires: list[Progress], state: _State, tick: int) -> None:
         for one in wires:
-            _write(one.store, one.key(f"waits/{one.team.rank}"), json.dumps(state))
+            write(one.store, one.key(f"waits/{one.team.rank}"), json.dumps(state))
         wire = next((wire for wire in wires if wire.team.token == state["wire"]), None)
         if wire is None or wire.verdict:
             return
@@ -179,19 +184,19 @@ class _Watchdog(threading.Thread):
         first = tick // 3 * _PEERS_PER_TICK % max(1, len(workers))
         workers = (workers[first:] + workers[:first])[:_PEERS_PER_TICK]
         found = (
-            _read(wire.store, wire.key("verdict"))[1]  # Over NCCL, a peer's abort may go unnoticed.
+            read(wire.store, wire.key("verdict"))[1]  # Over NCCL, a peer's abort may go unnoticed.
             or _ended(wire, state, workers)
             or self._deadlock(wire, state, workers)
         )
         if found:
-            _write(wire.store, wire.key("verdict"), found)
+            write(wire.store, wire.key("verdict"), found)
             wire.end_with(found)
 
     def _deadlock(self, wire: Progress, state: _State, workers: list[int]) -> str:
         team = wire.team
         for worker in workers:
             rank = team.lane[worker]
-            writes, text = _read(wire.store, wire.key(f"waits/{rank}"))
+            writes, text = read(wire.store, wire.key(f"waits/{rank}"))
             theirs = json.loads(text) if writes else None
             if not (
                 theirs
@@ -237,7 +242,7 @@ def forget(wire: Progress, has_ended: bool) -> None:
     global _watchdog
     if has_ended:
         counts = json.dumps([wire.steps, wire.calls])
-        with_patience(lambda: _write(wire.store, wire.key(f"ended/{wire.team.rank}"), counts))
+        with_patience(lambda: write(wire.store, wire.key(f"ended/{wire.team.rank}"), counts))
     if _watchdog is not None and wire in _watchdog.wires:
         _watchdog.wires.remove(wire)
         if not _watchdog.wires:
@@ -251,7 +256,7 @@ def verdict(wire: Progress, wait: Wait) -> str:
     found, state = [wire.verdict], _state_in(wait, wire.team, {})
 
     def ask() -> None:
-        found.append(_read(wire.store, wire.key("verdict"))[1] or _ended(wire, state, wait.workers))
+        found.append(read(wire.store, wire.key("verdict"))[1] or _ended(wire, state, wait.workers))
 
     if not wire.verdict:
         with_patience(ask)

@@ -54,7 +54,7 @@ class _Exchange:
 
 
 class Wire(Lane):
-    """This process's connection to its lane. All processes of the job make theirs together."""
+    """This process's connection to its lane. All processes of the team make theirs together."""
 
     def __init__(
         self,
@@ -89,10 +89,7 @@ class Wire(Lane):
 
         def connect(members: Sequence[int]) -> Any:
             with without_nccl_watchdog() if self._deadlines else contextlib.nullcontext():
-                group = [
-                    dist.new_group([lane[worker] for worker in members], limit, backend)
-                    for lane in team.lanes
-                ][team.position]
+                group = team.new_group(members, limit, backend)
             if self._deadlines and team.worker in members:
                 # NCCL wants all members in a group's first call, and cannot abort that.
                 self._deadlines.include(group)

@@ -10,15 +10,16 @@ import torch
 import torch.distributed as dist
 from torch.nn.parallel import DistributedDataParallel
 
-from starling import _config, _torch_internals
-from starling._comm._team import ranks_of
+from starling import _config, _torch_internals, _warnings
+from starling._comm._team import gather, ranks_of
 from starling._errors import ConfigError
 from starling._loop._face import Face
 from starling._loop._wrapped import Wrapped, wrap
 from starling._loop.engine import _membership
 from starling._loop.engine._loop_plan import Options
-from starling._loop.model._hooks import not_compiled
-from starling._loop.model._parameters import is_sharded
+from starling._loop.model import _audits
+from starling._loop.model._hooks import not_compiled, not_compiled_itself
+from starling._loop.model._parameters import ignored, is_sharded
 
 # DDP's arguments that only tune how it reduces, or what it checks.
 _HARMLESS = {
@@ -37,6 +38,7 @@ _REFUSED = {
     "param_to_hook_all_reduce": "Starling orders its buckets itself",
     "mixed_precision": "use torch.autocast",
 }
+_DDP_BUCKET_MB = 25
 _OF_DDP = inspect.signature(DistributedDataParallel.__init__)
 
 
@@ -47,11 +49,6 @@ def _ddp_arguments(arguments: Sequence[Any], options: dict[str, Any]) -> dict[st
     except TypeError as error:
         raise ConfigError(f"starling.DataParallel {error}") from error
     given = {k: v for k, v in given.items() if v is not None and k not in ("self", "module")}
-    for name in "process_group", "device_mesh":
-        if name in given and len(ranks_of(given[name])) != dist.get_world_size():
-            raise ConfigError(
-                f"{name} must hold all processes; group= names those that form one worker"
-            )
     honoured = "broadcast_buffers bucket_cap_mb device_ids device_mesh find_unused_parameters"
     honoured += " forward_sync_buffers init_sync process_group"
     for name in sorted(given.keys() - _HARMLESS - set(honoured.split())):
@@ -76,6 +73,60 @@ def _process_group(group: Any) -> Any:
     return group if isinstance(group, dist.ProcessGroup) else group.get_group()
 
 
+def _mixing_group(given: dict[str, Any], group: Any, site: Any) -> Any:
+    """Returns the process group whose processes mix, or None if all do."""
+    if "process_group" in given and "device_mesh" in given:
+        raise ConfigError("give either process_group or device_mesh")
+    among = given.pop("device_mesh", given.pop("process_group", None))
+    if among is None:
+        return None
+    if not (isinstance(among, dist.ProcessGroup) or hasattr(among, "mesh")):
+        raise ConfigError(f"process_group is one that this process belongs to, not {among!r}")
+    if len(ranks_of(among)) == dist.get_world_size():
+        return None
+    if site is not None:
+        raise ConfigError(
+            "with site= the whole job is one worker, so process_group must hold all processes"
+        )
+    if getattr(among, "ndim", 1) > 1 or dist.get_backend() == "mpi":
+        raise ConfigError(
+            "a part of the job can mix only as a ProcessGroup or a DeviceMesh of one dimension, "
+            "and not over MPI"
+        )
+    if group is not None and not set(ranks_of(group)) <= set(ranks_of(among)):
+        raise ConfigError(
+            f"process_group has the ranks {ranks_of(among)}, and group {ranks_of(group)}. The "
+            "first must hold whole workers; if all processes mix, leave it out"
+        )
+    return _process_group(among)
+
+
+def _check_replicas(module: torch.nn.Module, group: Any, device: torch.device) -> None:
+    left_out = ignored(module)
+    named = {
+        name: p
+        for name, p in module.named_parameters()
+        if not (torch.nn.parameter.is_lazy(p) or p.is_meta or id(p) in left_out) and p.numel()
+    }
+
+    def sums() -> list[float]:
+        return [float(_audits.fingerprints([p], by_sample=True)) for p in named.values()]
+
+    columns = zip(named, *gather(sums, device, group), strict=False)
+    differing = [name for name, *values in columns if len(set(values)) > 1]
+    if differing and dist.get_rank(group) == 0:
+        _warnings.warn(
+            f"{differing[0]} differs between the processes of group=, which are replicas, so all "
+            "get the first one's. If they hold different parts of the model, leave out group= and "
+            "give process_group=, as for DDP; otherwise seed them alike"
+        )
+
+
+def _call(module: torch.nn.Module, inputs: Any, options: Any) -> Any:
+    """torch.compile begins here, because it would skip a module of torch.nn that it begins in."""
+    return module(*inputs, **options)
+
+
 class DataParallel(Face, _torch_internals.DdpInName):
     """Trains `module` with one of Starling's methods, in the line that had DistributedDataParallel.
 
@@ -97,6 +148,7 @@ class DataParallel(Face, _torch_internals.DdpInName):
         deterministic: As for `starling.Optimizer`.
         average_buffers: As for `starling.Optimizer`.
         **options: DDP's. Each is honoured, has no effect on the result, or is refused.
+            `process_group` has the processes that mix, and only they need to make this call.
 
     Raises:
         ConfigError: An argument is wrong or unsupported, or differs between workers.
@@ -104,6 +156,7 @@ class DataParallel(Face, _torch_internals.DdpInName):
     """
 
     _in_group: torch.nn.Module
+    _overlaps = False  # whether buckets leave during the backward pass
 
     def __init__(
         self,
@@ -132,7 +185,9 @@ class DataParallel(Face, _torch_internals.DdpInName):
             set = {"train.bucket_mb": given["bucket_cap_mb"], **(set or {})}
         self.module = module
         self.device_ids, self.output_device = given.get("device_ids"), given.get("output_device")
-        self.process_group = dist.group.WORLD
+        among = _mixing_group(given, group, site)
+        self.process_group = among or dist.group.WORLD
+        megabytes = (set or {}).get("train.bucket_mb", _DDP_BUCKET_MB)
         self.broadcast_buffers = given.get("broadcast_buffers", True)
         self.find_unused_parameters = given.get("find_unused_parameters", False)
         self.require_backward_grad_sync = self.require_forward_param_sync = True
@@ -141,11 +196,13 @@ class DataParallel(Face, _torch_internals.DdpInName):
         self.device = next((p.device for p in module.parameters()), torch.device("cpu"))
         self._input_device = _input_device(module, self.device_ids)
         sharded = any(map(is_sharded, module.parameters()))
-        in_group, group = module, _membership.group_of(module, group, site)
+        in_group, is_given = module, group is not None
+        group = _membership.group_of(module, group, site)
         if group is not None and not sharded and len(ranks_of(group)) > 1:
             if not isinstance(module, DistributedDataParallel):
-                given.pop("device_mesh", None)
                 given["process_group"] = _process_group(group)
+                if is_given and given.get("init_sync", True):
+                    _check_replicas(module, given["process_group"], self.device)
                 in_group = DistributedDataParallel(module, **given)
         # Outside _modules, so that state_dict() has each tensor once.
         object.__setattr__(self, "_in_group", in_group)
@@ -153,6 +210,7 @@ class DataParallel(Face, _torch_internals.DdpInName):
             method,
             set,
             group,
+            among,
             site=site,
             offload=offload,
             in_backward=in_backward,
@@ -164,6 +222,9 @@ class DataParallel(Face, _torch_internals.DdpInName):
         )
         self._wrapped: Wrapped | None = wrap(module, in_group, chosen, given.get("init_sync", True))
         self._is_hooked = sharded
+        self.bucket_bytes_cap = int(max(float(megabytes), 1) * 2**20)  # torch.compile's least
+        defers = self._wrapped.base.session.facts.defers_update
+        self._overlaps = group is None and (defers or in_backward)
         if sharded:  # Scripts for FSDP2 go on calling the module itself.
             hook = _torch_internals.before_forward(module, lambda *_: self._before_forward())
             self._wrapped.base.on_close(hook.remove)
@@ -173,6 +234,7 @@ class DataParallel(Face, _torch_internals.DdpInName):
         if self._wrapped is not None and torch.is_grad_enabled():
             self._wrapped.before_forward(self.require_backward_grad_sync)
 
+    @not_compiled_itself
     def forward(self, *inputs: Any, **options: Any) -> Any:
         if not self._is_hooked:
             self._before_forward()
@@ -180,14 +242,16 @@ class DataParallel(Face, _torch_internals.DdpInName):
             self._in_group.require_backward_grad_sync = self.require_backward_grad_sync
         elif self._input_device is not None and (inputs or options):
             inputs, options = _torch_internals.moved_as_by_ddp(inputs, options, self._input_device)
-        return self._in_group(*inputs, **options)
+        with self.compiled_by_bucket() if self._overlaps else contextlib.nullcontext():
+            return _call(self._in_group, inputs, options)
 
     def train(self, mode: bool = True) -> "DataParallel":
         return torch.nn.Module.train(self, mode)
 
     def __getstate__(self) -> dict[str, Any]:
         # A copy, such as a moving average, only computes.
-        return {**vars(self), "_wrapped": None, "_in_group": self.module, "process_group": None}
+        alone = {"_wrapped": None, "_overlaps": False, "process_group": None}
+        return {**vars(self), **alone, "_in_group": self.module}
 
     def __setstate__(self, state: dict[str, Any]) -> None:
         torch.nn.Module.__setstate__(self, state)

@@ -7,6 +7,7 @@ from typing import Any
 
 import torch
 
+from starling._comm._stop import Stop
 from starling._loop._training import Training
 from starling._loop.profiling import _profile
 from starling._loop.stepping._join import Join
@@ -20,6 +21,7 @@ class Trainings:
         self.first = base  # the oldest one that runs, if any
         self._running = [base]
         self._join: Join | None = None
+        self._stop: Stop | None = None
 
     def running(self) -> list[Training]:
         """It is a collective call, which may resume from loaded checkpoints."""
@@ -36,6 +38,24 @@ class Trainings:
     def skip_step(self) -> None:
         for training in self._running:
             training.mode.skip()
+
+    def should_stop(self, requested: bool) -> bool:
+        session = self.base.session
+        session.check_usable()
+        if self._stop is None:
+            self._stop = Stop(session.team, session.facts.timeout)
+            self.base.on_close(self._stop.close)
+        steps = self._steps()
+        is_common = session.facts.sync_seconds is None or steps % session.facts.every_steps == 0
+        return self._stop.is_due(requested, steps, is_common)
+
+    def _steps(self) -> int:
+        return sum(training.stepper.steps for training in self._running)
+
+    def close(self) -> None:
+        with contextlib.ExitStack() as then:
+            for training in self.base, *self._running:
+                then.callback(training.close, is_end=True)
 
     def profile(self, folder: Any, steps: int, methods: _profile.Methods | None) -> None:
         training = (self._running or [self.base])[0]
@@ -59,6 +79,8 @@ class Trainings:
                 yield
         finally:
             self._join = None
+        if self._stop is not None:
+            self._stop.after_join(self._steps())
 
 
 class Face:
@@ -90,11 +112,24 @@ class Face:
         """Adds to this process's weight in DiLoCo's next outer step. Call it before `step`."""
         self._own.add_tokens(tokens)
 
+    def should_stop(self, requested: bool = False) -> bool:
+        """Returns True in all processes after the same step, once any of them has asked to stop.
+
+        That step is the furthest that a worker has begun, or with `train.sync_seconds` the last of
+        its interval. Every process calls this at the same places between steps, and not in a signal
+        handler. It makes no collective, and waits only after a request.
+
+        Args:
+            requested: Whether this process wants to stop, as after a signal or for early stopping.
+        """
+        return self._own.should_stop(bool(requested))
+
     @contextlib.contextmanager
     def averaged(self) -> Iterator[torch.nn.Module]:
         """Inside, the model is the average of all workers' parameters and floating-point buffers.
 
-        All processes must enter. Afterwards each has its own model again, bit for bit.
+        All processes must enter, after the same step. Afterwards each has its own model again, bit
+        for bit.
         """
         with contextlib.ExitStack() as stack:
             for training in self._own.running():
@@ -173,4 +208,4 @@ class Face:
 
         All processes call it. It also runs at exit, and when Starling gets the parameters again.
         """
-        self._own.base.close()
+        self._own.close()

@@ -8,15 +8,15 @@ import contextlib
 import functools
 import os
 import sys
-import warnings
 import weakref
 from collections.abc import Callable, Iterator
 from typing import Any
 
 import torch
 
-from starling import _torch_internals
+from starling import _torch_internals, _warnings
 from starling._comm import _wire
+from starling._comm._script_collectives import ScriptCollectives
 from starling._errors import ConfigError, Error
 from starling._loop.checkpoints import _resume, _saved_state
 from starling._loop.engine import _averaging
@@ -29,6 +29,7 @@ from starling._loop.model._hooks import not_compiled
 from starling._loop.model._parameters import checksum, ignored, local
 from starling._loop.stepping import _overlap, _steps
 from starling._loop.stepping._guards import Guards
+from starling._loop.stepping._inequality import Inequality
 
 # Those that are not closed, oldest first, with the process that made each. They do not close when
 # they are collected, because workers would do that at different times.
@@ -40,10 +41,10 @@ _left: dict[int, tuple[weakref.ref[torch.Tensor], float | None]] = {}
 @atexit.register
 def close_all() -> None:
     crashed = hasattr(sys, "last_value")
-    for training, process in list(_open.items()):
+    for training, process in reversed([*_open.items()]):  # A wrapper is older than its methods.
         if process == os.getpid():
             with contextlib.suppress(Error):
-                training.close(wait=not crashed, at_exit=True)
+                training.close(wait=not crashed, at_exit=True, is_end=not crashed)
 
 
 def synchronized() -> set[int]:
@@ -71,13 +72,13 @@ class Training:
         self._strays = _audits.Strays(session.model, synchronized)
         self._belongs_to_module = session.options.is_module and session.optimizer is not None
         team, facts = session.team, session.facts
+        self._inequality: Inequality | None = None
+        self._collectives: ScriptCollectives | None = None
         notes = list(facts.notes)
         if facts.workers == 1 and len(team.lanes) > 1 and not facts.replicated:
-            notes.append(
-                "starling: group= holds all processes, so no method has anybody to mix with"
-            )
-        for note in notes if team.rank == 0 and not self._belongs_to_module else ():
-            warnings.warn(note, stacklevel=3)
+            notes.append("group= holds all processes, so no method has anybody to mix with")
+        for note in notes if team.is_first and not self._belongs_to_module else ():
+            _warnings.warn(note)
         own = {id(parameter) for parameter in session.parameters.params}
         for earlier in list(_open):  # Its hooks would go on exchanging these parameters.
             if any(id(parameter) in own for parameter in earlier.session.parameters.params):
@@ -131,6 +132,11 @@ class Training:
         optimizer = self.session.optimizer
         self.mode.start()
         self.is_running, self._plain = True, optimizer or plain_methods
+        facts = self.session.facts
+        if facts.workers > 1 and not facts.workers_are_equal:
+            self._inequality = Inequality(self.stepper)
+            self._collectives = ScriptCollectives(self.session.team, facts.every_steps)
+            self.on_close(self._collectives.close)
         if optimizer is None:
             return
         self._adopt(optimizer)
@@ -149,8 +155,8 @@ class Training:
         self._on_close.insert(0, adoption.release)
 
     def _warn_of_plain_state(self) -> None:
-        if self.session.team.rank == 0 and not self.session.facts.replicated:
-            _audits.warn(
+        if self.session.team.is_first and not self.session.facts.replicated:
+            _warnings.warn(
                 "the torch optimizer has a state that holds nothing of Starling's, so the method's "
                 "own state, such as an outer momentum, is not restored"
             )
@@ -161,12 +167,16 @@ class Training:
         has_no_rate = not session.groups()[0].get("lr", 1)
         if has_no_rate and _torch_internals.only_makes_state(session.optimizer):
             return session.plan.inner.step() if session.plan.inner else None
+        session.wire.progress.note_thread()
         if closure is not None:
             with torch.enable_grad():
                 loss = closure()
         with torch.no_grad():
             self.mode.step(scale, found_inf)
         self._look_for_strays()
+        if self._inequality and self._collectives:
+            self._inequality.after_step()
+            self._collectives.after_step(self.stepper.steps)
         return loss
 
     def _look_for_strays(self) -> None:
@@ -181,6 +191,8 @@ class Training:
 
     def average(self) -> None:
         _averaging.average(self.stepper, self._renewal)
+        if self._inequality:
+            self._inequality.after_average()
 
     @contextlib.contextmanager
     def averaged(self) -> Iterator[None]:
@@ -188,6 +200,8 @@ class Training:
         with _averaging.averaged(self.stepper, self._renewal) as own:
             self._own_model = own or outer
             try:
+                if self._inequality:
+                    self._inequality.after_average()
                 yield
             finally:
                 self._own_model = outer
@@ -195,6 +209,8 @@ class Training:
     def state_dict(self, at_top: bool = False) -> dict[str, Any]:
         self.stepper.check_common_step()
         plain = dict(self._plain.state_dict())
+        if self._inequality:
+            self._inequality.after_save()
         return _saved_state.state_dict(self.stepper, self._renewal, plain, self._own_model, at_top)
 
     def load_state_dict(self, state_dict: Any, needs_record: bool = False) -> None:
@@ -213,10 +229,11 @@ class Training:
         load_plain(plain)
         self._warn_of_plain_state()
 
-    def close(self, wait: bool = True, at_exit: bool = False) -> None:
+    def close(self, wait: bool = True, at_exit: bool = False, is_end: bool = False) -> None:
+        """Without `is_end` another training takes over the model, or the script has crashed."""
         if _open.pop(self, None) is None:
             return
-        session = self.session
+        session, inequality = self.session, self._inequality if is_end else None
         for notify in self._on_close:
             notify()
         if self.is_running and not (at_exit or session.facts.workers_are_equal):
@@ -226,7 +243,12 @@ class Training:
                 then = None if was_loaded else checksum(parameter)
                 _left[id(parameter)] = weakref.ref(parameter, forget), then
         self.is_running = False
-        try:
-            session.close(wait, self.stepper.phase in (Phase.IDLE, Phase.REDUCED))
-        finally:
-            self.mode.give_up_profile("training ended before all steps were recorded")
+        with contextlib.ExitStack() as then:
+            then.callback(
+                self.mode.give_up_profile, "training ended before all steps were recorded"
+            )
+            then.callback(session.close, wait, self.stepper.phase in (Phase.IDLE, Phase.REDUCED))
+            if inequality:
+                inequality.before_end()
+        if inequality:
+            inequality.after_end()

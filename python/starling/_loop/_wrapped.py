@@ -11,7 +11,7 @@ from typing import Any
 
 import torch
 
-from starling import _torch_internals
+from starling import _torch_internals, _warnings
 from starling._errors import ConfigError
 from starling._gpu import _device
 from starling._loop import _training
@@ -21,8 +21,9 @@ from starling._loop.checkpoints import _saved_state
 from starling._loop.engine._loop_plan import Options
 from starling._loop.engine._session import Session
 from starling._loop.engine._stepper import Phase
-from starling._loop.model import _adoption, _audits
+from starling._loop.model import _adoption, _audits, _holders, _inner
 from starling._loop.model._adoption import Adoption
+from starling._loop.model._holders import parameters_of
 from starling._loop.model._parameters import local
 from starling._loop.profiling import _profile
 from starling._loop.stepping._overlap import GradientsOnly
@@ -30,6 +31,8 @@ from starling._loop.stepping._overlap import GradientsOnly
 _ONE_OPTIMIZER = (
     "with site=, a history or train.sync_seconds, one optimizer must train the whole model"
 )
+
+_FROZEN_BY_PYTHON = 1000  # objects, at most; some versions begin with a few
 
 _open: list["Wrapped"] = []
 _known: "weakref.WeakKeyDictionary[Any, tuple[Any, list[Wrapped]]]" = weakref.WeakKeyDictionary()
@@ -48,14 +51,10 @@ def wrap(
     return kind(base, module, options, equalizes)
 
 
-def _parameters_of(optimizer: torch.optim.Optimizer) -> list[torch.Tensor]:
-    return [p for group in vars(optimizer).get("param_groups", ()) for p in group["params"]]
-
-
 def _owners(optimizer: torch.optim.Optimizer) -> list["Wrapped"]:
     if isinstance(optimizer, Face) or _adoption.is_proxy(optimizer):
         return []
-    ids = {id(parameter) for parameter in _parameters_of(optimizer)}
+    ids = {id(parameter) for parameter in parameters_of(optimizer)}
     return [one for one in _open if any(id(p) in ids for p in one.model.parameters())]
 
 
@@ -94,6 +93,11 @@ class _Waiting:
         def prepare() -> tuple[torch.nn.Module, torch.optim.Optimizer]:
             if len({owner.base.session.facts.method for owner in owners}) > 1:
                 raise ConfigError("an optimizer trains modules that have different methods")
+            if len({tuple(owner.base.session.team.lanes) for owner in owners}) > 1:
+                raise ConfigError(
+                    "an optimizer trains modules that mix among different processes; give each "
+                    "process_group= or group= an optimizer of its own"
+                )
             if base.facts.needs_steps and any(owner.first.is_running for owner in owners):
                 raise ConfigError(_ONE_OPTIMIZER)
             if self._was_displaced:
@@ -104,6 +108,7 @@ class _Waiting:
             models = [owner.model for owner in owners]
             return models[0] if len(models) == 1 else torch.nn.ModuleList(models), optimizer
 
+        owners.sort(key=lambda owner: -len(owner.base.session.team.ranks))  # All hear a refusal.
         options, device = owners[0].options, base.parameters.device
         training = Training(Session(options, device, prepare, lambda: optimizer.param_groups))
         if owners[0].equalizes:
@@ -133,12 +138,22 @@ class Wrapped(Trainings):
         found = (one for one in gc.get_objects() if issubclass(type(one), torch.optim.Optimizer))
         return [optimizer for optimizer in found if self in _owners(optimizer)]
 
+    def _find_frozen_optimizers(self) -> list[torch.optim.Optimizer]:
+        """After gc.freeze(), the collector lists no object that is older."""
+        gc.collect()  # Garbage would be frozen too.
+        gc.unfreeze()
+        try:
+            return self._find_optimizers()
+        finally:
+            gc.freeze()
+
     def before_forward(self, syncs: bool) -> None:
         """Before a forward pass that records gradients."""
         if self.base.session.has_ended:  # A new wrapper may have closed it.
             if self.model.training:  # Nothing would synchronize.
                 self.base.session.check_usable()
             return
+        self.base.session.wire.progress.note_thread()
         for training in self._running_in_forward():
             training.mode.on_forward_of_wrapper(syncs, self.model.training)
         self._strays.tick()
@@ -176,12 +191,13 @@ class Reducing(Wrapped):
         base.mode.before_plain_step()
         if optimizer in self._optimizers:
             return
+        _inner.check_dense(optimizer)
         self._optimizers.add(optimizer)
         if base.session.wire.orders_streams:
             base.on_close(optimizer.register_state_dict_pre_hook(base.session.before_save).remove)
         known = {id(p) for owner in _open for p in owner.model.parameters()}
-        if any(id(p) not in known and local(p).numel() for p in _parameters_of(optimizer)):
-            _audits.warn(
+        if any(id(p) not in known and local(p).numel() for p in parameters_of(optimizer)):
+            _warnings.warn(
                 "the optimizer has parameters that are in no starling.DataParallel, and each "
                 "worker trains them alone; wrap every module that is trained"
             )
@@ -199,6 +215,10 @@ class _Adopting(Wrapped):
         self._tokens: list[Any] = []
         self._steps_at_tokens: dict[Training, int] = {}
         self.base.on_close(self._close)
+        parameters, facts = self.base.session.parameters, self.base.session.facts
+        if not parameters.is_copy:  # An optimizer of all of them will find them in place.
+            parameters.move_in(facts.offsets, facts.bucket_ends[-1])
+            parameters.let_go()
         self._search()
 
     def _search(self) -> None:
@@ -206,7 +226,22 @@ class _Adopting(Wrapped):
         for optimizer in self._find_optimizers():
             self.before_plain_step(optimizer)
 
+    def _search_thoroughly(self) -> None:
+        self._search()
+        known = {id(p) for optimizer in self._optimizers for p in parameters_of(optimizer)}
+        if any(id(p) not in known for p in self.base.session.parameters.params):
+            if gc.get_freeze_count() > _FROZEN_BY_PYTHON:
+                for optimizer in self._find_frozen_optimizers():
+                    self.before_plain_step(optimizer)
+
     def before_plain_step(self, optimizer: torch.optim.Optimizer) -> None:
+        if held := _holders.held_by(optimizer):
+            for inner in held:
+                if self in _owners(inner):
+                    self.before_plain_step(inner)
+            if Adoption.of(optimizer) is None:
+                self.base.on_close(_holders.Holding(optimizer, _saved_state.KEY).release)
+            return
         self._optimizers.add(optimizer)
         if Adoption.of(optimizer) is None:
             _Waiting(optimizer)
@@ -217,12 +252,12 @@ class _Adopting(Wrapped):
         found = [(a.optimizer, a.owner) for a in adoptions if a and isinstance(a.owner, _Waiting)]
         if len(found) > 1:
             order = {id(p): k for k, p in enumerate(self.model.parameters())}
-            found.sort(key=lambda one: [order.get(id(p), -1) for p in _parameters_of(one[0])])
+            found.sort(key=lambda one: [order.get(id(p), -1) for p in parameters_of(one[0])])
         return found
 
     def running(self) -> list[Training]:
         if not self._has_searched:
-            self._search()
+            self._search_thoroughly()
         for optimizer, waiting in self._waiting():
             if _saved_state.KEY in optimizer.param_groups[0]:
                 waiting.start()
@@ -269,7 +304,7 @@ class _Adopting(Wrapped):
 
     def start_for_steps(self) -> Training:
         self.base.session.check_usable()
-        self._search()
+        self._search_thoroughly()
         waiting = self._waiting()
         if not (waiting or self._running):
             raise ConfigError("make the model's optimizer before calling steps()")

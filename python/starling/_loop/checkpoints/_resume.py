@@ -11,7 +11,7 @@ from typing import Any
 
 import torch
 
-from starling import _torch_internals
+from starling import _torch_internals, _warnings
 from starling._errors import ConfigError, RunError
 from starling._loop.checkpoints import _saved_state
 from starling._loop.checkpoints._saved_state import Record
@@ -19,7 +19,6 @@ from starling._loop.engine import _engine_state
 from starling._loop.engine._renewal import Loaded, Renewal
 from starling._loop.engine._session import Session
 from starling._loop.engine._stepper import Phase, Stepper
-from starling._loop.model import _audits
 from starling._loop.model._parameters import local
 
 # For how long a worker waits to hear what the others have loaded. It goes on without.
@@ -97,7 +96,7 @@ def _check(session: Session, renewal: Renewal, record: Record) -> Loaded | None:
         "workers differ, so each process saves and loads its own, or all load that of worker 0"
     )
     try:
-        session.plan.of_engine.check_same_method(record["method"])
+        session.plan.check_same_method(record["method"])
         if of_other_shard or (is_foreign and record["worker"] != 0):
             raise refusal
         if "tensors" in record:
@@ -175,7 +174,7 @@ def load(
     if "sum_of_moments" in record and not session.parameters.sharded:
         moments = _saved_state.sum_of_moments(plain)
         if not math.isclose(moments, record["sum_of_moments"], rel_tol=1e-6, abs_tol=1e-9):
-            _audits.warn(
+            _warnings.warn(
                 "the torch optimizer's state differs from the one that this worker has saved. With "
                 "torch.distributed.checkpoint, save and load through get_state_dict()"
             )

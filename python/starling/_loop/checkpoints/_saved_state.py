@@ -16,7 +16,7 @@ from typing import Any
 
 import torch
 
-from starling import _torch_internals
+from starling import _torch_internals, _warnings
 from starling._errors import ConfigError, RunError
 from starling._loop.checkpoints import _load_planner
 from starling._loop.engine import _engine_state
@@ -24,7 +24,6 @@ from starling._loop.engine._averaging import OwnModel
 from starling._loop.engine._renewal import Renewal
 from starling._loop.engine._session import Session
 from starling._loop.engine._stepper import Phase, Stepper
-from starling._loop.model import _audits
 from starling._loop.model._parameters import checksum, local
 
 KEY = _load_planner.KEY
@@ -99,7 +98,7 @@ def _allow_plain_state(session: Session) -> None:
     # Release 0f58983e, which had only starling.Optimizer, left its torch optimizer alone.
     if session.optimizer is None or session.options.is_module:
         raise ConfigError(problem)
-    _audits.warn(problem)
+    _warnings.warn(problem)
 
 
 def state_dict(
@@ -114,6 +113,8 @@ def state_dict(
         return plain
     _torch_internals.before_load_plans(_load_planner.fit)
     record = _record(stepper, renewal, own)
+    if not {"state", "param_groups"} <= plain.keys():  # The optimizer has a form of its own.
+        return {**plain, KEY: record}
     engine, replicated = record["engine"], session.facts.replicated
     names = _engine_state.shared(engine, session.facts)
     steps = int(engine["steps"])
@@ -123,7 +124,7 @@ def state_dict(
     mine.update(steps=steps, engine={k: v for k, v in engine.items() if k not in names})
     if _torch_internals.in_distributed_checkpoint():
         if stepper.tokens.count and session.membership is None:
-            _audits.warn(
+            _warnings.warn(
                 "torch.distributed.checkpoint will not restore what add_tokens() has counted since "
                 "the last outer step; for an exact resume, save right after one"
             )
@@ -169,7 +170,8 @@ def take_apart(state: Any, session: Session) -> tuple[dict[str, Any], Record | N
     plain = {key: value for key, value in state.items() if key != KEY}
     groups = [dict(group) for group in plain.get("param_groups", ())]
     in_group = groups[0].pop(KEY, None) if groups else None
-    plain["param_groups"] = groups
+    if groups:
+        plain["param_groups"] = groups
     if KEY in state:
         _check_format(state[KEY], _FORMAT_OF_RECORD)
         if missing := _NEEDED - state[KEY].keys():

@@ -23,7 +23,7 @@ class OwnModel(NamedTuple):
 def _meet(stepper: Stepper, renewal: Renewal) -> None:
     stepper.session.check_usable()
     renewal.catch_up()
-    stepper.meet(_wire.AVERAGED)
+    stepper.meet(_wire.AVERAGED, in_same_step=not stepper.session.options.legacy)
 
 
 def _replace(session: Session) -> None:

@@ -3,6 +3,7 @@
 import dataclasses
 import hashlib
 import os
+import re
 from collections.abc import Collection
 from typing import Any
 
@@ -18,6 +19,9 @@ from starling._loop.model._shards import SumOverShards
 
 # Entries of a parameter group that are no setting of the update rule. Schedulers add most of them.
 _NOT_OF_THE_RULE = {"params", "param_names", "name", "initial_lr", "max_lr", "min_lr", "swa_lr"}
+_PRECISION = re.compile(r"\bprecision: (\w+)")  # in a resolved config
+_NARROW = {torch.bfloat16: "BF16", torch.float16: "F16"}
+_LARGE = 1 << 16  # values
 
 
 @dataclasses.dataclass(frozen=True)
@@ -27,6 +31,7 @@ class Options:
     method: _config.Config
     overrides: _config.Overrides | None = None
     group: Any = None
+    process_group: Any = None  # None stands for all processes.
     in_backward: bool = False
     deterministic: bool = False
     broadcast_buffers: bool = True
@@ -165,7 +170,7 @@ class Plan:
             one_update=one_update or self.is_whole,
             may_send_x=not (options.legacy or options.deterministic or parameters.is_copy),
             may_defer=not (options.in_backward or (two_levels and options.legacy)),
-            rehearse=team.rank == 0,
+            rehearse=team.is_first,
             tensors=parameters.for_engine(),
             groups=[
                 (learning_rate(group) if has_inner or "lr" in group else None, decay)
@@ -174,12 +179,54 @@ class Plan:
         )
         self.of_engine = _engine.LoopPlan(**self._request)
         self.facts = Facts.of(self.of_engine)
+        if self.facts.replicated and parameters.has_half and not options.legacy:
+            self._send_as_ddp_does()
+        if options.process_group is not None:
+            self._check_beside_other_teams()
         if self.inner and self.facts.workers > 1 and not (self.facts.replicated or options.legacy):
             self.inner.keep_local()
         self.sum_over_shards = None
         if len(team.lanes) > 1 and self.facts.takes_tokens:
             takes_norms = self.facts.takes_norms
             self.sum_over_shards = SumOverShards(options.group, parameters, takes_norms)
+
+    def _note(self, text: str) -> None:
+        self.facts = dataclasses.replace(self.facts, notes=(*self.facts.notes, text))
+
+    def _send_as_ddp_does(self) -> None:
+        """16-bit gradients travel in their own type, unless the method names another."""
+        if set(_PRECISION.findall(self.facts.method)) - {"SAME"}:
+            return
+        sizes = self.parameters.sizes_by_type()
+        if len(sizes) == 1:
+            self._request["set"] += [f"mixing.precision={_NARROW[next(iter(sizes))]}"]
+            self.of_engine = _engine.LoopPlan(**self._request)
+            self.facts = Facts.of(self.of_engine)
+        elif sum(sizes.get(dtype, 0) for dtype in _NARROW) >= _LARGE:
+            self._note(
+                "the trained parameters have several types, so all gradients travel in float32, "
+                'where DDP sends each in its own; choose with set={"mixing.precision": "BF16"} or '
+                '"F32"'
+            )
+
+    def _check_beside_other_teams(self) -> None:
+        if self.facts.sync_seconds is not None:
+            raise ConfigError(
+                "train.sync_seconds takes no process_group=, because the processes that hold the "
+                "parts of one model would make different numbers of steps"
+            )
+        if self.facts.takes_norms:
+            self._note(
+                "with process_group=, the outer step takes the norms of this process's part of "
+                "the model. Parameters that several parts hold will drift apart; if there are any, "
+                "leave out outer_clip_norm, norm_penalty and reject_above"
+            )
+
+    def check_same_method(self, saved: str) -> None:
+        if self.facts.replicated:  # Its state does not depend on how gradients have travelled.
+            own = _PRECISION.search(self.facts.method)
+            saved = _PRECISION.sub(own[0] if own else "", saved)
+        self.of_engine.check_same_method(saved)
 
     def allocate(self) -> None:
         facts, options = self.facts, self._options

@@ -6,11 +6,11 @@ from typing import Any
 
 import torch
 
+from starling import _warnings
 from starling._comm import _wire
 from starling._errors import ConfigError, RunError
 from starling._loop.engine import _engine_state
 from starling._loop.engine._stepper import Phase, Stepper
-from starling._loop.model import _audits
 from starling._loop.model._parameters import Parameters, checksum
 
 
@@ -161,7 +161,7 @@ class Renewal:
         else:
             if not all(exact):
                 if session.team.worker == exact.index(0):
-                    _audits.warn(f"the resume is not exact: {self.loss}")
+                    _warnings.warn(f"the resume is not exact: {self.loss}")
                 self._restart()
             pairs = zip(loaded, have, strict=True)
             self._follow_load(not any(have) or any(is_new and has for is_new, has in pairs))
@@ -244,7 +244,7 @@ class Renewal:
         session.wire.mean(session.parameters.x)
         session.parameters.write()
         if session.team.worker == 0 and stepper.steps > 0 and not self.is_first_step:
-            _audits.warn(
+            _warnings.warn(
                 "more parameters are trained now, so the workers restart from their mean, and this "
                 f"state of the method starts anew: {', '.join(lost)}"
             )

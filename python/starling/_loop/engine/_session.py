@@ -41,7 +41,7 @@ class Session:
         _torch_internals.check()
         _shared_state.enter_own_loop()
         self.options, self.groups = options, groups
-        self.team = Team(options.group, device)
+        self.team = Team(options.group, device, options.process_group)
         self.has_ended = False  # by a failure or by `close`
         self._failure, self._is_closed = "", False
         self._engine: _engine.LoopWorker | None = None
@@ -193,6 +193,7 @@ class Session:
             hook.remove()
         for address in self.parameters.addresses if self._hooks else ():
             _device.free(address)
+        self.parameters.let_go()
         self._hooks = []
 
     def close(self, wait: bool, is_between_steps: bool) -> None:

@@ -4,12 +4,12 @@ import contextlib
 import enum
 from collections.abc import Iterator
 
+from starling import _warnings
 from starling._comm import _timeline
 from starling._errors import RunError
 from starling._loop.engine import _engine_state, _loop_plan
 from starling._loop.engine._session import Session
 from starling._loop.engine._tokens import Tokens
-from starling._loop.model import _audits
 
 
 class Phase(enum.Enum):
@@ -110,7 +110,7 @@ class Stepper:
         if session.optimizer is not None:
             session.optimizer.state.clear()
         if session.team.position == 0:
-            _audits.warn(
+            _warnings.warn(
                 f"worker {session.plan.worker} got no weight in step {self.steps - 1}, because its "
                 "pseudo-gradient was not finite or too large (reject_above). It restarts from the "
                 "others' model, with a fresh inner optimizer"
@@ -150,17 +150,24 @@ class Stepper:
                 f"one that mixes: where (step + 1) % {self.session.facts.every_steps} == 0"
             )
 
-    def meet(self, call: int, *numbers: int) -> list[list[int]]:
+    def meet(self, call: int, *numbers: int, in_same_step: bool = False) -> list[list[int]]:
         """Begins a call that all workers make together, and waits for the exchanges in flight."""
         self.session.check_usable()
         self.check_common_step()
         with self.session.failing():
-            rows = self.session.wire.meet(call, self.phase is Phase.BEGUN, *numbers)
+            rows = self.session.wire.meet(call, self.phase is Phase.BEGUN, self.steps, *numbers)
+        if in_same_step and len(steps := sorted({row[1] for row in rows})) > 1:
+            raise RunError(
+                f"the workers are out of step: some have made {steps[0]} steps and others "
+                f"{steps[-1]}, so their average is the model of no step. To stop at a signal or "
+                "early, leave the loop where should_stop() says so. If their numbers of batches "
+                "differ, train inside join()"
+            )
         # A forward pass of one worker alone has started an exchange that the others must join.
         if any(begun for begun, *_ in rows) and self.phase is Phase.IDLE:
             self.begin()
         self.quiesce()
-        return [row[1:] for row in rows]
+        return [row[2:] for row in rows]
 
     def restart(self, plan: _loop_plan.Plan | None = None) -> None:
         """Drops a step that has begun, and replaces the engine by one that has made none."""

@@ -4,8 +4,8 @@ import dataclasses
 import math
 from typing import Any
 
+from starling import _warnings
 from starling._errors import ConfigError
-from starling._loop.model import _audits
 
 
 @dataclasses.dataclass
@@ -27,7 +27,7 @@ class Tokens:
                 "call add_tokens() from the first step on, before step(), if only with 0"
             )
         if not (self.are_taken or self.are_given):
-            _audits.warn(
+            _warnings.warn(
                 "add_tokens() has no effect, because this method weighs all workers alike; the "
                 "outer step of diloco follows it, unless that is eager"
             )

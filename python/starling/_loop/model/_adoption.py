@@ -47,6 +47,8 @@ class Adoption:
     as they were.
     """
 
+    STEPS_BY_ITSELF = False
+
     def __init__(self, optimizer: torch.optim.Optimizer, owner: Any) -> None:
         if (earlier := Adoption.of(optimizer)) is not None:
             earlier.release()
@@ -105,7 +107,7 @@ def _before_any_step(optimizer: Any, arguments: Any, options: Any) -> Any:
         return None
     for notify in _on_unknown_step if Adoption.of(optimizer) is None else ():
         notify(optimizer)
-    if (adoption := Adoption.of(optimizer)) is None:
+    if (adoption := Adoption.of(optimizer)) is None or adoption.STEPS_BY_ITSELF:
         return None
     step = functools.partial(type(optimizer).step, optimizer)
     return _torch_internals.end_of_step(optimizer, adoption.step(step, *arguments[1:], **options))

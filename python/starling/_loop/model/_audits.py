@@ -1,20 +1,15 @@
 """Checks what the own loop assumes of a script. Each costs little, or runs ever more rarely."""
 
-import warnings
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Any
 
 import torch
 
-from starling import _torch_internals
+from starling import _torch_internals, _warnings
 from starling._comm._lane import Lane
 from starling._loop.model._parameters import Parameters, checksum, is_sharded, local
 
 _SAMPLES_PER_TENSOR = 8
-
-
-def warn(text: str) -> None:
-    warnings.warn(f"starling: {text}", stacklevel=2)
 
 
 def _is_due(count: int) -> bool:
@@ -110,18 +105,18 @@ class Strays:
         if changed := [name for name, now in self._sums.items() if earlier.get(name, now) != now]:
             self._sums = None
             others = f" and {len(changed) - 1} more parameters" * (len(changed) > 1)
-            warn(
+            _warnings.warn(
                 f"each worker trains {changed[0]}{others} alone. Only what a torch optimizer "
                 "trains through Starling is synchronized"
             )
 
 
-def _fingerprints(parameters: Parameters, by_sample: bool) -> torch.Tensor:
+def fingerprints(params: Sequence[torch.Tensor], by_sample: bool) -> torch.Tensor:
     """Returns a number for each parameter. Samples take a GPU a few operations in all."""
     if not by_sample:
-        return torch.tensor([*map(checksum, parameters.params)], dtype=torch.float64, device="cpu")
+        return torch.tensor([*map(checksum, params)], dtype=torch.float64, device="cpu")
     count = _SAMPLES_PER_TENSOR**2
-    tensors = map(local, parameters.params)
+    tensors = map(local, params)
     samples = torch.stack([one.as_strided([count], [one.numel() // count]) for one in tensors])
     return samples.sum(1, dtype=torch.float32).nan_to_num_()
 
@@ -143,7 +138,7 @@ class Replicas:
         self._look(self._flags.receive(waits=False))
         if self._count < 4 or not _is_due(self._count):
             return
-        own = _fingerprints(self._parameters, self._by_sample)
+        own = fingerprints(self._parameters.params, self._by_sample)
         first = own.clone()
         self._wire.broadcast(first)
         differs = self._wire.sum((~torch.isclose(own, first, rtol=1e-5, atol=1e-6)).int())
@@ -153,7 +148,7 @@ class Replicas:
         if differs is None or self._warned or self._wire.has_aborted or not differs.any():
             return
         self._warned = True
-        warn(
+        _warnings.warn(
             f"the workers' {self._parameters.names[differs.tolist().index(True)]} differ, although "
             "they get the same gradients. Each must make the same updates: none may skip a step, "
             "edit weights or set a learning rate by itself"

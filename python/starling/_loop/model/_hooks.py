@@ -18,6 +18,13 @@ def not_compiled(function: _F) -> _F:
     return torch.compiler.disable(function) if hasattr(torch, "compiler") else function
 
 
+def not_compiled_itself(function: _F) -> _F:
+    """As `not_compiled`, but what `function` calls is compiled."""
+    if torch.__version__ < "2.7":
+        return function
+    return torch.compiler.disable(function, recursive=False)
+
+
 class BeforeForward:
     """A forward pre-hook. Modules that release 0f58983e has pickled hold one that does nothing."""
 

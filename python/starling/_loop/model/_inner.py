@@ -22,11 +22,20 @@ def _tensors_in(value: Any, depth: int = 4) -> Iterator[torch.Tensor]:
             yield from _tensors_in(item, depth - 1)
 
 
+def check_dense(optimizer: torch.optim.Optimizer) -> None:
+    if isinstance(optimizer, torch.optim.SparseAdam):
+        raise ConfigError(
+            "SparseAdam is not supported, because Starling makes sparse gradients dense; use Adam, "
+            "and an embedding with sparse=False"
+        )
+
+
 class Inner:
     """The callback by which the engine updates a part of x."""
 
     def __init__(self, optimizer: torch.optim.Optimizer, parameters: Parameters) -> None:
-        if isinstance(optimizer, torch.optim.LBFGS | torch.optim.SparseAdam):
+        check_dense(optimizer)
+        if isinstance(optimizer, torch.optim.LBFGS):
             raise ConfigError(
                 f"{type(optimizer).__name__} is not supported: the torch optimizer must make a "
                 "step from one dense gradient"

@@ -1,6 +1,7 @@
 """A torch model's trained parameters and their gradients, as the engine's flat vectors x and g."""
 
 import bisect
+import collections
 import contextlib
 import itertools
 import sys
@@ -14,6 +15,7 @@ from torch.utils import dlpack
 from starling._comm._team import ranks_of
 from starling._errors import ConfigError, RunError
 from starling._gpu import _device
+from starling._loop.model import _homes
 from starling._torch_internals import IGNORED_BY_DDP, buffers_of, is_fsdp1, uncompiled, version
 
 Groups = list[dict[str, Any]]
@@ -154,6 +156,9 @@ class Parameters:
         self._apart: set[int] = set()  # those whose gradient is only copied to g
         for name, value in zip(self.names, values, strict=True):
             self._check(name, value)
+        self._x = values[0].new_empty(0)
+        self._xs: list[torch.Tensor] = []
+        self._in_x: list[tuple[str, torch.Tensor, torch.Tensor]] = []  # name, parameter, its part
         self._shapes = [tuple(value.shape) for value in values]
         self._channels_last = [_is_channels_last(value) for value in values]
         self._strides = [
@@ -202,12 +207,19 @@ class Parameters:
             )
         ]
 
+    def sizes_by_type(self) -> dict[torch.dtype, int]:
+        sizes: dict[torch.dtype, int] = collections.Counter()
+        for dtype, shape in zip(self._dtypes, self._shapes, strict=True):
+            sizes[dtype] += torch.Size(shape).numel()
+        return sizes
+
     def others(self) -> list[torch.Tensor]:
         """Returns the model's dense tensors that are not in x: other parameters, and buffers."""
-        left_out = {*map(id, self.params), *ignored(self.model)}
-        tensors = [*self.model.parameters(), *self.model.buffers()]
-        tensors = [tensor for tensor in tensors if id(tensor) not in left_out]
-        return [local(t) for t in tensors if t.layout == torch.strided and local(t).numel()]
+        return [*map(local, self._dense_without({*map(id, self.params), *ignored(self.model)}))]
+
+    def _dense_without(self, ids: Collection[int]) -> list[torch.Tensor]:
+        tensors = [t for t in (*self.model.parameters(), *self.model.buffers()) if id(t) not in ids]
+        return [t for t in tensors if t.layout == torch.strided and local(t).numel()]
 
     def buffers(self) -> dict[str, torch.Tensor]:
         """Returns the dense buffers that are state. Caches may differ in size between workers."""
@@ -230,16 +242,12 @@ class Parameters:
         self.buckets = [self.between(*pair) for pair in itertools.pairwise([0, *ends])]
         self.bucket_of = [bisect.bisect_right(ends, offset) for offset in offsets]
         self.starts = torch.tensor(offsets, device=self.device)
-        self._x = torch.zeros(size, dtype=self.dtype, device=self.device)
         self._g: torch.Tensor | None = None
         self._x_is_stale = self._g_was_used = self._g_stays = False
-        self._in_x: list[tuple[str, torch.Tensor, torch.Tensor]] = []  # name, parameter, its part
+        if gradients_only or self.is_copy:
+            self._x = torch.zeros(size, dtype=self.dtype, device=self.device)
         if not gradients_only:
-            # Each with a storage of its own, or saving one tensor would save all, and safetensors
-            # would take them for tied weights.
-            self._xs = self._cut(self.x, self.between(0, size), own_storage=True)
-            self._in_x = list(zip(self.names, self.params, self._xs, strict=True))
-            self.read()
+            self.move_in(offsets, size)
         if not lazy:
             self._g = self._x if gradients_only else torch.zeros_like(self._x)
             self._gs = self.cut(self._g)
@@ -250,6 +258,30 @@ class Parameters:
         else:
             self.addresses = self.x.data_ptr(), self.g.data_ptr()
         self.mark_gradients()
+
+    def move_in(self, offsets: Sequence[int], size: int) -> None:
+        """Makes x hold the parameters. A later plan with the same layout finds them in place."""
+        self._offsets = offsets
+        if not self.is_copy:
+            self._x = _homes.vector_for(self.params, offsets, size)
+        # Each with a storage of its own, or saving one tensor would save all, and safetensors
+        # would take them for tied weights.
+        self._xs = self._cut(self._x, self.between(0, size), own_storage=True)
+        moving = []
+        for index, parameter in enumerate(() if self.is_copy else self.params):
+            if parameter.data_ptr() == self._xs[index].data_ptr():
+                self._xs[index] = parameter.data  # Its storage is the one that others refer to.
+            else:
+                moving.append((self.names[index], parameter))
+        self._in_x = list(zip(self.names, self.params, self._xs, strict=True))
+        move = _homes.Move(moving)
+        self.read()
+        if moving:
+            move.end(self._dense_without(set(map(id, self.params))))
+
+    def let_go(self) -> None:
+        """Leaves the parameters' memory to them alone."""
+        self._xs, self._in_x, self._x = [], [], self._x.new_empty(0)
 
     @property
     def x(self) -> torch.Tensor:

@@ -14,13 +14,12 @@ from typing import Any
 
 import torch
 
-from starling import _config
+from starling import _config, _warnings
 from starling._comm import _team, _timeline, _wire
 from starling._comm._timeline import Event
 from starling._errors import ConfigError
 from starling._loop.engine._session import Session
 from starling._loop.engine._stepper import Stepper
-from starling._loop.model import _audits
 from starling._loop.profiling import _link_rates, _method_costs
 
 Methods = Sequence[str] | Mapping[str, _config.Config]
@@ -148,6 +147,7 @@ class Profiler:
         answers = _team.gather(
             lambda: (self._check(stepper, is_busy, folder, methods), socket.gethostname()),
             session.parameters.device,
+            session.options.process_group,
         )
         if any(request != answers[0][0] for request, _ in answers):
             raise ConfigError("all workers must call profile() in the same step, and alike")
@@ -165,10 +165,10 @@ class Profiler:
                 "profile() needs workers that make the same steps over a process group, which "
                 "site=, a history and train.sync_seconds rule out; profile without them"
             )
-        if len(session.team.lanes) > 1 or session.options.group is not None:
+        if not session.team.is_whole_job or session.options.group is not None:
             raise ConfigError(
-                "profile() takes no group=, because predictions know nothing of the traffic inside "
-                "a worker; profile with one process per worker"
+                "profile() takes no group= and no process_group=, because predictions know nothing "
+                "of the traffic inside a worker; profile with one process per worker"
             )
         if is_busy or _timeline.recording is not None:
             raise ConfigError("another profile is still being recorded")
@@ -215,7 +215,7 @@ class Profiler:
     def give_up(self, why: str) -> None:
         self._stop()
         if self._speaks:
-            _audits.warn(f"no profile was written to {self._folder}: {why}")
+            _warnings.warn(f"no profile was written to {self._folder}: {why}")
 
     def end_step(self, stepper: Stepper) -> bool:
         """Returns whether it needs more steps."""

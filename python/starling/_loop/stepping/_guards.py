@@ -2,6 +2,7 @@
 
 import torch
 
+from starling import _warnings
 from starling._loop.engine._session import Session
 from starling._loop.model import _audits
 
@@ -13,7 +14,7 @@ class Guards:
         self._session = session
         # Whether the weights of a forward pass are still those of step(). None: not known yet.
         self.may_send_early: bool | None = None
-        self._has_warned_of_unused = False
+        self._has_warned_of_unused = self._has_warned_of_pieces = False
 
     def start(self) -> None:
         """Turns to the parameters of the session's plan."""
@@ -39,7 +40,7 @@ class Guards:
     def check_weights(self) -> None:
         found = self._edits.found()
         if found and self.may_send_early:
-            _audits.warn(
+            _warnings.warn(
                 "weights were changed between a forward pass and step(), when they had been sent, "
                 "so this step mixes the change with older weights. From now on step() sends them"
             )
@@ -74,12 +75,25 @@ class Guards:
             return self._unused_everywhere()
         if parameters.missing and active is None and not self._has_warned_of_unused:
             self._has_warned_of_unused = True
-            _audits.warn(
+            _warnings.warn(
                 f"{parameters.names[min(parameters.missing)]} has no gradient, and is "
                 "updated with the others' or with zeros. With find_unused_parameters=True and "
                 "without in_backward, a parameter that no worker has used is left alone"
             )
         return set()
+
+    def check_second_reduction(self) -> None:
+        """Another backward pass of the same step is about to send the whole model."""
+        session, parameters = self._session, self._session.parameters
+        if 2 * len(parameters.missing) < len(parameters.params) or self._has_warned_of_pieces:
+            return
+        self._has_warned_of_pieces = True
+        if session.team.is_first:
+            _warnings.warn(
+                "backward() runs in pieces, as with a chunked loss, and each piece all-reduces the "
+                "whole model. Set require_backward_grad_sync = False on the module that you gave "
+                "to Starling, and back to True before the last piece"
+            )
 
     def broadcast_buffers(self, active: list[int] | None) -> None:
         session = self._session

@@ -122,7 +122,7 @@ class Mode:
                 raise RunError(
                     "the model was put into DistributedDataParallel, which averages every "
                     "gradient; leave that out, or use starling.hf.Trainer, "
-                    "starling.accelerate.prepare or starling.lightning.Strategy"
+                    "starling.accelerate.prepare, or Starling's strategy for Lightning or Fabric"
                 )
         self._on_forward()
 

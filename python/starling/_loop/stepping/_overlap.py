@@ -41,6 +41,8 @@ class _ByBucket(Mode):
             if not self._may_sync():
                 self._is_unreduced = True
                 return super()._take_gradient(index, phase)
+            if phase is Phase.REDUCED:
+                self._guards.check_second_reduction()
             stepper.set_lrs()
             self._begin()
             stepper.enter(Phase.REDUCING)
@@ -50,7 +52,8 @@ class _ByBucket(Mode):
             with session.failing():
                 raise RunError(
                     f"{session.parameters.names[index]} got a second gradient before its backward "
-                    "pass had ended; if it is checkpointed, pass use_reentrant=False"
+                    "pass had ended; if it is checkpointed, pass use_reentrant=False. DDP allows "
+                    "this only with static_graph=True, which Starling does not support"
                 )
         session.parameters.collect(index)
         self._seen.add(index)
@@ -80,6 +83,7 @@ class _ByBucket(Mode):
     def _reduce(self) -> None:
         """Makes the engine's step from the gradients that the model has."""
         if self._stepper.phase is Phase.REDUCED:
+            self._guards.check_second_reduction()
             self._stepper.enter(Phase.IDLE)
         self._begin()
         with self._session.failing(), torch.no_grad():

@@ -9,9 +9,8 @@ from typing import Any
 import torch
 from torch.optim import lr_scheduler
 
-from starling import _torch_internals
+from starling import _torch_internals, _warnings
 from starling._loop.engine._stepper import Stepper
-from starling._loop.model import _audits
 from starling._loop.model._shards import SumOverShards
 
 
@@ -34,7 +33,7 @@ class Pace:
         if len(session.team.lanes) > 1:
             self._sum = SumOverShards(session.options.group, session.parameters, takes_norms=False)
         if not self._schedulers and any("initial_lr" in group for group in session.groups()):
-            _audits.warn(
+            _warnings.warn(
                 "with train.sync_seconds a slow worker skips steps; put the learning rate's "
                 "scheduler into share=, so that it skips them too"
             )

@@ -1,0 +1,300 @@
+"""What DDP scripts assume of equal workers, of their own collectives and of the weights' memory."""
+
+import contextlib
+import copy
+import gc
+import inspect
+import itertools
+import unittest
+import warnings
+
+import starling
+import torch
+import torch.distributed as dist
+from faces import EVERY, FACES, METHODS, Sharing, adamw, started, told, wrap
+from starling._loop import _training
+from torch import nn
+from workers import assert_same, flat, loss, net, on, train
+
+NEVER_AVERAGED = "a different model in each worker"
+COLLECTIVE = "a collective of torch.distributed in most steps"
+MOVED = "moved to new memory"
+
+
+@contextlib.contextmanager
+def told_once(words, code):
+    """Expects one warning in the whole job, which points at the line of this file with `code`."""
+    with warnings.catch_warnings(record=True) as caught:
+        warnings.simplefilter("always")
+        yield
+    own = [(str(one.message), one.filename, one.lineno) for one in caught]
+    dist.all_gather_object(every := [None] * dist.get_world_size(), own)
+    ((text, file, line),) = [one for some in every for one in some if "starling" in one[0]]
+    assert words in text and file == __file__, (text, file)
+    assert code in inspect.getsourcelines(inspect.getmodule(told_once))[0][line - 1], line
+
+
+class EqualWorkersTest(unittest.TestCase):
+    @on(3)
+    def test_a_run_that_ends_with_different_models_is_told(self):
+        for face, (method, steps) in itertools.product(FACES, [("diloco", 4), ("gossip", 3)]):
+            loop = started(face, method)
+            train(*loop[:2], range(steps))
+            if dist.get_rank() == 0:
+                loop.optimizer.state_dict()
+            with told_once(NEVER_AVERAGED, "loop.face.close()"):
+                loop.face.close()
+        loop = started("DataParallel", "diloco")
+        with loop.face.averaged():
+            pass
+        train(*loop[:2], range(2))
+        with told(NEVER_AVERAGED):
+            _training.close_all()
+
+    @on(2)
+    def test_a_run_that_has_a_result_or_a_whole_checkpoint_is_not(self):
+        def evaluate(loop):
+            with loop.face.averaged():
+                pass
+
+        ends = [
+            ("allreduce", 2, lambda _: None),
+            ("diloco", EVERY, lambda _: None),
+            ("diloco", 2, lambda loop: loop.face.average()),
+            ("diloco", 2, lambda loop: loop.optimizer.state_dict()),
+            ("gossip", 2, evaluate),
+        ]
+        for face, (method, steps, end) in itertools.product(FACES, ends):
+            with told(None):
+                loop = started(face, method)
+                train(*loop[:2], range(steps))
+                end(loop)
+                loop.face.close()
+
+    @on(3)
+    def test_learning_rates_that_differ_are_told(self):
+        for face, (method, since) in itertools.product(FACES, [("diloco", 3), ("gossip", 9)]):
+            loop = started(face, method)
+            with told_once("learning rates differ", "loop."):
+                train(*loop[:2], range(since))
+                loop.optimizer.param_groups[0]["lr"] /= 1 + (dist.get_rank() == 2)
+                for step in range(since, 11):
+                    loss(loop.model, step).backward()
+                    loop.optimizer.step()
+                loop.face.average()
+
+    @on(2)
+    def test_an_average_over_different_steps_is_refused_and_loses_nothing(self):
+        for face in FACES:
+            wanted = train(*started(face, "diloco")[:2], range(2 * EVERY))
+            loop, early = started(face, "diloco"), EVERY + 1 + dist.get_rank()
+            train(*loop[:2], range(early))
+            with self.assertRaisesRegex(starling.RunError, "4 steps and others 5.*should_stop"):
+                loop.face.average()
+            assert_same(train(*loop[:2], range(early, 2 * EVERY)), wanted, 0)
+
+
+class CollectivesTest(unittest.TestCase):
+    @on(2)
+    def test_those_of_most_steps_are_told_with_their_line(self):
+        pair = dist.new_group()
+        for face, method, group in zip(FACES, ["diloco", "gossip"], [None, pair], strict=True):
+            loop = started(face, method)
+
+            def log(_, group=group):
+                dist.all_gather([torch.zeros(1), torch.zeros(1)], torch.zeros(1), group)
+
+            with told_once(COLLECTIVE, "dist.all_gather([torch.zeros(1)"):
+                train(*loop[:2], range(20), after=log)
+
+    @on(2)
+    def test_rare_ones_and_those_of_frameworks_or_inside_a_worker_are_not(self):
+        framework = {"__name__": "lightning.loop", "dist": dist}
+        exec("def advance(_): dist.barrier()\ndef barrier(_): dist.barrier()", framework)
+        alone = [dist.new_group([rank]) for rank in range(2)][dist.get_rank()]
+        for method, after, words in [
+            ("diloco", lambda step: (step + 1) % EVERY or dist.barrier(), None),
+            ("gossip", lambda step: step % 2 or dist.barrier(), None),
+            ("allreduce", lambda _: dist.barrier(), None),
+            ("diloco", lambda _: dist.barrier(alone), None),
+            ("diloco", framework["advance"], None),
+            ("diloco", framework["barrier"], COLLECTIVE),  # The script asks for it.
+        ]:
+            with told(words):
+                train(*started("DataParallel", method)[:2], range(20), after=after)
+
+
+class ReferencesTest(unittest.TestCase):
+    @on(2)
+    def test_those_taken_after_wrapping_follow_the_training(self):
+        for face, method in itertools.product(FACES, METHODS):
+            model = net()
+            with told(None):
+                loop = wrap(face, model, adamw(model), method)
+                taken = [p.detach().view(-1) for p in model.parameters()]
+                train(*loop[:2], range(4))
+                loop = wrap(face, model, adamw(model), method)
+                train(*loop[:2], range(4))
+            assert_same(torch.cat(taken), model, 0)
+
+    @on(2)
+    def test_those_that_go_stale_are_told(self):
+        for face in FACES:
+            model = net()
+            earlier = model[3].weight.detach()
+            with told(f"3.weight has {MOVED}"):
+                wrap(face, model, adamw(model), "gossip")
+            model = net()
+            model[0].requires_grad_(False)
+            loop = wrap(face, model, adamw(model), "diloco")
+            earlier = model.state_dict()
+            model[0].requires_grad_()
+            with told(f"0.weight and 5 more parameters have {MOVED}"):
+                train(*loop[:2], range(1))
+            del earlier
+
+    @on(2)
+    def test_an_optimizer_of_a_part_leaves_no_second_copy(self):
+        model = starling.DataParallel(net(), **METHODS["diloco"])
+        homes = starling._loop.model._homes._homes
+        (whole,) = homes.keys()
+        with told(None):
+            train(model, adamw(model.module[0]), range(2))
+        self.assertNotIn(whole, homes)
+
+
+class Container(torch.optim.Optimizer):
+    """Has an optimizer for each kind of tensor, and a state_dict of its own form."""
+
+    def __init__(self, model):
+        super().__init__(model.parameters(), {})
+        kinds = [[p for p in model.parameters() if p.dim() == n] for n in (1, 2)]
+        self.parts = {k: torch.optim.AdamW(kind, 0.02) for k, kind in enumerate(kinds)}
+
+    def step(self):
+        for part in self.parts.values():
+            part.step()
+
+    def state_dict(self):
+        return {k: part.state_dict() for k, part in self.parts.items()}
+
+    def load_state_dict(self, state):
+        for k, part in self.parts.items():
+            part.load_state_dict(state[k])
+
+
+class OptimizersTest(unittest.TestCase):
+    @on(2)
+    def test_one_that_holds_others_trains_and_resumes(self):
+        def plain(model):
+            return torch.optim.AdamW(model.parameters(), 0.02)
+
+        def start(face, make):
+            model = net()
+            return wrap(face, model, make(model), method)
+
+        makers = [Container, lambda model: Sharing(Sharing(plain(model)))]
+        for method in "diloco", "gossip":
+            wanted = train(*start("plain", plain)[:2])
+            for face, make in itertools.product(FACES, makers):
+                with told(None):
+                    loop = start(face, make)
+                    train(*loop[:2], range(4))
+                    saved = copy.deepcopy([part.state_dict() for part in loop[:2]])
+                    loop = start(face, make)
+                    for part, state in zip(loop[:2], saved, strict=True):
+                        part.load_state_dict(state)
+                    assert_same(train(*loop[:2], range(4, 9)), wanted)
+
+    @on(2)
+    def test_a_first_overflow_with_one_that_is_held_or_frozen(self):
+        def scaled(make, spoil, freezes=False):
+            model = starling.DataParallel(net(0, torch.float32), **METHODS["diloco"])
+            optimizer, scaler = make(model), torch.amp.GradScaler("cpu", init_scale=64.0)
+            if freezes:
+                gc.freeze()
+            for step in range(EVERY):
+                optimizer.zero_grad()
+                factor = spoil if (dist.get_rank(), step) == (1, 0) else 1
+                scaler.scale(loss(model, step) * factor).backward()
+                scaler.step(optimizer)
+                scaler.update()
+            return flat(model)
+
+        wanted = scaled(adamw, 0)
+        assert_same(scaled(lambda model: Sharing(adamw(model)), torch.inf), wanted, 0)
+        assert_same(scaled(adamw, torch.inf, freezes=True), wanted, 0)
+
+
+class AllReduceTest(unittest.TestCase):
+    @on(2)
+    def test_16_bit_gradients_travel_in_16_bits_and_give_the_bits_of_ddp(self):
+        def run(face, dtype, **options):
+            model = net(0, dtype)
+            loop = wrap(
+                face, model, torch.optim.SGD(model.parameters(), 0.01), "allreduce", **options
+            )
+            train(*loop[:2], range(3))
+            return loop
+
+        for face, dtype in itertools.product(FACES, [torch.bfloat16, torch.float16]):
+            narrow, wide = run(face, dtype), run(face, dtype, set={"mixing.precision": "F32"})
+            assert_same(narrow.model, run("plain", dtype).model, 0)
+            self.assertEqual(2 * narrow.face.bytes_sent, wide.face.bytes_sent)
+            narrow.optimizer.load_state_dict(wide.optimizer.state_dict())
+        with told("mixing.precision"):
+            mixed = nn.Sequential(nn.Linear(256, 256).bfloat16(), nn.LayerNorm(256))
+            starling.DataParallel(mixed, **METHODS["allreduce"])
+
+    @on(2)
+    def test_compiled_graphs_are_cut_where_buckets_can_leave(self):
+        def graphs(face, method):
+            found = []
+            torch.compiler.reset()
+            model = nn.Sequential(*(nn.Linear(512, 512) for _ in range(3)))
+            loop = wrap(face, model, adamw(model), method, bucket_cap_mb=1)
+            compiled = torch.compile(loop.model, backend=lambda graph, _: found.append(1) or graph)
+            compiled(torch.ones(1, 512)).sum().backward()
+            return len(found)
+
+        self.assertEqual([graphs("DataParallel", one) for one in ("allreduce", "diloco")], [3, 1])
+
+    @on(2)
+    def test_a_backward_pass_in_pieces_is_told_and_the_remedy_works(self):
+        def chunked(face, quiet):
+            model = net()
+            loop = wrap(face, model, adamw(model), "allreduce")
+            model.forward = lambda x: model[:3](x)
+            hidden = loop.model(torch.ones(4, 5).double() * dist.get_rank())
+            cut = hidden.detach().requires_grad_()
+            model.require_backward_grad_sync = not quiet
+            for chunk in cut.chunk(2):
+                model[3](chunk).sum().backward()
+            model.require_backward_grad_sync = True
+            hidden.backward(cut.grad)
+            return loop.face.bytes_sent, torch.cat([p.grad.flatten() for p in model.parameters()])
+
+        for face in FACES:
+            with told("backward() runs in pieces"):
+                sent, wanted = chunked(face, quiet=False)
+            with told(None):
+                once, gradient = chunked(face, quiet=True)
+            self.assertEqual(3 * once, sent)
+            assert_same(gradient, wanted)
+
+    @on(2)
+    def test_what_only_ddp_does_is_refused_by_name(self):
+        model = starling.DataParallel(nn.Embedding(4, 2, sparse=True), **METHODS["allreduce"])
+        model(torch.tensor([1])).sum().backward()
+        with self.assertRaisesRegex(starling.ConfigError, "SparseAdam is not supported"):
+            torch.optim.SparseAdam(model.parameters()).step()
+        layer, x = nn.Linear(2, 2), torch.ones(2, requires_grad=True)
+        starling.DataParallel(layer, static_graph=True, **METHODS["allreduce"])(x)
+        for _ in range(2):
+            x = torch.utils.checkpoint.checkpoint(layer, x, use_reentrant=True)
+        with self.assertRaisesRegex(starling.RunError, "static_graph"):
+            x.sum().backward()
+
+
+if __name__ == "__main__":
+    unittest.main()

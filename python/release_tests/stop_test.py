@@ -1,0 +1,140 @@
+"""should_stop(): all processes leave their loops after the same step, and resume exactly."""
+
+import copy
+import itertools
+import os
+import signal
+import threading
+import unittest
+
+import starling
+import torch.distributed as dist
+from faces import FACES, METHODS, adamw, started, told, wrap
+from starling import _torch_internals
+from torch.distributed.device_mesh import init_device_mesh
+from torch.distributed.fsdp import fully_shard
+from workers import assert_same, loss, net, on, train
+
+LONG = {"set": {"mixing.every_steps": 8}}
+
+
+def until_stop(loop, asks, first=0):
+    """Returns how many steps all processes have made. `asks` gets that number so far."""
+    for step in itertools.count(first):
+        train(*loop[:2], [step])
+        if loop.face.should_stop(asks(step + 1)):
+            dist.all_gather_object(every := [None] * dist.get_world_size(), step + 1)
+            assert len(set(every)) == 1, every
+            return step + 1
+
+
+class StopTest(unittest.TestCase):
+    @on(3)
+    def test_a_slow_worker_gets_the_signal_and_catches_up_with_those_in_the_outer_step(self):
+        store, signals = _torch_internals.default_store(), []
+        signal.signal(signal.SIGTERM, lambda *_: signals.append(1))
+
+        def asks(steps):
+            if dist.get_rank() == 0 and steps == 2:
+                store.wait([f"{face}/{rank}" for rank in (1, 2)])
+                os.kill(os.getpid(), signal.SIGTERM)
+            return bool(signals)
+
+        for face in FACES:
+            signals.clear()
+            loop = started(face, "diloco", **LONG)
+            passes = itertools.count(1)
+            loop.model.register_forward_hook(
+                lambda *_, n=passes, key=f"{face}/{dist.get_rank()}": (
+                    store.set(key, "in step 8") if next(n) == 8 else None
+                )
+            )
+            self.assertEqual(until_stop(loop, asks), 8)
+
+    @on(2)
+    def test_the_checkpoint_of_a_stop_resumes_exactly_and_a_run_can_stop_again(self):
+        for face, method in itertools.product(FACES, METHODS):
+            with told(None):
+                loop = started(face, method)
+                first = until_stop(loop, lambda steps: (dist.get_rank(), steps) == (1, 2))
+                started_collectives = _torch_internals.collectives()
+                self.assertTrue(loop.face.should_stop())
+                self.assertEqual(_torch_internals.collectives(), started_collectives)
+                saved = copy.deepcopy([part.state_dict() for part in loop[:2]])
+                last = until_stop(loop, lambda _: dist.get_rank() == 0, first)
+                resumed = started(face, method)
+                for part, state in zip(resumed[:2], saved, strict=True):
+                    part.load_state_dict(state)
+                assert_same(train(*resumed[:2], range(first, last)), loop.model, 0)
+
+    @on(2)
+    def test_with_sync_seconds_the_interval_ends_first(self):
+        loop = started("DataParallel", "diloco", set={**LONG["set"], "train.sync_seconds": 1e-9})
+        for step in loop.face.steps(10**9):
+            train(*loop[:2], [step])
+            if loop.face.should_stop(dist.get_rank() == 1):
+                break
+        self.assertEqual((step + 1) % 8, 0)
+        loop.face.average()
+
+    @on(4)
+    def test_shards_stop_together(self):
+        mesh = init_device_mesh("cpu", (2, 2), mesh_dim_names=("worker", "shard"))["shard"]
+        model = fully_shard(net(), mesh=mesh)
+        loop = wrap("DataParallel", model, adamw(model), "diloco", group=mesh, **LONG)
+        self.assertGreaterEqual(until_stop(loop, lambda n: (dist.get_rank(), n) == (3, 3)), 3)
+
+    @on(2)
+    def test_a_worker_that_has_finished_lets_the_others_finish(self):
+        loop, store = started("Optimizer", "diloco", **LONG), _torch_internals.default_store()
+        for step in range(4):
+            train(*loop[:2], [step])
+            if dist.get_rank() == 0:
+                store.wait(["finished"])
+            self.assertFalse(loop.face.should_stop(dist.get_rank() == 0))
+        store.set("finished", "")
+        loop.face.average()
+
+    @on(2)
+    def test_workers_with_different_numbers_of_batches_stop_together(self):
+        loop, steps = started("DataParallel", "gossip"), 0
+        for epoch in itertools.count():
+            with loop.face.join():
+                for _ in range(2 + dist.get_rank()):
+                    train(*loop[:2], [steps := steps + 1])
+                    if loop.face.should_stop(dist.get_rank() == 0 and epoch > 0):
+                        break
+            if loop.face.should_stop():
+                break
+        loop.face.average()
+
+    @on(2)
+    def test_a_process_that_never_answers_is_named(self):
+        loop = started("DataParallel", "diloco", set={"mixing.timeout_seconds": 3})
+        if dist.get_rank() == 0:
+            with self.assertRaisesRegex(starling.RunError, r"ranks \[1\] have not answered"):
+                loop.face.should_stop(requested=True)
+        dist.barrier()
+
+
+class ThreadTest(unittest.TestCase):
+    @on(2)
+    def test_a_loop_in_another_thread_that_is_out_of_step_is_found(self):
+        def script():
+            try:
+                loss(loop.model, 0).backward()
+                loop.optimizer.step() if dist.get_rank() == 0 else dist.barrier()
+            except starling.RunError as error:
+                errors.append(str(error))
+                dist.barrier()
+
+        loop, errors = started("DataParallel", "gossip"), []
+        train(*loop[:2], range(1))
+        (thread := threading.Thread(target=script)).start()
+        thread.join()
+        if dist.get_rank() == 0:
+            self.assertIn("worker 1 is in torch.distributed.barrier()", errors[0])
+
+
+if __name__ == "__main__":
+    unittest.main()

@@ -1,0 +1,83 @@
+"""Warns of a script that makes the workers wait for each other in most steps.
+
+torch counts each group's collectives. Only while those counts move are the calls intercepted, for a
+few steps, to tell the script's own from those of a framework.
+"""
+
+import itertools
+from typing import Any
+
+from starling import _torch_internals, _warnings
+from starling._comm import _team
+from starling._comm._team import Team
+
+_WATCHED_STEPS, _RESTING_STEPS, _MOST = 8, 64, 5
+# A script that calls these functions of a framework has asked for the collective itself.
+_ON_REQUEST = {"all_gather", "all_reduce", "barrier", "broadcast", "gather", "gather_for_metrics"}
+_ON_REQUEST |= {"reduce", "wait_for_everyone"}
+
+
+class ScriptCollectives:
+    def __init__(self, team: Team, every_steps: int) -> None:
+        self._others, self._every = set(team.ranks) - set(team.own_ranks), every_steps
+        self._rest = 0 if team.is_first else -1  # steps until the next look, or never
+        self._groups: list[Any] = []
+        self._count, self._watched, self._hits = 0, 0, 0
+        self._line: _warnings.Line | None = None  # of the script's last collective
+        self._callers: set[str] = set()  # in this step
+        self._is_listening = False
+
+    def _hear(self, group: Any) -> None:
+        if group not in self._groups:
+            return
+        frames = itertools.takewhile(
+            lambda frame: _warnings.package_of(frame) in _warnings.FRAMEWORKS, _warnings.callers()
+        )
+        functions = [frame.f_code.co_name for frame in frames]
+        if functions and functions[-1] not in _ON_REQUEST:
+            self._callers.add("framework")
+        else:
+            self._callers.add("script")
+            self._line = _warnings.script_line()
+
+    def after_step(self, steps: int) -> None:
+        if self._rest:
+            self._rest -= 1
+        elif not self._groups:
+            groups = _team.groups_of_script()
+            self._groups = [one for one in groups if self._others & set(_team.ranks_of(one))]
+            self._count = sum(map(_torch_internals.collectives, self._groups))
+            self._rest = 0 if self._groups else _RESTING_STEPS
+        else:
+            self._judge(steps)
+
+    def _judge(self, steps: int) -> None:
+        earlier, self._count = self._count, sum(map(_torch_internals.collectives, self._groups))
+        callers, self._callers = self._callers, set()
+        if self._every > 1 and (steps - 1) % self._every == 0:
+            return  # It follows a mixing, for which the workers have met anyway.
+        self._watched += 1
+        if self._count != earlier:
+            # A compiled graph makes its collectives without Python, so it leaves no caller.
+            self._hits += self._is_listening and callers != {"framework"}
+            self._listen(True)
+        if self._hits + 1 >= _MOST and (self._hits >= _MOST or self._watched == _MOST):
+            self.close()
+            _warnings.warn(
+                "the script makes a collective of torch.distributed in most steps, so the workers "
+                "wait for each other, which undoes the method; bytes_sent leaves it out. Make it "
+                "rarely, as right after an outer step, or only inside a worker's group",
+                self._line,
+            )
+        elif self._watched == _WATCHED_STEPS:
+            self.close()
+            self._rest, self._watched, self._hits = _RESTING_STEPS, 0, 0
+
+    def _listen(self, listens: bool) -> None:
+        if listens != self._is_listening:
+            self._is_listening = listens
+            _torch_internals.hear_collectives(self._hear, listens)
+
+    def close(self) -> None:
+        self._listen(False)
+        self._rest, self._groups = -1, []
