@@ -1,16 +1,21 @@
-"""Accelerate and Lightning with a method, against their own DDP, and resumed."""
+"""Accelerate, Lightning and Fabric with a method, against their own DDP, and resumed."""
 
 import logging
 import os
+import pathlib
 import unittest
+from unittest import mock
 
 import accelerate
+import fsspec
 import lightning
 import starling.accelerate
+import starling.fabric
 import starling.lightning
 import torch
 import torch.distributed as dist
 from faces import METHODS, adamw, started, told
+from fsspec.implementations.dirfs import DirFileSystem
 from workers import assert_same, flat, loss, mean, net, on, train
 
 
@@ -58,6 +63,46 @@ class AccelerateTest(unittest.TestCase):
                 assert_same(self.trained(method, load=True), ends[method], 0)
                 assert_same(self.trained(method, wraps_optimizer=True), ends[method])
 
+    def prepared(self, method, *objects, **options):
+        as_under_torchrun()
+        accelerator, model = accelerate.Accelerator(cpu=True, **options), net()
+        objects = model, adamw(model), *objects
+        return accelerator, *starling.accelerate.prepare(accelerator, *objects, **METHODS[method])
+
+    @on(2)
+    def test_a_save_of_one_process_is_named_and_spares_the_last_checkpoint(self):
+        accelerator, model, optimizer = self.prepared("gossip")
+        train(model, optimizer, range(2))
+        accelerator.save_state("last")
+        whole = pathlib.Path("last/starling_0.pt").read_bytes() if dist.get_rank() == 0 else None
+        train(model, optimizer, range(2, 4))
+        with self.assertRaisesRegex(starling.RunError, "save_state" if whole else "out of step"):
+            accelerator.save_state("last") if whole else train(model, optimizer, range(4, 8))
+        if whole:
+            self.assertEqual(pathlib.Path("last/starling_0.pt").read_bytes(), whole)
+
+    @on(2)
+    def test_a_model_that_is_left_unwrapped_is_refused_if_it_is_trained(self):
+        accelerator, wrapped, _ = self.prepared("diloco")
+        model = accelerator.prepare_model(net(), evaluation_mode=True)
+        with told(None):
+            frozen = accelerator.prepare_model(net().requires_grad_(False), evaluation_mode=True)
+            starling.accelerate.prepare(accelerator, wrapped, frozen, **METHODS["diloco"])
+        with told("requires_grad_"):
+            starling.accelerate.prepare(accelerator, model, **METHODS["diloco"])
+        with self.assertRaisesRegex(starling.ConfigError, "without starling.DataParallel"):
+            starling.accelerate.prepare(accelerator, model, adamw(model), **METHODS["diloco"])
+
+    @on(2)
+    def test_batches_that_process_0_sends_in_local_steps_get_a_warning(self):
+        for method, sends in ("diloco", True), ("diloco", False), ("allreduce", True):
+            settings = accelerate.DataLoaderConfiguration(dispatch_batches=sends)
+            accelerator, model, optimizer = self.prepared(method, dataloader_config=settings)
+            with told("dispatch_batches" if sends and method == "diloco" else None):
+                for batch in accelerator.prepare(torch.utils.data.DataLoader(range(6))):
+                    accelerator.backward(loss(model, int(batch)))
+                    optimizer.step()
+
 
 class Lit(lightning.LightningModule):
     def __init__(self, seed):
@@ -74,25 +119,49 @@ class Lit(lightning.LightningModule):
         self.spreads.append(float((flat(self) - mean(flat(self))).abs().max()))
 
 
+class Bucket(DirFileSystem):
+    """bucket://NAME is the file NAME in the folder "bucket", which both processes see."""
+
+    protocol = "bucket"
+
+    def __init__(self):
+        super().__init__(os.path.abspath("bucket"), fsspec.filesystem("file", auto_mkdir=True))
+
+
+def keeper(folder, **options):
+    options = {"save_top_k": -1, "enable_version_counter": False, **options}
+    return lightning.pytorch.callbacks.ModelCheckpoint(folder, "{epoch}", **options)
+
+
+def trainer(method, *callbacks, **options):
+    as_under_torchrun()
+    logging.disable(logging.WARNING)
+    return lightning.Trainer(
+        strategy=starling.lightning.Strategy(**METHODS[method]),
+        accelerator="cpu",
+        devices=2,
+        max_epochs=2,
+        callbacks=list(callbacks),
+        enable_checkpointing=bool(callbacks),
+        logger=False,
+        enable_progress_bar=False,
+        enable_model_summary=False,
+        **options,
+    )
+
+
+def files(folder):
+    dist.barrier()
+    found = sorted(one.name for one in pathlib.Path(folder).rglob("*.ckpt*"))
+    dist.barrier()
+    return found
+
+
 class LightningTest(unittest.TestCase):
-    def fitted(self, method, checkpoint=None):
-        as_under_torchrun()
-        logging.disable(logging.WARNING)
-        keeper = lightning.pytorch.callbacks.ModelCheckpoint(
-            method, "{epoch}", save_top_k=-1, enable_version_counter=False
-        )
-        trainer = lightning.Trainer(
-            strategy=starling.lightning.Strategy(**METHODS[method]),
-            accelerator="cpu",
-            devices=2,
-            max_epochs=2,
-            callbacks=[keeper],
-            logger=False,
-            enable_progress_bar=False,
-            enable_model_summary=False,
-        )
+    def fitted(self, method, checkpoint=None, keeps=None):
         model, loader = Lit(seed=3 * bool(checkpoint)), torch.utils.data.DataLoader(range(8))
-        trainer.fit(model, loader, loader, ckpt_path=checkpoint)
+        self.trainer = trainer(method, keeps or keeper(method))
+        self.trainer.fit(model, loader, loader, ckpt_path=checkpoint)
         return model
 
     @on(2)
@@ -106,6 +175,81 @@ class LightningTest(unittest.TestCase):
                 saved = Lit.load_from_checkpoint(f"{method}/epoch=1.ckpt", seed=1)
                 assert_same(saved, wanted)
                 assert_same(self.fitted(method, f"{method}/epoch=0.ckpt"), model, 0)
+
+    @on(2)
+    def test_links_and_fsspec_paths_resume_exactly_and_are_removed(self):
+        fsspec.register_implementation("bucket", Bucket)
+        wanted = self.fitted("diloco", keeps=keeper("bucket://run"))
+        with told(None):
+            assert_same(self.fitted("diloco", "bucket://run/epoch=0.ckpt"), wanted, 0)
+            self.trainer.strategy.remove_checkpoint("bucket://run/epoch=0.ckpt")
+            self.assertEqual(files("bucket"), ["epoch=1.ckpt", "epoch=1.ckpt.worker1"])
+            self.fitted("diloco", keeps=keeper("linked", save_last="link", every_n_train_steps=5))
+            self.assertTrue(os.path.islink("linked/last.ckpt"))
+            saved = self.trainer.strategy.load_checkpoint("linked/last.ckpt")
+            self.assertIn(f"worker {dist.get_rank()}", str(saved["optimizer_states"]))
+            dist.barrier()
+            self.trainer.strategy.remove_checkpoint("linked/last.ckpt")
+            self.assertEqual(files("linked"), ["epoch=1.ckpt", "epoch=1.ckpt.worker1"])
+
+    @on(2)
+    def test_files_beside_a_checkpoint_serve_unless_they_are_of_another_step(self):
+        wanted = self.fitted("gossip")
+        if dist.get_rank() == 0:  # as release 36e5f7e9 leaves a folder before a requeue
+            os.rename("gossip/epoch=0.ckpt", "hpc_ckpt_1.ckpt")
+            os.rename("gossip/starling_workers/epoch=0.ckpt.worker1", "hpc_ckpt_1.ckpt.worker1")
+        dist.barrier()
+        with told(None):
+            assert_same(self.fitted("gossip", "hpc"), wanted, 0)
+        if dist.get_rank() == 0:
+            os.rename("gossip/epoch=1.ckpt", "hpc_ckpt_1.ckpt")
+        dist.barrier()
+        saved = self.trainer.strategy.load_checkpoint("hpc_ckpt_1.ckpt")
+        self.assertIn("worker 0", str(saved["optimizer_states"]))
+        dist.barrier()
+        self.trainer.strategy.remove_checkpoint("hpc_ckpt_1.ckpt")
+        self.assertEqual(files("."), ["epoch=1.ckpt.worker1"])
+
+
+class FabricTest(unittest.TestCase):
+    def trained(self, method, load=False, as_dicts=False):
+        as_under_torchrun()
+        logging.disable(logging.WARNING)
+        strategy = "ddp" if method == "ddp" else starling.fabric.Strategy(**METHODS[method])
+        fabric = lightning.Fabric(accelerator="cpu", devices=2, strategy=strategy)
+        fabric.launch()
+        plain = net(seed=3 * load)
+        model, optimizer = fabric.setup(plain, adamw(plain))
+        state = {"model": model, "optimizer": optimizer, "step": 0}
+        if load:
+            fabric.load(f"{method}.ckpt", state)
+        for step in range(state["step"], 8):
+            sent = [one.bytes_sent for one in getattr(strategy, "models", ())]
+            with fabric.no_backward_sync(model):
+                fabric.backward(loss(model, 2 * step))
+            if method == "allreduce":
+                self.assertEqual([strategy.models[0].bytes_sent], sent)
+            fabric.backward(loss(model, 2 * step + 1))
+            optimizer.step()
+            optimizer.zero_grad()
+            if step == 3:
+                dicts = {"model": model.state_dict(), "optimizer": optimizer.state_dict()}
+                fabric.save(f"{method}.ckpt", {**(dicts if as_dicts else state), "step": 4})
+                (saved := net()).load_state_dict(fabric.load(f"{method}.ckpt")["model"])
+                assert_same(saved, mean(flat(plain)))
+        return plain
+
+    @on(2)
+    def test_allreduce_is_its_ddp_and_every_method_saves_the_average_and_resumes_exactly(self):
+        wanted = self.trained("ddp")
+        for method in METHODS:
+            with told(None):
+                end = self.trained(method, as_dicts=method == "gossip")
+                assert_same(self.trained(method, load=True), end, 0)
+            if method == "allreduce":
+                assert_same(end, wanted)
+            else:
+                self.assertGreater((flat(end) - mean(flat(end))).abs().max(), 1e-4)
 
 
 if __name__ == "__main__":

@@ -26,6 +26,7 @@ _MODULES: dict[str, str] = {
     "Worker": "_plugins._worker",
     "accelerate": "accelerate",
     "check": "_experiments._check",
+    "fabric": "fabric",
     "hf": "hf",
     "lightning": "lightning",
     "load": "results",
@@ -36,7 +37,7 @@ _MODULES: dict[str, str] = {
 }
 
 # Without these, so that help() and `import *` work where their frameworks are not installed.
-_OF_FRAMEWORKS = ("accelerate", "hf", "lightning")
+_OF_FRAMEWORKS = ("accelerate", "fabric", "hf", "lightning")
 __all__ = ["ConfigError", "Error", "RunError", *(n for n in _MODULES if n not in _OF_FRAMEWORKS)]
 
 _moved.forward()

@@ -1,4 +1,5 @@
 from starling import accelerate as accelerate
+from starling import fabric as fabric
 from starling import hf as hf
 from starling import lightning as lightning
 from starling import methods as methods

@@ -3,20 +3,24 @@
 import contextlib
 import functools
 import os
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from typing import Any
 
 import torch
 from torch.nn.parallel import DistributedDataParallel
 
 from starling import _config, _torch_internals
-from starling._errors import ConfigError
+from starling._errors import ConfigError, RunError
 from starling._loop._data_parallel import DataParallel
+from starling._loop._face import Face
 from starling._loop._wrapped import Reducing
-from starling._loop.model import _adoption
+from starling._loop.model import _adoption, _audits
 
 _TESTED = "accelerate 1.16"
-_NEEDS = [("accelerate:Accelerator.__init__", "_optimizers", "save_state() will fail")]
+_NEEDS = [
+    ("accelerate:Accelerator.__init__", "_optimizers", "save_state() will fail"),
+    ("accelerate.data_loader:", "DataLoaderDispatcher", "nothing warns of dispatch_batches"),
+]
 
 
 @contextlib.contextmanager
@@ -38,6 +42,66 @@ def _in_place_of_ddp(made: list[DataParallel], **options: Any) -> Iterator[None]
         torch.nn.parallel.DistributedDataParallel = DistributedDataParallel
 
 
+@contextlib.contextmanager
+def _averaged_for(call: str, faces: Iterable[Face]) -> Iterator[None]:
+    """Names the script's `call` in an error. Under DDP one process may make it alone."""
+    with contextlib.ExitStack() as stack:
+        try:
+            for face in faces:
+                stack.enter_context(face.averaged())
+        except RunError as error:
+            raise RunError(
+                f"{call} could not average the workers' models. Call it in every process, not only "
+                f"in the main one. The cause: {error}"
+            ) from error
+        yield
+
+
+def _warns_of_dispatch(accelerator: Any, loader: Any, faces: Iterable[Face]) -> bool:
+    if not any(kind.__name__ == "DataLoaderDispatcher" for kind in type(loader).__mro__):
+        return False
+    has_local_steps = any(face._own.base.session.facts.every_steps > 1 for face in faces)
+    if has_local_steps and accelerator.is_main_process:
+        _audits.warn(
+            "process 0 reads all batches and sends them to the others, so workers communicate in "
+            "every local step. Set dispatch_batches=False in the Trainer's accelerator_config or "
+            "in Accelerate's DataLoaderConfiguration"
+        )
+    return has_local_steps
+
+
+def _watch_loaders(accelerator: Any, wrappers: list[DataParallel]) -> None:
+    """Only backward() tells which loader is for training, and it may be prepared at any time."""
+    plain, has_warned = accelerator.backward, False
+
+    @functools.wraps(plain)
+    def backward(*arguments: Any, **options: Any) -> Any:
+        nonlocal has_warned
+        loader = accelerator.gradient_state.active_dataloader
+        has_warned = has_warned or _warns_of_dispatch(accelerator, loader, wrappers)
+        return plain(*arguments, **options)
+
+    accelerator.backward = backward
+
+
+def _check_wrapped(accelerator: Any, model: torch.nn.Module) -> None:
+    """Accelerate returns a model as it is if it has prepared it before."""
+    wrappers = [*accelerator._starling_wrappers, *model.modules()]
+    ours = {id(p) for one in wrappers if isinstance(one, DataParallel) for p in one.parameters()}
+    left = {id(p) for p in model.parameters() if p.requires_grad} - ours
+    groups = [group for one in accelerator._optimizers for group in one.param_groups]
+    in_ddp = any(type(module) is DistributedDataParallel for module in model.modules())
+    problem = (
+        f"Accelerate has returned a {type(model).__name__} without starling.DataParallel, so the "
+        "method would not train it. Pass the model before accelerator.prepare() or prepare_model() "
+        f"gets it; if you did, install {_TESTED}, with which Starling is tested"
+    )
+    if in_ddp or any(id(p) in left for group in groups for p in group["params"]):
+        raise ConfigError(problem)
+    if left:  # It may be a teacher or a moving average.
+        _audits.warn(f"{problem}. If it is not to be trained, call its requires_grad_(False)")
+
+
 def _own_file(accelerator: Any, folder: str) -> str:
     return os.path.join(folder, f"starling_{accelerator.process_index}.pt")
 
@@ -49,15 +113,14 @@ def _checkpoint_each_worker(accelerator: Any, wrappers: list[DataParallel]) -> N
     def save(_: Any, weights: list[dict[str, Any]], folder: str) -> None:
         if all(isinstance(wrapper._own, Reducing) for wrapper in wrappers):
             return
-        states = [optimizer.state_dict() for optimizer in accelerator._optimizers]
-        torch.save(states, _own_file(accelerator, folder))
-        with contextlib.ExitStack() as stack:
-            for wrapper in wrappers:
-                stack.enter_context(wrapper.averaged())
+        with _averaged_for("accelerator.save_state()", wrappers):
             for own in weights:  # They share the models' memory.
                 copies: dict[Any, torch.Tensor] = {}  # so that tied weights stay tied
                 for name, tensor in own.items():
                     own[name] = copies.setdefault((tensor.data_ptr(), tensor.shape), tensor.clone())
+        # Only now, so that a call that fails leaves an earlier checkpoint in this folder whole.
+        states = [optimizer.state_dict() for optimizer in accelerator._optimizers]
+        torch.save(states, _own_file(accelerator, folder))
 
     plain_load = accelerator.load_state
 
@@ -82,7 +145,7 @@ def prepare(accelerator: Any, *objects: Any, method: _config.Config, **options: 
             accelerator, model, optimizer, loader, method="methods/diloco")
 
     `accelerator.save_state` then saves the average as the model, and a file with each worker's own
-    state, from which `load_state` resumes exactly.
+    state, from which `load_state` resumes exactly. All processes must call it.
 
     Args:
         accelerator: An `accelerate.Accelerator` for several GPUs or CPU processes.
@@ -100,15 +163,10 @@ def prepare(accelerator: Any, *objects: Any, method: _config.Config, **options: 
     if not hasattr(accelerator, "_starling_wrappers"):
         accelerator._starling_wrappers = []
         _checkpoint_each_worker(accelerator, accelerator._starling_wrappers)
+        _watch_loaders(accelerator, accelerator._starling_wrappers)
     with _in_place_of_ddp(accelerator._starling_wrappers, method=method, **options):
         prepared = accelerator.prepare(*objects)
     for one in prepared if len(objects) != 1 else [prepared]:
-        if isinstance(one, torch.nn.Module) and any(
-            type(module) is DistributedDataParallel for module in one.modules()
-        ):
-            raise ConfigError(
-                "Accelerate has put a model into plain DistributedDataParallel, which would ignore "
-                "the method. Pass the model before accelerator.prepare() gets it; if you did, "
-                f"install {_TESTED}, with which Starling is tested"
-            )
+        if isinstance(one, torch.nn.Module):
+            _check_wrapped(accelerator, one)
     return prepared

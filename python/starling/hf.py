@@ -11,6 +11,7 @@ from starling import _config, _torch_internals
 from starling._errors import ConfigError
 from starling._loop._optimizer import Optimizer
 from starling._loop.model import _adoption
+from starling.accelerate import _averaged_for, _warns_of_dispatch
 from starling.accelerate import prepare as prepare
 
 _T = TypeVar("_T")
@@ -30,8 +31,9 @@ class _Events(transformers.TrainerCallback):
     def __init__(self, trainer: "Trainer") -> None:
         self._trainer = trainer
 
-    def on_train_begin(self, *_: Any, **__: Any) -> None:
-        self._trainer._optimizer()
+    def on_train_begin(self, *_: Any, train_dataloader: Any = None, **__: Any) -> None:
+        trainer = self._trainer
+        _warns_of_dispatch(trainer.accelerator, train_dataloader, [trainer._optimizer()])
 
     def on_train_end(self, *_: Any, **__: Any) -> None:
         if self._trainer.starling is not None and not self._trainer._options.get("legacy"):
@@ -131,19 +133,19 @@ class Trainer(transformers.Trainer):
             self._optimizer()
         return self.optimizer
 
-    def _averaged(self) -> contextlib.AbstractContextManager[Any]:
-        return contextlib.nullcontext() if self.starling is None else self.starling.averaged()
+    def _averaged(self, call: str) -> contextlib.AbstractContextManager[Any]:
+        return _averaged_for(f"trainer.{call}()", [] if self.starling is None else [self.starling])
 
     def evaluate(self, *arguments: Any, **options: Any) -> Any:
-        with self._averaged():
+        with self._averaged("evaluate"):
             return super().evaluate(*arguments, **options)
 
     def predict(self, *arguments: Any, **options: Any) -> Any:
-        with self._averaged():
+        with self._averaged("predict"):
             return super().predict(*arguments, **options)
 
     def save_model(self, *arguments: Any, **options: Any) -> None:
-        with self._averaged():
+        with self._averaged("save_model"):
             super().save_model(*arguments, **options)
 
     def _load_best_model(self) -> None:

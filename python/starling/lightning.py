@@ -2,11 +2,12 @@
 
 import contextlib
 import os
+import re
 from typing import Any
 
 import torch
 
-from starling import _config, _torch_internals
+from starling import _config, _torch_internals, _worker_files
 from starling._loop._data_parallel import DataParallel
 
 try:
@@ -21,13 +22,27 @@ _NEEDS = [
 ]
 
 
+def _meant(path: Any) -> Any:
+    """Lightning takes a file hpc_ckpt_1.ckpt.worker2 of release 36e5f7e9 for hpc_ckpt_12.ckpt."""
+    folder, name = os.path.split(str(path))
+    if not (asked := re.fullmatch(r"hpc_ckpt_(\d+)\.ckpt", name)):
+        return path
+    system, inside = _worker_files.located(path)
+    names = [os.path.basename(one) for one in system.glob(os.path.dirname(inside) + "/hpc_ckpt_*")]
+    versions = {one: int("0" + re.sub(r"\D", "", one)) for one in names}
+    whole = [one for one in names if one.endswith(".ckpt")]
+    if name in whole or not whole or int(asked[1]) != max(versions.values()):
+        return path
+    return os.path.join(folder, max(whole, key=versions.__getitem__))
+
+
 class Strategy(DDPStrategy):
     """Takes the place of `strategy="ddp"`.
 
         Trainer(strategy=starling.lightning.Strategy("methods/diloco"), devices=4)
 
     Validation uses the average of the workers' models, and `fit` ends with it. A checkpoint holds
-    that average, and has a file beside it with each worker's own state.
+    that average, and each worker's own state is in the folder `starling_workers` beside it.
 
     Args:
         method: A recipe's name, a config file or a dict, as for `starling.Optimizer`.
@@ -68,29 +83,21 @@ class Strategy(DDPStrategy):
             state.update({k: v.clone() for k, v in state.items() if isinstance(v, torch.Tensor)})
         return state
 
-    def _own_file(self, path: Any) -> str:
-        return f"{os.fspath(path)}.worker{self.global_rank}"
-
-    def _has_own_file(self, path: Any) -> bool:
-        return self.global_rank > 0 and os.path.exists(self._own_file(path))
-
     def save_checkpoint(
         self, checkpoint: dict[str, Any], filepath: Any, storage_options: Any = None
     ) -> None:
         super().save_checkpoint(checkpoint, filepath, storage_options)
-        states = checkpoint.get("optimizer_states", [])
-        if self.global_rank > 0 and any("starling" in one["param_groups"][0] for one in states):
-            own = {"optimizer_states": states}
-            self.checkpoint_io.save_checkpoint(own, self._own_file(filepath), storage_options)
+        io = self.checkpoint_io
+        _worker_files.save(io, checkpoint, filepath, self.global_rank, storage_options)
 
     def load_checkpoint(self, checkpoint_path: Any, *arguments: Any, **options: Any) -> Any:
-        checkpoint = super().load_checkpoint(checkpoint_path, *arguments, **options)
-        if self._has_own_file(checkpoint_path):
-            own = super().load_checkpoint(self._own_file(checkpoint_path), *arguments, **options)
-            checkpoint.update(own)
-        return checkpoint
+        plain = super().load_checkpoint
+        return _worker_files.load(
+            lambda path: plain(path, *arguments, **options),
+            _meant(checkpoint_path),
+            self.global_rank,
+        )
 
     def remove_checkpoint(self, filepath: Any) -> None:
         super().remove_checkpoint(filepath)
-        if self._has_own_file(filepath):
-            self.checkpoint_io.remove_checkpoint(self._own_file(filepath))
+        _worker_files.remove(self.checkpoint_io, filepath, self.global_rank)

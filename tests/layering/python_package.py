@@ -14,10 +14,10 @@ LAYERS = """
     topologies
     _gpu _comm _plugins methods
     _loop/model _loop/engine _loop/checkpoints _loop/profiling _loop/stepping _loop
-    accelerate hf lightning _experiments results runs _cli __main__
+    _worker_files accelerate fabric hf lightning _experiments results runs _cli __main__
 """.split()
 INTERNALS = ROOT + "_torch_internals.py"
-ADAPTERS = [ROOT + name for name in ("accelerate.py", "hf.py", "lightning.py")]
+ADAPTERS = [ROOT + name for name in ("accelerate.py", "fabric.py", "hf.py", "lightning.py")]
 # Of Python itself.
 NOT_OF_TORCH = {"_getframe"}
 # Fields of other libraries' objects that ours have too, and `w.x`, which `-=` changes in place.

@@ -1,0 +1,103 @@
+"""A strategy for Lightning Fabric, with one of Starling's methods in place of DDP."""
+
+import contextlib
+import copy
+import functools
+import types
+from collections.abc import Iterator
+from typing import Any
+
+import torch
+
+from starling import _config, _torch_internals, _worker_files
+from starling._loop._data_parallel import DataParallel
+
+try:
+    from lightning.fabric.strategies import DDPStrategy
+except ImportError:
+    from lightning_fabric.strategies import DDPStrategy
+
+_TESTED = "lightning 2.6"
+_DDP = f"{DDPStrategy.__module__}:DDPStrategy"
+_NEEDS = [
+    (_DDP, "_determine_ddp_device_ids", "setup() will fail"),
+    (_DDP, "_convert_stateful_objects_in_state", "save() will fail"),
+    (f"{_DDP}.__init__", "_ddp_kwargs", "setup() will fail"),
+]
+
+
+def _snapshot(value: Any, copies: dict[Any, torch.Tensor]) -> Any:
+    """Copies the tensors in dicts and lists to the host. Tied ones stay tied."""
+    if type(value) in (torch.Tensor, torch.nn.Parameter) and value.layout == torch.strided:
+        key = value.device, value.data_ptr(), value.dtype, value.shape, value.stride()
+        return copies.setdefault(key, value.detach().to("cpu", copy=True))
+    if isinstance(value, dict | list):
+        value = copy.copy(value)  # A state_dict has attributes too.
+        for name in list(value) if isinstance(value, dict) else range(len(value)):
+            value[name] = _snapshot(value[name], copies)
+    return value
+
+
+class Strategy(DDPStrategy):
+    """Takes the place of Fabric's `strategy="ddp"`.
+
+        Fabric(strategy=starling.fabric.Strategy("methods/diloco"), devices=4)
+
+    `fabric.save` writes the average of the workers' models, and a file with each worker's own
+    state, from which `fabric.load` resumes exactly.
+
+    Args:
+        method: A recipe's name, a config file or a dict, as for `starling.Optimizer`.
+        **options: Those of Fabric's DDPStrategy and of `starling.DataParallel`, such as `set`.
+    """
+
+    checkpoint_io: Any
+
+    def __init__(self, method: _config.Config, **options: Any) -> None:
+        _torch_internals.expect(_NEEDS, _TESTED)
+        super().__init__(method=method, **options)
+        self._models: list[DataParallel] = []
+
+    @property
+    def models(self) -> list[DataParallel]:
+        """The `starling.DataParallel` of each module that was set up, which Fabric's hides."""
+        return [model for model in self._models if not model._own.base.session.has_ended]
+
+    @contextlib.contextmanager
+    def averaged(self) -> Iterator[None]:
+        """Inside, each of `models` is the average of all workers'. All processes must enter."""
+        with contextlib.ExitStack() as stack:
+            for model in self.models:
+                stack.enter_context(model.averaged())
+            yield
+
+    def setup_module(self, module: torch.nn.Module) -> DataParallel:
+        model = DataParallel(module, self._determine_ddp_device_ids(), **self._ddp_kwargs)
+        self._models = [*self.models, model]
+        return model
+
+    def save_checkpoint(
+        self, path: Any, state: dict[str, Any], storage_options: Any = None, filter: Any = None
+    ) -> None:
+        # Files are written outside: a state_dict that the script took shares the weights' memory.
+        with self.averaged():
+            state = self._convert_stateful_objects_in_state(state, filter=filter or {})
+            for key, value in state.items() if self.is_global_zero else ():
+                state[key] = value if _worker_files.steps_in(value) else _snapshot(value, {})
+        if self.is_global_zero:
+            self.checkpoint_io.save_checkpoint(state, path, storage_options)
+        _worker_files.save(self.checkpoint_io, state, path, self.global_rank, storage_options)
+
+    def load_checkpoint(self, path: Any, *arguments: Any, **options: Any) -> Any:
+        io = self.checkpoint_io
+
+        def load(path: Any, **options: Any) -> Any:
+            read = functools.partial(io.load_checkpoint, **options)
+            return _worker_files.load(read, path, self.global_rank)
+
+        # Fabric reads and restores in one call, and no optimizer may get another worker's state.
+        self.checkpoint_io = types.SimpleNamespace(load_checkpoint=load)
+        try:
+            return super().load_checkpoint(path, *arguments, **options)
+        finally:
+            self.checkpoint_io = io
