@@ -13,6 +13,7 @@ from unittest import mock
 
 import faces
 import starling.accelerate
+import starling.fabric
 import starling.hf
 import starling.lightning
 import torch
@@ -26,7 +27,7 @@ from torch.nn.parallel import DistributedDataParallel
 from torch.utils.checkpoint import checkpoint
 from workers import net, on
 
-ADAPTERS = [starling.accelerate, starling.hf, starling.lightning]
+ADAPTERS = [starling.accelerate, starling.fabric, starling.hf, starling.lightning]
 
 
 def warnings_of(call):

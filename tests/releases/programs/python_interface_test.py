@@ -30,7 +30,8 @@ VARIADIC = (Parameter.VAR_POSITIONAL, Parameter.VAR_KEYWORD)
 sys.modules["transformers"] = types.SimpleNamespace(
     Trainer=type("Trainer", (), {"__module__": "transformers"}), TrainerCallback=object
 )
-sys.modules["lightning.pytorch.strategies"] = types.SimpleNamespace(DDPStrategy=object)
+for _half in "fabric", "pytorch":
+    sys.modules[f"lightning.{_half}.strategies"] = types.SimpleNamespace(DDPStrategy=object)
 
 
 def is_ours(thing):
