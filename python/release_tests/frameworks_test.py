@@ -3,6 +3,8 @@
 import logging
 import os
 import pathlib
+import signal
+import time
 import unittest
 from unittest import mock
 
@@ -16,6 +18,8 @@ import torch
 import torch.distributed as dist
 from faces import METHODS, adamw, started, told
 from fsspec.implementations.dirfs import DirFileSystem
+from lightning.pytorch.plugins.environments import SLURMEnvironment
+from lightning.pytorch.utilities.exceptions import SIGTERMException
 from workers import assert_same, flat, loss, mean, net, on, train
 
 
@@ -211,6 +215,57 @@ class LightningTest(unittest.TestCase):
         self.assertEqual(files("."), ["epoch=1.ckpt.worker1"])
 
 
+class Signalled(Lit):
+    """Worker 1 gets a signal in its step 2, while worker 0 is in its step 3."""
+
+    def __init__(self, number):
+        super().__init__(0)
+        self.number = number
+
+    def training_step(self, batch, index):
+        place = self.global_rank, self.global_step + 1
+        if place == (0, 3):
+            pathlib.Path("ahead").touch()
+        elif place == (1, 2):
+            while not os.path.exists("ahead"):
+                time.sleep(0.01)
+            signal.raise_signal(self.number)
+        return super().training_step(batch, index)
+
+
+class SignalTest(unittest.TestCase):
+    def fit(self, model, *callbacks, batches=16, **options):
+        made = trainer("diloco", *callbacks, accumulate_grad_batches=2, **options)
+        made.fit(model, torch.utils.data.DataLoader(range(batches)))
+        return model
+
+    @on(2)
+    def test_sigterm_to_one_worker_ends_all_at_a_checkpoint(self):
+        wanted = self.fit(Lit(0))
+        with self.assertRaises(SIGTERMException):
+            self.fit(Signalled(signal.SIGTERM), keeper("a", save_on_exception=True))
+        self.assertEqual(files("a"), ["epoch=0.ckpt", "epoch=0.ckpt.worker1"])
+        self.assertEqual(torch.load("a/epoch=0.ckpt")["global_step"], 3)
+        resumed, model = trainer("diloco", accumulate_grad_batches=2), Lit(1)
+        with told(None):
+            resumed.fit(model, torch.utils.data.DataLoader(range(16)), ckpt_path="a/epoch=0.ckpt")
+        assert_same(model, wanted, 0)
+
+    @on(2)
+    def test_slurms_signal_to_one_worker_saves_and_requeues_once(self):
+        wanted, rank = self.fit(Lit(0), batches=12), str(dist.get_rank())
+        os.environ.update(SLURM_NTASKS="2", SLURM_NTASKS_PER_NODE="2", SLURM_JOB_ID="7")
+        os.environ.update(SLURM_PROCID=rank, SLURM_LOCALID=rank, SLURM_NODEID="0")
+        scontrol = "lightning.pytorch.trainer.connectors.signal_connector.call"
+        with mock.patch(scontrol, return_value=0) as call:
+            first = self.fit(Signalled(signal.SIGUSR1), batches=12, plugins=[SLURMEnvironment()])
+        self.assertEqual(call.call_count, rank == "0")
+        self.assertEqual(files("."), ["hpc_ckpt_1.ckpt", "hpc_ckpt_1.ckpt.worker1"])
+        assert_same(first, wanted, 0)
+        with told(None):
+            assert_same(self.fit(Lit(1), batches=12, plugins=[SLURMEnvironment()]), wanted, 0)
+
+
 class FabricTest(unittest.TestCase):
     def trained(self, method, load=False, as_dicts=False):
         as_under_torchrun()
@@ -237,7 +292,10 @@ class FabricTest(unittest.TestCase):
                 fabric.save(f"{method}.ckpt", {**(dicts if as_dicts else state), "step": 4})
                 (saved := net()).load_state_dict(fabric.load(f"{method}.ckpt")["model"])
                 assert_same(saved, mean(flat(plain)))
-        return plain
+        own = flat(plain)
+        for one in getattr(strategy, "models", ()):
+            one.average()
+        return own
 
     @on(2)
     def test_allreduce_is_its_ddp_and_every_method_saves_the_average_and_resumes_exactly(self):
@@ -249,7 +307,7 @@ class FabricTest(unittest.TestCase):
             if method == "allreduce":
                 assert_same(end, wanted)
             else:
-                self.assertGreater((flat(end) - mean(flat(end))).abs().max(), 1e-4)
+                self.assertGreater((end - mean(end)).abs().max(), 1e-4)
 
 
 if __name__ == "__main__":

@@ -3,9 +3,11 @@
 import os
 import pathlib
 import re
+import signal
 import subprocess
 import sys
 import tempfile
+import time
 import unittest
 
 import datasets
@@ -21,6 +23,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT / "python/loop"))
 
 import starling.hf  # noqa: E402
+from faces import told  # noqa: E402
 from workers import assert_same, flat, mean, on  # noqa: E402
 
 TOKENS = torch.randint(30, (96, 6), generator=torch.Generator().manual_seed(0))
@@ -58,6 +61,11 @@ def trained(*arguments, checkpoint=None, **options):
     made.train(checkpoint)
     dist.barrier()
     return made
+
+
+def until(condition):
+    while not condition():
+        time.sleep(0.01)
 
 
 class TrainerTest(unittest.TestCase):
@@ -164,6 +172,51 @@ class TrainerTest(unittest.TestCase):
         self.assertGreater((flat(first) - flat(wanted)).abs().max(), 1e-3)
         assert_same(first, mean(flat(first)), 0)
         assert_same(sft("c", "b/checkpoint-4", **diloco), first, 0)
+
+    @on(2)
+    def test_sigterm_to_the_worker_that_is_behind_saves_the_furthest_step(self):
+        class Staggered(transformers.TrainerCallback):
+            """Worker 1 gets the signal in its step 2, while worker 0 is in its step 5."""
+
+            def on_pre_optimizer_step(self, args, state, control, **_):
+                place = args.process_index, state.global_step + 1
+                if place == (0, 5):
+                    pathlib.Path("ahead").touch()
+                    until(lambda: os.path.exists("caught up"))
+                elif place == (1, 2):
+                    until(lambda: os.path.exists("ahead"))
+                    signal.raise_signal(signal.SIGTERM)
+                    until(lambda: manager.is_checkpoint_requested)
+                elif place == (1, 3):
+                    pathlib.Path("caught up").touch()
+
+        method = {"method": "methods/diloco", "set": {"mixing.every_steps": 6}}
+        settings = {"enable_jit_checkpoint": True, "save_strategy": "no"}
+        wanted = trained(starling.hf.Trainer, "a", settings, **method).model
+        first = trainer(starling.hf.Trainer, "b", settings, callbacks=[Staggered()], **method)
+        callbacks = first.callback_handler.callbacks
+        (manager,) = (one.jit_manager for one in callbacks if hasattr(one, "jit_manager"))
+        manager.kill_wait = 0
+        first.train()
+        self.assertEqual(os.listdir("b"), ["checkpoint-5"])
+        self.assertNotIn("checkpoint-is-incomplete.txt", os.listdir("b/checkpoint-5"))
+        with told(None):
+            resumed = trained(starling.hf.Trainer, "b", settings, checkpoint=True, **method)
+        assert_same(resumed.model, wanted, 0)
+
+    @on(2)
+    def test_dispatched_batches_get_a_warning_and_a_save_of_one_process_is_named(self):
+        class Saves(transformers.TrainerCallback):
+            def on_step_end(self, args, state, control, **_):
+                if state.is_world_process_zero:
+                    made.save_model("alone")
+
+        settings = {"accelerator_config": {"dispatch_batches": True}}
+        with told("dispatch_batches=False"):
+            trained(starling.hf.Trainer, "a", settings, method="methods/diloco")
+        made = trainer(starling.hf.Trainer, "b", callbacks=[Saves()], method="methods/gossip")
+        with self.assertRaisesRegex(starling.RunError, ["save_model", "step"][dist.get_rank()]):
+            made.train()
 
     @on(2)
     def test_refusals(self):

@@ -14,8 +14,8 @@ _FOLDER = "starling_workers"
 
 def steps_in(value: Any) -> list[int]:
     """Returns the step of each state of Starling's that `value` holds, at any depth."""
-    if isinstance(value, Mapping):
-        if "params" in value and KEY in value:
+    if isinstance(value, dict):
+        if "params" in value and isinstance(value.get(KEY), dict) and "steps" in value[KEY]:
             return [value[KEY]["steps"]]
         value = list(value.values())
     is_sequence = isinstance(value, list | tuple)

@@ -9,12 +9,12 @@ from typing import Any
 import torch
 from torch.nn.parallel import DistributedDataParallel
 
-from starling import _config, _torch_internals
+from starling import _config, _torch_internals, _warnings
 from starling._errors import ConfigError, RunError
 from starling._loop._data_parallel import DataParallel
 from starling._loop._face import Face
 from starling._loop._wrapped import Reducing
-from starling._loop.model import _adoption, _audits
+from starling._loop.model import _adoption
 
 _TESTED = "accelerate 1.16"
 _NEEDS = [
@@ -51,8 +51,8 @@ def _averaged_for(call: str, faces: Iterable[Face]) -> Iterator[None]:
                 stack.enter_context(face.averaged())
         except RunError as error:
             raise RunError(
-                f"{call} could not average the workers' models. Call it in every process, not only "
-                f"in the main one. The cause: {error}"
+                f"{call} could not average the workers' models. Every process must call it, not "
+                f"only the main one. The cause: {error}"
             ) from error
         yield
 
@@ -62,7 +62,7 @@ def _warns_of_dispatch(accelerator: Any, loader: Any, faces: Iterable[Face]) -> 
         return False
     has_local_steps = any(face._own.base.session.facts.every_steps > 1 for face in faces)
     if has_local_steps and accelerator.is_main_process:
-        _audits.warn(
+        _warnings.warn(
             "process 0 reads all batches and sends them to the others, so workers communicate in "
             "every local step. Set dispatch_batches=False in the Trainer's accelerator_config or "
             "in Accelerate's DataLoaderConfiguration"
@@ -99,7 +99,7 @@ def _check_wrapped(accelerator: Any, model: torch.nn.Module) -> None:
     if in_ddp or any(id(p) in left for group in groups for p in group["params"]):
         raise ConfigError(problem)
     if left:  # It may be a teacher or a moving average.
-        _audits.warn(f"{problem}. If it is not to be trained, call its requires_grad_(False)")
+        _warnings.warn(f"{problem}. If it is not to be trained, call its requires_grad_(False)")
 
 
 def _own_file(accelerator: Any, folder: str) -> str:

@@ -1,5 +1,6 @@
 """A strategy for Lightning Fabric, with one of Starling's methods in place of DDP."""
 
+import collections
 import contextlib
 import copy
 import functools
@@ -31,7 +32,7 @@ def _snapshot(value: Any, copies: dict[Any, torch.Tensor]) -> Any:
     if type(value) in (torch.Tensor, torch.nn.Parameter) and value.layout == torch.strided:
         key = value.device, value.data_ptr(), value.dtype, value.shape, value.stride()
         return copies.setdefault(key, value.detach().to("cpu", copy=True))
-    if isinstance(value, dict | list):
+    if type(value) in (dict, collections.OrderedDict, list):
         value = copy.copy(value)  # A state_dict has attributes too.
         for name in list(value) if isinstance(value, dict) else range(len(value)):
             value[name] = _snapshot(value[name], copies)

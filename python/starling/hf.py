@@ -1,6 +1,7 @@
 """Hugging Face's Trainer, with one of Starling's methods in place of DistributedDataParallel."""
 
 import contextlib
+import functools
 import os
 from typing import Any, TypeVar
 
@@ -16,11 +17,14 @@ from starling.accelerate import prepare as prepare
 
 _T = TypeVar("_T")
 _TESTED = "transformers 5.27"
+_TORN = "SIGTERM may find the workers in different steps"
 _NEEDS = [
     ("transformers:Trainer", "_save_optimizer_and_scheduler", "checkpoints lack workers' states"),
     ("transformers:Trainer", "_load_optimizer_and_scheduler", "a resume is not exact"),
     ("transformers:Trainer", "_load_best_model", "the best model may be averaged with others"),
     ("transformers:Trainer", "create_accelerator_and_postprocess", "training will fail"),
+    ("transformers:Trainer", "_save_checkpoint", "enable_jit_checkpoint will fail"),
+    ("transformers.trainer_jit_checkpoint:JITCheckpointCallback.__init__", "jit_manager", _TORN),
     ("accelerate:Accelerator", "prepare_model no_sync", "training will fail"),
 ]
 
@@ -34,6 +38,25 @@ class _Events(transformers.TrainerCallback):
     def on_train_begin(self, *_: Any, train_dataloader: Any = None, **__: Any) -> None:
         trainer = self._trainer
         _warns_of_dispatch(trainer.accelerator, train_dataloader, [trainer._optimizer()])
+        for callback in trainer.callback_handler.callbacks:
+            # That of enable_jit_checkpoint saves wherever its own process notices the signal.
+            if (manager := getattr(callback, "jit_manager", None)) is not None:
+                callback.on_step_end = functools.partial(self._save_on_signal, manager)
+                for event in "on_step_begin", "on_pre_optimizer_step", "on_epoch_end":
+                    setattr(callback, event, lambda *_, **__: None)
+
+    def _save_on_signal(self, manager: Any, args: Any, state: Any, control: Any, **_: Any) -> None:
+        trainer = self._trainer
+        if not trainer._optimizer().should_stop(manager.is_checkpoint_requested):
+            return
+        control.should_save, control.should_training_stop = False, True
+        # The manager marks the folder as incomplete, and processes would race to remove that mark.
+        if args.should_save:
+            manager.execute_jit_checkpoint()
+        else:
+            trainer._save_checkpoint(trainer.model, trial=None)
+        trainer.accelerator.wait_for_everyone()
+        manager.is_checkpoint_requested = False
 
     def on_train_end(self, *_: Any, **__: Any) -> None:
         if self._trainer.starling is not None and not self._trainer._options.get("legacy"):

@@ -3,6 +3,7 @@
 import contextlib
 import os
 import re
+import signal
 from typing import Any
 
 import torch
@@ -16,7 +17,14 @@ except ImportError:
     from pytorch_lightning.strategies import DDPStrategy
 
 _TESTED = "lightning 2.6"
+_TRAINER = DDPStrategy.__module__.partition(".strategies")[0]
+_CONNECTOR = f"{_TRAINER}.trainer.connectors.signal_connector:_SignalConnector"
+_LOOP = f"{_TRAINER}.loops.training_epoch_loop:_TrainingEpochLoop"
+_TORN = "a signal may find the workers in different steps"
 _NEEDS = [
+    (f"{_TRAINER}:Trainer.__init__", "_signal_connector", _TORN),
+    (_CONNECTOR, "_sigterm_notifier_fn _slurm_sigusr_handler_fn", _TORN),
+    (_LOOP, "_broadcast_sigterm_tensor", _TORN),
     (f"{DDPStrategy.__module__}:DDPStrategy", "_setup_model", "plain DDP will refuse the method"),
     (f"{DDPStrategy.__module__}:DDPStrategy.__init__", "_ddp_kwargs", "training will fail"),
 ]
@@ -36,6 +44,45 @@ def _meant(path: Any) -> Any:
     return os.path.join(folder, max(whole, key=versions.__getitem__))
 
 
+class _Signals:
+    """Puts off Lightning's handlers until all workers are after the same step.
+
+    It takes the place of Lightning's check for SIGTERM, which is a collective before each batch.
+    """
+
+    def __init__(self, trainer: Any, model: DataParallel) -> None:
+        self._trainer, self._model = trainer, model
+        self._connector, self._loop = trainer._signal_connector, trainer.fit_loop.epoch_loop
+        self._requeue = self._connector._slurm_sigusr_handler_fn
+        self._terminate = self._loop._broadcast_sigterm_tensor
+        self._seen: set[str] = set()
+        self._connector._sigterm_notifier_fn = lambda *_: self._seen.add("terminate")
+        self._connector._slurm_sigusr_handler_fn = lambda *_: self._seen.add("requeue")
+        self._loop._broadcast_sigterm_tensor = self._before_batch
+
+    def _anywhere(self, what: str) -> bool:
+        return self._trainer.strategy.reduce_boolean_decision(what in self._seen, all=False)
+
+    def _before_batch(self) -> None:
+        trainer = self._trainer
+        if self._loop.batch_progress.current.ready % trainer.accumulate_grad_batches:
+            return
+        if not self._model.should_stop(bool(self._seen)):
+            return
+        if self._anywhere("requeue"):  # Training goes on until Slurm ends it.
+            number = getattr(trainer.strategy.cluster_environment, "requeue_signal", signal.SIGUSR1)
+            self._requeue(number, None)
+            self._seen.discard("requeue")
+        if self._anywhere("terminate"):
+            self._connector.received_sigterm = True
+            self._terminate()
+
+    def close(self) -> None:
+        self._connector.received_sigterm |= "terminate" in self._seen
+        del self._connector._sigterm_notifier_fn, self._connector._slurm_sigusr_handler_fn
+        del self._loop._broadcast_sigterm_tensor
+
+
 class Strategy(DDPStrategy):
     """Takes the place of `strategy="ddp"`.
 
@@ -43,6 +90,7 @@ class Strategy(DDPStrategy):
 
     Validation uses the average of the workers' models, and `fit` ends with it. A checkpoint holds
     that average, and each worker's own state is in the folder `starling_workers` beside it.
+    SIGTERM and Slurm's signal to requeue take effect when all workers are after the same step.
 
     Args:
         method: A recipe's name, a config file or a dict, as for `starling.Optimizer`.
@@ -53,6 +101,14 @@ class Strategy(DDPStrategy):
         _torch_internals.expect(_NEEDS, _TESTED)
         super().__init__(method=method, **options)
         self._in_validation = contextlib.ExitStack()
+        self._signals: _Signals | None = None
+
+    def setup(self, trainer: Any) -> None:
+        super().setup(trainer)
+        # Where a name is missing, a warning has said so, and Lightning's handlers stay as they are.
+        if isinstance(self.model, DataParallel) and self.world_size > 1:
+            with contextlib.suppress(AttributeError):
+                self._signals = _Signals(trainer, self.model)
 
     def _setup_model(self, model: torch.nn.Module) -> DataParallel:
         return DataParallel(model, device_ids=self.determine_ddp_device_ids(), **self._ddp_kwargs)
@@ -75,6 +131,9 @@ class Strategy(DDPStrategy):
 
     def teardown(self) -> None:
         self._in_validation.close()
+        if self._signals is not None:
+            self._signals.close()
+            self._signals = None
         super().teardown()
 
     def lightning_module_state_dict(self) -> dict[str, Any]:
