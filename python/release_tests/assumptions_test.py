@@ -189,20 +189,23 @@ class OptimizersTest(unittest.TestCase):
         def plain(model):
             return torch.optim.AdamW(model.parameters(), 0.02)
 
-        def start(face, make):
+        def start(face, make, method):
             model = net()
             return wrap(face, model, make(model), method)
 
         makers = [Container, lambda model: Sharing(Sharing(plain(model)))]
         for method in "diloco", "gossip":
-            wanted = train(*start("plain", plain)[:2])
+            wanted = train(*start("plain", plain, method)[:2])
             for face, make in itertools.product(FACES, makers):
                 with told(None):
-                    loop = start(face, make)
+                    loop = start(face, make, method)
                     train(*loop[:2], range(4))
                     saved = copy.deepcopy([part.state_dict() for part in loop[:2]])
-                    loop = start(face, make)
+                    loop, again = start(face, make, method), copy.deepcopy(saved)
                     for part, state in zip(loop[:2], saved, strict=True):
+                        part.load_state_dict(state)
+                    assert_same(train(*loop[:2], range(4, 9)), wanted)
+                    for part, state in zip(loop[:2], again, strict=True):  # a rollback
                         part.load_state_dict(state)
                     assert_same(train(*loop[:2], range(4, 9)), wanted)
 

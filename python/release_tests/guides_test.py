@@ -7,6 +7,7 @@ import re
 import shutil
 import tempfile
 import unittest
+import warnings
 
 import forked_job
 import site_jobs
@@ -45,6 +46,7 @@ def numbers(text):
 class GuidesTest(unittest.TestCase):
     def setUp(self):
         os.environ["CUDA_VISIBLE_DEVICES"] = ""
+        warnings.filterwarnings("error", "starling")  # unittest restores the filters.
         folder = tempfile.TemporaryDirectory()
         self.addCleanup(folder.cleanup)
         self.addCleanup(os.chdir, os.getcwd())

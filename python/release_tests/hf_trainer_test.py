@@ -9,6 +9,7 @@ import sys
 import tempfile
 import time
 import unittest
+import warnings
 
 import datasets
 import forked_job
@@ -242,12 +243,13 @@ def torchrun(processes, script, *flags, folder):
         text=True,
         timeout=600,
     )
-    assert done.returncode == 0, done.stderr
+    assert done.returncode == 0 and "Warning: starling" not in done.stderr, done.stderr
     return done.stdout
 
 
 class ExamplesTest(unittest.TestCase):
     def assert_learns(self, script, processes, run=forked_job.run):
+        warnings.filterwarnings("error", "starling")  # unittest restores the filters.
         with tempfile.TemporaryDirectory() as folder:
             printed = run(processes, ROOT / "docs/own_loop" / script, "--steps=32", folder=folder)
         loss = float(re.search(r"validation loss ([\d.]+)", printed)[1])

@@ -43,11 +43,9 @@ class StopTest(unittest.TestCase):
         for face in FACES:
             signals.clear()
             loop = started(face, "diloco", **LONG)
-            passes = itertools.count(1)
+            passes, key = itertools.count(1), f"{face}/{dist.get_rank()}"
             loop.model.register_forward_hook(
-                lambda *_, n=passes, key=f"{face}/{dist.get_rank()}": (
-                    store.set(key, "in step 8") if next(n) == 8 else None
-                )
+                lambda *_, n=passes, key=key: store.set(key, "in step 8") if next(n) == 8 else None
             )
             self.assertEqual(until_stop(loop, asks), 8)
 

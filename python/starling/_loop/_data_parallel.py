@@ -1,125 +1,45 @@
 """starling.DataParallel: the module that takes the place of DistributedDataParallel."""
 
 import contextlib
-import inspect
+import dataclasses
 import os
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from typing import Any, NoReturn
 
 import torch
 import torch.distributed as dist
 from torch.nn.parallel import DistributedDataParallel
 
-from starling import _config, _torch_internals, _warnings
-from starling._comm._team import gather, ranks_of
+from starling import _config, _torch_internals
+from starling._comm._team import ranks_of
 from starling._errors import ConfigError
+from starling._gpu import _device
+from starling._loop import _ddp_arguments
+from starling._loop._adopting import Adopting
 from starling._loop._face import Face
-from starling._loop._wrapped import Wrapped, wrap
+from starling._loop._training import Training
+from starling._loop._wrapped import Reducing, Wrapped
 from starling._loop.engine import _membership
 from starling._loop.engine._loop_plan import Options
-from starling._loop.model import _audits
+from starling._loop.engine._session import Session
 from starling._loop.model._hooks import not_compiled, not_compiled_itself
-from starling._loop.model._parameters import ignored, is_sharded
+from starling._loop.model._parameters import is_sharded
+from starling._loop.stepping._overlap import GradientsOnly
 
-# DDP's arguments that only tune how it reduces, or what it checks.
-_HARMLESS = {
-    "batched_grad_copy",
-    "bucket_cap_mb_list",
-    "check_reduction",
-    "dim",
-    "gradient_as_bucket_view",
-    "lazy_bucket_allocation",
-    "output_device",
-    "skip_all_reduce_unused_params",
-    "static_graph",
-}
-_REFUSED = {
-    "delay_all_reduce_named_params": "Starling orders its buckets itself",
-    "param_to_hook_all_reduce": "Starling orders its buckets itself",
-    "mixed_precision": "use torch.autocast",
-}
 _DDP_BUCKET_MB = 25
-_OF_DDP = inspect.signature(DistributedDataParallel.__init__)
 
 
-def _ddp_arguments(arguments: Sequence[Any], options: dict[str, Any]) -> dict[str, Any]:
-    """Returns the arguments by name, if Starling can honour or ignore each."""
-    try:
-        given = dict(_OF_DDP.bind(None, None, *arguments, **options).arguments)
-    except TypeError as error:
-        raise ConfigError(f"starling.DataParallel {error}") from error
-    given = {k: v for k, v in given.items() if v is not None and k not in ("self", "module")}
-    honoured = "broadcast_buffers bucket_cap_mb device_ids device_mesh find_unused_parameters"
-    honoured += " forward_sync_buffers init_sync process_group"
-    for name in sorted(given.keys() - _HARMLESS - set(honoured.split())):
-        if given[name] != _OF_DDP.parameters[name].default:
-            raise ConfigError(f"{name} is not supported: {_REFUSED.get(name, 'leave it out')}")
-    return given
-
-
-def _input_device(module: torch.nn.Module, device_ids: Sequence[Any] | None) -> torch.device | None:
-    if not device_ids:
-        return None
-    device, (named, *more) = next(module.parameters()).device, device_ids
-    if device.type == "cpu":
-        return None
-    named = torch.device(device.type, named) if isinstance(named, int) else torch.device(named)
-    if more or named.index not in (None, device.index):
-        raise ConfigError(f"device_ids is {list(device_ids)}, and the model is on {device}")
-    return device
-
-
-def _process_group(group: Any) -> Any:
-    return group if isinstance(group, dist.ProcessGroup) else group.get_group()
-
-
-def _mixing_group(given: dict[str, Any], group: Any, site: Any) -> Any:
-    """Returns the process group whose processes mix, or None if all do."""
-    if "process_group" in given and "device_mesh" in given:
-        raise ConfigError("give either process_group or device_mesh")
-    among = given.pop("device_mesh", given.pop("process_group", None))
-    if among is None:
-        return None
-    if not (isinstance(among, dist.ProcessGroup) or hasattr(among, "mesh")):
-        raise ConfigError(f"process_group is one that this process belongs to, not {among!r}")
-    if len(ranks_of(among)) == dist.get_world_size():
-        return None
-    if site is not None:
-        raise ConfigError(
-            "with site= the whole job is one worker, so process_group must hold all processes"
-        )
-    if getattr(among, "ndim", 1) > 1 or dist.get_backend() == "mpi":
-        raise ConfigError(
-            "a part of the job can mix only as a ProcessGroup or a DeviceMesh of one dimension, "
-            "and not over MPI"
-        )
-    if group is not None and not set(ranks_of(group)) <= set(ranks_of(among)):
-        raise ConfigError(
-            f"process_group has the ranks {ranks_of(among)}, and group {ranks_of(group)}. The "
-            "first must hold whole workers; if all processes mix, leave it out"
-        )
-    return _process_group(among)
-
-
-def _check_replicas(module: torch.nn.Module, group: Any, device: torch.device) -> None:
-    left_out = ignored(module)
-    named = {
-        name: p
-        for name, p in module.named_parameters()
-        if not (torch.nn.parameter.is_lazy(p) or p.is_meta or id(p) in left_out) and p.numel()
-    }
-
-    def sums() -> list[float]:
-        return [float(_audits.fingerprints([p], by_sample=True)) for p in named.values()]
-
-    columns = zip(named, *gather(sums, device, group), strict=False)
-    differing = [name for name, *values in columns if len(set(values)) > 1]
-    if differing and dist.get_rank(group) == 0:
-        _warnings.warn(
-            f"{differing[0]} differs between the processes of group=, which are replicas, so all "
-            "get the first one's. If they hold different parts of the model, leave out group= and "
-            "give process_group=, as for DDP; otherwise seed them alike"
-        )
+def _wrap(
+    module: torch.nn.Module, model: torch.nn.Module, options: Options, equalizes: bool
+) -> Wrapped:
+    """It is a collective call. `model` is `module`, or the DDP of its group."""
+    groups = [{"params": list(model.parameters())}]
+    whole = dataclasses.replace(options, gradients_only=True)
+    base = Training(Session(whole, _device.of(model), lambda: (model, None), lambda: groups))
+    if equalizes:
+        base.equalize()
+    kind = Reducing if isinstance(base.mode, GradientsOnly) else Adopting
+    return kind(base, module, options, equalizes)
 
 
 def _call(module: torch.nn.Module, inputs: Any, options: Any) -> Any:
@@ -180,12 +100,12 @@ class DataParallel(Face, _torch_internals.DdpInName):
                 f"the first argument is a module, not a {type(module).__name__}; wrap each of "
                 "several modules by itself"
             )
-        given = _ddp_arguments(arguments, options)
+        given = _ddp_arguments.by_name(arguments, options)
         if "bucket_cap_mb" in given:
             set = {"train.bucket_mb": given["bucket_cap_mb"], **(set or {})}
         self.module = module
         self.device_ids, self.output_device = given.get("device_ids"), given.get("output_device")
-        among = _mixing_group(given, group, site)
+        among = _ddp_arguments.mixing_group(given, group, site)
         self.process_group = among or dist.group.WORLD
         megabytes = (set or {}).get("train.bucket_mb", _DDP_BUCKET_MB)
         self.broadcast_buffers = given.get("broadcast_buffers", True)
@@ -194,15 +114,15 @@ class DataParallel(Face, _torch_internals.DdpInName):
         self.static_graph = False
         self.parameters_to_ignore: list[str] = []
         self.device = next((p.device for p in module.parameters()), torch.device("cpu"))
-        self._input_device = _input_device(module, self.device_ids)
+        self._input_device = _ddp_arguments.input_device(module, self.device_ids)
         sharded = any(map(is_sharded, module.parameters()))
         in_group, is_given = module, group is not None
         group = _membership.group_of(module, group, site)
         if group is not None and not sharded and len(ranks_of(group)) > 1:
             if not isinstance(module, DistributedDataParallel):
-                given["process_group"] = _process_group(group)
+                given["process_group"] = _ddp_arguments.process_group_of(group)
                 if is_given and given.get("init_sync", True):
-                    _check_replicas(module, given["process_group"], self.device)
+                    _ddp_arguments.check_replicas(module, given["process_group"], self.device)
                 in_group = DistributedDataParallel(module, **given)
         # Outside _modules, so that state_dict() has each tensor once.
         object.__setattr__(self, "_in_group", in_group)
@@ -220,7 +140,9 @@ class DataParallel(Face, _torch_internals.DdpInName):
             average_buffers=average_buffers,
             find_unused_parameters=self.find_unused_parameters,
         )
-        self._wrapped: Wrapped | None = wrap(module, in_group, chosen, given.get("init_sync", True))
+        self._wrapped: Wrapped | None = _wrap(
+            module, in_group, chosen, given.get("init_sync", True)
+        )
         self._is_hooked = sharded
         self.bucket_bytes_cap = int(max(float(megabytes), 1) * 2**20)  # torch.compile's least
         defers = self._wrapped.base.session.facts.defers_update

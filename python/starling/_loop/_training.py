@@ -243,11 +243,11 @@ class Training:
                 then = None if was_loaded else checksum(parameter)
                 _left[id(parameter)] = weakref.ref(parameter, forget), then
         self.is_running = False
-        with contextlib.ExitStack() as then:
-            then.callback(
+        with contextlib.ExitStack() as after:
+            after.callback(
                 self.mode.give_up_profile, "training ended before all steps were recorded"
             )
-            then.callback(session.close, wait, self.stepper.phase in (Phase.IDLE, Phase.REDUCED))
+            after.callback(session.close, wait, self.stepper.phase in (Phase.IDLE, Phase.REDUCED))
             if inequality:
                 inequality.before_end()
         if inequality:

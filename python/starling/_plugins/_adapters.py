@@ -154,10 +154,7 @@ class AlgorithmAdapter:
         )
 
     def _call(self, method: str, step: int, lr: float, mixes: bool, streams: Streams) -> None:
-        w = vars(self._worker)
-        if w.get("step") != step:  # begin() and step() share the generators.
-            w["_generators"] = Generators(shared=streams[1], own=streams[0])
-        w.update(step=step, lr=lr, mixes=mixes, _method=method)
+        self._worker._enter(method, step, lr, mixes, streams)
         function = getattr(self._algorithm, method)
         attributes = self._attributes
         if attributes:
@@ -166,7 +163,7 @@ class AlgorithmAdapter:
             with torch.no_grad():
                 function(self._worker)
         finally:
-            w["_method"] = None
+            self._worker._leave()
         for name, tensor, address, shape in self._memory:
             if tensor.data_ptr() != address or tensor.shape != shape:
                 _refuse(function, f"{name} has got other memory; change it in place, as by copy_()")

@@ -175,6 +175,17 @@ class Worker:
             hint = f"; change it in place, as with w.{name}.copy_(...)" * (name in ("x", "g"))
             raise AttributeError(f"w.{name} cannot be assigned{hint}")
 
+    def _enter(
+        self, method: str, step: int, lr: float, mixes: bool, streams: Sequence[int]
+    ) -> None:
+        own = vars(self)
+        if own.get("step") != step:  # begin() and step() share the generators.
+            own["_generators"] = Generators(shared=streams[1], own=streams[0])
+        own.update(step=step, lr=lr, mixes=mixes, _method=method)
+
+    def _leave(self) -> None:
+        vars(self)["_method"] = None
+
     @property
     def random(self) -> torch.Generator:
         """This worker's generator for this step."""

@@ -63,15 +63,33 @@ class Holding(Adoption):
         finally:
             attributes.update(of_scaler)
 
+    def _has_record(self, value: Any, depth: int = 6) -> bool:
+        if not (depth and isinstance(value, dict | list | tuple)):
+            return False
+        items = value.values() if isinstance(value, dict) else value
+        has_key = isinstance(value, dict) and self._key in value
+        return has_key or any(self._has_record(item, depth - 1) for item in items)
+
+    def _with_record(self, state: dict[str, Any], record: Any) -> dict[str, Any]:
+        first, *others = state["param_groups"]
+        return {**state, "param_groups": [{**first, self._key: record}, *others]}
+
     def state_dict(self) -> Any:
-        state, first = self.plain.state_dict(), self.optimizer.param_groups[0]
-        # A holder may save the groups that it shares with the inner one, without asking that.
-        for inner in held_by(self.optimizer) if "param_groups" in state else ():
-            groups = state["param_groups"]
-            if inner.param_groups[0] is first and self._key not in groups[0]:
-                if own := inner.state_dict()["param_groups"][0].get(self._key):
-                    return {**state, "param_groups": [{**groups[0], self._key: own}, *groups[1:]]}
-        return state
+        """A holder that leaves saving to torch never asks the inner one for Starling's state."""
+        state, held = self.plain.state_dict(), held_by(self.optimizer)
+        if len(held) != 1 or "param_groups" not in state or self._has_record(state):
+            return state
+        record = held[0].state_dict()["param_groups"][0].get(self._key)
+        return self._with_record(state, record) if record else state
 
     def load_state_dict(self, *arguments: Any, **options: Any) -> Any:
-        return self.plain.load_state_dict(*arguments, **options)
+        result, held = self.plain.load_state_dict(*arguments, **options), held_by(self.optimizer)
+        adoption = Adoption.of(held[0]) if len(held) == 1 else None
+        if adoption and (record := self.optimizer.param_groups[0].pop(self._key, None)):
+            inner = adoption.optimizer
+            shared = inner.param_groups, inner.state  # torch would replace them by copies.
+            inner.load_state_dict(self._with_record(adoption.plain.state_dict(), record))
+            if left := inner.param_groups[0].get(self._key):  # The method has not started yet.
+                shared[0][0][self._key] = left
+            vars(inner).update(param_groups=shared[0], state=shared[1])
+        return result

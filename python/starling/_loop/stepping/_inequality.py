@@ -90,7 +90,7 @@ class Inequality:
         session, end = self._session, time.monotonic() + _PATIENCE_SECONDS
         if session.options.site is not None:  # The other sites have other stores.
             return "saved" in self._ends or self._stepper.steps % session.facts.every_steps == 0
-        answers = []
+        answers: list[bool] = []
 
         def is_true_of_all(what: str) -> bool:
             count = session.wire.progress.store.add(self._key(f"end/{what}"), 0)

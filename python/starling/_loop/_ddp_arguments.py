@@ -1,0 +1,114 @@
+"""Checks the arguments that starling.DataParallel takes over from DistributedDataParallel."""
+
+import inspect
+from collections.abc import Sequence
+from typing import Any
+
+import torch
+import torch.distributed as dist
+from torch.nn.parallel import DistributedDataParallel
+
+from starling import _warnings
+from starling._comm._team import gather, ranks_of
+from starling._errors import ConfigError
+from starling._loop.model import _audits
+from starling._loop.model._parameters import ignored
+
+# DDP's arguments that only tune how it reduces, or what it checks.
+_HARMLESS = {
+    "batched_grad_copy",
+    "bucket_cap_mb_list",
+    "check_reduction",
+    "dim",
+    "gradient_as_bucket_view",
+    "lazy_bucket_allocation",
+    "output_device",
+    "skip_all_reduce_unused_params",
+    "static_graph",
+}
+_REFUSED = {
+    "delay_all_reduce_named_params": "Starling orders its buckets itself",
+    "param_to_hook_all_reduce": "Starling orders its buckets itself",
+    "mixed_precision": "use torch.autocast",
+}
+_OF_DDP = inspect.signature(DistributedDataParallel.__init__)
+
+
+def by_name(arguments: Sequence[Any], options: dict[str, Any]) -> dict[str, Any]:
+    """Returns the arguments by name, if Starling can honour or ignore each."""
+    try:
+        given = dict(_OF_DDP.bind(None, None, *arguments, **options).arguments)
+    except TypeError as error:
+        raise ConfigError(f"starling.DataParallel {error}") from error
+    given = {k: v for k, v in given.items() if v is not None and k not in ("self", "module")}
+    honoured = "broadcast_buffers bucket_cap_mb device_ids device_mesh find_unused_parameters"
+    honoured += " forward_sync_buffers init_sync process_group"
+    for name in sorted(given.keys() - _HARMLESS - set(honoured.split())):
+        if given[name] != _OF_DDP.parameters[name].default:
+            raise ConfigError(f"{name} is not supported: {_REFUSED.get(name, 'leave it out')}")
+    return given
+
+
+def input_device(module: torch.nn.Module, device_ids: Sequence[Any] | None) -> torch.device | None:
+    if not device_ids:
+        return None
+    device, (named, *more) = next(module.parameters()).device, device_ids
+    if device.type == "cpu":
+        return None
+    named = torch.device(device.type, named) if isinstance(named, int) else torch.device(named)
+    if more or named.index not in (None, device.index):
+        raise ConfigError(f"device_ids is {list(device_ids)}, and the model is on {device}")
+    return device
+
+
+def process_group_of(group: Any) -> Any:
+    return group if isinstance(group, dist.ProcessGroup) else group.get_group()
+
+
+def mixing_group(given: dict[str, Any], group: Any, site: Any) -> Any:
+    """Returns the process group whose processes mix, or None if all do."""
+    if "process_group" in given and "device_mesh" in given:
+        raise ConfigError("give either process_group or device_mesh")
+    among = given.pop("device_mesh", given.pop("process_group", None))
+    if among is None:
+        return None
+    if not (isinstance(among, dist.ProcessGroup) or hasattr(among, "mesh")):
+        raise ConfigError(f"process_group is one that this process belongs to, not {among!r}")
+    if len(ranks_of(among)) == dist.get_world_size():
+        return None
+    if site is not None:
+        raise ConfigError(
+            "with site= the whole job is one worker, so process_group must hold all processes"
+        )
+    if getattr(among, "ndim", 1) > 1 or dist.get_backend() == "mpi":
+        raise ConfigError(
+            "a part of the job can mix only as a ProcessGroup or a DeviceMesh of one dimension, "
+            "and not over MPI"
+        )
+    if group is not None and not set(ranks_of(group)) <= set(ranks_of(among)):
+        raise ConfigError(
+            f"process_group has the ranks {ranks_of(among)}, and group {ranks_of(group)}. The "
+            "first must hold whole workers; if all processes mix, leave it out"
+        )
+    return process_group_of(among)
+
+
+def check_replicas(module: torch.nn.Module, group: Any, device: torch.device) -> None:
+    left_out = ignored(module)
+    named = {
+        name: p
+        for name, p in module.named_parameters()
+        if not (torch.nn.parameter.is_lazy(p) or p.is_meta or id(p) in left_out) and p.numel()
+    }
+
+    def sums() -> list[float]:
+        return [float(_audits.fingerprints([p], by_sample=True)) for p in named.values()]
+
+    columns = zip(named, *gather(sums, device, group), strict=False)
+    differing = [name for name, *values in columns if len(set(values)) > 1]
+    if differing and dist.get_rank(group) == 0:
+        _warnings.warn(
+            f"{differing[0]} differs between the processes of group=, which are replicas, so all "
+            "get the first one's. If they hold different parts of the model, leave out group= and "
+            "give process_group=, as for DDP; otherwise seed them alike"
+        )
