@@ -46,7 +46,8 @@ def numbers(text):
 class GuidesTest(unittest.TestCase):
     def setUp(self):
         os.environ["CUDA_VISIBLE_DEVICES"] = ""
-        warnings.filterwarnings("error", "starling")  # unittest restores the filters.
+        self.enterContext(warnings.catch_warnings())
+        warnings.filterwarnings("error", "starling")
         folder = tempfile.TemporaryDirectory()
         self.addCleanup(folder.cleanup)
         self.addCleanup(os.chdir, os.getcwd())

@@ -249,7 +249,8 @@ def torchrun(processes, script, *flags, folder):
 
 class ExamplesTest(unittest.TestCase):
     def assert_learns(self, script, processes, run=forked_job.run):
-        warnings.filterwarnings("error", "starling")  # unittest restores the filters.
+        self.enterContext(warnings.catch_warnings())
+        warnings.filterwarnings("error", "starling")
         with tempfile.TemporaryDirectory() as folder:
             printed = run(processes, ROOT / "docs/own_loop" / script, "--steps=32", folder=folder)
         loss = float(re.search(r"validation loss ([\d.]+)", printed)[1])

@@ -65,7 +65,7 @@ class OutOfStepTest(unittest.TestCase):
         train(*loop[:2], range(2))
         progress = loop.face._own.base.session.wire.progress
         while (
-            dist.get_rank() == 2 and _watchdog._read(progress.store, progress.key("waits/0"))[0] < 8
+            dist.get_rank() == 2 and _watchdog.read(progress.store, progress.key("waits/0"))[0] < 8
         ):
             pass  # until the watchdog of worker 0 has looked often enough to give a verdict
         if dist.get_rank() > 0:
@@ -80,10 +80,10 @@ class OutOfStepTest(unittest.TestCase):
         train(*loop[:2], range(2))
         progress = loop.face._own.base.session.wire.progress
         while (
-            dist.get_rank() == 2 and not _watchdog._read(progress.store, progress.key("verdict"))[0]
+            dist.get_rank() == 2 and not _watchdog.read(progress.store, progress.key("verdict"))[0]
         ):
             if (
-                min(_watchdog._read(progress.store, progress.key(f"waits/{k}"))[0] for k in (0, 1))
+                min(_watchdog.read(progress.store, progress.key(f"waits/{k}"))[0] for k in (0, 1))
                 > 8
             ):
                 break
