@@ -48,7 +48,14 @@ class EqualWorkersTest(unittest.TestCase):
         with loop.face.averaged():
             pass
         train(*loop[:2], range(2))
+        loop.optimizer.state_dict()  # Only rank 0 may write it.
         with told(NEVER_AVERAGED):
+            _training.close_all()
+        loop = started("DataParallel", "diloco")
+        train(*loop[:2], range(2))
+        self.assertTrue(loop.face.should_stop(requested=True))
+        loop.optimizer.state_dict()
+        with told(None):
             _training.close_all()
 
     @on(2)
@@ -227,6 +234,24 @@ class OptimizersTest(unittest.TestCase):
         wanted = scaled(adamw, 0)
         assert_same(scaled(lambda model: Sharing(adamw(model)), torch.inf), wanted, 0)
         assert_same(scaled(adamw, torch.inf, freezes=True), wanted, 0)
+
+    @on(2)
+    def test_a_step_without_a_closure_works_with_a_scaler(self):
+        class Bare(torch.optim.SGD):
+            def step(self):
+                super().step()
+
+        def scaled(kind):
+            model = starling.DataParallel(net(0, torch.float32), **METHODS["diloco"])
+            optimizer, scaler = kind(model.parameters(), 0.01), torch.amp.GradScaler("cpu")
+            for step in range(EVERY):
+                optimizer.zero_grad()
+                scaler.scale(loss(model, step)).backward()
+                scaler.step(optimizer)
+                scaler.update()
+            return flat(model)
+
+        assert_same(scaled(Bare), scaled(torch.optim.SGD), 0)
 
 
 class AllReduceTest(unittest.TestCase):

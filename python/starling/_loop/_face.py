@@ -47,7 +47,10 @@ class Trainings:
             self.base.on_close(self._stop.close)
         steps = self._steps()
         is_common = session.facts.sync_seconds is None or steps % session.facts.every_steps == 0
-        return self._stop.is_due(requested, steps, is_common)
+        is_due = self._stop.is_due(requested, steps, is_common)
+        for training in self._running if is_due else ():
+            training.after_stop()
+        return is_due
 
     def _steps(self) -> int:
         return sum(training.stepper.steps for training in self._running)

@@ -189,6 +189,10 @@ class Training:
     def add_tokens(self, tokens: Any) -> None:
         self.stepper.tokens.add(tokens, self._renewal.is_first_step)
 
+    def after_stop(self) -> None:
+        if self._inequality:
+            self._inequality.after_stop()
+
     def average(self) -> None:
         _averaging.average(self.stepper, self._renewal)
         if self._inequality:
@@ -249,6 +253,6 @@ class Training:
             )
             after.callback(session.close, wait, self.stepper.phase in (Phase.IDLE, Phase.REDUCED))
             if inequality:
-                inequality.before_end()
+                inequality.before_end(at_exit)
         if inequality:
             inequality.after_end()

@@ -65,6 +65,8 @@ class Adoption:
                 return plain_step(*arguments, **options)
             return self.step(plain_step, *arguments, **options)
 
+        # GradScaler asks for the signature, which would lose its first parameter twice.
+        del step.__wrapped__
         self._patches = {
             "_starling": self,
             **_torch_internals.UNSCALES,

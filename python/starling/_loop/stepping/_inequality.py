@@ -23,7 +23,8 @@ class Inequality:
         self._line = _warnings.script_line()  # At exit no script is running.
         self._rates: list[float] = []
         self._has_told_rates = False
-        self._stepped = self._averaged = self._saved = -1  # the steps at which each was last done
+        # The steps at which each was last done.
+        self._stepped = self._averaged = self._saved = self._stopped = -1
         self._ends: list[str] = []
 
     def after_step(self) -> None:
@@ -39,6 +40,9 @@ class Inequality:
 
     def after_save(self) -> None:
         self._saved = self._stepper.steps
+
+    def after_stop(self) -> None:
+        self._stopped = self._stepper.steps
 
     def _key(self, what: str) -> str:
         return self._session.wire.progress.key(f"{self._session.team.position}/{what}")
@@ -69,14 +73,16 @@ class Inequality:
                 line,
             )
 
-    def before_end(self) -> None:
+    def before_end(self, at_exit: bool) -> None:
         """Tells the other workers which model this one ends with, and whether it was saved."""
         stepper, session = self._stepper, self._session
         if self._stepped < 0 or self._averaged == stepper.steps or session.has_ended:
             return
         self._compare_rates(_warnings.script_line() or self._line)
         total = _audits.fingerprints(session.parameters.params, by_sample=True).sum()
-        self._ends = [f"model {float(total):.7g}", *["saved"] * (self._saved == stepper.steps)]
+        # Many scripts for DDP call state_dict() in every process, and write it in rank 0 alone.
+        is_saved = self._saved == stepper.steps and (self._stopped == stepper.steps or not at_exit)
+        self._ends = [f"model {float(total):.7g}", *["saved"] * is_saved]
         store = session.wire.progress.store
 
         def tell() -> None:
