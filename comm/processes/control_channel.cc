@@ -61,6 +61,11 @@ int MillisecondsUntil(SteadyClock::time_point end) {
   return static_cast<int>(std::clamp<int64_t>(left.count(), 0, INT_MAX));
 }
 
+SteadyClock::time_point EndOfPatience(absl::Duration patience) {
+  constexpr absl::Duration kCentury = absl::Hours(1 << 20);  // so that the sum cannot overflow
+  return SteadyClock::now() + absl::ToChronoNanoseconds(std::min(patience, kCentury));
+}
+
 absl::Status SystemError(int error) {
   return absl::UnavailableError(absl::StrCat("control channel: ", zmq_strerror(error)));
 }
@@ -140,7 +145,7 @@ ControlChannel::ControlChannel(int process, int processes, Network network)
 absl::StatusOr<std::unique_ptr<ControlChannel>> ControlChannel::Join(
     const std::string& address, int process, absl::Duration patience, const Network& network,
     const std::function<bool()>& is_wanted) {
-  const auto end = SteadyClock::now() + absl::ToChronoNanoseconds(patience);
+  const auto end = EndOfPatience(patience);
   const std::vector<std::string> words = absl::StrSplit(address, ' ');
   int processes = 0, port = 0;
   if (words.size() < 4 || !absl::SimpleAtoi(words[1], &processes) ||
@@ -195,7 +200,7 @@ absl::Status ControlChannel::Start(Events events, absl::Duration patience) {
 }
 
 absl::Status ControlChannel::AwaitOthers(absl::Duration patience) {
-  const auto end = SteadyClock::now() + absl::ToChronoNanoseconds(patience);
+  const auto end = EndOfPatience(patience);
   zmq_pollitem_t items[] = {{door_.handle(), 0, ZMQ_POLLIN, 0},
                             {socket_.handle(), 0, ZMQ_POLLIN, 0},
                             {watch_.handle(), 0, ZMQ_POLLIN, 0}};
@@ -233,7 +238,7 @@ absl::Status ControlChannel::AwaitOthers(absl::Duration patience) {
 
 absl::Status ControlChannel::AwaitWelcome(absl::Duration patience) {
   // The lead's patience ends first, because it began to wait before it let this process in.
-  const auto end = SteadyClock::now() + absl::ToChronoNanoseconds(patience + absl::Seconds(2));
+  const auto end = EndOfPatience(patience + absl::Seconds(2));
   zmq_pollitem_t items[] = {{socket_.handle(), 0, ZMQ_POLLIN, 0},
                             {watch_.handle(), 0, ZMQ_POLLIN, 0}};
   while (zmq_poll(items, 2, MillisecondsUntil(end)) < 0) {  // A signal has come.

@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <climits>
 #include <cstdint>
 #include <cstring>
 
@@ -64,12 +65,17 @@ struct Arrived {
   std::optional<Exchanging> exchange;
 };
 
+// ZeroMQ takes times as an int, which holds 24 days.
+int ZmqMilliseconds(absl::Duration time) {
+  return static_cast<int>(std::min<int64_t>(absl::ToInt64Milliseconds(time), INT_MAX));
+}
+
 // Opens a socket of one of these workers.
 zmq::socket_t Open(zmq::context_t* context, zmq::socket_type type, absl::Duration silence) {
   zmq::socket_t socket = OpenSocket(context, type, silence);
   socket.set(zmq::sockopt::linger, 0);
   socket.set(zmq::sockopt::reconnect_ivl, -1);  // The messages under way would be missing.
-  socket.set(zmq::sockopt::connect_timeout, static_cast<int>(absl::ToInt64Milliseconds(silence)));
+  socket.set(zmq::sockopt::connect_timeout, ZmqMilliseconds(silence));
   return socket;
 }
 
@@ -175,7 +181,7 @@ std::string TcpTransport::NameOf(int to, int stream) {
   std::string name = absl::StrCat(to, ".", stream);
   if ((peers_[to].connected >> stream & 1) != 0) return name;
   if (heartbeat_) {  // On a stripe it would queue behind the pieces.
-    const auto patience = static_cast<int>(absl::ToInt64Milliseconds(*heartbeat_));
+    const int patience = ZmqMilliseconds(*heartbeat_);
     out_.set(zmq::sockopt::heartbeat_ivl, stream == 0 ? std::max(1, patience / 4) : 0);
     out_.set(zmq::sockopt::heartbeat_timeout, patience);
   }

@@ -278,5 +278,29 @@ class StartTest(unittest.TestCase):
                 again.face.add_tokens(1)
 
 
+def train(loop, total=EVERY, share=()):
+    for step in loop.face.steps(total, share=share):
+        make_step(loop, step)
+    return loop.face.members
+
+
+def at_sites(*functions):
+    """Calls each function with the folder of a site of its own, and returns the results."""
+    with site_jobs.sites(max(2, len(functions))) as run:
+        for rank, function in enumerate(functions):
+            run.start(str(rank), 1, functools.partial(function, run.folder(rank)))
+        return [run.results(str(rank))[0] for rank in range(len(functions))]
+
+
+class LimitsTest(unittest.TestCase):
+    def test_time_limits_may_be_of_any_length(self):
+        def site(seconds, folder):
+            limits = {"mixing.grace_seconds": seconds, "mixing.timeout_seconds": seconds}
+            return train(started(folder, min_workers=2, **limits))
+
+        sites = [functools.partial(site, seconds) for seconds in (1e9, 1e30)]
+        self.assertEqual(at_sites(*sites), [[0, 1]] * 2)
+
+
 if __name__ == "__main__":
     unittest.main()
