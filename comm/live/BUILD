@@ -42,6 +42,7 @@ starling_library(
     deps = [
         ":link",
         "//comm:compute_slots",
+        "//comm/processes:connection_watch",
         "//comm/processes:knock",
         "//comm/processes:names",
         "//comm/processes:network",

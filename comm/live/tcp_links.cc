@@ -1,13 +1,19 @@
 #include "comm/live/tcp_links.h"
 
 #include <arpa/inet.h>
+#include <dirent.h>
 #include <fcntl.h>
 #include <limits.h>
 #include <netinet/in.h>
+#include <sys/resource.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include <algorithm>
+#include <atomic>
 #include <cerrno>
+#include <cstdint>
+#include <cstdio>
 #include <cstring>
 #include <map>
 #include <mutex>
@@ -22,6 +28,7 @@
 #include "absl/strings/str_split.h"
 #include "absl/time/clock.h"
 #include "comm/compute_slots.h"
+#include "comm/processes/connection_watch.h"
 #include "comm/processes/knock.h"
 #include "comm/processes/names.h"
 #include "comm/transport/transport.h"
@@ -51,6 +58,31 @@ Network NetworkOf(const TcpLinkOptions& options) {
   return network;
 }
 
+// The descriptors of a link without connections. ZeroMQ aborts if it lacks some of them.
+constexpr int64_t kFilesOfLink = 16;
+
+// Raises the soft limit on open files, which is mostly 1,024. Returns a message if this process
+// still cannot open `wanted` more, and otherwise "".
+std::string MakeRoomForFiles(int64_t wanted) {
+  constexpr rlim_t kAmple = 1 << 16;  // Some programs visit every descriptor below the limit.
+  rlimit limit{};
+  if (getrlimit(RLIMIT_NOFILE, &limit) != 0 || limit.rlim_cur >= kAmple) return "";
+  const rlimit raised{std::min(kAmple, limit.rlim_max), limit.rlim_max};
+  if (setrlimit(RLIMIT_NOFILE, &raised) == 0) limit = raised;
+  int64_t used = 0;
+  if (DIR* const files = opendir("/proc/self/fd")) {
+    while (readdir(files) != nullptr) ++used;
+    used -= 3;  // ".", ".." and the listing itself
+    closedir(files);
+  } else if (errno == EMFILE) {
+    used = static_cast<int64_t>(limit.rlim_cur);
+  }
+  if (used + wanted <= static_cast<int64_t>(limit.rlim_cur)) return "";
+  return absl::StrCat("the limit on open files is ", limit.rlim_cur, ", and with its connections ",
+                      "this process may need ", used + wanted,
+                      "; raise the hard limit, which `ulimit -Hn` shows");
+}
+
 class TcpLinks final : public Links {
  public:
   TcpLinks(const TcpLinkOptions& options, int listener) : options_(options), listener_(listener) {
@@ -74,6 +106,15 @@ class TcpLinks final : public Links {
     if (other.host != own.host || other.machine != own.machine) return Choose(other);
     const std::string& host = options_.network.listen_host;
     return host == "0.0.0.0" ? "127.0.0.1" : host;
+  }
+
+  // Only warns, because near sites use few of their streams.
+  void MakeRoomForPeers(int64_t peers) const {
+    const int stripes = options_.encrypts ? StreamsFor(absl::Seconds(1)) : 0;
+    const std::string lack = MakeRoomForFiles(peers * 2 * (1 + stripes));
+    if (!lack.empty() && !has_warned_.exchange(true)) {
+      std::fprintf(stderr, "starling: %s\n", lack.c_str());
+    }
   }
 
  private:
@@ -101,6 +142,7 @@ class TcpLinks final : public Links {
     return chosen_.count(other.host) > 0 ? chosen_[other.host] : hosts[0];
   }
 
+  mutable std::atomic<bool> has_warned_{false};
   mutable std::mutex mutex_;
   mutable std::map<std::string, std::string> chosen_;  // by the list of addresses
   const TcpLinkOptions options_;
@@ -121,6 +163,7 @@ class TcpLink final : public LiveLink {
 
   void Connect(const std::vector<std::string>& addresses,
                const std::vector<int>& watched) override {
+    links_->MakeRoomForPeers(static_cast<int64_t>(watched.size()));
     std::vector<std::string> numeric(addresses.size());
     for (const int process : watched) {
       const LinkAddress other(addresses[process]);
@@ -149,6 +192,9 @@ class TcpLink final : public LiveLink {
 
 absl::StatusOr<std::shared_ptr<LiveLink>> TcpLinks::Open(int64_t change,
                                                          std::function<void(int)> lost) {
+  if (const std::string lack = MakeRoomForFiles(kFilesOfLink); !lack.empty()) {
+    return absl::ResourceExhaustedError(lack);
+  }
   const int listener = fcntl(listener_, F_DUPFD_CLOEXEC, 0);
   if (listener < 0) return absl::ErrnoToStatus(errno, "cannot open connections to the sites");
   auto link = std::make_shared<TcpLink>(this, options_, std::move(lost));

@@ -2,6 +2,9 @@
 
 import functools
 import math
+import os
+import resource
+import sys
 import unittest
 import warnings
 
@@ -278,6 +281,15 @@ class StartTest(unittest.TestCase):
                 again.face.add_tokens(1)
 
 
+def told(function):
+    """Returns what this process writes to its standard error while `function` runs."""
+    with open(f"{os.getpid()}.err", "w+") as file:
+        os.dup2(file.fileno(), sys.stderr.fileno())
+        function()
+        file.seek(0)
+        return file.read()
+
+
 def train(loop, total=EVERY, share=()):
     for step in loop.face.steps(total, share=share):
         make_step(loop, step)
@@ -300,6 +312,26 @@ class LimitsTest(unittest.TestCase):
 
         sites = [functools.partial(site, seconds) for seconds in (1e9, 1e30)]
         self.assertEqual(at_sites(*sites), [[0, 1]] * 2)
+
+    def test_the_soft_limit_on_open_files_is_raised_and_the_hard_one_named(self):
+        def site(soft, hard, folder):
+            loop = started(folder, min_workers=2)
+            used = len(os.listdir("/proc/self/fd"))
+            resource.setrlimit(resource.RLIMIT_NOFILE, (used + soft, used + hard))
+            return told(lambda: self.assertEqual(train(loop), [0, 1]))
+
+        ample, tight = at_sites(functools.partial(site, 4, 200), functools.partial(site, 36, 36))
+        self.assertNotIn("open files", ample)
+        self.assertEqual(tight.count("the limit on open files is"), 1)
+
+    def test_a_site_without_descriptors_for_its_link_raises(self):
+        def site(folder):
+            loop = started(folder)
+            resource.setrlimit(resource.RLIMIT_NOFILE, (len(os.listdir("/proc/self/fd")) + 6,) * 2)
+            with self.assertRaisesRegex(starling.RunError, "the limit on open files"):
+                train(loop)
+
+        at_sites(site)
 
 
 if __name__ == "__main__":
