@@ -46,6 +46,7 @@ starling_test(
     name = "https_test",
     deps = [
         ":certificates",
+        ":etcd_client",
         ":https",
         ":site",
         "//core/files:file_io",

@@ -52,19 +52,22 @@ absl::StatusOr<Json> EtcdClient::Call(const std::string& path, const Json& reque
   const std::string text = JsonText(request);
   const absl::Time deadline = absl::Now() + patience;
   // A member sits on a request that it has passed to a leader who died. So the first tries are
-  // short, and later ones long enough for a congested link.
-  for (absl::Duration timeout = absl::Seconds(2);;) {
+  // short, and later ones long enough for a congested link. The next call goes on from there,
+  // since one round of short tries may use up the patience.
+  for (absl::Duration timeout = std::clamp(learnt_timeout_, absl::Seconds(2), absl::Seconds(8));;) {
     const absl::Time begin = absl::Now();
     std::vector<std::string> problems;
     size_t strangers = 0;
     for (size_t i = 0; i < members_.size(); ++i) {
       const size_t index = (preferred_ + i) % members_.size();
       const SiteAddress& member = members_[index];
+      const absl::Time asked = absl::Now();
       absl::StatusOr<Json> answer = Ask(member, path, text, timeout);
       if (absl::IsPermissionDenied(answer.status())) {
         ++strangers;
       } else if (!absl::IsUnavailable(answer.status())) {
         preferred_ = index;
+        learnt_timeout_ = std::min(timeout, 2 * (absl::Now() - asked));
         return answer;
       }
       problems.push_back(
@@ -75,10 +78,11 @@ absl::StatusOr<Json> EtcdClient::Call(const std::string& path, const Json& reque
       return absl::FailedPreconditionError(
           absl::StrCat("this site's folder is not of the same `starling sites` as etcd's: ", all));
     }
+    if (absl::Now() - begin >= timeout) timeout = std::min(2 * timeout, absl::Seconds(16));
+    learnt_timeout_ = timeout;
     if (absl::Now() >= deadline) {
       return absl::UnavailableError(absl::StrCat("etcd has no quorum within reach (", all, ")"));
     }
-    if (absl::Now() - begin >= timeout) timeout = std::min(2 * timeout, absl::Seconds(16));
     absl::SleepFor(absl::Milliseconds(200));
   }
 }

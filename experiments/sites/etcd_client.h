@@ -46,6 +46,8 @@ class EtcdClient {
   std::unique_ptr<HttpsClient> https_;
   std::vector<SiteAddress> members_;  // with their client ports
   size_t preferred_ = 0;              // which has answered last
+  // How long the next call's first tries wait, if that is more than the least.
+  absl::Duration learnt_timeout_;
 };
 
 }  // namespace starling

@@ -90,7 +90,6 @@ class CurlTransfer {
     if (result_ != CURLE_OK) return Outcome();
     if (cancelled()) return absl::CancelledError("cancelled");
     CURLMcode code = curl_multi_add_handle(multi_, easy_);
-    const absl::Time deadline = absl::Now() + timeout;
     for (absl::Time heard = absl::Now(); code == CURLM_OK;) {
       int count = 0;
       code = curl_multi_perform(multi_, &count);
@@ -103,9 +102,7 @@ class CurlTransfer {
       code = curl_multi_poll(multi_, nullptr, 0, kMilliseconds, &count);
       const absl::Time now = absl::Now();
       if (count > 0) heard = now;
-      if (now > deadline && now - heard >= absl::Milliseconds(kMilliseconds)) {
-        return absl::UnavailableError("no answer");
-      }
+      if (count == 0 && now - heard > timeout) return absl::UnavailableError("no answer");
     }
     return absl::UnavailableError(curl_multi_strerror(code));
   }

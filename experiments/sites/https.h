@@ -28,7 +28,7 @@ class HttpsClient {
 
   // Returns PERMISSION_DENIED if the server's certificate is not trusted, FAILED_PRECONDITION if
   // this machine's clock is outside its validity, CANCELLED after Cancel, and otherwise
-  // UNAVAILABLE. `timeout` does not end a transfer while its bytes keep flowing.
+  // UNAVAILABLE. `timeout` limits each silence, and not the whole transfer.
   absl::StatusOr<HttpAnswer> Post(const SiteAddress& server, const std::string& path,
                                   const std::string& json, absl::Duration timeout) const;
 

@@ -12,9 +12,11 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "absl/time/clock.h"
 #include "core/files/file_io.h"
 #include "core/files/test_files.h"
 #include "experiments/sites/certificates.h"
+#include "experiments/sites/etcd_client.h"
 #include "experiments/sites/site.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
@@ -55,7 +57,8 @@ class HttpsTest : public ::testing::Test {
   ~HttpsTest() override { close(socket_); }
 
   // Answers one client that has a certificate of `site_`, and returns its request.
-  std::string Serve(const std::string& answer) const {
+  // The answer comes in `pieces`, each after a `pause`.
+  std::string Serve(const std::string& answer, size_t pieces = 1, absl::Duration pause = {}) const {
     sigset_t broken_pipe;
     sigemptyset(&broken_pipe);
     sigaddset(&broken_pipe, SIGPIPE);
@@ -75,7 +78,12 @@ class HttpsTest : public ::testing::Test {
     for (size_t n = 0; !absl::EndsWith(request, "}") && SSL_read_ex(tls, buffer, 1 << 14, &n);) {
       request.append(buffer, n);
     }
-    if (!request.empty()) SSL_write(tls, answer.data(), static_cast<int>(answer.size()));
+    const size_t size = answer.size() / pieces + 1;
+    for (size_t sent = 0; !request.empty() && sent < answer.size(); sent += size) {
+      absl::SleepFor(pause);
+      const std::string piece = answer.substr(sent, size);
+      SSL_write(tls, piece.data(), static_cast<int>(piece.size()));
+    }
     SSL_free(tls);
     SSL_CTX_free(context);
     close(connection);
@@ -115,6 +123,32 @@ TEST_F(HttpsTest, PostsWithItsCertificateAndWithoutAProxy) {
 TEST_F(HttpsTest, AnAnswerThatIsCutShortIsNone) {
   const auto answer = Exchange(site_, "HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\n{}");
   EXPECT_TRUE(absl::IsUnavailable(answer.status())) << answer.status();
+}
+
+constexpr char kEtcdAnswer[] = "HTTP/1.1 200 OK\r\nContent-Length: 13\r\n\r\n{\"header\":{}}";
+
+TEST_F(HttpsTest, AnAnswerWithPausesMayOutlastTheTimeout) {
+  listen(socket_, 1);
+  auto served =
+      std::async(std::launch::async, [&] { Serve(kEtcdAnswer, 13, absl::Milliseconds(200)); });
+  EXPECT_EQ(HttpsClient::Open(site_).value()->Post(server_, "/", "{}", absl::Seconds(2)).status(),
+            absl::OkStatus());
+  served.wait();
+}
+
+TEST_F(HttpsTest, EtcdsClientWaitsLongerAfterACallWithoutAnAnswer) {
+  SiteFolder site = site_;
+  site.store_members = 1;
+  site.network.sites = {{"127.0.0.1", 0}};
+  site.network.sites[0].port = server_.port - site.StoreAddress(0).port;
+  const auto client = EtcdClient::Open(site).value();
+  listen(socket_, 1);
+  const auto call = [&] { return client->Call("/", Json::object(), {}).status(); };
+  EXPECT_THAT(call().ToString(), HasSubstr("no answer"));
+  close(accept(socket_, nullptr, nullptr));
+  auto served = std::async(std::launch::async, [&] { Serve(kEtcdAnswer, 1, absl::Seconds(2.5)); });
+  EXPECT_EQ(call(), absl::OkStatus());
+  served.wait();
 }
 
 TEST_F(HttpsTest, TrustsOnlyItsOwnAuthority) {

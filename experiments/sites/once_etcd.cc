@@ -27,6 +27,7 @@ namespace {
 
 constexpr char kOncePrefix[] = "once/", kAfterOncePrefix[] = "once0";
 constexpr size_t kWritesPerTransaction = 32;  // etcd allows 128 operations, nested ones included
+constexpr int kKeysPerPage = 1000;            // a few megabytes
 
 // Outlasts an election, and the short first tries of EtcdClient::Call.
 constexpr absl::Duration kOncePatience = absl::Seconds(5);
@@ -54,6 +55,13 @@ void AddOnceKey(const Json& entry, StoreKeys* keys) {
   absl::Base64Unescape(entry.at("key").get<std::string>(), &key);
   absl::Base64Unescape(entry.value("value", ""), &value);
   keys->emplace(absl::StripPrefix(key, kOncePrefix), std::move(value));
+}
+
+// May throw Json::exception. The gateway writes 64-bit numbers as strings.
+absl::StatusOr<int64_t> RevisionIn(const Json& text) {
+  int64_t revision = 0;
+  if (absl::SimpleAtoi(text.get<std::string>(), &revision)) return revision;
+  return absl::DataLossError("etcd's revision is no number");
 }
 
 class OnceEtcd final : public OnceStore {
@@ -96,21 +104,38 @@ class OnceEtcd final : public OnceStore {
     return absl::IsUnavailable(status) ? absl::Milliseconds(200) : absl::Seconds(5);
   }
 
-  // Reads all keys, and then follows a watch until that ends.
-  absl::Status Follow() {
-    ASSIGN_OR_RETURN(const Json all, reading_->Call("/v3/kv/range", AllOnceKeys(), kOncePatience));
-    // From now on this member must not bootstrap a cluster with a mere majority.
-    RETURN_IF_ERROR(NoteClusterHasRun(site_));
-    StoreKeys keys;
-    int64_t revision = 0;
+  // Returns the revision of the first page, and adds the keys that stood then. Later pages cannot
+  // ask for that revision, which etcd may have compacted.
+  absl::StatusOr<int64_t> ReadPages(StoreKeys* keys) {
+    Json range = AllOnceKeys();
+    range["limit"] = absl::StrCat(kKeysPerPage);
     try {
-      for (const Json& entry : all.value("kvs", Json::array())) AddOnceKey(entry, &keys);
-      if (!absl::SimpleAtoi(all.at("header").at("revision").get<std::string>(), &revision)) {
-        return absl::DataLossError("etcd's revision is no number");
+      for (int64_t revision = -1;;) {
+        ASSIGN_OR_RETURN(const Json page, reading_->Call("/v3/kv/range", range, kOncePatience));
+        if (revision < 0) {
+          // From now on this member must not bootstrap a cluster with a mere majority.
+          RETURN_IF_ERROR(NoteClusterHasRun(site_));
+          ASSIGN_OR_RETURN(revision, RevisionIn(page.at("header").at("revision")));
+        }
+        const Json entries = page.value("kvs", Json::array());
+        for (const Json& entry : entries) {
+          ASSIGN_OR_RETURN(const int64_t created, RevisionIn(entry.at("create_revision")));
+          if (created <= revision) AddOnceKey(entry, keys);
+        }
+        if (entries.empty() || !page.value("more", false)) return revision;
+        std::string last;
+        absl::Base64Unescape(entries.back().at("key").get<std::string>(), &last);
+        range["key"] = absl::Base64Escape(last + '\0');
       }
     } catch (const Json::exception& error) {
       return absl::DataLossError(absl::StrCat("etcd's keys: ", error.what()));
     }
+  }
+
+  // Reads all keys, and then follows a watch until that ends.
+  absl::Status Follow() {
+    StoreKeys keys;
+    ASSIGN_OR_RETURN(const int64_t revision, ReadPages(&keys));
     Tell(keys, /*are_all=*/true);
     Json watch = AllOnceKeys();
     watch["start_revision"] = absl::StrCat(revision + 1);

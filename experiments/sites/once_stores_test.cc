@@ -82,6 +82,9 @@ class OnceEtcdTest : public ::testing::Test {
 TEST_F(OnceEtcdTest, TheFirstWriteStandsThroughTheLossOfMembers) {
   HeardStore first(OpenClient(sites_[0])), added(OpenClient(sites_[3]));
   ExpectThatTheFirstWriteStands(&first, &added);
+  constexpr int kMoreThanAPage = 1100;
+  for (int i = 0; i < kMoreThanAPage; ++i) first.Put(absl::StrCat("many", i), absl::StrCat(i));
+  for (int i = 0; i < kMoreThanAPage; ++i) first.Await(absl::StrCat("many", i));
   EXPECT_EQ(HeardStore(OpenClient(sites_[1])).AwaitFirst(), first.keys());
 
   Kill(0);  // which both watch
