@@ -143,7 +143,7 @@ absl::Status Session::Open() {
                                 ? OpenSiteStore(*site, {ProgramFile()}, /*may_start=*/false)
                                 : OpenStoreOfAllSites(*site));
   }
-  network_.silence = SilenceOf(config, site != nullptr ? kSiteSilence : kElasticSilence);
+  network_.silence = SilenceOf(config, site != nullptr ? site->network.silence : kElasticSilence);
   link.process = Launch()->rank;
   link.processes = config.workers();
   link.network.silence = network_.silence;

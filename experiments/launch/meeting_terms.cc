@@ -99,7 +99,7 @@ absl::StatusOr<std::unique_ptr<FixedMeeting>> OpenMeeting(const Plan& plan,
   if (Launch()->local_size == options.workers) options.host = "127.0.0.1";
   if (OwnSite() != nullptr) options.network = OwnSite()->network;
   options.network.silence =
-      SilenceOf(plan.config, OwnSite() != nullptr ? kSiteSilence : kDefaultSilence);
+      SilenceOf(plan.config, OwnSite() != nullptr ? options.network.silence : kDefaultSilence);
   options.is_over = [run_directory, tells = absl::Now() + absl::Seconds(10)]() mutable {
     NoteSocketBytes();  // The meeting closes its connections when the run begins.
     if (absl::Now() < tells) return false;

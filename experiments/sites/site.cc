@@ -36,6 +36,7 @@ absl::StatusOr<SiteFolder> Read(const std::string& folder) {
   for (const SiteConfig::Address& address : config.site()) {
     site.network.sites.push_back({address.host(), address.port()});
   }
+  site.network.silence = kSiteSilence;
   if (!config.listen_host().empty()) site.network.listen_host = config.listen_host();
   ASSIGN_OR_RETURN(site.network.secret, ReadFile(site.File(kSecretFile)));
   absl::StripAsciiWhitespace(&site.network.secret);

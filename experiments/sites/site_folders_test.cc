@@ -27,6 +27,7 @@ TEST(SiteFolders, EachHasItsRankAllAddressesAndPrivateKeys) {
   EXPECT_EQ(b.network.sites[0].port, kDefaultSitePort);
   EXPECT_EQ(a.network.sites[1].host, "10.0.0.2");
   EXPECT_EQ(a.network.secret, b.network.secret);
+  EXPECT_EQ(a.network.silence, absl::Seconds(30));
   EXPECT_NE(*ReadFile(a.File(kKeyFile)), *ReadFile(b.File(kKeyFile)));
   for (const auto& entry : fs::recursive_directory_iterator(out)) {
     EXPECT_EQ(entry.status().permissions() & ~fs::perms::owner_all, fs::perms::none)
