@@ -9,6 +9,7 @@ import unittest
 import warnings
 
 import faces
+import numpy
 import site_jobs
 import starling
 import torch
@@ -332,6 +333,51 @@ class LimitsTest(unittest.TestCase):
                 train(loop)
 
         at_sites(site)
+
+
+class HandOverTest(unittest.TestCase):
+    def test_numpy_values_reach_a_joiner_with_their_types(self):
+        def site(name, folder):
+            loop = started(folder)
+            group, shared = loop.optimizer.param_groups[0], {"is_back": False}
+            if name == "donor":
+                group["weight_decay"] = numpy.float32(0.1)
+                shared["values"] = [numpy.arange(6).reshape(2, 3).T, numpy.bool_(True)]
+            for step in loop.face.steps(10**6, share=[shared]):
+                make_step(loop, step)
+                if len(loop.face.members) == 1:
+                    say("alone")
+                    shared["is_back"] = True
+                elif name == "first":
+                    os._exit(0)
+                elif shared["is_back"] and (step + 1) % EVERY == 0:
+                    return repr([loop.optimizer.param_groups[0]["weight_decay"], shared])
+
+        with site_jobs.sites(2) as run:
+            run.start("donor", 1, lambda: site("donor", run.folder(0)))
+            run.start("first", 1, lambda: site("first", run.folder(1)))
+            until(lambda: is_said("alone"))
+            run.start("joiner", 1, lambda: site("joiner", run.folder(1)))
+            values = [numpy.array([[0, 3], [1, 4], [2, 5]]), numpy.bool_(True)]
+            expected = repr([numpy.float32(0.1), {"is_back": True, "values": values}])
+            self.assertEqual(run.results("joiner"), [expected])
+
+    def test_a_state_that_cannot_travel_is_named_before_anybody_joins(self):
+        def site(where, name, folder):
+            loop, shared = started(folder, method="allreduce"), {}
+            with warnings.catch_warnings(record=True) as caught:
+                for step in loop.face.steps(8, share=[shared]):
+                    make_step(loop, step)
+                    if step == 2:
+                        where(loop.optimizer, shared)["odd"] = [1, range(3)]
+            [warning] = [str(one.message) for one in caught if "no site can join" in str(one)]
+            self.assertIn(f"{name}['odd'][1], of type range", warning)
+
+        at_sites(
+            functools.partial(site, lambda o, _: o.param_groups[0], "param_groups[0]"),
+            functools.partial(site, lambda o, _: next(iter(o.state.values())), "state[0]"),
+            functools.partial(site, lambda _, shared: shared, "share[0]"),
+        )
 
 
 if __name__ == "__main__":

@@ -7,15 +7,18 @@ import pickle
 from collections.abc import Iterable, Mapping, MutableMapping, Sequence
 from typing import Any
 
+import numpy
 import torch
 
-from starling import _engine
+from starling import _engine, _warnings
 from starling._errors import ConfigError
 from starling._loop.engine import _engine_state
 from starling._loop.engine._stepper import Phase, Stepper
 from starling._loop.model._parameters import ignored, is_sharded, local
 
-_SHARD = "starling shard"
+_SHARD, _NUMPY = "starling shard", "starling numpy"
+_NUMPY_TYPES = numpy.generic, numpy.ndarray
+_PLAIN = "tensors, NumPy's numbers and arrays, numbers, strings, lists and dicts"
 
 
 def _digest(tensors: Iterable[torch.Tensor]) -> str:
@@ -28,8 +31,9 @@ def _digest(tensors: Iterable[torch.Tensor]) -> str:
 
 
 def _mapped(value: Any, convert: Any) -> Any:
-    """Returns a copy of nested containers in which `convert` has replaced the tensors."""
-    if isinstance(value, torch.Tensor) or (type(value) is dict and _SHARD in value):
+    """Returns a copy of nested containers in which `convert` has replaced tensors and arrays."""
+    is_packed = type(value) is dict and (_SHARD in value or _NUMPY in value)
+    if is_packed or isinstance(value, (torch.Tensor, *_NUMPY_TYPES)):
         return convert(value)
     if isinstance(value, dict):
         copy = value.copy()  # of its own type, with a state_dict's metadata left behind
@@ -41,7 +45,25 @@ def _mapped(value: Any, convert: Any) -> Any:
     return value
 
 
+def _pack_numpy(value: Any) -> Any:
+    """Keeps the type, on which the bits of later arithmetic depend."""
+    if isinstance(value, str):
+        return str(value)
+    is_array = isinstance(value, numpy.ndarray)
+    if value.dtype.kind not in "biufc" or (is_array and type(value) is not numpy.ndarray):
+        return value
+    shape = list(value.shape) if is_array else None
+    return {_NUMPY: value.tobytes().hex(), "type": value.dtype.str, "shape": shape}
+
+
+def _unpack_numpy(packed: Mapping[str, Any]) -> Any:
+    values = numpy.frombuffer(bytearray.fromhex(packed[_NUMPY]), packed["type"])
+    return values[0] if packed["shape"] is None else values.reshape(packed["shape"])
+
+
 def _pack(tensor: Any) -> Any:
+    if isinstance(tensor, _NUMPY_TYPES):
+        return _pack_numpy(tensor)
     values = local(tensor).to("cpu", copy=True)
     if tensor.device.type == "cpu" and not is_sharded(tensor):
         return values
@@ -60,6 +82,25 @@ def _from_bytes(saved: bytes) -> Any:
     return torch.load(io.BytesIO(saved), weights_only=torch.__version__ >= "2.4")
 
 
+def _unless_plain_tensor(value: Any) -> Any:
+    """Those always travel, and may be large."""
+    is_plain = type(value) in (torch.Tensor, torch.nn.Parameter) or is_sharded(value)
+    return None if is_plain else value
+
+
+def _obstacle(state: Any, path: str) -> str:
+    """Names the first part of `state` that a joiner could not read, or returns an empty text."""
+    try:
+        _from_bytes(_to_bytes(_mapped(state, _unless_plain_tensor)))
+    except Exception:  # Pickling runs the code of any class.
+        parts: Iterable[tuple[Any, Any]] = ()
+        if isinstance(state, dict | list | tuple):
+            parts = state.items() if isinstance(state, dict) else enumerate(state)
+        inner = (_obstacle(item, f"{path}[{key!r}]") for key, item in parts)
+        return next(filter(None, inner), f"{path}, of type {type(state).__name__}")
+    return ""
+
+
 def _state_of(one: Any) -> Any:
     return dict(one) if isinstance(one, MutableMapping) else one.state_dict()
 
@@ -74,14 +115,11 @@ def check_share(share: Any, travels: bool) -> list[Any]:
             raise ConfigError("share takes no optimizer; Starling hands over what a joiner needs")
         if not (isinstance(one, MutableMapping) or hasattr(one, "load_state_dict")):
             raise ConfigError(f"share takes dicts and objects with a state_dict(), not a {name}")
-        try:
-            if travels:
-                _from_bytes(_to_bytes(_state_of(one)))
-        except (pickle.PickleError, AttributeError, TypeError) as error:
+        if travels and (obstacle := _obstacle(_state_of(one), "state")):
             raise ConfigError(
-                f"the state of the {name} in share cannot be sent; it may hold only tensors, "
-                "numbers, strings, lists and dicts"
-            ) from error
+                f"the state of the {name} in share cannot be sent because of {obstacle}; it may "
+                f"hold only {_PLAIN}"
+            )
     return objects
 
 
@@ -91,6 +129,27 @@ class HandOver:
     def __init__(self, stepper: Stepper, plain: Any, share: Sequence[Any]) -> None:
         self._stepper, self._session = stepper, stepper.session
         self._plain, self._share, self._has_read = plain, share, False
+        self._steps, self._has_warned = 0, False
+
+    def after_step(self) -> None:
+        """Warns, after ever rarer steps, of a state that no joiner could take."""
+        self._steps += 1
+        if self._steps & (self._steps - 1):
+            return
+        # The optimizer's state_dict() would run the script's hooks.
+        optimizer = self._session.optimizer
+        groups = [{**group, "params": None} for group in self._session.groups()]
+        states = {"the optimizer's param_groups": groups}
+        if self._session.facts.replicated:  # No other method hands it over.
+            states["the optimizer's state"] = list(getattr(optimizer, "state", {}).values())
+        states |= {f"share[{i}]": _state_of(one) for i, one in enumerate(self._share)}
+        for path, state in states.items():
+            if not self._has_warned and (obstacle := _obstacle(state, path)):
+                self._has_warned = True
+                _warnings.warn(
+                    f"no site can join or return, because of {obstacle}. A state that is sent to "
+                    f"a site may hold only {_PLAIN}"
+                )
 
     def engine(self, anew: bool) -> _engine.LoopWorker:
         stepper, session = self._stepper, self._session
@@ -145,9 +204,11 @@ class HandOver:
             }
         )
 
-    def _unpack(self, packed: Any) -> torch.Tensor:
-        if isinstance(packed, torch.Tensor):
+    def _unpack(self, packed: Any) -> Any:
+        if not isinstance(packed, dict):
             return packed
+        if _NUMPY in packed:
+            return _unpack_numpy(packed)
         parameters = self._session.parameters
         values = packed[_SHARD].to(parameters.device)
         if not packed["dims"]:
@@ -162,7 +223,14 @@ class HandOver:
         )
 
     def load(self, saved: bytes) -> None:
-        session, state = self._session, _mapped(_from_bytes(saved), self._unpack)
+        try:
+            packed = _from_bytes(saved)
+        except pickle.UnpicklingError as error:
+            raise ConfigError(
+                f"the state of the site that gives this one its model holds more than {_PLAIN}, "
+                "in its optimizer or in share"
+            ) from error
+        session, state = self._session, _mapped(packed, self._unpack)
         if "frozen" in state:
             for own, theirs in zip(self._frozen(), state["frozen"], strict=True):
                 own.copy_(theirs)

@@ -51,6 +51,7 @@ def steps(
                 return
             mode.forget_until(step)
             yield from iteration(step)
+            hand_over.after_step()
         if membership.has_joined and membership.has_been_dropped:
             raise RunError(
                 "this site was late or out of reach in the last steps, so its model is not the "
