@@ -379,6 +379,22 @@ class HandOverTest(unittest.TestCase):
             functools.partial(site, lambda _, shared: shared, "share[0]"),
         )
 
+    def test_a_scheduler_that_is_not_shared_is_told(self):
+        def site(folder):
+            loop = started(folder)
+
+            def warnings_with(*share):
+                with warnings.catch_warnings(record=True) as caught:
+                    warnings.simplefilter("always")
+                    loop.face.steps(1, share=share)
+                return sum("scheduler is not in share=" in str(one) for one in caught)
+
+            without = warnings_with()
+            scheduler = torch.optim.lr_scheduler.StepLR(loop.optimizer, 2)
+            return without, warnings_with(), warnings_with({}), warnings_with(scheduler)
+
+        self.assertEqual(at_sites(site), [(0, 1, 1, 0)])
+
 
 if __name__ == "__main__":
     unittest.main()

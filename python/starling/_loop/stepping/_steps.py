@@ -6,6 +6,7 @@ from typing import Any
 
 import torch
 
+from starling import _warnings
 from starling._errors import ConfigError, RunError
 from starling._loop.checkpoints._hand_over import HandOver, check_share
 from starling._loop.engine._membership import Membership
@@ -13,6 +14,11 @@ from starling._loop.engine._renewal import Renewal
 from starling._loop.engine._stepper import Stepper
 from starling._loop.stepping._mode import Mode
 from starling._loop.stepping._pace import Pace
+
+
+def _may_schedule(one: Any) -> bool:
+    """Frameworks wrap schedulers in classes of their own."""
+    return hasattr(one, "step") or hasattr(one, "get_last_lr")
 
 
 def steps(
@@ -60,4 +66,10 @@ def steps(
 
     if session.membership is None:
         return count()
+    has_scheduler = any("initial_lr" in group for group in session.groups())  # which sets that
+    if has_scheduler and session.options.site is not None and not any(map(_may_schedule, objects)):
+        _warnings.warn(
+            "the learning rate's scheduler is not in share=, so at a site that joins or returns it "
+            "would begin anew; write steps(total, share=[scheduler])"
+        )
     return among_members(session.membership, HandOver(stepper, plain, objects))
