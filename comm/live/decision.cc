@@ -2,10 +2,12 @@
 
 #include <algorithm>
 #include <map>
+#include <set>
 #include <utility>
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
 #include "comm/live/members.h"
 
 namespace starling {
@@ -34,16 +36,15 @@ struct Reporter {
 // Returns in what `site` differs from `lead`, or "".
 std::string Disagreement(const Reporter& site, const Reporter& lead) {
   if (site.shards.size() != lead.shards.size()) return "the number of processes";
-  std::string first;
-  for (size_t shard = 0; shard < site.shards.size() && first.empty(); ++shard) {
+  std::set<std::string> all;  // One may only follow from another.
+  for (size_t shard = 0; shard < site.shards.size(); ++shard) {
     const auto& own = site.shards[shard]->agreement();
     for (const auto& [what, value] : lead.shards[shard]->agreement()) {
       const auto found = own.find(what);
-      if (found != own.end() && found->second == value) continue;
-      if (first.empty() || what < first) first = what;
+      if (found == own.end() || found->second != value) all.insert(what);
     }
   }
-  return first;
+  return absl::StrJoin(all, " and in ");
 }
 
 class Decision {
@@ -153,9 +154,13 @@ class Decision {
   std::string Misfit(int site, int lead) const {
     const Reporter &own = reporters_.at(site), &leads = reporters_.at(lead);
     const std::string what = Disagreement(own, leads);
-    if (!what.empty()) return absl::StrCat("site ", site, " and site ", lead, " differ in ", what);
-    if (!rules_.misfit || site == lead) return "";
-    return rules_.misfit(site, own.shards[0]->note(), lead, leads.shards[0]->note());
+    const std::string why =
+        rules_.misfit && site != lead
+            ? rules_.misfit(site, own.shards[0]->note(), lead, leads.shards[0]->note())
+            : "";
+    if (what.empty()) return why;
+    return absl::StrCat("site ", site, " and site ", lead, " differ in ", what,
+                        why.empty() ? "" : ": ", why);
   }
 
   std::vector<int> Members(bool suspected) const {
@@ -312,9 +317,11 @@ class Decision {
         (has_state ? survivors : newcomers).push_back(site);
       }
     }
-    // Those who fit would wait in vain for one that has been turned away.
+    // Those who fit would wait in vain for one that has been turned away. In a loop they wait
+    // without a limit, so that it can be corrected and started again.
     const size_t left = rules_.first_sites.size() - entry_.refusal_size();
-    if (!entry_.news().empty() && static_cast<int>(left) < rules_.min_workers) {
+    if (rules_.has_checkpoints && !entry_.news().empty() &&
+        static_cast<int>(left) < rules_.min_workers) {
       for (const auto& [site, reporter] : reporters_) {
         entry_.mutable_refusal()->insert({reporter.job, entry_.news(0)});
       }

@@ -216,7 +216,7 @@ void Roster::Freeze(Lock* lock) {
   report.set_cut(tally_.cut);
   report.set_waits(applied_ < change() ? 0 : tally_.waits.next);
   report.set_wish(wish_);
-  report.set_note(standing_.note);
+  report.set_note(standing_.note.empty() ? options_.note : standing_.note);
   report.set_promise(promise_);
   report.set_step(tally_.is_overwritten && !options_.rules.has_checkpoints ? -1 : standing_.step);
   report.set_state(standing_.state);

@@ -45,6 +45,8 @@ struct RosterOptions {
   // waits, which ends with its error.
   std::function<void(const std::string&)> tell = [](const std::string&) {};
   std::function<absl::Status()> interruption = [] { return absl::OkStatus(); };
+
+  std::string note = "";  // for `rules.misfit`, where Standing has none
 };
 
 // Thread-safe, but for what is marked as the training thread's.

@@ -72,6 +72,7 @@ std::unique_ptr<LoopMembers> OpenSite(const std::shared_ptr<LoopPlan>& plan, int
   request.host = given["host"].cast<std::string>();
   request.program = given["program"].cast<std::vector<std::string>>();
   request.agreement = given["agreement"].cast<std::map<std::string, std::string>>();
+  request.details = given["details"].cast<std::vector<std::string>>();
   request.tell = [tell](const std::string& text) { InPython([&] { tell(text); }).IgnoreError(); };
   request.interruption = [] {
     return InPython([] {

@@ -1,6 +1,8 @@
 #include "python/loop/site_members.h"
 
+#include <cstdint>
 #include <numeric>
+#include <set>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
@@ -13,6 +15,38 @@
 #include "experiments/sites/site.h"
 
 namespace starling {
+namespace {
+
+// Every change of members stores each site's note, so it has only a short mark of each detail.
+constexpr size_t kMarkBytes = 3;
+
+std::string MarkOfDetail(const std::string& detail) {
+  uint32_t hash = 2166136261;  // FNV-1a
+  for (const unsigned char byte : detail) hash = (hash ^ byte) * 16777619;
+  return {static_cast<char>(hash >> 8), static_cast<char>(hash >> 16),
+          static_cast<char>((hash >> 24) ^ hash)};
+}
+
+std::set<std::string> MarksIn(const std::string& note) {
+  std::set<std::string> marks;
+  for (size_t i = 0; i < note.size(); i += kMarkBytes) marks.insert(note.substr(i, kMarkBytes));
+  return marks;
+}
+
+// Names the first of this process's details that only one of two sites has, or returns "".
+std::string DetailOfOnlyOne(const std::vector<std::string>& details, int site,
+                            const std::string& note, int lead, const std::string& leads) {
+  if (note.empty() || leads.empty() || note == leads) return "";
+  const std::set<std::string> of_site = MarksIn(note), of_lead = MarksIn(leads);
+  for (const std::string& detail : details) {
+    const std::string mark = MarkOfDetail(detail);
+    if (of_site.count(mark) == of_lead.count(mark)) continue;
+    return absl::StrCat("only site ", of_site.count(mark) > 0 ? site : lead, " has ", detail);
+  }
+  return "";
+}
+
+}  // namespace
 
 absl::StatusOr<std::unique_ptr<Members>> OpenSiteMembers(const LoopPlan& plan,
                                                          SiteRequest request) {
@@ -40,6 +74,12 @@ absl::StatusOr<std::unique_ptr<Members>> OpenSiteMembers(const LoopPlan& plan,
   options.agreement["min_workers"] = absl::StrCat(settings.min_workers);
   options.agreement["workers, which with a topology is by default the number of sites"] =
       absl::StrCat(workers);
+  if (request.shard == 0) {  // The decision reads no other's note.
+    for (const std::string& detail : request.details) options.note += MarkOfDetail(detail);
+  }
+  options.rules.misfit = [details = std::move(request.details)](const auto&... sites_and_notes) {
+    return DetailOfOnlyOne(details, sites_and_notes...);
+  };
   options.tell = std::move(request.tell);
   options.interruption = std::move(request.interruption);
 

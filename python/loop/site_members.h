@@ -22,6 +22,9 @@ struct SiteRequest {
   std::string host;  // at which others reach this process, if that is not the folder's
   std::vector<std::string> program;  // the words that start `starling`
 
+  // The fields and tensors behind `agreement`, in words, of which a refusal names one.
+  std::vector<std::string> details;
+
   // As in RosterOptions.
   std::map<std::string, std::string> agreement;
   std::function<void(const std::string&)> tell;

@@ -395,6 +395,31 @@ class HandOverTest(unittest.TestCase):
 
         self.assertEqual(at_sites(site), [(0, 1, 1, 0)])
 
+    def test_a_refusal_names_the_field_or_tensor_that_differs(self):
+        def wrap(folder, width=2, every=EVERY):
+            model = torch.nn.Sequential(torch.nn.Linear(2, 2), torch.nn.Linear(2, width, False))
+            settings = {"mixing.every_steps": every, "min_workers": 3}
+            inner = faces.adamw(model)
+            return starling.Optimizer(model, "methods/diloco", inner, site=folder, set=settings)
+
+        def refusal(folder, **unlike):
+            with self.assertRaises(starling.ConfigError) as caught:
+                next(wrap(folder, **unlike).steps(1))
+            return str(caught.exception)
+
+        with site_jobs.sites(3) as run:
+            run.start("0", 1, lambda: next(wrap(run.folder(0)).steps(1)))
+            run.start("1", 1, lambda: refusal(run.folder(1), width=3))
+            run.start("2", 1, lambda: refusal(run.folder(2), every=5))
+            self.assertRegex(
+                run.results("1")[0],
+                r"trained parameters.*: only site (0 has 1.weight \[2|1 has 1.weight \[3), 2\] of",
+            )
+            self.assertRegex(
+                run.results("2")[0],
+                f"the method: only site (0 has mixing.every_steps: {EVERY}|2 has .*_steps: 5)",
+            )
+
 
 if __name__ == "__main__":
     unittest.main()

@@ -83,6 +83,20 @@ class Facts:
         return self.has_members or self.sync_seconds is not None
 
 
+def _fields(config: str) -> list[str]:
+    """Returns lines such as "mixing.every_steps: 5" for a config as the engine prints it."""
+    path: list[str] = []
+    fields = []
+    for line in map(str.strip, config.splitlines()):
+        if line.endswith("{"):
+            path.append("" if line.startswith("[") else line.removesuffix("{").strip() + ".")
+        elif line == "}":
+            path.pop()
+        elif line:
+            fields.append("".join(path) + line)
+    return fields
+
+
 def _digest(value: object) -> str:
     return hashlib.sha256(repr(value).encode()).hexdigest()
 
@@ -267,3 +281,15 @@ class Plan:
             "offload": facts.offloads,
             "train.sync_seconds": facts.sync_seconds,
         }
+
+    def details(self) -> list[str]:
+        """Returns the fields and tensors behind `agreement`, so that a refusal can name one."""
+        parameters = self.parameters
+        others = set(map(id, parameters.params)) | set(_parameters.ignored(parameters.model))
+        named = [*parameters.model.named_parameters(), *parameters.model.named_buffers()]
+        return [
+            *_fields(self.facts.method),
+            f"train.grad_clip_norm: {self.facts.clip_norm}",
+            *parameters.describe(),
+            *(f"{n} {list(t.shape)} of {t.dtype}" for n, t in named if id(t) not in others),
+        ]

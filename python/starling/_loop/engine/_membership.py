@@ -100,6 +100,7 @@ class Membership(Lane):
             host=os.environ.get(_HOST, ""),
             program=[*map(os.fsencode, _installation.command())],
             agreement={what: str(value) for what, value in plan.agreement().items()},
+            details=plan.details(),
         )
         return plan.worker
 
