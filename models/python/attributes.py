@@ -1,9 +1,12 @@
 """What a module keeps in Python, beside its parameters and buffers."""
 
 import collections
+import enum
 import functools
 import io
+import os
 import pickle
+import sys
 import types
 from collections.abc import Callable
 from typing import Any
@@ -117,6 +120,63 @@ def _pickled(value: Any) -> bytes:
     return file.getvalue()
 
 
+_FROM_PEER = b"\0"  # elastic_trainer.cc puts it before a pickle, which never begins so.
+_PLAIN = {
+    "builtins": "bool bytearray complex dict float frozenset int list range set slice str tuple",
+    "collections": "Counter OrderedDict defaultdict deque",
+    "functools": "partial",
+    "numpy": "dtype",
+    "numpy._core.multiarray": "scalar",
+    "numpy.core.multiarray": "scalar",
+    "torch": "Size device tensor",
+    "types": "SimpleNamespace",
+}
+
+
+class _PeerUnpickler(pickle.Unpickler):
+    """Makes only tensors, arrays, plain values, and objects of the classes in `packages`."""
+
+    def __init__(self, data: bytes, what: str, packages: set[str]) -> None:
+        super().__init__(io.BytesIO(data))
+        self._what, self._packages = what, packages
+
+    def _refusal(self, name: str) -> Exception:
+        # On a cluster, nobody prints the error of a worker that has not yet joined.
+        sys.stderr.write(
+            f"a peer's {self._what} holds {name}, which is no tensor, plain value or class of the "
+            "model's own files; if all peers may run code here, set STARLING_TRUST_PEERS=1\n"
+        )
+        sys.stderr.flush()
+        return pickle.UnpicklingError(f"a peer's {self._what} is refused")
+
+    def _attribute(self, owner: Any, name: str) -> Any:
+        if isinstance(owner, enum.EnumMeta):
+            return owner[name]
+        if name != "tensor":
+            raise self._refusal(name)
+        return torch.tensor
+
+    def find_class(self, module: str, name: str) -> Any:
+        # Stand-ins, because the real ones reach any attribute or memory.
+        match module.replace("._core.", ".core."), name:
+            case "builtins", "getattr":
+                return lambda owner, name: self._attribute(owner, name)
+            case ("torch._C", "_VariableFunctionsClass") | ("numpy", "ndarray"):
+                return None
+            case "numpy.core.multiarray", "_reconstruct":
+                return lambda *_: numpy.empty(0)
+        if name in _PLAIN.get(module, "").split():
+            return super().find_class(module, name)
+        found: Any = sys.modules.get(module)
+        for word in name.split("."):
+            found = getattr(found, "__dict__", {}).get(word)
+        if isinstance(found, torch.dtype) or (
+            isinstance(found, type) and found.__module__.partition(".")[0] in self._packages
+        ):
+            return found
+        raise self._refusal(f"{module}.{name}")
+
+
 class ExtraState:
     """What get_extra_state() returns, and the generators that modules have made."""
 
@@ -148,8 +208,16 @@ class ExtraState:
         return parts
 
     def put(self, name: str, value: Any) -> None:
-        value = value.clone() if torch.is_tensor(value) else pickle.loads(value)
+        value = value.clone() if torch.is_tensor(value) else self._unpickled(name, value)
         if name in self.owners:
             self.owners[name].set_extra_state(value)
         else:
             self.own.restore(value)
+
+    def _unpickled(self, name: str, data: bytes) -> Any:
+        if not data.startswith(_FROM_PEER) or os.environ.get("STARLING_TRUST_PEERS") == "1":
+            return pickle.loads(data.removeprefix(_FROM_PEER))
+        kinds = [kind for owner in self.owners.values() for kind in type(owner).__mro__]
+        packages = {kind.__module__.partition(".")[0] for kind in kinds}
+        packages -= {"torch", *sys.stdlib_module_names}
+        return _PeerUnpickler(data[1:], name, packages).load()

@@ -1,7 +1,10 @@
 """Modules, losses and data sets as people write them. Nothing here knows of Starling."""
 
+import argparse
 import copy
+import os
 import random
+import sys
 
 import numpy
 import torch
@@ -225,6 +228,36 @@ class Carrying(nn.Linear):
         if self.training:
             self.last = torch.ones_like(x) if self.last is None else self.last / 2
         return super().forward(x if self.last is None else x * self.last.mean())
+
+
+class Count:
+    steps = 0
+
+
+class Returning(nn.Linear):
+    """Worker 1 dies once, and its successor prints what it has got from worker 0."""
+
+    def __init__(self, folder, has_foreign_class):
+        super().__init__(5, 3)
+        self.folder, self.count, self.random = folder, Count(), numpy.random.RandomState(0)
+        self.other = argparse.Namespace() if has_foreign_class else numpy.arange(2.0)
+
+    def get_extra_state(self):
+        return {"count": self.count, "other": self.other, "tensor": torch.ones(2)}
+
+    def set_extra_state(self, state):
+        self.count = state["count"]
+        if self.count.steps > 5:
+            print("has taken", state["tensor"], state["other"], file=sys.stderr, flush=True)
+
+    def forward(self, x):
+        self.count.steps += self.training
+        self.random.rand()
+        is_due = self.count.steps > 10 and os.environ.get("STARLING_RANK") == "1"
+        if is_due and not os.listdir(self.folder):
+            os.mkdir(self.folder + "/died")
+            os.kill(os.getpid(), 9)
+        return super().forward(x)
 
 
 class Scheduled(nn.Linear):

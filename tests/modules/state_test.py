@@ -2,6 +2,7 @@
 
 import importlib
 import os
+import subprocess
 import sys
 import unittest
 
@@ -18,6 +19,29 @@ class StateTest(Case):
                 "narrow": "nn.Sequential(*mlp(), nn.BatchNorm1d(3)).bfloat16()",
                 "late_dropout": "Growing(F.dropout)"}
         self.assert_resumes({name: Habit(net) for name, net in nets.items()}, "workers=2")
+
+    def test_a_peers_extra_state_makes_only_plain_values_and_the_models_classes(self):
+        def outcome(has_foreign_class, **variables):
+            net = f"model.config.net=Returning('{starling.scratch()}', {has_foreign_class})"
+            settings = (net, "--np=2", "workers=2", "min_workers=1", "backend.name=tcp",
+                        "train.max_steps=100000", f"--run_dir={starling.scratch()}/run")
+            command = [starling.BINARY, "train", "--config=" + starling.write(config()),
+                       *flags(settings)]
+            with subprocess.Popen(command, env=os.environ | variables, stdout=subprocess.DEVNULL,
+                                  stderr=subprocess.PIPE, text=True) as run:
+                told = ""
+                for line in run.stderr:
+                    told += line
+                    if "has taken" in line or "STARLING_TRUST_PEERS" in line:
+                        run.terminate()
+                return told
+
+        self.assertIn("has taken tensor([1., 1.]) [0. 1.]", outcome(False))
+        self.assertIn("a peer's _extra_state holds argparse.Namespace", outcome(True))
+        self.assertIn("has taken", outcome(True, STARLING_TRUST_PEERS="1"))
+
+    def test_extra_state_of_any_class_is_resumed_from_the_own_disk(self):
+        self.assert_resumes({"a": Habit(f"Returning('{starling.scratch()}', True)")})
 
     def test_late_random_numbers_do_not_depend_on_the_threads(self):
         habits = {"dropout": Habit("Growing(F.dropout)"), "python": Habit("Growing(noisy)")}

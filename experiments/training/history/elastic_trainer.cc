@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "absl/algorithm/container.h"
+#include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "comm/streams.h"
@@ -14,6 +15,27 @@ namespace starling {
 namespace {
 
 constexpr char kFrozenPart = 'f', kOtherPart = 'o';
+
+// Puts a zero byte before the pickles that a model takes from another process, by which
+// models/python/attributes.py tells them from those of its own disk.
+class PeerPickleMarker final : public StateVisitor {
+ public:
+  explicit PeerPickleMarker(StateVisitor* item) : item_(item) {}
+
+  absl::Status Visit(absl::string_view name, Buffer state) override {
+    return item_->Visit(name, state);
+  }
+  absl::Status VisitBytes(absl::string_view name, std::string* state) override {
+    if (!absl::StrContains(name, Model::kUnexported)) return item_->VisitBytes(name, state);
+    const std::string own = *state;
+    RETURN_IF_ERROR(item_->VisitBytes(name, state));
+    if (*state != own) state->insert(0, 1, '\0');
+    return absl::OkStatus();
+  }
+
+ private:
+  StateVisitor* const item_;
+};
 
 }  // namespace
 
@@ -122,7 +144,9 @@ absl::Status ElasticTrainer::Loop::Load(std::string saved) {
   if (saved.size() == 1) return absl::OkStatus();
   const bool frozen = saved[0] == kFrozenPart;
   ItemVisitor item(std::move(saved));
-  return trainer->VisitPart(frozen, &item);
+  if (!trainer->start_.is_live()) return trainer->VisitPart(frozen, &item);
+  PeerPickleMarker marker(&item);
+  return trainer->VisitPart(frozen, &marker);
 }
 
 }  // namespace starling

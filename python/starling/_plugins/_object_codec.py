@@ -1,7 +1,8 @@
 """Writes Python objects as JSON and raw memory, and reads them back.
 
-Unlike pickle, reading imports nothing and calls no code that the data name, so a state_dict that
-torch.load takes with weights_only stays harmless. Objects that both sides know go by their paths.
+Reading imports nothing, but it refers to any function and makes objects of any class that is
+loaded. So it is for the user's own checkpoints, and never for a peer's state. Objects that both
+sides know go by their paths.
 """
 
 import decimal
