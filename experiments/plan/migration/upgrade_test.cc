@@ -72,6 +72,20 @@ TEST_F(UpgradeTest, ThePlaceholderForCompressionTakesOnlyWhatItTook) {
               HasSubstr("use mixing.compressor"));
 }
 
+TEST_F(UpgradeTest, EveryNoteOfAnUpgradeIsRecognizedAndNoOther) {
+  const auto notes_are = [&](size_t count) {
+    EXPECT_THAT(notes_, ::testing::SizeIs(count));
+    EXPECT_THAT(notes_, ::testing::Each(::testing::Truly(IsUpgradeNote)));
+  };
+  Interval(kFormatVersion, std::string(kSeven) + "mixing { every_steps: 3 }");
+  notes_are(2);
+  Interval(kFormatVersion, kSeven, {"mixing.every_steps=2", "compression.name=none"});
+  notes_are(2);
+  Interval(2, "algorithm { name: 'slowmo' }");
+  notes_are(1);
+  EXPECT_FALSE(IsUpgradeNote("workers is 4"));
+}
+
 TEST_F(UpgradeTest, CorrectionsAreNamedForEarlierRunsThatTheyConcern) {
   config_.mutable_dataset()->set_name("text");
   EXPECT_THAT(CorrectionsSince(1, config_), IsEmpty());
