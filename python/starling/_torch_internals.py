@@ -240,7 +240,8 @@ def default_store() -> Any:
 
 def process_groups() -> list[Any]:
     """Returns those that this process belongs to."""
-    return list(dist.distributed_c10d._world.pg_map)
+    c10d = dist.distributed_c10d
+    return list(c10d._world.pg_map if hasattr(c10d, "_world") else c10d._pg_map)
 
 
 def new_group_among(ranks: list[int], name: str, timeout: Any, backend: str | None) -> Any:
