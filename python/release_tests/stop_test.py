@@ -1,12 +1,14 @@
 """should_stop(): all processes leave their loops after the same step, and resume exactly."""
 
 import copy
+import functools
 import itertools
 import os
 import signal
 import threading
 import unittest
 
+import site_jobs
 import starling
 import torch.distributed as dist
 from faces import FACES, METHODS, adamw, started, told, wrap
@@ -113,6 +115,25 @@ class StopTest(unittest.TestCase):
             with self.assertRaisesRegex(starling.RunError, r"ranks \[1\] have not answered"):
                 loop.face.should_stop(requested=True)
         dist.barrier()
+
+
+class SiteTest(unittest.TestCase):
+    def test_one_site_stops_and_saves_and_the_other_goes_on(self):
+        def site(number):
+            loop = started("DataParallel", "diloco", site=sites.folder(number))
+            for step in loop.face.steps(10**9):
+                train(*loop[:2], [step])
+                is_alone = step > 0 and loop.face.members == [number]
+                if loop.face.should_stop(dist.get_rank() == 1 if number else is_alone):
+                    saved = loop.optimizer.state_dict()["param_groups"][0]["starling"]["steps"]
+                    return step + 1, saved, is_alone
+
+        with site_jobs.sites(2) as sites:
+            for number in range(2):
+                sites.start(str(number), 2, functools.partial(site, number))
+            stays, leaves = (sites.results(name) for name in "01")
+        self.assertEqual(leaves, [(leaves[0][0], leaves[0][0], False)] * 2)
+        self.assertEqual(stays, [(stays[0][0], stays[0][0], True)] * 2)
 
 
 class ThreadTest(unittest.TestCase):

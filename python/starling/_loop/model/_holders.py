@@ -50,7 +50,7 @@ class Holding(Adoption):
 
     def step(self, plain: Callable[..., Any], *arguments: Any, **options: Any) -> Any:
         # After an overflow the others wait for this worker, so GradScaler must not skip the step.
-        attributes = vars(self.optimizer)
+        attributes: Any = vars(self.optimizer)
         of_scaler = {name: attributes.pop(name) for name in OF_SCALER if name in attributes}
         scale, found_inf = map(of_scaler.get, OF_SCALER)
         for parameter in parameters_of(self.optimizer) if of_scaler else ():
