@@ -109,6 +109,23 @@ class StopTest(unittest.TestCase):
         loop.face.average()
 
     @on(2)
+    def test_a_slow_worker_needs_no_store_once_a_fast_one_has_left(self):
+        loop, store = started("Optimizer", "diloco", **LONG), _torch_internals.default_store()
+        for step in range(3):
+            train(*loop[:2], [step])
+            if (dist.get_rank(), step) == (1, 1):
+                store.set("behind", "")
+                store.wait(["left"])
+                loop.face._own._stop._store = None
+            elif (dist.get_rank(), step) == (0, 2):
+                store.wait(["behind"])
+            self.assertEqual(loop.face.should_stop((dist.get_rank(), step) == (0, 2)), step == 2)
+        if dist.get_rank() == 0:
+            loop.face._own._stop.close()
+        store.set("left", "")
+        loop.face._own._stop._store = store
+
+    @on(2)
     def test_a_process_that_never_answers_is_named(self):
         loop = started("DataParallel", "diloco", set={"mixing.timeout_seconds": 3})
         if dist.get_rank() == 0:

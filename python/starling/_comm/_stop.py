@@ -51,7 +51,9 @@ class Stop:
         with contextlib.suppress(RuntimeError):  # The store may be gone.
             while not self._closed.wait(_TICK_SECONDS):
                 request = self._request
-                if not self._has_answered and self._store.add(self._key(request, "asked"), 0):
+                if self._has_answered:
+                    self._hear_last(request)  # Its host may have left by the end of a long step.
+                elif self._store.add(self._key(request, "asked"), 0):
                     self._answer(request)
 
     def _answer(self, request: int) -> None:
@@ -65,21 +67,30 @@ class Stop:
             last = max(int(self._store.get(key)) for key in keys)
             _watchdog.write(self._store, self._key(request, "last"), str(last))
 
+    def _hear_last(self, request: int) -> int | None:
+        if self._last is None and (last := self._read(request, "last")):
+            with self._lock:
+                if self._last is None and request == self._request:
+                    self._last = int(last)
+                    self._store.add(self._key(request, "heard"), 1)
+        return self._last
+
     def _await_last(self) -> int:
         end, pause = time.monotonic() + self._timeout, _POLL_SECONDS
-        while not (last := self._read("last")):
+        while (last := self._hear_last(self._request)) is None:
             if time.monotonic() > end:
-                silent = [rank for rank in range(self._processes) if not self._read(rank)]
+                ranks = range(self._processes)
+                silent = [rank for rank in ranks if not self._read(self._request, rank)]
                 raise RunError(
                     f"the ranks {silent} have not answered the request to stop in "
                     f"{self._timeout:g} s (mixing.timeout_seconds). They are dead, or do not call "
                     "should_stop(), which every process must"
                 )
             time.sleep(pause := min(2 * pause, _TICK_SECONDS))
-        return int(last)
+        return last
 
-    def _read(self, what: object) -> str:
-        return _watchdog.read(self._store, self._key(self._request, what))[1]
+    def _read(self, request: int, what: object) -> str:
+        return _watchdog.read(self._store, self._key(request, what))[1]
 
     def is_due(self, requested: bool, steps: int, is_common: bool) -> bool:
         """`is_common` says that every process makes this call, after as many steps."""
@@ -104,9 +115,7 @@ class Stop:
             if not self._has_answered:
                 self._begun = self._position + 1
                 return False
-        if self._last is None:
-            self._last = self._await_last()
-        self._has_stopped = self._position >= self._last
+        self._has_stopped = self._position >= self._await_last()
         return self._has_stopped
 
     def after_join(self, steps: int) -> None:
@@ -117,4 +126,13 @@ class Stop:
         """Leaves an answer for workers that are behind, and may yet be asked to stop."""
         self._closed.set()
         _watchdog.with_patience(self._thread.join)
-        _watchdog.with_patience(lambda: self._answer(self._request))
+        _watchdog.with_patience(self._leave)
+
+    def _leave(self) -> None:
+        self._answer(self._request)
+        # The store may end with this process, and the others must know their last step by then.
+        key, end = self._key(self._request, "heard"), time.monotonic() + 10 * _TICK_SECONDS
+        while self._has_stopped and self._store.add(key, 0) < self._processes:
+            if time.monotonic() > end:
+                return
+            time.sleep(_POLL_SECONDS)
