@@ -37,8 +37,12 @@ def script_line() -> Line | None:
 
 
 def warn(text: str, line: Line | None = None) -> None:
+    show(f"starling: {text}", line)
+
+
+def show(text: str, line: Line | None = None) -> None:
     """Python shows it once for each line, and a filter on the start of its text silences it."""
     file, number, module = line or script_line() or Line("starling", 0, globals())
     shown = module.setdefault("__warningregistry__", {})
     name = str(module.get("__name__"))
-    warnings.warn_explicit(f"starling: {text}", UserWarning, file, number, name, shown)
+    warnings.warn_explicit(text, UserWarning, file, number, name, shown)

@@ -76,9 +76,11 @@ class Training:
         self._collectives: ScriptCollectives | None = None
         notes = list(facts.notes)
         if facts.workers == 1 and len(team.lanes) > 1 and not facts.replicated:
-            notes.append("group= holds all processes, so no method has anybody to mix with")
+            notes.append(
+                "starling: group= holds all processes, so no method has anybody to mix with"
+            )
         for note in notes if team.is_first and not self._belongs_to_module else ():
-            _warnings.warn(note)
+            _warnings.show(note)  # Scripts filter the engine's notes by their own first words.
         own = {id(parameter) for parameter in session.parameters.params}
         for earlier in list(_open):  # Its hooks would go on exchanging these parameters.
             if any(id(parameter) in own for parameter in earlier.session.parameters.params):

@@ -205,7 +205,8 @@ class Plan:
             self.sum_over_shards = SumOverShards(options.group, parameters, takes_norms)
 
     def _note(self, text: str) -> None:
-        self.facts = dataclasses.replace(self.facts, notes=(*self.facts.notes, text))
+        notes = (*self.facts.notes, f"starling: {text}")
+        self.facts = dataclasses.replace(self.facts, notes=notes)
 
     def _send_as_ddp_does(self) -> None:
         """16-bit gradients travel in their own type, unless the method names another."""
