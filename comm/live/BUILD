@@ -5,7 +5,7 @@ package(default_visibility = ["//:__subpackages__"])
 
 starling_proto(name = "notes", deps = ["//comm:faults_proto"])
 
-starling_library(name = "once_store", srcs = [])
+starling_library(name = "once_store")
 
 starling_library(
     name = "once_directory",

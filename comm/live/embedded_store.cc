@@ -3,6 +3,7 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <cstdint>
 #include <cstring>
@@ -10,6 +11,7 @@
 #include <set>
 #include <thread>
 #include <utility>
+#include <vector>
 
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
@@ -40,10 +42,8 @@ uint64_t ChecksumOfRecord(absl::string_view record) {
   return crc.value();
 }
 
-std::string KeysText(const StoreKeys& keys, bool is_whole) {
-  live::Keys message;
+std::string KeysText(const StoreKeys& keys, live::Keys message = {}) {
   message.mutable_key()->insert(keys.begin(), keys.end());
-  message.set_is_whole(is_whole);
   return message.SerializeAsString();
 }
 
@@ -61,7 +61,7 @@ class StoreServer {
       live::Keys keys;
       if (has_size && header.checksum == ChecksumOfRecord(record) &&
           keys.ParseFromString(std::string(record))) {
-        keys_.insert(keys.key().begin(), keys.key().end());
+        Add(keys);
         rest.remove_prefix(sizeof(header) + record.size());
         continue;
       }
@@ -101,6 +101,34 @@ class StoreServer {
   }
 
  private:
+  // Returns the new keys. They are sorted first, so that a restart arrives at the same marks.
+  StoreKeys Add(const live::Keys& message) {
+    StoreKeys added;
+    for (const auto& entry : StoreKeys(message.key().begin(), message.key().end())) {
+      const auto [stored, is_new] = keys_.insert(entry);
+      if (!is_new) continue;
+      added.insert(entry);
+      history_.push_back(&*stored);
+      marks_.push_back(ChecksumOfRecord(absl::StrCat(marks_.back(), entry.first, entry.second)));
+    }
+    return added;
+  }
+
+  std::string KeysLackedBy(const live::Keys& request) const {
+    const size_t seen = std::find(marks_.begin(), marks_.end(), request.mark()) - marks_.begin();
+    live::Keys answer;
+    answer.set_is_whole(true);
+    answer.set_mark(marks_.back());
+    answer.set_resumes(seen < marks_.size());
+    if (request.has_ledger() && request.mark() == 0) {
+      return KeysText(RecentKeys(keys_, request.ledger()), answer);
+    }
+    StoreKeys keys;
+    for (size_t i = answer.resumes() ? seen : 0; i < history_.size(); ++i)
+      keys.insert(*history_[i]);
+    return KeysText(keys, answer);
+  }
+
   absl::Status Answer() {
     zmq::message_t client, message;
     if (!socket_.recv(client, zmq::recv_flags::dontwait)) return absl::OkStatus();
@@ -109,12 +137,11 @@ class StoreServer {
     } while (message.more());
     live::Keys request;
     if (!request.ParseFromString(message.to_string())) return absl::OkStatus();
-    StoreKeys added;
-    for (const auto& [key, value] : request.key()) {
-      if (keys_.emplace(key, value).second) added.emplace(key, value);
-    }
+    const StoreKeys added = Add(request);
     if (!added.empty()) {
-      const std::string record = KeysText(added, false);
+      live::Keys news;
+      news.set_mark(marks_.back());
+      const std::string record = KeysText(added, news);
       const RecordHeader header{record.size(), ~record.size(), ChecksumOfRecord(record)};
       RETURN_IF_ERROR(file_->Append(
           std::string(reinterpret_cast<const char*>(&header), sizeof(header)) + record));
@@ -123,8 +150,13 @@ class StoreServer {
         other = Tell(*other, record) ? std::next(other) : clients_.erase(other);
       }
     }
-    if (request.is_whole() && Tell(client.to_string(), KeysText(keys_, true))) {
-      clients_.insert(client.to_string());
+    const std::string name = client.to_string();
+    if (request.is_whole()) {
+      if (Tell(name, KeysLackedBy(request))) clients_.insert(name);
+    } else if (added.size() < request.key().size() && clients_.count(name) > 0) {
+      StoreKeys standing;  // The client may have skipped them.
+      for (const auto& [key, value] : request.key()) standing.emplace(key, keys_.at(key));
+      Tell(name, KeysText(standing));
     }
     return absl::OkStatus();
   }
@@ -135,6 +167,8 @@ class StoreServer {
   }
 
   StoreKeys keys_;
+  std::vector<const StoreKeys::value_type*> history_;
+  std::vector<uint64_t> marks_ = {1};  // of each prefix of the history; 0 stands for none
   std::unique_ptr<AppendFile> file_;
   std::set<std::string> clients_;
   zmq::context_t context_;
@@ -197,7 +231,7 @@ class StoreClient final : public OnceStore {
           why = is_connected ? "has ended" : "hangs up: it has other keys, or is another program";
         }
         is_connected = kind == ZMQ_EVENT_HANDSHAKE_SUCCEEDED;
-        if (is_connected) Send(&socket, known_, /*is_whole=*/true);
+        if (is_connected) Greet(&socket);
       }
       if (has_news && items[1].revents != 0) Receive(&socket);
       eventfd_t ignored = 0;
@@ -208,10 +242,12 @@ class StoreClient final : public OnceStore {
         keys.swap(unsent_);
         stops = stops_;
       }
-      known_.insert(keys.begin(), keys.end());
+      for (const auto& entry : keys) {
+        if (known_.insert(entry).second) unconfirmed_.insert(entry);
+      }
       if (is_connected) {
         heard = absl::Now();
-        if (!keys.empty()) Send(&socket, keys, /*is_whole=*/false);
+        if (!keys.empty()) Send(&socket, keys);
       } else {
         listener_.on_trouble(
             absl::UnavailableError(absl::StrCat("the store at ", place_, " ", why)));
@@ -221,9 +257,28 @@ class StoreClient final : public OnceStore {
     return !stops;
   }
 
-  static void Send(zmq::socket_t* socket, const StoreKeys& keys, bool is_whole) {
-    const std::string text = KeysText(keys, is_whole);
-    zmq_send(socket->handle(), text.data(), text.size(), ZMQ_DONTWAIT);
+  // Sends in parts, since the server drops huge frames. The last has the fields of `last`.
+  static void Send(zmq::socket_t* socket, const StoreKeys& keys, const live::Keys& last = {}) {
+    constexpr size_t kPartBytes = 4 << 20;
+    auto key = keys.begin();
+    do {
+      StoreKeys part;
+      for (size_t bytes = 0; key != keys.end() && bytes < kPartBytes; ++key) {
+        bytes += key->first.size() + key->second.size();
+        part.insert(*key);
+      }
+      const std::string text = KeysText(part, key == keys.end() ? last : live::Keys());
+      zmq_send(socket->handle(), text.data(), text.size(), ZMQ_DONTWAIT);
+    } while (key != keys.end());
+  }
+
+  // The recent keys go unasked, before others can decide them anew at a server that has lost them.
+  void Greet(zmq::socket_t* socket) const {
+    live::Keys request;
+    request.set_is_whole(true);
+    request.set_mark(mark_);
+    if (listener_.ledger && !has_told_) request.set_ledger(*listener_.ledger);
+    Send(socket, listener_.ledger ? RecentKeys(known_, *listener_.ledger) : known_, request);
   }
 
   void Receive(zmq::socket_t* socket) {
@@ -232,8 +287,16 @@ class StoreClient final : public OnceStore {
     if (zmq_msg_recv(message.handle(), socket->handle(), ZMQ_DONTWAIT) < 0) return;
     if (!answer.ParseFromString(message.to_string())) return;
     const StoreKeys keys(answer.key().begin(), answer.key().end());
-    for (const auto& [key, value] : keys) known_[key] = value;
-    listener_.on_keys(keys);
+    if (answer.mark() != 0) mark_ = answer.mark();
+    if (answer.is_whole() && !answer.resumes()) unconfirmed_ = known_;
+    for (const auto& [key, value] : keys) {
+      known_[key] = value;
+      unconfirmed_.erase(key);
+    }
+    if (answer.is_whole() && !unconfirmed_.empty()) Send(socket, unconfirmed_);
+    // The server of an earlier release answers with all keys.
+    const bool skips = !std::exchange(has_told_, true) && listener_.ledger;
+    listener_.on_keys(skips ? RecentKeys(keys, *listener_.ledger) : keys);
   }
 
   const std::string place_;
@@ -241,7 +304,10 @@ class StoreClient final : public OnceStore {
   const int wake_ = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
   Listener listener_;
   zmq::context_t context_;
-  StoreKeys known_;  // what stands, and else what this client has put
+  StoreKeys known_;        // what stands, and else what this client has put
+  StoreKeys unconfirmed_;  // those of them that the server may lack
+  uint64_t mark_ = 0;
+  bool has_told_ = false;
 
   std::mutex mutex_;  // guards the next two
   StoreKeys unsent_;

@@ -1,7 +1,7 @@
 // A OnceStore that needs nothing installed: one process with a CURVE socket and an appended file.
 //
-// A client that connects hands in all keys that it knows. So a server that has lost its file
-// learns the run's history again from the sites that still train.
+// A client that reconnects gets the keys that it has missed, and hands in those that the server
+// lacks. So a server that has lost its file learns again what the sites that still train have read.
 #ifndef COMM_LIVE_EMBEDDED_STORE_H_
 #define COMM_LIVE_EMBEDDED_STORE_H_
 

@@ -27,10 +27,12 @@ class EmbeddedStoreTest : public ::testing::Test {
  protected:
   ~EmbeddedStoreTest() override { Stop(); }
 
-  void Start() {
+  void Start() { StartAt(address_); }
+
+  void StartAt(const SiteAddress& address) {
     stops_ = false;
-    server_ = std::async(std::launch::async, [this] {
-      return ServeEmbeddedStore(address_, secret_, file_, [this](int clients) {
+    server_ = std::async(std::launch::async, [this, address] {
+      return ServeEmbeddedStore(address, secret_, file_, [this](int clients) {
         clients_ = clients;
         return !stops_;
       });
@@ -117,6 +119,43 @@ TEST_F(EmbeddedStoreTest, WritesWaitForARestartAndClientsRefillALostFile) {
   Start();
   EXPECT_EQ(client.Await("meanwhile"), "2");
   EXPECT_EQ(HeardStore(Client()).AwaitFirst(), (StoreKeys{{"before", "1"}, {"meanwhile", "2"}}));
+}
+
+TEST_F(EmbeddedStoreTest, AJoinerReadsOnlyRecentPages) {
+  Start();
+  ExpectThatAJoinerReadsOnlyRecentPages([this] { return Client(); });
+}
+
+TEST_F(EmbeddedStoreTest, AClientThatReconnectsGetsJustWhatItHasMissed) {
+  Start();
+  HeardStore(Client()).PutAndAwait({{"0.entry", ""}, {"1.entry", ""}, {HorizonKey(1), ""}});
+  HeardStore client(Client(), "");
+  StoreKeys expected = client.AwaitFirst();
+  Stop();
+  const SiteAddress elsewhere{"127.0.0.1", FreeStorePorts(1)};
+  const StoreKeys missed = {{"0.done", ""}, {"2.entry", ""}, {"3.entry", ""}, {HorizonKey(3), ""}};
+  StartAt(elsewhere);
+  HeardStore(OpenEmbeddedStore(elsewhere, secret_)).PutAndAwait(missed);
+  Stop();
+  Start();
+  client.Await("3.entry");
+  expected.insert(missed.begin(), missed.end());
+  EXPECT_EQ(client.keys(), expected);
+}
+
+TEST_F(EmbeddedStoreTest, ALedgersClientRefillsALostFileInParts) {
+  const StoreKeys keys = {{"0.entry", std::string(5 << 20, 'x')},
+                          {"1.entry", "1"},
+                          {"2.entry", "2"},
+                          {HorizonKey(2), ""}};
+  Start();
+  HeardStore client(Client(), "");
+  client.PutAndAwait(keys);
+  Stop();
+  std::filesystem::remove(file_);
+  Start();
+  HeardStore reader(Client());
+  for (const auto& [key, value] : keys) EXPECT_TRUE(reader.Await(key) == value) << key;
 }
 
 TEST_F(EmbeddedStoreTest, ATornLastRecordIsDropped) {

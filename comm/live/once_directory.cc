@@ -4,6 +4,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <chrono>
 #include <condition_variable>
@@ -49,9 +50,10 @@ class OnceDirectory final : public OnceStore {
 
  private:
   using SteadyClock = std::chrono::steady_clock;
+  static constexpr SteadyClock::duration kShortestPause = std::chrono::milliseconds(20),
+                                         kLongestPause = std::chrono::seconds(1);
 
   void Run() {
-    constexpr std::chrono::milliseconds kPause(20);
     StoreKeys pending;
     bool has_trouble = false;
     std::unique_lock<std::mutex> lock(mutex_);
@@ -59,13 +61,15 @@ class OnceDirectory final : public OnceStore {
       pending.merge(unwritten_);
       unwritten_.clear();
       lock.unlock();
-      absl::Status status = Write(&pending);
+      // The first listing would take this client's own keys for old ones.
+      absl::Status status = listener_.ledger && !has_told_ ? absl::OkStatus() : Write(&pending);
       status.Update(Read());
       if (!status.ok()) listener_.on_trouble(absl::UnavailableError(status.message()));
       if (status.ok() && has_trouble) listener_.on_keys({});  // which says that the trouble is over
       has_trouble = !status.ok();
       lock.lock();
-      wakeup_.wait_for(lock, kPause, [this] { return stops_ || !unwritten_.empty(); });
+      wakeup_.wait_for(lock, std::exchange(pause_, kShortestPause),
+                       [this] { return stops_ || !unwritten_.empty(); });
     }
   }
 
@@ -77,6 +81,7 @@ class OnceDirectory final : public OnceStore {
       const int error = link(temporary_.c_str(), file.c_str()) == 0 ? 0 : errno;
       unlink(temporary_.c_str());
       if (error != 0 && error != EEXIST) return FileError(error, "write", file);
+      if (known_.erase(key) > 0) is_read_ = false;  // The first listing may have skipped it.
     }
     return absl::OkStatus();
   }
@@ -90,23 +95,33 @@ class OnceDirectory final : public OnceStore {
     close(directory);
     const std::pair<int64_t, int64_t> stamp(status.st_mtim.tv_sec, status.st_mtim.tv_nsec);
     if (std::exchange(stamp_, stamp) != stamp) changed_ = SteadyClock::now();
-    return SteadyClock::now() - changed_ < std::chrono::seconds(2) || !is_read_;
+    return listed_ - changed_ < std::chrono::seconds(2) || !is_read_;
   }
 
   absl::Status Read() {
     ASSIGN_OR_RETURN(const bool may_have_changed, MayHaveChanged());
     if (!may_have_changed) return absl::OkStatus();
     is_read_ = false;
-    StoreKeys keys;
+    listed_ = SteadyClock::now();
+    StoreKeys names;
     std::error_code error;
     for (std::filesystem::directory_iterator file(path_, error), end; !error && file != end;
          file.increment(error)) {
       const std::string key = file->path().filename();
-      if (key[0] == '.' || known_.count(key) > 0) continue;
-      ASSIGN_OR_RETURN(keys[key], ReadFile(file->path()));
+      if (key[0] != '.' && known_.count(key) == 0) names.emplace(key, "");
     }
     if (error) return FileError(error.value(), "read", path_);
-    for (const auto& [key, value] : keys) known_.insert(key);
+    pause_ = std::clamp(4 * (SteadyClock::now() - listed_), kShortestPause, kLongestPause);
+    const bool skips = listener_.ledger && !has_told_;
+    const std::string horizon = skips ? HighestHorizon(names, *listener_.ledger).key : "";
+    if (!horizon.empty()) {
+      ASSIGN_OR_RETURN(names[horizon], ReadFile(absl::StrCat(path_, "/", horizon)));
+    }
+    StoreKeys keys = skips ? RecentKeys(names, *listener_.ledger) : names;
+    for (auto& [key, value] : keys) {
+      ASSIGN_OR_RETURN(value, ReadFile(absl::StrCat(path_, "/", key)));
+    }
+    for (const auto& [key, value] : names) known_.insert(key);
     is_read_ = true;
     if (!std::exchange(has_told_, true) || !keys.empty()) listener_.on_keys(keys);
     return absl::OkStatus();
@@ -117,7 +132,8 @@ class OnceDirectory final : public OnceStore {
 
   std::set<std::string> known_;
   std::pair<int64_t, int64_t> stamp_;
-  SteadyClock::time_point changed_;
+  SteadyClock::time_point changed_, listed_;
+  SteadyClock::duration pause_ = kShortestPause;
   bool is_read_ = false, has_told_ = false;
 
   std::mutex mutex_;  // guards the next two

@@ -19,6 +19,14 @@ TEST(OnceDirectory, TheFirstWriteStandsAndALateClientGetsAllAtOnce) {
   EXPECT_EQ(HeardStore(OpenOnceDirectory(path).value()).AwaitFirst(), a.keys());
 }
 
+TEST(OnceDirectory, AJoinerReadsOnlyRecentPages) {
+  const std::string path = NewDirectory();
+  const auto open = [&] { return OpenOnceDirectory(path).value(); };
+  ExpectThatAJoinerReadsOnlyRecentPages(open);
+  std::filesystem::create_symlink("nowhere", path + "/2.unreadable");
+  EXPECT_EQ(HeardStore(open(), "").Await("19.entry"), "first");
+}
+
 TEST(OnceDirectory, WritesWaitWhileTheDirectoryIsAway) {
   const std::string path = NewDirectory();
   HeardStore writer(OpenOnceDirectory(path).value());

@@ -3,8 +3,11 @@
 #ifndef COMM_LIVE_ONCE_STORE_H_
 #define COMM_LIVE_ONCE_STORE_H_
 
+#include <cstdint>
 #include <functional>
 #include <map>
+#include <optional>
+#include <set>
 #include <string>
 
 #include "absl/status/status.h"
@@ -12,6 +15,22 @@
 namespace starling {
 
 using StoreKeys = std::map<std::string, std::string>;
+
+// A ledger has the keys PREFIX + "PAGE.REST", with consecutive pages from 0. The key
+// PREFIX + HorizonKey(page) says that a new listener needs no earlier pages but those that its
+// value lists, separated by blanks. Horizon keys sort by their page.
+inline constexpr char kHorizonPrefix[] = "from.";
+std::string HorizonKey(int64_t page);
+
+struct LedgerHorizon {
+  std::string key;  // empty if there is none
+  int64_t page = 0;
+  std::set<int64_t> earlier;
+};
+LedgerHorizon HighestHorizon(const StoreKeys& keys, const std::string& ledger);
+
+// The highest horizon key of the prefix `ledger`, and the keys of the pages that are still needed.
+StoreKeys RecentKeys(const StoreKeys& all, const std::string& ledger);
 
 class OnceStore {
  public:
@@ -22,6 +41,10 @@ class OnceStore {
 
     // Gets UNAVAILABLE while the store is out of reach, and another error if it will stay so.
     std::function<void(const absl::Status& trouble)> on_trouble;
+
+    // With a prefix, the first call has only its RecentKeys, so that the cost of joining does not
+    // grow with the run's age. Later calls bring every key that is written later, of any name.
+    std::optional<std::string> ledger = std::nullopt;
   };
 
   virtual ~OnceStore() = default;

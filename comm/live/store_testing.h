@@ -25,8 +25,11 @@ namespace starling {
 // A store, and what its listener has heard. A wait that lasts a minute fails the test.
 class HeardStore {
  public:
-  explicit HeardStore(std::unique_ptr<OnceStore> store) : store_(std::move(store)) {
+  explicit HeardStore(std::unique_ptr<OnceStore> store,
+                      std::optional<std::string> ledger = std::nullopt)
+      : store_(std::move(store)) {
     OnceStore::Listener listener;
+    listener.ledger = std::move(ledger);
     listener.on_keys = [this](const StoreKeys& keys) {
       const std::lock_guard<std::mutex> lock(mutex_);
       if (!first_) first_ = keys;
@@ -45,6 +48,11 @@ class HeardStore {
   }
 
   void Put(const std::string& key, const std::string& value) { store_->Put(key, value); }
+
+  void PutAndAwait(const StoreKeys& keys) {
+    for (const auto& [key, value] : keys) Put(key, value);
+    for (const auto& [key, value] : keys) Await(key);
+  }
 
   StoreKeys keys() {
     const std::lock_guard<std::mutex> lock(mutex_);
@@ -103,6 +111,40 @@ inline void ExpectThatTheFirstWriteStands(HeardStore* a, HeardStore* b) {
     EXPECT_EQ(a->Await(absl::StrCat("race.", i)), b->Await(absl::StrCat("race.", i)));
   }
   EXPECT_EQ(a->Await("bytes"), bytes);
+}
+
+// `open` makes clients of a store that has no ledger yet.
+inline void ExpectThatAJoinerReadsOnlyRecentPages(
+    const std::function<std::unique_ptr<OnceStore>()>& open) {
+  HeardStore writer(open());
+  for (const std::string ledger : {"train-", ""}) {
+    EXPECT_EQ(HeardStore(open(), ledger).AwaitFirst(), StoreKeys());
+    StoreKeys pages, recent = {{ledger + HorizonKey(19), "1 7"}};
+    for (int page = 0; page < 22; ++page) {
+      for (const char* rest : {".entry", ".report.0.a.0"}) {
+        const std::string key = absl::StrCat(ledger, page, rest);
+        pages[key] = "first";
+        if (page == 1 || page == 7 || page >= 19) recent[key] = "first";
+      }
+    }
+    writer.PutAndAwait(pages);
+    writer.PutAndAwait({{ledger + "status.0", ""}, {ledger + "20", ""}, {ledger + "from.x", ""}});
+    EXPECT_EQ(HeardStore(open(), ledger).AwaitFirst(), pages);
+
+    writer.PutAndAwait({{ledger + HorizonKey(9), "2"}});
+    writer.PutAndAwait(recent);
+    HeardStore joiner(open(), ledger);
+    EXPECT_EQ(joiner.AwaitFirst(), recent);
+    for (const char* name : {"0.done", "22.alarm", "status.1"}) {
+      writer.Put(ledger + name, "later");
+      recent[ledger + name] = joiner.Await(ledger + name);
+    }
+    EXPECT_EQ(joiner.keys(), recent);
+  }
+  HeardStore hasty(open(), "");
+  hasty.PutAndAwait({{"3.entry", "second"}, {"status.2", ""}});
+  EXPECT_EQ(hasty.Await("3.entry"), "first");
+  EXPECT_EQ(hasty.keys().count("4.entry"), 0);
 }
 
 // Returns the first of `count` free ports. They lie below the ephemeral ones, so that no outgoing

@@ -167,12 +167,14 @@ starling_test(
     name = "once_stores_test",
     size = "medium",
     deps = [
+        ":etcd_client",
         ":etcd_program",
         ":once_stores",
         ":site_folders",
         "//comm/live:store_testing",
         "//core:subprocess",
         "//core/files:file_io",
+        "//core/files:json",
         "//core/files:test_files",
     ],
 )

@@ -40,6 +40,15 @@ Json AllOnceKeys() {
           {"range_end", absl::Base64Escape(kAfterOncePrefix)}};
 }
 
+Json OnceKeysBetween(const std::string& first, const std::string& end) {
+  return {{"key", absl::Base64Escape(kOncePrefix + first)},
+          {"range_end", absl::Base64Escape(kOncePrefix + end)}};
+}
+
+Json NumberedOnceKeys(const std::string& prefix) {
+  return OnceKeysBetween(prefix + "0", prefix + ":");
+}
+
 Json PutUnlessCreated(const std::string& key, const std::string& value) {
   const std::string name = absl::Base64Escape(kOncePrefix + key);
   Json transaction;
@@ -104,25 +113,24 @@ class OnceEtcd final : public OnceStore {
     return absl::IsUnavailable(status) ? absl::Milliseconds(200) : absl::Seconds(5);
   }
 
-  // Returns the revision of the first page, and adds the keys that stood then. Later pages cannot
-  // ask for that revision, which etcd may have compacted.
-  absl::StatusOr<int64_t> ReadPages(StoreKeys* keys) {
-    Json range = AllOnceKeys();
-    range["limit"] = absl::StrCat(kKeysPerPage);
+  // Adds the keys of `range` that stood at `revision`, which the first answer sets if it is 0.
+  // Requests cannot ask for that revision, which etcd may have compacted.
+  absl::Status ReadRange(Json range, int64_t* revision, StoreKeys* keys) {
+    const bool has_limit = !range.emplace("limit", absl::StrCat(kKeysPerPage)).second;
     try {
-      for (int64_t revision = -1;;) {
+      while (true) {
         ASSIGN_OR_RETURN(const Json page, reading_->Call("/v3/kv/range", range, kOncePatience));
-        if (revision < 0) {
+        if (*revision == 0) {
           // From now on this member must not bootstrap a cluster with a mere majority.
           RETURN_IF_ERROR(NoteClusterHasRun(site_));
-          ASSIGN_OR_RETURN(revision, RevisionIn(page.at("header").at("revision")));
+          ASSIGN_OR_RETURN(*revision, RevisionIn(page.at("header").at("revision")));
         }
         const Json entries = page.value("kvs", Json::array());
         for (const Json& entry : entries) {
           ASSIGN_OR_RETURN(const int64_t created, RevisionIn(entry.at("create_revision")));
-          if (created <= revision) AddOnceKey(entry, keys);
+          if (created <= *revision) AddOnceKey(entry, keys);
         }
-        if (entries.empty() || !page.value("more", false)) return revision;
+        if (has_limit || entries.empty() || !page.value("more", false)) return absl::OkStatus();
         std::string last;
         absl::Base64Unescape(entries.back().at("key").get<std::string>(), &last);
         range["key"] = absl::Base64Escape(last + '\0');
@@ -132,13 +140,66 @@ class OnceEtcd final : public OnceStore {
     }
   }
 
-  // Reads all keys, and then follows a watch until that ends.
-  absl::Status Follow() {
+  absl::Status ReadRecent(const std::string& ledger, int64_t* revision, StoreKeys* keys) {
+    Json highest = NumberedOnceKeys(ledger + kHorizonPrefix);
+    highest.update({{"sort_order", "DESCEND"}, {"limit", "1"}});
+    RETURN_IF_ERROR(ReadRange(highest, revision, keys));
+    const LedgerHorizon horizon = HighestHorizon(*keys, ledger);
+    if (horizon.page == 0) return ReadRange(NumberedOnceKeys(ledger), revision, keys);
+    const auto read = [&](int64_t page) {
+      const std::string name = absl::StrCat(ledger, page);
+      return ReadRange(OnceKeysBetween(name + ".", name + "/"), revision, keys);
+    };
+    // Page numbers do not sort as text, so each page is a range, up to the first empty one.
+    int64_t next = horizon.page;
+    for (size_t count = 0; count < keys->size();) {
+      count = keys->size();
+      RETURN_IF_ERROR(read(next++));
+    }
+    for (const int64_t page : horizon.earlier) RETURN_IF_ERROR(read(page));
+    return absl::OkStatus();
+  }
+
+  // Reads what the listener needs before a watch from `followed_`.
+  absl::StatusOr<StoreKeys> CatchUp() {
     StoreKeys keys;
-    ASSIGN_OR_RETURN(const int64_t revision, ReadPages(&keys));
+    int64_t revision = 0;
+    if (!listener_.ledger) {
+      RETURN_IF_ERROR(ReadRange(AllOnceKeys(), &revision, &keys));
+    } else if (followed_ == 0) {
+      RETURN_IF_ERROR(ReadRecent(*listener_.ledger, &revision, &keys));
+      keys = RecentKeys(keys, *listener_.ledger);
+    } else {
+      RETURN_IF_ERROR(ReadRecent(*listener_.ledger, &revision, &keys));
+      // No watch brings a key that stood before this client put it.
+      for (const auto& [key, time] : Written()) {
+        RETURN_IF_ERROR(ReadRange(OnceKeysBetween(key, key + '\0'), &revision, &keys));
+      }
+      const Json probe = {{"key", absl::Base64Escape(kOncePrefix)},
+                          {"revision", absl::StrCat(followed_)}};
+      const absl::Status history = reading_->Call("/v3/kv/range", probe, kOncePatience).status();
+      if (history.ok()) return keys;
+      if (!absl::IsFailedPrecondition(history)) return history;
+      // etcd has compacted that revision, or lost its data. The filter makes it scan all keys.
+      Json missed = AllOnceKeys();
+      if (revision >= followed_) missed["min_create_revision"] = absl::StrCat(followed_ + 1);
+      RETURN_IF_ERROR(ReadRange(missed, &revision, &keys));
+    }
+    followed_ = revision;
+    return keys;
+  }
+
+  std::map<std::string, absl::Time> Written() {
+    const std::lock_guard<std::mutex> lock(mutex_);
+    return written_;
+  }
+
+  // Reads the keys, and then follows a watch until that ends.
+  absl::Status Follow() {
+    ASSIGN_OR_RETURN(const StoreKeys keys, CatchUp());
     Tell(keys, /*are_all=*/true);
     Json watch = AllOnceKeys();
-    watch["start_revision"] = absl::StrCat(revision + 1);
+    watch["start_revision"] = absl::StrCat(followed_ + 1);
     const absl::Time begin = absl::Now();
     reading_->Watch(
         watch, [this](const Json& events) { TellEvents(events); }, [this] { return IsStale(); });
@@ -152,6 +213,8 @@ class OnceEtcd final : public OnceStore {
       if (event.value("type", "PUT") == "PUT") AddOnceKey(event.at("kv"), &keys);
     }
     Tell(keys, /*are_all=*/false);
+    if (events.empty()) return;
+    followed_ = RevisionIn(events.back().at("kv").at("mod_revision")).value_or(followed_);
   }
 
   void Tell(const StoreKeys& keys, bool are_all) {
@@ -200,6 +263,7 @@ class OnceEtcd final : public OnceStore {
   const SiteFolder site_;
   const std::unique_ptr<EtcdClient> reading_, writing_;
   Listener listener_;
+  int64_t followed_ = 0;  // the revision up to which the listener has heard the news
 
   std::mutex mutex_;  // guards the next five
   StoreKeys unwritten_;

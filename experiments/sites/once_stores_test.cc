@@ -6,13 +6,17 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "absl/synchronization/notification.h"
 #include "comm/live/store_testing.h"
 #include "core/files/file_io.h"
+#include "core/files/json.h"
 #include "core/files/test_files.h"
 #include "core/subprocess.h"
+#include "experiments/sites/etcd_client.h"
 #include "experiments/sites/etcd_program.h"
 #include "experiments/sites/site_folders.h"
 #include "gmock/gmock.h"
@@ -74,6 +78,28 @@ class OnceEtcdTest : public ::testing::Test {
     members_[member]->Wait();
   }
 
+  // etcd compacts between a listener's first reading and its watch.
+  void ExpectThatCompactionHidesNoKey(HeardStore* writer) {
+    const auto etcd = EtcdClient::Open(sites_[0]).value();
+    absl::Notification has_heard;
+    bool is_first = true;
+    OnceStore::Listener listener;
+    listener.ledger = "";
+    listener.on_trouble = [](const absl::Status&) {};
+    listener.on_keys = [&](const StoreKeys& keys) {
+      EXPECT_EQ(keys.count("4.entry"), 0);
+      if (keys.count("0.missed") > 0 && !has_heard.HasBeenNotified()) has_heard.Notify();
+      if (!std::exchange(is_first, false)) return;
+      for (const char* key : {"0.missed", "1.missed"}) writer->PutAndAwait({{key, ""}});
+      const Json now = etcd->Call("/v3/kv/range", {{"key", "AA=="}}, absl::Minutes(1)).value();
+      const Json request = {{"revision", now["header"]["revision"]}};
+      EXPECT_TRUE(etcd->Call("/v3/kv/compaction", request, absl::Minutes(1)).ok());
+    };
+    const auto store = OpenClient(sites_[0]);
+    store->Listen(listener);
+    EXPECT_TRUE(has_heard.WaitForNotificationWithTimeout(absl::Minutes(1)));
+  }
+
   std::vector<SiteFolder> sites_;  // The last one was added.
   std::optional<Subprocess> members_[kMembers];
 };
@@ -87,9 +113,16 @@ TEST_F(OnceEtcdTest, TheFirstWriteStandsThroughTheLossOfMembers) {
   for (int i = 0; i < kMoreThanAPage; ++i) first.Await(absl::StrCat("many", i));
   EXPECT_EQ(HeardStore(OpenClient(sites_[1])).AwaitFirst(), first.keys());
 
-  Kill(0);  // which both watch
+  ExpectThatAJoinerReadsOnlyRecentPages([this] { return OpenClient(sites_[0]); });
+  ExpectThatCompactionHidesNoKey(&first);
+  HeardStore joiner(OpenClient(sites_[0]), "");
+  joiner.AwaitFirst();
+
+  Kill(0);  // which all watch
   added.Put("without 0", "yes");
   EXPECT_EQ(first.Await("without 0"), "yes");
+  EXPECT_EQ(joiner.Await("without 0"), "yes");
+  EXPECT_EQ(joiner.keys().count("4.entry"), 0);
 
   Kill(1);
   first.Put("without a quorum", "later");
