@@ -86,6 +86,58 @@ class AccelerateTest(unittest.TestCase):
             self.assertEqual(pathlib.Path("last/starling_0.pt").read_bytes(), whole)
 
     @on(2)
+    def test_a_failed_average_deletes_no_checkpoint(self):
+        project = accelerate.utils.ProjectConfiguration(
+            "run", automatic_checkpoint_naming=True, total_limit=1
+        )
+        accelerator, model, optimizer = self.prepared("gossip", project_config=project)
+        train(model, optimizer, range(2))
+        accelerator.save_state()
+        train(model, optimizer, range(2, 4))
+        with self.assertRaises(starling.RunError):
+            train(model, optimizer, range(4, 8)) if dist.get_rank() else accelerator.save_state()
+        self.assertEqual(os.listdir("run/checkpoints"), ["checkpoint_0"])
+
+    def resumed(self, folder):
+        dist.barrier()
+        accelerator, model, optimizer = self.prepared("diloco")
+        accelerator.load_state(folder)
+        train(model, optimizer, range(2, 8))
+        self.assertEqual(optimizer.state_dict()["param_groups"][0]["starling"]["steps"], 8)
+        return model
+
+    @on(2)
+    def test_a_full_disk_spares_the_checkpoint_or_is_told_at_the_resume(self):
+        accelerator, model, optimizer = self.prepared("diloco")
+        train(model, optimizer, range(2))
+        accelerator.save_state("last")
+        train(model, optimizer, range(2, 8))
+        for failing, words in [
+            ("torch.serialization._save", None),
+            ("accelerate.checkpointing.save", "did not finish"),
+        ]:
+            with mock.patch(failing, side_effect=OSError), self.assertRaises(OSError):
+                accelerator.save_state("last")
+            with told(words):
+                assert_same(self.resumed("last"), model, 0)
+        accelerator.save_state("last")
+        dist.barrier()
+        self.assertEqual(list(pathlib.Path("last").glob("*.pt.*")), [])
+
+    @on(2)
+    def test_a_workers_file_of_another_step_is_named_and_ignored(self):
+        accelerator, model, optimizer = self.prepared("diloco")
+        train(model, optimizer, range(2))
+        accelerator.save_state("last")
+        train(model, optimizer, range(2, 4))
+        accelerate.Accelerator.save_state(accelerator, "later")
+        for rank in 1, 0:
+            if dist.get_rank() == rank:
+                os.replace(f"later/starling_{rank}.pt", f"last/starling_{rank}.pt")
+            with told(f"starling_{rank}.pt is of step 4, and the rest of its checkpoint of step 2"):
+                self.resumed("last")
+
+    @on(2)
     def test_a_model_that_is_left_unwrapped_is_refused_if_it_is_trained(self):
         accelerator, wrapped, _ = self.prepared("diloco")
         model = accelerator.prepare_model(net(), evaluation_mode=True)
@@ -208,7 +260,8 @@ class LightningTest(unittest.TestCase):
         if dist.get_rank() == 0:
             os.rename("gossip/epoch=1.ckpt", "hpc_ckpt_1.ckpt")
         dist.barrier()
-        saved = self.trainer.strategy.load_checkpoint("hpc_ckpt_1.ckpt")
+        with told("worker1 is of step 4, and the rest of its checkpoint of step 8"):
+            saved = self.trainer.strategy.load_checkpoint("hpc_ckpt_1.ckpt")
         self.assertIn("worker 0", str(saved["optimizer_states"]))
         dist.barrier()
         self.trainer.strategy.remove_checkpoint("hpc_ckpt_1.ckpt")

@@ -10,6 +10,7 @@ import tempfile
 import time
 import unittest
 import warnings
+from unittest import mock
 
 import datasets
 import forked_job
@@ -103,6 +104,19 @@ class TrainerTest(unittest.TestCase):
         assert_same(torch.tensor(first.predict(DATA[:8]).predictions), logits, 1e-5)
         resumed = trained(starling.hf.Trainer, "b", checkpoint="a/checkpoint-4", **method)
         assert_same(resumed.model, first.model, 0)
+
+    @on(2)
+    def test_a_failed_save_spares_the_workers_file_and_one_of_another_step_is_named(self):
+        made = trained(starling.hf.Trainer, "a", method="methods/gossip")
+        own = pathlib.Path(f"a/checkpoint-8/starling_{dist.get_rank()}.pt")
+        whole = own.read_bytes()
+        full_disk = mock.patch("torch.serialization._save", side_effect=OSError)
+        with full_disk, self.assertRaises(OSError):
+            made._save_optimizer_and_scheduler(own.parent)
+        self.assertEqual(own.read_bytes(), whole)
+        own.replace(f"a/checkpoint-4/{own.name}")
+        with told("is of step 8, and the rest of its checkpoint of step 4"):
+            trained(starling.hf.Trainer, "b", checkpoint="a/checkpoint-4", method="methods/gossip")
 
     @on(2)
     def test_the_best_model_is_loaded_at_the_end_and_training_can_go_on(self):

@@ -1,12 +1,16 @@
-"""Keeps each worker's own state with a checkpoint of Lightning, which holds only rank 0's.
+"""Keeps each worker's own state with a checkpoint of a framework, which holds only rank 0's.
 
-The files are in a subfolder, because Lightning reads versions from the names beside a checkpoint.
+Lightning's are in a subfolder, because it reads versions from the names beside a checkpoint.
 """
 
+import contextlib
 import os
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
+import torch
+
+from starling import _warnings
 from starling._loop.checkpoints._saved_state import KEY
 
 _FOLDER = "starling_workers"
@@ -20,6 +24,41 @@ def steps_in(value: Any) -> list[int]:
         value = list(value.values())
     is_sequence = isinstance(value, list | tuple)
     return [step for item in value for step in steps_in(item)] if is_sequence else []
+
+
+def warn_of_steps(file: Any, own: list[int], others: list[int], consequence: str) -> None:
+    here, there = (", ".join(map(str, steps)) or "none" for steps in (own, others))
+    _warnings.warn(
+        f"{file} is of step {here}, and the rest of its checkpoint of step {there}: a save has "
+        f"failed, or the file is left from another one. {consequence}"
+    )
+
+
+@contextlib.contextmanager
+def replacing(file: str, state: Any) -> Iterator[None]:
+    """Replaces `file` atomically after the block. If that fails, `read_own` will say so."""
+    try:
+        with open(f"{file}.partial", "wb") as stream:
+            torch.save(state, stream)
+            stream.flush()
+            os.fsync(stream.fileno())
+        os.replace(f"{file}.partial", f"{file}.pending")
+    finally:
+        with contextlib.suppress(FileNotFoundError):
+            os.remove(f"{file}.partial")
+    del state  # It may hold a copy of the model.
+    yield
+    os.replace(f"{file}.pending", file)
+
+
+def read_own(file: str) -> Any:
+    """Returns what `replacing` has saved, or None."""
+    if os.path.exists(f"{file}.pending"):
+        _warnings.warn(
+            f"the last save to {os.path.dirname(file)} did not finish, so its files may be of "
+            "different steps. If there is another checkpoint, resume from that"
+        )
+    return torch.load(file, map_location="cpu", weights_only=True) if os.path.exists(file) else None
 
 
 def located(path: Any) -> tuple[Any, str]:
@@ -55,10 +94,12 @@ def load(read: Callable[[Any], Any], path: Any, rank: int) -> Any:
     if not steps_in(checkpoint):
         return checkpoint
     for one in [os.path.realpath(path), path] if os.path.islink(path) else [path]:
-        for own in map(read, _existing(one, rank)):
-            # A file may be left over from another checkpoint of the same name.
-            if all(steps_in(own[key]) == steps_in(checkpoint.get(key)) for key in own):
+        for file in _existing(one, rank):
+            own = read(file)
+            steps = steps_in(own), steps_in([checkpoint.get(key) for key in own])
+            if steps[0] == steps[1]:
                 return {**checkpoint, **own}
+            warn_of_steps(file, *steps, "It is ignored")
     return checkpoint  # The optimizer warns that it has only worker 0's state.
 
 

@@ -2,6 +2,7 @@
 
 import contextlib
 import functools
+import inspect
 import os
 from collections.abc import Iterable, Iterator
 from typing import Any
@@ -9,7 +10,7 @@ from typing import Any
 import torch
 from torch.nn.parallel import DistributedDataParallel
 
-from starling import _config, _torch_internals, _warnings
+from starling import _config, _torch_internals, _warnings, _worker_files
 from starling._errors import ConfigError, RunError
 from starling._loop._data_parallel import DataParallel
 from starling._loop._face import Face
@@ -106,36 +107,69 @@ def _own_file(accelerator: Any, folder: str) -> str:
     return os.path.join(folder, f"starling_{accelerator.process_index}.pt")
 
 
+def _states_of_process_0(folder: str, count: int) -> list[Any]:
+    files = [os.path.join(folder, f"optimizer{f'_{i}' if i else ''}.bin") for i in range(count)]
+    return [torch.load(file, map_location="cpu", weights_only=True) for file in files]
+
+
+def _load_own_file(accelerator: Any, folder: str) -> None:
+    if (states := _worker_files.read_own(file := _own_file(accelerator, folder))) is None:
+        return
+    first = _states_of_process_0(folder, len(states))
+    own, others = _worker_files.steps_in(states), _worker_files.steps_in(first)
+    if own != others:
+        _worker_files.warn_of_steps(file, own, others, "It is ignored")
+        states = first  # Workers compare their loads by number, so none may leave one out.
+    for optimizer, state in zip(accelerator._optimizers, states, strict=True):
+        _adoption.unwrapped(optimizer).load_state_dict(state)
+
+
 def _checkpoint_each_worker(accelerator: Any, wrappers: list[DataParallel]) -> None:
     """Accelerate saves only what process 0 has."""
     loaded_folders: list[str] = []
+    plain_save, plain_load = accelerator.save_state, accelerator.load_state
+    saving: contextlib.ExitStack | None = None
+
+    def differing() -> list[DataParallel]:
+        return [] if all(isinstance(one._own, Reducing) for one in wrappers) else wrappers
 
     def save(_: Any, weights: list[dict[str, Any]], folder: str) -> None:
-        if all(isinstance(wrapper._own, Reducing) for wrapper in wrappers):
+        if not differing():
             return
-        with _averaged_for("accelerator.save_state()", wrappers):
-            for own in weights:  # They share the models' memory.
-                copies: dict[Any, torch.Tensor] = {}  # so that tied weights stay tied
-                for name, tensor in own.items():
-                    own[name] = copies.setdefault((tensor.data_ptr(), tensor.shape), tensor.clone())
-        # Only now, so that a call that fails leaves an earlier checkpoint in this folder whole.
+        if saving is None:  # The call has not come through save_state below.
+            with _averaged_for("accelerator.save_state()", wrappers):
+                for own in weights:  # They share the models' memory.
+                    copies: dict[Any, torch.Tensor] = {}  # so that tied weights stay tied
+                    for name, one in own.items():
+                        own[name] = copies.setdefault((one.data_ptr(), one.shape), one.clone())
         states = [optimizer.state_dict() for optimizer in accelerator._optimizers]
-        torch.save(states, _own_file(accelerator, folder))
+        file = _own_file(accelerator, folder)
+        with contextlib.ExitStack() as at_once:
+            (saving or at_once).enter_context(_worker_files.replacing(file, states))
 
-    plain_load = accelerator.load_state
+    @functools.wraps(plain_save)
+    def save_state(*arguments: Any, **options: Any) -> Any:
+        nonlocal saving
+        # The average comes first: Accelerate deletes old checkpoints before it calls any hook.
+        with _averaged_for("accelerator.save_state()", differing()):
+            try:
+                with contextlib.ExitStack() as saving:
+                    return plain_save(*arguments, **options)
+            finally:
+                saving = None
 
     @functools.wraps(plain_load)
     def load_state(*arguments: Any, **options: Any) -> Any:
         result = plain_load(*arguments, **options)
-        if os.path.exists(file := _own_file(accelerator, loaded_folders.pop())):
-            states = torch.load(file, map_location="cpu", weights_only=True)
-            for optimizer, state in zip(accelerator._optimizers, states, strict=True):
-                _adoption.unwrapped(optimizer).load_state_dict(state)
+        _load_own_file(accelerator, loaded_folders.pop())
         return result
 
     accelerator.register_save_state_pre_hook(save)
     accelerator.register_load_state_pre_hook(lambda _, folder: loaded_folders.append(folder))
     accelerator.load_state = load_state
+    # A script's override may move or upload the folder, which must be complete by then.
+    if inspect.ismethod(plain_save) and plain_save.__module__.startswith("accelerate."):
+        accelerator.save_state = save_state
 
 
 def prepare(accelerator: Any, *objects: Any, method: _config.Config, **options: Any) -> Any:

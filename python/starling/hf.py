@@ -8,7 +8,7 @@ from typing import Any, TypeVar
 import torch
 import transformers
 
-from starling import _config, _torch_internals
+from starling import _config, _torch_internals, _warnings, _worker_files
 from starling._errors import ConfigError
 from starling._loop._optimizer import Optimizer
 from starling._loop.model import _adoption
@@ -186,8 +186,10 @@ class Trainer(transformers.Trainer):
         state = {
             "optimizer": self._optimizer().state_dict(),
             "scheduler": self.lr_scheduler.state_dict(),
+            "global_step": self.state.global_step,
         }
-        torch.save(state, self._own_file(output_dir))
+        with _worker_files.replacing(self._own_file(output_dir), state):
+            pass
         # Rank 0 deletes older checkpoints next, which must wait until this one is whole.
         self.accelerator.wait_for_everyone()
 
@@ -202,7 +204,13 @@ class Trainer(transformers.Trainer):
                 f"{file} is missing: resuming needs a checkpoint of starling.hf.Trainer; to start "
                 "from its weights, load the model with from_pretrained"
             )
-        state = torch.load(file, map_location="cpu", weights_only=True)
+        state = _worker_files.read_own(file)
+        if os.path.exists(progress := os.path.join(checkpoint, "trainer_state.json")):
+            step = transformers.TrainerState.load_from_json(progress).global_step
+            if (own := state.get("global_step", step)) != step:
+                _worker_files.warn_of_steps(file, [own], [step], "Prefer another checkpoint")
+        else:
+            _warnings.warn(f"{progress} is missing, so the save may not have finished")
         self._optimizer().load_state_dict(state["optimizer"])
         self.lr_scheduler.load_state_dict(state["scheduler"])
 
