@@ -29,6 +29,7 @@
 #include "core/status.h"
 #include "experiments/commands/arm_comparison.h"
 #include "experiments/commands/commands.h"
+#include "experiments/fault_tolerance/deployment.h"
 #include "experiments/fault_tolerance/fault_tolerance.h"
 #include "experiments/launch/group_participant.h"
 #include "experiments/launch/interrupt.h"
@@ -38,7 +39,6 @@
 #include "experiments/launch/meeting_terms.h"
 #include "experiments/launch/memory_check.h"
 #include "experiments/launch/options.h"
-#include "experiments/launch/own_site.h"
 #include "experiments/launch/private_data.h"
 #include "experiments/launch/recorded_cpu.h"
 #include "experiments/launch/run_place.h"
@@ -141,7 +141,8 @@ absl::Status WritePrediction(const Plan& plan, const RunDirectory& directory) {
 // Makes the directory of a run, finds the checkpoint that it goes on from, and shows its plan. If
 // the run only goes on after a loss, it shows `news` instead. Only the lead does this. `disks` is
 // null if all processes see its directory.
-absl::StatusOr<Output> OpenOutput(const Job& job, const RunPlace& place, RunDisks* disks,
+absl::StatusOr<Output> OpenOutput(const Deployment& deployment, const Job& job,
+                                  const RunPlace& place, RunDisks* disks,
                                   const std::string& news = "") {
   if (!IsLead()) return Output();
   Output output;
@@ -152,7 +153,7 @@ absl::StatusOr<Output> OpenOutput(const Job& job, const RunPlace& place, RunDisk
   }
   std::vector<std::string> notes = job.notes;
   absl::Status found;
-  if (disks != nullptr && OwnSite() == nullptr) {
+  if (disks != nullptr && !deployment.has_own_disk()) {
     notes.push_back(absl::StrCat(
         "this run directory is not shared with workers ",
         absl::StrJoin(disks->WorkersOnOtherDisks(), ", "),
@@ -208,23 +209,25 @@ int DryRun(const Jobs& jobs) {
 // Makes the runs of one `starling train`.
 class Training {
  public:
-  Training(const TrainOptions& options, const Call& call, const RunPlace& place, Stopper* stopper,
-           PrivateData* private_data)
+  Training(const TrainOptions& options, const Call& call, const Deployment& deployment,
+           const RunPlace& place, Stopper* stopper, PrivateData* private_data)
       : options_(options),
         call_(call),
+        deployment_(deployment),
         place_(place),
         stopper_(stopper),
         private_data_(private_data) {}
 
   // Trains the only run. Returns the exit code.
   absl::StatusOr<int> RunOne(const Job& job) {
-    if (SurvivesFailures(*job.plan, place_)) {
+    if (MustMeet(job.config) && deployment_.SurvivesFailures(*job.plan, place_)) {
       const auto open = [&](const RunPlace& place, RunDisks* disks, const std::string& news) {
-        return OpenOutput(job, place, disks, news);
+        return OpenOutput(deployment_, job, place, disks, news);
       };
       ASSIGN_OR_RETURN(
           const ElasticOutcome outcome,
-          TrainThroughFailures({&job, stopper_, private_data_, place_, RunOptionsOf(), open, {}}));
+          TrainThroughFailures(
+              {&job, &deployment_, stopper_, private_data_, place_, RunOptionsOf(), open, {}}));
       return outcome.result ? Report(job, *outcome.result) : outcome.exit_code;
     }
     if (MustMeet(job.config)) {
@@ -236,7 +239,7 @@ class Training {
       }
     }
     ASSIGN_OR_RETURN(const RunResult result, Run(job, place_, [&](RunDisks* disks) {
-                       return OpenOutput(job, place_, disks);
+                       return OpenOutput(deployment_, job, place_, disks);
                      }));
     return Report(job, result);
   }
@@ -275,7 +278,7 @@ class Training {
         }
         // An arm that is refused leaves the record of an earlier comparison as it is.
         if (!place_.Continues()) RETURN_IF_ERROR(begin_record());
-        ASSIGN_OR_RETURN(Output output, OpenOutput(job, place, disks));
+        ASSIGN_OR_RETURN(Output output, OpenOutput(deployment_, job, place, disks));
         RETURN_IF_ERROR(begin_record());
         return output;
       };
@@ -305,12 +308,13 @@ class Training {
   absl::Status Meet(const Job& job) {
     stopper_->set_can_end_now(true);
     absl::StatusOr<std::unique_ptr<FixedMeeting>> meeting =
-        OpenMeeting(*job.plan, place_.directory);
+        OpenMeeting(*job.plan, place_.directory, deployment_.FixedNetwork(),
+                    [this] { deployment_.SayThatStartWaits(place_.directory); });
     absl::StatusOr<Gathering> met = meeting.ok() ? (*meeting)->Join() : meeting.status();
     stopper_->set_can_end_now(false);
     SetLead(!met.ok() || Launch()->rank == 0);  // After an error nobody else may be there to tell.
     ASSIGN_OR_RETURN(gathering_, std::move(met));
-    if (OwnSite() != nullptr && !IsLead()) {
+    if (deployment_.has_own_user() && !IsLead()) {
       std::fprintf(stderr, "this site trains as worker %d; worker 0 shows the progress\n",
                    Launch()->rank);
     }
@@ -337,7 +341,7 @@ class Training {
     if (gathering_) group.gathering = &*gathering_;
     // Without checkpoints only sites need a directory of their own. Others that have met share one.
     const bool on_several = Launch()->local_size != Launch()->size && !gathering_;
-    if (OwnSite() != nullptr || (on_several && job.plan->config.checkpoint().keep() > 0)) {
+    if (deployment_.has_own_disk() || (on_several && job.plan->config.checkpoint().keep() > 0)) {
       group.disk = place.OnOwnDisk();
     }
     group.connected = [&](ProcessGroup* processes) -> absl::Status {
@@ -351,7 +355,7 @@ class Training {
   }
 
   int Report(const Job& job, const RunResult& result) const {
-    if (!IsLead() && OwnSite() != nullptr) {
+    if (!IsLead() && deployment_.has_own_user()) {
       std::printf("%s, state digest %016lx\n", RunDirectory::StatusAt(place_.directory).c_str(),
                   static_cast<unsigned long>(result.state_digest));
       return End(CodeOf(result.status));
@@ -375,6 +379,7 @@ class Training {
 
   const TrainOptions& options_;
   const Call& call_;
+  const Deployment& deployment_;
   const RunPlace& place_;
   Stopper* const stopper_;
   PrivateData* const private_data_;
@@ -417,49 +422,38 @@ absl::Status NoteMemory(const TrainOptions& options, int processes_here, Jobs* j
   return absl::OkStatus();
 }
 
-// Returns 0 if all is done, 1 if a run has failed or diverged, kResumableExitCode if a scheduler
-// has stopped it, and kCtrlCExitCode if the user has.
-absl::StatusOr<int> TrainOrPrint(const TrainOptions& options, const Call& call) {
-  KeepMklBranchOf(options.place.ResumedRun());
-  RETURN_IF_ERROR(options.cpu.Fix(call.argv));
-  RETURN_IF_ERROR(options.workers.Check());
-  ASSIGN_OR_RETURN(ConfigOptions config, ConfigOf(options));
-  if (options.workers.StartsProcesses()) {
-    ASSIGN_OR_RETURN(ProcessStart start, options.workers.StartOf(call.command_line));
-    config.set.push_back(start.world_setting);
-    const Planner planner = options.dry_run ? Planner() : PlanWithoutPrivateData;
-    ASSIGN_OR_RETURN(Jobs jobs, PlanJobs(config, call.built_in, planner));
-    RETURN_IF_ERROR(CheckTargets(jobs.list));
-    RETURN_IF_ERROR(CheckSimulatedTime(jobs));
-    if (options.workers.hosts.empty()) {
-      RETURN_IF_ERROR(NoteMemory(options, options.workers.np, &jobs));
-    }
-    if (options.dry_run) return DryRun(jobs);
-    RETURN_IF_ERROR(CheckData(jobs));
-    const bool meet_in_directory = BackendFactsOf(jobs.config.backend()).fault_tolerant;
-    if (meet_in_directory && options.place.run_dir.empty()) {
-      ASSIGN_OR_RETURN(const RunPlace place, FindPlace(options.place, jobs.list[0].config));
-      start.command.push_back("--run_dir=" + place.directory);
-    }
-    RequestEventsOfWorkers();
-    if (!meet_in_directory || !options.workers.hosts.empty()) return RunProcesses(start.command);
-    // What mpirun would start begins with this program.
-    const auto program = std::find(start.command.begin(), start.command.end(), ProgramFile());
-    return RunLocalWorkers(options.workers.np, {program, start.command.end()});
+absl::StatusOr<int> LaunchWorkers(const TrainOptions& options, const Call& call,
+                                  ConfigOptions config) {
+  ASSIGN_OR_RETURN(ProcessStart start, options.workers.StartOf(call.command_line));
+  config.set.push_back(start.world_setting);
+  const Planner planner = options.dry_run ? Planner() : PlanWithoutPrivateData;
+  ASSIGN_OR_RETURN(Jobs jobs, PlanJobs(config, call.built_in, planner));
+  RETURN_IF_ERROR(CheckTargets(jobs.list));
+  RETURN_IF_ERROR(CheckSimulatedTime(jobs));
+  if (options.workers.hosts.empty()) {
+    RETURN_IF_ERROR(NoteMemory(options, options.workers.np, &jobs));
   }
-
-  RETURN_IF_ERROR(Launch().status());
-  if (!options.dry_run) {
-    ASSIGN_OR_RETURN(const std::optional<int> supervised,
-                     SuperviseIfNeeded(config, call.built_in, options.place, call.command_line));
-    if (supervised) return *supervised;
+  if (options.dry_run) return DryRun(jobs);
+  RETURN_IF_ERROR(CheckData(jobs));
+  const bool meet_in_directory = BackendFactsOf(jobs.config.backend()).fault_tolerant;
+  if (meet_in_directory && options.place.run_dir.empty()) {
+    ASSIGN_OR_RETURN(const RunPlace place, FindPlace(options.place, jobs.list[0].config));
+    start.command.push_back("--run_dir=" + place.directory);
   }
+  RequestEventsOfWorkers();
+  if (!meet_in_directory || !options.workers.hosts.empty()) return RunProcesses(start.command);
+  // What mpirun would start begins with this program.
+  const auto program = std::find(start.command.begin(), start.command.end(), ProgramFile());
+  return RunLocalWorkers(options.workers.np, {program, start.command.end()});
+}
 
+absl::StatusOr<int> TrainHere(const TrainOptions& options, const Call& call,
+                              const ConfigOptions& config, const Deployment& deployment) {
   // The watcher must exist before any library starts threads of its own.
   Stopper stopper;
   // A site's parent passes every stop on as SIGUSR1, and over a long link stopping takes seconds.
   const auto report_stop = [&](const char* reason) {
-    if (OwnSite() == nullptr) stopper.Report(reason);
+    if (!deployment.has_own_user()) stopper.Report(reason);
   };
   InterruptWatcher watcher({[&](int signal) {
                               // Schedulers send SIGUSR1 before they end a job, so this is the last
@@ -497,13 +491,32 @@ absl::StatusOr<int> TrainOrPrint(const TrainOptions& options, const Call& call) 
   }
   if (MustMeet(first.config))
     RETURN_IF_ERROR(CheckCanMeet(options.place, place, first.config, jobs.config.arm_size()));
-  Training training(options, call, place, &stopper, &private_data);
+  Training training(options, call, deployment, place, &stopper, &private_data);
   return has_arms ? training.RunArms(jobs) : training.RunOne(first);
+}
+
+// Returns 0 if all is done, 1 if a run has failed or diverged, kResumableExitCode if a scheduler
+// has stopped it, and kCtrlCExitCode if the user has.
+absl::StatusOr<int> TrainOrPrint(const TrainOptions& options, const Call& call,
+                                 const Deployment& deployment) {
+  KeepMklBranchOf(options.place.ResumedRun());
+  RETURN_IF_ERROR(options.cpu.Fix(call.argv));
+  RETURN_IF_ERROR(options.workers.Check());
+  ASSIGN_OR_RETURN(const ConfigOptions config, ConfigOf(options));
+  if (options.workers.StartsProcesses()) return LaunchWorkers(options, call, config);
+  RETURN_IF_ERROR(Launch().status());
+  if (!options.dry_run) {
+    ASSIGN_OR_RETURN(
+        const std::optional<int> supervised,
+        SuperviseIfNeeded(deployment, config, call.built_in, options.place, call.command_line));
+    if (supervised) return *supervised;
+  }
+  return TrainHere(options, call, config, deployment);
 }
 
 // A site always resumes, so that one command starts and rejoins a run.
 absl::StatusOr<int> TrainHereOrAtSite(const TrainOptions& given, const Call& call) {
-  if (given.site.empty()) return TrainOrPrint(given, call);
+  if (given.site.empty()) return TrainOrPrint(given, call, *InSharedDirectory());
   if (given.workers.StartsProcesses()) {
     return absl::InvalidArgumentError(
         "--site makes this machine one worker; leave --np and --hosts out");
@@ -512,10 +525,10 @@ absl::StatusOr<int> TrainHereOrAtSite(const TrainOptions& given, const Call& cal
     return absl::InvalidArgumentError(
         "--site needs --run_dir=DIR, where this site keeps its checkpoints");
   }
-  RETURN_IF_ERROR(BecomeSite(UserPath(given.site)));
+  ASSIGN_OR_RETURN(const auto site, BecomeSite(UserPath(given.site)));
   TrainOptions options = given;
   if (options.place.resume.empty() && !options.place.run_dir.empty()) options.place.resume = "auto";
-  return TrainOrPrint(options, call);
+  return TrainOrPrint(options, call, *site);
 }
 
 const bool registered =

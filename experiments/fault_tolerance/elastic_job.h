@@ -9,6 +9,7 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "experiments/fault_tolerance/deployment.h"
 #include "experiments/launch/disks/run_disks.h"
 #include "experiments/launch/jobs.h"
 #include "experiments/launch/private_data.h"
@@ -20,6 +21,7 @@ namespace starling {
 
 struct ElasticJob {
   const Job* job = nullptr;  // None of these is owned. The job's plan gets the run's history.
+  const Deployment* deployment = nullptr;
   Stopper* stopper = nullptr;
   PrivateData* private_data = nullptr;
   RunPlace place;
@@ -32,6 +34,7 @@ struct ElasticJob {
   std::optional<int64_t> earlier_end;
 
   Plan* plan() const { return job->plan.get(); }
+  std::string run_name() const { return deployment->RunName(*plan(), place.directory); }
   int min_workers() const {
     return job->config.has_min_workers() ? job->config.min_workers() : job->config.workers();
   }

@@ -1,9 +1,7 @@
 #include "experiments/fault_tolerance/fault_tolerance.h"
 
 #include <algorithm>
-#include <cstdio>
 #include <cstdlib>
-#include <filesystem>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
@@ -15,56 +13,17 @@
 #include "experiments/fault_tolerance/restarting_participant.h"
 #include "experiments/fault_tolerance/session.h"
 #include "experiments/launch/launch.h"
-#include "experiments/launch/own_site.h"
 #include "experiments/plan/resolve_experiment.h"
-#include "experiments/sites/founding.h"
-#include "experiments/sites/once_stores.h"
 #include "experiments/training/history/elastic_trainer.h"
 
 namespace starling {
 namespace {
 
-// Returns the worker's lock and the folders above it, innermost first, as far as they are missing.
-std::vector<std::filesystem::path> MissingForLock(const std::string& run_directory, int worker) {
-  std::vector<std::filesystem::path> missing;
-  std::error_code error;
-  for (std::filesystem::path path = WorkerLockFile(run_directory, worker);
-       path.has_relative_path() && !std::filesystem::exists(path, error);
-       path = path.parent_path()) {
-    missing.push_back(path);
-  }
-  return missing;
-}
-
-// The parent keeps the site's part of the store running, so that this outlives a worker.
-absl::StatusOr<int> KeepSite(const SiteFolder& site, const std::string& run_directory,
-                             const std::vector<std::string>& command) {
-  RETURN_IF_ERROR(RecallClusterFromRun(site, run_directory));
-  const std::vector<std::filesystem::path> made = MissingForLock(run_directory, site.worker);
-  ASSIGN_OR_RETURN(const auto store, OpenSiteStore(site, {ProgramFile()}, /*may_start=*/true));
-  const absl::StatusOr<int> code = KeepWorker(site.worker, run_directory, command);
-  std::error_code not_empty;  // A site that was refused leaves nothing behind.
-  for (const std::filesystem::path& path : made) std::filesystem::remove(path, not_empty);
-  return code;
-}
-
 absl::StatusOr<ElasticOutcome> MissEnd(const ElasticJob& job, const RunEnd& end) {
-  const std::string& directory = job.place.directory;
   const auto status = static_cast<RunStatus>(end.status());
-  if (status == RunStatus::kFailed) {
-    const absl::Status reason(static_cast<absl::StatusCode>(end.code()), end.error());
-    if (OwnSite() != nullptr && !RunDirectory::StatusAt(directory).empty())
-      WriteFailure(*job.plan(), reason, directory);
-    return reason;
-  }
-  if (OwnSite() != nullptr) {
-    ASSIGN_OR_RETURN(const auto own, RunDirectory::Open(directory));
-    RETURN_IF_ERROR(RunDirectory::End(directory, status, end.summary()));
-    std::printf(
-        "%s: the run \"%s\" has ended, and the sites that were there have its model; a new run "
-        "needs another name\n",
-        directory.c_str(), RunNameOf(directory).c_str());
-  }
+  const absl::Status failure(static_cast<absl::StatusCode>(end.code()), end.error());
+  RETURN_IF_ERROR(job.deployment->NoteMissedEnd(*job.plan(), job.place.directory, end, failure));
+  RETURN_IF_ERROR(failure);
   return ElasticOutcome{std::nullopt, status == RunStatus::kDone ? 0 : 1};
 }
 
@@ -86,7 +45,7 @@ absl::StatusOr<std::optional<ElasticOutcome>> TryToTrain(ElasticJob* job, bool i
     if (result->goes_on && !job->stopper->requested()) return std::nullopt;
     return ElasticOutcome{*std::move(result)};
   }
-  if (OwnSite() != nullptr || !session.has_been_placed())
+  if (job->deployment->has_own_user() || !session.has_been_placed())
     SetLead(true);  // Nobody else tells the user.
   if (session.end()) return MissEnd(*job, *session.end());
   if (session.has_given_up()) {
@@ -99,7 +58,8 @@ absl::StatusOr<std::optional<ElasticOutcome>> TryToTrain(ElasticJob* job, bool i
 
 }  // namespace
 
-absl::StatusOr<std::optional<int>> SuperviseIfNeeded(const ConfigOptions& config,
+absl::StatusOr<std::optional<int>> SuperviseIfNeeded(const Deployment& deployment,
+                                                     const ConfigOptions& config,
                                                      const BuiltInConfig& built_in,
                                                      const RunPlaceOptions& place,
                                                      std::vector<std::string> command_line) {
@@ -114,23 +74,14 @@ absl::StatusOr<std::optional<int>> SuperviseIfNeeded(const ConfigOptions& config
   command_line[0] = ProgramFile();
   command_line.insert(command_line.end(), {"--run_dir=" + found.directory, "--resume=auto"});
   RequestEventsOfWorkers();
-  if (OwnSite() != nullptr) return KeepSite(*OwnSite(), found.directory, command_line);
-  return KeepWorker(Launch()->rank, found.directory, command_line);
-}
-
-bool SurvivesFailures(const Plan& plan, const RunPlace& place) {
-  if (!MustMeet(plan.config)) return false;
-  if (plan.config.has_min_workers()) return true;
-  // Scripted absences and a branch off another checkpoint need fixed members.
-  return OwnSite() != nullptr && ObstacleToLiveMembers(plan).empty() &&
-         plan.config.checkpoint().keep() > 0 && plan.config.faults().leave().empty() &&
-         place.Continues() && place.resume->step < 0;
+  return deployment.Supervise(found.directory, command_line);
 }
 
 absl::StatusOr<ElasticOutcome> TrainThroughFailures(ElasticJob job) {
   constexpr int kMostTries = 12;
   const bool is_live = ObstacleToLiveMembers(*job.plan()).empty();
-  if (OwnSite() != nullptr && job.job->config.has_min_workers()) job.stopper->LeaveAlone();
+  if (job.deployment->has_own_user() && job.job->config.has_min_workers())
+    job.stopper->LeaveAlone();
   const CheckpointDirectory checkpoints(job.place.directory);
   std::vector<int64_t> saved = checkpoints.Steps();
   int tries = 0;  // since the last checkpoint

@@ -22,13 +22,11 @@ namespace starling {
 
 // If the run has min_workers and this process is not supervised yet, supervises a worker that runs
 // `command_line`, and returns its exit code. Returns nothing if this process trains.
-absl::StatusOr<std::optional<int>> SuperviseIfNeeded(const ConfigOptions& config,
+absl::StatusOr<std::optional<int>> SuperviseIfNeeded(const Deployment& deployment,
+                                                     const ConfigOptions& config,
                                                      const BuiltInConfig& built_in,
                                                      const RunPlaceOptions& place,
                                                      std::vector<std::string> command_line);
-
-// Returns whether this process has to call TrainThroughFailures.
-bool SurvivesFailures(const Plan& plan, const RunPlace& place);
 
 struct ElasticOutcome {
   std::optional<RunResult> result;  // absent if this worker was not there at the end

@@ -12,7 +12,6 @@
 #include "core/status.h"
 #include "experiments/fault_tolerance/live_trainer.h"
 #include "experiments/launch/launch.h"
-#include "experiments/launch/own_site.h"
 #include "experiments/record/summary.h"
 #include "experiments/record/target.h"
 
@@ -80,8 +79,8 @@ absl::Status LiveParticipant::Agree() {
 
   start_ = StartOf(*plan_, directory, resume);
   start_.set_is_live(true);
-  start_.set_own_disks(OwnSite() != nullptr);
-  start_.set_keeps_disk(OwnSite() != nullptr);
+  start_.set_own_disks(job_.deployment->has_own_disk());
+  start_.set_keeps_disk(start_.own_disks());
   MonitorOptions options;
   options.record_timeline = options_.timeline;
   options.publish_page = [this](const std::string& page) {
@@ -93,7 +92,7 @@ absl::Status LiveParticipant::Agree() {
   live_monitor_ = monitor.get();
   monitor_ = std::move(monitor);
   record_.emplace(&job_, live_monitor_, resume, origin_);
-  if (OwnSite() != nullptr && !coordinates) {
+  if (job_.deployment->has_own_user() && !coordinates) {
     std::fprintf(stderr, "this site trains as worker %d; the coordinator shows the progress\n",
                  worker);
   }

@@ -10,7 +10,6 @@
 #include "core/status.h"
 #include "experiments/fault_tolerance/own_checkpoints.h"
 #include "experiments/launch/launch.h"
-#include "experiments/launch/own_site.h"
 #include "experiments/plan/plan_text.h"
 #include "experiments/record/checkpoints/go_back.h"
 #include "experiments/training/run/earlier_record.h"
@@ -37,15 +36,14 @@ LiveRecord::LiveRecord(const ElasticJob* job, LiveMonitor* monitor,
       plan_(job->plan()),
       path_(job->place.directory),
       files_(path_, /*has_eras=*/false),
-      is_site_(OwnSite() != nullptr),
+      keeps_copy_(job->deployment->has_own_disk()),
       monitor_(monitor),
       resume_(std::move(resume)),
       origin_(std::move(origin)) {}
 
 absl::Status LiveRecord::OpenDirectory() {
   if (directory_ != nullptr) return absl::OkStatus();
-  if (!is_site_) RunDirectory::TakeLock(path_);
-  ASSIGN_OR_RETURN(directory_, RunDirectory::Open(path_));
+  ASSIGN_OR_RETURN(directory_, job_.deployment->TakeRecord(path_));
   job_.options.watch(monitor_, directory_.get());
   return directory_->SetStatus(RunStatus::kRunning);
 }
@@ -57,7 +55,7 @@ absl::Status LiveRecord::Start(bool coordinates, const std::vector<std::string>&
     positions_ = resume_->manifest.metrics;
     RETURN_IF_ERROR(RestoreRecord(*plan_, *resume_, monitor_));
   }
-  if (!coordinates && !is_site_) return absl::OkStatus();
+  if (!coordinates && !keeps_copy_) return absl::OkStatus();
   RETURN_IF_ERROR(OpenDirectory());
   std::vector<std::string> notes = given;
   RETURN_IF_ERROR(KeepEarlierRecord(plan_->config, *directory_, resume_ ? &*resume_ : nullptr,
@@ -73,7 +71,7 @@ absl::Status LiveRecord::Join(std::vector<std::string> accepted) {
   const int64_t kept = keeps ? resume_->manifest.step : -1;
   if (!resume_) resume_ = ResumePoint{path_, {}};
   resume_->manifest.changes = std::move(accepted);
-  if (!is_site_) return absl::OkStatus();
+  if (!keeps_copy_) return absl::OkStatus();
   RETURN_IF_ERROR(OpenDirectory());
   RETURN_IF_ERROR(GoBackTo(path_, kept));
   ForgetEnd(path_, Launch()->rank);
@@ -92,7 +90,7 @@ void LiveRecord::Note(const Faults::Change& change, bool starts_run, bool is_rec
 absl::Status LiveRecord::TakeOver() {
   SetLead(true);
   RETURN_IF_ERROR(OpenDirectory());
-  if (!is_site_) {
+  if (!keeps_copy_) {
     RETURN_IF_ERROR(FenceLogs(path_));
     // The last coordinator may have been lost between a snapshot and its manifest.
     if (committed_) RETURN_IF_ERROR(Install(*committed_, CheckpointDirectory(path_)));
@@ -146,7 +144,7 @@ absl::Status LiveRecord::Collect(int64_t step, RecordHello own, Collectives* all
   for (int worker = 0; own.writes() && worker < plan_->config.workers(); ++worker) {
     own.add_wanted(monitor_->WantedOf(worker));
   }
-  if (is_site_ && serial_ <= 1) *own.mutable_logs() = files_.DescribeLogs();
+  if (keeps_copy_ && serial_ <= 1) *own.mutable_logs() = files_.DescribeLogs();
   ASSIGN_OR_RETURN(const std::vector<std::string> said, all->GatherBytes(own.SerializeAsString()));
   hellos_.assign(said.size(), {});
   for (size_t i = 0; i < said.size(); ++i) {
@@ -198,7 +196,7 @@ absl::Status LiveRecord::Share(int64_t step, RecordSnapshot* snapshot, Collectiv
       snapshot->set_eras(EraLines(eras_));
       *snapshot->mutable_faults() = plan_->config.faults();
     }
-    if (is_site_) {
+    if (keeps_copy_) {
       std::vector<LogCopy> copies;
       for (const RecordHello& hello : hellos_) {
         if (!hello.writes()) copies.push_back(hello.serial() > 1 ? logs_ : hello.logs());
@@ -228,7 +226,7 @@ absl::Status LiveRecord::Keep(const RecordSnapshot& snapshot) {
     monitor_->ForgetJournal();
     ItemVisitor state(snapshot.monitor());
     RETURN_IF_ERROR(monitor_->VisitState(&state));
-    if (is_site_) RETURN_IF_ERROR(files_.Apply(snapshot.logs()));
+    if (keeps_copy_) RETURN_IF_ERROR(files_.Apply(snapshot.logs()));
   }
   if (!snapshot.eras().empty()) {
     ASSIGN_OR_RETURN(eras_, ParseEras(snapshot.eras()));

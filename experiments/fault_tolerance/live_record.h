@@ -79,7 +79,7 @@ class LiveRecord {
   Plan* const plan_;
   const std::string path_;
   const DiskFiles files_;
-  const bool is_site_;
+  const bool keeps_copy_;
   LiveMonitor* const monitor_;
   std::optional<ResumePoint> resume_;
   const RunOrigin origin_;

@@ -6,8 +6,6 @@
 #include "absl/strings/str_cat.h"
 #include "core/config/text.h"
 #include "core/status.h"
-#include "experiments/launch/launch.h"
-#include "experiments/launch/own_site.h"
 #include "experiments/plan/faults/faults.h"
 #include "experiments/training/history/elastic_trainer.h"
 #include "experiments/training/run/resume.h"
@@ -26,7 +24,6 @@ Experiment RecordedIn(const CheckpointManifest& manifest) {
 
 absl::StatusOr<OwnCheckpoints> FindOwnCheckpoints(const ElasticJob& job) {
   const CheckpointDirectory directory(job.place.directory);
-  const std::string own_file = WorkerFile(Launch()->rank);
   OwnCheckpoints own;
   for (const int64_t step : directory.Steps()) {
     own.latest_step = std::max(own.latest_step, step);
@@ -39,19 +36,13 @@ absl::StatusOr<OwnCheckpoints> FindOwnCheckpoints(const ElasticJob& job) {
                                          job.place.resume->accept));
     }
     if (status.ok()) {
-      CheckpointManifest here = *manifest;
-      if (OwnSite() != nullptr) {
-        if (manifest->checksums.count(own_file) == 0) continue;
-        here.checksums = FrozenFiles(*manifest);
-        for (const std::string& name : {own_file, std::string(kRecordFile)}) {
-          here.checksums[name] = manifest->checksums[name];
-        }
-      }
-      status = directory.CheckFiles(here);
+      const std::optional<CheckpointManifest> part = job.deployment->OwnPart(*manifest);
+      if (!part) continue;
+      status = directory.CheckFiles(*part);
     }
     if (status.ok()) {
       own.usable.push_back(*std::move(manifest));
-      if (OwnSite() == nullptr) break;
+      if (!job.deployment->has_own_disk()) break;
     } else if (own.usable.empty()) {
       own.notes.push_back(
           absl::StrCat("checkpoint ", directory.Path(step), " is passed over: ", status.message()));

@@ -11,7 +11,6 @@
 #include "comm/processes/names.h"
 #include "core/status.h"
 #include "experiments/launch/launch.h"
-#include "experiments/launch/own_site.h"
 #include "experiments/plan/faults/take_part.h"
 #include "experiments/record/checkpoints/go_back.h"
 #include "experiments/record/era_log.h"
@@ -37,7 +36,7 @@ RestartingParticipant::RestartingParticipant(const ElasticJob* job, Session* ses
       session_(session),
       place_(job->place) {
   group_.gathering = &gathering_;
-  if (OwnSite() != nullptr) {
+  if (job->deployment->has_own_disk()) {
     group_.disk = place_.OnOwnDisk();
     group_.disk->least_kept = 2;  // Not all sites may have heard of the latest commit.
   }
@@ -165,9 +164,8 @@ absl::Status RestartingParticipant::GoToCheckpoint(ProcessGroup* group) {
         "new run with --init_from");
   }
   SetFaults(TakePartFrom(step, workers, plan_->config.workers(), history), job_.plan());
-  if (OwnSite() == nullptr && IsLead()) RunDirectory::TakeLock(path);
-  if (OwnSite() != nullptr || IsLead()) {
-    ASSIGN_OR_RETURN(const auto directory, RunDirectory::Open(path));
+  if (group_.disk || IsLead()) {
+    ASSIGN_OR_RETURN(const auto directory, job_.deployment->TakeRecord(path));
     RETURN_IF_ERROR(directory->SetStatus(RunStatus::kRunning));
     const auto& own = session_->checkpoints().usable;
     const bool has_forked = !own.empty() && own[0].step <= step && !LiesOnTheWay(own[0], history);

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <cstdio>
-#include <filesystem>
 #include <numeric>
 #include <utility>
 #include <vector>
@@ -10,23 +9,15 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
-#include "absl/strings/str_join.h"
 #include "absl/time/clock.h"
-#include "comm/live/once_directory.h"
 #include "comm/live/tcp_links.h"
-#include "comm/processes/meeting_place.h"
-#include "comm/processes/names.h"
 #include "core/config/worker_placeholder.h"
 #include "core/files/file_io.h"
 #include "core/status.h"
 #include "experiments/launch/launch.h"
 #include "experiments/launch/meeting_terms.h"
-#include "experiments/launch/own_site.h"
 #include "experiments/plan/make_plugin.h"
 #include "experiments/record/checkpoints/checkpoint_marks.h"
-#include "experiments/record/era_log.h"
-#include "experiments/sites/founding.h"
-#include "experiments/sites/once_stores.h"
 #include "experiments/training/history/elastic_trainer.h"
 
 namespace starling {
@@ -74,11 +65,6 @@ std::string MisfitOfNotes(int site, const std::string& bytes, int lead, const st
 
 }  // namespace
 
-std::string RunNameOf(const std::string& run_directory) {
-  const std::filesystem::path path = std::filesystem::absolute(run_directory).lexically_normal();
-  return (path.has_filename() ? path : path.parent_path()).filename().string();
-}
-
 // A change of members may wait for a slow one until the timeout.
 Session::Session(ElasticJob* job, bool is_live)
     : job_(job),
@@ -123,27 +109,10 @@ RosterOptions Session::RosterOptionsOfJob() {
 
 absl::Status Session::Open() {
   const Experiment& config = job_->plan()->config;
-  const SiteFolder* const site = OwnSite();
-  const std::string folder = WorkersDirectory(job_->place.directory);
-  TcpLinkOptions link;
-  std::unique_ptr<OnceStore> store;
-  if (site == nullptr) {
-    ASSIGN_OR_RETURN(link.network.secret, ReadOrMakeSecret(folder, Launch()->rank));
-    ASSIGN_OR_RETURN(store, OpenOnceDirectory(folder + "/store"));
-    link.encrypts = false;
-    // On a single machine nobody else needs to reach them.
-    if (Launch()->local_size == config.workers()) network_.listen_host = "127.0.0.1";
-    link.address.host =
-        network_.listen_host == "127.0.0.1" ? "127.0.0.1" : absl::StrJoin(OwnAddresses(), ",");
-  } else {
-    network_ = site->network;
-    link.network.secret = network_.secret;
-    link.address = network_.sites[site->worker];
-    ASSIGN_OR_RETURN(store, config.has_min_workers()
-                                ? OpenSiteStore(*site, {ProgramFile()}, /*may_start=*/false)
-                                : OpenStoreOfAllSites(*site));
-  }
-  network_.silence = SilenceOf(config, site != nullptr ? site->network.silence : kElasticSilence);
+  ASSIGN_OR_RETURN(auto access, job_->deployment->Open(*job_->plan(), job_->place.directory));
+  auto& [store, network, link] = access;
+  network_ = network;
+  network_.silence = SilenceOf(config, network.silence);
   link.process = Launch()->rank;
   link.processes = config.workers();
   link.network.silence = network_.silence;
@@ -152,7 +121,7 @@ absl::Status Session::Open() {
   link.heartbeat =
       SilenceOf(config, std::min(kSiteSilence, absl::Seconds(config.mixing().timeout_seconds())));
   ASSIGN_OR_RETURN(auto links, OpenTcpLinks(link));
-  if (site != nullptr && !config.has_min_workers()) {
+  if (!config.has_min_workers()) {
     ASSIGN_OR_RETURN(doorbell_, links->Open(-1, [](int) {}));
     keys_.emplace(&network_);
   }
@@ -166,8 +135,7 @@ WorkerNote Session::Note() const {
   *config.mutable_faults() = HistoryUpTo(nullptr, config);
   WorkerNote note;
   note.set_identity(IdentityOf(config, job_->private_data->Shown(*job_->job)));
-  if (OwnSite() != nullptr && config.has_min_workers())
-    note.set_run_name(RunNameOf(job_->place.directory));
+  note.set_run_name(job_->run_name());
   note.set_greeting(job_->private_data->GreetingOf(*job_->job));
   for (const CheckpointManifest& manifest : own_.usable) {
     WorkerNote::Checkpoint* const checkpoint = note.add_checkpoint();
@@ -226,9 +194,7 @@ absl::StatusOr<int64_t> Session::Enter() {
     if (!starts && (era.role != Roster::Role::kLearner || (!is_live_ && !era.entry->starts_run())))
       continue;
     has_been_placed_ = true;
-    if (OwnSite() != nullptr && job_->job->config.has_min_workers()) {
-      RETURN_IF_ERROR(NoteClusterInRun(*OwnSite(), job_->place.directory));
-    }
+    RETURN_IF_ERROR(job_->deployment->NoteAdmission(*job_->plan(), job_->place.directory));
     keys_.reset();
     return starts ? roster()->LastStart() : era.change;
   }
@@ -242,28 +208,14 @@ absl::Status Session::LookForEnd(bool is_member) {
   RunEnd end;
   if (!bytes || !end.ParseFromString(*bytes)) return absl::OkStatus();
   const auto status = static_cast<RunStatus>(end.status());
-  const std::string& directory = job_->place.directory;
   if (start != *job_->earlier_end) {
     if (is_member && status != RunStatus::kFailed)
       return absl::OkStatus();  // It is about to end too.
-  } else if (OwnSite() == nullptr) {
-    if (!is_first_look || !IsFinished(directory, *job_->plan())) return absl::OkStatus();
   } else {
     if (!is_first_look) return absl::OkStatus();
-    // A run that is done may go on for more steps, and another one may have begun since.
-    const auto manifest = ParseManifest(end.manifest(), "");
-    const bool is_ours = !end.run_name().empty() && end.run_name() == Note().run_name();
-    if (!is_ours || !manifest.ok()) return absl::OkStatus();
-    if (own_.latest_step < 0) {
-      RETURN_IF_ERROR(WithContext(
-          CheckBeforeMeeting(directory, *manifest, *job_->plan(), job_->place.resume->accept),
-          absl::StrCat("the sites already know a run \"", end.run_name(),
-                       "\", and a new run needs another last part of --run_dir")));
-    }
-    if (status != RunStatus::kDone || own_.latest_step > manifest->step ||
-        !HasSameCourse(*manifest, *job_->plan())) {
-      return absl::OkStatus();
-    }
+    ASSIGN_OR_RETURN(const bool has_ended,
+                     job_->deployment->HasEnded(*job_->plan(), job_->place, end, own_.latest_step));
+    if (!has_ended) return absl::OkStatus();
   }
   end_ = std::move(end);
   return absl::AbortedError("the run has ended");
@@ -285,7 +237,7 @@ absl::Status Session::Look() {
   waited_ = waits ? waited_ + std::min(now - looked_, absl::Seconds(1)) : absl::ZeroDuration();
   looked_ = now;
   if (!has_been_placed_ && waited_ > absl::Seconds(10) && !std::exchange(has_told_, true)) {
-    SayThatStartWaits(job_->place.directory);
+    job_->deployment->SayThatStartWaits(job_->place.directory);
   }
   if (!has_given_up()) return absl::OkStatus();
   return absl::AbortedError(absl::StrCat(
@@ -297,7 +249,7 @@ absl::Status Session::Look() {
 
 void Session::End(RunStatus status, const std::string& summary) {
   RunEnd end;
-  end.set_run_name(Note().run_name());
+  end.set_run_name(job_->run_name());
   end.set_status(static_cast<int>(status));
   end.set_summary(summary);
   const CheckpointDirectory checkpoints(job_->place.directory);

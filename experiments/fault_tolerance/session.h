@@ -1,8 +1,5 @@
 // One try of a process to be a member of a run: its store, its connections and its roster
 // (comm/live), and what it hears there of the run's end.
-//
-// Workers that share the run directory have their store in it. Sites have the one that their
-// folders name, or without min_workers an embedded one in site 0's process.
 #ifndef EXPERIMENTS_FAULT_TOLERANCE_SESSION_H_
 #define EXPERIMENTS_FAULT_TOLERANCE_SESSION_H_
 
@@ -22,9 +19,6 @@
 #include "experiments/fault_tolerance/run_notes.pb.h"
 
 namespace starling {
-
-// Returns the last component of the path, by which sites tell their runs apart.
-std::string RunNameOf(const std::string& run_directory);
 
 // The training thread uses it.
 class Session {

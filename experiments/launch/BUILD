@@ -115,8 +115,6 @@ starling_library(
     ],
 )
 
-starling_library(name = "own_site", deps = [":launch", "//core:status", "//experiments/sites:site"])
-
 # What starling_experiment uses.
 starling_library(name = "built_in_config", srcs = [], visibility = ["//visibility:public"])
 
@@ -148,7 +146,6 @@ starling_library(
     name = "meeting_terms",
     deps = [
         ":launch",
-        ":own_site",
         ":worker_identity_cc_proto",
         "//comm:backend_facts",
         "//comm/processes:fixed_meeting",

@@ -1,6 +1,5 @@
 #include "experiments/launch/meeting_terms.h"
 
-#include <cstdio>
 #include <utility>
 #include <vector>
 
@@ -11,7 +10,6 @@
 #include "comm/processes/network.h"
 #include "core/status.h"
 #include "experiments/launch/launch.h"
-#include "experiments/launch/own_site.h"
 #include "experiments/launch/worker_identity.pb.h"
 #include "experiments/monitor/socket_bytes.h"
 #include "experiments/plan/identity/fingerprints.h"
@@ -78,33 +76,22 @@ absl::Duration SilenceOf(const Experiment& config, absl::Duration usual) {
   return chosen > 0 ? absl::Seconds(chosen) : usual;
 }
 
-void SayThatStartWaits(const std::string& run_directory) {
-  if (OwnSite() != nullptr) {
-    std::fprintf(stderr,
-                 "waiting for other sites; `starling doctor --site=%s` checks the network\n",
-                 OwnSite()->folder.c_str());
-  } else if (IsLead()) {
-    std::fprintf(stderr, "waiting for other workers; all must see the same directory %s\n",
-                 run_directory.c_str());
-  }
-}
-
-absl::StatusOr<std::unique_ptr<FixedMeeting>> OpenMeeting(const Plan& plan,
-                                                          const std::string& run_directory) {
+absl::StatusOr<std::unique_ptr<FixedMeeting>> OpenMeeting(
+    const Plan& plan, const std::string& run_directory, const Network& network,
+    const std::function<void()>& on_long_wait) {
   FixedMeeting::Options options;
   options.directory = WorkersDirectory(run_directory);
   options.worker = Launch()->rank;
   options.workers = plan.config.workers();
   // On a single machine nobody else needs to reach them.
   if (Launch()->local_size == options.workers) options.host = "127.0.0.1";
-  if (OwnSite() != nullptr) options.network = OwnSite()->network;
-  options.network.silence =
-      SilenceOf(plan.config, OwnSite() != nullptr ? options.network.silence : kDefaultSilence);
-  options.is_over = [run_directory, tells = absl::Now() + absl::Seconds(10)]() mutable {
+  options.network = network;
+  options.network.silence = SilenceOf(plan.config, network.silence);
+  options.is_over = [on_long_wait, tells = absl::Now() + absl::Seconds(10)]() mutable {
     NoteSocketBytes();  // The meeting closes its connections when the run begins.
     if (absl::Now() < tells) return false;
     tells = absl::InfiniteFuture();
-    SayThatStartWaits(run_directory);
+    on_long_wait();
     return false;
   };
   options.identity = IdentityOf(plan.config, plan.fingerprints);

@@ -3,6 +3,7 @@
 #ifndef EXPERIMENTS_LAUNCH_MEETING_TERMS_H_
 #define EXPERIMENTS_LAUNCH_MEETING_TERMS_H_
 
+#include <functional>
 #include <memory>
 #include <string>
 
@@ -22,12 +23,11 @@ std::string Misfit(int worker, const std::string& identity, int other, const std
 // Returns for how long a machine may be silent, which is `usual` unless the config says otherwise.
 absl::Duration SilenceOf(const Experiment& config, absl::Duration usual);
 
-// Opens the meeting of all workers, in the run directory or at the sites.
-absl::StatusOr<std::unique_ptr<FixedMeeting>> OpenMeeting(const Plan& plan,
-                                                          const std::string& run_directory);
-
-// Tells the user that a start waits for the other workers.
-void SayThatStartWaits(const std::string& run_directory);
+// Opens the meeting of all workers, at the sites of `network` or else in the run directory. Calls
+// `on_long_wait` once if the others take long.
+absl::StatusOr<std::unique_ptr<FixedMeeting>> OpenMeeting(
+    const Plan& plan, const std::string& run_directory, const Network& network,
+    const std::function<void()>& on_long_wait);
 
 // Compares processes that a launcher has started, which hold no meeting. All of `group` call it
 // before they write anything, and all get FAILED_PRECONDITION if one does not fit.

@@ -49,6 +49,9 @@ class LayeringTest(unittest.TestCase):
     def test_no_branch_on_wording(self):
         self.check(rules.no_branch_on_wording(self.tree))
 
+    def test_the_deployment_is_decided_once(self):
+        self.check(rules.deployment_decided_once(self.tree))
+
     def test_external_labels(self):
         self.check(rules.external_labels(self.tree))
 

@@ -190,6 +190,27 @@ def no_branch_on_wording(tree):
             if found.group().partition('"')[2].partition('"')[0] not in _FOREIGN_WORDS]
 
 
+_DEPLOYMENT = "experiments/fault_tolerance/deployment."
+_TRAIN = "experiments/commands/train_command."
+# What tells a site from a shared directory -> who may name it, besides the deployment.
+_SIGNS_OF_A_SITE = {
+    r"SiteFolder|ReadSite|OpenSiteStore|OpenStoreOfAllSites|OpenOnceDirectory": (),
+    r"BecomeSite|InSharedDirectory": (_TRAIN,),
+    # To these, --site is one of several launchers.
+    r"kSiteLauncher": tuple("experiments/launch/%s." % n for n in ("launch", "jobs", "run_place")),
+}
+
+
+def deployment_decided_once(tree):
+    scope = ("experiments/fault_tolerance/", "experiments/launch/", "experiments/training/", _TRAIN)
+    return ["%s:%d: %s tells a site from a shared directory; ask the Deployment" % (path, line, name)
+            for path in tree.sources() if path.startswith(scope) and not _TEST_CODE.search(path)
+            for signs, owners in _SIGNS_OF_A_SITE.items()
+            if not path.startswith((_DEPLOYMENT, *owners))
+            for line, text in enumerate(tree.lines(path), 1)
+            for name in re.findall(r"\b(?:%s)\b" % signs, text)]
+
+
 def external_labels(tree):
     problems = []
     for path in tree.files:

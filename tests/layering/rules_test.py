@@ -84,6 +84,18 @@ class RulesTest(unittest.TestCase):
         self.expect(rules.tour, files, "CONTRIBUTING.md:4: nothing before it leads to core/c",
                     "CONTRIBUTING.md:5: there is no core/d.h")
 
+    def test_only_the_deployment_knows_a_site(self):
+        advice = " tells a site from a shared directory; ask the Deployment"
+        self.expect(
+            rules.deployment_decided_once, {
+                "experiments/commands/train_command.cc": "BecomeSite(folder);",
+                "experiments/fault_tolerance/deployment.cc": "SiteFolder site;",
+                "experiments/fault_tolerance/session.cc": "if (launcher == kSiteLauncher) {}",
+                "experiments/launch/a.h": "const SiteFolder* OwnSite();",
+            },
+            "experiments/fault_tolerance/session.cc:1: kSiteLauncher" + advice,
+            "experiments/launch/a.h:1: SiteFolder" + advice)
+
     def test_torch_outside_models(self):
         self.expect(
             rules.torch_only_in_models, {
