@@ -6,7 +6,7 @@ load("//third_party/unity:test_list.bzl", "CC_TESTS")
 # The beginnings of the labels that //tests:quick leaves out.
 NOT_QUICK = (
     # They need etcd.
-    "//experiments/sites:etcd_member_test",
+    "//experiments/sites/etcd:etcd_member_test",
     "//experiments/sites:once_stores_test",
     # They compute long. //optim/testing:all_algorithms_test has every algorithm.
     "//cluster:fit_test",

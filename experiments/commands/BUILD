@@ -92,9 +92,9 @@ starling_library(
         "//core:status",
         "//core/files:file_io",
         "//experiments/sites:embedded_process",
-        "//experiments/sites:member_process",
         "//experiments/sites:site",
         "//experiments/sites:site_folders",
+        "//experiments/sites/etcd:member_process",
     ],
 )
 

@@ -14,7 +14,7 @@
 #include "core/status.h"
 #include "experiments/commands/commands.h"
 #include "experiments/sites/embedded_process.h"
-#include "experiments/sites/member_process.h"
+#include "experiments/sites/etcd/member_process.h"
 #include "experiments/sites/site.h"
 #include "experiments/sites/site_folders.h"
 

@@ -13,7 +13,7 @@
 #include "experiments/fault_tolerance/keep_worker.h"
 #include "experiments/launch/launch.h"
 #include "experiments/record/era_log.h"
-#include "experiments/sites/founding.h"
+#include "experiments/sites/etcd/founding.h"
 #include "experiments/sites/once_stores.h"
 #include "experiments/training/history/elastic_trainer.h"
 #include "experiments/training/run/resume.h"

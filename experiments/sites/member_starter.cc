@@ -18,7 +18,7 @@
 #include "absl/time/clock.h"
 #include "core/files/file_io.h"
 #include "core/status.h"
-#include "experiments/sites/member_process.h"
+#include "experiments/sites/etcd/member_process.h"
 
 namespace starling {
 namespace {

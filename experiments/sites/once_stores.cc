@@ -11,9 +11,9 @@
 #include "comm/live/embedded_store.h"
 #include "comm/live/once_directory.h"
 #include "core/status.h"
+#include "experiments/sites/etcd/once_etcd.h"
+#include "experiments/sites/etcd/presence.h"
 #include "experiments/sites/member_starter.h"
-#include "experiments/sites/once_etcd.h"
-#include "experiments/sites/presence.h"
 #include "openssl/sha.h"
 
 namespace starling {

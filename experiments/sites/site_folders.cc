@@ -17,8 +17,8 @@
 #include "core/files/file_io.h"
 #include "core/files/file_lock.h"
 #include "core/status.h"
-#include "experiments/sites/certificates.h"
-#include "experiments/sites/etcd_member.h"
+#include "experiments/sites/etcd/certificates.h"
+#include "experiments/sites/etcd/etcd_member.h"
 
 namespace starling {
 namespace {

@@ -86,11 +86,11 @@ starling_library(
         "//core:status",
         "//core/files:file_lock",
         "//experiments/launch",
-        "//experiments/sites:certificates",
-        "//experiments/sites:etcd_client",
-        "//experiments/sites:member_process",
         "//experiments/sites:once_stores",
         "//experiments/sites:site",
+        "//experiments/sites/etcd:certificates",
+        "//experiments/sites/etcd:etcd_client",
+        "//experiments/sites/etcd:member_process",
     ],
 )
 

@@ -11,9 +11,9 @@
 #include "core/files/file_lock.h"
 #include "core/status.h"
 #include "experiments/launch/launch.h"
-#include "experiments/sites/certificates.h"
-#include "experiments/sites/etcd_client.h"
-#include "experiments/sites/member_process.h"
+#include "experiments/sites/etcd/certificates.h"
+#include "experiments/sites/etcd/etcd_client.h"
+#include "experiments/sites/etcd/member_process.h"
 #include "experiments/sites/once_stores.h"
 
 namespace starling {

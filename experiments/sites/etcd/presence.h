@@ -1,8 +1,8 @@
 // Which sites still run `train`. A member of etcd must outlive its own site's `train`, because the
 // others need a quorum, and may end with the last of them. So each rewrites the key
 // "present/WORKER" while it runs, and deletes it when it exits.
-#ifndef EXPERIMENTS_SITES_PRESENCE_H_
-#define EXPERIMENTS_SITES_PRESENCE_H_
+#ifndef EXPERIMENTS_SITES_ETCD_PRESENCE_H_
+#define EXPERIMENTS_SITES_ETCD_PRESENCE_H_
 
 #include <atomic>
 #include <map>
@@ -12,7 +12,7 @@
 
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
-#include "experiments/sites/etcd_client.h"
+#include "experiments/sites/etcd/etcd_client.h"
 #include "experiments/sites/repeater.h"
 #include "experiments/sites/site.h"
 
@@ -58,4 +58,4 @@ class PresenceWatch {
 
 }  // namespace starling
 
-#endif  // EXPERIMENTS_SITES_PRESENCE_H_
+#endif  // EXPERIMENTS_SITES_ETCD_PRESENCE_H_

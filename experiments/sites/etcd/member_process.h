@@ -1,6 +1,6 @@
 // Runs a site's member of etcd as a child process, for `starling store`.
-#ifndef EXPERIMENTS_SITES_MEMBER_PROCESS_H_
-#define EXPERIMENTS_SITES_MEMBER_PROCESS_H_
+#ifndef EXPERIMENTS_SITES_ETCD_MEMBER_PROCESS_H_
+#define EXPERIMENTS_SITES_ETCD_MEMBER_PROCESS_H_
 
 #include "absl/status/status.h"
 #include "experiments/sites/site.h"
@@ -22,4 +22,4 @@ absl::Status RunMember(const SiteFolder& site, const MemberOptions& options);
 
 }  // namespace starling
 
-#endif  // EXPERIMENTS_SITES_MEMBER_PROCESS_H_
+#endif  // EXPERIMENTS_SITES_ETCD_MEMBER_PROCESS_H_

@@ -1,4 +1,4 @@
-#include "experiments/sites/founding.h"
+#include "experiments/sites/etcd/founding.h"
 
 #include <cerrno>
 #include <filesystem>

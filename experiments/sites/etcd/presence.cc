@@ -1,4 +1,4 @@
-#include "experiments/sites/presence.h"
+#include "experiments/sites/etcd/presence.h"
 
 #include <utility>
 

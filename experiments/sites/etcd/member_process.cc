@@ -1,4 +1,4 @@
-#include "experiments/sites/member_process.h"
+#include "experiments/sites/etcd/member_process.h"
 
 #include <signal.h>
 #include <sys/wait.h>
@@ -15,11 +15,11 @@
 #include "core/files/file_lock.h"
 #include "core/status.h"
 #include "core/subprocess.h"
-#include "experiments/sites/certificates.h"
-#include "experiments/sites/etcd_client.h"
-#include "experiments/sites/etcd_member.h"
-#include "experiments/sites/etcd_program.h"
-#include "experiments/sites/presence.h"
+#include "experiments/sites/etcd/certificates.h"
+#include "experiments/sites/etcd/etcd_client.h"
+#include "experiments/sites/etcd/etcd_member.h"
+#include "experiments/sites/etcd/etcd_program.h"
+#include "experiments/sites/etcd/presence.h"
 
 namespace starling {
 namespace {

@@ -1,5 +1,5 @@
 // Runs against three real members of etcd, started from generated folders on loopback ports.
-#include "experiments/sites/etcd_member.h"
+#include "experiments/sites/etcd/etcd_member.h"
 
 #include <netinet/in.h>
 #include <signal.h>
@@ -18,8 +18,8 @@
 
 #include "absl/strings/str_cat.h"
 #include "core/files/test_files.h"
-#include "experiments/sites/etcd_client.h"
-#include "experiments/sites/founding.h"
+#include "experiments/sites/etcd/etcd_client.h"
+#include "experiments/sites/etcd/founding.h"
 #include "experiments/sites/site_folders.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"

@@ -1,7 +1,7 @@
 // A OnceStore in the sites' etcd. A write is a transaction on a key that was never created, and a
 // watch brings the news, so no request is made while nothing changes.
-#ifndef EXPERIMENTS_SITES_ONCE_ETCD_H_
-#define EXPERIMENTS_SITES_ONCE_ETCD_H_
+#ifndef EXPERIMENTS_SITES_ETCD_ONCE_ETCD_H_
+#define EXPERIMENTS_SITES_ETCD_ONCE_ETCD_H_
 
 #include <memory>
 
@@ -17,4 +17,4 @@ absl::StatusOr<std::unique_ptr<OnceStore>> OpenOnceEtcd(const SiteFolder& site);
 
 }  // namespace starling
 
-#endif  // EXPERIMENTS_SITES_ONCE_ETCD_H_
+#endif  // EXPERIMENTS_SITES_ETCD_ONCE_ETCD_H_

@@ -1,4 +1,4 @@
-#include "experiments/sites/etcd_member.h"
+#include "experiments/sites/etcd/etcd_member.h"
 
 #include <atomic>
 #include <cstdio>
@@ -16,8 +16,8 @@
 #include "core/files/file_io.h"
 #include "core/files/json.h"
 #include "core/status.h"
-#include "experiments/sites/etcd_client.h"
-#include "experiments/sites/founding.h"
+#include "experiments/sites/etcd/etcd_client.h"
+#include "experiments/sites/etcd/founding.h"
 #include "experiments/sites/repeater.h"
 
 namespace starling {

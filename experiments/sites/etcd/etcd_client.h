@@ -1,6 +1,6 @@
 // Calls the JSON gateway of the sites' etcd cluster, at whichever member answers.
-#ifndef EXPERIMENTS_SITES_ETCD_CLIENT_H_
-#define EXPERIMENTS_SITES_ETCD_CLIENT_H_
+#ifndef EXPERIMENTS_SITES_ETCD_ETCD_CLIENT_H_
+#define EXPERIMENTS_SITES_ETCD_ETCD_CLIENT_H_
 
 #include <functional>
 #include <memory>
@@ -10,7 +10,7 @@
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
 #include "core/files/json.h"
-#include "experiments/sites/https.h"
+#include "experiments/sites/etcd/https.h"
 #include "experiments/sites/site.h"
 
 namespace starling {
@@ -52,4 +52,4 @@ class EtcdClient {
 
 }  // namespace starling
 
-#endif  // EXPERIMENTS_SITES_ETCD_CLIENT_H_
+#endif  // EXPERIMENTS_SITES_ETCD_ETCD_CLIENT_H_

@@ -4,8 +4,8 @@
 // If it bootstrapped on its own, it would vote under its old identity with an empty log, and
 // together with a stale member could outvote what was committed. So members without data first
 // greet each other at etcd's peer port. One that has data runs etcd there, and greets nobody.
-#ifndef EXPERIMENTS_SITES_FOUNDING_H_
-#define EXPERIMENTS_SITES_FOUNDING_H_
+#ifndef EXPERIMENTS_SITES_ETCD_FOUNDING_H_
+#define EXPERIMENTS_SITES_ETCD_FOUNDING_H_
 
 #include <functional>
 #include <map>
@@ -38,4 +38,4 @@ bool ClusterHasRun(const SiteFolder& site);
 
 }  // namespace starling
 
-#endif  // EXPERIMENTS_SITES_FOUNDING_H_
+#endif  // EXPERIMENTS_SITES_ETCD_FOUNDING_H_

@@ -1,6 +1,6 @@
 // A site's member of etcd: its config, and its return after it has lost its data.
-#ifndef EXPERIMENTS_SITES_ETCD_MEMBER_H_
-#define EXPERIMENTS_SITES_ETCD_MEMBER_H_
+#ifndef EXPERIMENTS_SITES_ETCD_ETCD_MEMBER_H_
+#define EXPERIMENTS_SITES_ETCD_ETCD_MEMBER_H_
 
 #include <functional>
 #include <string>
@@ -31,4 +31,4 @@ absl::StatusOr<MemberStart> PrepareMember(const SiteFolder& site, bool replace,
 
 }  // namespace starling
 
-#endif  // EXPERIMENTS_SITES_ETCD_MEMBER_H_
+#endif  // EXPERIMENTS_SITES_ETCD_ETCD_MEMBER_H_

@@ -1,4 +1,4 @@
-#include "experiments/sites/https.h"
+#include "experiments/sites/etcd/https.h"
 
 #include <sys/socket.h>
 

@@ -1,4 +1,4 @@
-#include "experiments/sites/etcd_client.h"
+#include "experiments/sites/etcd/etcd_client.h"
 
 #include <algorithm>
 

@@ -1,4 +1,4 @@
-#include "experiments/sites/https.h"
+#include "experiments/sites/etcd/https.h"
 
 #include <netinet/in.h>
 #include <signal.h>
@@ -15,8 +15,8 @@
 #include "absl/time/clock.h"
 #include "core/files/file_io.h"
 #include "core/files/test_files.h"
-#include "experiments/sites/certificates.h"
-#include "experiments/sites/etcd_client.h"
+#include "experiments/sites/etcd/certificates.h"
+#include "experiments/sites/etcd/etcd_client.h"
 #include "experiments/sites/site.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"

@@ -1,6 +1,6 @@
 // One HTTP POST over mutual TLS, which is all that etcd's JSON gateway needs.
-#ifndef EXPERIMENTS_SITES_HTTPS_H_
-#define EXPERIMENTS_SITES_HTTPS_H_
+#ifndef EXPERIMENTS_SITES_ETCD_HTTPS_H_
+#define EXPERIMENTS_SITES_ETCD_HTTPS_H_
 
 #include <atomic>
 #include <functional>
@@ -50,4 +50,4 @@ class HttpsClient {
 
 }  // namespace starling
 
-#endif  // EXPERIMENTS_SITES_HTTPS_H_
+#endif  // EXPERIMENTS_SITES_ETCD_HTTPS_H_

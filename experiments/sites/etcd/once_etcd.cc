@@ -1,4 +1,4 @@
-#include "experiments/sites/once_etcd.h"
+#include "experiments/sites/etcd/once_etcd.h"
 
 #include <condition_variable>
 #include <cstdint>
@@ -18,8 +18,8 @@
 #include "absl/time/time.h"
 #include "core/files/json.h"
 #include "core/status.h"
-#include "experiments/sites/etcd_client.h"
-#include "experiments/sites/founding.h"
+#include "experiments/sites/etcd/etcd_client.h"
+#include "experiments/sites/etcd/founding.h"
 #include "experiments/sites/repeater.h"
 
 namespace starling {

@@ -1,4 +1,4 @@
-#include "experiments/sites/etcd_program.h"
+#include "experiments/sites/etcd/etcd_program.h"
 
 #include <string>
 

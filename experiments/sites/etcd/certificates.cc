@@ -1,4 +1,4 @@
-#include "experiments/sites/certificates.h"
+#include "experiments/sites/etcd/certificates.h"
 
 #include <arpa/inet.h>
 

@@ -1,6 +1,6 @@
 // Makes the certificates with which the members and clients of etcd recognize each other.
-#ifndef EXPERIMENTS_SITES_CERTIFICATES_H_
-#define EXPERIMENTS_SITES_CERTIFICATES_H_
+#ifndef EXPERIMENTS_SITES_ETCD_CERTIFICATES_H_
+#define EXPERIMENTS_SITES_ETCD_CERTIFICATES_H_
 
 #include <string>
 #include <vector>
@@ -28,4 +28,4 @@ absl::Status CheckClockAgainst(const std::string& file);
 
 }  // namespace starling
 
-#endif  // EXPERIMENTS_SITES_CERTIFICATES_H_
+#endif  // EXPERIMENTS_SITES_ETCD_CERTIFICATES_H_

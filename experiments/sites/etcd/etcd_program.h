@@ -1,6 +1,6 @@
 // The etcd that is installed, and the settings that its version needs.
-#ifndef EXPERIMENTS_SITES_ETCD_PROGRAM_H_
-#define EXPERIMENTS_SITES_ETCD_PROGRAM_H_
+#ifndef EXPERIMENTS_SITES_ETCD_ETCD_PROGRAM_H_
+#define EXPERIMENTS_SITES_ETCD_ETCD_PROGRAM_H_
 
 #include <string>
 #include <utility>
@@ -24,4 +24,4 @@ std::string EtcdConfigFor(EtcdVersion version, absl::string_view config);
 
 }  // namespace starling
 
-#endif  // EXPERIMENTS_SITES_ETCD_PROGRAM_H_
+#endif  // EXPERIMENTS_SITES_ETCD_ETCD_PROGRAM_H_
