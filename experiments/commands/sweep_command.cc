@@ -2,9 +2,7 @@
 #include <signal.h>
 #include <unistd.h>
 
-#include <algorithm>
 #include <cstdio>
-#include <iterator>
 #include <memory>
 #include <optional>
 #include <set>
@@ -27,7 +25,6 @@
 #include "experiments/launch/interrupt.h"
 #include "experiments/launch/launch.h"
 #include "experiments/launch/options.h"
-#include "experiments/plan/migration/upgrade.h"
 #include "experiments/record/origin/build_stamp.h"
 #include "experiments/record/run_directory.h"
 #include "experiments/report/report.h"
@@ -98,10 +95,10 @@ absl::StatusOr<SweepSource> LoadSource(const ConfigOptions& options,
 void PrintUpgradeNotes(const PlacedSweep& placed, const Expansion& expansion) {
   std::set<std::string> notes(placed.notes.begin(), placed.notes.end());
   const auto add = [&](const std::vector<std::string>& some) {
-    std::copy_if(some.begin(), some.end(), std::inserter(notes, notes.end()), IsUpgradeNote);
+    notes.insert(some.begin(), some.end());
   };
-  add(placed.definition.notes);
-  for (const SweepCombination& combination : expansion.combinations) add(combination.notes);
+  add(placed.definition.upgrade_notes);
+  for (const SweepCombination& combination : expansion.combinations) add(combination.upgrade_notes);
   for (const std::string& note : notes) std::fprintf(stderr, "note: %s\n", note.c_str());
 }
 

@@ -14,7 +14,6 @@
 #include "experiments/launch/memory_check.h"
 #include "experiments/launch/options.h"
 #include "experiments/launch/private_data.h"
-#include "experiments/plan/migration/upgrade.h"
 #include "experiments/training/rehearsal/against_pytorch.h"
 #include "experiments/training/rehearsal/agreement.h"
 
@@ -85,8 +84,8 @@ absl::StatusOr<int> Verify(const VerifyOptions& options, const Call& call) {
   RETURN_IF_ERROR(jobs.status());
   if (options.json) return 0;
   for (const Job& job : jobs->list) {
-    for (const std::string& note : job.notes) {
-      if (IsUpgradeNote(note)) std::fprintf(stderr, "note: %s\n", note.c_str());
+    for (const std::string& note : job.upgrade_notes) {
+      std::fprintf(stderr, "note: %s\n", note.c_str());
     }
     std::printf("%s%s\n%s", job.config.name().c_str(),
                 job.name.empty() ? "" : absl::StrCat(", arm ", job.name).c_str(),

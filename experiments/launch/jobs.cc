@@ -30,7 +30,7 @@ namespace starling {
 namespace {
 
 absl::Status ApplySet(const std::string& assignment, absl::string_view origin, Job* job) {
-  RETURN_IF_ERROR(SetExperimentField(&job->config, assignment, &job->notes));
+  RETURN_IF_ERROR(SetExperimentField(&job->config, assignment, &job->notes, &job->upgrade_notes));
   job->locations.Record(assignment.substr(0, assignment.find('=')),
                         absl::StrCat(origin, assignment));
   return absl::OkStatus();
@@ -120,6 +120,8 @@ absl::StatusOr<Job> WithOptions(const ConfigOptions& options, Job base) {
 }
 
 absl::Status ResolveAndPlan(const Planner& planner, Job* job) {
+  Experiment copy = job->config;  // Resolving moves them too, but mixes its notes with others.
+  MoveDeprecatedFields(&copy, &job->upgrade_notes);
   RETURN_IF_ERROR(ResolveExperiment(job->locations, &job->config, &job->notes));
   RETURN_IF_ERROR(CheckSimulatedCluster(*job));
   return planner ? planner(job) : PlanJob(job);
@@ -180,6 +182,7 @@ absl::StatusOr<Job> Vary(const Job& base, const std::vector<std::string>& assign
   job.format = base.format;
   job.locations = base.locations;
   job.notes = base.notes;
+  job.upgrade_notes = base.upgrade_notes;
   for (const std::string& assignment : assignments) {
     RETURN_IF_ERROR(ApplySet(assignment, "", &job));
   }

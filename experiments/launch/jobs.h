@@ -29,6 +29,7 @@ struct Job {
   int format = kFormatVersion;     // whose defaults hold for what the config leaves open
   TextLocations locations;         // where the values of the config come from
   std::vector<std::string> notes;  // what the user should know, such as fields without effect
+  std::vector<std::string> upgrade_notes;  // those on deprecated fields and changed defaults
   std::unique_ptr<Plan> plan;
   std::string verified;  // the report of VerifyPlan on what it has checked
 };

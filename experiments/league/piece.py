@@ -161,9 +161,8 @@ class Piece:
         try:
             config = self.program.resolve(definition.base(self.task), {
                 "timed": [*self.settings(), self._backend("fast", "TIME_ONLY", 1)]})["timed"]
-        except Refused as refusal:
-            if "TIME_ONLY" not in str(refusal):
-                raise
+        except Refused:
+            self.resolve(self.row)  # It raises unless the simulation was the cause.
             return True
         # TIME_ONLY accepts it, but counts one round per step.
         return config["algorithm.name"] == "consensus_control"

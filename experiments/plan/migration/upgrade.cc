@@ -61,7 +61,7 @@ absl::string_view PathOf(absl::string_view assignment) {
 }
 
 // Format 1 had a placeholder `compression`, which took no other name than "none".
-absl::Status SkipCompression(absl::string_view assignment, std::vector<std::string>* notes) {
+absl::Status CheckCompression(absl::string_view assignment) {
   const std::vector<absl::string_view> words =
       absl::StrSplit(assignment, absl::ByAnyChar("=.{}:,;\"' \t\n"), absl::SkipEmpty());
   const bool is_placeholder = std::all_of(words.begin(), words.end(), [](absl::string_view word) {
@@ -72,8 +72,6 @@ absl::Status SkipCompression(absl::string_view assignment, std::vector<std::stri
     return absl::InvalidArgumentError(absl::StrCat(
         assignment, ": compression is deprecated and compresses nothing; use mixing.compressor"));
   }
-  notes->push_back(absl::StrCat(
-      "compression is deprecated and has no effect; mixing.compressor compresses", kSeeUpgrade));
   return absl::OkStatus();
 }
 
@@ -118,16 +116,22 @@ std::optional<int64_t> EarlierEvalInterval(int format, int64_t steps_per_epoch) 
 }
 
 absl::Status SetExperimentField(Experiment* config, absl::string_view assignment,
-                                std::vector<std::string>* notes) {
+                                std::vector<std::string>* notes,
+                                std::vector<std::string>* upgrade_notes) {
+  const auto note = [&](absl::string_view text) {
+    notes->push_back(absl::StrCat(text, kSeeUpgrade));
+    if (upgrade_notes != nullptr) upgrade_notes->push_back(notes->back());
+  };
   const absl::string_view path = PathOf(assignment);
   if (path == "compression" || absl::StartsWith(path, "compression.")) {
-    return SkipCompression(assignment, notes);
+    RETURN_IF_ERROR(CheckCompression(assignment));
+    note("compression is deprecated and has no effect; mixing.compressor compresses");
+    return absl::OkStatus();
   }
   RETURN_IF_ERROR(SetField(config, assignment, notes));
   LocalSteps local_steps(*config);
   if (path == "mixing.every_steps" && local_steps.is_set()) {
-    notes->push_back(absl::StrCat(
-        "mixing.every_steps replaces the deprecated algorithm.config.local_steps", kSeeUpgrade));
+    note("mixing.every_steps replaces the deprecated algorithm.config.local_steps");
     local_steps.ClearIn(config);
   }
   return absl::OkStatus();
@@ -165,7 +169,5 @@ void MoveDeprecatedFields(Experiment* config, std::vector<std::string>* notes) {
   mixing->set_every_steps(steps);
   local_steps.ClearIn(config);
 }
-
-bool IsUpgradeNote(absl::string_view note) { return absl::EndsWith(note, kSeeUpgrade); }
 
 }  // namespace starling

@@ -30,15 +30,13 @@ absl::StatusOr<Experiment> ParseStoredConfig(absl::string_view text, const std::
 // Unlike other defaults it depends on the data.
 std::optional<int64_t> EarlierEvalInterval(int format, int64_t steps_per_epoch);
 
-// SetField, which also takes the deprecated fields.
+// SetField, which also takes the deprecated fields. Notes on those go to `upgrade_notes` too.
 absl::Status SetExperimentField(Experiment* config, absl::string_view assignment,
-                                std::vector<std::string>* notes);
+                                std::vector<std::string>* notes,
+                                std::vector<std::string>* upgrade_notes = nullptr);
 
 // Moves the values of deprecated fields to their successors, with a note for each.
 void MoveDeprecatedFields(Experiment* config, std::vector<std::string>* notes);
-
-// Returns whether `note` is one of the notes about deprecated fields and changed defaults.
-bool IsUpgradeNote(absl::string_view note);
 
 }  // namespace starling
 

@@ -43,7 +43,6 @@ TEST_F(UpgradeTest, LocalStepsBecomeTheIntervalOfMixing) {
                                   "mixing.every_steps; with neither, \"local_sgd\" averages after "
                                   "every step, where release 4f9cbba took 4 local steps "
                                   "(docs/upgrade.md)"));
-  EXPECT_TRUE(IsUpgradeNote(notes_[0]));
   EXPECT_EQ(Interval(kFormatVersion, kSeven, {"algorithm.name=slow_momentum"}), 7);
   EXPECT_EQ(Interval(kFormatVersion, kSeven, {"algorithm.name=gossip"}), 0);
   EXPECT_EQ(Interval(kFormatVersion, kSeven, {"algorithm.config.local_steps=1e12"}), 2147483647);
@@ -72,18 +71,16 @@ TEST_F(UpgradeTest, ThePlaceholderForCompressionTakesOnlyWhatItTook) {
               HasSubstr("use mixing.compressor"));
 }
 
-TEST_F(UpgradeTest, EveryNoteOfAnUpgradeIsRecognizedAndNoOther) {
-  const auto notes_are = [&](size_t count) {
-    EXPECT_THAT(notes_, ::testing::SizeIs(count));
-    EXPECT_THAT(notes_, ::testing::Each(::testing::Truly(IsUpgradeNote)));
-  };
-  Interval(kFormatVersion, std::string(kSeven) + "mixing { every_steps: 3 }");
-  notes_are(2);
-  Interval(kFormatVersion, kSeven, {"mixing.every_steps=2", "compression.name=none"});
-  notes_are(2);
-  Interval(2, "algorithm { name: 'slowmo' }");
-  notes_are(1);
-  EXPECT_FALSE(IsUpgradeNote("workers is 4"));
+TEST_F(UpgradeTest, NotesOnDeprecatedFieldsAreAlsoListedApart) {
+  CHECK_OK(ParseText(kSeven, "f", &config_));
+  std::vector<std::string> apart;
+  for (const char* set : {"mixing.every_steps=2", "algorithm.config.local_steps=3",
+                          "algorithm.name=gossip", "compression.name=none"}) {
+    CHECK_OK(SetExperimentField(&config_, set, &notes_, &apart));
+  }
+  ASSERT_THAT(notes_,
+              ElementsAre(HasSubstr("replaces"), HasSubstr("dropped"), HasSubstr("compression")));
+  EXPECT_THAT(apart, ElementsAre(notes_[0], notes_[2]));
 }
 
 TEST_F(UpgradeTest, CorrectionsAreNamedForEarlierRunsThatTheyConcern) {

@@ -136,10 +136,12 @@ absl::Status TakeFromFile(const std::string& sweep_file, const Experiment& base,
 
 // SetField, which also takes the deprecated fields of the base.
 absl::Status SetSweepField(Sweep* sweep, absl::string_view assignment,
-                           std::vector<std::string>* notes) {
+                           std::vector<std::string>* upgrade_notes) {
+  std::vector<std::string> notes;
   absl::string_view in_base = assignment;
-  if (!absl::ConsumePrefix(&in_base, "base.")) return SetField(sweep, assignment, notes);
-  const absl::Status status = SetExperimentField(sweep->mutable_base(), in_base, notes);
+  if (!absl::ConsumePrefix(&in_base, "base.")) return SetField(sweep, assignment, &notes);
+  const absl::Status status =
+      SetExperimentField(sweep->mutable_base(), in_base, &notes, upgrade_notes);
   // The message begins with the assignment.
   return status.ok() ? status
                      : absl::Status(status.code(), absl::StrCat("base.", status.message()));
@@ -350,7 +352,8 @@ absl::StatusOr<SweepDefinition> ParseSweep(const std::string& text, const std::s
   if (sweep->has_base_file()) RETURN_IF_ERROR(LoadBaseFile(file, &definition));
   if (origin != nullptr) definition.origin.format = origin->format;
   for (const std::string& assignment : set) {
-    RETURN_IF_ERROR(WithContext(SetSweepField(sweep, assignment, &definition.notes), "--set"));
+    RETURN_IF_ERROR(
+        WithContext(SetSweepField(sweep, assignment, &definition.upgrade_notes), "--set"));
   }
   if (!sweep->has_base()) {
     return absl::InvalidArgumentError(absl::StrCat(

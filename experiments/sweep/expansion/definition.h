@@ -31,8 +31,8 @@ struct SweepDefinition {
   TextLocations base_locations;
   SweepOrigin origin;
   std::vector<RecipeUse> recipe_uses;
-  StoredRuns stored_runs;          // of the directory in which the sweep is resumed
-  std::vector<std::string> notes;  // on what --set has dropped or replaced
+  StoredRuns stored_runs;                  // of the directory in which the sweep is resumed
+  std::vector<std::string> upgrade_notes;  // on deprecated fields in --set
 };
 
 // Reads the definition `text`, which stands in `file`, and applies the changes of --set ("seeds=3",

@@ -55,6 +55,7 @@ absl::Status Expander::Add(SweepCombination combination, const std::vector<int>&
     return absl::OkStatus();
   }
   combination.notes = job->notes;
+  combination.upgrade_notes = job->upgrade_notes;
   expansion_.combinations.push_back(std::move(combination));
   for (SweepRun& run : runs) expansion_.runs.push_back(std::move(run));
   return absl::OkStatus();

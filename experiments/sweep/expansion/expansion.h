@@ -19,6 +19,7 @@ struct SweepCombination {
   std::vector<std::string> values;       // one for each of Expansion::columns
   std::vector<std::string> assignments;  // how it differs from the base, as "path=value", in order
   std::vector<std::string> notes;        // which fields were dropped because their plug-in changed
+  std::vector<std::string> upgrade_notes{};  // as in Job
   // The rest is for the trials of a search (search.h).
   bool is_own = false;       // whether this is the arm's own setting, with no tuned value assigned
   int extension = 0;         // which extension has added it, from 1

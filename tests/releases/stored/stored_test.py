@@ -348,6 +348,9 @@ class StoredTest(unittest.TestCase):
         train = ["train", "--config=local_sgd_default.textproto"]
         result = self.call(*train, "--run_dir=old", "--set=algorithm.config.local_steps=5")
         self.assertIn("local_steps is deprecated and read as mixing.every_steps", result.err)
+        result = self.call("verify", train[1], "--set=algorithm.config.local_steps=5",
+                           "--set=compression.name=none", "--set=topology.name=ring")
+        self.assertRegex(result.err, r"\Anote: compression is .*\nnote: \S+local_steps is .*\n\Z")
         self.call(*train, "--run_dir=new", "--set=mixing.every_steps=5")
         self.assertEqual(*(Path(run, "config.textproto").read_text() for run in ("old", "new")))
         result = self.call("sweep", "--config=intervals.sweep", "--sweep_dir=fresh")
