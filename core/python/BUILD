@@ -16,7 +16,7 @@ starling_library(
 
 embedded_texts(
     name = "sources",
-    srcs = ["generators.py", "helpers.py", "libraries.py", "probe.py"],
+    srcs = ["generators.py", "helpers.py", "libraries.py", "probe.py", "trust.py"],
     below = "python",
     function = "InterpreterInPython",
     header = "core/python/sources.h",

@@ -121,10 +121,18 @@ starling_library(
 )
 
 starling_library(
+    name = "peer_pickles",
+    srcs = [],
+    deps = ["//core:state", "//core:status", "//models:model"],
+)
+
+starling_library(
     name = "attendance",
     deps = [
         ":collectives",
+        ":peer_pickles",
         ":step_source",
+        "//comm:backend_facts",
         "//comm:streams",
         "//core:status",
         "//experiments/plan:mixing_plan",

@@ -5,8 +5,10 @@
 
 #include "absl/time/time.h"
 #include "absl/types/span.h"
+#include "comm/backend_facts.h"
 #include "comm/streams.h"
 #include "core/status.h"
+#include "experiments/training/peer_pickles.h"
 
 namespace starling {
 
@@ -39,11 +41,14 @@ absl::Status Attendance::Update(int64_t step) {
 
 absl::Status Attendance::Change(int64_t step) {
   RETURN_IF_ERROR(source_->Quiesce());
-  return engine_->ChangeMembers(MembersIn(step - 1), MembersIn(step),
-                                [this](StateVisitor* visitor) -> absl::Status {
-                                  RETURN_IF_ERROR(model_->VisitState(visitor));
-                                  return source_->VisitState(visitor);
-                                });
+  // Other backends have only the processes of one job.
+  const bool has_peers = BackendFactsOf(plan_->config.backend()).fault_tolerant;
+  return engine_->ChangeMembers(
+      MembersIn(step - 1), MembersIn(step), [&](StateVisitor* visitor) -> absl::Status {
+        PeerPickleMarker marker(visitor);
+        RETURN_IF_ERROR(model_->VisitState(has_peers ? &marker : visitor));
+        return source_->VisitState(visitor);
+      });
 }
 
 absl::StatusOr<int64_t> Attendance::AwaitReturn(int64_t step) {

@@ -3,6 +3,7 @@
 import collections
 import enum
 import functools
+import hashlib
 import io
 import os
 import pickle
@@ -13,7 +14,7 @@ from typing import Any
 
 import numpy
 import torch
-from starling_interpreter import generators
+from starling_interpreter import generators, trust
 
 Module = Any  # torch.nn.Module
 
@@ -120,10 +121,13 @@ def _pickled(value: Any) -> bytes:
     return file.getvalue()
 
 
-_FROM_PEER = b"\0"  # elastic_trainer.cc puts it before a pickle, which never begins so.
+_FROM_PEER = b"\0"  # PeerPickleMarker puts it before a pickle, which never begins so.
 _PLAIN = {
     "builtins": "bool bytearray complex dict float frozenset int list range set slice str tuple",
     "collections": "Counter OrderedDict defaultdict deque",
+    "datetime": "date datetime time timedelta timezone",
+    "decimal": "Decimal",
+    "fractions": "Fraction",
     "functools": "partial",
     "numpy": "dtype",
     "numpy._core.multiarray": "scalar",
@@ -177,6 +181,29 @@ class _PeerUnpickler(pickle.Unpickler):
         raise self._refusal(f"{module}.{name}")
 
 
+class _CheckpointUnpickler(_PeerUnpickler):
+    """Leaves to `trust` what a peer may not send."""
+
+    def _refusal(self, name: str) -> Exception:
+        return trust.refusal(self._what, name)
+
+    def _any_attribute(self, owner: Any, name: str) -> Any:
+        found = getattr(owner, name)
+        if found is not torch.tensor and not isinstance(found, enum.Enum):
+            trust.admit(self._what, name, found)
+        return found
+
+    def find_class(self, module: str, name: str) -> Any:
+        if trust.is_strict():
+            return super().find_class(module, name)
+        found = pickle.Unpickler.find_class(self, module, name)
+        try:
+            super().find_class(module, name)
+        except trust.RefusedError:
+            trust.admit(self._what, f"{module}.{name}", found)
+        return self._any_attribute if found is getattr else found
+
+
 class ExtraState:
     """What get_extra_state() returns, and the generators that modules have made."""
 
@@ -190,6 +217,8 @@ class ExtraState:
         self.owners = dict(zip(names, owners, strict=True)) if len(names) == len(owners) else {}
         self.own = generators.Own(*net.modules())
         self.own.generators = [g for g in self.own.generators if g not in of_files.generators]
+        # A second gradient puts back what the last get() but one has returned.
+        self._recent: collections.deque[set[bytes]] = collections.deque(maxlen=2)
         exported = {name for name, value in self.get() if torch.is_tensor(value)}
         self.unexported = [name for name in other_names if name not in exported]
 
@@ -205,6 +234,7 @@ class ExtraState:
                 parts.append((name, value.detach().cpu().contiguous().clone()))
             else:
                 parts.append((name, _pickled(value)))
+        self._recent.append({hashlib.sha256(v).digest() for _, v in parts if type(v) is bytes})
         return parts
 
     def put(self, name: str, value: Any) -> None:
@@ -215,9 +245,11 @@ class ExtraState:
             self.own.restore(value)
 
     def _unpickled(self, name: str, data: bytes) -> Any:
-        if not data.startswith(_FROM_PEER) or os.environ.get("STARLING_TRUST_PEERS") == "1":
-            return pickle.loads(data.removeprefix(_FROM_PEER))
+        is_peers, data = data.startswith(_FROM_PEER), data.removeprefix(_FROM_PEER)
+        variable = "STARLING_TRUST_PEERS" if is_peers else "STARLING_TRUST_CHECKPOINTS"
+        if os.environ.get(variable) == "1" or hashlib.sha256(data).digest() in self._recent[0]:
+            return pickle.loads(data)
         kinds = [kind for owner in self.owners.values() for kind in type(owner).__mro__]
         packages = {kind.__module__.partition(".")[0] for kind in kinds}
         packages -= {"torch", *sys.stdlib_module_names}
-        return _PeerUnpickler(data[1:], name, packages).load()
+        return (_PeerUnpickler if is_peers else _CheckpointUnpickler)(data, name, packages).load()

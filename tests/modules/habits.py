@@ -260,6 +260,22 @@ class Returning(nn.Linear):
         return super().forward(x)
 
 
+class Holding(nn.Linear):
+    def __init__(self, other):
+        super().__init__(5, 3)
+        self.other, self.steps = other, 0
+
+    def get_extra_state(self):
+        return self.steps, self.other
+
+    def set_extra_state(self, state):
+        self.steps, self.other = state
+
+    def forward(self, x):
+        self.steps += self.training
+        return super().forward(x)
+
+
 class Scheduled(nn.Linear):
     def __init__(self):
         super().__init__(5, 3)

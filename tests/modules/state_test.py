@@ -43,6 +43,32 @@ class StateTest(Case):
     def test_extra_state_of_any_class_is_resumed_from_the_own_disk(self):
         self.assert_resumes({"a": Habit(f"Returning('{starling.scratch()}', True)")})
 
+    def test_a_checkpoints_extra_state_is_trusted_as_far_as_the_user_says(self):
+        for other, trust, loads, words in [
+            ("[Count(), torch.ones(2), numpy.ones(2)]", "0", True, None),
+            ("[Count(), torch.ones(2), numpy.ones(2)]", "", True, None),
+            ("argparse.Namespace()", "", True, "holds argparse.Namespace, so it is trusted"),
+            ("argparse.Namespace()", "0", False, "holds argparse.Namespace, which is no"),
+            ("os.getcwd", "", False, "holds posix.getcwd, which is no"),
+            ("os.getcwd", "1", True, None),
+        ]:
+            with self.subTest(other=other, trust=trust):
+                net = f"model.config.net=Holding({other})"
+                run = self.train(None, net, "train.max_steps=2")[1]
+                result = starling.run("train", "--config=" + starling.write(config()),
+                                      *flags([net]), "--run_dir=" + run, "--resume",
+                                      env={"STARLING_TRUST_CHECKPOINTS": trust})
+                self.assertEqual(result.code == 0, loads, result.err)
+                self.assertEqual("TRUST_CHECKPOINTS" in result.err, bool(words), result.err)
+                self.assertIn(words or "", result.err)
+
+    def test_a_worker_that_returns_to_a_fixed_group_reads_a_peers_state_as_data(self):
+        result, _ = starling.train(config(), *flags([
+            "model.config.net=Holding(argparse.Namespace())", "--np=2", "workers=2",
+            "backend.name=tcp", "faults={leave {worker: 1 at_step: 1 return_at_step: 3}}"]))
+        self.assertNotEqual(result.code, 0)
+        self.assertIn("a peer's _extra_state holds argparse.Namespace", result.err)
+
     def test_late_random_numbers_do_not_depend_on_the_threads(self):
         habits = {"dropout": Habit("Growing(F.dropout)"), "python": Habit("Growing(noisy)")}
         first, second = (self.train(habits, "workers=4", "train.max_steps=70", cores)[1]

@@ -1,5 +1,6 @@
 """State outside w.state is restored or refused, here in the own loop."""
 
+import argparse
 import importlib
 import io
 import os
@@ -57,6 +58,16 @@ class Loop:
         return self.net.weight.tolist()
 
 
+class Parsing(stateful.Gossip):
+    def start(self, w):
+        super().start(w)
+        self.kept = []
+
+    def step(self, w):
+        self.kept[:] = [argparse.Namespace(), torch.int8]
+        super().step(w)
+
+
 def engine_of(saved):
     return saved[1]["starling"]["engine"]
 
@@ -95,6 +106,30 @@ class AttributesTest(unittest.TestCase):
         with self.assertWarnsRegex(UserWarning, r"earlier values of self\.buffer.*w\.state"):
             resumed = Loop(stateful.Scratch()).load(saved).run(2).weights()
         self.assertEqual(resumed, Loop(stateful.Gossip()).run(6).weights())
+
+    def test_a_librarys_objects_load_with_a_warning_unless_the_user_has_chosen(self):
+        saved = Loop(Parsing()).run(2).saved()
+        with self.assertWarnsRegex(UserWarning, "Parsing holds argparse.Namespace"):
+            Loop(Parsing()).load(saved).weights()
+        with mock.patch.dict(os.environ, STARLING_TRUST_CHECKPOINTS="1"):
+            Loop(Parsing()).load(saved).weights()
+        with mock.patch.dict(os.environ, STARLING_TRUST_CHECKPOINTS="0"):
+            Loop(stateful.Everything()).load(Loop(stateful.Everything()).run(4).saved()).weights()
+            with self.assertRaisesRegex(starling.Error, "Namespace.*TRUST_CHECKPOINTS=1"):
+                Loop(Parsing()).load(saved)
+
+    def test_what_is_no_state_is_refused(self):
+        warnings.simplefilter("ignore")
+        for old, new, words in [
+            (b'"torch type", "torch.int8"', b'"named", "os", "getcwd"', "holds os.getcwd"),
+            (b'"torch type", "torch.int8"', b'"named", "os", "environ"', "damaged"),
+            (b"torch.int8", b"torch.load", "damaged"),
+            (b'"argparse", "Namespace"', b'"threading", "Thread"', "damaged"),
+        ]:
+            saved = Loop(Parsing()).run(2).saved()
+            engine_of(saved)[ENTRY] = engine_of(saved)[ENTRY].replace(old.hex(), new.hex())
+            with self.subTest(new), self.assertRaisesRegex(starling.Error, words):
+                Loop(Parsing()).load(saved)
 
     def test_damage_is_refused(self):
         saved = Loop(stateful.Tensors()).run(2).saved()

@@ -12,6 +12,7 @@ starling_library(
         "//core:status",
         "//experiments/plan/compatibility",
         "//experiments/record/checkpoints:checkpoint_directory",
+        "//experiments/training:peer_pickles",
         "//experiments/training:trainer",
         "//optim:elastic_worker",
         "//optim:item_visitor",

@@ -222,14 +222,19 @@ class AttributeState:
         for storage, size in zip(new, sizes, strict=True):
             storage.write(data[:size])
             data = data[size:]
-        decoder = Decoder(
-            {p: value for p, (value, _) in self._objects.items()}, self._storages, new
-        )
+        known = {p: value for p, (value, _) in self._objects.items()}
+        decoder = Decoder(known, self._storages, new, self._admit)
         for path, (kind, record) in header["objects"].items():
             value, content = self._objects[path]
             if content is None or type(value).__name__ != kind:
                 raise ValueError(path)
             decoder.fill(value, record)
+
+    def _admit(self, name: str, code: Any) -> None:
+        from starling_interpreter import trust  # It exists once the engine has run Python.
+
+        if not self._shared.owns(code):
+            trust.admit(f"state of {self._name}", name, code)
 
     def _changed_storages(self) -> list[str]:
         return [p for p, digest in self._digests.items() if self._storages[p].digest() != digest]

@@ -41,6 +41,7 @@ _RESOURCES = tuple(
     "torch.distributed. torch.profiler. torch.utils.tensorboard. tqdm. typing. wandb. "
     "weakref.".split()
 )
+_HANDLES = (type, types.ModuleType, io.IOBase, threading.Thread, logging.Logger, logging.Handler)
 
 
 @dataclasses.dataclass
@@ -85,8 +86,7 @@ def is_resource(value: Any) -> bool:
     """Returns whether `value` is code, a file, a lock or the like, which nobody looks into."""
     if isinstance(value, Part):
         return False
-    kinds = (type, types.ModuleType, io.IOBase, threading.Thread, logging.Logger, logging.Handler)
-    return isinstance(value, kinds) or f"{type(value).__module__}.".startswith(_RESOURCES)
+    return isinstance(value, _HANDLES) or f"{type(value).__module__}.".startswith(_RESOURCES)
 
 
 def is_iterator(value: Any) -> bool:
@@ -257,6 +257,9 @@ def put(value: Any, content: Content) -> None:
 
 def empty(kind: Any) -> Any:
     """Returns an object for `put` to fill. Raises TypeError if `kind` hides what it holds."""
+    is_of_process = issubclass(kind, _HANDLES) or f"{kind.__module__}.".startswith(_RESOURCES)
+    if is_of_process and not issubclass(kind, Part):  # Its __del__ may close or delete things.
+        raise TypeError(kind)
     if kind in (torch.Generator, numpy.random.RandomState, bytearray):
         return kind()
     if issubclass(kind, numpy.random.BitGenerator) and kind.__module__.startswith("numpy."):

@@ -1,16 +1,18 @@
 """Writes Python objects as JSON and raw memory, and reads them back.
 
-Reading imports nothing, but it refers to any function and makes objects of any class that is
-loaded. So it is for the user's own checkpoints, and never for a peer's state. Objects that both
-sides know go by their paths.
+Reading makes tensors, arrays and plain values, and asks its caller about any other class or
+function. Objects that both sides know go by their paths.
 """
 
+import collections
 import decimal
 import enum
 import fractions
 import pathlib
+import random
 import sys
-from collections.abc import Mapping, Sequence
+import types
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 import numpy
@@ -27,6 +29,12 @@ _BY_TEXT: dict[str, Any] = {
     for kind in (complex, fractions.Fraction, decimal.Decimal, pathlib.PosixPath, torch.device)
 }
 _BY_BOUNDS: dict[str, Any] = {"range": range, "slice": slice}
+_PLAIN = (
+    *(bool, bytearray, dict, float, frozenset, int, list, object, set, str, tuple),
+    *(collections.Counter, collections.OrderedDict, collections.defaultdict, collections.deque),
+    *(types.SimpleNamespace, random.Random, numpy.random.RandomState, torch.Generator, torch.Size),
+)
+_PLAIN_PACKAGES = ("numpy.random.", "torch.nn.modules.", "torch.optim.")  # only their classes
 
 
 class UnsavableError(Exception):
@@ -45,7 +53,15 @@ def _named(module: str, name: str) -> Any:
 
 
 def _torch_type(name: str) -> Any:
-    return vars(torch)[name.removeprefix("torch.")]
+    if not isinstance(found := vars(torch)[name.removeprefix("torch.")], torch.dtype):
+        raise TypeError(name)
+    return found
+
+
+def _is_plain(code: Any) -> bool:
+    return isinstance(code, type) and (
+        code in _PLAIN or code.__module__.startswith(_PLAIN_PACKAGES)
+    )
 
 
 class Encoder:
@@ -161,9 +177,13 @@ class Decoder:
     """Raises LookupError, TypeError, ValueError or RuntimeError for data that do not fit."""
 
     def __init__(
-        self, known: Mapping[str, Any], storages: Mapping[str, Storage], new: Sequence[Storage]
+        self,
+        known: Mapping[str, Any],
+        storages: Mapping[str, Storage],
+        new: Sequence[Storage],
+        admit: Callable[[str, Any], None],
     ) -> None:
-        self._known = known
+        self._known, self._admit = known, admit
         self._storages: dict[str | int, Storage] = dict(enumerate(new))
         self._storages.update(storages.items())
         self._made: dict[int, Any] = {}
@@ -189,8 +209,10 @@ class Decoder:
             case ["again", number]:
                 return self._made[number]
             case ["named", module, name]:
-                if (found := _named(module, name)) is None:
+                if not callable(found := _named(module, name)):
                     raise LookupError(f"{module}.{name}")
+                if not _is_plain(found):
+                    self._admit(f"{module}.{name}", found)
                 return found
             case ["text", kind, text]:
                 return _BY_TEXT[kind](text)

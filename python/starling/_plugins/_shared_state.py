@@ -91,6 +91,10 @@ class SharedState:
                 found[path] = _mark(value, content)
         return found
 
+    def owns(self, code: Any) -> bool:
+        """Returns whether the user has written a class or function, or the part names it."""
+        return id(code) in self.ids or self._is_users(getattr(code, "__module__", None))
+
     def _is_engines(self, value: Any) -> bool:
         storage = Storage.of(value)
         return storage is not None and any(known.holds(storage) for known in self._engine)
