@@ -76,6 +76,8 @@ package_test(name = "import_test", program = False, needs = [])
 
 package_test(name = "config_test", program = False, needs = ["python3-numpy"])
 
+package_test(name = "peer_state_test", program = False)
+
 package_test(name = "fetch_test", needs = [])
 
 package_test(name = "jupyter_test", size = "medium")
