@@ -28,7 +28,21 @@ starling_library(
 
 starling_library(name = "ledger", deps = [":notes_cc_proto"])
 
-starling_library(name = "decision", deps = [":ledger", ":members", ":notes_cc_proto"])
+starling_library(name = "rules", deps = [":ledger", ":notes_cc_proto", "//comm/processes:network"])
+
+starling_library(name = "reporter", deps = [":ledger", ":notes_cc_proto", ":rules"])
+
+starling_library(name = "change_text", deps = [":notes_cc_proto"])
+
+starling_library(
+    name = "decision",
+    deps = [":change_text", ":ledger", ":members", ":notes_cc_proto", ":reporter", ":rules"],
+)
+
+starling_library(
+    name = "observer",
+    deps = [":ledger", ":notes_cc_proto", ":once_store", "//comm/processes:names", "//core:status"],
+)
 
 starling_test(name = "decision_test", deps = [":decision", "//third_party/protobuf"])
 
@@ -53,7 +67,13 @@ starling_library(
 
 starling_library(
     name = "members",
-    deps = ["//comm:communicator", "//comm:faults_cc_proto", "//core:buffer", "//core/ops"],
+    deps = [
+        "//comm:communicator",
+        "//comm:faults_cc_proto",
+        "//comm:streams",
+        "//core:buffer",
+        "//core/ops",
+    ],
 )
 
 starling_library(
@@ -71,12 +91,32 @@ starling_library(
 
 starling_library(
     name = "roster",
-    deps = [":decision", ":ledger", ":link", ":members", ":once_store", "//core:status"],
+    srcs = ["roster.cc", "roster_turns.cc", "roster_waits.cc"],
+    deps = [
+        ":change_text",
+        ":decision",
+        ":ledger",
+        ":link",
+        ":members",
+        ":once_store",
+        ":reporter",
+        ":rules",
+        "//core:status",
+    ],
 )
 
 starling_library(
     name = "all_or_nothing",
-    deps = [":link", ":members", ":roster", "//comm:streams", "//core:state", "//core:status"],
+    deps = [
+        ":excuses",
+        ":link",
+        ":members",
+        ":roster",
+        ":rules",
+        "//comm:streams",
+        "//core:state",
+        "//core:status",
+    ],
 )
 
 starling_library(name = "excuses", deps = [":link", "//comm:streams"])
@@ -103,11 +143,20 @@ starling_test(
     size = "medium",
     deps = [
         ":live_members",
-        ":member_communicator",
+        ":observer",
+        "//comm/live/testing:summing_loop",
         "//comm/live/testing:test_sites",
-        "//core:layout",
-        "//core:state",
-        "//core:status",
+    ],
+)
+
+starling_test(
+    name = "random_faults_test",
+    size = "medium",
+    deps = [
+        ":live_members",
+        "//comm/live/testing:summing_loop",
+        "//comm/live/testing:test_sites",
+        "//core/random",
     ],
 )
 

@@ -2,10 +2,13 @@
 
 #include <algorithm>
 #include <chrono>
+#include <map>
 #include <utility>
 
 #include "absl/algorithm/container.h"
-#include "absl/strings/str_cat.h"
+#include "absl/time/clock.h"
+#include "comm/live/excuses.h"
+#include "comm/live/rules.h"
 #include "comm/streams.h"
 #include "core/state.h"
 #include "core/status.h"
@@ -16,11 +19,12 @@ namespace {
 // The buckets of kCommitStream.
 constexpr int32_t kHasBegun = 0, kHoldsInSite = 1, kSiteHolds = 2;
 
-// Equal in processes that make the same call.
+// Equal in processes that make the same call, as SitesOutOfStep takes it.
 uint64_t SignatureOf(const Collective& one) {
-  return CombineDigests({one.key.stream, static_cast<uint64_t>(one.key.round),
-                         static_cast<uint64_t>(one.key.bucket),
-                         static_cast<uint64_t>(one.own.bytes()), one.gathers});
+  const uint64_t digest = CombineDigests({one.key.stream, static_cast<uint64_t>(one.key.round),
+                                          static_cast<uint64_t>(one.key.bucket),
+                                          static_cast<uint64_t>(one.own.bytes()), one.gathers});
+  return 2 * digest + one.is_call();
 }
 
 }  // namespace
@@ -32,19 +36,22 @@ class AllOrNothing::AverageWork final : public AwaitedWork {
 
  private:
   absl::Status Await() override {
+    const absl::Time begin = absl::Now();
+    Roster* const roster = owner_->roster_;
     std::unique_lock<std::mutex> lock(owner_->mutex_);
     if (!std::exchange(average_->is_sealed, true)) owner_->begun_.notify_one();
     while (!owner_->ended_.wait_for(lock, std::chrono::milliseconds(50),
                                     [this] { return average_->has_ended; })) {
       lock.unlock();
-      RETURN_IF_ERROR(owner_->roster_->Poll());
+      RETURN_IF_ERROR(roster->PollInStep());
       lock.lock();
     }
     const std::string error = average_->error;
     lock.unlock();
     if (!error.empty()) return absl::FailedPreconditionError(error);
-    return owner_->roster_->Now().role == Roster::Role::kMember ? absl::OkStatus()
-                                                                : owner_->roster_->Poll();
+    if (roster->Now().role != Roster::Role::kMember) RETURN_IF_ERROR(roster->PollInStep());
+    roster->EndWait(begin);
+    return absl::OkStatus();
   }
 
   AllOrNothing* const owner_;
@@ -81,6 +88,7 @@ class AllOrNothing::Attempt {
       if (other == site.name.site || absl::c_linear_search(era_.lost, other)) continue;
       peers.push_back(roster_->ProcessOf(other));
     }
+    const Collective& first = *collective;
     Say(kHasBegun, peers, SignatureOf(*collective));
     uint64_t signature = 0;
     int64_t cut = 0;
@@ -89,12 +97,14 @@ class AllOrNothing::Attempt {
       signature = CombineDigests({signature, SignatureOf(*collective)});
       cut = std::max(cut, collective->number + 1);
       options_.deadline = std::max(options_.deadline, collective->patience);
+      // The messages of different calls must not meet, since their sizes differ.
+      const auto bucket = static_cast<int32_t>((SignatureOf(first) >> 34) + i);
       ASSIGN_OR_RETURN(
           works_.emplace_back(),
           collective->Start(owner_->comm_.get(), site.shards, site.name.shard, era_.lost,
-                            {kAllOrNothingStream, average_->number, i, 0}, options_));
+                            {kAllOrNothingStream, average_->number, bucket, 0}, options_));
     }
-    AwaitArrivals();
+    AwaitArrivals(first);
     RETURN_IF_ERROR(Hear());
     for (const auto& work : works_) RETURN_IF_ERROR(work->Wait());
     const auto hold = [&](Roster::Tally* tally) {
@@ -120,20 +130,19 @@ class AllOrNothing::Attempt {
   }
 
   absl::Status Hear() {
-    for (const Word& word : words_) {
-      RETURN_IF_ERROR(word.work->Wait());
-      if (word.own == word.theirs) continue;
-      return absl::FailedPreconditionError(absl::StrCat(
-          "site ", roster_->options().name.site, " and site ",
-          word.process / roster_->options().shards,
-          " are out of step: all sites must make the same calls, such as averaged(), in the same "
-          "steps"));
+    for (const Word& word : words_) RETURN_IF_ERROR(word.work->Wait());
+    if (absl::c_all_of(words_, [](const Word& word) { return word.own == word.theirs; })) {
+      return absl::OkStatus();
     }
-    return absl::OkStatus();
+    const RosterOptions& site = roster_->options();
+    std::map<int, uint64_t> calls = {{site.name.site, words_[0].own}};
+    for (const Word& word : words_) calls[word.process / site.shards] = word.theirs;
+    roster_->Suspect(&link_, SitesOutOfStep(calls), live::Alarm::OUT_OF_STEP);
+    return absl::AbortedError("");
   }
 
   // Names the sites that are late, and then waits for the change.
-  void AwaitArrivals() {
+  void AwaitArrivals(const Collective& first) {
     using SteadyClock = std::chrono::steady_clock;
     const RosterOptions& site = roster_->options();
     const auto begin = SteadyClock::now();
@@ -141,6 +150,8 @@ class AllOrNothing::Attempt {
     const auto have_arrived = [this] {
       return absl::c_all_of(words_, [](const Word& word) { return word.work->Done(); });
     };
+    bool announces = site.gossips && first.is_call() && !first.measures && first.key.round > 0;
+    bool has_waited = false;
     while (!link_.AwaitBriefly(have_arrived)) {
       std::vector<int> late;
       for (const Word& word : words_) {
@@ -153,7 +164,16 @@ class AllOrNothing::Attempt {
           (enough && absl::FromChrono(now - *enough) > era_.grace) ||
           absl::FromChrono(now - std::max(begin, link_.progress())) > options_.deadline;
       if (is_over && !late.empty()) roster_->Suspect(&link_, late);
+      if (announces && absl::FromChrono(now - begin) > site.rules.long_wait / 10) {
+        announces = false;
+        for (const int other : late) {
+          AnnounceCall(&link_, roster_->ProcessOf(other), average_->number, first.key.round - 1);
+        }
+      }
+      roster_->NoteLate(std::move(late));
+      has_waited = true;
     }
+    if (has_waited) roster_->NoteLate({});
   }
 
   AllOrNothing* const owner_;
@@ -230,6 +250,7 @@ absl::Status AllOrNothing::Conclude(Average* average) {
   }
   for (size_t i = 0; Collective* const collective = AwaitCollective(average, i); ++i) {
     collective->EndAlone(roster_->options().name.site);
+    if (!collective->is_call()) roster_->NoteAlone();
   }
   return absl::OkStatus();
 }

@@ -26,7 +26,10 @@ class DecisionTest : public testing::Test {
       (*entry.mutable_place())[site].set_job(absl::StrCat("j", site));
       (*entry.mutable_place())[site].add_address();
     }
-    Write("0.entry", "change { at_step: 5 worker: [0, 1, 2] }", entry);
+    Write("0.entry",
+          "change { at_step: 5 worker: [0, 1, 2] } "
+          "run { origin { store: 's' } reached: 5 total: 60 member: [0, 1, 2] }",
+          entry);
   }
 
   // Maps come in `note`: Debian's library cannot parse them into code with ThreadSanitizer.
@@ -46,12 +49,12 @@ class DecisionTest : public testing::Test {
     for (const int site : {0, 1, 2}) Report(site, "is_member: true promise: 10");
   }
   std::optional<live::Entry> After(int seconds, const std::set<std::string>& gone = {}) {
-    return Decide(ledger_, 1, rules_, gone, absl::FromUnixSeconds(seconds), &awaited_);
+    return Decide(ledger_, 1, rules_, gone, absl::FromUnixSeconds(seconds), &pending_);
   }
 
   Ledger ledger_;
   ChangeRules rules_;
-  std::vector<int> awaited_;
+  Pending pending_;
 };
 
 TEST_F(DecisionTest, TheCutIsTheFewestAveragesAndTheStepTheLatestPromise) {
@@ -90,7 +93,7 @@ TEST_F(DecisionTest, AMemberIsAwaitedUntilTheSilenceEndsOrItsPortIsClosed) {
   Alarm("suspect: 1");
   Report(0, "is_member: true");
   EXPECT_FALSE(After(29));
-  EXPECT_THAT(awaited_, ElementsAre(2));
+  EXPECT_THAT(pending_.awaited, ElementsAre(2));
   EXPECT_THAT(After(30).value().change().lost(), ElementsAre(1, 2));
   EXPECT_THAT(After(0, {"j2"}).value().change().lost(), ElementsAre(1, 2));
 }
@@ -129,10 +132,10 @@ TEST_F(DecisionTest, ASiteThatDiffersIsRefused) {
   EXPECT_EQ(entry.refusal().at("j3"), "site 3 and site 0 differ in the model");
 }
 
-TEST_F(DecisionTest, ASiteThatIsFarAheadIsRefused) {
+TEST_F(DecisionTest, ASiteThatIsFarAheadInAnotherRunIsRefused) {
   Alarm("by: 4 job: 'j4' applies: true");
   ReportMembers();
-  Report(4, "step: 15");
+  Report(4, "step: 15 origin { store: 's' run: 7 }");
   const live::Entry entry = After(0).value();
   EXPECT_THAT(entry.change().worker(), ElementsAre(0, 1, 2));
   EXPECT_THAT(entry.refusal().at("j4"), HasSubstr("joining would discard its progress"));
@@ -206,6 +209,125 @@ TEST_F(DecisionTest, NoRunStartsFromHalfADownload) {
   const live::Entry entry = After(30).value();
   EXPECT_THAT(entry.refusal().at("k0"), HasSubstr("start again from a checkpoint"));
   EXPECT_LT(entry.change().at_step(), 0);  // by which `train` tells this from a misfit
+}
+
+// The same run under the rules of sites, after all of its jobs have ended.
+class RestartTest : public DecisionTest {
+ protected:
+  RestartTest() {
+    rules_ = ChangeRules::OfSites(3, /*min_workers=*/1, /*timeout_seconds=*/600);
+    Alarm("by: 0 job: 'k0' applies: true");
+  }
+  void Apply(int site, int step, const std::string& origin = "",
+             const std::string& more = "total: 60") {
+    Report(site, absl::StrCat("step: ", step, " origin { store: 's' ", origin, " } ", more), "k");
+  }
+  void EndRun() {
+    for (const int site : {0, 1, 2}) {
+      Write<live::Done>(LedgerKey(0, "done", {site, absl::StrCat("j", site), 0}),
+                        "step: 59 is_end: true");
+    }
+  }
+  void Greet(int site, const std::string& job, const std::string& text) {
+    Write<live::Greetings>(LedgerKey(1, "greet0", {site, job, 0}), text);
+  }
+  void GiveUp() { ASSERT_TRUE(ledger_.Add(LedgerKey(1, kGiveUpWord), "1", {}).ok()); }
+};
+
+TEST_F(RestartTest, ARunThatWouldGoBackWaitsForItsMembersAndThenSaysWhatIsLost) {
+  for (const int site : {0, 1}) Apply(site, 4);
+  EXPECT_FALSE(After(1'000'000));
+  EXPECT_THAT(pending_.without_limit, HasSubstr("site 2, which may have a later state"));
+  Apply(2, 0);
+  EXPECT_THAT(After(0).value().news(), ElementsAre(HasSubstr("step 5 and goes back to step 4")));
+}
+
+TEST_F(RestartTest, TheUserMayGiveTheRestUp) {
+  Apply(0, 4);
+  GiveUp();
+  EXPECT_EQ(After(30).value().change().at_step(), 4);
+}
+
+TEST_F(RestartTest, ARunOfAnotherNameWaitsOnlyAsAtAFirstStart) {
+  Apply(0, 0, "", "run_name: 'next'");
+  EXPECT_FALSE(After(59));
+  EXPECT_EQ(After(60).value().run().origin().run(), 1);
+}
+
+TEST_F(RestartTest, AStateMadeAloneOrInAnotherRunLosesToAnEarlierOne) {
+  Apply(0, 12, "parting: DROPPED");
+  Apply(1, 10, "run: 7");
+  Apply(2, 8);
+  EXPECT_EQ(After(0).value().change().at_step(), 8);
+}
+
+TEST_F(RestartTest, AStateMadeAloneIsNeitherUsedNorOverwrittenUnasked) {
+  Apply(0, 12, "parting: DROPPED");
+  for (const int site : {1, 2}) Apply(site, 0);
+  EXPECT_FALSE(After(1'000'000));
+  GiveUp();
+  EXPECT_EQ(After(0).value().change().at_step(), 12);
+}
+
+TEST_F(RestartTest, AStateThatLeftAnAverageWinsUnlessAnotherHasFinishedThat) {
+  Apply(0, 12, "parting: LEFT");
+  Apply(1, 8);
+  EXPECT_EQ(After(60).value().change().at_step(), 12);
+  Apply(2, 12);
+  EXPECT_EQ(After(0).value().place().at(0).donor(), 2);
+}
+
+TEST_F(RestartTest, OnlyAStateFromAnotherStartOvertakesTheMembers) {
+  for (const int site : {1, 2}) Report(site, "is_member: true made: 9 promise: 10");
+  Apply(0, 12);
+  EXPECT_FALSE(After(0).value().starts_run());
+  Apply(3, 20, "start: 7");
+  EXPECT_EQ(After(0).value().change().at_step(), 20);
+}
+
+TEST_F(RestartTest, ASiteHearsOfTheEndUnlessAllRepeatIt) {
+  EndRun();
+  Apply(0, 56);
+  EXPECT_FALSE(After(60));
+  EXPECT_THAT(pending_.too_late, ElementsAre(0));
+  for (const int site : {1, 2}) Apply(site, 56);
+  EXPECT_THAT(After(0).value().news(), ElementsAre(HasSubstr("had ended at step 60")));
+}
+
+TEST_F(RestartTest, AnEmptyStartOrALargerTotalFollowsTheEnd) {
+  EndRun();
+  Apply(0, 0);
+  EXPECT_EQ(After(60).value().run().origin().run(), 1);
+  Apply(1, 60, "", "total: 90");
+  EXPECT_EQ(After(60).value().change().at_step(), 60);
+  EXPECT_FALSE(After(60).value().run().has_ended_at());
+}
+
+TEST_F(RestartTest, AMemberThatNobodyReachesIsReplacedOnceItStallsTheRun) {
+  Report(2, "greets: true is_member: true address: 'c:7475:node'");
+  for (const int site : {0, 1}) Apply(site, 4, "", "greets: true is_shut_out: true");
+  Greet(0, "k0", "open: 'k1' closed: 'j2'");
+  Greet(1, "k1", "open: 'k0' closed: 'j2'");
+  EXPECT_FALSE(After(0));
+  Greet(2, "j2", "open: ['k0', 'k1']");
+  EXPECT_EQ(After(0).value().closed_port().at("k0"), "site 0 cannot connect to site 2 at c:7475");
+  rules_.min_workers = 2;
+  EXPECT_THAT(After(0).value().change().worker(), ElementsAre(0, 1));
+}
+
+TEST(RulesOfRunTest, TheLargestGroupStaysAndThenTheOneThatTrains) {
+  EXPECT_THAT(SitesOutOfStep({{0, 4}, {1, 7}, {2, 7}}), ElementsAre(0));
+  EXPECT_THAT(SitesOutOfStep({{0, 7}, {1, 4}}), ElementsAre(0));
+  EXPECT_THAT(SitesOutOfStep({{0, 7}, {1, 5}}), ElementsAre(1));
+}
+
+TEST(RulesOfRunTest, PausesDoubleUpToAMinuteAlsoIfEachTryTakesLong) {
+  RetryPauses pauses;
+  absl::Time now;
+  for (const double seconds : {0., .5, 1., 2., 4., 8., 16., 32., 60., 60.}) {
+    EXPECT_EQ(pauses.AfterFailure(now += absl::Minutes(2)), absl::Seconds(seconds));
+  }
+  EXPECT_EQ(pauses.AfterFailure(now + absl::Hours(1)), absl::ZeroDuration());
 }
 
 }  // namespace

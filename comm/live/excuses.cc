@@ -9,8 +9,22 @@ namespace {
 
 // Averages use the buckets 0 to 2.
 MessageKey ExcuseKey(int64_t number) { return {kCommitStream, number, 3, 0}; }
+MessageKey CallKey(int64_t average) { return {kCommitStream, average, 4, 0}; }
 
 }  // namespace
+
+void AnnounceCall(LiveLink* link, int peer, int64_t average, int64_t steps) {
+  link->Start({{peer, CallKey(average), {&steps, 1, DType::kI64}}}, {})->Wait().IgnoreError();
+}
+
+std::optional<int64_t> Excuses::CallOf(int peer, int64_t average) {
+  Inbox& inbox = inboxes_[peer];
+  if (std::exchange(inbox.average, average) != average) {
+    inbox.call.reset();
+    inbox.call = link_->Start({}, {{peer, CallKey(average), {&inbox.steps, 1, DType::kI64}}});
+  }
+  return inbox.call->Done() && inbox.call->Wait().ok() ? std::optional(inbox.steps) : std::nullopt;
+}
 
 void Excuses::Make() {
   const auto is_sent = [](const std::unique_ptr<Work>& work) { return work->Done(); };

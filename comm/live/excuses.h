@@ -1,17 +1,22 @@
 // In gossip, a site that waits for a late neighbour makes its other neighbours wait in turn. It
-// tells them so, or they might name it in place of the one that is late.
+// tells them so, or they might name it in place of the one that is late. A site that waits in
+// averaged() says so too, because its neighbours may have passed that step without the call.
 #ifndef COMM_LIVE_EXCUSES_H_
 #define COMM_LIVE_EXCUSES_H_
 
 #include <cstdint>
 #include <map>
 #include <memory>
+#include <optional>
 #include <utility>
 #include <vector>
 
 #include "comm/live/link.h"
 
 namespace starling {
+
+// Tells `peer` that this process waits in average number `average`, after so many `steps`.
+void AnnounceCall(LiveLink* link, int peer, int64_t average, int64_t steps);
 
 // One thread uses it, and destroys it only once the link is closed.
 class Excuses {
@@ -24,10 +29,17 @@ class Excuses {
   // Returns whether `peer` has made one since the last call.
   bool Take(int peer);
 
+  // Returns the steps that `peer` has announced for an average, if it has.
+  std::optional<int64_t> CallOf(int peer, int64_t average);
+
+  const std::vector<int>& peers() const { return peers_; }
+
  private:
   struct Inbox {
     int64_t taken = 0;
     std::unique_ptr<Work> next;
+    int64_t average = -1, steps = 0;
+    std::unique_ptr<Work> call;
   };
 
   const std::shared_ptr<LiveLink> link_;

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <vector>
 
+#include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
@@ -40,6 +41,11 @@ absl::Status Ledger::Add(const std::string& key, const std::string& value, absl:
   if (kind == "entry") parses = page.entry.emplace().ParseFromString(value) && !value.empty();
   if (kind == "fed") page.fed[job].insert(process.shard);
   if (kind == "done") parses = done_[job][process.shard].ParseFromString(value);
+  if (live::Greetings greetings; names_process && absl::StartsWith(kind, "greet")) {
+    parses = greetings.ParseFromString(value);
+    for (const auto& to : greetings.open()) page.reaches[{job.second, to, process.shard}] = true;
+    for (const auto& to : greetings.closed()) page.reaches[{job.second, to, process.shard}] = false;
+  }
   if (!names_process && kind != "alarm" && kind != "busy" && kind != "entry") {
     page.words[kind] = value;
   } else if (kind != "done") {
@@ -48,6 +54,13 @@ absl::Status Ledger::Add(const std::string& key, const std::string& value, absl:
   }
   return parses ? absl::OkStatus()
                 : absl::DataLossError(absl::StrCat("the store's key ", key, " is damaged"));
+}
+
+std::optional<int64_t> Ledger::EntryFrom(int64_t change) const {
+  for (auto page = pages_.lower_bound(change); page != pages_.end(); ++page) {
+    if (page->second.entry) return page->first;
+  }
+  return std::nullopt;
 }
 
 const Ledger::Page& Ledger::page(int64_t change) const {

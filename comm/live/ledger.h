@@ -3,12 +3,15 @@
 //   n.alarm                     who is suspected, or who applies
 //   n.busy                      The members live, and report once their average has ended.
 //   n.report.SITE.JOB.SHARD     where each process has frozen, and where it listens from now on
+//   n.greetK.SITE.JOB.SHARD     to which ports it could connect in its attempt number K
+//   n.give_up                   The user lets the run resume without the sites that it waits for.
 //   n.entry                     the members that follow, the cut, and the step at which they begin
 //   n.fed.SITE.JOB.SHARD        The download that began with this change has caught up.
 //   n.WORD                      what a member says about the run that this change has started
+//   n.done.SITE.JOB.SHARD       A process has made its last step.
 //
-// and a process that has finished writes 0.done.SITE.JOB.SHARD. A job is one start of a site. The
-// names of a site's jobs sort by the time of that.
+// A job is one start of a site. The names of a site's jobs sort by the time of that. Beside the
+// pages lie the horizons (once_store.h), and ask.ID and answer.ID.JOB for `starling status`.
 #ifndef COMM_LIVE_LEDGER_H_
 #define COMM_LIVE_LEDGER_H_
 
@@ -17,6 +20,7 @@
 #include <optional>
 #include <set>
 #include <string>
+#include <tuple>
 #include <utility>
 
 #include "absl/status/status.h"
@@ -24,6 +28,10 @@
 #include "comm/live/notes.pb.h"
 
 namespace starling {
+
+// A store may hold a ledger of loops, and one of `starling train` with this before each key.
+inline constexpr char kTrainLedger[] = "train-";
+inline constexpr char kGiveUpWord[] = "give_up", kAskPrefix[] = "ask.", kAnswerPrefix[] = "answer.";
 
 struct ProcessName {
   int site = 0;
@@ -44,6 +52,7 @@ class Ledger {
     std::optional<live::Alarm> alarm;
     bool is_busy = false;
     std::map<JobName, ByShard<live::Report>> reports;
+    std::map<std::tuple<std::string, std::string, int>, bool> reaches;  // from job, to job, shard
     std::optional<live::Entry> entry;
     std::map<JobName, std::set<int>> fed;
     std::map<std::string, std::string> words;
@@ -54,6 +63,9 @@ class Ledger {
   absl::Status Add(const std::string& key, const std::string& value, absl::Time now);
 
   bool Has(const std::string& key) const { return values_.count(key) > 0; }
+
+  // Returns the number of the first entry from `change` on that is known, if there is any.
+  std::optional<int64_t> EntryFrom(int64_t change) const;
 
   // References stay valid. One to an empty page does not see what is added later.
   const Page& page(int64_t change) const;

@@ -73,6 +73,10 @@ class Links {
 
   // Returns whether the machine says that nothing listens at `address`. It may take a second.
   virtual bool IsRefused(const std::string& address) = 0;
+
+  // Returns for each address whether it has accepted a connection while `goes_on` allowed.
+  virtual std::vector<bool> Reach(const std::vector<std::string>& addresses,
+                                  const std::function<bool()>& goes_on) = 0;
 };
 
 // Gives a link group sums. Only one thread may use it.

@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "absl/algorithm/container.h"
+#include "absl/time/clock.h"
 #include "comm/live/all_or_nothing.h"
 #include "comm/live/excuses.h"
 #include "comm/live/feeds.h"
@@ -17,7 +18,7 @@
 namespace starling {
 namespace {
 
-// A download ends with this item. All others begin with a letter.
+// A download ends with an item of this and the history. All others begin with a letter.
 struct Admission {
   int64_t zero = 0, change = -1, averages = 0;
 };
@@ -26,9 +27,10 @@ class LiveGossip final : public AwaitedWork {
  public:
   // Without a link it has lapsed already.
   LiveGossip(Roster* roster, std::shared_ptr<LinkCommunicator> comm,
-             std::shared_ptr<Excuses> excuses, absl::Duration grace, int64_t round)
+             std::shared_ptr<Excuses> excuses, absl::Duration grace, int64_t round, int64_t step)
       : roster_(roster),
         round_(round),
+        step_(step),
         comm_(std::move(comm)),
         excuses_(std::move(excuses)),
         patience_(std::min(grace, roster->options().rules.timeout)) {}
@@ -65,36 +67,57 @@ class LiveGossip final : public AwaitedWork {
   absl::Status Await() override {
     LiveLink* const link = comm_ == nullptr ? nullptr : comm_->link();
     const auto begin = std::chrono::steady_clock::now();
+    const absl::Time began = absl::Now();
     const auto is_done = [this] {
       return absl::c_all_of(works_, [](const auto& one) { return one.second->Done(); });
     };
     while (link != nullptr && !link->AwaitBriefly(is_done)) {
-      RETURN_IF_ERROR(roster_->Poll());
+      RETURN_IF_ERROR(roster_->PollInStep());
       const auto now = std::chrono::steady_clock::now();
-      NameLateSites(absl::FromChrono(now - std::max(begin, link->progress())));
+      const absl::Duration quiet = absl::FromChrono(now - std::max(begin, link->progress()));
+      NameLateSites(quiet);
+      // By then all that make the call in this step have announced it.
+      if (quiet > std::min(roster_->options().rules.long_wait, patience_) / 2) NameSitesOutOfStep();
     }
     absl::Status status;
     for (const auto& [site, work] : works_) status.Update(work->Wait());
-    if (roster_->CountWait(link, round_)) return status;
-    RETURN_IF_ERROR(roster_->Poll());
-    return absl::CancelledError("the members change");
+    if (!roster_->CountWait(link, round_)) {
+      RETURN_IF_ERROR(roster_->PollInStep());
+      roster_->NoteAlone();
+      status = absl::CancelledError("the members change");
+    }
+    roster_->EndWait(began);
+    return status;
+  }
+
+  void NameSitesOutOfStep() {
+    const RosterOptions& site = roster_->options();
+    std::map<int, uint64_t> calls = {{site.name.site, 0}};
+    for (const int peer : excuses_->peers()) {
+      const std::optional<int64_t> steps = excuses_->CallOf(peer, roster_->AveragesBegun());
+      calls[peer / site.shards] = steps && *steps <= step_ ? 2 * *steps + 1 : 0;
+    }
+    const std::vector<int> sites = SitesOutOfStep(calls);
+    if (!sites.empty()) roster_->Suspect(comm_->link(), sites, live::Alarm::OUT_OF_STEP);
   }
 
   // A site whose excuse is older than a quarter of the patience runs out of its own first.
   void NameLateSites(absl::Duration quiet) {
     if (quiet > patience_ / 2 && !std::exchange(has_excused_, true)) excuses_->Make();
-    std::vector<int> late;
+    std::vector<int> awaited, late;
     for (const auto& [site, work] : works_) {
       if (site == kAnyone || work->Done()) continue;
+      if (quiet > roster_->options().rules.long_wait / 4) awaited.push_back(site);
       if (excuses_->Take(roster_->ProcessOf(site)) && quiet > patience_ / 4) excused_.insert(site);
       if (quiet >= (excused_.count(site) > 0 ? 2 * patience_ : patience_)) late.push_back(site);
     }
+    roster_->NoteLate(std::move(awaited));
     const absl::Duration timeout = roster_->options().rules.timeout * (excused_.empty() ? 1 : 2);
     if (!late.empty() || quiet > timeout) roster_->Suspect(comm_->link(), late);
   }
 
   Roster* const roster_;
-  const int64_t round_;
+  const int64_t round_, step_;
   const std::shared_ptr<LinkCommunicator> comm_;
   const std::shared_ptr<Excuses> excuses_;
   const absl::Duration patience_;
@@ -120,7 +143,8 @@ class RosterMembers final : public LiveMembers {
   absl::StatusOr<std::unique_ptr<Work>> Start(const GossipExchange& gossip) override {
     const Roster::Era era = roster_.Now();
     if (era.role != Roster::Role::kMember || era.link == nullptr || !era.is_applied) {
-      return std::make_unique<LiveGossip>(&roster_, nullptr, nullptr, era.grace, gossip.key.round);
+      return std::make_unique<LiveGossip>(&roster_, nullptr, nullptr, era.grace, gossip.key.round,
+                                          step_);
     }
     if (gossip_ == nullptr || gossip_->link() != era.link.get()) {
       gossip_ = std::make_shared<LinkCommunicator>(era.link, roster_.options().workers_per_node);
@@ -130,8 +154,8 @@ class RosterMembers final : public LiveMembers {
       }
       excuses_ = std::make_shared<Excuses>(era.link, std::move(peers));
     }
-    auto work =
-        std::make_unique<LiveGossip>(&roster_, gossip_, excuses_, era.grace, gossip.key.round);
+    auto work = std::make_unique<LiveGossip>(&roster_, gossip_, excuses_, era.grace,
+                                             gossip.key.round, step_);
     RETURN_IF_ERROR(work->Start(gossip));
     return work;
   }
@@ -168,23 +192,30 @@ class RosterMembers final : public LiveMembers {
 
   absl::Status Admit(int worker) override {
     const Admission admission{0, change_, roster_.AveragesBegun()};
-    feeds_.Give(worker, std::string(reinterpret_cast<const char*>(&admission), sizeof(admission)),
-                /*is_last=*/true);
+    Faults history;
+    for (Faults::Change& change : roster_.History(change_))
+      *history.add_change() = std::move(change);
+    std::string item(reinterpret_cast<const char*>(&admission), sizeof(admission));
+    history.AppendToString(&item);
+    feeds_.Give(worker, std::move(item), /*is_last=*/true);
     return absl::OkStatus();
   }
 
   absl::StatusOr<std::optional<std::string>> Take() override {
     admission_ = {};
+    const absl::Time begin = absl::Now();
     ASSIGN_OR_RETURN(std::optional<std::string> item, download_.Take());
-    if (!item || item->size() != sizeof(admission_) || item->front() != '\0') return item;
+    roster_.EndWait(begin);
+    if (!item || item->size() < sizeof(admission_) || item->front() != '\0') return item;
     std::memcpy(&admission_, item->data(), sizeof(admission_));
-    return std::nullopt;
+    if (history_.ParseFromString(item->substr(sizeof(admission_)))) return std::nullopt;
+    return absl::DataLossError("the donor's history is damaged");
   }
 
   absl::StatusOr<const Faults::Change*> Enter() override {
     const std::shared_ptr<LiveLink> link = roster_.Now().link;
     if (admission_.change < 0 ||
-        !roster_.Enter(link.get(), admission_.change, admission_.averages)) {
+        !roster_.Enter(link.get(), admission_.change, admission_.averages, history_)) {
       return nullptr;
     }
     // No process may begin a step while another of its site may have to download again. If a change
@@ -218,6 +249,7 @@ class RosterMembers final : public LiveMembers {
   std::shared_ptr<Excuses> excuses_;  // on the same link
   int64_t change_ = -1;               // that was applied last
   Admission admission_;
+  Faults history_;  // that came with it
   int64_t step_ = 0;
   ExchangeNumbers numbers_;  // of collectives
 };

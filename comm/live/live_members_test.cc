@@ -11,14 +11,10 @@
 #include <utility>
 #include <vector>
 
-#include "absl/algorithm/container.h"
-#include "absl/strings/numbers.h"
-#include "absl/strings/str_cat.h"
-#include "comm/live/member_communicator.h"
+#include "absl/strings/match.h"
+#include "comm/live/observer.h"
+#include "comm/live/testing/summing_loop.h"
 #include "comm/live/testing/test_sites.h"
-#include "core/layout.h"
-#include "core/state.h"
-#include "core/status.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 
@@ -33,99 +29,6 @@ constexpr int kStride = 5;
 #else
 constexpr int kStride = 1;
 #endif
-
-// In each step a sum and a gather are one average. The state is a digest of all that have counted.
-class SummingLoop {
- public:
-  explicit SummingLoop(const TestProcess& process)
-      : process_(process),
-        members_(process.members),
-        comm_(process.site, TestSites::kRanks, Place::kHost, members_) {}
-
-  absl::Status Run(const std::function<void()>& before_average = [] {}) {
-    for (; process_.goes_on(step_); ++step_) {
-      RETURN_IF_ERROR(BeforeStep());
-      ASSIGN_OR_RETURN(const double steps, process_.siblings->Add(process_.shard, step_));
-      EXPECT_TRUE(steps == step_ || steps == 2 * step_) << "the shards are at different steps";
-      before_average();
-      RETURN_IF_ERROR(Average());
-    }
-    return absl::OkStatus();
-  }
-
-  size_t ballast = 0;  // bytes that a download has besides the state
-  std::function<void()> before_gift = [] {};
-
- private:
-  absl::Status BeforeStep() {
-    while (true) {
-      ASSIGN_OR_RETURN(const Turn turn, members_->Next(step_, step_ + 1));
-      if (turn.kind == Turn::kStep) return absl::OkStatus();
-      if (turn.kind == Turn::kApply) {
-        RETURN_IF_ERROR(process_.siblings->Add(process_.shard, -1).status());
-        members_->Apply({step_, absl::StrCat(state_), ""});
-        is_first_ = true;
-      }
-      if (turn.kind == Turn::kDownload) RETURN_IF_ERROR(Download());
-      if (turn.kind != Turn::kChange) continue;
-      group_.assign(turn.change->worker().begin(), turn.change->worker().end());
-      for (const Turn::Gift& gift : turn.gifts) {
-        before_gift();
-        const std::string item = absl::StrCat("s", std::string(ballast, ' '), state_);
-        RETURN_IF_ERROR(members_->Give(gift.worker, item));
-        RETURN_IF_ERROR(members_->Admit(gift.worker));
-      }
-    }
-  }
-
-  absl::Status Download() {
-    while (true) {
-      ASSIGN_OR_RETURN(const std::optional<std::string> item, members_->Take());
-      if (!item) break;
-      EXPECT_TRUE(absl::SimpleAtoi(item->substr(1), &state_));
-    }
-    ASSIGN_OR_RETURN(const Faults::Change* const change, members_->Enter());
-    if (change == nullptr) return absl::OkStatus();
-    group_.assign(change->worker().begin(), change->worker().end());
-    step_ = change->at_step();
-    is_first_ = true;
-    return absl::OkStatus();
-  }
-
-  double ValueOf(int site) const { return static_cast<double>((step_ + 1) << (4 * site)); }
-
-  absl::Status Average() {
-    std::vector<double> sums(TestSites::kRanks * kTensorPadding, ValueOf(process_.site));
-    std::vector<double> gathered(group_.size(), ValueOf(process_.site));
-    std::vector<Buffer> parts;
-    parts.reserve(gathered.size());
-    for (double& part : gathered) parts.push_back({&part, 1, DType::kF64});
-    ASSIGN_OR_RETURN(const auto sum,
-                     comm_.AllReduceSum(group_, {1, step_}, AsBuffer(absl::MakeSpan(sums)), {}));
-    ASSIGN_OR_RETURN(const auto gather, comm_.AllGather(group_, {2, step_}, parts, {}));
-    RETURN_IF_ERROR(sum->Wait());
-    RETURN_IF_ERROR(gather->Wait());
-    EXPECT_EQ(sum->lost(), gather->lost());
-    double expected = 0;
-    for (size_t i = 0; i < group_.size(); ++i) {
-      if (absl::c_linear_search(sum->lost(), group_[i])) continue;
-      EXPECT_EQ(gathered[i], ValueOf(group_[i]));
-      expected += ValueOf(group_[i]);
-    }
-    EXPECT_EQ(sums, std::vector<double>(sums.size(), expected));
-    state_ = CombineDigests({state_, static_cast<uint64_t>(expected)});
-    process_.note({step_, group_, state_, std::exchange(is_first_, false)});
-    return absl::OkStatus();
-  }
-
-  const TestProcess& process_;
-  Members* const members_;
-  MemberCommunicator comm_;
-  int64_t step_ = 0;
-  uint64_t state_ = 0;
-  std::vector<int> group_;
-  bool is_first_ = true;
-};
 
 absl::Status Sum(const TestProcess& process) { return SummingLoop(process).Run(); }
 
@@ -352,6 +255,62 @@ TEST_P(LiveMembersTest, WhileTheStoreIsAwayTrainingGoesOnAndChangesWait) {
   ASSERT_TRUE(sites.Await([&] { return sites.store()->requests() >= requests + 3 * shards(); }));
   sites.store()->SetAway(false);
   EXPECT_TRUE(EndsWell(&sites, {0, 2, 3}));
+}
+
+TEST_P(LiveMembersTest, ASiteBehindAClosedPortIsNoMemberUntilThatOpens) {
+  RosterOptions options = Options({0, 1});
+  std::atomic<bool> has_long_pauses = false;
+  options.tell = [&](const std::string& news) {
+    if (!absl::EndsWith(news, "It tries again in 0.004 s")) return;
+    EXPECT_THAT(news,
+                testing::StartsWith("site 2 is not admitted: site 1 cannot connect to site 2 at"));
+    has_long_pauses = true;
+  };
+  TestSites sites(options, 0, Sum);
+  ASSERT_TRUE(sites.AwaitMembers({0, 1}));
+  sites.Block(1, 2);
+  sites.Start(2);
+  ASSERT_TRUE(sites.Await([&] { return has_long_pauses.load(); }));
+  sites.Heal();
+  ASSERT_TRUE(EndsWell(&sites, {0, 1, 2}));
+  for (const auto& change : sites.job(0).shards[0].history) EXPECT_EQ(change.lost_size(), 0);
+}
+
+TEST_P(LiveMembersTest, AJoinerReadsFewKeysOfAnOldRunAndKnowsItsWholeHistory) {
+  TestSites sites(Options({0, 1}), 0, Sum);
+  for (int returns = 0; returns < 24; ++returns) {
+    ASSERT_TRUE(sites.AwaitMembers({0, 1}));
+    sites.Kill(1);
+    ASSERT_TRUE(sites.AwaitMembers({0}));
+    sites.Start(1);
+  }
+  ASSERT_TRUE(EndsWell(&sites, {0, 1}));
+  // Fourteen pages with three keys of their own, and a report and a greeting of each process.
+  const size_t bound = 14 * (3 + 2 * 2 * shards());
+  EXPECT_LE(sites.store()->largest_reading(), bound);
+  EXPECT_GT(sites.store()->names().size(), 2 * bound);
+  EXPECT_EQ(sites.job(1).shards[0].history.size(), sites.job(0).shards[0].history.size());
+}
+
+TEST_P(LiveMembersTest, AnObserverSeesWhoIsAwaitedAndCanGiveItUp) {
+  RosterOptions options = Options({0, 1});
+  options.rules.awaits_members = true;
+  std::atomic<bool> waits = false;
+  options.tell = [&](const std::string& news) {
+    if (absl::StrContains(news, "for site 1, which may have a later state")) waits = true;
+  };
+  TestSites sites(options, 0, Sum);
+  ASSERT_TRUE(sites.AwaitMembers({0, 1}));
+  RunObserver observer(sites.ConnectToStore());
+  EXPECT_TRUE(absl::IsFailedPrecondition(observer.GiveUp(observer.Look(absl::Minutes(1)).value())));
+  for (const int site : {0, 1}) sites.Kill(site);
+  sites.Start(0);
+  ASSERT_TRUE(sites.Await([&] { return waits.load(); }));
+  RunView view;
+  while (view.pulses.empty()) view = observer.Look(absl::Milliseconds(100)).value();
+  EXPECT_THAT(view.pulses.at(0).awaited(), ElementsAre(1));
+  ASSERT_EQ(observer.GiveUp(view), absl::OkStatus());
+  EXPECT_TRUE(sites.AwaitMembers({0}));
 }
 
 }  // namespace

@@ -20,6 +20,7 @@
 #include "absl/types/span.h"
 #include "comm/communicator.h"
 #include "comm/faults.pb.h"
+#include "comm/streams.h"
 #include "core/buffer.h"
 
 namespace starling {
@@ -49,6 +50,10 @@ struct Collective {
   bool measures = false;  // It changes no worker's state, so a history does not count it.
   int64_t number = -1;    // of one that counts
   absl::Duration patience = absl::ZeroDuration();  // if the members may be busy for longer
+
+  // Whether a script or a trainer has called for it, and not the method. In a script's averaged(),
+  // the key's round is one more than the steps that were made, and otherwise 0.
+  bool is_call() const { return key.stream == kCollectivesStream; }
 
   // Starts it without the workers in `without`. In `comm` worker w has rank w * stride + offset.
   absl::StatusOr<std::unique_ptr<Work>> Start(Communicator* comm, int stride, int offset,

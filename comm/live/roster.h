@@ -2,10 +2,12 @@
 // training thread is: it raises alarms, freezes the exchanges, reports, and adopts entries.
 //
 // Between an entry's cut and its step the survivors go on without the lost sites. At that step the
-// training thread applies the change (Next).
+// training thread applies the change (Next). roster.cc has the own thread's part, roster_turns.cc
+// that of the exchanges and steps, and roster_waits.cc what a process does while it waits.
 #ifndef COMM_LIVE_ROSTER_H_
 #define COMM_LIVE_ROSTER_H_
 
+#include <chrono>
 #include <condition_variable>
 #include <cstdint>
 #include <functional>
@@ -28,6 +30,7 @@
 #include "comm/live/link.h"
 #include "comm/live/members.h"
 #include "comm/live/once_store.h"
+#include "comm/live/rules.h"
 
 namespace starling {
 
@@ -47,6 +50,15 @@ struct RosterOptions {
   std::function<absl::Status()> interruption = [] { return absl::OkStatus(); };
 
   std::string note = "";  // for `rules.misfit`, where Standing has none
+  std::string run_name = "";
+  std::string ledger = "";  // precedes each key in the store
+
+  // Whether a process that is out of the run for good ends its exchanges alone, so that its state
+  // can still be saved. Only Next then returns the error.
+  bool finishes_step = false;
+
+  // Is asked during a long wait in which no data move. True ends this process's part in the run.
+  std::function<bool()> wants_to_leave = [] { return false; };
 };
 
 // Thread-safe, but for what is marked as the training thread's.
@@ -104,7 +116,19 @@ class Roster {
   bool CountWait(const LiveLink* link, int64_t round);
 
   // Raises an alarm, if `link` is still open. Without suspects it is a roll call.
-  void Suspect(const LiveLink* link, const std::vector<int>& sites);
+  void Suspect(const LiveLink* link, const std::vector<int>& sites,
+               live::Alarm::Cause cause = live::Alarm::LATE);
+
+  void NoteLate(std::vector<int> sites);  // for which an exchange waits, if any
+  void NoteAlone();  // An exchange that changes the state has ended without the members.
+
+  // The state's place in its run. Set it before Apply, if the state was loaded.
+  live::Origin origin();
+  void SetOrigin(const live::Origin& origin);
+
+  // The run has ended for a member that leaves after `total` steps, or after NoteEnd.
+  void SetTotal(int64_t total);
+  void NoteEnd();
 
   // Lets a learner of this process become a member.
   void NoteFed(int64_t feed, const ProcessName& learner);
@@ -112,6 +136,8 @@ class Roster {
   // Makes a change as soon as this process is a member. That entry and all later ones tell `wish`,
   // which is not 0, to all. Only the first one counts.
   void Wish(int wish);
+
+  bool IsAnyWishApplied();  // which all members find from the same step on
 
   // Returns whether a change may have cut off an exchange, and is not applied yet.
   bool IsChanging();
@@ -128,52 +154,73 @@ class Roster {
 
   // Hangs up for good.
   void Stop();
+  absl::Status failure();  // why this process is out of the run for good
 
   // All that follows is the training thread's.
 
-  // Returns the error that ends all waiting, and says now and then what a change waits for.
+  // Returns the error that ends all waiting, and says now and then what is waited for.
   absl::Status Poll();
-  void Pause();  // until something has happened, or for a moment
+  absl::Status PollInStep();  // heeds `finishes_step`
+  void EndWait(absl::Time begin);
+  std::string ObstacleToAdmission();  // what the user has to attend to, or ""
+  absl::Duration waited();            // in all waits that have ended
+  void Pause();                       // until something has happened, or for a moment
 
   // As in Members. Next leaves the gifts to its caller, and sets `entry` to the change's.
   absl::StatusOr<Turn> Next(int64_t step, int64_t boundary, int64_t* entry);
   absl::Status AwaitStore();  // until all that stands in it is known
   void Apply(const Standing& standing);
   void Finish();
-  std::vector<Faults::Change> History();
+  std::vector<Faults::Change> History(int64_t last_entry = INT64_MAX);
   const live::Entry& EntryOf(int64_t change);
   int64_t LastApplied();
 
-  // Makes a learner a member, if `change` is the latest and `link` is open.
-  bool Enter(const LiveLink* link, int64_t change, int64_t averages);
+  // Makes a learner a member, if `change` is the latest and `link` is open. `history` is the
+  // donor's, because a process reads only the latest entries.
+  bool Enter(const LiveLink* link, int64_t change, int64_t averages, const Faults& history);
 
  private:
   using Lock = std::unique_lock<std::mutex>;
+  static constexpr std::chrono::milliseconds kTick{50};
   Ledger::JobName job() const { return {options_.name.site, options_.name.job}; }
-  int64_t change() const { return static_cast<int64_t>(entries_.size()); }
+  int64_t change() const { return change_; }
+  const live::Entry& entry(int64_t number) const { return *ledger_.page(number).entry; }
+  const live::Entry& latest() const { return entry(change_ - 1); }
   const Ledger::Page& page() const { return ledger_.page(change()); }
   bool IsDone(int site) const;
+  void OnKeys(const StoreKeys& keys);
 
   // These are the thread's. Those that take the lock release it meanwhile.
   void Run();
   bool Advance(Lock* lock);
   std::optional<live::Alarm> WantedAlarm() const;
+  bool IsPausing() const;
+  void Greet();
   bool MayPutOffFreezing() const;
+  bool AwaitsGreetings() const;
   void Freeze(Lock* lock);
   void Propose();
   void LookForClosedPorts(absl::Time now);
   void Adopt(const live::Entry& entry, Lock* lock);
   void Connect(const live::Entry& entry, Lock* lock);
   void LeaveOut(const live::Entry& entry);
+  void MoveHorizon();
   void CloseLink(Lock* lock);
   void Put(const std::string& key, const std::string& value);
 
-  std::optional<Turn> TryNext(int64_t step, int64_t boundary, int64_t* entry);
+  std::optional<Turn> TryNext(int64_t step, int64_t boundary, int64_t* number);
   void StopOrApply(int64_t step, std::optional<Turn>* turn);
   void NoteApplied();
   void BecomeMember(int64_t change, int64_t averages);
-  absl::Status CheckWait(absl::Time now);
-  std::string WhatIsAwaited() const;
+
+  struct Wait {
+    std::string what;
+    std::vector<int> sites = {};
+    bool is_transfer = false;
+  };
+  Wait WhatIsAwaited() const;
+  bool CheckWait(absl::Time now);  // returns whether it is long, and no transfer
+  live::Pulse Pulse() const;
   void Fail(absl::StatusCode code, std::string message);
 
   const RosterOptions options_;
@@ -191,28 +238,42 @@ class Roster {
   int wish_ = 0;
   StoreKeys unsent_;
   std::set<std::string> sent_;
-  std::vector<const live::Entry*> entries_;
+  int64_t change_ = 0, last_start_ = -1, horizon_ = 0;
+  std::vector<Faults::Change> history_;
 
   Role role_ = Role::kOutside;
   Standing standing_;
+  live::Origin origin_;
+  int64_t total_ = 0;
   Tally tally_;
   int64_t step_ = -1, promise_ = 0;
   int64_t applied_ = 0;     // entries
   int64_t dropped_by_ = 0;  // an entry
   int64_t settled_at_ = 0;  // the step from which newcomers count as late too
-  int failed_downloads_ = 0;
-  bool is_quiet_ = false, is_done_ = false;
+  bool is_quiet_ = false, is_done_ = false, is_end_ = false;
+  bool is_left_behind_ = false;  // by members that went on
+
+  RetryPauses pauses_{options_.rules};
+  absl::Time next_try_ = absl::InfinitePast(), shut_out_since_ = absl::InfiniteFuture();
+  std::string closed_port_;  // for which the last try has failed
+  std::future<void> greeting_;
+  bool is_greeting_ = false;
+  std::set<std::string> greeted_;  // jobs, in this change
 
   std::shared_ptr<LiveLink> link_;
   bool is_open_ = false, has_reported_ = false;
   bool is_alarmed_ = false;  // on this link
   std::set<int> suspects_;
-  std::vector<int> awaited_;
+  live::Alarm::Cause cause_ = live::Alarm::UNREACHABLE;
+  Pending pending_;
   std::set<std::string> gone_;
   std::map<std::string, std::future<bool>> knocks_;  // by job
   absl::Time knocked_ = absl::InfinitePast();
 
   std::vector<std::string> untold_;
+  std::vector<int> late_;
+  absl::Duration waited_;
+  absl::Time unlimited_until_ = absl::InfinitePast();  // when it last waited without a limit
   absl::Time waits_since_ = absl::InfiniteFuture(), told_ = absl::InfinitePast();
 
   std::unique_ptr<OnceStore> store_;

@@ -101,6 +101,16 @@ class TcpLinks final : public Links {
     return KnockAt(HostOf(other), other.port) == PortState::kClosed;
   }
 
+  std::vector<bool> Reach(const std::vector<std::string>& addresses,
+                          const std::function<bool()>& goes_on) override {
+    std::vector<SiteAddress> ports;
+    for (const std::string& address : addresses) {
+      const LinkAddress other(address);
+      ports.push_back({HostOf(other), other.port});
+    }
+    return ConnectToAll(ports, goes_on);
+  }
+
   std::string HostOf(const LinkAddress& other) const {
     const LinkAddress own(address_);
     if (other.host != own.host || other.machine != own.machine) return Choose(other);

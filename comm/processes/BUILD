@@ -56,7 +56,7 @@ starling_test(name = "rendezvous_test", deps = [":lost_lead", ":rendezvous", "//
 
 starling_library(name = "key_check", deps = [":knock", ":network"])
 
-starling_library(name = "knock", deps = [":names", ":sockets", "//third_party/zeromq"])
+starling_library(name = "knock", deps = [":names", ":network", ":sockets", "//third_party/zeromq"])
 
 starling_library(
     name = "link_probe",

@@ -32,6 +32,22 @@ struct Door {
   }
 };
 
+// Both return an errno, which is 0 once the connection stands.
+int BeginToConnect(int connection, const std::string& address, int port) {
+  sockaddr_in to{};
+  to.sin_family = AF_INET;
+  to.sin_port = htons(static_cast<uint16_t>(port));
+  inet_pton(AF_INET, address.c_str(), &to.sin_addr);
+  return connect(connection, reinterpret_cast<sockaddr*>(&to), sizeof(to)) == 0 ? 0 : errno;
+}
+
+int ErrorOfConnection(int connection) {
+  int error = 0;
+  socklen_t size = sizeof(error);
+  getsockopt(connection, SOL_SOCKET, SO_ERROR, &error, &size);
+  return error;
+}
+
 // Reads ZeroMQ's greeting (https://rfc.zeromq.org/spec/23), which names the mechanism in clear.
 // Returns kOtherKeys for any listener that asks for keys.
 PortState Greet(const Door& door) {
@@ -46,15 +62,10 @@ PortState Greet(const Door& door) {
     }
     return false;
   };
-  sockaddr_in to{};
-  to.sin_family = AF_INET;
-  to.sin_port = htons(static_cast<uint16_t>(door.port));
-  inet_pton(AF_INET, door.address.c_str(), &to.sin_addr);
-  int error = connect(connection, reinterpret_cast<sockaddr*>(&to), sizeof(to)) == 0 ? 0 : errno;
+  int error = BeginToConnect(connection, door.address, door.port);
   if (error == EINPROGRESS) {
     if (!await(POLLOUT)) return PortState::kNoAnswer;
-    socklen_t size = sizeof(error);
-    getsockopt(connection, SOL_SOCKET, SO_ERROR, &error, &size);
+    error = ErrorOfConnection(connection);
   }
   if (error != 0) return error == ECONNREFUSED ? PortState::kClosed : PortState::kNoAnswer;
 
@@ -113,6 +124,31 @@ PortState Knock(const std::string& host, int port, const std::string& secret,
     if (state == PortState::kOtherKeys) state = Greet(door);
   }
   return state;
+}
+
+std::vector<bool> ConnectToAll(const std::vector<SiteAddress>& ports,
+                               const std::function<bool()>& goes_on) {
+  std::vector<pollfd> items;
+  std::vector<int> errors;
+  for (const SiteAddress& port : ports) {
+    const auto address = NumericAddress(port.host);
+    const int connection = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+    items.push_back({connection, POLLOUT, 0});
+    errors.push_back(connection < 0 ? 0
+                     : address.ok() ? BeginToConnect(connection, *address, port.port)
+                                    : EHOSTUNREACH);
+  }
+  std::vector<bool> are_open(ports.size());
+  for (size_t i = 0; i < ports.size(); ++i) {
+    for (bool waits = true; waits && errors[i] == EINPROGRESS;) {
+      waits = goes_on();
+      if (poll(&items[i], 1, waits ? kPollMilliseconds : 0) > 0)
+        errors[i] = ErrorOfConnection(items[i].fd);
+    }
+    are_open[i] = errors[i] == 0;
+    if (items[i].fd >= 0) close(items[i].fd);
+  }
+  return are_open;
 }
 
 }  // namespace starling

@@ -3,9 +3,12 @@
 #define COMM_PROCESSES_KNOCK_H_
 
 #include <atomic>
+#include <functional>
 #include <string>
+#include <vector>
 
 #include "absl/time/time.h"
+#include "comm/processes/network.h"
 
 namespace starling {
 
@@ -23,6 +26,11 @@ enum class PortState {
 // `patience`. Returns kNoAnswer soon after `*stop`, if given, becomes true.
 PortState Knock(const std::string& host, int port, const std::string& secret,
                 absl::Duration patience, const std::atomic<bool>* stop = nullptr);
+
+// Dials all ports at once, and returns for each whether it has accepted while `goes_on` allowed. A
+// port counts as open if this process lacks a descriptor to try it.
+std::vector<bool> ConnectToAll(const std::vector<SiteAddress>& ports,
+                               const std::function<bool()>& goes_on);
 
 }  // namespace starling
 

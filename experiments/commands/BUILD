@@ -89,11 +89,14 @@ starling_library(
     alwayslink = True,
     deps = [
         ":commands",
+        "//comm/live:observer",
         "//core:status",
         "//core/files:file_io",
         "//experiments/sites:embedded_process",
+        "//experiments/sites:once_stores",
         "//experiments/sites:site",
         "//experiments/sites:site_folders",
+        "//experiments/sites:status_report",
         "//experiments/sites/etcd:member_process",
     ],
 )

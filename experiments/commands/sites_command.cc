@@ -1,22 +1,27 @@
-// `starling sites` writes a folder of keys and addresses for each site, and `starling store` runs
-// the member of etcd or the embedded store that such a folder describes.
+// `starling sites` writes a folder of keys and addresses for each site, `starling store` runs
+// the member of etcd or the embedded store that such a folder describes, and `starling status`
+// reads that store.
 #include <algorithm>
 #include <cstdio>
 #include <filesystem>
 #include <string>
 #include <system_error>
+#include <utility>
 #include <vector>
 
 #include "absl/status/statusor.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "comm/live/observer.h"
 #include "core/files/file_io.h"
 #include "core/status.h"
 #include "experiments/commands/commands.h"
 #include "experiments/sites/embedded_process.h"
 #include "experiments/sites/etcd/member_process.h"
+#include "experiments/sites/once_stores.h"
 #include "experiments/sites/site.h"
 #include "experiments/sites/site_folders.h"
+#include "experiments/sites/status_report.h"
 
 namespace starling {
 namespace {
@@ -104,8 +109,44 @@ absl::StatusOr<int> WriteSites(const SitesOptions& options, const Call& call) {
   return 0;
 }
 
+absl::StatusOr<SiteFolder> SiteOfFlag(const std::string& folder) {
+  if (!folder.empty()) return ReadSite(UserPath(folder));
+  return absl::InvalidArgumentError("--site=FOLDER is missing; `starling sites` writes it");
+}
+
+constexpr absl::Duration kTimeToAnswer = absl::Seconds(3);
+
+struct StatusOptions {
+  std::string site;
+  bool json = false;
+
+  void AddTo(Flags* flags) {
+    flags->Add("site", &site, "any site's folder, from `starling sites`");
+    flags->Add("json", &json, "print one JSON object");
+  }
+};
+
+absl::StatusOr<int> PrintStatus(const StatusOptions& options, const Call&) {
+  ASSIGN_OR_RETURN(const SiteFolder site, SiteOfFlag(options.site));
+  ASSIGN_OR_RETURN(auto store, OpenStoreInUse(site));
+  ASSIGN_OR_RETURN(const RunView view, RunObserver(std::move(store)).Look(kTimeToAnswer));
+  std::fputs((options.json ? StatusJson(view) : StatusText(view)).c_str(), stdout);
+  return 0;
+}
+
+absl::StatusOr<int> GiveUp(const SiteFolder& site) {
+  ASSIGN_OR_RETURN(auto store, OpenStoreInUse(site));
+  RunObserver observer(std::move(store));
+  ASSIGN_OR_RETURN(const RunView view, observer.Look(kTimeToAnswer));
+  RETURN_IF_ERROR(observer.GiveUp(view));
+  std::printf(
+      "The run continues from the furthest state at hand, as soon as it has min_workers sites.\n");
+  return 0;
+}
+
 struct StoreOptions {
   std::string site;
+  bool give_up = false;
   MemberOptions member;
 
   void AddTo(Flags* flags) {
@@ -114,14 +155,14 @@ struct StoreOptions {
                "set this etcd member's data aside and rejoin, if they are damaged");
     flags->Add("while_needed", &member.while_needed,
                "end once no site trains, as `train` starts it");
+    flags->Add("give_up", &give_up,
+               "let a run that waits for absent sites resume without them, and exit");
   }
 };
 
 absl::StatusOr<int> RunStoreMember(const StoreOptions& options, const Call&) {
-  if (options.site.empty()) {
-    return absl::InvalidArgumentError("--site=FOLDER is missing; `starling sites` writes it");
-  }
-  ASSIGN_OR_RETURN(const SiteFolder site, ReadSite(UserPath(options.site)));
+  ASSIGN_OR_RETURN(const SiteFolder site, SiteOfFlag(options.site));
+  if (options.give_up) return GiveUp(site);
   if (site.store == kEtcdStore || options.member.replace) {
     RETURN_IF_ERROR(RunMember(site, options.member));
   } else if (site.store == kEmbeddedStore) {
@@ -137,7 +178,11 @@ const bool registered =
     RegisterVerb({"sites", "sites [--out=DIR] [--store=KIND | --add] HOST[:PORT]...",
                   "write keys and addresses for training across sites", "", Verb::kAnyNumber},
                  WriteSites) &&
-    RegisterVerb({"store", "store --site=FOLDER [--replace] [--while_needed]",
+    RegisterVerb({"status", "status --site=FOLDER [--json]",
+                  "show the members, waits and changes of a run across sites",
+                  "the folder is --site=FOLDER"},
+                 PrintStatus) &&
+    RegisterVerb({"store", "store --site=FOLDER [--replace] [--while_needed] [--give_up]",
                   "run a site's store as a service", "the folder is --site=FOLDER"},
                  RunStoreMember);
 

@@ -7,6 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "comm/live/once_directory.h"
+#include "comm/live/rules.h"
 #include "comm/processes/meeting_place.h"
 #include "comm/processes/names.h"
 #include "core/status.h"
@@ -173,7 +174,7 @@ class SiteDeployment final : public Deployment {
                                    "\", and a new run needs another last part of --run_dir")));
     }
     return static_cast<RunStatus>(end.status()) == RunStatus::kDone &&
-           latest_step <= manifest->step && HasSameCourse(*manifest, plan);
+           HasMissedEnd(name, manifest->step, latest_step, !HasSameCourse(*manifest, plan));
   }
 
   absl::Status NoteMissedEnd(const Plan& plan, const std::string& directory, const RunEnd& end,

@@ -6,6 +6,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
+#include "comm/live/rules.h"
 #include "core/events.h"
 #include "core/status.h"
 #include "experiments/fault_tolerance/keep_worker.h"
@@ -85,12 +86,12 @@ absl::StatusOr<ElasticOutcome> TrainThroughFailures(ElasticJob job) {
   const CheckpointDirectory checkpoints(job.place.directory);
   std::vector<int64_t> saved = checkpoints.Steps();
   int tries = 0;  // since the last checkpoint
+  std::optional<RetryPauses> pauses(std::in_place);
   absl::Duration pause;
   for (;;) {
     job.stopper->set_can_end_now(true);
     if (job.stopper->requested()) return ElasticOutcome{std::nullopt, job.stopper->ExitCode()};
     absl::SleepFor(pause);
-    const absl::Time begin = absl::Now();
     absl::Status why;
     ASSIGN_OR_RETURN(std::optional<ElasticOutcome> outcome, TryToTrain(&job, is_live, &why));
     if (outcome) return *std::move(outcome);
@@ -103,10 +104,8 @@ absl::StatusOr<ElasticOutcome> TrainThroughFailures(ElasticJob job) {
       WriteFailure(*job.plan(), failure, job.place.directory);
       return failure;
     }
-    // A worker that cannot reach a member holds up all of them with each try.
-    const bool is_soon = is_live ? absl::Now() - begin < absl::Minutes(1) : tries > 2;
-    pause = is_soon ? std::min(2 * pause + absl::Milliseconds(500), absl::Minutes(1))
-                    : absl::ZeroDuration();
+    if (!is_live && tries <= 2) pauses.emplace();  // There all start again at each change.
+    pause = pauses->AfterFailure(absl::Now());
   }
 }
 

@@ -185,8 +185,17 @@ absl::Status RestartingParticipant::GoToCheckpoint(ProcessGroup* group) {
 
 absl::StatusOr<TrainedState> RestartingParticipant::Train(Communicator* comm) {
   // Any change of the store's members ends this part, after a checkpoint if all are still there.
-  const Repeater watch([this] {
-    if (session_->roster()->Now().change == entry_) return absl::Milliseconds(200);
+  const auto only_refuses = [](const live::Entry& entry) {
+    return !entry.closed_port().empty() && !entry.starts_run() && entry.change().lost().empty() &&
+           entry.change().join().empty();
+  };
+  const Repeater watch([&, seen = entry_]() mutable {
+    Roster* const roster = session_->roster();
+    const int64_t latest = roster->Now().change;
+    while (seen < latest && roster->LastStart() == entry_ &&
+           only_refuses(roster->EntryOf(seen + 1)))
+      ++seen;
+    if (seen == latest) return absl::Milliseconds(200);
     monitor_->RequestStop(StopReason::kNextEra);
     return absl::InfiniteDuration();
   });

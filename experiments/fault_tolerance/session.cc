@@ -2,11 +2,9 @@
 
 #include <algorithm>
 #include <cstdio>
-#include <numeric>
 #include <utility>
 #include <vector>
 
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/time/clock.h"
@@ -24,30 +22,6 @@ namespace starling {
 namespace {
 
 constexpr char kEndWord[] = "end";
-
-// Keeps the changes of `train` apart from those of loops, whose sites may have the same store.
-class TrainStore final : public OnceStore {
- public:
-  explicit TrainStore(std::unique_ptr<OnceStore> store) : store_(std::move(store)) {}
-
-  void Listen(Listener listener) override {
-    listener.on_keys = [on_keys = std::move(listener.on_keys)](const StoreKeys& all) {
-      StoreKeys own;
-      for (const auto& [key, value] : all) {
-        if (absl::StartsWith(key, kPrefix)) own.emplace(key.substr(kPrefix.size()), value);
-      }
-      on_keys(own);
-    };
-    store_->Listen(std::move(listener));
-  }
-  void Put(const std::string& key, const std::string& value) override {
-    store_->Put(absl::StrCat(kPrefix, key), value);
-  }
-
- private:
-  static constexpr absl::string_view kPrefix = "train-";
-  const std::unique_ptr<OnceStore> store_;
-};
 
 std::string MisfitOfNotes(int site, const std::string& bytes, int lead, const std::string& leads) {
   WorkerNote note, other;
@@ -86,12 +60,11 @@ RosterOptions Session::RosterOptionsOfJob() {
     job_->options.progress->Finish();
     std::fprintf(stderr, "%s\n", news.c_str());
   };
-  ChangeRules& rules = options.rules;
-  rules.first_sites.resize(plan.config.workers());
-  std::iota(rules.first_sites.begin(), rules.first_sites.end(), 0);
-  rules.min_workers = job_->min_workers();
+  options.ledger = kTrainLedger;
+  options.run_name = job_->run_name();
+  ChangeRules& rules = options.rules = ChangeRules::OfSites(
+      plan.config.workers(), job_->min_workers(), plan.config.mixing().timeout_seconds());
   rules.silence = network_.silence;
-  rules.timeout = absl::Seconds(plan.config.mixing().timeout_seconds());
   rules.resume_patience = absl::Seconds(5);
   // The plan of private data needs every worker's description.
   if (HasWorkerPlaceholder(plan.config.dataset()) && own_.usable.empty()) {
@@ -99,6 +72,8 @@ RosterOptions Session::RosterOptionsOfJob() {
   }
   rules.has_checkpoints = true;
   rules.furthest_wins = is_live_;
+  // Otherwise an absent worker has no checkpoint that the others would use and lack.
+  rules.awaits_members &= is_live_ && job_->deployment->has_own_disk();
   rules.misfit = MisfitOfNotes;
   // Members change at any step, and a download has no outer step that began after it.
   const auto algorithm = MakePlugin<Algorithm>(plan.config.algorithm(), {}, {});
@@ -125,8 +100,7 @@ absl::Status Session::Open() {
     ASSIGN_OR_RETURN(doorbell_, links->Open(-1, [](int) {}));
     keys_.emplace(&network_);
   }
-  members_ = MakeLiveMembers(RosterOptionsOfJob(), std::make_unique<TrainStore>(std::move(store)),
-                             std::move(links));
+  members_ = MakeLiveMembers(RosterOptionsOfJob(), std::move(store), std::move(links));
   return absl::OkStatus();
 }
 
@@ -240,10 +214,13 @@ absl::Status Session::Look() {
     job_->deployment->SayThatStartWaits(job_->place.directory);
   }
   if (!has_given_up()) return absl::OkStatus();
+  const std::string obstacle = roster()->ObstacleToAdmission();
   return absl::AbortedError(absl::StrCat(
       "worker ", Launch()->rank, " has waited ", absl::FormatDuration(patience_), " for ",
-      !lacks_store ? absl::StrCat("others, as the run needs ", job_->min_workers(), " workers")
-                   : "the store: its sites are down or cut off, or the run has ended",
+      lacks_store ? "the store: its sites are down or cut off, or the run has ended"
+      : !obstacle.empty()
+          ? obstacle
+          : absl::StrCat("others, as the run needs ", job_->min_workers(), " workers"),
       "; start it again to resume from the latest checkpoint"));
 }
 
@@ -256,8 +233,10 @@ void Session::End(RunStatus status, const std::string& summary) {
   if (const std::vector<int64_t> steps = checkpoints.Steps(); !steps.empty()) {
     end.set_manifest(ReadFile(checkpoints.Path(steps[0], kCheckpointManifestFile)).value_or(""));
   }
-  if (status != RunStatus::kInterrupted)
+  if (status != RunStatus::kInterrupted) {
     roster()->Say(roster()->LastStart(), kEndWord, end.SerializeAsString());
+    roster()->NoteEnd();
+  }
   members_->Leave(/*waits=*/true);
 }
 

@@ -85,3 +85,13 @@ starling_test(
     name = "site_folders_test",
     deps = [":site", ":site_folders", "//core/files:file_io", "//core/files:test_files"],
 )
+
+starling_library(
+    name = "status_report",
+    deps = [
+        "//comm/live:change_text",
+        "//comm/live:observer",
+        "//comm/live:rules",
+        "//core/files:json",
+    ],
+)

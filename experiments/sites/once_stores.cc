@@ -1,7 +1,9 @@
 #include "experiments/sites/once_stores.h"
 
 #include <atomic>
+#include <chrono>
 #include <future>
+#include <mutex>
 #include <utility>
 
 #include "absl/strings/escaping.h"
@@ -43,11 +45,16 @@ struct ServedStore final : OnceStore {
   std::unique_ptr<OnceStore> client;
 };
 
+SiteAddress AddressOfServedStore(const SiteFolder& site) {
+  SiteAddress address = site.StoreAddress(0);
+  address.port += kControlPort - kStoreClientPort;
+  return address;
+}
+
 }  // namespace
 
 absl::StatusOr<std::unique_ptr<OnceStore>> OpenStoreOfAllSites(const SiteFolder& site) {
-  SiteAddress address = site.StoreAddress(0);
-  address.port += kControlPort - kStoreClientPort;
+  const SiteAddress address = AddressOfServedStore(site);
   auto store = std::make_unique<ServedStore>();
   if (site.worker == 0) {
     bool serves = false;
@@ -71,6 +78,21 @@ absl::StatusOr<std::unique_ptr<OnceStore>> OpenStoreOfAllSites(const SiteFolder&
   }
   store->client = OpenEmbeddedStore(address, site.network.secret);
   return store;
+}
+
+absl::StatusOr<std::unique_ptr<OnceStore>> OpenStoreInUse(const SiteFolder& site) {
+  const SiteAddress address = AddressOfServedStore(site);
+  // A run with fixed members has another service at that port, so only an answer counts.
+  std::promise<bool> answers;
+  std::once_flag once;
+  const auto say = [&](bool answer) { std::call_once(once, [&] { answers.set_value(answer); }); };
+  std::future<bool> answer = answers.get_future();
+  const auto probe = OpenEmbeddedStore(address, site.network.secret);
+  probe->Listen({[&](const StoreKeys&) { say(true); }, [&](const absl::Status&) { say(false); }});
+  if (answer.wait_for(std::chrono::seconds(10)) == std::future_status::ready && answer.get()) {
+    return OpenEmbeddedStore(address, site.network.secret);
+  }
+  return OpenSiteStore(site, {}, /*may_start=*/false);
 }
 
 std::string SharedStoreFolder(const SiteFolder& site) {

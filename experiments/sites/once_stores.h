@@ -27,6 +27,9 @@ absl::StatusOr<std::unique_ptr<OnceStore>> OpenSiteStore(const SiteFolder& site,
 // at site 0's second port, which that site serves as long as the result lives.
 absl::StatusOr<std::unique_ptr<OnceStore>> OpenStoreOfAllSites(const SiteFolder& site);
 
+// Opens that store if site 0 serves it now, and otherwise the folder's. It starts nothing.
+absl::StatusOr<std::unique_ptr<OnceStore>> OpenStoreInUse(const SiteFolder& site);
+
 // Returns the subfolder of a shared directory that belongs to these sites.
 std::string SharedStoreFolder(const SiteFolder& site);
 

@@ -66,7 +66,6 @@ starling_library(
     deps = [
         ":loop_plan",
         "//comm/live:live_members",
-        "//comm/live:members",
         "//comm/live:tcp_links",
         "//core:status",
         "//experiments/plan:make_plugin",
@@ -140,6 +139,7 @@ starling_library(
         "//core:status",
         "//experiments/sites:site",
         "//python/engine:bindings",
+        "//third_party/protobuf",
         "//third_party/pybind11",
     ],
     alwayslink = True,

@@ -212,6 +212,7 @@ STARLING_BINDINGS(module) {
       .def("mixes", &LoopWorker::mixes)
       .def("steps", &LoopWorker::steps)
       .def("skip_steps", &LoopWorker::SkipSteps)
+      .def("norms", [](const LoopWorker& worker) { return worker.outcome().norms; })
       .def("shares", [](const LoopWorker& worker) { return worker.outcome().shares; })
       .def("rejections", [](const LoopWorker& worker) { return worker.outcome().rejections; })
       .def("logged", &LoopWorker::logged)

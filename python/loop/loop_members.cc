@@ -42,13 +42,13 @@ absl::StatusOr<std::optional<int64_t>> LoopMembers::BeforeStep(int64_t step,
       step, [this](int64_t after) { return BoundaryAfter(after); }, loop);
 }
 
-absl::StatusOr<std::vector<int>> LoopMembers::Sum(Buffer values) {
+absl::StatusOr<std::vector<int>> LoopMembers::Sum(Buffer values, int64_t round) {
   std::vector<int> counted = elastic_.membership().living();
   if (!absl::c_linear_search(counted, between_steps_.rank())) {
     return std::vector<int>{between_steps_.rank()};
   }
   ASSIGN_OR_RETURN(const auto work,
-                   between_steps_.AllReduceSum(counted, {kCollectivesStream}, values, {}));
+                   between_steps_.AllReduceSum(counted, {kCollectivesStream, round}, values, {}));
   RETURN_IF_ERROR(work->Wait());
   for (const int lost : work->lost()) counted.erase(absl::c_find(counted, lost));
   return counted;

@@ -34,7 +34,8 @@ class LoopMembers {
   absl::StatusOr<std::optional<int64_t>> BeforeStep(int64_t step, ElasticWorker::Loop* loop);
 
   // Replaces `values`, on the host, by their sum over the members. Returns those who have counted.
-  absl::StatusOr<std::vector<int>> Sum(Buffer values);
+  // `round` is as for Collective::is_call.
+  absl::StatusOr<std::vector<int>> Sum(Buffer values, int64_t round);
 
  private:
   // Members change where a mixing has just ended, so that nothing is in flight.

@@ -2,6 +2,7 @@
 #include <pybind11/stl.h>
 
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -11,6 +12,7 @@
 
 #include "core/status.h"
 #include "experiments/sites/site.h"
+#include "google/protobuf/text_format.h"
 #include "python/engine/bindings.h"
 #include "python/loop/loop_members.h"
 #include "python/loop/loop_worker.h"
@@ -62,8 +64,33 @@ class PythonHandOver final : public ElasticWorker::Loop {
   const py::handle loop_;
 };
 
+// A starling._loop.engine._departure.Departure. A signal's handler may raise in any call into
+// Python. Unlike InPython, this lets the engine finish its step then.
+class PythonDeparture {
+ public:
+  explicit PythonDeparture(py::handle departure) : departure_(departure) {}
+
+  absl::Status Call(const std::function<void(py::handle)>& body) {
+    RETURN_IF_ERROR(InPython([&] {
+      try {
+        if (PyErr_CheckSignals() != 0) throw py::error_already_set();
+        body(departure_);
+      } catch (const py::error_already_set& error) {
+        is_interrupted_ = true;
+        departure_.attr("interrupt")(error.value());
+      }
+    }));
+    return is_interrupted_ ? absl::AbortedError("this site was interrupted, and has left the run")
+                           : absl::OkStatus();
+  }
+
+ private:
+  const py::handle departure_;
+  bool is_interrupted_ = false;
+};
+
 std::unique_ptr<LoopMembers> OpenSite(const std::shared_ptr<LoopPlan>& plan, int rank,
-                                      py::handle tell, const py::kwargs& given) {
+                                      py::handle departure, const py::kwargs& given) {
   SiteRequest request;
   request.folder = given["folder"].cast<std::string>();
   request.job = given["job"].cast<std::string>();
@@ -73,11 +100,17 @@ std::unique_ptr<LoopMembers> OpenSite(const std::shared_ptr<LoopPlan>& plan, int
   request.program = given["program"].cast<std::vector<std::string>>();
   request.agreement = given["agreement"].cast<std::map<std::string, std::string>>();
   request.details = given["details"].cast<std::vector<std::string>>();
-  request.tell = [tell](const std::string& text) { InPython([&] { tell(text); }).IgnoreError(); };
-  request.interruption = [] {
-    return InPython([] {
-      if (PyErr_CheckSignals() != 0) throw py::error_already_set();
-    });
+  request.run_name = given["run_name"].cast<std::string>();
+  const auto python = std::make_shared<PythonDeparture>(departure);
+  request.tell = [python](const std::string& text) {
+    python->Call([&](py::handle self) { self.attr("tell")(text); }).IgnoreError();
+  };
+  request.interruption = [python] { return python->Call([](py::handle) {}); };
+  request.wants_to_leave = [python] {
+    bool wants = false;
+    python->Call([&](py::handle self) { wants = self.attr("wants_to_leave")().cast<bool>(); })
+        .IgnoreError();
+    return wants;
   };
   std::unique_ptr<LoopMembers> site;
   InEngine([&]() -> absl::Status {
@@ -142,16 +175,40 @@ STARLING_BINDINGS(module) {
       },
       py::keep_alive<0, 4>());
 
+  py::class_<Roster>(module, "Roster")
+      .def("origin", [](Roster& roster) { return roster.origin().ShortDebugString(); })
+      .def("set_origin",
+           [](Roster& roster, const std::string& text) {
+             live::Origin origin;
+             const bool parses = google::protobuf::TextFormat::ParseFromString(text, &origin);
+             if (parses) roster.SetOrigin(origin);
+             return parses;
+           })
+      .def("has_parted",
+           [](Roster& roster) { return roster.origin().parting() != live::Origin::WITH_RUN; })
+      .def("set_total", &Roster::SetTotal)
+      .def("stop_all", [](Roster& roster) { roster.Wish(1); })
+      .def("do_all_stop", &Roster::IsAnyWishApplied)
+      .def("failure", [](Roster& roster) { return std::string(roster.failure().message()); })
+      .def("waited", [](Roster& roster) { return absl::ToDoubleSeconds(roster.waited()); });
+
   py::class_<LoopMembers>(module, "LoopMembers")
+      .def(
+          "roster",
+          [](LoopMembers& members) {
+            auto* const live = dynamic_cast<LiveMembers*>(members.members());
+            return live == nullptr ? nullptr : live->roster();
+          },
+          py::return_value_policy::reference_internal)
       .def("before_step",
            [](LoopMembers& members, int64_t step, py::handle loop) {
              PythonHandOver hand_over(loop);
              return ValueInEngine([&] { return members.BeforeStep(step, &hand_over); });
            })
       .def("sum",
-           [](LoopMembers& members, uintptr_t address, int64_t count, bool float64) {
+           [](LoopMembers& members, uintptr_t address, int64_t count, bool float64, int64_t round) {
              const Buffer values{MemoryAt(address), count, float64 ? DType::kF64 : DType::kF32};
-             return ValueInEngine([&] { return members.Sum(values); });
+             return ValueInEngine([&] { return members.Sum(values, round); });
            })
       .def("living", [](LoopMembers& members) { return members.elastic()->membership().living(); })
       .def("is_member", [](LoopMembers& members) { return members.members()->IsMember(); })

@@ -1,7 +1,6 @@
 #include "python/loop/site_members.h"
 
 #include <cstdint>
-#include <numeric>
 #include <set>
 #include <utility>
 
@@ -48,8 +47,8 @@ std::string DetailOfOnlyOne(const std::vector<std::string>& details, int site,
 
 }  // namespace
 
-absl::StatusOr<std::unique_ptr<Members>> OpenSiteMembers(const LoopPlan& plan,
-                                                         SiteRequest request) {
+absl::StatusOr<std::unique_ptr<LiveMembers>> OpenSiteMembers(const LoopPlan& plan,
+                                                             SiteRequest request) {
   ASSIGN_OR_RETURN(const SiteFolder site, ReadSite(request.folder));
   const int workers = plan.config.workers();
   if (site.sites() > workers) {
@@ -62,18 +61,17 @@ absl::StatusOr<std::unique_ptr<Members>> OpenSiteMembers(const LoopPlan& plan,
   RosterOptions options;
   options.name = {site.worker, request.job, request.shard};
   options.shards = request.shards;
-  options.rules.first_sites.resize(site.sites());
-  std::iota(options.rules.first_sites.begin(), options.rules.first_sites.end(), 0);
-  options.rules.min_workers = settings.min_workers;
+  options.rules = ChangeRules::OfSites(site.sites(), settings.min_workers,
+                                       plan.config.mixing().timeout_seconds());
   options.rules.interval = plan.config.mixing().every_steps();
   options.rules.catches_up = algorithm->catch_up() != nullptr;
-  options.rules.timeout = absl::Seconds(plan.config.mixing().timeout_seconds());
   if (settings.grace_seconds) options.grace = absl::Seconds(*settings.grace_seconds);
   options.gossips = plan.facts.needs_topology;
   options.agreement = std::move(request.agreement);
   options.agreement["min_workers"] = absl::StrCat(settings.min_workers);
   options.agreement["workers, which with a topology is by default the number of sites"] =
       absl::StrCat(workers);
+  options.agreement["run_name"] = options.run_name = request.run_name;
   if (request.shard == 0) {  // The decision reads no other's note.
     for (const std::string& detail : request.details) options.note += MarkOfDetail(detail);
   }
@@ -82,6 +80,8 @@ absl::StatusOr<std::unique_ptr<Members>> OpenSiteMembers(const LoopPlan& plan,
   };
   options.tell = std::move(request.tell);
   options.interruption = std::move(request.interruption);
+  options.wants_to_leave = std::move(request.wants_to_leave);
+  options.finishes_step = true;
 
   TcpLinkOptions link;
   link.process = site.worker * request.shards + request.shard;

@@ -10,7 +10,7 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
-#include "comm/live/members.h"
+#include "comm/live/live_members.h"
 #include "python/loop/loop_plan.h"
 
 namespace starling {
@@ -29,10 +29,13 @@ struct SiteRequest {
   std::map<std::string, std::string> agreement;
   std::function<void(const std::string&)> tell;
   std::function<absl::Status()> interruption;
+  std::function<bool()> wants_to_leave;
+  std::string run_name;
 };
 
 // Waits for no other site. Returns INVALID_ARGUMENT if the folder does not fit the plan.
-absl::StatusOr<std::unique_ptr<Members>> OpenSiteMembers(const LoopPlan& plan, SiteRequest request);
+absl::StatusOr<std::unique_ptr<LiveMembers>> OpenSiteMembers(const LoopPlan& plan,
+                                                             SiteRequest request);
 
 }  // namespace starling
 

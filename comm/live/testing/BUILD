@@ -41,3 +41,16 @@ starling_library(
         "//third_party/gtest",
     ],
 )
+
+starling_library(
+    name = "summing_loop",
+    srcs = [],
+    deps = [
+        ":test_sites",
+        "//comm/live:member_communicator",
+        "//core:layout",
+        "//core:state",
+        "//core:status",
+        "//third_party/gtest",
+    ],
+)

@@ -26,6 +26,7 @@ struct MemoryNetwork::Line : std::enable_shared_from_this<Line> {
   Courier* const courier;
   Mailbox mailbox;
   std::atomic<bool> is_cut = false;
+  std::atomic<uint64_t> unreached = 0;        // a bit for each process
   std::vector<std::weak_ptr<Line>> watchers;  // guarded by the network's mutex
 
   std::mutex calling;
@@ -61,7 +62,8 @@ class MemoryNetwork::Socket final : public LiveLink {
     const std::lock_guard<std::mutex> lock(network_->mutex_);
     for (const int process : watched) {
       const std::shared_ptr<Line>& peer = network_->hosts_.at(addresses[process]).line;
-      if (peer->is_cut || peer->change != line_->change) {
+      if (peer->is_cut || peer->change != line_->change ||
+          network_->blocked_.count({line_->process, process}) > 0) {
         TellLoss(peer, line_);
       } else {
         peers_[process] = peer;
@@ -84,6 +86,7 @@ class MemoryNetwork::Socket final : public LiveLink {
   void Transmit(Send send) {
     const std::shared_ptr<Line>& peer = peers_[send.to];
     if (line_->is_cut || !life_->MaySend() || peer == nullptr) return;
+    if ((line_->unreached >> send.to & 1) != 0) return;
     const auto* const begin = static_cast<const char*>(send.data.data);
     const auto bytes = std::make_shared<std::vector<char>>(begin, begin + send.data.bytes());
     send.data.data = bytes->data();
@@ -144,6 +147,18 @@ class MemoryNetwork::Port final : public Links {
     return network_->hosts_.at(address).life->is_over;
   }
 
+  std::vector<bool> Reach(const std::vector<std::string>& addresses,
+                          const std::function<bool()>&) override {
+    const std::lock_guard<std::mutex> lock(network_->mutex_);
+    std::vector<bool> are_open;
+    for (const std::string& address : addresses) {
+      const Host& host = network_->hosts_.at(address);
+      are_open.push_back(!host.life->is_over &&
+                         network_->blocked_.count({process_, host.process}) == 0);
+    }
+    return are_open;
+  }
+
  private:
   MemoryNetwork* const network_;
   const std::string address_;
@@ -154,8 +169,36 @@ class MemoryNetwork::Port final : public Links {
 std::unique_ptr<Links> MemoryNetwork::Attach(const std::string& address, int process, int processes,
                                              ProcessLife* life, Courier* courier) {
   const std::lock_guard<std::mutex> lock(mutex_);
-  hosts_[address].life = life;
+  hosts_[address] = {process, life, nullptr};
   return std::make_unique<Port>(this, address, process, processes, courier);
+}
+
+void MemoryNetwork::Block(int from, int to) {
+  const std::lock_guard<std::mutex> lock(mutex_);
+  blocked_.emplace(from, to);
+  for (const auto& [address, host] : hosts_) {
+    if (host.process != to || host.line == nullptr) continue;
+    for (const auto& weak : host.line->watchers) {
+      const auto watcher = weak.lock();
+      if (watcher == nullptr || watcher->process != from) continue;
+      watcher->unreached |= uint64_t{1} << to;
+      TellLoss(host.line, watcher);
+    }
+  }
+}
+
+void MemoryNetwork::Heal() {
+  const std::lock_guard<std::mutex> lock(mutex_);
+  blocked_.clear();
+}
+
+void MemoryNetwork::Silence(const std::string& address) {
+  const std::lock_guard<std::mutex> lock(mutex_);
+  const std::shared_ptr<Line>& line = hosts_.at(address).line;
+  if (line == nullptr) return;
+  for (const auto& weak : line->watchers) {
+    if (const auto watcher = weak.lock()) TellLoss(line, watcher);
+  }
 }
 
 void MemoryNetwork::Kill(const std::string& address) {

@@ -5,7 +5,9 @@
 #include <map>
 #include <memory>
 #include <mutex>
+#include <set>
 #include <string>
+#include <utility>
 
 #include "comm/live/link.h"
 #include "comm/live/testing/courier.h"
@@ -25,11 +27,19 @@ class MemoryNetwork {
   // Ends the life of the process at `address`, and closes its port.
   void Kill(const std::string& address);
 
+  // Process `from` loses its connection to `to`, and gets no new one until all is healed.
+  void Block(int from, int to);
+  void Heal();
+
+  // Tells those who watch the process at `address` that its heartbeats are missing.
+  void Silence(const std::string& address);
+
  private:
   class Port;
   class Socket;
   struct Line;
   struct Host {
+    int process = 0;
     ProcessLife* life = nullptr;
     std::shared_ptr<Line> line;  // of its latest link
   };
@@ -41,6 +51,7 @@ class MemoryNetwork {
   const bool loses_mail_;
   std::mutex mutex_;
   std::map<std::string, Host> hosts_;
+  std::set<std::pair<int, int>> blocked_;
 };
 
 }  // namespace starling

@@ -1,5 +1,6 @@
 #include "comm/live/testing/memory_store.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "absl/status/status.h"
@@ -19,7 +20,10 @@ class MemoryStore::Client final : public OnceStore {
     const std::lock_guard<std::mutex> lock(store_->mutex_);
     listener_ = std::move(listener);
     store_->listening_[life_] = this;
-    Tell(store_->keys_);
+    const StoreKeys& all = store_->keys_;
+    const StoreKeys first = listener_.ledger ? RecentKeys(all, *listener_.ledger) : all;
+    store_->largest_reading_ = std::max(store_->largest_reading_, first.size());
+    Tell(first);
   }
 
   void Put(const std::string& key, const std::string& value) override {
@@ -69,6 +73,11 @@ std::vector<std::string> MemoryStore::names() {
   names.reserve(keys_.size());
   for (const auto& [name, value] : keys_) names.push_back(name);
   return names;
+}
+
+size_t MemoryStore::largest_reading() {
+  const std::lock_guard<std::mutex> lock(mutex_);
+  return largest_reading_;
 }
 
 int64_t MemoryStore::requests() {

@@ -25,6 +25,7 @@ class MemoryStore {
 
   int64_t requests();  // to write, so far
   std::vector<std::string> names();
+  size_t largest_reading();  // the most keys that a client has begun with
 
  private:
   class Client;
@@ -35,6 +36,7 @@ class MemoryStore {
   StoreKeys keys_, waiting_;
   std::map<const ProcessLife*, Client*> listening_;
   bool is_away_ = false;
+  size_t largest_reading_ = 0;
   int64_t requests_ = 0;
 };
 

@@ -26,6 +26,8 @@ RosterOptions TestSites::Options(std::vector<int> first_sites, int shards) {
   options.rules.first_sites = std::move(first_sites);
   options.rules.silence = options.rules.start_patience = options.rules.timeout;
   options.rules.between_knocks = absl::Milliseconds(5);
+  options.rules.first_pause = absl::Milliseconds(1);
+  options.rules.long_wait = absl::Milliseconds(50);
   return options;
 }
 
@@ -49,7 +51,7 @@ TestSites::~TestSites() {
 
 void TestSites::Start(int site, std::optional<PlannedDeath> death) {
   const std::lock_guard<std::mutex> lock(mutex_);
-  const std::string name = absl::StrCat("job", 100 + jobs_.size());
+  const std::string name = absl::StrCat("job", 10000 + jobs_.size());
   TestJob* const job = latest_[site] = &jobs_.emplace_back(site, name, options_.shards);
   job->death = death;
   job->writes_before = store_.requests();
@@ -115,8 +117,29 @@ void TestSites::Plan(int site, PlannedDeath death) {
   latest_.at(site)->writes_before = store_.requests();
 }
 
-void TestSites::BeforeMessage(TestJob* job, int shard) {
+void TestSites::Freeze(int site) {
   const std::lock_guard<std::mutex> lock(mutex_);
+  latest_.at(site)->is_frozen = true;
+  for (int shard = 0; shard < options_.shards; ++shard)
+    network_.Silence(AddressOf(job(site), shard));
+}
+
+void TestSites::Block(int from, int to) {
+  const int shards = options_.shards;
+  for (int shard = 0; shard < shards; ++shard)
+    network_.Block(from * shards + shard, to * shards + shard);
+}
+
+void TestSites::Heal() {
+  const std::lock_guard<std::mutex> lock(mutex_);
+  network_.Heal();
+  for (TestJob& job : jobs_) job.is_frozen = false;
+  news_.notify_all();
+}
+
+void TestSites::BeforeMessage(TestJob* job, int shard) {
+  std::unique_lock<std::mutex> lock(mutex_);
+  news_.wait(lock, [&] { return !job->is_frozen || job->is_killed; });
   if (!job->death || (job->death->in_change && store_.requests() == job->writes_before)) return;
   if (job->death->message-- != 0) return;
   if (job->death->is_whole) return KillJob(job);

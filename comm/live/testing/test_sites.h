@@ -70,7 +70,7 @@ struct TestJob {
   const std::string name;
   std::deque<Shard> shards;
   ShardSum sum;
-  bool is_killed = false;
+  bool is_killed = false, is_frozen = false;
   int64_t end = std::numeric_limits<int64_t>::max();  // the first step that it does not make
   int64_t asked = 0;                                  // the latest step that it has gone on to
   std::optional<PlannedDeath> death;
@@ -94,6 +94,11 @@ class TestSites {
   void Kill(int site);
   void Plan(int site, PlannedDeath death);
 
+  // A frozen job sends nothing, neither to its peers nor to the store. Heal ends both faults.
+  void Freeze(int site);
+  void Block(int from, int to);
+  void Heal();
+
   // Lets it end its loop after the step that it is making.
   void EndEarly(int site);
 
@@ -108,6 +113,7 @@ class TestSites {
   bool Finish();
 
   MemoryStore* store() { return &store_; }
+  std::unique_ptr<OnceStore> ConnectToStore() { return store_.Connect(&outsider_, &courier_); }
 
   // Only within Await, or after Finish.
   const std::deque<TestJob>& jobs() const { return jobs_; }
@@ -128,6 +134,7 @@ class TestSites {
   std::condition_variable news_;
   std::deque<TestJob> jobs_;
   std::map<int, TestJob*> latest_;
+  ProcessLife outsider_{[] {}};
   MemoryStore store_;
   MemoryNetwork network_;
   Courier courier_;

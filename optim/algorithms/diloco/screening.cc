@@ -46,6 +46,10 @@ absl::StatusOr<Screened> Screen(const Worker& worker, absl::Span<const int> memb
                                 uint16_t stream, int64_t round, Contribution own,
                                 const Screening& rules) {
   ASSIGN_OR_RETURN(Contributions all, GatherContributions(worker, members, {stream, round}, own));
+  if (worker.outcome != nullptr) {
+    worker.outcome->norms.assign(worker.count, -1);
+    for (const auto& [rank, one] : all) worker.outcome->norms[rank] = one.norm;
+  }
   if (std::none_of(all.begin(), all.end(), [](const auto& one) { return one.second.tokens > 0; })) {
     for (auto& [rank, one] : all) one.tokens = 1;
   }

@@ -63,6 +63,7 @@ class DataParallel(Face, _torch_internals.DdpInName):
         group: The ProcessGroup or DeviceMesh of the processes that form one worker. They run DDP
             among themselves, unless `fully_shard` has sharded the module over them.
         site: As for `starling.Optimizer`. The model then has one optimizer.
+        run_name: As for `starling.Optimizer`.
         offload: As for `starling.Optimizer`.
         in_backward: As for `starling.Optimizer`.
         deterministic: As for `starling.Optimizer`.
@@ -86,6 +87,7 @@ class DataParallel(Face, _torch_internals.DdpInName):
         set: _config.Overrides | None = None,
         group: Any = None,
         site: str | os.PathLike[str] | None = None,
+        run_name: str | None = None,
         offload: bool | None = None,
         in_backward: bool = False,
         deterministic: bool = False,
@@ -132,6 +134,7 @@ class DataParallel(Face, _torch_internals.DdpInName):
             group,
             among,
             site=site,
+            run_name=run_name,
             offload=offload,
             in_backward=in_backward,
             deterministic=deterministic,

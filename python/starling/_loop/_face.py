@@ -2,7 +2,7 @@
 
 import contextlib
 import os
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 
 import torch
@@ -39,18 +39,30 @@ class Trainings:
         for training in self._running:
             training.mode.skip()
 
-    def should_stop(self, requested: bool) -> bool:
+    def should_stop(self, requested: object, all_sites: bool) -> bool:
+        self.base.session.check_usable()
+        asks = bool(requested() if callable(requested) else requested)
+        site = self.first.session.membership
+        if site is None or site.roster is None or not site.has_joined:
+            is_due = self._stops_job(asks)
+        elif not (is_due := site.roster.do_all_stop()):
+            site.departure.on_should_stop(requested)
+            if asks and all_sites:
+                site.roster.stop_all()
+            if is_due := self._stops_job((asks and not all_sites) or site.departure.has_left):
+                site.departure.ask()
+        for training in self._running if is_due else ():
+            training.after_stop()
+        return is_due
+
+    def _stops_job(self, requested: bool) -> bool:
         session = self.base.session
-        session.check_usable()
         if self._stop is None:
             self._stop = Stop(session.team, session.facts.timeout)
             self.base.on_close(self._stop.close)
         steps = self._steps()
         is_common = session.facts.sync_seconds is None or steps % session.facts.every_steps == 0
-        is_due = self._stop.is_due(requested, steps, is_common)
-        for training in self._running if is_due else ():
-            training.after_stop()
-        return is_due
+        return self._stop.is_due(requested, steps, is_common)
 
     def _steps(self) -> int:
         return sum(training.stepper.steps for training in self._running)
@@ -115,7 +127,9 @@ class Face:
         """Adds to this process's weight in DiLoCo's next outer step. Call it before `step`."""
         self._own.add_tokens(tokens)
 
-    def should_stop(self, requested: bool = False) -> bool:
+    def should_stop(
+        self, requested: bool | Callable[[], object] = False, *, all_sites: bool = False
+    ) -> bool:
         """Returns True in all processes after the same step, once any of them has asked to stop.
 
         That step is the furthest that a worker has begun, or with `train.sync_seconds` the last of
@@ -124,8 +138,11 @@ class Face:
 
         Args:
             requested: Whether this process wants to stop, as after a signal or for early stopping.
+                With `site`, a function is also asked while the site waits for others.
+            all_sites: With `site`, a request stops all sites in the step after their next mixing.
+                Otherwise only this site stops, and the others continue.
         """
-        return self._own.should_stop(bool(requested))
+        return self._own.should_stop(requested, all_sites)
 
     @contextlib.contextmanager
     def averaged(self) -> Iterator[torch.nn.Module]:
@@ -205,6 +222,23 @@ class Face:
     def bytes_sent(self) -> int:
         """The payload that this process has sent for training so far, without buffers."""
         return self._own.bytes_sent
+
+    def metrics(self) -> dict[str, float]:
+        """Returns a flat dict for an experiment tracker. It waits for no other process.
+
+        It has the number of `members` and `bytes_sent`, and with `site` also `is_member` and the
+        `waiting_seconds` so far. For each worker N of the last average, `weight/N` is its weight,
+        and `norm/N` the norm of its pseudo-gradient, if the outer step has exchanged those.
+        """
+        first, weights = self._own.first, self.contributions
+        values: dict[str, float] = {"members": len(self.members), "bytes_sent": self.bytes_sent}
+        if (site := first.session.membership) and site.roster:
+            values["is_member"] = int(not site.has_been_dropped)
+            values["waiting_seconds"] = site.roster.waited()
+        norms = [] if first.is_waiting else first.session.engine.norms()
+        known = {worker: norm for worker, norm in enumerate(norms) if norm != -1}
+        values |= {f"weight/{worker}": weights.get(worker, 0.0) for worker in known | weights}
+        return values | {f"norm/{worker}": norm for worker, norm in known.items()}
 
     def close(self) -> None:
         """Waits for exchanges in flight, lets go of the model, and frees the process groups.

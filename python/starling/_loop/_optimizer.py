@@ -52,6 +52,7 @@ class Optimizer(Face, _torch_internals.Unscaling):
             FSDP2 among themselves. Without it each process is a worker.
         site: A folder of `starling sites`. The whole job is then one worker of a run across sites,
             which may die, return and join. The loop must go over `steps`.
+        run_name: The name of that run, equal at all sites. It tells a new run from a restart.
         offload: Keeps the outer step's anchor, momentum and error feedback in host memory, and
             makes that step on the CPU. It is the default with `site`.
         in_backward: Updates and sends each bucket as soon as its gradient is complete. Gradients
@@ -90,6 +91,7 @@ class Optimizer(Face, _torch_internals.Unscaling):
         set: _config.Overrides | None = None,
         group: Any = None,
         site: str | os.PathLike[str] | None = None,
+        run_name: str | None = None,
         offload: bool | None = None,
         in_backward: bool = False,
         deterministic: bool = False,
@@ -103,6 +105,7 @@ class Optimizer(Face, _torch_internals.Unscaling):
             set,
             _membership.group_of(model, group, site),
             site=site,
+            run_name=run_name,
             offload=offload,
             in_backward=in_backward,
             deterministic=deterministic,

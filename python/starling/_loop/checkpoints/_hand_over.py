@@ -130,6 +130,7 @@ class HandOver:
         self._stepper, self._session = stepper, stepper.session
         self._plain, self._share, self._has_read = plain, share, False
         self._steps, self._has_warned = 0, False
+        self.is_downloading = False  # The state is partly this site's, and partly its donor's.
 
     def after_step(self) -> None:
         """Warns, after ever rarer steps, of a state that no joiner could take."""
@@ -158,13 +159,14 @@ class HandOver:
             session.parameters.read()
             stepper.enter(Phase.IDLE)
         if anew:
+            self.is_downloading = True
             stepper.restart()
         return session.engine
 
     def end(self) -> None:
         """Gives the model what was downloaded."""
         if self._has_read:
-            self._has_read = False
+            self._has_read = self.is_downloading = False
             self._session.parameters.write()
 
     def _frozen(self) -> list[torch.Tensor]:

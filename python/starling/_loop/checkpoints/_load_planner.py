@@ -13,6 +13,7 @@ from typing import Any
 import torch
 
 KEY = "starling"
+ORIGIN = "origin"  # a state's run and its place there, which only sites record
 _Path = tuple[str | int, ...]
 
 
@@ -43,6 +44,8 @@ class _Template:
         for path in in_groups:
             if self._stored_below(path):
                 self._drop_absent_parts(path, levels=2)  # shards and workers
+                if ".".join(map(str, (*path, ORIGIN))) not in self._stored:
+                    self._drop((*path, ORIGIN))
             else:
                 self._drop(path)
                 self._take_record((*path[:-3], KEY))

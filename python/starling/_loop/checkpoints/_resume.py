@@ -170,6 +170,8 @@ def load(
     if session.membership is not None and not session.facts.has_topology:
         record = {**record, "workers": session.facts.workers}  # It is only an upper bound.
     loaded = _check(session, renewal, record)
+    if session.roster and not session.roster.set_origin(str(record.get(_saved_state.ORIGIN, ""))):
+        raise ConfigError("the state is damaged: its origin cannot be read")
     loss = _loss(stepper, record)
     if "sum_of_moments" in record and not session.parameters.sharded:
         moments = _saved_state.sum_of_moments(plain)

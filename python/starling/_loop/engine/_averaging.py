@@ -6,7 +6,10 @@ from typing import NamedTuple
 
 import torch
 
+from starling import _warnings
 from starling._comm import _wire
+from starling._errors import RunError
+from starling._loop.engine import _engine_state
 from starling._loop.engine._renewal import Renewal
 from starling._loop.engine._session import Session
 from starling._loop.engine._stepper import Phase, Stepper
@@ -26,7 +29,35 @@ def _meet(stepper: Stepper, renewal: Renewal) -> None:
     stepper.meet(_wire.AVERAGED, in_same_step=not stepper.session.options.legacy)
 
 
-def _replace(session: Session) -> None:
+def _has_model_of_run(stepper: Stepper) -> bool:
+    """Returns whether the average is known to be this site's own model."""
+    session, x = stepper.session, stepper.session.parameters.x
+    if session.roster is not None and session.roster.has_parted():
+        return False
+    if session.facts.workers_are_equal:
+        return True
+    anchor = stepper.entries().get(_engine_state.ANCHOR)
+    return isinstance(anchor, torch.Tensor) and torch.equal(anchor, x.to(anchor.device))
+
+
+def _check_that_others_counted(stepper: Stepper) -> None:
+    site = stepper.session.membership
+    if site is None or site.roster is None:
+        return
+    departure = site.departure
+    departure.raise_interruption()
+    if not (site.was_alone if site.has_joined else stepper.steps) or _has_model_of_run(stepper):
+        return
+    why = "it was late or out of reach" if site.has_joined else "it joins them only in steps()"
+    text = f"the average is this site's own model, without the other sites: {site.failure or why}"
+    # Inside the loop it can join again, and one that stops has to save what it has.
+    if site.has_joined and not (departure.is_in_loop or departure.is_asked or departure.has_left):
+        raise RunError(text)
+    _warnings.warn(text)
+
+
+def _replace(stepper: Stepper) -> None:
+    session = stepper.session
     parameters, wire = session.parameters, session.wire
     with session.failing():
         if not session.facts.workers_are_equal:
@@ -35,6 +66,7 @@ def _replace(session: Session) -> None:
             parameters.write()
         session.buffers.average(wire)
         wire.settle()
+    _check_that_others_counted(stepper)
 
 
 def _is_g_free(stepper: Stepper) -> bool:
@@ -47,7 +79,7 @@ def _is_g_free(stepper: Stepper) -> bool:
 def average(stepper: Stepper, renewal: Renewal) -> None:
     if not stepper.is_average:
         _meet(stepper, renewal)
-        _replace(stepper.session)
+        _replace(stepper)
         stepper.set_average(True)
 
 
@@ -70,7 +102,7 @@ def averaged(stepper: Stepper, renewal: Renewal) -> Iterator[OwnModel | None]:
     own = OwnModel(kept, buffers, stepper.phase)
     stepper.enter(Phase.AVERAGED)
     try:
-        _replace(session)
+        _replace(stepper)
         yield own
     finally:
         stepper.enter(own.phase)

@@ -39,6 +39,7 @@ class Options:
     find_unused_parameters: bool = False
     legacy: bool = False
     site: str | os.PathLike[str] | None = None
+    run_name: str | None = None
     offload: bool | None = None
     is_module: bool = False  # A DataParallel tells of forward passes, and the model holds weights.
     gradients_only: bool = False  # The script's optimizers step by themselves, as with DDP.
@@ -120,6 +121,8 @@ def learning_rate(group: dict[str, Any]) -> float:
 
 def _place(team: Team, options: Options) -> tuple[int, int]:
     """Returns this worker's rank, and how many sites its folder lists."""
+    if not isinstance(options.run_name, str | None):
+        raise ConfigError(f"run_name is a text, not {options.run_name!r}")
     if options.site is None:
         return team.worker, 0
     if not isinstance(options.site, str | os.PathLike):

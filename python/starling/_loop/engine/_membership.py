@@ -3,7 +3,6 @@
 import ctypes
 import math
 import os
-import sys
 import weakref
 from typing import Any
 
@@ -12,11 +11,11 @@ import torch.distributed as dist
 from torch.nn.parallel import DistributedDataParallel
 
 from starling import _engine, _installation
-from starling._comm import _team, _watchdog
+from starling._comm import _team, _watchdog, _wire
 from starling._comm._lane import Lane
 from starling._comm._team import Team
-from starling._comm._wire import Wire
 from starling._errors import ConfigError, RunError
+from starling._loop.engine._departure import Departure
 from starling._loop.engine._loop_plan import Options, Plan
 from starling._loop.model._parameters import is_sharded
 
@@ -54,9 +53,12 @@ class Membership(Lane):
     def __init__(self, team: Team, options: Options, plan: Plan) -> None:
         self._team, self._options, self._plan = team, options, plan
         self.progress = _watchdog.Progress(team, lambda: None)
+        self.departure = Departure(self.progress)
+        self.roster: _engine.Roster | None = None  # of a site that is open
         self.has_joined = False
+        self.was_alone = False  # in the last call, because the others did not count this site
         self._of_engine: _engine.LoopMembers | None = None
-        self._wire: Wire | None = None  # of a replay
+        self._wire: _wire.Wire | None = None  # of a replay
         self._at_end: tuple[list[int], list[Any]] = [], []  # members and history
 
     def open(self) -> None:
@@ -65,7 +67,9 @@ class Membership(Lane):
         try:
             if self._options.site is None:
                 # A worker that is away waits for as long as the others train without it.
-                self._wire = Wire(team, [], device, math.inf, deterministic=True, in_pieces=False)
+                self._wire = _wire.Wire(
+                    team, [], device, math.inf, deterministic=True, in_pieces=False
+                )
                 self._of_engine = _engine.replay(
                     plan.of_engine, plan.worker, team.position, self._wire
                 )
@@ -83,16 +87,10 @@ class Membership(Lane):
                 f"this job has several machines; on each but the first, set {_HOST} to the name "
                 "at which the other sites reach it"
             )
-        speaks = team.rank == 0
-
-        def tell(text: str) -> None:
-            if speaks:
-                print(f"starling: {text}\n", end="", file=sys.stderr, flush=True)  # one write
-
         self._of_engine = _engine.open_site(
             plan.of_engine,
             plan.worker,
-            tell,
+            self.departure,
             folder=os.fsencode(self._options.site or ""),
             job=f"{team.started:020}{team.token}",
             shard=team.position,
@@ -101,7 +99,9 @@ class Membership(Lane):
             program=[*map(os.fsencode, _installation.command())],
             agreement={what: str(value) for what, value in plan.agreement().items()},
             details=plan.details(),
+            run_name=self._options.run_name or "",
         )
+        self.roster = self._of_engine.roster()
         return plan.worker
 
     @property
@@ -125,19 +125,26 @@ class Membership(Lane):
         return self._options.site is not None and not self.of_engine.is_member()
 
     @property
+    def failure(self) -> str:
+        """Why this site is out of the run for good, or an empty text."""
+        return self.roster.failure() if self.roster else ""
+
+    @property
     def history(self) -> list[Any]:
         return self._of_engine.history() if self._of_engine else self._at_end[1]
 
     def settle(self) -> None:
         pass  # Values have arrived on the host when a wait ends.
 
-    def _sum(self, values: torch.Tensor) -> list[int]:
+    def _sum(self, values: torch.Tensor, round: int = 0) -> list[int]:
         """Returns the members that have counted."""
         if not self.has_joined:
             return [self._plan.worker]
         dtype = torch.float32 if values.dtype == torch.float32 else torch.float64
         staged = values.to("cpu", dtype).contiguous()
-        counted = self.of_engine.sum(staged.data_ptr(), staged.numel(), dtype == torch.float64)
+        is_double = dtype == torch.float64
+        counted = self.of_engine.sum(staged.data_ptr(), staged.numel(), is_double, round)
+        self.was_alone = len(counted) == 1 and self.has_been_dropped
         if staged is not values:
             values.copy_(staged)
         return counted
@@ -153,7 +160,9 @@ class Membership(Lane):
     def meet(self, call: int, *numbers: int) -> list[list[int]]:
         rows = torch.zeros(self._plan.facts.workers, 7, dtype=torch.int64, device="cpu")
         rows[self._plan.worker, : len(numbers)] = torch.tensor(numbers, device="cpu")
-        return [rows[worker, : len(numbers)].tolist() for worker in self._sum(rows.view(-1))]
+        # Stepper.meet gives the steps second. Averages after different steps are different calls.
+        counted = self._sum(rows.view(-1), numbers[1] + 1 if call == _wire.AVERAGED else 0)
+        return [rows[worker, : len(numbers)].tolist() for worker in counted]
 
     def broadcast(self, tensor: torch.Tensor, worker: int = 0) -> None:
         """`worker` counts among the members. If that one is lost, nothing changes."""
@@ -183,6 +192,7 @@ class Membership(Lane):
         finally:
             _open.discard(self)
             self._at_end, self._of_engine = (self.members, self.history), None
+            self.roster = None
             if self._wire is not None:
                 self._wire.close(wait)
                 self._wire = None

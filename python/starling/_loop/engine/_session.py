@@ -119,6 +119,11 @@ class Session:
         before, self._rejections = self._rejections, self.engine.rejections()
         return before != self._rejections
 
+    @property
+    def roster(self) -> _engine.Roster | None:
+        """Is None without site=."""
+        return self.membership.roster if self.membership else None
+
     def check_usable(self) -> None:
         if not self.has_ended and self.wire.has_aborted:
             self.settle()
@@ -209,3 +214,5 @@ class Session:
             self._unhook()
             if self.wire.has_left_garbage:
                 _hooks.refuse_saving(self.model, _UNDEFINED.format(self._failure or "was closed"))
+        if self.membership is not None:
+            self.membership.departure.raise_interruption()

@@ -7,10 +7,11 @@ from typing import Any
 import torch
 
 from starling import _warnings
-from starling._errors import ConfigError, RunError
+from starling._errors import ConfigError, Error, RunError
 from starling._loop.checkpoints._hand_over import HandOver, check_share
 from starling._loop.engine._membership import Membership
 from starling._loop.engine._renewal import Renewal
+from starling._loop.engine._session import Session
 from starling._loop.engine._stepper import Stepper
 from starling._loop.stepping._mode import Mode
 from starling._loop.stepping._pace import Pace
@@ -19,6 +20,37 @@ from starling._loop.stepping._pace import Pace
 def _may_schedule(one: Any) -> bool:
     """Frameworks wrap schedulers in classes of their own."""
     return hasattr(one, "step") or hasattr(one, "get_last_lr")
+
+
+def _next_step(session: Session, membership: Membership, hand_over: HandOver) -> int | None:
+    """A site that is out of the run can still save, unless it was in the middle of a download."""
+    step: int | None = session.engine.steps()
+    failure, departure = None, membership.departure
+    with session.failing(), torch.no_grad():
+        try:
+            step = membership.before_step(session.engine.steps(), hand_over)
+        except Error as error:
+            if hand_over.is_downloading or not membership.failure:
+                departure.raise_interruption()
+                raise
+            failure = error
+        hand_over.end()
+    if failure is not None:
+        membership.hang_up()
+        departure.raise_interruption()
+        if not (membership.has_joined and departure.allows_step_alone()):
+            raise failure
+    return step
+
+
+def _check_end(membership: Membership) -> None:
+    if membership.has_joined and membership.has_been_dropped:
+        why = membership.failure or "this site was late or out of reach in the last steps"
+    elif membership.roster is not None and membership.roster.has_parted():
+        why = "this site has made the last steps of its checkpoint alone"
+    else:
+        return
+    raise RunError(f"{why}, so its model is not the run's; the other sites have that")
 
 
 def steps(
@@ -49,20 +81,20 @@ def steps(
             with session.failing(), torch.no_grad():
                 session.parameters.read()
                 renewal.before_step()
-        while session.engine.steps() < total:
-            with session.failing(), torch.no_grad():
-                step = membership.before_step(session.engine.steps(), hand_over)
-                hand_over.end()
-            if step is None or step >= total:
-                return
-            mode.forget_until(step)
-            yield from iteration(step)
-            hand_over.after_step()
-        if membership.has_joined and membership.has_been_dropped:
-            raise RunError(
-                "this site was late or out of reach in the last steps, so its model is not the "
-                "run's; the other sites have that"
-            )
+        if membership.roster is not None:
+            membership.roster.set_total(math.ceil(total) if total < 2**62 else 0)
+        is_past = session.engine.steps() > total  # as when a script that resumes skips an epoch
+        with membership.departure.in_loop():
+            while session.engine.steps() < total:
+                step = _next_step(session, membership, hand_over)
+                if step is None or step >= total:
+                    return
+                mode.forget_until(step)
+                yield from iteration(step)
+                hand_over.after_step()
+                membership.departure.after_iteration()
+        if not is_past:
+            _check_end(membership)
 
     if session.membership is None:
         return count()

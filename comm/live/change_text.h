@@ -1,0 +1,17 @@
+// Changes of members in words, as sites print them and `starling status` lists them.
+#ifndef COMM_LIVE_CHANGE_TEXT_H_
+#define COMM_LIVE_CHANGE_TEXT_H_
+
+#include <string>
+
+#include "absl/types/span.h"
+#include "comm/live/notes.pb.h"
+
+namespace starling {
+
+std::string SitesText(absl::Span<const int> sites);  // "site 1", or "sites 1, 2"
+std::string ChangeText(const live::Entry& entry);
+
+}  // namespace starling
+
+#endif  // COMM_LIVE_CHANGE_TEXT_H_

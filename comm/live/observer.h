@@ -1,0 +1,56 @@
+// Reads a store from outside its run, for `starling status` and `starling store --give_up`.
+#ifndef COMM_LIVE_OBSERVER_H_
+#define COMM_LIVE_OBSERVER_H_
+
+#include <condition_variable>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <memory>
+#include <mutex>
+#include <string>
+
+#include "absl/status/status.h"
+#include "absl/status/statusor.h"
+#include "absl/time/time.h"
+#include "comm/live/ledger.h"
+#include "comm/live/notes.pb.h"
+#include "comm/live/once_store.h"
+
+namespace starling {
+
+struct RunView {
+  std::string prefix;  // of the ledger's keys
+  Ledger ledger;
+  int64_t changes = 0;                // the number of the page that has no entry yet
+  std::map<int, live::Pulse> pulses;  // of the sites that have answered
+};
+
+// Both calls return UNAVAILABLE if the store does not answer.
+class RunObserver {
+ public:
+  explicit RunObserver(std::unique_ptr<OnceStore> store);
+
+  // Asks the sites where they stand, and gives those that should be running `patience` to answer.
+  // Of the ledgers of loops and of `train` it returns the one in use, or else the one used last.
+  absl::StatusOr<RunView> Look(absl::Duration patience);
+
+  // Lets the sites that wait to start do so. Returns FAILED_PRECONDITION if there are none.
+  absl::Status GiveUp(const RunView& view);
+
+ private:
+  bool Await(absl::Duration patience, const std::function<bool()>& is_done);
+  absl::Status AwaitStore(const std::function<bool()>& is_done);
+  absl::StatusOr<RunView> ViewOf(const std::string& prefix);
+
+  std::mutex mutex_;
+  std::condition_variable news_;
+  StoreKeys keys_;
+  bool has_keys_ = false;
+  std::string trouble_;
+  const std::unique_ptr<OnceStore> store_;  // last, so that its threads end first
+};
+
+}  // namespace starling
+
+#endif  // COMM_LIVE_OBSERVER_H_

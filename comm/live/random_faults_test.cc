@@ -1,0 +1,274 @@
+// Draws schedules of faults for sites with checkpoints. A seed fixes the schedule, but not the
+// timing, so each invariant holds however slow the machine is:
+//
+//   one line     Members have the same state after each step since a start.
+//   no usurper   No run goes on from a step that a dropped site has made alone.
+//   no relapse   Once all have stopped and returned, the run is past its newest checkpoint.
+//   no silence   While a fault lasts, the sites train, or one says what it waits for.
+//   end          Once the faults have healed, all train together and end with one state.
+#include <algorithm>
+#include <atomic>
+#include <cstdint>
+#include <map>
+#include <mutex>
+#include <set>
+#include <string>
+#include <tuple>
+#include <utility>
+#include <vector>
+
+#include "absl/algorithm/container.h"
+#include "absl/strings/match.h"
+#include "comm/live/live_members.h"
+#include "comm/live/testing/summing_loop.h"
+#include "comm/live/testing/test_sites.h"
+#include "core/random/random.h"
+#include "gtest/gtest.h"
+
+namespace starling {
+namespace {
+
+// The sites' disks, and what they have trained. A loop saves whatever it has, and applies again
+// from memory. `train` saves only as a member, and goes back to its checkpoint when it is dropped.
+class Scripts {
+ public:
+  Scripts(bool is_train, int shards) : is_train_(is_train), shards_(shards) {}
+
+  absl::Status Run(const TestProcess& process) {
+    Roster* const roster = static_cast<LiveMembers*>(process.members)->roster();
+    const std::string& job = roster->options().name.job;
+    SummingLoop loop(process);
+    {
+      const std::lock_guard<std::mutex> lock(mutex_);
+      const Saved saved = loaded_.emplace(job, disks_[process.site]).first->second[process.shard];
+      loop.Load(saved.step, saved.state);
+      if (!is_train_) roster->SetOrigin(saved.origin);
+    }
+    loop.after_average = [&] {
+      const Saved now{loop.step() + 1, loop.state(), roster->origin(), process.members->IsMember()};
+      if (is_train_ && !now.is_member) return absl::AbortedError("dropped");
+      Note(process, job, now);
+      return absl::OkStatus();
+    };
+    const auto note_entrance = [&] {
+      const std::lock_guard<std::mutex> lock(mutex_);
+      if (loop.is_first()) entrances_.insert(loop.state());
+    };
+    loop.Run(note_entrance).IgnoreError();  // The launcher starts a job again that has failed.
+    return absl::OkStatus();
+  }
+
+  void Wipe(int site) {
+    const std::lock_guard<std::mutex> lock(mutex_);
+    disks_.erase(site);
+  }
+
+  int64_t NewestCheckpoint() {
+    const std::lock_guard<std::mutex> lock(mutex_);
+    int64_t newest = 0;
+    for (auto& [site, files] : disks_) {
+      const auto is_of_member = [](const auto& file) { return file.second.is_member; };
+      if (absl::c_all_of(files, is_of_member)) newest = std::max(newest, files[0].step);
+    }
+    return newest;
+  }
+
+  void ExpectNoUsurper() {
+    const std::lock_guard<std::mutex> lock(mutex_);
+    for (const uint64_t state : entrances_) EXPECT_EQ(legitimate_.count(state), 1u);
+  }
+
+ private:
+  struct Saved {
+    int64_t step = 0;
+    uint64_t state = 0;
+    live::Origin origin;
+    bool is_member = true;
+  };
+  using Files = std::map<int, Saved>;  // by shard
+
+  void Note(const TestProcess& process, const std::string& job, const Saved& now) {
+    const bool lives = process.goes_on(0);
+    const std::lock_guard<std::mutex> lock(mutex_);
+    const auto line = std::pair(now.origin.start(), now.step);
+    if (now.is_member) {
+      EXPECT_EQ(lines_.emplace(line, now.state).first->second, now.state) << "step " << now.step;
+    } else if (lines_.count(line) > 0 && lines_[line] != now.state) {
+      EXPECT_NE(now.origin.parting(), live::Origin::WITH_RUN) << "step " << now.step;
+    }
+    if (now.origin.parting() != live::Origin::DROPPED) legitimate_.insert(now.state);
+    if (!lives || now.step % (1 + process.site) != 0) return;
+    Files& files = written_[{job, now.origin.start(), now.step}];
+    files[process.shard] = now;
+    if (static_cast<int>(files.size()) == shards_) disks_[process.site] = files;
+  }
+
+  const bool is_train_;
+  const int shards_;
+  std::mutex mutex_;
+  std::map<int, Files> disks_;
+  std::map<std::string, Files> loaded_;  // by job
+  std::map<std::tuple<std::string, int64_t, int64_t>, Files> written_;
+  std::map<std::pair<int64_t, int64_t>, uint64_t> lines_;  // by start and step
+  std::set<uint64_t> entrances_, legitimate_ = {0};
+};
+
+class FaultSchedule {
+ public:
+  FaultSchedule(bool is_train, uint64_t seed)
+      : random_(StreamKey(seed, Purpose::kTest, is_train, 1)),
+        shards_(is_train ? 1 : 1 + static_cast<int>(random_.Below(2))),
+        scripts_(is_train, shards_),
+        sites_(Options(is_train), seed,
+               [this](const TestProcess& one) { return scripts_.Run(one); }) {}
+
+  void Run() {
+    bool goes_on = Settle();
+    for (int faults = 0; faults < 8 && goes_on; ++faults) {
+      // Some strike while the last one is still being repaired.
+      goes_on = Inject() && (random_.Below(3) == 0 || Settle());
+    }
+    if (goes_on && Settle()) sites_.Finish();
+    scripts_.ExpectNoUsurper();
+  }
+
+ private:
+  RosterOptions Options(bool is_train) {
+    RosterOptions options = TestSites::Options(ranks_, shards_);
+    ChangeRules& rules = options.rules;
+    rules.furthest_wins = rules.awaits_members = true;
+    rules.has_checkpoints = is_train;
+    rules.min_workers = 1 + static_cast<int>(random_.Below(2));
+    rules.silence = absl::Milliseconds(400);
+    options.finishes_step = !is_train;
+    options.tell = [this](const std::string& news) {
+      words_ += absl::StrContains(news, " has waited ");
+    };
+    return options;
+  }
+
+  bool Inject() {
+    for (size_t i = 1; i < ranks_.size(); ++i) std::swap(ranks_[i], ranks_[random_.Below(i + 1)]);
+    const int site = ranks_[0], other = ranks_[1];
+    switch (random_.Below(8)) {
+      case 0:
+        return Restart({site});
+      case 1:
+        return Restart({site, other});
+      case 2:  // The others have to have checkpoints, or only the user could let the run go on.
+        if (!Settle()) return false;
+        sites_.Kill(site);
+        scripts_.Wipe(site);
+        return Restart({site}) && Settle();
+      case 3:
+        sites_.Freeze(site);
+        return Endure();
+      case 4:
+        sites_.Block(site, other);
+        return Endure();
+      case 5:
+        for (const int rest : ranks_) {
+          if (rest != site) sites_.Block(rest, site);
+        }
+        return Endure();
+      case 6:
+        if (ranks_.size() == 3) sites_.Start(ranks_.emplace_back(3));
+        return true;
+      default:
+        return StopAll();
+    }
+  }
+
+  bool Restart(const std::vector<int>& sites) {
+    for (const int site : sites) sites_.Kill(site);
+    for (const int site : sites) sites_.Start(site);
+    return true;
+  }
+
+  bool StopAll() {
+    for (const int site : ranks_) sites_.Kill(site);
+    const auto have_ended = [&](int site) {
+      return absl::c_all_of(sites_.job(site).shards, [](auto& one) { return one.has_ended; });
+    };
+    if (!sites_.Await([&] { return absl::c_all_of(ranks_, have_ended); })) return false;
+    const int64_t newest = scripts_.NewestCheckpoint();
+    std::swap(ranks_[0], ranks_[random_.Below(ranks_.size())]);
+    for (const int site : ranks_) {
+      sites_.Start(site);
+      if (random_.Below(2) == 0 && !AwaitStepsOrWords(/*restarts=*/false)) return false;
+    }
+    return Settle() && sites_.Await([&] {
+      const std::vector<MadeStep>& steps = sites_.job(ranks_[0]).shards[0].steps;
+      const auto has_all = [&](const MadeStep& one) { return one.members.size() == ranks_.size(); };
+      EXPECT_GE(absl::c_find_if(steps, has_all)->step, newest);
+      return true;
+    });
+  }
+
+  bool Endure() {
+    const bool goes_on = AwaitStepsOrWords(/*restarts=*/true);
+    sites_.Heal();
+    return goes_on;
+  }
+
+  bool AwaitStepsOrWords(bool restarts) {
+    const int words = words_ + 1 + static_cast<int>(random_.Below(3));
+    size_t goal = 0;
+    const auto has_happened = [&] {
+      size_t steps = 0;
+      for (const TestJob& job : sites_.jobs()) steps += job.shards[0].steps.size();
+      if (goal == 0) goal = steps + 30;
+      return steps >= goal || words_ >= words;
+    };
+    return restarts ? Supervise(has_happened) : sites_.Await(has_happened);
+  }
+
+  // Waits until all have trained together for as long as their checkpoints are apart.
+  bool Settle() {
+    constexpr int kSteps = 6;
+    std::map<const TestJob*, size_t> before;
+    const auto trains_with_all = [&](int site) {
+      const std::vector<MadeStep>& steps = sites_.job(site).shards[0].steps;
+      return steps.size() >=
+                 before.emplace(&sites_.job(site), steps.size()).first->second + kSteps &&
+             std::all_of(steps.end() - kSteps, steps.end(),
+                         [&](const MadeStep& one) { return one.members.size() == ranks_.size(); });
+    };
+    return Supervise([&] { return absl::c_all_of(ranks_, trains_with_all); });
+  }
+
+  bool Supervise(const std::function<bool()>& has_happened) {
+    const auto has_failed = [&](int site) {
+      return absl::c_any_of(sites_.job(site).shards, [](auto& one) { return one.has_ended; });
+    };
+    for (auto failed = ranks_.end();; Restart({*failed})) {
+      const auto is_over = [&] {
+        failed = absl::c_find_if(ranks_, has_failed);
+        return failed != ranks_.end() || has_happened();
+      };
+      if (!sites_.Await(is_over)) return false;
+      if (failed == ranks_.end()) return true;
+    }
+  }
+
+  Random random_;
+  const int shards_;
+  std::vector<int> ranks_ = {0, 1, 2};
+  std::atomic<int> words_ = 0;
+  Scripts scripts_;
+  TestSites sites_;
+};
+
+void RunSchedules(bool is_train) {
+  constexpr int kSchedules = 12;
+  ForEachUntilFalse([&](int number) {
+    if (number < kSchedules) FaultSchedule(is_train, TestSeed() * kSchedules + number).Run();
+    return number < kSchedules;
+  });
+}
+
+TEST(RandomFaultsTest, OfALoop) { RunSchedules(/*is_train=*/false); }
+TEST(RandomFaultsTest, OfTrain) { RunSchedules(/*is_train=*/true); }
+
+}  // namespace
+}  // namespace starling

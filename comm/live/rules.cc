@@ -1,0 +1,94 @@
+#include "comm/live/rules.h"
+
+#include <cstdlib>
+#include <numeric>
+#include <utility>
+
+namespace starling {
+namespace {
+
+// In units of the first pause, so by default a minute and five minutes.
+constexpr int kLongestPause = 120, kTimeToForgive = 600;
+
+// Numbers of runs mean nothing in another store, as after new folders.
+bool IsOfOtherRun(const live::Report& applicant, const live::Run& run) {
+  const live::Origin &own = applicant.origin(), &runs = run.origin();
+  if (own.store().empty()) return false;
+  return own.name() != applicant.run_name() ||
+         (own.name() == runs.name() && own.store() == runs.store() && own.run() != runs.run());
+}
+
+}  // namespace
+
+ChangeRules ChangeRules::OfSites(int sites, int min_workers, double timeout_seconds) {
+  ChangeRules rules;
+  rules.first_sites.resize(sites);
+  std::iota(rules.first_sites.begin(), rules.first_sites.end(), 0);
+  rules.min_workers = min_workers;
+  rules.timeout = absl::Seconds(timeout_seconds);
+  rules.furthest_wins = true;
+  const char* const awaits = std::getenv("STARLING_AWAIT_MEMBERS");
+  rules.awaits_members = awaits == nullptr || std::string(awaits) != "0";
+  return rules;
+}
+
+absl::Duration RetryPauses::AfterFailure(absl::Time now) {
+  const bool is_first = now - std::exchange(failed_, now) > kTimeToForgive * first_;
+  pause_ = is_first ? absl::ZeroDuration() : std::clamp(2 * pause_, first_, kLongestPause * first_);
+  return pause_;
+}
+
+std::vector<int> SitesOutOfStep(const std::map<int, uint64_t>& calls) {
+  std::map<uint64_t, int> sizes;
+  for (const auto& [site, call] : calls) ++sizes[call];
+  const auto weight = [&](uint64_t call) { return std::pair(sizes[call], call % 2 == 0); };
+  uint64_t best = calls.begin()->second;
+  for (const auto& [site, call] : calls) best = weight(call) > weight(best) ? call : best;
+  std::vector<int> others;
+  for (const auto& [site, call] : calls) {
+    if (call != best) others.push_back(site);
+  }
+  return others;
+}
+
+live::Run RunAfter(const Ledger& ledger, int64_t change) {
+  if (change < 0) return {};
+  const live::Entry& entry = *ledger.page(change).entry;
+  live::Run run = entry.run();
+  if (!entry.has_run()) {  // A release has written it.
+    *run.mutable_member() = entry.change().worker();
+    run.set_reached(entry.change().at_step());
+  }
+  for (const auto& [site, place] : entry.place()) {
+    for (const auto& [shard, done] : ledger.done({site, place.job()})) {
+      if (!entry.has_run()) return {};  // which did not tell a stop from the end
+      run.set_reached(std::max(run.reached(), done.step() + 1));
+      if (done.is_end() && done.step() + 1 >= run.total()) run.set_ended_at(done.step() + 1);
+    }
+  }
+  return run;
+}
+
+StateKind KindOf(const live::Report& applicant, const live::Run& run) {
+  if (applicant.step() <= 0) return applicant.step() < 0 ? StateKind::kLost : StateKind::kEmpty;
+  const live::Origin::Parting parting = applicant.origin().parting();
+  if (parting == live::Origin::DROPPED) return StateKind::kMadeAlone;
+  if (IsOfOtherRun(applicant, run)) return StateKind::kOfOtherRun;
+  // If all have left in one average, one of them has to stand for the run.
+  const bool is_passed = parting == live::Origin::LEFT && applicant.step() <= run.reached();
+  return is_passed ? StateKind::kMadeAlone : StateKind::kOfRun;
+}
+
+bool HasMissedEnd(const std::string& name, int64_t end, int64_t step, bool wants_more_steps) {
+  return !wants_more_steps && step <= end && (step != 0 || !name.empty());
+}
+
+bool HasMissedEnd(const live::Report& applicant, const live::Run& run) {
+  const std::string& name = run.origin().name();
+  if (!run.has_ended_at() || applicant.run_name() != name) return false;
+  const int64_t step = IsOfOtherRun(applicant, run) ? 0 : applicant.step();
+  return HasMissedEnd(name, run.ended_at(), step,
+                      applicant.total() == 0 || applicant.total() > run.ended_at());
+}
+
+}  // namespace starling

@@ -1,0 +1,96 @@
+// The rules of a run whose members change, for `starling train` and for loops alike: how long a
+// site is waited for, when it is tried again, which state wins, and when the run has ended.
+// decision.h applies them, and docs/faults.md lists the limits.
+#ifndef COMM_LIVE_RULES_H_
+#define COMM_LIVE_RULES_H_
+
+#include <algorithm>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <string>
+#include <vector>
+
+#include "absl/time/time.h"
+#include "comm/live/ledger.h"
+#include "comm/live/notes.pb.h"
+#include "comm/processes/network.h"
+
+namespace starling {
+
+struct ChangeRules {
+  // Returns the rules for `sites` with disks of their own, which join while the others train.
+  static ChangeRules OfSites(int sites, int min_workers, double timeout_seconds);
+
+  std::vector<int> first_sites;  // that a new run waits for
+  int min_workers = 1;
+  int64_t interval = 1;     // steps from one mixing to the next
+  bool catches_up = false;  // whether a site can download while the others train
+
+  absl::Duration silence = kSiteSilence;               // after which a missing report means a loss
+  absl::Duration timeout = absl::Seconds(600);         // the same while the members are busy
+  absl::Duration start_patience = absl::Seconds(60);   // after which min_workers start a run
+  absl::Duration resume_patience = absl::Seconds(60);  // the same from a state after step 0
+  absl::Duration between_knocks = absl::Milliseconds(250);  // at the ports of missing sites
+  absl::Duration first_pause = absl::Milliseconds(500);     // of RetryPauses
+
+  // After so long a site says what it waits for, and stops waiting if it wants to leave.
+  absl::Duration long_wait = absl::Seconds(10);
+
+  // Returns how long a port may take to accept a connection.
+  absl::Duration greeting() const { return std::min(long_wait, silence / 3); }
+
+  // Whether a site applies with the step of its checkpoint, or with -1 if it has lost that. The run
+  // then never starts anew in its place. With `furthest_wins` it starts again from a state that is
+  // further than its members.
+  bool has_checkpoints = false, furthest_wins = false;
+
+  // Whether a run that would go back waits for its last members, who may have a later state.
+  bool awaits_members = false;
+
+  // Returns why two sites cannot train together, by their notes, or "". May be null.
+  std::function<std::string(int site, const std::string& note, int lead, const std::string& leads)>
+      misfit = nullptr;
+};
+
+// Each try of a site that keeps failing costs the members a change, so the pauses between them
+// double.
+class RetryPauses {
+ public:
+  explicit RetryPauses(const ChangeRules& rules = {}) : first_(rules.first_pause) {}
+
+  // Returns no pause for the first failure after a long time without any.
+  absl::Duration AfterFailure(absl::Time now);
+
+ private:
+  const absl::Duration first_;
+  absl::Duration pause_;
+  absl::Time failed_ = absl::InfinitePast();
+};
+
+// Takes by site what each is doing, as a number that is even if it trains. Returns all but the
+// largest group that does the same. Among equal groups one that trains stays, and then the lowest
+// rank's.
+std::vector<int> SitesOutOfStep(const std::map<int, uint64_t>& calls);
+
+// Returns what the ledger knows of the run after entry number `change`, which may be -1.
+live::Run RunAfter(const Ledger& ledger, int64_t change);
+
+// What a state is worth when a run starts. Within a kind the later step wins.
+enum class StateKind {
+  kLost,        // to damage, or to half a download
+  kMadeAlone,   // by a site that the run has gone on without
+  kEmpty,       // of step 0
+  kOfOtherRun,  // A run may branch off it, but never switches to it.
+  kOfRun,       // or of unknown origin, as those of releases and of `starling train` are
+};
+StateKind KindOf(const live::Report& applicant, const live::Run& run);
+
+// Returns whether a site with the state of `step` is too late for the run `name`, which has ended
+// at `end`. Without a name, an empty start means a new run.
+bool HasMissedEnd(const std::string& name, int64_t end, int64_t step, bool wants_more_steps);
+bool HasMissedEnd(const live::Report& applicant, const live::Run& run);
+
+}  // namespace starling
+
+#endif  // COMM_LIVE_RULES_H_

@@ -1,0 +1,129 @@
+// The smallest training loop over Members.
+#ifndef COMM_LIVE_TESTING_SUMMING_LOOP_H_
+#define COMM_LIVE_TESTING_SUMMING_LOOP_H_
+
+#include <cstdint>
+#include <functional>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/algorithm/container.h"
+#include "absl/strings/numbers.h"
+#include "absl/strings/str_cat.h"
+#include "comm/live/member_communicator.h"
+#include "comm/live/testing/test_sites.h"
+#include "core/layout.h"
+#include "core/state.h"
+#include "core/status.h"
+#include "gtest/gtest.h"
+
+namespace starling {
+
+// In each step a sum and a gather are one average. The state is a digest of all that have counted.
+class SummingLoop {
+ public:
+  explicit SummingLoop(const TestProcess& process)
+      : process_(process),
+        members_(process.members),
+        comm_(process.site, TestSites::kRanks, Place::kHost, members_) {}
+
+  absl::Status Run(const std::function<void()>& before_average = [] {}) {
+    for (; process_.goes_on(step_); ++step_) {
+      RETURN_IF_ERROR(BeforeStep());
+      ASSIGN_OR_RETURN(const double steps, process_.siblings->Add(process_.shard, step_));
+      EXPECT_TRUE(steps == step_ || steps == 2 * step_) << "the shards are at different steps";
+      before_average();
+      RETURN_IF_ERROR(Average());
+      RETURN_IF_ERROR(after_average());
+    }
+    return absl::OkStatus();
+  }
+
+  void Load(int64_t step, uint64_t state) {
+    step_ = step;
+    state_ = state;
+  }
+  int64_t step() const { return step_; }
+  uint64_t state() const { return state_; }
+  bool is_first() const { return is_first_; }  // as in MadeStep
+
+  std::function<absl::Status()> after_average = [] { return absl::OkStatus(); };
+  size_t ballast = 0;  // bytes that a download has besides the state
+  std::function<void()> before_gift = [] {};
+
+ private:
+  absl::Status BeforeStep() {
+    while (true) {
+      ASSIGN_OR_RETURN(const Turn turn, members_->Next(step_, step_ + 1));
+      if (turn.kind == Turn::kStep) return absl::OkStatus();
+      if (turn.kind == Turn::kApply) {
+        RETURN_IF_ERROR(process_.siblings->Add(process_.shard, -1).status());
+        members_->Apply({step_, absl::StrCat(state_), ""});
+        is_first_ = true;
+      }
+      if (turn.kind == Turn::kDownload) RETURN_IF_ERROR(Download());
+      if (turn.kind != Turn::kChange) continue;
+      group_.assign(turn.change->worker().begin(), turn.change->worker().end());
+      for (const Turn::Gift& gift : turn.gifts) {
+        before_gift();
+        const std::string item = absl::StrCat("s", std::string(ballast, ' '), state_);
+        RETURN_IF_ERROR(members_->Give(gift.worker, item));
+        RETURN_IF_ERROR(members_->Admit(gift.worker));
+      }
+    }
+  }
+
+  absl::Status Download() {
+    while (true) {
+      ASSIGN_OR_RETURN(const std::optional<std::string> item, members_->Take());
+      if (!item) break;
+      EXPECT_TRUE(absl::SimpleAtoi(item->substr(1), &state_));
+    }
+    ASSIGN_OR_RETURN(const Faults::Change* const change, members_->Enter());
+    if (change == nullptr) return absl::OkStatus();
+    group_.assign(change->worker().begin(), change->worker().end());
+    step_ = change->at_step();
+    is_first_ = true;
+    return absl::OkStatus();
+  }
+
+  double ValueOf(int site) const { return static_cast<double>((step_ + 1) << (4 * site)); }
+
+  absl::Status Average() {
+    std::vector<double> sums(TestSites::kRanks * kTensorPadding, ValueOf(process_.site));
+    std::vector<double> gathered(group_.size(), ValueOf(process_.site));
+    std::vector<Buffer> parts;
+    parts.reserve(gathered.size());
+    for (double& part : gathered) parts.push_back({&part, 1, DType::kF64});
+    ASSIGN_OR_RETURN(const auto sum,
+                     comm_.AllReduceSum(group_, {1, step_}, AsBuffer(absl::MakeSpan(sums)), {}));
+    ASSIGN_OR_RETURN(const auto gather, comm_.AllGather(group_, {2, step_}, parts, {}));
+    RETURN_IF_ERROR(sum->Wait());
+    RETURN_IF_ERROR(gather->Wait());
+    EXPECT_EQ(sum->lost(), gather->lost());
+    double expected = 0;
+    for (size_t i = 0; i < group_.size(); ++i) {
+      if (absl::c_linear_search(sum->lost(), group_[i])) continue;
+      EXPECT_EQ(gathered[i], ValueOf(group_[i]));
+      expected += ValueOf(group_[i]);
+    }
+    EXPECT_EQ(sums, std::vector<double>(sums.size(), expected));
+    state_ = CombineDigests({state_, static_cast<uint64_t>(expected)});
+    process_.note({step_, group_, state_, std::exchange(is_first_, false)});
+    return absl::OkStatus();
+  }
+
+  const TestProcess& process_;
+  Members* const members_;
+  MemberCommunicator comm_;
+  int64_t step_ = 0;
+  uint64_t state_ = 0;
+  std::vector<int> group_;
+  bool is_first_ = true;
+};
+
+}  // namespace starling
+
+#endif  // COMM_LIVE_TESTING_SUMMING_LOOP_H_

@@ -1,0 +1,16 @@
+// What `starling status` prints. docs/sites.md describes the fields.
+#ifndef EXPERIMENTS_SITES_STATUS_REPORT_H_
+#define EXPERIMENTS_SITES_STATUS_REPORT_H_
+
+#include <string>
+
+#include "comm/live/observer.h"
+
+namespace starling {
+
+std::string StatusJson(const RunView& view);
+std::string StatusText(const RunView& view);
+
+}  // namespace starling
+
+#endif  // EXPERIMENTS_SITES_STATUS_REPORT_H_
