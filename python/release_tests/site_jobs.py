@@ -98,6 +98,10 @@ class Sites:
         for process in self._jobs[name]:
             process.start()
 
+    def signal(self, name: str, number: int) -> None:
+        """Only the job's first process gets it."""
+        os.kill(self._jobs[name][0].pid, number)
+
     def kill(self, name: str) -> None:
         for process in self._jobs[name]:
             process.kill()

@@ -1,0 +1,303 @@
+"""Sites that stop, resume, make mistakes and are watched."""
+
+import functools
+import json
+import os
+import signal
+import subprocess
+import sys
+import time
+import unittest
+import warnings
+
+import faces
+import site_jobs
+import starling
+import torch
+import torch.distributed as dist
+import torch.distributed.checkpoint as dcp
+from faces import EVERY
+from site_jobs import is_said, say, until
+from torch.distributed.checkpoint.state_dict import get_state_dict, set_state_dict
+from workers import assert_same, flat, loss, net
+
+LONG = 10**6
+
+
+class Script:
+    """A site's loop, which resumes from its checkpoint if it has one."""
+
+    def __init__(self, folder, method="diloco", face="Optimizer", run_name=None, **settings):
+        self.model = net(0)
+        settings = {**faces.METHODS.get(method, {}).get("set", {}), **settings}
+        options = {"site": folder, "set": settings, "run_name": run_name}
+        self.loop = faces.wrap(face, self.model, faces.adamw(self.model), method, **options)
+        self.face, self.site = self.loop.face, self.loop.face.worker
+        self.file = f"checkpoint.{self.site}.{dist.get_rank()}"
+        if os.path.exists(self.file):
+            model, optimizer = torch.load(self.file)
+            self.model.load_state_dict(model)
+            self.loop.optimizer.load_state_dict(optimizer)
+
+    def steps(self, total=LONG):
+        """Yields how many steps are made."""
+        for step in self.face.steps(total):
+            loss(self.loop.model, step, self.site).backward()
+            self.loop.optimizer.step()
+            self.loop.optimizer.zero_grad()
+            yield step + 1
+
+    def save(self):
+        torch.save([self.model.state_dict(), self.loop.optimizer.state_dict()], self.file)
+        return flat(self.model)
+
+    def first_step(self):
+        step = next(self.face.steps(LONG))
+        return step, flat(self.model)
+
+
+def start(run, name, function, sites, processes=1):
+    for site in sites:
+        run.start(f"{name}{site}", processes, functools.partial(function, run.folder(site)))
+
+
+def finish(run, name, sites):
+    return [run.results(f"{name}{site}")[0] for site in sites]
+
+
+def at(run, name, function, sites, processes=1):
+    start(run, name, function, sites, processes)
+    return finish(run, name, sites)
+
+
+def command(run, verb, *flags):
+    words = [sys.executable, "-m", "starling", verb, f"--site={run.folder(0)}", *flags]
+    return subprocess.run(words, check=True, capture_output=True, text=True).stdout
+
+
+def until_it_waits(run, site, words):
+    seen = {}
+
+    def waits():
+        seen.update(json.loads(command(run, "status", "--json")))
+        return any(one["site"] == site and words in one["waits_for"] for one in seen["sites"])
+
+    until(waits)
+    return seen
+
+
+class MistakeTest(unittest.TestCase):
+    def test_an_extra_average_ends_only_its_site_which_can_save(self):
+        def site(method, folder):
+            script = Script(folder, method)
+            steps = script.steps(4 * EVERY)
+            for made in steps:
+                if (script.site, made) == (0, EVERY + 1):
+                    with self.assertWarnsRegex(UserWarning, "own model"), script.face.averaged():
+                        pass
+                    with self.assertRaisesRegex(starling.RunError, "site 0 is out of step"):
+                        next(steps)
+                    return script.save()
+            with script.face.averaged():
+                return flat(script.model)
+
+        for method in "diloco", "gossip":
+            with self.subTest(method), site_jobs.sites(3) as run:
+                _, one, two = at(run, "a", functools.partial(site, method), range(3))
+                assert_same(one, two, 0)
+
+    def test_a_site_with_fewer_steps_raises_in_its_final_average(self):
+        def site(folder):
+            script = Script(folder)
+            *_, made = script.steps(4 * EVERY if script.site else EVERY + 1)
+            if script.site == 0:
+                with self.assertRaisesRegex(starling.RunError, "own model.*number of steps"):
+                    script.face.average()
+            return made
+
+        with site_jobs.sites(2) as run:
+            self.assertEqual(at(run, "a", site, range(2)), [EVERY + 1, 4 * EVERY])
+
+
+class ResumeTest(unittest.TestCase):
+    def test_an_outer_step_that_a_dropped_site_made_alone_does_not_win(self):
+        def site(folder):
+            script = Script(folder, min_workers=2, **{"mixing.grace_seconds": 2})
+            for made in script.steps():
+                if (script.site, made) == (0, 2 * EVERY - 1):
+                    until(lambda: is_said("saved"))
+                if made == 2 * EVERY:
+                    say("saved")
+                    return script.save()
+
+        with site_jobs.sites(3) as run:
+            alone, true, _ = at(run, "a", site, range(3))
+            self.assertFalse(torch.equal(alone, true))
+            for step, weights in at(run, "b", lambda one: Script(one).first_step(), range(3)):
+                self.assertEqual(step, 2 * EVERY)
+                assert_same(weights, true, 0)
+
+    def test_a_run_waits_for_its_checkpoint_and_takes_it_also_after_giving_it_up(self):
+        def first(folder):
+            script = Script(folder)
+            for made in script.steps():
+                if made == 10 * EVERY:
+                    script.face.average()
+                    return script.site == 1 and script.save()
+
+        def again(folder):
+            script = Script(folder)
+            for _ in script.steps():
+                say(f"{script.site} trains")
+                until(lambda: script.site == 0 and is_said("1 trains"))
+
+        with site_jobs.sites(2) as run:
+            at(run, "a", first, range(2))
+            start(run, "b", again, [0])
+            status = until_it_waits(run, 0, f"go back from step {10 * EVERY} to step 0")
+            self.assertEqual(status["state"], "waiting to start")
+            self.assertEqual(status["sites"][0]["waits_for_sites"], [1])
+            command(run, "store", "--give_up")
+            until(lambda: is_said("0 trains"))
+            start(run, "b", again, [1])
+            status = until_it_waits(run, 0, "the model from site 1")
+            self.assertIn("the steps since then are lost", status["changes"][1]["notes"][0])
+            self.assertEqual(status["changes"][2]["step"], 10 * EVERY)
+            self.assertIn("the run resumes from the state of site 1", command(run, "status"))
+
+    def test_a_named_run_ends_once_and_goes_on_for_a_larger_total(self):
+        def site(total, folder):
+            script = Script(folder, run_name="mine")
+            steps = []
+            for made in script.steps(total):
+                steps.append(made)
+                if made == EVERY:
+                    script.save()
+            return steps
+
+        def late(folder):
+            with self.assertRaisesRegex(starling.RunError, f'"mine" has ended at step {2 * EVERY}'):
+                site(2 * EVERY, folder)
+
+        with site_jobs.sites(2) as run:
+            at(run, "a", functools.partial(site, 2 * EVERY), range(2))
+            self.assertIn('run "mine": ended', command(run, "status"))
+            at(run, "b", late, [1])
+            steps, _ = at(run, "c", functools.partial(site, 3 * EVERY), range(2))
+            self.assertEqual(steps, [*range(EVERY + 1, 3 * EVERY + 1)])
+
+    def test_a_distributed_checkpoint_loads_with_and_without_its_origin(self):
+        def state_of(script):
+            model, optimizer = get_state_dict(script.model, script.loop.optimizer)
+            return {"model": model, "optimizer": optimizer}
+
+        def first(folder):
+            script = Script(folder, face="DataParallel")
+            list(script.steps(EVERY))
+            state = state_of(script)
+            ours = state["optimizer"]["param_groups"][0]["starling"]
+            if script.site == 1:
+                del ours["origin"]  # as in a release
+            dcp.save(state, checkpoint_id=f"dcp{script.site}")
+            return ours.get("origin", ""), EVERY
+
+        def second(folder):
+            script = Script(folder, face="DataParallel")
+            dcp.load(state := state_of(script), checkpoint_id=f"dcp{script.site}")
+            parts = {"model_state_dict": state["model"], "optim_state_dict": state["optimizer"]}
+            set_state_dict(script.model, script.loop.optimizer, **parts)
+            ours = script.loop.optimizer.state_dict()["param_groups"][0]["starling"]
+            return ours["origin"], script.first_step()[0]
+
+        with site_jobs.sites(2) as run:
+            saved = at(run, "a", first, range(2))
+            self.assertTrue(saved[0][0])
+            self.assertEqual(at(run, "b", second, range(2)), saved)
+
+
+class TimeLimitTest(unittest.TestCase):
+    def check(self, site, other, words, processes=1):
+        """Site 0 gets SIGTERM in its first process while it waits. Returns the step of the resume."""
+        settings = {"min_workers": 2, "face": "DataParallel"}
+
+        def fails(folder):
+            for made in Script(folder, **settings).steps():
+                if made == EVERY + 1:
+                    say("a1 dies")
+                    other()
+
+        with site_jobs.sites(2) as run:
+            start(run, "a", lambda folder: site(Script(folder, **settings)), [0], processes)
+            start(run, "a", fails, [1], processes)
+            until(lambda: is_said("a1 dies"))
+            until_it_waits(run, 0, words)
+            run.signal("a0", signal.SIGTERM)
+            [saved] = finish(run, "a", [0])
+            run.kill("a1")
+            again = at(run, "b", lambda one: Script(one, **settings).first_step(), [0, 1], processes)
+            assert_same(again[0][1], saved, 0)
+            return again[1][0]
+
+    def test_a_handler_that_raises_lets_the_site_save(self):
+        def site(script):
+            signal.signal(signal.SIGTERM, lambda *_: sys.exit(75))
+            with self.assertRaises(SystemExit):
+                list(script.steps())
+            return script.save()
+
+        self.assertEqual(self.check(site, lambda: os._exit(1), "more sites"), 2 * EVERY)
+        hang, words = functools.partial(time.sleep, LONG), f"site 1 in step {2 * EVERY - 1}"
+        self.assertEqual(self.check(site, hang, words), 2 * EVERY)
+
+    def test_a_handler_that_sets_a_flag_brings_all_processes_to_should_stop(self):
+        def site(script):
+            signals = []
+            signal.signal(signal.SIGTERM, lambda *_: signals.append(1))
+            for _ in script.steps():
+                if script.face.should_stop(bool(signals)):
+                    with warnings.catch_warnings(record=True), script.face.averaged():
+                        return script.save()
+
+        self.assertEqual(self.check(site, lambda: os._exit(1), "more sites", 2), 2 * EVERY + 1)
+
+    def test_one_request_stops_all_sites_in_one_step_and_they_resume_exactly(self):
+        def first(folder):
+            script = Script(folder)
+            for made in script.steps():
+                if script.face.should_stop(script.site == 1, all_sites=True):
+                    return made, script.save()
+
+        with site_jobs.sites(3) as run:
+            saved = at(run, "a", first, range(3))
+            again = at(run, "b", lambda one: Script(one).first_step(), range(3))
+        self.assertEqual(len({step for step, _ in saved + again}), 1)
+        for (_, then), (_, now) in zip(saved, again, strict=True):
+            assert_same(now, then, 0)
+
+
+class MetricsTest(unittest.TestCase):
+    def test_they_have_the_weights_and_norms_of_plain_pytorch(self):
+        def site(folder):
+            script = Script(folder)
+            script.face.add_tokens(1 + 2 * script.site)
+            list(script.steps(EVERY))
+            return script.face.metrics()
+
+        with site_jobs.sites(2) as run:
+            metrics, _ = at(run, "a", site, range(2))
+        expected = {"members": 2, "is_member": 1, "weight/0": 0.25, "weight/1": 0.75}
+        for number in range(2):
+            optimizer = faces.adamw(model := net(0))
+            for step in range(EVERY):
+                optimizer.zero_grad()
+                loss(model, step, number).backward()
+                optimizer.step()
+            expected[f"norm/{number}"] = float((flat(model) - flat(net(0))).norm())
+        self.assertEqual(metrics.keys() - expected.keys(), {"bytes_sent", "waiting_seconds"})
+        self.assertGreater(min(metrics.values()), 0)
+        for name, value in expected.items():
+            self.assertAlmostEqual(metrics[name], value, msg=name)
+
+
+if __name__ == "__main__":
+    unittest.main()
