@@ -187,31 +187,35 @@ std::vector<ExchangeRecord> Recorder::Records() const {
 }
 
 std::string Recorder::Report(int exchanges) const {
+  const Description parts = Describe(exchanges);
+  return absl::StrCat(parts.who, ": ", parts.activity, "\n", parts.exchanges);
+}
+
+Recorder::Description Recorder::Describe(int exchanges) const {
   const double now = clock_->NowSeconds();
   std::vector<ExchangeRecord> records = Records();
   std::lock_guard<std::mutex> lock(mutex_);
-  std::string text = absl::StrCat("worker ", worker_, ", ",
-                                  step_ < 0 ? "before step 0" : absl::StrCat("step ", step_));
-  if (missing_) {
-    absl::StrAppend(&text, ": waits for ", missing_(), ", since ",
-                    SecondsText(now - waiting_since_), "\n");
-  } else {
-    absl::StrAppend(&text, ": in ", PhaseName(phase_), ", since ", SecondsText(now - since_), "\n");
-  }
+  Description parts;
+  parts.who = absl::StrCat("worker ", worker_, ", ",
+                           step_ < 0 ? "before step 0" : absl::StrCat("step ", step_));
+  parts.waits = missing_ != nullptr;
+  parts.activity = parts.waits ? "waits for " + missing_() : absl::StrCat("in ", PhaseName(phase_));
+  absl::StrAppend(&parts.activity, ", since ",
+                  SecondsText(now - (parts.waits ? waiting_since_ : since_)));
   // Exchanges under way say most. After them come those that ended last.
   std::stable_partition(records.begin(), records.end(),
                         [](const ExchangeRecord& record) { return record.end_seconds >= 0; });
   const int64_t shown = std::min<int64_t>(exchanges, static_cast<int64_t>(records.size()));
   for (auto record = records.end() - shown; record != records.end(); ++record) {
     absl::StrAppend(
-        &text, "  step ", record->step, ", ", ToString(record->key), " with ", PeerText(*record),
-        ", ", record->bytes_out, " bytes out: ",
+        &parts.exchanges, "  step ", record->step, ", ", ToString(record->key), " with ",
+        PeerText(*record), ", ", record->bytes_out, " bytes out: ",
         record->end_seconds < 0
             ? absl::StrCat("in flight for ", SecondsText(now - record->begin_seconds))
             : absl::StrCat("took ", SecondsText(record->end_seconds - record->begin_seconds)),
         "\n");
   }
-  return text;
+  return parts;
 }
 
 }  // namespace starling

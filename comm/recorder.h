@@ -110,6 +110,13 @@ class Recorder {
   // exchanges were, `exchanges` of them at most.
   std::string Report(int exchanges) const;
 
+  // Returns the same in parts, which Report joins as "who: activity\nexchanges".
+  struct Description {
+    std::string who, activity, exchanges;
+    bool waits = false;
+  };
+  Description Describe(int exchanges) const;
+
  private:
   static constexpr int64_t kKept = 128;
 

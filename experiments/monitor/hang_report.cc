@@ -3,10 +3,8 @@
 #include <chrono>
 #include <utility>
 
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
-#include "absl/strings/str_split.h"
 #include "comm/processes/lost_lead.h"
 
 namespace starling {
@@ -26,17 +24,6 @@ std::string FirstFew(std::vector<std::string> parts) {
   return absl::StrJoin(parts, "; ");
 }
 
-// Returns the first lines of those workers in `descriptions` that wait for nobody.
-std::string BusyWorkers(const std::string& descriptions) {
-  std::vector<std::string> busy;
-  for (const absl::string_view line : absl::StrSplit(descriptions, '\n')) {
-    if (absl::StartsWith(line, "worker ") && absl::StrContains(line, ": in ")) {
-      busy.emplace_back(line);
-    }
-  }
-  return FirstFew(std::move(busy));
-}
-
 }  // namespace
 
 HangReport::~HangReport() {
@@ -54,15 +41,17 @@ void HangReport::Detach(int worker) {
   timed_out_.erase(worker);
 }
 
-std::string HangReport::DescribeWorkers() {
+RunMessage::Description HangReport::DescribeWorkers() {
   std::lock_guard<std::mutex> lock(mutex_);  // so that no recorder is detached meanwhile
-  std::string text;
+  RunMessage::Description all;
   for (const auto& [worker, recorder] : workers_) {
-    std::string lines = recorder->Report(kExchanges);
-    if (timed_out_.count(worker) > 0) lines.insert(lines.find(": ") + 2, kTimedOut);
-    text += lines;
+    const Recorder::Description one = recorder->Describe(kExchanges);
+    const bool timed_out = timed_out_.count(worker) > 0;
+    const std::string line = absl::StrCat(one.who, ": ", timed_out ? kTimedOut : "", one.activity);
+    absl::StrAppend(all.mutable_text(), line, "\n", one.exchanges);
+    if (!one.waits && !timed_out) all.add_busy(line);
   }
-  return text;
+  return all;
 }
 
 void HangReport::Write(const std::string& reason) { Investigate(reason); }
@@ -104,7 +93,8 @@ std::optional<RunMessage::Finding> HangReport::Investigate(const std::string& re
 
 RunMessage::Finding HangReport::Collect(const std::string& reason) {
   std::lock_guard<std::mutex> one_at_a_time(page_mutex_);
-  std::string workers = DescribeWorkers();
+  RunMessage::Description all = DescribeWorkers();
+  std::string workers = all.text();
   std::vector<std::string> silent;
   if (group_ != nullptr) {
     RunMessage message;
@@ -120,7 +110,8 @@ RunMessage::Finding HangReport::Collect(const std::string& reason) {
                       [&] { return static_cast<int>(descriptions_.size()) == others; });
     for (int process = 1; process <= others; ++process) {
       if (const auto found = descriptions_.find(process); found != descriptions_.end()) {
-        workers += found->second;
+        workers += found->second.text();
+        all.mutable_busy()->MergeFrom(found->second.busy());
         continue;
       }
       silent.push_back(absl::StrCat("worker ", group_->workers()[process], kSilent));
@@ -131,7 +122,7 @@ RunMessage::Finding HangReport::Collect(const std::string& reason) {
   RunMessage message;
   RunMessage::Finding& finding = *message.mutable_page_written();
   finding.set_silent(FirstFew(std::move(silent)));
-  finding.set_busy(BusyWorkers(workers));
+  finding.set_busy(FirstFew({all.busy().begin(), all.busy().end()}));
   if (group_ == nullptr) return finding;
   std::lock_guard<std::mutex> lock(mutex_);
   group_->TellAll(message.SerializeAsString());
@@ -153,14 +144,14 @@ void HangReport::OnMessage(int from, const RunMessage& message) {
     }
     case RunMessage::kDescribe: {
       RunMessage answer;
+      *answer.mutable_description() = DescribeWorkers();
       answer.mutable_description()->set_page(message.describe());
-      answer.mutable_description()->set_text(DescribeWorkers());
       return group_->Tell(0, answer.SerializeAsString());
     }
     case RunMessage::kDescription: {
       std::lock_guard<std::mutex> lock(mutex_);
       if (message.description().page() != page_) return;  // an answer that came too late
-      descriptions_[from] = message.description().text();
+      descriptions_[from] = message.description();
       changed_.notify_all();
       return;
     }

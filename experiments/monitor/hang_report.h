@@ -48,7 +48,7 @@ class HangReport {
   void OnMessage(int from, const RunMessage& message);
 
  private:
-  std::string DescribeWorkers();
+  RunMessage::Description DescribeWorkers();
   // Returns nothing if process 0 does not answer.
   std::optional<RunMessage::Finding> Investigate(const std::string& reason);
   RunMessage::Finding Collect(const std::string& reason);
@@ -64,9 +64,9 @@ class HangReport {
   bool collecting_ = false;      // whether a page is under way, which then serves all who ask
   RunMessage::Finding finding_;  // of the last page
   int64_t page_ = 0;             // the number of the page that is being collected
-  std::map<int, std::string> descriptions_;  // what has come for this page, by process
-  int64_t written_ = 0;                      // how many pages process 0 has said to be published
-  std::vector<std::thread> writers_;         // collect the pages that other processes ask for
+  std::map<int, RunMessage::Description> descriptions_;  // what has come for this page, by process
+  int64_t written_ = 0;               // how many pages process 0 has said to be published
+  std::vector<std::thread> writers_;  // collect the pages that other processes ask for
 };
 
 }  // namespace starling

@@ -43,7 +43,8 @@ TEST(HangReport, NamesWhoWaitsForNobody) {
   report.Attach(0, &late);
   report.Attach(1, &between);
   report.Attach(2, &slow);
-  between.WaitBegins([] { return std::string("worker 2 to send"); });
+  // Its words are those of a busy worker.
+  between.WaitBegins([] { return std::string("worker 2: in backward"); });
   const absl::Status error = report.Explain(0, absl::DeadlineExceededError("waited for worker 1"));
   EXPECT_TRUE(absl::IsDeadlineExceeded(error));
   EXPECT_THAT(std::string(error.message()),
