@@ -22,10 +22,16 @@ struct Level {
   std::vector<int> members;  // in the order of additions
   int me = 0;                // this worker's place among them
   Buffer values;
+  Buffer input;  // `values`, unless those only receive the sum
 
-  Buffer Chunk(int index) const {
-    const Range piece = PieceOf(values.count, static_cast<int>(members.size()), index);
-    return values.Slice(piece.offset, piece.count);
+  Buffer ChunkOf(Buffer whole, int index) const {
+    const Range piece = PieceOf(whole.count, static_cast<int>(members.size()), index);
+    return whole.Slice(piece.offset, piece.count);
+  }
+  Buffer Chunk(int index) const { return ChunkOf(values, index); }
+  // The others' chunks are free until their sums come back.
+  bool HasRoomForShares() const {
+    return input.data != values.data && values.count % (kTensorPadding * members.size()) == 0;
   }
   Buffer MyChunk() const { return Chunk(me); }
   // Returns how many bytes this worker sends: the others' chunks, and its own to each of them.
@@ -34,14 +40,15 @@ struct Level {
     return values.bytes() - MyChunk().bytes() + others * MyChunk().bytes();
   }
   int64_t ScratchCount() const {
+    if (HasRoomForShares()) return 0;
     return (static_cast<int64_t>(members.size()) - 1) * MyChunk().count;
   }
 };
 
 class TwoLevelWork final : public Work {
  public:
-  TwoLevelWork(Communicator* comm, absl::Span<const int> group, MessageKey key, Buffer values,
-               const ExchangeOptions& options)
+  TwoLevelWork(Communicator* comm, absl::Span<const int> group, MessageKey key, Buffer input,
+               Buffer values, const ExchangeOptions& options)
       : comm_(comm), key_(key), options_(options) {
     options_.is_counted = true;
     options_.paired = true;
@@ -50,12 +57,13 @@ class TwoLevelWork final : public Work {
       const std::vector<int>& members = machines[machine];
       const auto me = std::find(members.begin(), members.end(), comm->rank());
       if (me == members.end()) continue;
-      inside_ = {members, static_cast<int>(me - members.begin()), values};
+      inside_ = {members, static_cast<int>(me - members.begin()), values, input};
       across_.me = static_cast<int>(machine);
     }
     CHECK(!inside_.members.empty()) << "worker " << comm->rank() << " is not in its group";
     for (const auto& members : machines) across_.members.push_back(members[inside_.me]);
     across_.values = inside_.MyChunk();
+    across_.input = inside_.members.size() == 1 ? input : across_.values;
     if (values.place == Place::kDevice) queue_ = comm->background_queue();
   }
 
@@ -203,7 +211,8 @@ class TwoLevelWork final : public Work {
       const int peer = level().members[i];
       const Buffer mine = level().MyChunk();
       const Buffer theirs = level().Chunk(i);
-      const Buffer out = reduces() ? theirs : mine, in = reduces() ? Share(i) : theirs;
+      const Buffer out = reduces() ? level().ChunkOf(level().input, i) : mine;
+      const Buffer in = reduces() ? Share(i) : theirs;
       if (is_sent(out)) sends.push_back({peer, key, out});
       if (is_sent(in)) receives.push_back({peer, key, in});
     }
@@ -217,7 +226,8 @@ class TwoLevelWork final : public Work {
   // Returns where member i's share of this worker's chunk lies while it is added up.
   Buffer Share(int i) const {
     const Buffer mine = level().MyChunk();
-    if (i == level().me) return mine;
+    if (i == level().me) return level().ChunkOf(level().input, i);
+    if (level().HasRoomForShares()) return level().Chunk(i);
     return scratch_.buffer().Slice((i < level().me ? i : i - 1) * mine.count, mine.count);
   }
 
@@ -281,9 +291,18 @@ absl::StatusOr<std::unique_ptr<Work>> TwoLevelAllReduce(Communicator* comm,
                                                         absl::Span<const int> group, MessageKey key,
                                                         Buffer values,
                                                         const ExchangeOptions& options) {
+  return TwoLevelAllReduceInto(comm, group, key, values, values, options);
+}
+
+absl::StatusOr<std::unique_ptr<Work>> TwoLevelAllReduceInto(Communicator* comm,
+                                                            absl::Span<const int> group,
+                                                            MessageKey key, Buffer values,
+                                                            Buffer sum,
+                                                            const ExchangeOptions& options) {
+  if (group.size() == 1 && values.data != sum.data) ops::Copy(values, sum);
   CHECK(std::is_sorted(group.begin(), group.end()));
   CHECK_EQ(key.part, 0);
-  auto work = std::make_unique<TwoLevelWork>(comm, group, key, values, options);
+  auto work = std::make_unique<TwoLevelWork>(comm, group, key, values, sum, options);
   RETURN_IF_ERROR(work->Start());
   return work;
 }

@@ -42,6 +42,14 @@ absl::StatusOr<std::unique_ptr<Work>> TwoLevelAllReduce(Communicator* comm,
                                                         Buffer values,
                                                         const ExchangeOptions& options);
 
+// The same into `sum`, which leaves `values` as they are. The other members' shares arrive in `sum`
+// too, so it needs no further memory if the vector divides evenly.
+absl::StatusOr<std::unique_ptr<Work>> TwoLevelAllReduceInto(Communicator* comm,
+                                                            absl::Span<const int> group,
+                                                            MessageKey key, Buffer values,
+                                                            Buffer sum,
+                                                            const ExchangeOptions& options);
+
 }  // namespace starling
 
 #endif  // COMM_TWO_LEVEL_ALL_REDUCE_H_

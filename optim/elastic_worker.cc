@@ -5,13 +5,13 @@
 #include "absl/algorithm/container.h"
 #include "core/state.h"
 #include "core/status.h"
-#include "optim/item_visitor.h"
+#include "optim/item_stream.h"
 #include "topology/repair.h"
 
 namespace starling {
 namespace {
 
-// The first byte of a download's items.
+// The kinds of a download's records.
 constexpr char kStateItem = 's', kOuterStepItem = 'o', kLoopItem = 'l', kLastItem = 'z';
 
 // All of a joiner's state but x.
@@ -21,6 +21,12 @@ absl::Status VisitTakenState(Engine* engine, StateVisitor* visitor) {
   if (!algorithm->facts().state_is_shared) return absl::OkStatus();
   RETURN_IF_ERROR(engine->optimizer()->VisitState(visitor));
   return algorithm->VisitState(visitor);
+}
+
+ElasticWorker::Loop::Part LastPartOf(Algorithm* algorithm) {
+  using Part = ElasticWorker::Loop::Part;
+  const bool shares = algorithm->catch_up() == nullptr && algorithm->facts().state_is_shared;
+  return shares ? Part::kWithOptimizer : Part::kWithoutOptimizer;
 }
 
 }  // namespace
@@ -49,35 +55,34 @@ absl::Status ElasticWorker::SetMembers(const Faults::Change& change, Engine* eng
 absl::Status ElasticWorker::Give(const Turn::Gift& gift, Engine* engine, Loop* loop) {
   const bool catches_up = engine->algorithm()->catch_up() != nullptr;
   const auto give_of_loop = [&](char kind, Loop::Part part) -> absl::Status {
-    ASSIGN_OR_RETURN(std::string saved, loop->Save(part));
-    return members_->Give(gift.worker, std::move(saved.insert(0, 1, kind)));
+    ItemWriter writer(members_, gift.worker, kind);
+    RETURN_IF_ERROR(loop->Save(part, &writer));
+    return writer.Finish();
   };
   if (gift.begins) {
-    ItemVisitor state(kStateItem);
+    ItemWriter state(members_, gift.worker, kStateItem);
     if (!catches_up) RETURN_IF_ERROR(state.Visit("parameters", engine->x()));
     RETURN_IF_ERROR(VisitTakenState(engine, &state));
-    RETURN_IF_ERROR(members_->Give(gift.worker, state.Release()));
+    RETURN_IF_ERROR(state.Finish());
     if (gift.with_frozen) RETURN_IF_ERROR(give_of_loop(kLoopItem, Loop::Part::kFrozen));
   }
   if (!gift.ends) return absl::OkStatus();
-  const bool shares = !catches_up && engine->algorithm()->facts().state_is_shared;
-  RETURN_IF_ERROR(
-      give_of_loop(kLastItem, shares ? Loop::Part::kWithOptimizer : Loop::Part::kWithoutOptimizer));
+  RETURN_IF_ERROR(give_of_loop(kLastItem, LastPartOf(engine->algorithm())));
   return members_->Admit(gift.worker);
 }
 
-absl::Status ElasticWorker::Load(std::string item, Loop* loop) {
+absl::Status ElasticWorker::Load(char kind, StateVisitor* reader, Loop* loop) {
   ASSIGN_OR_RETURN(Engine * engine, loop->GetEngine(/*anew=*/false));
   CatchUp* const catch_up = engine->algorithm()->catch_up();
-  const char kind = item[0];
   if (kind == kLastItem && catch_up != nullptr) RETURN_IF_ERROR(catch_up->SetOut());
-  if (kind == kLoopItem || kind == kLastItem) return loop->Load(std::move(item.erase(0, 1)));
-  ItemVisitor visitor(std::move(item));
-  if (kind == kOuterStepItem) return catch_up->RepeatOuterStep(&visitor);
-  if (catch_up == nullptr) RETURN_IF_ERROR(visitor.Visit("parameters", engine->x()));
+  if (kind == kLastItem) return loop->Load(LastPartOf(engine->algorithm()), reader);
+  if (kind == kLoopItem) return loop->Load(Loop::Part::kFrozen, reader);
+  if (kind == kOuterStepItem) return catch_up->RepeatOuterStep(reader);
+  RETURN_IF_ERROR(loop->BeginDownload());
+  if (catch_up == nullptr) RETURN_IF_ERROR(reader->Visit("parameters", engine->x()));
   membership_.epoch = 0;
   ASSIGN_OR_RETURN(engine, loop->GetEngine(/*anew=*/true));
-  return VisitTakenState(engine, &visitor);
+  return VisitTakenState(engine, reader);
 }
 
 absl::StatusOr<std::optional<int64_t>> ElasticWorker::BeforeStep(
@@ -105,10 +110,11 @@ absl::StatusOr<Turn> ElasticWorker::TakeTurn(int64_t step, int64_t boundary, Loo
       for (const Turn::Gift& gift : turn.gifts) RETURN_IF_ERROR(Give(gift, engine, loop));
       return turn;
     } else if (turn.kind == Turn::kDownload) {
-      while (true) {
-        ASSIGN_OR_RETURN(std::optional<std::string> item, members_->Take());
-        if (!item) break;
-        RETURN_IF_ERROR(Load(*std::move(item), loop));
+      for (ItemReader reader(members_);;) {
+        ASSIGN_OR_RETURN(const std::optional<char> kind, reader.NextRecord());
+        if (!kind) break;
+        const absl::Status status = Load(*kind, &reader, loop);
+        if (!reader.is_cut_short()) RETURN_IF_ERROR(status);
       }
       ASSIGN_OR_RETURN(turn.change, members_->Enter());
       if (turn.change == nullptr) continue;
@@ -121,9 +127,9 @@ absl::StatusOr<Turn> ElasticWorker::TakeTurn(int64_t step, int64_t boundary, Loo
 
 absl::Status ElasticWorker::OnOuterStep(Algorithm* algorithm) {
   for (const int worker : members_->Downloaders()) {
-    ItemVisitor visitor(kOuterStepItem);
+    ItemWriter visitor(members_, worker, kOuterStepItem);
     RETURN_IF_ERROR(algorithm->catch_up()->ShowOuterStep(&visitor));
-    RETURN_IF_ERROR(members_->Give(worker, visitor.Release()));
+    RETURN_IF_ERROR(visitor.Finish());
   }
   return absl::OkStatus();
 }

@@ -11,13 +11,13 @@
 #include <functional>
 #include <memory>
 #include <optional>
-#include <string>
 #include <vector>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/types/span.h"
 #include "comm/live/members.h"
+#include "core/state.h"
 #include "optim/engine.h"
 #include "optim/worker.h"
 #include "topology/topology.h"
@@ -35,14 +35,17 @@ class ElasticWorker {
     // that starts from x.
     virtual absl::StatusOr<Engine*> GetEngine(bool anew) = 0;
 
+    // Precedes the first write of a download.
+    virtual absl::Status BeginDownload() { return absl::OkStatus(); }
+
     // All processes of a site call it together.
     virtual absl::StatusOr<Standing> Describe() = 0;
 
     // Save and load what the engine does not hold, such as counters and a scheduler. The frozen
     // parameters are a part of their own, because a joiner can have them early.
     enum class Part { kFrozen, kWithOptimizer, kWithoutOptimizer };
-    virtual absl::StatusOr<std::string> Save(Part part) = 0;
-    virtual absl::Status Load(std::string saved) = 0;
+    virtual absl::Status Save(Part part, StateVisitor* writer) = 0;
+    virtual absl::Status Load(Part part, StateVisitor* reader) = 0;
   };
 
   // Nothing is owned. `topology` is null if the algorithm takes none.
@@ -72,7 +75,7 @@ class ElasticWorker {
  private:
   absl::Status SetMembers(const Faults::Change& change, Engine* engine);
   absl::Status Give(const Turn::Gift& gift, Engine* engine, Loop* loop);
-  absl::Status Load(std::string item, Loop* loop);
+  absl::Status Load(char kind, StateVisitor* reader, Loop* loop);
 
   Members* const members_;
   const int workers_;

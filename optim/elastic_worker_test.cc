@@ -226,6 +226,25 @@ TEST(ElasticWorkerTest, ADilocoJoinerCatchesUpWhileTheOthersTrain) {
   }
 }
 
+// Site 2 gets its state from site 0, and then from site 1.
+TEST(ElasticDownloadTest, BeginsAnewIfTheDonorDiesInTheMiddleOfARecord) {
+  ElasticMethod method = Methods().at("allreduce");
+  for (int i = 0; i < 3 << 20; ++i) method.ballast.push_back(static_cast<char>(i % 251));
+  for (const int message : {12, 16, 20}) {
+    TestSites sites(OptionsFor(method, {0, 1}, 1), /*seed=*/0, [&](const TestProcess& process) {
+      ElasticMethod own = method;
+      own.before_gift = [&] {
+        if (process.site == 0) process.plan({message});
+      };
+      return RunElasticLoop(own, process);
+    });
+    ASSERT_TRUE(sites.AwaitMembers({0, 1}));
+    sites.Start(2);
+    ASSERT_TRUE(sites.AwaitDeath(0) && sites.AwaitMembers({1, 2}) && sites.Finish());
+    ExpectEqualStates(sites);
+  }
+}
+
 // In "gossip_groups" site 0 waits for site 1, which waits for the late site.
 TEST(ElasticWorkerTest, ALateSiteRejoinsAndThatReplays) {
   const std::vector<std::string> names = {"diloco_streaming", "diloco_screened", "gossip",

@@ -113,6 +113,7 @@ starling_library(
         ":members",
         ":roster",
         ":rules",
+        "//comm:communicator",
         "//comm:streams",
         "//core:state",
         "//core:status",

@@ -10,6 +10,7 @@
 #include "comm/live/excuses.h"
 #include "comm/live/rules.h"
 #include "comm/streams.h"
+#include "comm/two_level_all_reduce.h"
 #include "core/state.h"
 #include "core/status.h"
 
@@ -18,6 +19,9 @@ namespace {
 
 // The buckets of kCommitStream.
 constexpr int32_t kHasBegun = 0, kHoldsInSite = 1, kSiteHolds = 2;
+
+// A slice of a sum takes two round trips, so this keeps 3.5 Gbit/s busy over 150 ms.
+constexpr int64_t kBytesInFlight = 128 << 20;
 
 // Equal in processes that make the same call, as SitesOutOfStep takes it.
 uint64_t SignatureOf(const Collective& one) {
@@ -88,7 +92,7 @@ class AllOrNothing::Attempt {
       if (other == site.name.site || absl::c_linear_search(era_.lost, other)) continue;
       peers.push_back(roster_->ProcessOf(other));
     }
-    const Collective& first = *collective;
+    first_ = collective;
     Say(kHasBegun, peers, SignatureOf(*collective));
     uint64_t signature = 0;
     int64_t cut = 0;
@@ -97,16 +101,9 @@ class AllOrNothing::Attempt {
       signature = CombineDigests({signature, SignatureOf(*collective)});
       cut = std::max(cut, collective->number + 1);
       options_.deadline = std::max(options_.deadline, collective->patience);
-      // The messages of different calls must not meet, since their sizes differ.
-      const auto bucket = static_cast<int32_t>((SignatureOf(first) >> 34) + i);
-      ASSIGN_OR_RETURN(
-          works_.emplace_back(),
-          collective->Start(owner_->comm_.get(), site.shards, site.name.shard, era_.lost,
-                            {kAllOrNothingStream, average_->number, bucket, 0}, options_));
+      RETURN_IF_ERROR(Begin(collective));
     }
-    AwaitArrivals(first);
-    RETURN_IF_ERROR(Hear());
-    for (const auto& work : works_) RETURN_IF_ERROR(work->Wait());
+    RETURN_IF_ERROR(AwaitWorks(/*bytes_left=*/-1));
     const auto hold = [&](Roster::Tally* tally) {
       tally->held = average_->number + 1;
       tally->cut = std::max(tally->cut, cut);
@@ -116,6 +113,48 @@ class AllOrNothing::Attempt {
     RETURN_IF_ERROR(Hear());
     Say(kSiteHolds, peers, signature);
     return Hear();
+  }
+
+  // A sum goes slice by slice, so each is added up as it arrives.
+  absl::Status Begin(Collective* all) {
+    const RosterOptions& site = roster_->options();
+    Communicator* const comm = owner_->comm_.get();
+    if (all->gathers)
+      return Add(all->Start(comm, site.shards, site.name.shard, era_.lost, NextKey(), options_), 0);
+    const std::vector<int> ranks = all->Ranks(site.shards, site.name.shard, era_.lost);
+    const auto slice = static_cast<int64_t>(ranks.size()) * kLinkPieceBytes / SizeOf(all->own.type);
+    for (int64_t at = 0; at == 0 || at < all->own.count; at += slice) {
+      const Buffer own = all->own.Slice(at, std::min(slice, all->own.count - at));
+      RETURN_IF_ERROR(Add(TwoLevelAllReduceInto(comm, ranks, NextKey(), own,
+                                                all->result.Slice(at, own.count), options_),
+                          own.bytes()));
+    }
+    return absl::OkStatus();
+  }
+
+  // The messages of different calls must not meet, since their sizes differ.
+  MessageKey NextKey() {
+    const auto bucket = static_cast<int32_t>((SignatureOf(*first_) >> 34) + keys_++);
+    return {kAllOrNothingStream, average_->number, bucket, 0};
+  }
+
+  absl::Status Add(absl::StatusOr<std::unique_ptr<Work>> work, int64_t bytes) {
+    RETURN_IF_ERROR(work.status());
+    works_.emplace_back(*std::move(work), bytes);
+    in_flight_ += bytes;
+    return in_flight_ > kBytesInFlight ? AwaitWorks(kBytesInFlight) : absl::OkStatus();
+  }
+
+  absl::Status AwaitWorks(int64_t bytes_left) {
+    if (!std::exchange(have_arrived_, true)) {
+      AwaitArrivals(*first_);
+      RETURN_IF_ERROR(Hear());
+    }
+    for (; !works_.empty() && in_flight_ > bytes_left; works_.pop_front()) {
+      RETURN_IF_ERROR(works_.front().first->Wait());
+      in_flight_ -= works_.front().second;
+    }
+    return absl::OkStatus();
   }
 
   void Say(int32_t what, const std::vector<int>& processes, uint64_t value) {
@@ -183,7 +222,10 @@ class AllOrNothing::Attempt {
   LiveLink& link_;
   ExchangeOptions options_;
   std::deque<Word> words_;
-  std::vector<std::unique_ptr<Work>> works_;
+  const Collective* first_ = nullptr;
+  bool have_arrived_ = false;
+  int64_t keys_ = 0, in_flight_ = 0;
+  std::deque<std::pair<std::unique_ptr<Work>, int64_t>> works_;  // each with its bytes
 };
 
 AllOrNothing::AllOrNothing(Roster* roster) : roster_(roster), thread_([this] { Run(); }) {}
@@ -211,6 +253,12 @@ std::unique_ptr<Work> AllOrNothing::Start(std::shared_ptr<Collective> collective
 void AllOrNothing::Seal() {
   const std::lock_guard<std::mutex> lock(mutex_);
   if (!queue_.empty() && !std::exchange(queue_.back()->is_sealed, true)) begun_.notify_one();
+}
+
+void AllOrNothing::Drain() {
+  Seal();
+  std::unique_lock<std::mutex> lock(mutex_);
+  ended_.wait(lock, [this] { return queue_.empty(); });
 }
 
 Collective* AllOrNothing::AwaitCollective(Average* average, size_t index) {

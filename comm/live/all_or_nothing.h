@@ -32,6 +32,7 @@ class AllOrNothing {
   // Adds to the average that is open, or opens one. Its Wait, or Seal, closes that.
   std::unique_ptr<Work> Start(std::shared_ptr<Collective> collective);
   void Seal();
+  void Drain();  // Waits until all averages have ended, which they do once the roster has stopped.
 
  private:
   struct Average {

@@ -3,14 +3,17 @@
 #include <algorithm>
 #include <utility>
 
+#include "absl/time/clock.h"
 #include "comm/streams.h"
 #include "core/status.h"
 
 namespace starling {
 namespace {
 
-// An item is a piece with its size, and then pieces of so many bytes.
-constexpr int64_t kFeedPieceBytes = 4 << 20;
+// An item is a piece with its size, and then its pieces. As many are in flight as have arrived in
+// this time, so that an average that begins soon has the link to itself.
+constexpr absl::Duration kTimeToDrain = absl::Milliseconds(500);
+constexpr size_t kFewestInFlight = 8, kMostInFlight = 160;
 
 // A site that lags by so many times the state never catches up, so the members wait for it.
 constexpr int64_t kLongestBacklog = 3;
@@ -20,18 +23,40 @@ MessageKey PieceKey(int64_t piece, bool is_receipt) {
 }
 
 Buffer BytesOf(const std::string& text, int64_t offset) {
-  const int64_t count = std::min(kFeedPieceBytes, static_cast<int64_t>(text.size()) - offset);
+  const int64_t count = std::min(kLinkPieceBytes, static_cast<int64_t>(text.size()) - offset);
   return {const_cast<char*>(text.data()) + offset, count, DType::kByte};
 }
 
 }  // namespace
 
+Feeds::~Feeds() {
+  if (thread_.joinable()) thread_.join();
+}
+
 void Feeds::Open(int site, int64_t feed) {
+  const std::lock_guard<std::mutex> lock(mutex_);
   feeds_.erase(site);
   feeds_[site].number = feed;
+  if (std::exchange(is_running_, true)) return;
+  if (thread_.joinable()) thread_.join();
+  thread_ = std::thread([this] { Run(); });
+}
+
+void Feeds::Run() {
+  const auto is_over = [this] {
+    const std::lock_guard<std::mutex> lock(mutex_);
+    is_running_ = Pump();
+    return !is_running_;
+  };
+  while (true) {
+    const std::shared_ptr<LiveLink> link = roster_->Now().link;
+    if (link != nullptr ? link->AwaitBriefly(is_over) : is_over()) return;
+    if (link == nullptr) roster_->Pause();
+  }
 }
 
 void Feeds::Give(int site, std::string item, bool is_last) {
+  const std::lock_guard<std::mutex> lock(mutex_);
   const auto found = feeds_.find(site);
   if (found == feeds_.end()) return;
   Feed& feed = found->second;
@@ -39,22 +64,25 @@ void Feeds::Give(int site, std::string item, bool is_last) {
   const auto head =
       std::make_shared<const std::string>(reinterpret_cast<const char*>(&size), sizeof(size));
   const auto body = std::make_shared<const std::string>(std::move(item));
-  feed.pieces.push_back({head, BytesOf(*head, 0), feed.items, nullptr});
-  for (int64_t offset = 0; offset < size; offset += kFeedPieceBytes) {
-    feed.pieces.push_back({body, BytesOf(*body, offset), feed.items, nullptr});
+  feed.records += body->front() != kContinuedItem;
+  feed.pieces.push_back({head, BytesOf(*head, 0), feed.records - 1, nullptr});
+  for (int64_t offset = 0; offset < size; offset += kLinkPieceBytes) {
+    feed.pieces.push_back({body, BytesOf(*body, offset), feed.records - 1, nullptr});
   }
-  if (feed.items++ == 0) feed.state_bytes = size;
+  if (feed.records == 1) feed.state_bytes += size;
+  feed.backlog += static_cast<int64_t>(head->size()) + size;
   feed.is_complete = is_last;
   Pump();
 }
 
-void Feeds::Pump() {
-  if (feeds_.empty()) return;
+bool Feeds::Pump() {
+  if (feeds_.empty()) return false;
   const Roster::Era era = roster_->Now();
-  if (era.role == Roster::Role::kMember && era.link == nullptr) return;
+  if (era.role == Roster::Role::kMember && era.link == nullptr) return true;
   for (auto feed = feeds_.begin(); feed != feeds_.end();) {
     feed = Pump(feed->first, &feed->second, era) ? std::next(feed) : feeds_.erase(feed);
   }
+  return !feeds_.empty();
 }
 
 bool Feeds::Pump(int site, Feed* feed, const Roster::Era& era) {
@@ -65,33 +93,51 @@ bool Feeds::Pump(int site, Feed* feed, const Roster::Era& era) {
   if (!place.has_donor() || place.feed() != feed->number) return false;
   const int shard = roster_->options().name.shard, process = roster_->ProcessOf(site);
   std::deque<Piece>& pieces = feed->pieces;
+  const auto drop_first = [&] {
+    feed->backlog -= pieces.front().bytes.count;
+    pieces.pop_front();
+    ++feed->first;
+  };
   if (feed->link != era.link) {
-    for (Piece& piece : pieces) piece.work.reset();
-    for (; feed->first < place.fed(shard); ++feed->first) pieces.pop_front();
+    for (; feed->sent > 0; --feed->sent) pieces[feed->sent - 1].work.reset();
+    while (feed->first < place.fed(shard)) drop_first();
     feed->link = era.link;
   }
-  for (; !pieces.empty() && pieces.front().work != nullptr; ++feed->first) {
-    if (!pieces.front().work->Done() || !pieces.front().work->Wait().ok()) break;
-    pieces.pop_front();
+  const absl::Time now = absl::Now();
+  for (; feed->sent > 0 && pieces[0].work->Done() && pieces[0].work->Wait().ok(); --feed->sent) {
+    drop_first();
+    feed->receipts.push_back(now);
   }
-  int64_t number = feed->first, backlog = 0;
-  for (Piece& piece : pieces) {
-    if (piece.work == nullptr) {
-      piece.work = era.link->Start({{process, PieceKey(number, false), piece.bytes}},
-                                   {{process, PieceKey(number, true), {}}});
-    }
-    backlog += piece.bytes.count;
-    ++number;
+  while (!feed->receipts.empty() && now - feed->receipts[0] > kTimeToDrain)
+    feed->receipts.pop_front();
+  // An average waits for a site that is a member already.
+  const bool yields = era.is_averaging && !IsMemberBy(*era.entry, site);
+  const size_t window =
+      yields ? 1 : std::clamp(feed->receipts.size(), kFewestInFlight, kMostInFlight);
+  for (; feed->sent < std::min(window, pieces.size()); ++feed->sent) {
+    const int64_t number = feed->first + static_cast<int64_t>(feed->sent);
+    Piece& piece = pieces[feed->sent];
+    piece.work = era.link->Start({{process, PieceKey(number, false), piece.bytes}},
+                                 {{process, PieceKey(number, true), {}}});
   }
-  if (feed->is_complete) return !pieces.empty();
-  const int64_t oldest = pieces.empty() ? feed->items : pieces.front().item_number;
-  if ((oldest > 0 && oldest + 1 >= feed->items) || backlog > kLongestBacklog * feed->state_bytes) {
-    roster_->NoteFed(feed->number, {site, place.job(), shard});
-  }
-  return true;
+  return !feed->is_complete || !pieces.empty();
 }
 
-std::vector<int> Feeds::sites() const {
+void Feeds::AdmitThoseWhoCaughtUp() {
+  const std::lock_guard<std::mutex> lock(mutex_);
+  Pump();
+  for (const auto& [site, feed] : feeds_) {
+    const int64_t oldest = feed.pieces.empty() ? feed.records : feed.pieces.front().record;
+    const bool has_caught_up = oldest > 0 && oldest + 1 >= feed.records;
+    if (feed.is_complete || (!has_caught_up && feed.backlog <= kLongestBacklog * feed.state_bytes))
+      continue;
+    const std::string& job = roster_->EntryOf(feed.number).place().at(site).job();
+    roster_->NoteFed(feed.number, {site, job, roster_->options().name.shard});
+  }
+}
+
+std::vector<int> Feeds::sites() {
+  const std::lock_guard<std::mutex> lock(mutex_);
   std::vector<int> sites;
   for (const auto& [site, feed] : feeds_) {
     if (!feed.is_complete) sites.push_back(site);

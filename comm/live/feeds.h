@@ -7,8 +7,10 @@
 #include <deque>
 #include <map>
 #include <memory>
+#include <mutex>
 #include <optional>
 #include <string>
+#include <thread>
 #include <vector>
 
 #include "absl/status/status.h"
@@ -18,25 +20,27 @@
 
 namespace starling {
 
-// A donor's side. The training thread uses it.
+// A donor's side. The training thread uses it. While there are downloads, a thread of its own sends
+// and frees their pieces, however long a step takes.
 class Feeds {
  public:
   explicit Feeds(Roster* roster) : roster_(roster) {}
+  ~Feeds();  // The roster must have stopped.
 
   // Begins the download that change number `feed` has called for.
   void Open(int site, int64_t feed);
 
   // These do nothing if a later change has ended the download.
   void Give(int site, std::string item, bool is_last);
-  void Pump();  // Sends what is new, and lets a site that has caught up become a member.
+  void AdmitThoseWhoCaughtUp();
 
-  std::vector<int> sites() const;  // that expect more items
+  std::vector<int> sites();  // that expect more items
 
  private:
   struct Piece {
     std::shared_ptr<const std::string> item;
     Buffer bytes;
-    int64_t item_number;
+    int64_t record;
     std::unique_ptr<Work> work;  // destroyed before the item
   };
   struct Feed {
@@ -44,15 +48,23 @@ class Feeds {
     std::shared_ptr<LiveLink> link;
     std::deque<Piece> pieces;  // that are not acknowledged
     int64_t first = 0;         // the number of the first of them
-    int64_t items = 0, state_bytes = 0;
+    size_t sent = 0;           // of them
+    int64_t records = 0, state_bytes = 0, backlog = 0;
+    std::deque<absl::Time> receipts;  // the recent ones
     bool is_complete = false;
   };
 
-  // Returns whether the feed goes on.
+  void Run();
+
+  // These send what is due, with the mutex held, and return whether any feed, or this one, goes on.
+  bool Pump();
   bool Pump(int site, Feed* feed, const Roster::Era& era);
 
   Roster* const roster_;
+  std::mutex mutex_;  // guards the next two
   std::map<int, Feed> feeds_;
+  bool is_running_ = false;
+  std::thread thread_;
 };
 
 // A learner's side.

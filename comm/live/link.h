@@ -21,6 +21,10 @@
 
 namespace starling {
 
+// A message of this size stays in the cache between the socket, the cipher and its use, and the
+// transport never has to put it together from parts.
+inline constexpr int64_t kLinkPieceBytes = 256 << 10;
+
 // Thread-safe. It must outlive its exchanges, also once it is closed.
 class LiveLink {
  public:

@@ -39,10 +39,10 @@ class LiveGossip final : public AwaitedWork {
   absl::Status Start(const GossipExchange& gossip) {
     std::map<int, std::pair<std::vector<Send>, std::vector<Receive>>> by_site;
     for (const Send& send : gossip.sends) {
-      by_site[send.to].first.push_back({roster_->ProcessOf(send.to), send.key, send.data});
+      AddPieces(send.to, send.key, send.data, &by_site[send.to].first);
     }
     for (const Receive& one : gossip.receives) {
-      by_site[one.from].second.push_back({roster_->ProcessOf(one.from), one.key, one.into});
+      AddPieces(one.from, one.key, one.into, &by_site[one.from].second);
     }
     std::vector<int> group;
     const MessageKey arrival{kGroupArrivalStream, gossip.key.round, gossip.key.bucket,
@@ -64,6 +64,17 @@ class LiveGossip final : public AwaitedWork {
   }
 
  private:
+  // The transport would hold a whole message before it hands that over.
+  template <typename Message>
+  void AddPieces(int site, MessageKey key, Buffer whole, std::vector<Message>* messages) const {
+    const int64_t piece =
+        roster_->options().cuts_gossip ? kLinkPieceBytes / SizeOf(whole.type) : whole.count + 1;
+    for (int64_t at = 0; at == 0 || at < whole.count; at += piece, key.round += int64_t{1} << 40) {
+      messages->push_back(
+          {roster_->ProcessOf(site), key, whole.Slice(at, std::min(piece, whole.count - at))});
+    }
+  }
+
   absl::Status Await() override {
     LiveLink* const link = comm_ == nullptr ? nullptr : comm_->link();
     const auto begin = std::chrono::steady_clock::now();
@@ -163,9 +174,10 @@ class RosterMembers final : public LiveMembers {
   void EndOfStep() override { averages_.Seal(); }
 
   absl::StatusOr<Turn> Next(int64_t step, int64_t boundary) override {
-    feeds_.Pump();
+    feeds_.AdmitThoseWhoCaughtUp();
     step_ = step;
     ASSIGN_OR_RETURN(Turn turn, roster_.Next(step, boundary, &change_));
+    if (turn.kind == Turn::kDownload) download_began_ = absl::Now();
     if (turn.kind != Turn::kChange) return turn;
     const live::Entry& entry = roster_.EntryOf(change_);
     for (const auto& [site, place] : entry.place()) {
@@ -203,9 +215,7 @@ class RosterMembers final : public LiveMembers {
 
   absl::StatusOr<std::optional<std::string>> Take() override {
     admission_ = {};
-    const absl::Time begin = absl::Now();
     ASSIGN_OR_RETURN(std::optional<std::string> item, download_.Take());
-    roster_.EndWait(begin);
     if (!item || item->size() < sizeof(admission_) || item->front() != '\0') return item;
     std::memcpy(&admission_, item->data(), sizeof(admission_));
     if (history_.ParseFromString(item->substr(sizeof(admission_)))) return std::nullopt;
@@ -213,6 +223,7 @@ class RosterMembers final : public LiveMembers {
   }
 
   absl::StatusOr<const Faults::Change*> Enter() override {
+    roster_.EndWait(download_began_);
     const std::shared_ptr<LiveLink> link = roster_.Now().link;
     if (admission_.change < 0 ||
         !roster_.Enter(link.get(), admission_.change, admission_.averages, history_)) {
@@ -238,6 +249,7 @@ class RosterMembers final : public LiveMembers {
   void Leave(bool waits) override {
     if (waits) roster_.Finish();
     roster_.Stop();
+    averages_.Drain();
   }
 
  private:
@@ -248,6 +260,7 @@ class RosterMembers final : public LiveMembers {
   std::shared_ptr<LinkCommunicator> gossip_;
   std::shared_ptr<Excuses> excuses_;  // on the same link
   int64_t change_ = -1;               // that was applied last
+  absl::Time download_began_;
   Admission admission_;
   Faults history_;  // that came with it
   int64_t step_ = 0;

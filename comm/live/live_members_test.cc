@@ -148,6 +148,19 @@ TEST_P(LiveMembersTest, ADonorDiesBetweenThePiecesOfALargeDownload) {
   EXPECT_TRUE(sites.AwaitDeath(0) && EndsWell(&sites, {1, 2}));
 }
 
+TEST_P(LiveMembersTest, ASumOfSeveralSlicesIsRepeatedFromItsInput) {
+  for (const int message : {3, 9, 14}) {
+    TestSites sites(Options({0, 1, 2}), message, [&](const TestProcess& process) {
+      SummingLoop loop(process);
+      loop.elements = 7 * kLinkPieceBytes / sizeof(double) + 5;
+      return loop.Run([&] {
+        if (process.site == 1 && process.shard == 0 && loop.step() == 1) process.plan({message});
+      });
+    });
+    EXPECT_TRUE(sites.AwaitDeath(1) && EndsWell(&sites, {0, 2}));
+  }
+}
+
 TEST_P(LiveMembersTest, ALateSiteIsDroppedAndJoinsAgain) {
   RosterOptions options = Options({0, 1, 2});
   options.grace = absl::Milliseconds(500);

@@ -17,7 +17,7 @@ namespace {
 // Holds what an exchange has on the host, and brings its results to where they belong.
 class StagedWork final : public AwaitedWork {
  public:
-  explicit StagedWork(Communicator* comm) : comm_(comm) {}
+  explicit StagedWork(Communicator* comm, bool lends = false) : comm_(comm), lends_(lends) {}
   ~StagedWork() override {
     if (recorded_) comm_->recorder().Ended(*recorded_);
   }
@@ -49,10 +49,11 @@ class StagedWork final : public AwaitedWork {
     all.measures = measures;
     if (measures) all.patience = patience;
     const int64_t results = own.count * (all.gathers ? static_cast<int64_t>(group.size()) : 1);
-    ASSIGN_OR_RETURN(all.memory, comm_->TakeScratch(own.count + results, own.type, Place::kHost));
-    all.own = all.memory.buffer().Slice(0, own.count);
-    all.result = all.memory.buffer().Slice(own.count, results);
-    RETURN_IF_ERROR(Copy(own, all.own));
+    const int64_t copied = lends_ && own.place == Place::kHost ? 0 : own.count;
+    ASSIGN_OR_RETURN(all.memory, comm_->TakeScratch(copied + results, own.type, Place::kHost));
+    all.own = copied < own.count ? own : all.memory.buffer().Slice(0, copied);
+    all.result = all.memory.buffer().Slice(copied, results);
+    if (copied > 0) RETURN_IF_ERROR(Copy(own, all.own));
     if (!all.gathers) landings_.emplace_back(all.result, own);
     for (size_t i = 0; i < parts.size(); ++i) {
       if (group[i] == comm_->rank()) continue;
@@ -102,6 +103,7 @@ class StagedWork final : public AwaitedWork {
   }
 
   Communicator* const comm_;
+  const bool lends_;  // the input of a collective, in place of a copy
   std::vector<Arena> memory_;
   std::shared_ptr<Collective> collective_;
   std::vector<std::pair<Buffer, Buffer>> landings_;
@@ -152,7 +154,7 @@ MemberCommunicator::MemberCommunicator(int rank, int size, int workers_per_node,
 
 absl::StatusOr<std::unique_ptr<Work>> MemberCommunicator::AllReduceSum(
     absl::Span<const int> group, MessageKey key, Buffer values, const ExchangeOptions& options) {
-  auto work = std::make_unique<StagedWork>(this);
+  auto work = std::make_unique<StagedWork>(this, /*lends=*/!is_trainers_);
   work->Record(SendsOfSum(*this, group, key, values), options.traffic);
   if (!options.may_lapse) {
     RETURN_IF_ERROR(work->StartCollective(members_, group, key, values, {},
@@ -176,7 +178,7 @@ absl::StatusOr<std::unique_ptr<Work>> MemberCommunicator::AllGather(
   for (const int other : group) {
     if (other != rank()) sends.push_back({other, key, own});
   }
-  auto work = std::make_unique<StagedWork>(this);
+  auto work = std::make_unique<StagedWork>(this, /*lends=*/!is_trainers_);
   work->Record(sends, options.traffic);
   RETURN_IF_ERROR(work->StartCollective(members_, group, key, own, parts, /*measures=*/false, {}));
   return work;

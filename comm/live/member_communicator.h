@@ -13,7 +13,8 @@ namespace starling {
 
 class MemberCommunicator final : public Communicator {
  public:
-  // `members` is not owned.
+  // `members` is not owned. It reads the input of a collective where that lies on the host, so
+  // whoever gives up on one calls Members::Leave before freeing that.
   MemberCommunicator(int rank, int size, Place place, Members* members);
 
   // For a trainer, whose sums in kCollectivesStream measure. `world` gives the clock, and may be

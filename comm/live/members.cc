@@ -5,22 +5,26 @@
 
 namespace starling {
 
+std::vector<int> Collective::Ranks(int stride, int offset, absl::Span<const int> without) {
+  std::vector<int> ranks;
+  lost.clear();
+  for (const int worker : group) {
+    absl::c_linear_search(without, worker) ? lost.push_back(worker)
+                                           : ranks.push_back(worker * stride + offset);
+  }
+  return ranks;
+}
+
 absl::StatusOr<std::unique_ptr<Work>> Collective::Start(Communicator* comm, int stride, int offset,
                                                         absl::Span<const int> without,
                                                         MessageKey key,
                                                         const ExchangeOptions& options) {
-  std::vector<int> ranks;
+  const std::vector<int> ranks = Ranks(stride, offset, without);
   std::vector<Buffer> parts;
-  lost.clear();
-  for (size_t i = 0; i < group.size(); ++i) {
-    if (absl::c_linear_search(without, group[i])) {
-      lost.push_back(group[i]);
-      continue;
-    }
-    ranks.push_back(group[i] * stride + offset);
-    if (!gathers) continue;
+  for (size_t i = 0; gathers && i < group.size(); ++i) {
+    if (absl::c_linear_search(lost, group[i])) continue;
     const Buffer part = result.Slice(static_cast<int64_t>(i) * own.count, own.count);
-    parts.push_back(ranks.back() == comm->rank() ? own : part);
+    parts.push_back(group[i] * stride + offset == comm->rank() ? own : part);
   }
   if (gathers) return comm->AllGather(ranks, key, parts, options);
   ops::Copy(own, result);

@@ -38,7 +38,7 @@ class ExchangeNumbers {
   int64_t next = 0;
 };
 
-// A sum or a gather in memory of its own on the host, so that it can be repeated.
+// A sum or a gather on the host, whose result has memory of its own, so that it can be repeated.
 struct Collective {
   bool gathers = false;
   std::vector<int> group;
@@ -55,7 +55,11 @@ struct Collective {
   // the key's round is one more than the steps that were made, and otherwise 0.
   bool is_call() const { return key.stream == kCollectivesStream; }
 
-  // Starts it without the workers in `without`. In `comm` worker w has rank w * stride + offset.
+  // Returns the ranks that take part without the workers in `without`, and notes those as lost.
+  // Worker w has rank w * stride + offset.
+  std::vector<int> Ranks(int stride, int offset, absl::Span<const int> without);
+
+  // Starts it among those ranks of `comm`.
   absl::StatusOr<std::unique_ptr<Work>> Start(Communicator* comm, int stride, int offset,
                                               absl::Span<const int> without, MessageKey key,
                                               const ExchangeOptions& options);
@@ -101,6 +105,9 @@ struct Turn {
   std::vector<Gift> gifts = {};
 };
 
+// An item of a download that begins with this continues the record of the one before.
+inline constexpr char kContinuedItem = 'c';
+
 // One thread uses it. Work::Wait of gossip returns CANCELLED if it lapses.
 class Members {
  public:
@@ -132,7 +139,8 @@ class Members {
   // Returns the changes since the run has started, with that start as the first.
   virtual std::vector<Faults::Change> History() = 0;
 
-  // With `waits`, this process stays as long as others may need it.
+  // With `waits`, this process stays as long as others may need it. Afterwards nothing reads the
+  // input of a collective any more.
   virtual void Leave(bool waits) = 0;
 };
 

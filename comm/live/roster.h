@@ -41,6 +41,7 @@ struct RosterOptions {
   ChangeRules rules;
   absl::Duration grace = absl::InfiniteDuration();
   bool gossips = false;
+  bool cuts_gossip = false;  // into pieces, for which each message must be as long as its receive
   std::map<std::string, std::string> agreement;  // as in live::Report
   bool tells_changes = true;                     // whether the news include changes of members
 
@@ -89,6 +90,7 @@ class Roster {
     bool is_applied = false;  // whether the training thread has applied all entries
     std::vector<int> lost;    // by those that it has not
     int64_t held = 0;
+    bool is_averaging = false;
     absl::Duration grace;  // infinite while a newcomer may still be loading
   };
 

@@ -59,6 +59,7 @@ Roster::Era Roster::Now() {
     era.lost.insert(era.lost.end(), lost.begin(), lost.end());
   }
   era.held = tally_.held;
+  era.is_averaging = tally_.ended != tally_.begun;
   era.grace = step_ < settled_at_ ? absl::InfiniteDuration() : options_.grace;
   return era;
 }

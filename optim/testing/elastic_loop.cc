@@ -42,6 +42,13 @@ class NoisyLoop final : public ElasticWorker::Loop {
         elastic_(process.members, TestSites::kRanks, method.topology.get()) {}
 
   absl::Status Run() {
+    const absl::Status status = Train();
+    if (!status.ok()) process_.members->Leave(/*waits=*/false);  // They may still read from g.
+    return status;
+  }
+
+ private:
+  absl::Status Train() {
     ASSIGN_OR_RETURN(x_, MakeArena(layout_.size, DType::kF64, method_.place));
     ASSIGN_OR_RETURN(g_, MakeArena(layout_.size, DType::kF64, method_.place));
     RETURN_IF_ERROR(GetEngine(/*anew=*/true).status());
@@ -62,7 +69,6 @@ class NoisyLoop final : public ElasticWorker::Loop {
     return engine_->Quiesce();
   }
 
- private:
   absl::StatusOr<Engine*> GetEngine(bool anew) override {
     if (std::exchange(has_applied_, false) && method_.before_download) {
       method_.before_download(process_.site);
@@ -111,8 +117,16 @@ class NoisyLoop final : public ElasticWorker::Loop {
     ASSIGN_OR_RETURN(const uint64_t digest, DigestOfX());
     return Standing{0, absl::StrCat(digest), ""};
   }
-  absl::StatusOr<std::string> Save(Part) override { return ""; }
-  absl::Status Load(std::string) override { return absl::OkStatus(); }
+  absl::Status Save(Part, StateVisitor* writer) override {
+    if (method_.before_gift) method_.before_gift();
+    std::string ballast = method_.ballast;
+    return writer->VisitBytes("ballast", &ballast);
+  }
+  absl::Status Load(Part, StateVisitor* reader) override {
+    std::string ballast;
+    RETURN_IF_ERROR(reader->VisitBytes("ballast", &ballast));
+    return ballast == method_.ballast ? absl::OkStatus() : absl::DataLossError("another ballast");
+  }
 
   bool Mixes(int64_t step) const {
     return step >= 0 && (step + 1) % method_.mixing.every_steps == 0;

@@ -49,7 +49,10 @@ absl::StatusOr<std::vector<int>> LoopMembers::Sum(Buffer values, int64_t round) 
   }
   ASSIGN_OR_RETURN(const auto work,
                    between_steps_.AllReduceSum(counted, {kCollectivesStream, round}, values, {}));
+  if (!work->Wait().ok()) members_->Leave(/*waits=*/false);  // They may still read `values`.
   RETURN_IF_ERROR(work->Wait());
+  // The result's memory would be kept for a call that is rare, and may be of the model's size.
+  between_steps_.TakeScratch(values.count, values.type, Place::kHost).IgnoreError();
   for (const int lost : work->lost()) counted.erase(absl::c_find(counted, lost));
   return counted;
 }

@@ -45,22 +45,32 @@ class PythonHandOver final : public ElasticWorker::Loop {
     return standing;
   }
 
-  absl::StatusOr<std::string> Save(Part part) override {
-    std::string saved;
-    RETURN_IF_ERROR(InPython([&] {
-      const py::object bytes = part == Part::kFrozen
-                                   ? loop_.attr("save_frozen")()
-                                   : loop_.attr("save")(part == Part::kWithOptimizer);
-      saved = bytes.cast<std::string>();
-    }));
-    return saved;
+  absl::Status BeginDownload() override {
+    return InPython([&] { loop_.attr("begin_download")(); });
   }
-
-  absl::Status Load(std::string saved) override {
-    return InPython([&] { loop_.attr("load")(py::bytes(std::exchange(saved, {}))); });
+  absl::Status Save(Part part, StateVisitor* writer) override {
+    return Stream("save", part, writer);
+  }
+  absl::Status Load(Part part, StateVisitor* reader) override {
+    return Stream("load", part, reader);
   }
 
  private:
+  // Python gets a function that visits bytes on the host, and returns whether to go on.
+  absl::Status Stream(const char* method, Part part, StateVisitor* visitor) {
+    absl::Status status;
+    const auto move = [&](uintptr_t address, int64_t bytes) {
+      const py::gil_scoped_release unlocked;
+      if (status.ok()) status = visitor->Visit("bytes", {MemoryAt(address), bytes, DType::kByte});
+      return status.ok();
+    };
+    RETURN_IF_ERROR(InPython([&] {
+      loop_.attr(method)(py::cpp_function(move), part == Part::kFrozen,
+                         part == Part::kWithOptimizer);
+    }));
+    return status;
+  }
+
   const py::handle loop_;
 };
 

@@ -82,6 +82,7 @@ absl::StatusOr<std::unique_ptr<LiveMembers>> OpenSiteMembers(const LoopPlan& pla
   options.interruption = std::move(request.interruption);
   options.wants_to_leave = std::move(request.wants_to_leave);
   options.finishes_step = true;
+  options.cuts_gossip = true;  // torch.distributed asks as much of a loop's methods.
 
   TcpLinkOptions link;
   link.process = site.worker * request.shards + request.shard;

@@ -50,6 +50,7 @@ class SummingLoop {
   bool is_first() const { return is_first_; }  // as in MadeStep
 
   std::function<absl::Status()> after_average = [] { return absl::OkStatus(); };
+  size_t elements = TestSites::kRanks * kTensorPadding;  // of a sum
   size_t ballast = 0;  // bytes that a download has besides the state
   std::function<void()> before_gift = [] {};
 
@@ -92,7 +93,7 @@ class SummingLoop {
   double ValueOf(int site) const { return static_cast<double>((step_ + 1) << (4 * site)); }
 
   absl::Status Average() {
-    std::vector<double> sums(TestSites::kRanks * kTensorPadding, ValueOf(process_.site));
+    std::vector<double> sums(elements, ValueOf(process_.site));
     std::vector<double> gathered(group_.size(), ValueOf(process_.site));
     std::vector<Buffer> parts;
     parts.reserve(gathered.size());
@@ -100,8 +101,10 @@ class SummingLoop {
     ASSIGN_OR_RETURN(const auto sum,
                      comm_.AllReduceSum(group_, {1, step_}, AsBuffer(absl::MakeSpan(sums)), {}));
     ASSIGN_OR_RETURN(const auto gather, comm_.AllGather(group_, {2, step_}, parts, {}));
-    RETURN_IF_ERROR(sum->Wait());
-    RETURN_IF_ERROR(gather->Wait());
+    for (Work* const work : {sum.get(), gather.get()}) {
+      if (!work->Wait().ok()) members_->Leave(/*waits=*/false);  // They may still read the values.
+      RETURN_IF_ERROR(work->Wait());
+    }
     EXPECT_EQ(sum->lost(), gather->lost());
     double expected = 0;
     for (size_t i = 0; i < group_.size(); ++i) {

@@ -15,7 +15,6 @@ starling_library(
         "//experiments/training:peer_pickles",
         "//experiments/training:trainer",
         "//optim:elastic_worker",
-        "//optim:item_visitor",
     ],
 )
 

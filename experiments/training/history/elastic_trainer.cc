@@ -9,14 +9,8 @@
 #include "core/status.h"
 #include "experiments/plan/compatibility/compatibility.h"
 #include "experiments/training/peer_pickles.h"
-#include "optim/item_visitor.h"
 
 namespace starling {
-namespace {
-
-constexpr char kFrozenPart = 'f', kOtherPart = 'o';
-
-}  // namespace
 
 std::string ObstacleToLiveMembers(const Plan& plan) {
   const auto obstacle = ObstacleToLiveMembers(plan.config, plan.facts, plan.conditions);
@@ -94,7 +88,8 @@ absl::Status ElasticTrainer::CatchUpOnDuties(int64_t step) {
 
 absl::Status ElasticTrainer::VisitPart(bool frozen, StateVisitor* visitor) {
   Model* const model = model_.parts.model.get();
-  if (frozen) return model->VisitFrozen(visitor);
+  // In a replay all workers have the same frozen weights, and threads share their memory.
+  if (frozen) return start_.is_live() ? model->VisitFrozen(visitor) : absl::OkStatus();
   RETURN_IF_ERROR(visitor->Visit("agenda", {&agenda_, sizeof(agenda_), DType::kByte}));
   RETURN_IF_ERROR(visitor->Visit("at_target", {&ends_at_target_, 1, DType::kByte}));
   RETURN_IF_ERROR(model->VisitState(visitor));
@@ -111,21 +106,13 @@ absl::StatusOr<Standing> ElasticTrainer::Loop::Describe() {
   return absl::AbortedError("the others have continued without this worker");
 }
 
-absl::StatusOr<std::string> ElasticTrainer::Loop::Save(Part part) {
-  // In a replay all workers have the same frozen weights, and threads share their memory.
-  const bool frozen = part == Part::kFrozen;
-  ItemVisitor item(frozen ? kFrozenPart : kOtherPart);
-  if (!frozen || trainer->start_.is_live()) RETURN_IF_ERROR(trainer->VisitPart(frozen, &item));
-  return item.Release();
+absl::Status ElasticTrainer::Loop::Save(Part part, StateVisitor* writer) {
+  return trainer->VisitPart(part == Part::kFrozen, writer);
 }
 
-absl::Status ElasticTrainer::Loop::Load(std::string saved) {
-  if (saved.size() == 1) return absl::OkStatus();
-  const bool frozen = saved[0] == kFrozenPart;
-  ItemVisitor item(std::move(saved));
-  if (!trainer->start_.is_live()) return trainer->VisitPart(frozen, &item);
-  PeerPickleMarker marker(&item);
-  return trainer->VisitPart(frozen, &marker);
+absl::Status ElasticTrainer::Loop::Load(Part part, StateVisitor* reader) {
+  PeerPickleMarker marker(reader);
+  return trainer->VisitPart(part == Part::kFrozen, trainer->start_.is_live() ? &marker : reader);
 }
 
 }  // namespace starling

@@ -66,8 +66,8 @@ class ElasticTrainer : public Trainer {
     explicit Loop(ElasticTrainer* owner) : trainer(owner) {}
     absl::StatusOr<Engine*> GetEngine(bool anew) override;
     absl::StatusOr<Standing> Describe() override;
-    absl::StatusOr<std::string> Save(Part part) override;
-    absl::Status Load(std::string saved) override;
+    absl::Status Save(Part part, StateVisitor* writer) override;
+    absl::Status Load(Part part, StateVisitor* reader) override;
 
     ElasticTrainer* const trainer;
   };

@@ -1,10 +1,11 @@
 """What a site gives to one that joins, beside the engine's state (optim/elastic_worker.h)."""
 
 import ctypes
+import functools
 import hashlib
 import io
 import pickle
-from collections.abc import Iterable, Mapping, MutableMapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, MutableMapping, Sequence
 from typing import Any
 
 import numpy
@@ -19,14 +20,39 @@ from starling._loop.model._parameters import ignored, is_sharded, local
 _SHARD, _NUMPY = "starling shard", "starling numpy"
 _NUMPY_TYPES = numpy.generic, numpy.ndarray
 _PLAIN = "tensors, NumPy's numbers and arrays, numbers, strings, lists and dicts"
+_PIECE = 1 << 20  # elements that pass through the host at once
+_STREAMED = 1 << 10  # A tensor of more elements travels after the state that holds it.
+
+# Sends or fills so many bytes at an address, and returns False if the download was cut short.
+_Move = Callable[[int, int], bool]
+
+
+def _pieces(tensor: torch.Tensor) -> Iterator[torch.Tensor]:
+    """Yields views of a tensor's elements, in their logical order."""
+    if tensor.is_contiguous():
+        yield from tensor.view(-1).split(_PIECE)
+    else:
+        yield from tensor.split(max(1, _PIECE * len(tensor) // tensor.numel()))
+
+
+def _stream(tensors: Iterable[torch.Tensor], move: _Move, receives: bool) -> bool:
+    for piece in (piece for tensor in tensors for piece in _pieces(tensor)):
+        values = piece.cpu().contiguous()
+        if not move(values.data_ptr(), values.numel() * values.element_size()):
+            return False
+        if receives and values is not piece:
+            piece.copy_(values)
+    return True
 
 
 def _digest(tensors: Iterable[torch.Tensor]) -> str:
     digest = hashlib.sha256()
-    for tensor in tensors:
-        values = tensor.cpu().contiguous()
-        if size := values.numel() * values.element_size():
-            digest.update((ctypes.c_char * size).from_address(values.data_ptr()))
+
+    def add(address: int, size: int) -> bool:
+        digest.update((ctypes.c_char * size).from_address(address) if size else b"")
+        return True
+
+    _stream(tensors, add, receives=False)
     return digest.hexdigest()
 
 
@@ -61,19 +87,24 @@ def _unpack_numpy(packed: Mapping[str, Any]) -> Any:
     return values[0] if packed["shape"] is None else values.reshape(packed["shape"])
 
 
-def _pack(tensor: Any) -> Any:
+def _pack(streamed: list[torch.Tensor], tensor: Any) -> Any:
+    """Large tensors go into `streamed`, and leave an empty one of their type."""
     if isinstance(tensor, _NUMPY_TYPES):
         return _pack_numpy(tensor)
-    values = local(tensor).to("cpu", copy=True)
-    if tensor.device.type == "cpu" and not is_sharded(tensor):
-        return values
+    own = local(tensor)
     dims = [getattr(one, "dim", None) for one in tensor.placements] if is_sharded(tensor) else []
-    return {_SHARD: values, "dims": dims, "shape": list(tensor.shape)}
+    packed = {"dims": dims, "shape": list(tensor.shape), "on_host": own.device.type == "cpu"}
+    is_dense = type(own) is torch.Tensor and own.layout == torch.strided and not own.is_quantized
+    if not is_dense or own.numel() <= _STREAMED or own.is_complex():
+        return {**packed, _SHARD: own.to("cpu", copy=True)}
+    streamed.append(own)
+    form = [list(own.shape), list(torch.empty_like(own, device="meta").stride())]
+    return {**packed, _SHARD: own.new_empty(0, device="cpu"), "form": form}
 
 
-def _to_bytes(state: Any) -> bytes:
+def _to_bytes(state: Any, streamed: list[torch.Tensor]) -> bytes:
     file = io.BytesIO()
-    torch.save(_mapped(state, _pack), file)
+    torch.save(_mapped(state, functools.partial(_pack, streamed)), file)
     return file.getvalue()
 
 
@@ -91,7 +122,7 @@ def _unless_plain_tensor(value: Any) -> Any:
 def _obstacle(state: Any, path: str) -> str:
     """Names the first part of `state` that a joiner could not read, or returns an empty text."""
     try:
-        _from_bytes(_to_bytes(_mapped(state, _unless_plain_tensor)))
+        _from_bytes(_to_bytes(_mapped(state, _unless_plain_tensor), []))
     except Exception:  # Pickling runs the code of any class.
         parts: Iterable[tuple[Any, Any]] = ()
         if isinstance(state, dict | list | tuple):
@@ -159,9 +190,11 @@ class HandOver:
             session.parameters.read()
             stepper.enter(Phase.IDLE)
         if anew:
-            self.is_downloading = True
             stepper.restart()
         return session.engine
+
+    def begin_download(self) -> None:
+        self.is_downloading = True
 
     def end(self) -> None:
         """Gives the model what was downloaded."""
@@ -192,27 +225,30 @@ class HandOver:
     def digest_of_frozen(self) -> str:
         return _digest(self._frozen())
 
-    def save_frozen(self) -> bytes:
-        return _to_bytes({"frozen": self._frozen()})
-
-    def save(self, with_optimizer: bool) -> bytes:
+    def save(self, move: _Move, frozen: bool, with_optimizer: bool) -> None:
+        if frozen:
+            _stream(self._frozen(), move, receives=False)
+            return
         entries, plain = self._stepper.entries(), dict(self._plain.state_dict())
-        return _to_bytes(
-            {
-                "counters": {name: entries[name] for name in _engine_state.COUNTERS},
-                "buffers": self._buffers(),
-                "optimizer": plain if with_optimizer else {**plain, "state": {}},
-                "share": [*map(_state_of, self._share)],
-            }
-        )
+        state = {
+            "counters": {name: entries[name] for name in _engine_state.COUNTERS},
+            "buffers": self._buffers(),
+            "optimizer": plain if with_optimizer else {**plain, "state": {}},
+            "share": [*map(_state_of, self._share)],
+        }
+        streamed: list[torch.Tensor] = []
+        saved = torch.frombuffer(bytearray(_to_bytes(state, streamed)), dtype=torch.uint8)
+        _stream([torch.tensor([len(saved)], device="cpu"), saved, *streamed], move, receives=False)
 
-    def _unpack(self, packed: Any) -> Any:
+    def _unpack(self, streamed: list[torch.Tensor], packed: Any) -> Any:
         if not isinstance(packed, dict):
             return packed
         if _NUMPY in packed:
             return _unpack_numpy(packed)
         parameters = self._session.parameters
-        values = packed[_SHARD].to(parameters.device)
+        values = packed[_SHARD].to("cpu" if packed["on_host"] else parameters.device)
+        if "form" in packed:
+            streamed.append(values := values.new_empty_strided(*packed["form"]))
         if not packed["dims"]:
             return values
         from torch.distributed.tensor import DTensor, Replicate, Shard
@@ -224,18 +260,33 @@ class HandOver:
             values, mesh, placements, shape=whole.shape, stride=whole.stride()
         )
 
-    def load(self, saved: bytes) -> None:
+    def _receive(self, move: _Move) -> Any:
+        """Returns what `save` has sent, or None if the download was cut short."""
+        size = torch.zeros(1, dtype=torch.int64, device="cpu")
+        if not _stream([size], move, receives=True):
+            return None
+        saved = bytearray(int(size))
+        if not _stream([torch.frombuffer(saved, dtype=torch.uint8)], move, receives=True):
+            return None
         try:
-            packed = _from_bytes(saved)
+            packed = _from_bytes(bytes(saved))
         except pickle.UnpicklingError as error:
             raise ConfigError(
                 f"the state of the site that gives this one its model holds more than {_PLAIN}, "
                 "in its optimizer or in share"
             ) from error
-        session, state = self._session, _mapped(packed, self._unpack)
-        if "frozen" in state:
-            for own, theirs in zip(self._frozen(), state["frozen"], strict=True):
-                own.copy_(theirs)
+        streamed: list[torch.Tensor] = []
+        state = _mapped(packed, functools.partial(self._unpack, streamed))
+        return state if _stream(streamed, move, receives=True) else None
+
+    def load(self, move: _Move, frozen: bool, with_optimizer: bool) -> None:
+        session = self._session
+        if frozen:
+            _stream(self._frozen(), move, receives=True)
+            return
+        if with_optimizer and session.optimizer is not None:
+            session.optimizer.state.clear()  # It makes room for the donor's.
+        if (state := self._receive(move)) is None:
             return
         if len(state["share"]) != len(self._share):
             raise ConfigError(
