@@ -16,6 +16,7 @@ from starling._errors import ConfigError
 from starling._loop.engine import _engine_state
 from starling._loop.engine._stepper import Phase, Stepper
 from starling._loop.model._parameters import ignored, is_sharded, local
+from starling._torch_internals import load_from_peer
 
 _SHARD, _NUMPY = "starling shard", "starling numpy"
 _NUMPY_TYPES = numpy.generic, numpy.ndarray
@@ -108,11 +109,6 @@ def _to_bytes(state: Any, streamed: list[torch.Tensor]) -> bytes:
     return file.getvalue()
 
 
-def _from_bytes(saved: bytes) -> Any:
-    # Older versions of torch read not even numbers in this way.
-    return torch.load(io.BytesIO(saved), weights_only=torch.__version__ >= "2.4")
-
-
 def _unless_plain_tensor(value: Any) -> Any:
     """Those always travel, and may be large."""
     is_plain = type(value) in (torch.Tensor, torch.nn.Parameter) or is_sharded(value)
@@ -122,7 +118,7 @@ def _unless_plain_tensor(value: Any) -> Any:
 def _obstacle(state: Any, path: str) -> str:
     """Names the first part of `state` that a joiner could not read, or returns an empty text."""
     try:
-        _from_bytes(_to_bytes(_mapped(state, _unless_plain_tensor), []))
+        load_from_peer(_to_bytes(_mapped(state, _unless_plain_tensor), []))
     except Exception:  # Pickling runs the code of any class.
         parts: Iterable[tuple[Any, Any]] = ()
         if isinstance(state, dict | list | tuple):
@@ -146,7 +142,9 @@ def check_share(share: Any, travels: bool) -> list[Any]:
             raise ConfigError("share takes no optimizer; Starling hands over what a joiner needs")
         if not (isinstance(one, MutableMapping) or hasattr(one, "load_state_dict")):
             raise ConfigError(f"share takes dicts and objects with a state_dict(), not a {name}")
-        if travels and (obstacle := _obstacle(_state_of(one), "state")):
+        # Releases sent any object with an older torch, so there HandOver only warns.
+        refuses = travels and torch.__version__ >= "2.4"
+        if refuses and (obstacle := _obstacle(_state_of(one), "state")):
             raise ConfigError(
                 f"the state of the {name} in share cannot be sent because of {obstacle}; it may "
                 f"hold only {_PLAIN}"
@@ -269,7 +267,7 @@ class HandOver:
         if not _stream([torch.frombuffer(saved, dtype=torch.uint8)], move, receives=True):
             return None
         try:
-            packed = _from_bytes(bytes(saved))
+            packed = load_from_peer(bytes(saved))
         except pickle.UnpicklingError as error:
             raise ConfigError(
                 f"the state of the site that gives this one its model holds more than {_PLAIN}, "
