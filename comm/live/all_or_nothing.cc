@@ -199,9 +199,8 @@ class AllOrNothing::Attempt {
       const auto now = SteadyClock::now();
       const auto arrived = static_cast<int>(words_.size() + 1 - late.size());
       if (!enough && arrived >= site.rules.min_workers) enough = now;
-      const bool is_over =
-          (enough && absl::FromChrono(now - *enough) > era_.grace) ||
-          absl::FromChrono(now - std::max(begin, link_.progress())) > options_.deadline;
+      const bool is_over = (enough && absl::FromChrono(now - *enough) > era_.grace) ||
+                           link_.QuietSince(begin, era_.awaits_stragglers) > options_.deadline;
       if (is_over && !late.empty()) roster_->Suspect(&link_, late);
       if (announces && absl::FromChrono(now - begin) > site.rules.long_wait / 10) {
         announces = false;

@@ -1,5 +1,6 @@
 #include "comm/live/link.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "core/clock.h"
@@ -36,6 +37,12 @@ bool LiveLink::AwaitBriefly(const std::function<bool()>& is_done) {
     lock.lock();
     if (!bell_.wait_until(lock, end, [&] { return rings_ != rings; })) return false;
   }
+}
+
+absl::Duration LiveLink::QuietSince(std::chrono::steady_clock::time_point begin,
+                                    bool counts_heartbeats) {
+  const auto last = counts_heartbeats ? mailbox()->progress() : last_transfer();
+  return absl::FromChrono(std::chrono::steady_clock::now() - std::max(begin, last));
 }
 
 LinkCommunicator::LinkCommunicator(std::shared_ptr<LiveLink> link, int workers_per_node)

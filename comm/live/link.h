@@ -14,6 +14,7 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "absl/time/time.h"
 #include "absl/types/span.h"
 #include "comm/communicator.h"
 #include "comm/exchanging.h"
@@ -48,13 +49,15 @@ class LiveLink {
   // exchange ends.
   bool AwaitBriefly(const std::function<bool()>& is_done);
 
-  // Returns when a large transfer has last advanced.
-  std::chrono::steady_clock::time_point progress() { return mailbox()->progress(); }
+  // Returns for how long since `begin` no transfer has advanced, or not even a heartbeat has come.
+  absl::Duration QuietSince(std::chrono::steady_clock::time_point begin,
+                            bool counts_heartbeats = false);
 
  private:
   virtual std::unique_ptr<Work> Post(const std::shared_ptr<Exchanging>& exchange) = 0;
   virtual void HangUp() = 0;
   virtual Mailbox* mailbox() = 0;
+  virtual std::chrono::steady_clock::time_point last_transfer() { return mailbox()->progress(); }
   void Ring();
 
   const int process_, processes_;

@@ -27,13 +27,14 @@ class LiveGossip final : public AwaitedWork {
  public:
   // Without a link it has lapsed already.
   LiveGossip(Roster* roster, std::shared_ptr<LinkCommunicator> comm,
-             std::shared_ptr<Excuses> excuses, absl::Duration grace, int64_t round, int64_t step)
+             std::shared_ptr<Excuses> excuses, const Roster::Era& era, int64_t round, int64_t step)
       : roster_(roster),
         round_(round),
         step_(step),
         comm_(std::move(comm)),
         excuses_(std::move(excuses)),
-        patience_(std::min(grace, roster->options().rules.timeout)) {}
+        patience_(std::min(era.grace, roster->options().rules.timeout)),
+        awaits_stragglers_(era.awaits_stragglers) {}
 
   // Each neighbour gets an exchange of its own, which tells who is late.
   absl::Status Start(const GossipExchange& gossip) {
@@ -84,9 +85,9 @@ class LiveGossip final : public AwaitedWork {
     };
     while (link != nullptr && !link->AwaitBriefly(is_done)) {
       RETURN_IF_ERROR(roster_->PollInStep());
-      const auto now = std::chrono::steady_clock::now();
-      const absl::Duration quiet = absl::FromChrono(now - std::max(begin, link->progress()));
-      NameLateSites(quiet);
+      const absl::Duration quiet = link->QuietSince(begin);
+      NoteAwaitedSites(quiet);
+      NameLateSites(link->QuietSince(begin, awaits_stragglers_));
       // By then all that make the call in this step have announced it.
       if (quiet > std::min(roster_->options().rules.long_wait, patience_) / 2) NameSitesOutOfStep();
     }
@@ -99,6 +100,15 @@ class LiveGossip final : public AwaitedWork {
     }
     roster_->EndWait(began);
     return status;
+  }
+
+  void NoteAwaitedSites(absl::Duration quiet) {
+    std::vector<int> awaited;
+    const bool stands_still = quiet > roster_->options().rules.long_wait / 4;
+    for (const auto& [site, work] : works_) {
+      if (stands_still && site != kAnyone && !work->Done()) awaited.push_back(site);
+    }
+    roster_->NoteLate(std::move(awaited));
   }
 
   void NameSitesOutOfStep() {
@@ -115,14 +125,12 @@ class LiveGossip final : public AwaitedWork {
   // A site whose excuse is older than a quarter of the patience runs out of its own first.
   void NameLateSites(absl::Duration quiet) {
     if (quiet > patience_ / 2 && !std::exchange(has_excused_, true)) excuses_->Make();
-    std::vector<int> awaited, late;
+    std::vector<int> late;
     for (const auto& [site, work] : works_) {
       if (site == kAnyone || work->Done()) continue;
-      if (quiet > roster_->options().rules.long_wait / 4) awaited.push_back(site);
       if (excuses_->Take(roster_->ProcessOf(site)) && quiet > patience_ / 4) excused_.insert(site);
       if (quiet >= (excused_.count(site) > 0 ? 2 * patience_ : patience_)) late.push_back(site);
     }
-    roster_->NoteLate(std::move(awaited));
     const absl::Duration timeout = roster_->options().rules.timeout * (excused_.empty() ? 1 : 2);
     if (!late.empty() || quiet > timeout) roster_->Suspect(comm_->link(), late);
   }
@@ -132,6 +140,7 @@ class LiveGossip final : public AwaitedWork {
   const std::shared_ptr<LinkCommunicator> comm_;
   const std::shared_ptr<Excuses> excuses_;
   const absl::Duration patience_;
+  const bool awaits_stragglers_;
   std::vector<std::pair<int, std::unique_ptr<Work>>> works_;  // each with its site
   bool has_excused_ = false;
   std::set<int> excused_;
@@ -154,8 +163,7 @@ class RosterMembers final : public LiveMembers {
   absl::StatusOr<std::unique_ptr<Work>> Start(const GossipExchange& gossip) override {
     const Roster::Era era = roster_.Now();
     if (era.role != Roster::Role::kMember || era.link == nullptr || !era.is_applied) {
-      return std::make_unique<LiveGossip>(&roster_, nullptr, nullptr, era.grace, gossip.key.round,
-                                          step_);
+      return std::make_unique<LiveGossip>(&roster_, nullptr, nullptr, era, gossip.key.round, step_);
     }
     if (gossip_ == nullptr || gossip_->link() != era.link.get()) {
       gossip_ = std::make_shared<LinkCommunicator>(era.link, roster_.options().workers_per_node);
@@ -165,8 +173,8 @@ class RosterMembers final : public LiveMembers {
       }
       excuses_ = std::make_shared<Excuses>(era.link, std::move(peers));
     }
-    auto work = std::make_unique<LiveGossip>(&roster_, gossip_, excuses_, era.grace,
-                                             gossip.key.round, step_);
+    auto work =
+        std::make_unique<LiveGossip>(&roster_, gossip_, excuses_, era, gossip.key.round, step_);
     RETURN_IF_ERROR(work->Start(gossip));
     return work;
   }

@@ -91,7 +91,8 @@ class Roster {
     std::vector<int> lost;    // by those that it has not
     int64_t held = 0;
     bool is_averaging = false;
-    absl::Duration grace;  // infinite while a newcomer may still be loading
+    absl::Duration grace;            // infinite while a newcomer may still be loading
+    bool awaits_stragglers = false;  // as in ChangeRules, and always during that time
   };
 
   Roster(RosterOptions options, std::unique_ptr<OnceStore> store, std::unique_ptr<Links> links);

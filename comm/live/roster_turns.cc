@@ -61,6 +61,7 @@ Roster::Era Roster::Now() {
   era.held = tally_.held;
   era.is_averaging = tally_.ended != tally_.begun;
   era.grace = step_ < settled_at_ ? absl::InfiniteDuration() : options_.grace;
+  era.awaits_stragglers = options_.rules.awaits_stragglers || step_ < settled_at_;
   return era;
 }
 

@@ -36,7 +36,8 @@ Roster::Wait Roster::WhatIsAwaited() const {
   if (!late_.empty()) return {absl::StrCat(SitesText(late_), " in step ", step_), late_};
   const int members = latest().change().worker_size();
   if (members >= options_.rules.min_workers || tally_.ended != tally_.begun) {
-    return {absl::StrCat("the data of the exchange in step ", step_), {}, /*is_transfer=*/true};
+    const bool advances = link_ != nullptr && link_->QuietSince({}) < options_.rules.long_wait;
+    return {absl::StrCat("the data of the exchange in step ", step_), {}, advances};
   }
   return {absl::StrCat("more sites: min_workers is ", options_.rules.min_workers, ", and ", members,
                        members == 1 ? " is" : " are", " left")};

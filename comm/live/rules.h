@@ -45,6 +45,9 @@ struct ChangeRules {
   // further than its members.
   bool has_checkpoints = false, furthest_wins = false;
 
+  // Whether a site that is late for an exchange is waited for as long as heartbeats arrive.
+  bool awaits_stragglers = false;
+
   // Whether a run that would go back waits for its last members, who may have a later state.
   bool awaits_members = false;
 

@@ -193,6 +193,9 @@ class TcpLink final : public LiveLink {
   }
   void HangUp() override { transport_.Close(); }
   Mailbox* mailbox() override { return transport_.mailbox(); }
+  std::chrono::steady_clock::time_point last_transfer() override {
+    return transport_.last_transfer();
+  }
 
   const TcpLinks* const links_;
   const std::function<void(int)> lost_;

@@ -11,6 +11,7 @@ namespace {
 
 // Whoever has sent less may be a stranger who has failed the handshake.
 constexpr uint64_t kHandshakeBytes = 1024;
+constexpr uint64_t kHeartbeatBytes = 256;  // between two looks, at most
 
 }  // namespace
 
@@ -34,6 +35,7 @@ ConnectionWatch::News ConnectionWatch::Look() {
   news.sends = had_backlog_ && info.tcpi_bytes_acked != acknowledged_;
   news.receives =
       info.tcpi_bytes_received != received_ && info.tcpi_bytes_received > kHandshakeBytes;
+  news.receives_payload = news.receives && info.tcpi_bytes_received - received_ > kHeartbeatBytes;
   packets_ = info.tcpi_segs_in;
   acknowledged_ = info.tcpi_bytes_acked;
   received_ = info.tcpi_bytes_received;

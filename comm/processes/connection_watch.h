@@ -22,9 +22,10 @@ class ConnectionWatch {
   struct News {
     // Since the last packet. Keepalive (sockets.h) makes a healthy peer send some at all times.
     absl::Duration quiet;
-    bool sends = false;           // a part of a backlog has been acknowledged since the last call
-    bool receives = false;        // data have arrived since then
-    absl::Duration round_trip{};  // the shortest so far, or 0
+    bool sends = false;             // a part of a backlog has been acknowledged since the last call
+    bool receives = false;          // data have arrived since then
+    absl::Duration round_trip{};    // the shortest so far, or 0
+    bool receives_payload = false;  // more than heartbeats account for
   };
 
   // `descriptor` is not owned. There is no news of one that is no TCP socket.

@@ -370,7 +370,13 @@ void TcpTransport::LookAtConnections() {
     sends |= news.sends;
     if (news.quiet >= network_.silence) Suspect(connection.address);
   }
-  for (auto& [descriptor, watch] : incoming_) receives |= watch.Look().receives;
+  bool transfers = sends;
+  for (auto& [descriptor, watch] : incoming_) {
+    const ConnectionWatch::News news = watch.Look();
+    receives |= news.receives;
+    transfers |= news.receives_payload;
+  }
+  if (transfers) last_transfer_ = std::chrono::steady_clock::now();
   if (sends || receives) mailbox_.NoteProgress();
   if (sends && advanced_) advanced_();
 }

@@ -76,6 +76,9 @@ class TcpTransport {
   void Withdraw(Exchanging* exchange);
   Mailbox* mailbox() { return &mailbox_; }
 
+  // Returns when a transfer has last advanced. The mailbox's progress counts heartbeats too.
+  std::chrono::steady_clock::time_point last_transfer() const { return last_transfer_; }
+
   // Ends all waiting, now and later, with ABORTED. Only the first reason counts. What has not been
   // sent yet is dropped, so that all buffers become free.
   void Abort(const absl::Status& reason);
@@ -131,6 +134,8 @@ class TcpTransport {
   const std::function<void(int)> lost_;
   const Network network_;
   const std::function<void()> advanced_;
+  std::atomic<std::chrono::steady_clock::time_point> last_transfer_{
+      std::chrono::steady_clock::time_point()};
   Mailbox mailbox_;
   Pass pass_;
   int listener_ = -1;

@@ -70,6 +70,7 @@ RosterOptions Session::RosterOptionsOfJob() {
   if (HasWorkerPlaceholder(plan.config.dataset()) && own_.usable.empty()) {
     rules.start_patience = absl::InfiniteDuration();
   }
+  rules.awaits_stragglers = true;  // The default timeout is shorter than many an interval.
   rules.has_checkpoints = true;
   rules.furthest_wins = is_live_;
   // Otherwise an absent worker has no checkpoint that the others would use and lack.

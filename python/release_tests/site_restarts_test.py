@@ -106,6 +106,18 @@ class MistakeTest(unittest.TestCase):
                 _, one, two = at(run, "a", functools.partial(site, method), range(3))
                 assert_same(one, two, 0)
 
+    def test_the_heartbeats_of_a_site_that_hangs_do_not_keep_the_others_waiting(self):
+        def site(folder):
+            script = Script(folder, "gossip", **{"mixing.grace_seconds": 3})
+            for made in script.steps(20):
+                if (script.site, made) == (1, 10):
+                    time.sleep(LONG)
+            return script.face.members
+
+        with site_jobs.sites(2) as run:
+            start(run, "a", site, range(2))
+            self.assertEqual(finish(run, "a", [0]), [[0]])
+
     def test_a_site_with_fewer_steps_raises_in_its_final_average(self):
         def site(folder):
             script = Script(folder)
