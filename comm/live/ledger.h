@@ -16,6 +16,7 @@
 #define COMM_LIVE_LEDGER_H_
 
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <optional>
 #include <set>
@@ -52,7 +53,8 @@ class Ledger {
     std::optional<live::Alarm> alarm;
     bool is_busy = false;
     std::map<JobName, ByShard<live::Report>> reports;
-    std::map<std::tuple<std::string, std::string, int>, bool> reaches;  // from job, to job, shard
+    std::map<std::tuple<std::string, std::string, int>, bool, std::less<>>
+        reaches;  // from job, to job, shard
     std::optional<live::Entry> entry;
     std::map<JobName, std::set<int>> fed;
     std::map<std::string, std::string> words;

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <set>
+#include <tuple>
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
@@ -56,15 +57,16 @@ bool Reporter::OwesGreeting(const Reporter& other) const {
   if (site == other.site || !shards[0]->greets() || (is_member() && other.is_member()))
     return false;
   if (absl::c_linear_search(page->alarm->suspect(), other.site)) return false;
-  for (size_t shard = 0; shard < std::min(shards.size(), other.shards.size()); ++shard) {
-    if (page->reaches.count({job, other.job, shard}) == 0) return true;
+  const auto common = static_cast<int>(std::min(shards.size(), other.shards.size()));
+  for (int shard = 0; shard < common; ++shard) {
+    if (page->reaches.count(std::tie(job, other.job, shard)) == 0) return true;
   }
   return false;
 }
 
 std::string Reporter::ClosedPortOf(const Reporter& other) const {
-  for (size_t shard = 0; shard < other.shards.size(); ++shard) {
-    const auto found = page->reaches.find({job, other.job, shard});
+  for (int shard = 0; shard < static_cast<int>(other.shards.size()); ++shard) {
+    const auto found = page->reaches.find(std::tie(job, other.job, shard));
     if (found == page->reaches.end() || found->second) continue;
     const std::string& address = other.shards[shard]->address();  // ends with its machine's name
     return absl::StrCat("site ", site, " cannot connect to site ", other.site, " at ",
@@ -114,8 +116,8 @@ bool IsApplicantGreeted(const Ledger& ledger, int64_t change, int shard) {
   return absl::c_all_of(ledger.page(change - 1).entry->place(), [&](const auto& place) {
     const std::string& job = place.second.job();
     return place.first == page.alarm->by() || !ledger.done({place.first, job}).empty() ||
-           (page.reaches.count({job, applicant, shard}) > 0 &&
-            page.reaches.count({applicant, job, shard}) > 0);
+           (page.reaches.count(std::tie(job, applicant, shard)) > 0 &&
+            page.reaches.count(std::tie(applicant, job, shard)) > 0);
   });
 }
 
