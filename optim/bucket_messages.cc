@@ -3,6 +3,8 @@
 #include <algorithm>
 
 #include "core/device/arena.h"
+#include "core/device/device.h"
+#include "core/ops/ops.h"
 #include "core/random/random.h"
 #include "core/status.h"
 
@@ -21,7 +23,8 @@ BucketMessages::BucketMessages(const Worker& worker, uint16_t stream, DType type
       seed_(StreamKey(worker.seed, Purpose::kCompression, 0, stream)),
       worker_(worker.id),
       type_(type),
-      kernels_(worker.mixing.kernels) {
+      kernels_(worker.mixing.kernels),
+      encodes_on_device_(worker.mixing.encodes_on_device && kernels_ != nullptr) {
   int tensor = 0;
   int64_t end = 0;
   for (const Range& bucket : layout_.buckets) {
@@ -68,6 +71,18 @@ absl::StatusOr<bool> BucketMessages::UsesKernels(const Buffer& buffer) {
   return kernels_ != nullptr;
 }
 
+absl::Status BucketMessages::EncodeOnDevice(const TensorInfo& tensor, Buffer values,
+                                            const MessageStreams& streams, Buffer message) {
+  // They are freed at once, because the steps between two outer steps need that memory.
+  ASSIGN_OR_RETURN(const Arena from, MakeArena(values.count, values.type, Place::kDevice));
+  ASSIGN_OR_RETURN(const Arena to, MakeArena(message.count, message.type, Place::kDevice));
+  RETURN_IF_ERROR(UsesKernels(from.buffer()).status());
+  ops::Copy(values, from.buffer());
+  kernels_->EncodeTensor(tensor, from.buffer(), streams, to.buffer(), scratch_.buffer());
+  ops::Copy(to.buffer(), message);
+  return LinkedDevice()->Wait(CurrentQueue());
+}
+
 absl::Status BucketMessages::EncodeTensors(int64_t round, int bucket, Buffer values,
                                            Buffer message) {
   absl::Status status;
@@ -77,7 +92,9 @@ absl::Status BucketMessages::EncodeTensors(int64_t round, int bucket, Buffer val
     const MessageStreams streams{shared, StreamKey(shared, Purpose::kCompression, worker_, 1)};
     const Buffer from = values.Slice(part.elements.offset, part.elements.count);
     const Buffer to = message.Slice(part.bytes.offset, part.bytes.count);
-    if (values.place == Place::kHost) {
+    if (values.place == Place::kHost && encodes_on_device_ && from.count > 0) {
+      status = EncodeOnDevice(part.tensor, from, streams, to);
+    } else if (values.place == Place::kHost) {
       status = compressor_.TryEncode(part.tensor, from, streams, to);
     } else if (from.count > 0) {
       kernels_->EncodeTensor(part.tensor, from, streams, to, scratch_.buffer());

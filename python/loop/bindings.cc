@@ -95,6 +95,7 @@ std::shared_ptr<LoopPlan> MakePlan(const py::kwargs& given) {
   method.on_gpu = given["on_gpu"].cast<bool>();
   method.has_inner = given["has_inner"].cast<bool>();
   method.sites = given["sites"].cast<int>();
+  request.deterministic = given["deterministic"].cast<bool>();
   request.offload = given["offload"].cast<std::optional<bool>>();
   request.sharded = given["sharded"].cast<bool>();
   request.one_update = given["one_update"].cast<bool>();
@@ -213,6 +214,8 @@ STARLING_BINDINGS(module) {
       .def("steps", &LoopWorker::steps)
       .def("skip_steps", &LoopWorker::SkipSteps)
       .def("norms", [](const LoopWorker& worker) { return worker.outcome().norms; })
+      .def("do_anchors_differ",
+           [](const LoopWorker& worker) { return worker.outcome().do_anchors_differ; })
       .def("shares", [](const LoopWorker& worker) { return worker.outcome().shares; })
       .def("rejections", [](const LoopWorker& worker) { return worker.outcome().rejections; })
       .def("logged", &LoopWorker::logged)

@@ -165,6 +165,7 @@ absl::Status Fill(const LoopRequest& request, LoopPlan* plan) {
   plan->members = method.members;
   plan->sync_seconds = method.sync_seconds;
   plan->offload = request.offload.value_or(plan->members.has_value());
+  plan->encodes_on_gpu = !request.deterministic;
   RETURN_IF_ERROR(PlanExchanges(config, method.locations, plan));
   ASSIGN_OR_RETURN(const auto optimizer,
                    MakePlugin<Optimizer>(config.optimizer(), {}, method.locations));

@@ -34,6 +34,7 @@ struct LoopRequest {
 
   // Whether outer steps keep their state on the host. By default they do if members change.
   std::optional<bool> offload;
+  bool deterministic = false;
 };
 
 struct LoopPlan : MixingPlan {
@@ -44,7 +45,7 @@ struct LoopPlan : MixingPlan {
   bool has_inner = false;
   bool on_gpu = false;
   bool may_send_x = false;
-  bool offload = false;
+  bool offload = false, encodes_on_gpu = false;
   std::optional<MemberSettings> members;
   std::optional<double> sync_seconds;          // as in LoopMethod
   std::unique_ptr<CompressorKernels> kernels;  // of the compressor on a GPU, or null

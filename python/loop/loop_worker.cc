@@ -54,6 +54,7 @@ absl::StatusOr<std::unique_ptr<LoopWorker>> LoopWorker::Start(
     };
   }
   parts.worker.mixing.outer_step_on_host = plan->offload;
+  parts.worker.mixing.encodes_on_device = plan->encodes_on_gpu;
   parts.worker.mixing.kernels = plan->kernels.get();
   parts.worker.mixing.may_send_x = plan->may_send_x;
   parts.x = {x, plan->layout.size, plan->dtype, place};

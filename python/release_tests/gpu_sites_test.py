@@ -1,6 +1,7 @@
 """Sites on the referee's GPUs."""
 
 import unittest
+from unittest import mock
 
 import gpus  # noqa: F401
 
@@ -8,6 +9,7 @@ import gpus  # noqa: F401
 import faces
 import workers
 from site_story import Story, check_survivors
+from starling._gpu import _compressors
 
 
 class GpuSitesTest(unittest.TestCase):
@@ -46,6 +48,17 @@ class GpuSitesTest(unittest.TestCase):
                 places = {v.device.type for k, v in state.items() if k.startswith("algorithm/")}
                 self.assertEqual(places, {"cpu" if offload else "cuda"})
             workers.assert_same(*models, 1e-10)
+
+    @workers.on(2)
+    def test_with_offload_the_gpu_encodes_and_all_workers_decode_the_same_bits(self):
+        for deterministic, expected in (False, {"encode"}), (True, set()):
+            options = {"set": {"mixing.every_steps": faces.EVERY}, "deterministic": deterministic}
+            loop = faces.started("Optimizer", "sparseloco", offload=True, **options)
+            with mock.patch.object(_compressors, "run", wraps=_compressors.run) as on_gpu:
+                workers.train(loop.model, loop.optimizer, range(2 * faces.EVERY))
+            self.assertEqual({call.args[0] for call in on_gpu.call_args_list}, expected)
+            weights = workers.flat(loop.model)
+            workers.assert_same(weights, workers.mean(weights), 0)
 
 
 if __name__ == "__main__":

@@ -287,8 +287,22 @@ class TimeLimitTest(unittest.TestCase):
             assert_same(now, then, 0)
 
 
-class MetricsTest(unittest.TestCase):
-    def test_they_have_the_weights_and_norms_of_plain_pytorch(self):
+class WatchTest(unittest.TestCase):
+    def test_a_checksum_finds_anchors_that_differ(self):
+        def site(error, folder):
+            script = Script(folder)
+            with warnings.catch_warnings(record=True) as caught:
+                for _ in script.steps(2 * EVERY):
+                    engine = script.loop.optimizer.state_dict()["starling"]["engine"]
+                    engine["algorithm/anchor"][0] += error * script.site
+            return any("models differ after an outer step" in str(one) for one in caught)
+
+        for error in 0, 1e-12:
+            with site_jobs.sites(2) as run:
+                found = at(run, "a", functools.partial(site, error), range(2))
+                self.assertEqual(found, [error > 0] * 2)
+
+    def test_metrics_have_the_weights_and_norms_of_plain_pytorch(self):
         def site(folder):
             script = Script(folder)
             script.face.add_tokens(1 + 2 * script.site)

@@ -362,6 +362,22 @@ class HandOverTest(unittest.TestCase):
             expected = repr([numpy.float32(0.1), {"is_back": True, "values": values}])
             self.assertEqual(run.results("joiner"), [expected])
 
+    def test_large_tensors_reach_a_joiner_in_their_own_layout(self):
+        def site(folder):
+            torch.manual_seed(os.getpid())
+            model = torch.nn.Sequential(torch.nn.Conv2d(256, 512, 3), torch.nn.Conv2d(512, 64, 3))
+            model.to(memory_format=torch.channels_last)[0].requires_grad_(False)
+            inner, shared = faces.adamw(model[1]), {"table": torch.randn(50, 70).bfloat16().T}
+            model(torch.randn(1, 256, 5, 5)).sum().backward()
+            inner.step()
+            optimizer = starling.Optimizer(model, "methods/allreduce", inner, site=folder)
+            next(optimizer.steps(1, share=[shared]))
+            return [*model.parameters(), inner.state[model[1].weight]["exp_avg"], shared["table"]]
+
+        for donors, joiners in zip(*at_sites(site, site), strict=True):
+            self.assertTrue(torch.equal(donors, joiners))
+            self.assertEqual(donors.stride(), joiners.stride())
+
     def test_a_state_that_cannot_travel_is_named_before_anybody_joins(self):
         def site(where, name, folder):
             loop, shared = started(folder, method="allreduce"), {}

@@ -23,6 +23,7 @@
 //
 // Traffic: one sum over all workers of D, or of a fragment's part of it, in each mixing. State: a
 // and b, which are equal on all workers, and with `delay` what is under way.
+#include <algorithm>
 #include <cmath>
 #include <cstdint>
 #include <memory>
@@ -157,9 +158,14 @@ class Diloco final : public AlgorithmBase, private CatchUp {
     if (!has_weight_) return absl::OkStatus();
     if (worker().on_outer_step) RETURN_IF_ERROR(worker().on_outer_step());
     for (int part : FragmentOf(round_).buckets) {
-      const Range& range = fragments_.layout.buckets[part];
-      TakeOuterStep(range);
-      RETURN_IF_ERROR(outer_.Blend(range, config_.blend(), Of(x_, range), Of(d_, range)));
+      const Range& whole = fragments_.layout.buckets[part];
+      // A piece stays in the CPU's cache through all passes.
+      const int64_t piece = x_.place == Place::kHost ? 1 << 14 : whole.count;
+      for (int64_t at = 0; at < whole.count; at += piece) {
+        const Range range{whole.offset + at, std::min(piece, whole.count - at)};
+        TakeOuterStep(range);
+        RETURN_IF_ERROR(outer_.Blend(range, config_.blend(), Of(x_, range), Of(d_, range)));
+      }
     }
     return absl::OkStatus();
   }
@@ -265,10 +271,19 @@ class Diloco final : public AlgorithmBase, private CatchUp {
     return std::sqrt(squares);
   }
 
+  // Returns 0 in most rounds, because it reads a whole model.
+  double ChecksumOfAnchor(int64_t round) const {
+    if (round % 64 != 1 || outer_.place() != Place::kHost) return 0;
+    const Buffer anchor = outer_.anchor({0, x_.count});
+    const absl::string_view bytes(static_cast<const char*>(anchor.data), anchor.bytes());
+    return static_cast<double>(1 + (DigestBytes(bytes) >> 12));
+  }
+
   absl::Status BeginWeighted(const StepInfo& info) {
     const Fragment& fragment = FragmentOf(info.round);
     Contribution own{info.tokens.value_or(0)};
     ASSIGN_OR_RETURN(own.norm, Norm(fragment, info.tokens ? &own.tokens : nullptr));
+    if (worker().is_live && worker().outcome != nullptr) own.anchor = ChecksumOfAnchor(info.round);
     double factor = 1;
     if (info.tokens || config_.has_reject_above()) {
       ASSIGN_OR_RETURN(const Screened screened,

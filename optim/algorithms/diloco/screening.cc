@@ -19,7 +19,8 @@ absl::StatusOr<Contributions> GatherContributions(const Worker& worker,
                                                   Contribution own) {
   Contributions all;
   std::vector<Buffer> parts;
-  for (const int rank : members) parts.push_back({&(all[rank] = own), 2, DType::kF64});
+  const int64_t fields = own.anchor < 0 ? 2 : 3;
+  for (const int rank : members) parts.push_back({&(all[rank] = own), fields, DType::kF64});
   if (members.size() == 1) return all;
   ExchangeOptions options;
   options.deadline = worker.mixing.deadline;
@@ -48,7 +49,12 @@ absl::StatusOr<Screened> Screen(const Worker& worker, absl::Span<const int> memb
   ASSIGN_OR_RETURN(Contributions all, GatherContributions(worker, members, {stream, round}, own));
   if (worker.outcome != nullptr) {
     worker.outcome->norms.assign(worker.count, -1);
-    for (const auto& [rank, one] : all) worker.outcome->norms[rank] = one.norm;
+    worker.outcome->do_anchors_differ = false;
+    for (const auto& [rank, one] : all) {
+      worker.outcome->norms[rank] = one.norm;
+      worker.outcome->do_anchors_differ |=
+          std::min(one.anchor, own.anchor) > 0 && one.anchor != own.anchor;
+    }
   }
   if (std::none_of(all.begin(), all.end(), [](const auto& one) { return one.second.tokens > 0; })) {
     for (auto& [rank, one] : all) one.tokens = 1;

@@ -17,6 +17,8 @@ namespace starling {
 
 struct Contribution {
   double tokens = 0, norm = 0;
+  double anchor =
+      -1;  // a checksum, or 0 if this round has none; with -1 at all workers it is not sent
 };
 
 struct Screening {

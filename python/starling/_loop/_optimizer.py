@@ -54,7 +54,8 @@ class Optimizer(Face, _torch_internals.Unscaling):
             which may die, return and join. The loop must go over `steps`.
         run_name: The name of that run, equal at all sites. It tells a new run from a restart.
         offload: Keeps the outer step's anchor, momentum and error feedback in host memory, and
-            makes that step on the CPU. It is the default with `site`.
+            makes that step on the CPU. The GPU still compresses, unless `deterministic` is set. It
+            is the default with `site`.
         in_backward: Updates and sends each bucket as soon as its gradient is complete. Gradients
             can then be neither clipped nor scaled.
         deterministic: Adds in the order of `starling train`, for bitwise identical results.

@@ -180,6 +180,7 @@ class Plan:
             workers_per_node=team.workers_per_node,
             sites=sites,
             offload=options.offload,
+            deterministic=options.deterministic,
             float64=parameters.dtype == torch.float64,
             on_gpu=self.on_gpu,
             has_inner=has_inner,

@@ -104,6 +104,12 @@ class Stepper:
             self.tokens.restart()
             if session.was_rejected():
                 self._after_rejection()
+            if session.engine.do_anchors_differ():
+                _warnings.warn(
+                    "the sites' models differ after an outer step, which should give all the same "
+                    "bits. Check that they have the same build, and that no memory is faulty. A "
+                    "site that is started again takes over a peer's model"
+                )
 
     def _after_rejection(self) -> None:
         session = self.session
