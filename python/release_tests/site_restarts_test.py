@@ -229,7 +229,7 @@ class ResumeTest(unittest.TestCase):
 
 class TimeLimitTest(unittest.TestCase):
     def check(self, site, other, words, processes=1):
-        """Site 0 gets SIGTERM in its first process while it waits. Returns the step of the resume."""
+        """Site 0's first process gets SIGTERM in a wait. Returns the step of the resume."""
         settings = {"min_workers": 2, "face": "DataParallel"}
 
         def fails(folder):
@@ -246,7 +246,9 @@ class TimeLimitTest(unittest.TestCase):
             run.signal("a0", signal.SIGTERM)
             [saved] = finish(run, "a", [0])
             run.kill("a1")
-            again = at(run, "b", lambda one: Script(one, **settings).first_step(), [0, 1], processes)
+            again = at(
+                run, "b", lambda one: Script(one, **settings).first_step(), [0, 1], processes
+            )
             assert_same(again[0][1], saved, 0)
             return again[1][0]
 

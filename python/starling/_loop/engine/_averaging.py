@@ -11,7 +11,6 @@ from starling._comm import _wire
 from starling._errors import RunError
 from starling._loop.engine import _engine_state
 from starling._loop.engine._renewal import Renewal
-from starling._loop.engine._session import Session
 from starling._loop.engine._stepper import Phase, Stepper
 
 
