@@ -408,6 +408,7 @@ class Decision {
     change->set_cut(INT64_MAX);
     entry_.set_held(INT64_MAX);
     change->set_at_step(last_.change().at_step());  // which a site that is lost may have promised
+    int64_t passed = INT64_MAX;
     for (const int site : survivors) {
       int shard = 0;
       for (const live::Report* report : reporters_.at(site).shards) {
@@ -416,6 +417,7 @@ class Decision {
         if (report->wish() != 0) (*entry_.mutable_wish())[site] = report->wish();
         change->set_at_step(std::max(change->at_step(), report->promise()));
         run_.set_reached(std::max(run_.reached(), report->made()));
+        passed = std::min(passed, report->made());
         Faults::Change::Lapse* const lapse = change->add_lapse();
         lapse->set_worker(site);
         lapse->set_shard(shard++);
@@ -425,6 +427,7 @@ class Decision {
     for (const int site : last_.change().worker()) {
       if (!absl::c_linear_search(survivors, site)) change->add_lost(site);
     }
+    if (change->lost_size() > 0) run_.set_passed(std::max(run_.passed(), passed));
     *entry_.mutable_run() = run_;
     Explain();
     std::vector<int> newcomers, admitted = survivors;
@@ -452,6 +455,7 @@ class Decision {
     if (!resumes) run->clear_known();
     run->clear_ended_at();
     run->set_reached(lead.step());
+    run->clear_passed();
     entry_.set_reason(absl::StrCat(lead.step() > 0 ? "the run resumes" : "the run starts",
                                    " from the state of site ", lead.site));
     if (!resumes || lead.step() >= run_.reached() || !rules_.furthest_wins) return;

@@ -321,6 +321,18 @@ TEST(RulesOfRunTest, TheLargestGroupStaysAndThenTheOneThatTrains) {
   EXPECT_THAT(SitesOutOfStep({{0, 7}, {1, 5}}), ElementsAre(1));
 }
 
+TEST(RulesOfRunTest, AStepThatWasLeftCountsUnlessAllWhoStayedHadBegunIt) {
+  live::Report left;
+  left.set_step(24);
+  left.mutable_origin()->set_parting(live::Origin::LEFT);
+  live::Run run;
+  run.set_reached(24);
+  run.set_passed(22);
+  EXPECT_EQ(KindOf(left, run), StateKind::kOfRun);
+  run.set_passed(24);
+  EXPECT_EQ(KindOf(left, run), StateKind::kMadeAlone);
+}
+
 TEST(RulesOfRunTest, PausesDoubleUpToAMinuteAlsoIfEachTryTakesLong) {
   RetryPauses pauses;
   absl::Time now;

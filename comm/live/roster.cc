@@ -39,6 +39,7 @@ Roster::Roster(RosterOptions options, std::unique_ptr<OnceStore> store,
 
 void Roster::OnKeys(const StoreKeys& keys) {
   const Lock lock(mutex_);
+  if (has_seceded_) return;
   for (const auto& [name, value] : keys) {
     absl::string_view key = name;
     if (!absl::ConsumePrefix(&key, options_.ledger)) continue;
@@ -93,8 +94,12 @@ bool Roster::IsDone(int site) const {
 }
 
 void Roster::Put(const std::string& key, const std::string& value) {
-  if (ledger_.Has(key) || !sent_.insert(key).second) return;
-  unsent_.emplace(key, value);
+  if (ledger_.Has(key) || !sent_.emplace(key, value).second) return;
+  if (has_seceded_) {
+    ledger_.Add(key, value, absl::Now()).IgnoreError();
+  } else {
+    unsent_.emplace(key, value);
+  }
   has_news_ = true;
   news_.notify_all();
 }
@@ -119,6 +124,7 @@ void Roster::Run() {
 // Returns whether something has changed.
 bool Roster::Advance(Lock* lock) {
   const bool has_place = role_ == Role::kMember || role_ == Role::kLearner;
+  if (IsLeavingHeldUp()) Secede();
   if (!has_place && change_ < horizon_) change_ = ledger_.EntryFrom(change_).value_or(change_);
   if (page().entry) {
     // A site's processes learn from these reports at which step they all stop.
@@ -293,7 +299,9 @@ void Roster::Propose() {
   // While the store does not answer, a missing report says nothing.
   if (!ledger_.Has(LedgerKey(change(), "report", options_.name))) return;
   const absl::Time now = absl::Now();
-  const auto entry = Decide(ledger_, change(), options_.rules, gone_, now, &pending_);
+  const absl::Time as_of =
+      has_seceded_ ? now + options_.rules.silence : now;  // Nobody will report.
+  const auto entry = Decide(ledger_, change(), options_.rules, gone_, as_of, &pending_);
   if (absl::c_linear_search(pending_.too_late, options_.name.site)) {
     const std::string& name = options_.run_name;
     return Fail(
@@ -364,6 +372,7 @@ void Roster::Adopt(const live::Entry& entry, Lock* lock) {
   history_.push_back(entry.change());
   ++change_;
   if (is_named && has_reported_) {
+    is_alarmed_ |= has_seceded_ && entry.place_size() > 1;
     is_open_ = true;
     closed_port_.clear();
     shut_out_since_ = absl::InfiniteFuture();
@@ -381,6 +390,9 @@ void Roster::Adopt(const live::Entry& entry, Lock* lock) {
     LeaveOut(entry);
   }
   if (std::exchange(has_reported_, false)) MoveHorizon();
+  for (auto key = sent_.begin(); key != sent_.end();) {
+    key = ledger_.Has(key->first) ? sent_.erase(key) : std::next(key);
+  }
   pending_ = {};
   greeted_.clear();
   gone_.clear();  // A firewall may have refused the connection.

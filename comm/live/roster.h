@@ -60,6 +60,10 @@ struct RosterOptions {
 
   // Is asked during a long wait in which no data move. True ends this process's part in the run.
   std::function<bool()> wants_to_leave = [] { return false; };
+
+  // For a trainer that saves only as a member. If this Wish is held up by the store or by a late
+  // site, it decides by itself that it is the only member, and writes to the store no more.
+  int wish_to_leave = 0;
 };
 
 // Thread-safe, but for what is marked as the training thread's.
@@ -197,6 +201,8 @@ class Roster {
   void Run();
   bool Advance(Lock* lock);
   std::optional<live::Alarm> WantedAlarm() const;
+  bool IsLeavingHeldUp();
+  void Secede();
   bool IsPausing() const;
   void Greet();
   bool MayPutOffFreezing() const;
@@ -240,7 +246,9 @@ class Roster {
   bool has_ledger_ = false;
   int wish_ = 0;
   StoreKeys unsent_;
-  std::set<std::string> sent_;
+  StoreKeys sent_;
+  absl::Time store_answered_;
+  bool has_seceded_ = false;
   int64_t change_ = 0, last_start_ = -1, horizon_ = 0;
   std::vector<Faults::Change> history_;
 

@@ -73,6 +73,29 @@ bool Roster::CheckWait(absl::Time now) {
   return !wait.is_transfer;
 }
 
+bool Roster::IsLeavingHeldUp() {
+  if (options_.wish_to_leave == 0 || has_seceded_) return false;
+  const absl::Time now = absl::Now();
+  const auto is_unanswered = [this](const std::string& key) {
+    return sent_.count(key) > 0 && !ledger_.Has(key);
+  };
+  const std::string keys[] = {LedgerKey(change(), "alarm"), LedgerKey(change(), "entry"),
+                              LedgerKey(change(), "report", options_.name)};
+  if (absl::c_none_of(keys, is_unanswered)) store_answered_ = now;
+  if (wish_ != options_.wish_to_leave || role_ != Role::kMember || is_done_) return false;
+  return now - store_answered_ > options_.rules.long_wait ||
+         (!late_.empty() && now - waits_since_ > options_.rules.timeout);
+}
+
+void Roster::Secede() {
+  untold_.push_back(absl::StrCat(
+      "site ", options_.name.site,
+      " was asked to stop and cannot agree on that with the others, so it saves alone"));
+  has_seceded_ = is_alarmed_ = true;
+  origin_.set_parting(live::Origin::LEFT);
+  for (const auto& [key, value] : std::exchange(sent_, {})) Put(key, value);
+}
+
 absl::Status Roster::Poll() {
   Lock lock(mutex_);
   const bool stands_still = CheckWait(absl::Now());

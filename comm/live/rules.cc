@@ -63,6 +63,7 @@ live::Run RunAfter(const Ledger& ledger, int64_t change) {
     for (const auto& [shard, done] : ledger.done({site, place.job()})) {
       if (!entry.has_run()) return {};  // which did not tell a stop from the end
       run.set_reached(std::max(run.reached(), done.step() + 1));
+      run.set_passed(std::max(run.passed(), done.step() + 1));
       if (done.is_end() && done.step() + 1 >= run.total()) run.set_ended_at(done.step() + 1);
     }
   }
@@ -75,7 +76,8 @@ StateKind KindOf(const live::Report& applicant, const live::Run& run) {
   if (parting == live::Origin::DROPPED) return StateKind::kMadeAlone;
   if (IsOfOtherRun(applicant, run)) return StateKind::kOfOtherRun;
   // If all have left in one average, one of them has to stand for the run.
-  const bool is_passed = parting == live::Origin::LEFT && applicant.step() <= run.reached();
+  const bool is_passed = parting == live::Origin::LEFT &&
+                         (applicant.step() <= run.passed() || applicant.step() < run.reached());
   return is_passed ? StateKind::kMadeAlone : StateKind::kOfRun;
 }
 

@@ -171,6 +171,13 @@ absl::StatusOr<TrainedState> LiveTrainer::Finish(int64_t step) {
 }
 
 absl::StatusOr<std::optional<TrainedState>> LiveTrainer::AfterTurn(int64_t step, bool has_changed) {
+  if (has_changed && roster_->origin().parting() == live::Origin::LEFT) {
+    if (step >= plan_->steps || ends_at_target_) {  // One site's model is not the run's result.
+      members_->Leave(/*waits=*/false);
+      return DroppedError();
+    }
+    RETURN_IF_ERROR(NoteSavingAlone(job_.place.directory, step));
+  }
   if (has_changed || step % kSnapshotSteps == 0) {
     RETURN_IF_ERROR(Collect(step));
     RETURN_IF_ERROR(Share(step));

@@ -5,8 +5,10 @@
 
 #include "absl/strings/str_cat.h"
 #include "core/config/text.h"
+#include "core/files/file_io.h"
 #include "core/status.h"
 #include "experiments/plan/faults/faults.h"
+#include "experiments/record/era_log.h"
 #include "experiments/training/history/elastic_trainer.h"
 #include "experiments/training/run/resume.h"
 #include "google/protobuf/util/message_differencer.h"
@@ -18,6 +20,10 @@ Experiment RecordedIn(const CheckpointManifest& manifest) {
   Experiment recorded;
   ParseText(manifest.config, "", &recorded).IgnoreError();  // CheckBeforeMeeting has read it.
   return recorded;
+}
+
+std::string SavedAloneFile(const std::string& directory) {
+  return WorkersDirectory(directory) + "/saved-alone";
 }
 
 }  // namespace
@@ -79,6 +85,15 @@ bool LiesOnTheWay(const CheckpointManifest& manifest, const Faults& faults) {
   *run.mutable_faults() = faults;
   for (Experiment* config : {&own, &run}) KeepFaultsBefore(manifest.step, config);
   return google::protobuf::util::MessageDifferencer::Equals(own.faults(), run.faults());
+}
+
+absl::Status NoteSavingAlone(const std::string& directory, int64_t step) {
+  return WriteFileAtomically(SavedAloneFile(directory), absl::StrCat(step));
+}
+
+bool WasSavedAlone(const std::string& directory, const CheckpointManifest& manifest) {
+  return WritersOf(manifest).size() == 1 &&
+         ReadFile(SavedAloneFile(directory)).value_or("") == absl::StrCat(manifest.step);
 }
 
 }  // namespace starling

@@ -33,6 +33,10 @@ Faults HistoryUpTo(const CheckpointManifest* manifest, const Experiment& config)
 // Returns whether a run with the history `faults` has passed through the checkpoint.
 bool LiesOnTheWay(const CheckpointManifest& manifest, const Faults& faults);
 
+// A site that has left without the others' agreement notes that before it saves `step`.
+absl::Status NoteSavingAlone(const std::string& directory, int64_t step);
+bool WasSavedAlone(const std::string& directory, const CheckpointManifest& manifest);
+
 }  // namespace starling
 
 #endif  // EXPERIMENTS_FAULT_TOLERANCE_OWN_CHECKPOINTS_H_

@@ -14,6 +14,7 @@
 #include "core/status.h"
 #include "experiments/launch/launch.h"
 #include "experiments/launch/meeting_terms.h"
+#include "experiments/monitor/stop_agreement.h"
 #include "experiments/plan/make_plugin.h"
 #include "experiments/record/checkpoints/checkpoint_marks.h"
 #include "experiments/training/history/elastic_trainer.h"
@@ -60,6 +61,7 @@ RosterOptions Session::RosterOptionsOfJob() {
     job_->options.progress->Finish();
     std::fprintf(stderr, "%s\n", news.c_str());
   };
+  options.wish_to_leave = 1 + static_cast<int>(StopReason::kSiteLeaves);
   options.ledger = kTrainLedger;
   options.run_name = job_->run_name();
   ChangeRules& rules = options.rules = ChangeRules::OfSites(
@@ -148,6 +150,11 @@ absl::StatusOr<int64_t> Session::Enter() {
                            (latest != nullptr && latest->fingerprints.count("train.init_from") > 0);
   standing.frozen = has_weights ? "from a file" : "";
   standing.note = Note().SerializeAsString();
+  if (has_state && WasSavedAlone(job_->place.directory, *latest)) {
+    live::Origin origin;
+    origin.set_parting(live::Origin::LEFT);
+    roster()->SetOrigin(origin);
+  }
   members_->Apply(standing);
   for (;; roster()->Pause()) {
     if (const absl::Status status = roster()->Poll(); !status.ok()) {

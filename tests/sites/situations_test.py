@@ -1,6 +1,7 @@
 """Runs with min_workers that are slow, suspended, started out of order, or lose a worker."""
 
 import contextlib
+import json
 import os
 import shutil
 import signal
@@ -53,6 +54,27 @@ class SitesTest(unittest.TestCase):
         result, calm = starling.train(config, steps(16), binary=run.binary)
         self.assertEqual(result.code, 0, result.err)
         self.assertEqual(*(starling.summary(each)["state_digest"] for each in (run.path(0), calm)))
+
+    def test_sites_save_without_the_store_and_the_run_resumes_from_that(self):
+        config = BASE + 'algorithm { name: "diloco" } mixing { every_steps: 4 }'
+        run = site_run.SiteRun(
+            self.enterContext(sites.Sites(3)), config, flags=["--store=embedded"]
+        )
+        run.start_all()
+        run.await_checkpoint([0, 1, 2])
+        status = json.loads(run.net.run(2, [run.binary, "status", "--site=site", "--json"]).stdout)
+        self.assertEqual((status["run_name"], status["members"]), ("run", [0, 1, 2]))
+        for number in signal.SIGSTOP, signal.SIGKILL:  # The store ends with site 0.
+            run.net.signal(0, number)
+        for site in 1, 2:
+            run.processes[site].send_signal(signal.SIGTERM)
+        self.assertEqual(run.codes()[1:], [75] * 2, run.logs())
+        for site in 1, 2:
+            self.assertEqual(site_run.writers(run.manifest(site)), [site], run.logs())
+        saved = max(map(run.step, range(3)))
+        self.assertEqual(run.train(steps(saved + 8)), [0] * 3, run.logs())
+        self.assertEqual(run.records(0, "eras.jsonl")[-1]["step"], saved)
+        site_run.check_replay(run.path(0), run.binary)
 
     def test_with_new_folders_the_furthest_site_wins_although_it_comes_last(self):
         run = self.sites(GOSSIP)
