@@ -5,12 +5,15 @@ import functools
 import itertools
 import tempfile
 import unittest
+from unittest import mock
 
 import starling
 import torch
 import torch.distributed as dist
 import torch.distributed.checkpoint as dcp
 from faces import FACES, Centred, Loop, adamw, told, wrap
+from starling._loop.model import _parameters
+from torch.distributed.checkpoint.default_planner import create_default_local_load_plan
 from torch.distributed.checkpoint.state_dict import (
     StateDictOptions,
     get_state_dict,
@@ -129,6 +132,18 @@ class FilesTest(unittest.TestCase):
             assert_same(train(*loop[:2], range(2, 9)), net(seed=9))
 
     @on(2)
+    def test_stored_checksums_of_whole_tensors_tell_which_weights_were_loaded(self):
+        model = net()
+        loop = wrap("DataParallel", model, adamw(model), "diloco")
+        train(*loop[:2], range(4))
+        model.load_state_dict({"0.bias": torch.ones_like(model[0].bias)}, strict=False)
+        saved(loop, model, own := f"{dist.get_rank()}.pt")
+        wanted = flat(train(*loop[:2], range(4, 9)))
+        with mock.patch.object(_parameters, "_HOST_ENTRIES", 3):
+            again = resumed("DataParallel", "diloco", own, own)
+            assert_same(train(*again[:2], range(4, 9)), wanted, 0)
+
+    @on(2)
     def test_a_checkpoint_of_ddp_is_taken_with_a_warning(self):
         model = net()
         loop = wrap("plain", model, adamw(model), "allreduce")
@@ -159,11 +174,9 @@ def state_of(loop, **options):
     return dict(zip(("model", "optimizer"), both, strict=True))
 
 
-def load(loop, folder, partial=False):
+def load(loop, folder, partial=False, planner=dcp.DefaultLoadPlanner):
     state = state_of(loop)
-    dcp.load(
-        state, checkpoint_id=folder, planner=dcp.DefaultLoadPlanner(allow_partial_load=partial)
-    )
+    dcp.load(state, checkpoint_id=folder, planner=planner(allow_partial_load=partial))
     set_state_dict(*loop[:2], model_state_dict=state["model"], optim_state_dict=state["optimizer"])
 
 
@@ -173,7 +186,60 @@ def whole(model):
     ).data
 
 
+class OwnSavePlanner(dcp.DefaultSavePlanner):
+    pass
+
+
+class OwnLoadPlanner(dcp.DefaultLoadPlanner):
+    def create_local_plan(self):
+        return create_default_local_load_plan(self.state_dict, self.metadata)
+
+
 class DistributedCheckpointTest(unittest.TestCase):
+    @on(4)
+    def test_each_workers_moments_are_stored_once(self):
+        mesh = init_device_mesh("cpu", (2, 2), mesh_dim_names=("worker", "shard"))["shard"]
+        apart = dist.new_group()
+        ways = [  # of saving and of loading, and the further sets of moments
+            (lambda f: {}, {}, 0),
+            (lambda f: {"storage_writer": dcp.FileSystemWriter(f)}, {"partial": True}, 0),
+            (lambda f: {}, {"planner": OwnLoadPlanner}, 0),
+            (lambda f: {"planner": OwnSavePlanner()}, {}, 1),
+        ]
+        for inside, (k, way) in itertools.product(["", "ddp", "fsdp"], enumerate(ways)):
+
+            def start(seed, inside=inside):
+                model = fully_shard(net(seed), mesh=mesh) if inside == "fsdp" else net(seed)
+                tensors = [*model.parameters()]
+                optimizer = torch.optim.AdamW([{"params": tensors[1::2]}, {"params": tensors[::2]}])
+                group = mesh if inside else None
+                return wrap("DataParallel", model, optimizer, "diloco", group=group)
+
+            first, second, folder = start(0), start(5), f"once{inside}{k}"
+            saving, loading, more = way
+            train(*first[:2], range(4)).zero_grad()
+            with told(None):
+                options = {"checkpoint_id": folder, "process_group": apart, **saving(folder)}
+                written = dcp.async_save(state_of(first), **options)
+                wanted = whole(train(*first[:2], range(4, 9)))
+                stored = written.result().state_dict_metadata
+                load(second, folder, **loading)
+                self.assertTrue(whole(train(*second[:2], range(4, 9))).equal(wanted), folder)
+            count = sum(one.size.numel() for name, one in stored.items() if "exp_avg" in name)
+            self.assertEqual(count, 2 * len(wanted) * ((2 if inside else 4) + more), folder)
+
+    @on(2)
+    def test_saving_copies_nothing(self):
+        model = torch.nn.Linear(2048, 2048, dtype=torch.float32)
+        loop = wrap("DataParallel", model, adamw(model), "diloco")
+        loop.model(model.bias.detach()).sum().backward()
+        loop.optimizer.step()
+        for save in loop.optimizer.state_dict, lambda: state_of(loop):
+            with torch.autograd.profiler.profile(profile_memory=True) as profile:
+                save()
+            largest = max(event.self_cpu_memory_usage for event in profile.function_events)
+            self.assertLessEqual(largest, model.weight.nbytes / 2)
+
     @on(4)
     def test_it_resumes_exactly_and_saving_changes_nothing(self):
         mesh = init_device_mesh("cpu", (2, 2), mesh_dim_names=("worker", "shard"))["shard"]

@@ -206,6 +206,19 @@ class BehaviourTest(unittest.TestCase):
         dcp.load(state, checkpoint_id="saved")
         self.assertIs(seen[-1]["state"], state["state"])
 
+    @on(2)
+    def test_a_distributed_checkpoint_shows_its_plans_and_what_it_loads(self):
+        seen, state = [], {"nested": {"tensor": torch.ones(2)}}
+        internals.edit_save_plans(
+            lambda planner, plan: seen.append(planner.mappings) or plan,
+            lambda plans: seen.append(sum(len(plan.items) for plan in plans)) or plans,
+        )
+        dcp.save(state, checkpoint_id="shown")
+        self.assertEqual(seen, [{"nested.tensor": ("nested", "tensor")}, 1][: 2 - dist.get_rank()])
+        self.assertTrue(internals.before_loads(seen.append))
+        dcp.load(state, checkpoint_id="shown")
+        self.assertIs(seen[-1]["nested"], state["nested"])
+
 
 if __name__ == "__main__":
     unittest.main(verbosity=2)

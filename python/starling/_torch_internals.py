@@ -29,6 +29,7 @@ OF_SCALER = ("grad_scale", "found_inf")  # what GradScaler sets on an optimizer 
 IGNORED_BY_DDP = "_ddp_params_and_buffers_to_ignore"
 
 _CHECKPOINT = "torch.distributed.checkpoint"
+_JOIN_PLANS = "create_default_global_save_plan"
 _DDP = "torch.nn.parallel.distributed:DistributedDataParallel"
 _FAILS = "training will fail"
 _MISPLACES = f"{_CHECKPOINT} may mix up the workers' states"
@@ -51,6 +52,9 @@ _NEEDS = [
     ("torch.distributed.fsdp:", "FullyShardedDataParallel", "FSDP1 is not refused"),
     ("torch.distributed.utils:", "_to_kwargs", _FAILS),
     (f"{_CHECKPOINT}:DefaultLoadPlanner.set_up_planner", "mappings original_state_dict", _FAILS),
+    (f"{_CHECKPOINT}:DefaultSavePlanner.set_up_planner", "mappings state_dict", _FAILS),
+    (f"{_CHECKPOINT}.default_planner:", _JOIN_PLANS, "checkpoints hold some moments twice"),
+    (f"{_CHECKPOINT}:load", "_load_state_dict", "saving copies the optimizer's state"),
     (f"{_CHECKPOINT}.state_dict:", "_init_optim_state _load_optim_state_dict", _MISPLACES),
     (f"{_CHECKPOINT}.state_dict:_get_optim_state_dict", "info", _MISPLACES),
     ("torch.nn:Module", "_buffers _non_persistent_buffers_set _forward_pre_hooks", _FAILS),
@@ -363,10 +367,14 @@ def form_of_state() -> tuple[bool, bool]:
     return getattr(asked, "flatten_optimizer_state_dict", False), bool(is_for_all)
 
 
-def before_load_plans(fit: Callable[[Any], None]) -> None:
+def before_load_plans(fit: Callable[[Any], None], in_overrides: bool = False) -> None:
     """From now on, `fit` gets each planner of a load before that looks for its keys."""
     if module := sys.modules.get(_CHECKPOINT):  # Importing it would cost every script a second.
-        _extend(module.DefaultLoadPlanner, fit)
+        kinds = [module.DefaultLoadPlanner]
+        for kind in kinds:
+            kinds += kind.__subclasses__() if in_overrides else []  # They need not call their base.
+            if "create_local_plan" in vars(kind):
+                _extend(kind, fit)
 
 
 @functools.cache
@@ -415,3 +423,38 @@ def load_from_peer(saved: bytes) -> Any:
     module = types.SimpleNamespace(Unpickler=_DataUnpickler)
     # In 1.13, torch.load ignores its pickle_module.
     return torch.serialization._load(torch._C.PyTorchFileReader(io.BytesIO(saved)), None, module)
+
+
+@functools.cache
+def before_loads(prepare: Callable[[Any], None]) -> bool:
+    """From now on, `prepare` gets each state_dict before any planner. False if that cannot be."""
+    module: Any = sys.modules[f"{_CHECKPOINT}.state_dict_loader"]
+    if not _has(getattr(module, "load", None), "_load_state_dict"):
+        return False
+    load = module._load_state_dict
+
+    @functools.wraps(load)
+    def prepare_and_load(state_dict: Any, *arguments: Any, **options: Any) -> Any:
+        prepare(state_dict)
+        return load(state_dict, *arguments, **options)
+
+    module._load_state_dict = prepare_and_load
+    return True
+
+
+@functools.cache
+def edit_save_plans(each: Callable[[Any, Any], Any], every: Callable[[Any], Any]) -> None:
+    """From now on, `each` edits a planner's local plan, and `every` all plans once deduplicated."""
+    module = sys.modules[f"{_CHECKPOINT}.default_planner"]
+    kind, join = module.DefaultSavePlanner, getattr(module, _JOIN_PLANS, None)
+    create_local_plan = kind.create_local_plan
+
+    @functools.wraps(create_local_plan)
+    def create_and_edit(planner: Any) -> Any:
+        plan = create_local_plan(planner)
+        # A subclass may rename or transform what it writes.
+        return each(planner, plan) if type(planner) is kind else plan
+
+    if join is not None:
+        kind.create_local_plan = create_and_edit
+        setattr(module, _JOIN_PLANS, lambda all_plans, *a, **k: join(every(all_plans), *a, **k))

@@ -8,13 +8,47 @@ are saved. Only the planner sees both sides, so Starling's keys are fitted to th
 
 import functools
 import operator
+from collections.abc import Mapping
 from typing import Any
 
 import torch
 
+from starling._gpu._pieces import on_host
+
 KEY = "starling"
 ORIGIN = "origin"  # a state's run and its place there, which only sites record
 _Path = tuple[str | int, ...]
+
+
+def is_moment(path: _Path) -> bool:
+    """Returns whether it ends in param_groups, group, KEY, shard, worker, moments, number, name."""
+    is_in_group = len(path) >= 8 and path[-8] == "param_groups" and isinstance(path[-7], int)
+    return is_in_group and (path[-6], path[-3]) == (KEY, "moments")
+
+
+def separate(state: Any) -> None:
+    """Gives Starling's keys memory of their own, on the host, before a load fills them in place.
+
+    A worker's weights and moments share theirs with torch's keys, which get any worker's values.
+    """
+    if isinstance(state, Mapping) and "params" in state and isinstance(state.get(KEY), dict):
+        for shard in (one for one in state[KEY].values() if isinstance(one, dict)):
+            for name, part in shard.items():
+                shard[name] = on_host(part, copy=name != "shared" and "sum_of_moments" not in part)
+    elif isinstance(state, Mapping | list | tuple):
+        for item in state.values() if isinstance(state, Mapping) else state:
+            separate(item)
+
+
+def skip_twins(planner: Any) -> None:
+    """Leaves to torch's own entries the moments that _save_planner.py has stored only there."""
+    metadata: Any = getattr(planner, "metadata", None)
+    listed = getattr(metadata, "planner_data", None) or ()
+    for name, path in list(getattr(planner, "mappings", {}).items()):
+        if is_moment(path) and name in listed and name not in metadata.state_dict_metadata:
+            owner = functools.reduce(operator.getitem, path[:-1], planner.original_state_dict)
+            del owner[path[-1]], planner.mappings[name]
+            planner.state_dict.pop(name, None)
 
 
 def fit(planner: Any) -> None:

@@ -18,7 +18,8 @@ import torch
 
 from starling import _torch_internals, _warnings
 from starling._errors import ConfigError, RunError
-from starling._loop.checkpoints import _load_planner
+from starling._gpu._pieces import on_host
+from starling._loop.checkpoints import _load_planner, _save_planner
 from starling._loop.engine import _engine_state
 from starling._loop.engine._averaging import OwnModel
 from starling._loop.engine._renewal import Renewal
@@ -78,10 +79,10 @@ def _record(stepper: Stepper, renewal: Renewal, own: OwnModel | None) -> Record:
     }
 
 
-def _copied(value: Any) -> Any:
+def _local(value: Any) -> Any:
     if isinstance(value, Mapping):
-        return {str(key): _copied(item) for key, item in value.items()}
-    return local(value).to("cpu", copy=True) if isinstance(value, torch.Tensor) else value
+        return {str(key): _local(item) for key, item in value.items()}
+    return local(value) if isinstance(value, torch.Tensor) else value
 
 
 def sum_of_moments(plain: Mapping[str, Any]) -> float:
@@ -129,9 +130,13 @@ def state_dict(
                 "torch.distributed.checkpoint will not restore what add_tokens() has counted since "
                 "the last outer step; for an exact resume, save right after one"
             )
-        # It loads in place, so no two keys may share memory, and it mixes the workers' "state".
+        # It mixes the workers' "state".
         moments = {} if replicated or is_for_all else {"moments": plain["state"]}
-        mine, at_top = _copied({**mine, **moments}), False
+        mine, at_top = _local({**mine, **moments}), False
+        if is_for_all or not _torch_internals.before_loads(_load_planner.separate):
+            mine = on_host(mine, copy=True)  # A load in place needs keys that share no memory.
+        _torch_internals.before_load_plans(_load_planner.skip_twins, in_overrides=True)
+        _torch_internals.edit_save_plans(_save_planner.mark_twins, _save_planner.drop_twins)
     elif not replicated:
         mine["sum_of_moments"] = sum_of_moments(plain)
     worker = f"worker {0 if replicated or is_for_all else record['worker']}"

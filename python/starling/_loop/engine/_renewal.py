@@ -56,6 +56,7 @@ class Renewal:
         self.is_first_step = True  # since the start or a resume
         self.loss = ""  # in words, what a resume from less than this process's own state has lost
         self.sums: list[float] | None = None  # of the parameters, before weights were loaded
+        self._stored_sums: set[float] = set()  # those that came from a checkpoint
         self._has_weights = True  # False if the checkpoint had none for this worker
         self._loaded: Loaded | None = None  # until the model is used
         self._resumes = 0
@@ -77,7 +78,7 @@ class Renewal:
             loaded.give_to(session.parameters)
         if sums:
             self.reclaim()
-            self.sums = sums
+            self.sums, self._stored_sums = sums, set(sums)
 
     def _sums(self) -> list[float]:
         return [checksum(parameter) for parameter in self._session.parameters.params]
@@ -90,7 +91,13 @@ class Renewal:
         """Returns for each parameter whether load_state_dict() has changed it."""
         if self.sums is None:
             return [False] * len(self._session.parameters.params)
-        return [then != now for then, now in zip(self.sums, self._sums(), strict=True)]
+        pairs = zip(self._session.parameters.params, self.sums, strict=True)
+        return [not self._has_sum(parameter, then) for parameter, then in pairs]
+
+    def _has_sum(self, parameter: torch.Tensor, then: float) -> bool:
+        now = checksum(parameter)
+        may_be_released = then in self._stored_sums and math.isclose(then, now, abs_tol=1e-6)
+        return then == now or (may_be_released and then == checksum(parameter, at_once=True))
 
     def is_due(self) -> bool:
         """Returns whether the workers have to meet before the next step."""

@@ -15,12 +15,14 @@ from torch.utils import dlpack
 from starling._comm._team import ranks_of
 from starling._errors import ConfigError, RunError
 from starling._gpu import _device
+from starling._gpu._pieces import pieces
 from starling._loop.model import _homes
 from starling._torch_internals import IGNORED_BY_DDP, buffers_of, is_fsdp1, uncompiled, version
 
 Groups = list[dict[str, Any]]
 
 _HALF = (torch.bfloat16, torch.float16)
+_HOST_ENTRIES = 1 << 17  # of a checksum's pieces on the host, where larger ones cost page faults
 
 
 def is_sharded(tensor: torch.Tensor) -> bool:
@@ -33,9 +35,19 @@ def local(tensor: torch.Tensor) -> torch.Tensor:
         return tensor.to_local().detach() if is_sharded(tensor) else tensor.data
 
 
-def checksum(tensor: torch.Tensor) -> float:
-    """Returns a number that changes with a tensor's values, and is linear in them."""
-    return float(local(tensor).sum(dtype=torch.float64).nan_to_num())
+def checksum(tensor: torch.Tensor, at_once: bool = False) -> float:
+    """Returns a number that changes with a tensor's values, and is linear in them.
+
+    `at_once` rounds as release 36e5f7e9 did, for which torch converts the whole tensor to float64.
+    """
+    values = local(tensor)
+    at_once |= type(values) is not torch.Tensor or values.layout != torch.strided
+    most = None if _device.is_gpu(values.device) else _HOST_ENTRIES
+    first, *others = [values] if at_once else pieces(values, most)
+    total = first.sum(dtype=torch.float64)
+    for piece in others:
+        total += piece.sum(dtype=torch.float64)
+    return float(total.nan_to_num())
 
 
 def ignored(model: torch.nn.Module) -> set[int]:

@@ -1,0 +1,25 @@
+"""Keeps temporaries of a model's size off the GPU."""
+
+from collections.abc import Mapping
+from typing import Any
+
+import torch
+
+_ENTRIES = 1 << 20  # Checksums round by it, and checkpoints store some.
+
+
+def pieces(tensor: torch.Tensor, most: int | None = None) -> list[torch.Tensor]:
+    """Returns views of at `most` so many entries, in row-major order, cut along the first axes."""
+    most = most or _ENTRIES
+    if tensor.numel() <= most:
+        return [tensor]
+    if rows := most // tensor[0].numel():
+        return list(tensor.split(rows))
+    return [piece for row in tensor for piece in pieces(row, most)]
+
+
+def on_host(value: Any, copy: bool = False) -> Any:
+    """Returns nested dicts with their tensors in host memory."""
+    if isinstance(value, Mapping):
+        return {key: on_host(item, copy) for key, item in value.items()}
+    return value.to("cpu", copy=copy) if isinstance(value, torch.Tensor) else value
