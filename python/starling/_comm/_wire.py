@@ -20,6 +20,7 @@ from starling._comm._lane import Lane
 from starling._comm._team import Team
 from starling._errors import RunError
 from starling._gpu import _device
+from starling._gpu._pieces import pieces
 from starling._torch_internals import without_nccl_watchdog
 
 # Tags of gloo's messages beside the engine's, which have tag 0.
@@ -286,7 +287,14 @@ class Wire(Lane):
             tensor.copy_(flat.view(tensor.shape))
 
     def mean(self, tensor: torch.Tensor) -> None:
-        own = tensor.reshape(-1).to(torch.promote_types(tensor.dtype, torch.float32))
+        # On the host the tensor stays whole, because its length decides the order of the sum.
+        on_gpu = _device.is_gpu(self._device)
+        for piece in pieces(tensor, _PIECE_BYTES // 4) if on_gpu else [tensor]:
+            self._mean(piece)
+
+    def _mean(self, tensor: torch.Tensor) -> None:
+        wide = torch.promote_types(tensor.dtype, torch.float32)
+        own = tensor.to(self._device).reshape(-1).to(wide)
         first = own.clone()
         self.broadcast(first)
         change = self.sum((own - first).masked_fill_(own == first, 0))

@@ -17,6 +17,7 @@ import torch
 from starling._gpu import _philox
 from starling._gpu._packing import from_bytes, pack, packed_bytes, scalar, to_bytes, unpack
 from starling._gpu._philox import Stream
+from starling._gpu._pieces import pieces
 
 _SLAB = 1 << 23  # Chunks are taken so many entries at a time, which bounds the temporaries.
 
@@ -66,6 +67,11 @@ def _tiles(values: torch.Tensor, rows: int, largest: int) -> torch.Tensor:
     """Returns a view whose axes are the vector, the tile's row and column, and then the entry's."""
     height, width = _tile(values.shape[1], rows, largest)
     return values.unflatten(1, (rows // height, height, -1, width)).transpose(2, 3)
+
+
+def _slabs_of_tiles(tiles: torch.Tensor) -> list[torch.Tensor]:
+    """Cuts between tiles. Several vectors stay together, being one slab of an outer compressor."""
+    return [tiles] if len(tiles) > 1 else pieces(tiles, max(_SLAB, math.prod(tiles.shape[-2:])))
 
 
 def _infinite_unless(finite: torch.Tensor, values: torch.Tensor) -> torch.Tensor:
@@ -226,10 +232,12 @@ class TopK(Compressor):
 
     def encode(self, values: torch.Tensor, rows: int, streams: Streams) -> torch.Tensor:
         length = self._length(values.shape[1], rows)
+        slabs = _slabs(values, length)
         if self._side:
-            values = _tiles(values, rows, self._side).flatten(1)
+            tiles = _slabs_of_tiles(_tiles(values, rows, self._side))
+            slabs = (slab.reshape(len(values), -1, length) for slab in tiles)
         indices, chosen = [], []
-        for chunks in _slabs(values, length):
+        for chunks in slabs:
             # As integers, magnitudes keep their order and NaN is the largest. Unlike topk, a stable
             # sort takes the first of equal ones.
             sizes = chunks.abs().view(torch.int32 if chunks.element_size() == 4 else torch.int64)
@@ -292,13 +300,21 @@ class Dct(Compressor):
         )
         self.is_random = self._of.is_random
 
-    def _parts(self, count: int, rows: int) -> int:
-        return count // math.prod(_tile(count, rows, self._tile)) if self._per_tile else 1
-
-    def _of_parts(self, stream: Stream, values: torch.Tensor, parts: int) -> Stream:
-        if not (self._per_tile and self.is_random):
-            return stream
-        return _philox.of_parts(stream, len(values), parts, values.device)
+    def _parts(
+        self, values: torch.Tensor, rows: int, *streams: Stream
+    ) -> Iterator[tuple[torch.Tensor, int, Sequence[Stream]]]:
+        """Yields slabs of tiles, each with the number of its inner vectors and their streams."""
+        tiles, begin = _tiles(values, rows, self._tile), 0
+        if not self._per_tile:
+            yield tiles, len(values), streams
+            return
+        each = len(values), math.prod(tiles.shape[1:3]), values.device
+        of_tiles = [_philox.of_parts(stream, *each) for stream in streams if self.is_random]
+        for slab in _slabs_of_tiles(tiles):
+            end = begin + math.prod(slab.shape[:-2])
+            own = [(low[begin:end], high[begin:end]) for low, high in of_tiles]
+            yield slab, end - begin, own or streams
+            begin = end
 
     @staticmethod
     def _transformed(tiles: torch.Tensor, inverse: bool) -> torch.Tensor:
@@ -308,18 +324,20 @@ class Dct(Compressor):
             return tiles if len(left) == 1 else (left.T if inverse else left) @ tiles
 
     def encode(self, values: torch.Tensor, rows: int, streams: Streams) -> torch.Tensor:
-        parts = self._parts(values.shape[1], rows)
-        frequencies = self._transformed(_tiles(values, rows, self._tile), inverse=False)
-        streams = Streams(*(self._of_parts(stream, values, parts) for stream in streams))
-        messages = self._of.encode(frequencies.reshape(len(values) * parts, -1), 1, streams)
-        return messages.reshape(len(values), -1)
+        messages = []
+        for tiles, count, own in self._parts(values, rows, *streams):
+            frequencies = self._transformed(tiles, inverse=False).reshape(count, -1)
+            messages.append(self._of.encode(frequencies, 1, Streams(*own)))
+        return (torch.cat(messages) if messages[1:] else messages[0]).reshape(len(values), -1)
 
     def add(self, terms: Terms, rows: int, shared: Stream, out: torch.Tensor) -> None:
-        parts, tiles = self._parts(out.shape[1], rows), _tiles(out, rows, self._tile)
-        frequencies = out.new_zeros(len(out) * parts, out.shape[1] // parts)
-        terms = [(weight, message.reshape(len(frequencies), -1)) for weight, message in terms]
-        self._of.add(terms, 1, self._of_parts(shared, out, parts), frequencies)
-        tiles += self._transformed(frequencies.view(tiles.shape), inverse=True)
+        slabs = list(self._parts(out, rows, shared))
+        counts = [count for _, count, _ in slabs]
+        cut = [(weight, data.reshape(sum(counts), -1).split(counts)) for weight, data in terms]
+        for k, (tiles, count, (stream,)) in enumerate(slabs):
+            frequencies = out.new_zeros(count, tiles.numel() // count)
+            self._of.add([(weight, data[k]) for weight, data in cut], 1, stream, frequencies)
+            tiles.add_(self._transformed(frequencies.view(tiles.shape), inverse=True))
 
 
 class _UnknownError(Exception):

@@ -30,11 +30,13 @@ def separate(state: Any) -> None:
     """Gives Starling's keys memory of their own, on the host, before a load fills them in place.
 
     A worker's weights and moments share theirs with torch's keys, which get any worker's values.
+    The others would keep the engine alive beside the one that the resume makes.
     """
     if isinstance(state, Mapping) and "params" in state and isinstance(state.get(KEY), dict):
         for shard in (one for one in state[KEY].values() if isinstance(one, dict)):
             for name, part in shard.items():
-                shard[name] = on_host(part, copy=name != "shared" and "sum_of_moments" not in part)
+                if "sum_of_moments" not in part:  # That is of a plain state_dict().
+                    shard[name] = on_host(part, copy=True)
     elif isinstance(state, Mapping | list | tuple):
         for item in state.values() if isinstance(state, Mapping) else state:
             separate(item)

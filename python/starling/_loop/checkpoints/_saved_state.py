@@ -66,7 +66,7 @@ def _record(stepper: Stepper, renewal: Renewal, own: OwnModel | None) -> Record:
         "method": session.facts.method,
         "tensors": parameters.describe(),
         "weight_decays": session.plan.weight_decays,
-        "parameters": parameters.x if own is None else own.x.clone(),
+        "parameters": parameters.x if own is None else on_host(own.x, copy=own.in_g),
         "buffers": parameters.buffers() if own is None else own.buffers,
         "engine": stepper.entries(),
         "bytes_sent": session.bytes_sent,

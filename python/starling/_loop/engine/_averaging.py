@@ -9,6 +9,7 @@ import torch
 from starling import _warnings
 from starling._comm import _wire
 from starling._errors import RunError
+from starling._gpu._pieces import on_host, pieces
 from starling._loop.engine import _engine_state
 from starling._loop.engine._renewal import Renewal
 from starling._loop.engine._stepper import Phase, Stepper
@@ -20,6 +21,7 @@ class OwnModel(NamedTuple):
     x: torch.Tensor
     buffers: dict[str, torch.Tensor]
     phase: Phase
+    in_g: bool  # Then x is overwritten when averaged() ends.
 
 
 def _meet(stepper: Stepper, renewal: Renewal) -> None:
@@ -36,7 +38,10 @@ def _has_model_of_run(stepper: Stepper) -> bool:
     if session.facts.workers_are_equal:
         return True
     anchor = stepper.entries().get(_engine_state.ANCHOR)
-    return isinstance(anchor, torch.Tensor) and torch.equal(anchor, x.to(anchor.device))
+    return isinstance(anchor, torch.Tensor) and all(
+        start.equal(own.to(start.device))
+        for start, own in zip(pieces(anchor), pieces(x), strict=True)
+    )
 
 
 def _check_that_others_counted(stepper: Stepper) -> None:
@@ -72,7 +77,7 @@ def _is_g_free(stepper: Stepper) -> bool:
     parameters = stepper.session.parameters
     if not parameters.has_g or stepper.phase is Phase.REDUCED:
         return False
-    return not (parameters.has_new_gradients and parameters.g.count_nonzero())
+    return not (parameters.has_new_gradients and parameters.g.any())
 
 
 def average(stepper: Stepper, renewal: Renewal) -> None:
@@ -96,9 +101,9 @@ def averaged(stepper: Stepper, renewal: Renewal) -> Iterator[OwnModel | None]:
         parameters.release_g()
         kept = parameters.g.data.copy_(x)
     elif not session.facts.workers_are_equal:
-        kept = x.clone()
-    buffers = {name: buffer.clone() for name, buffer in parameters.buffers().items()}
-    own = OwnModel(kept, buffers, stepper.phase)
+        kept = on_host(x, copy=True)
+    buffers = on_host(parameters.buffers(), copy=True)
+    own = OwnModel(kept, buffers, stepper.phase, in_g)
     stepper.enter(Phase.AVERAGED)
     try:
         _replace(stepper)

@@ -9,6 +9,7 @@ import torch
 from starling import _warnings
 from starling._comm import _wire
 from starling._errors import ConfigError, RunError
+from starling._gpu._pieces import on_host, pieces
 from starling._loop.engine import _engine_state
 from starling._loop.engine._stepper import Phase, Stepper
 from starling._loop.model._parameters import Parameters, checksum
@@ -156,10 +157,12 @@ class Renewal:
                     "all workers load a state of the same step"
                 )
         if any(have) and not all(have):
-            weights = session.parameters.x.clone()
-            session.wire.broadcast(weights, have.index(1))
+            x = session.parameters.x
+            # The shards of a site must make equally many calls.
+            for piece in [x] if session.membership else pieces(x):
+                weights = piece.to("cpu", copy=True) if self._has_weights else piece
+                session.wire.broadcast(weights, have.index(1))
             if not self._has_weights:
-                session.parameters.x.copy_(weights)
                 session.parameters.write()
                 self.sums = None
         if stepper.steps == 0:
@@ -194,10 +197,11 @@ class Renewal:
         """Starts anew what each worker knows of the others, and keeps the rest."""
         stepper, session = self._stepper, self._session
         entries = stepper.entries()
-        kept = _engine_state.portable(entries, session.facts)
+        kept = on_host(_engine_state.portable(entries, session.facts), copy=True)
         if _engine_state.ANCHOR not in kept and _engine_state.others(entries, kept):
             session.wire.mean(session.parameters.x)  # Such state begins with equal workers.
             session.parameters.write()
+        del entries  # They would keep the old engine's memory beside the new one's.
         stepper.restart()
         _engine_state.restore(session.engine, kept, whole=False)
 
@@ -233,7 +237,7 @@ class Renewal:
             )
         stepper.meet(_wire.NEW_PARAMETERS)
         session.parameters.read()
-        entries = stepper.entries()
+        entries = on_host(stepper.entries(), copy=True)  # A view keeps the whole engine alive.
         with session.failing():
             plan = session.plan_again(also)
             kept = self._kept_in_growth(entries)

@@ -1,0 +1,193 @@
+"""Peaks in torch's allocator, in requested bytes per parameter, for two workers with fused AdamW.
+
+The model has a million parameters, a quarter of them in one tensor. Buckets and pieces shrink as
+if it had a billion. Run this file to print the table of docs/own_loop_gpu.md.
+"""
+
+import contextlib
+import functools
+import itertools
+import os
+import tempfile
+import unittest
+import warnings
+
+import gpus  # noqa: F401
+
+# isort: split
+import starling
+import torch
+import torch.distributed as dist
+import torch.distributed.checkpoint as dcp
+import workers
+from starling._comm import _team, _wire
+from starling._gpu import _compressors, _device, _pieces
+from starling._loop.model._parameters import checksum
+from torch import nn
+from torch.distributed.checkpoint.state_dict import get_state_dict, set_state_dict
+from torch.distributed.device_mesh import init_device_mesh
+from torch.distributed.fsdp import fully_shard
+from torch.utils._python_dispatch import TorchDispatchMode
+from workers import on
+
+SCALE, COUNT = 1024, 1 << 20
+_device._CHUNK //= SCALE
+_compressors._SLAB //= SCALE
+_wire._PIECE_BYTES //= SCALE
+_pieces._ENTRIES = _device._CHUNK
+PIECES = 0.25  # A copy of the largest tensor in bfloat16 would take 0.5.
+
+
+class Net(nn.Module):
+    def __init__(self, dtype):
+        super().__init__()
+        shapes = [(2048, 128), *[(256, 256)] * 12]
+        self.tensors = nn.ParameterList(torch.randn(shape, dtype=dtype) for shape in shapes)
+        self.cuda()
+
+    def forward(self):
+        return sum((tensor * (dist.get_rank() - 0.3)).sum() for tensor in self.tensors)
+
+
+def requested(which):
+    return torch.cuda.memory_stats().get(f"requested_bytes.all.{which}", 0) / COUNT
+
+
+class Run:
+    def __init__(self, method, dtype=torch.float32, **options):
+        warnings.simplefilter("ignore")
+        os.environ["LOCAL_WORLD_SIZE"] = "1"  # A resume on a graph must keep this number.
+        net, settings = Net(dtype), {"train.bucket_mb": 25 / SCALE}
+        if "group" in options:
+            fully_shard(net, mesh=options["group"])
+        if method == "DDP":
+            self.model = nn.parallel.DistributedDataParallel(
+                net, bucket_cap_mb=25 / SCALE, gradient_as_bucket_view=True
+            )
+        else:
+            settings.update({"mixing.every_steps": 2} if "loco" in method else {})
+            method = f"methods/{method}"
+            self.model = starling.DataParallel(net, method=method, set=settings, **options)
+        self.optimizer = torch.optim.AdamW(net.parameters(), fused=True)
+
+    def train(self, steps):
+        for _ in range(steps):
+            self.model().backward()
+            self.optimizer.step()
+            self.optimizer.zero_grad()
+
+    def state(self):
+        both = get_state_dict(self.model, self.optimizer)
+        return dict(zip(("model_state_dict", "optim_state_dict"), both, strict=True))
+
+    def resume(self, folder):
+        dcp.load(state := self.state(), checkpoint_id=folder)
+        set_state_dict(self.model, self.optimizer, **state)
+
+
+class MemoryTest(unittest.TestCase):
+    @contextlib.contextmanager
+    def within(self, what, peak=None):
+        """By default, only pieces may be allocated inside."""
+        limit = (peak or requested("current")) + PIECES
+        torch.cuda.reset_peak_memory_stats()
+        yield
+        self.assertLess(requested("peak"), limit, what)
+
+    def check(self, method, dtype, budget, **options):
+        name = " ".join([method, str(dtype), *options])
+        with self.within(name, budget):
+            (run := Run(method, dtype, **options)).train(5)
+        if dist.get_rank() == 0:
+            print(f"{name}: {requested('peak'):.1f} bytes per parameter", flush=True)
+        if method == "DDP":
+            return
+        with self.within(f"{name}: averaged()"), run.model.averaged():
+            run.optimizer.state_dict()
+        with self.within(f"{name}: saving"):
+            run.optimizer.state_dict()
+            dcp.save(run.state(), checkpoint_id=name)
+        with self.within(f"{name}: resuming", budget):
+            run.resume(name)
+            run.train(2)
+
+    def test_only_training_makes_the_peak(self):
+        rows = [
+            ("DDP", {}, 17, 8.5),
+            ("allreduce", {}, 17, 14),
+            ("gossip", {}, 20, 20),
+            ("diloco", {}, 28, 24),
+            ("diloco", {"offload": True}, 20, 16),
+        ]
+        for method, options, *budgets in rows:
+            for dtype, budget in zip((torch.float32, torch.bfloat16), budgets, strict=True):
+                workers.run(2, functools.partial(self.check, method, dtype, budget, **options))
+
+    @on(4)
+    def test_the_same_holds_for_shards(self):
+        mesh = init_device_mesh("cuda", (2, 2), mesh_dim_names=("workers", "shards"))["shards"]
+        self.check("diloco", torch.bfloat16, 13.5, group=mesh)
+
+    def test_a_resume_with_more_workers_needs_no_more_than_training(self):
+        def save(method, folder):
+            (run := Run(method)).train(4)
+            state = requested("peak"), run.optimizer.state_dict()
+            torch.save(state, f"{folder}/{dist.get_rank()}.pt")
+            dcp.save(run.state(), checkpoint_id=f"{folder}/all")
+
+        def resume(method, folder, distributed):
+            run, file = Run(method), f"{folder}/0.pt"
+            with self.within((method, distributed), torch.load(file, "cpu")[0]):
+                if distributed:
+                    run.resume(f"{folder}/all")
+                else:
+                    run.optimizer.load_state_dict(torch.load(file, "cpu")[1])
+                run.train(2)
+
+        for method in "diloco", "gradient_tracking":
+            with tempfile.TemporaryDirectory() as folder:
+                workers.run(3, functools.partial(save, method, folder))
+                for distributed in False, True:
+                    workers.run(4, functools.partial(resume, method, folder, distributed))
+
+    @on(2)
+    def test_a_mean_is_taken_in_pieces(self):
+        wanted = (torch.arange(COUNT // 4) % 101).view(512, -1).T.to("cuda", torch.bfloat16)
+        own = wanted + (2 * dist.get_rank() - 1)
+        wire = _wire.Wire(_team.Team(None, own.device), [], own.device, 60, False, False)
+        with self.within("mean"):
+            wire.mean(own)
+        self.assertTrue(own.equal(wanted))
+        wire.close(wait=True)
+
+    @on(1)
+    def test_a_checksum_widens_only_pieces(self):
+        sizes = []
+
+        class Sums(TorchDispatchMode):  # The referee does not see what a kernel allocates.
+            def __torch_dispatch__(self, function, types, arguments, options):
+                if options.get("dtype") == torch.float64:
+                    sizes.append(arguments[0].numel())
+                return function(*arguments, **options)
+
+        with Sums():
+            self.assertEqual(checksum(torch.ones(2, 300, 100, device="cuda").mT), 60000)
+        self.assertLessEqual(max(sizes), _pieces._ENTRIES)
+
+    @on(1)
+    def test_tiles_are_compressed_in_slabs(self):
+        top_k = {"fraction": 1 / 512, "chunk": 4096, "fixedCount": True}
+        of = {"name": "top_k", "config": {**top_k, "tiles": False, "mean": "SENDERS"}}
+        compressors = [
+            _compressors.Dct({"tile": 64, "perTile": True, "of": of}),
+            _compressors.TopK({**top_k, "tiles": True, "mean": "ALL"}),
+        ]
+        values, stream = torch.randn(1, COUNT // 4, device="cuda"), (1, 2)
+        for compressor, rows in itertools.product(compressors, [2048, 64]):
+            with self.within((compressor, rows)):
+                message = compressor.encode(values, rows, _compressors.Streams(stream, stream))
+                compressor.add([(0.5, message)] * 2, rows, stream, values)
+
+
+if __name__ == "__main__":
+    unittest.main(verbosity=2)
