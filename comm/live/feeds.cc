@@ -13,7 +13,7 @@ namespace {
 // An item is a piece with its size, and then its pieces. As many are in flight as have arrived in
 // this time, so that an average that begins soon has the link to itself.
 constexpr absl::Duration kTimeToDrain = absl::Milliseconds(500);
-constexpr size_t kFewestInFlight = 8, kMostInFlight = 160;
+constexpr size_t kFewestInFlight = 16, kMostInFlight = 160;
 
 // A site that lags by so many times the state never catches up, so the members wait for it.
 constexpr int64_t kLongestBacklog = 3;

@@ -10,6 +10,7 @@ import itertools
 import os
 import tempfile
 import unittest
+from unittest import mock
 import warnings
 
 import gpus  # noqa: F401
@@ -158,6 +159,17 @@ class MemoryTest(unittest.TestCase):
         with self.within("mean"):
             wire.mean(own)
         self.assertTrue(own.equal(wanted))
+        wire.close(wait=True)
+
+    @on(2)
+    def test_a_mean_on_the_host_is_taken_only_if_some_piece_differs(self):
+        own = torch.ones(COUNT // 4, device="cpu")
+        wire = _wire.Wire(_team.Team(None, own.device), [], own.device, 60, False, False)
+        with mock.patch.object(wire, "_mean", wraps=wire._mean) as whole:
+            wire.mean(own)
+            own[-1] += 2 * dist.get_rank()
+            wire.mean(own)
+        self.assertEqual((whole.call_count, own[-2:].tolist()), (1, [1, 2]))
         wire.close(wait=True)
 
     @on(1)

@@ -288,9 +288,15 @@ class Wire(Lane):
 
     def mean(self, tensor: torch.Tensor) -> None:
         # On the host the tensor stays whole, because its length decides the order of the sum.
-        on_gpu = _device.is_gpu(self._device)
-        for piece in pieces(tensor, _PIECE_BYTES // 4) if on_gpu else [tensor]:
-            self._mean(piece)
+        on_gpu, parts = _device.is_gpu(self._device), pieces(tensor, _PIECE_BYTES // 4)
+        if on_gpu or len(parts) == 1 or any(map(self._differs, pieces(tensor))):
+            for piece in parts if on_gpu else [tensor]:
+                self._mean(piece)
+
+    def _differs(self, piece: torch.Tensor) -> bool:
+        """Workers mostly start with equal weights, and finding that needs no large temporary."""
+        self.broadcast(first := piece.clone(memory_format=torch.contiguous_format))
+        return bool(self.sum(torch.tensor([int(not first.equal(piece))], device="cpu")))
 
     def _mean(self, tensor: torch.Tensor) -> None:
         wide = torch.promote_types(tensor.dtype, torch.float32)

@@ -5,7 +5,7 @@ import functools
 import hashlib
 import io
 import pickle
-from collections.abc import Callable, Iterable, Iterator, Mapping, MutableMapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, MutableMapping, Sequence
 from typing import Any
 
 import numpy
@@ -13,6 +13,7 @@ import torch
 
 from starling import _engine, _warnings
 from starling._errors import ConfigError
+from starling._gpu._pieces import pieces
 from starling._loop.engine import _engine_state
 from starling._loop.engine._stepper import Phase, Stepper
 from starling._loop.model._parameters import ignored, is_sharded, local
@@ -21,23 +22,14 @@ from starling._torch_internals import load_from_peer
 _SHARD, _NUMPY = "starling shard", "starling numpy"
 _NUMPY_TYPES = numpy.generic, numpy.ndarray
 _PLAIN = "tensors, NumPy's numbers and arrays, numbers, strings, lists and dicts"
-_PIECE = 1 << 20  # elements that pass through the host at once
 _STREAMED = 1 << 10  # A tensor of more elements travels after the state that holds it.
 
 # Sends or fills so many bytes at an address, and returns False if the download was cut short.
 _Move = Callable[[int, int], bool]
 
 
-def _pieces(tensor: torch.Tensor) -> Iterator[torch.Tensor]:
-    """Yields views of a tensor's elements, in their logical order."""
-    if tensor.is_contiguous():
-        yield from tensor.view(-1).split(_PIECE)
-    else:
-        yield from tensor.split(max(1, _PIECE * len(tensor) // tensor.numel()))
-
-
 def _stream(tensors: Iterable[torch.Tensor], move: _Move, receives: bool) -> bool:
-    for piece in (piece for tensor in tensors for piece in _pieces(tensor)):
+    for piece in (piece for tensor in tensors for piece in pieces(tensor)):
         values = piece.cpu().contiguous()
         if not move(values.data_ptr(), values.numel() * values.element_size()):
             return False
