@@ -10,8 +10,8 @@ import itertools
 import os
 import tempfile
 import unittest
-from unittest import mock
 import warnings
+from unittest import mock
 
 import gpus  # noqa: F401
 
