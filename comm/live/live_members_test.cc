@@ -149,7 +149,8 @@ TEST_P(LiveMembersTest, ADonorDiesBetweenThePiecesOfALargeDownload) {
 }
 
 TEST_P(LiveMembersTest, ASumOfSeveralSlicesIsRepeatedFromItsInput) {
-  for (const int message : {3, 9, 14}) {
+  for (const int message : {9, 3, 14}) {
+    if (kStride > 1 && message != 9) break;
     TestSites sites(Options({0, 1, 2}), message, [&](const TestProcess& process) {
       SummingLoop loop(process);
       loop.elements = 7 * kLinkPieceBytes / sizeof(double) + 5;

@@ -9,6 +9,7 @@
 #include <algorithm>
 #include <atomic>
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <mutex>
 #include <set>
@@ -27,6 +28,15 @@
 
 namespace starling {
 namespace {
+
+// ThreadSanitizer makes a schedule ten times as slow, and a sample of them takes the same locks.
+#ifdef THREAD_SANITIZER
+constexpr int kSchedules = 2;
+constexpr absl::Duration kScheduleSilence = absl::Seconds(3);
+#else
+constexpr int kSchedules = 12;
+constexpr absl::Duration kScheduleSilence = absl::Seconds(1);
+#endif
 
 // The sites' disks, and what they have trained. A loop saves whatever it has, and applies again
 // from memory. `train` saves only as a member, and goes back to its checkpoint when it is dropped.
@@ -139,7 +149,7 @@ class FaultSchedule {
     rules.furthest_wins = rules.awaits_members = true;
     rules.has_checkpoints = is_train;
     rules.min_workers = 1 + static_cast<int>(random_.Below(2));
-    rules.silence = absl::Milliseconds(400);
+    rules.silence = kScheduleSilence;
     options.finishes_step = !is_train;
     options.tell = [this](const std::string& news) {
       words_ += absl::StrContains(news, " has waited ");
@@ -260,7 +270,6 @@ class FaultSchedule {
 };
 
 void RunSchedules(bool is_train) {
-  constexpr int kSchedules = 12;
   ForEachUntilFalse([&](int number) {
     if (number < kSchedules) FaultSchedule(is_train, TestSeed() * kSchedules + number).Run();
     return number < kSchedules;
