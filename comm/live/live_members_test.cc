@@ -273,9 +273,10 @@ TEST_P(LiveMembersTest, WhileTheStoreIsAwayTrainingGoesOnAndChangesWait) {
 
 TEST_P(LiveMembersTest, ASiteBehindAClosedPortIsNoMemberUntilThatOpens) {
   RosterOptions options = Options({0, 1});
+  options.rules.first_pause = absl::Milliseconds(50);
   std::atomic<bool> has_long_pauses = false;
   options.tell = [&](const std::string& news) {
-    if (!absl::EndsWith(news, "It tries again in 0.004 s")) return;
+    if (!absl::EndsWith(news, "It tries again in 0.1 s")) return;
     EXPECT_THAT(news,
                 testing::StartsWith("site 2 is not admitted: site 1 cannot connect to site 2 at"));
     has_long_pauses = true;

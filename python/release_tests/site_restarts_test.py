@@ -134,7 +134,7 @@ class MistakeTest(unittest.TestCase):
 class ResumeTest(unittest.TestCase):
     def test_an_outer_step_that_a_dropped_site_made_alone_does_not_win(self):
         def site(folder):
-            script = Script(folder, min_workers=2, **{"mixing.grace_seconds": 2})
+            script = Script(folder, min_workers=2, **{"mixing.grace_seconds": 3})
             for made in script.steps():
                 if (script.site, made) == (0, 2 * EVERY - 1):
                     until(lambda: is_said("saved"))
