@@ -67,7 +67,7 @@ void Roster::Stop() {
   if (thread_.joinable()) thread_.join();
   store_.reset();
   knocks_.clear();
-  greeting_ = {};
+  greetings_.clear();
   links_.reset();  // frees the port for the next run of this process
 }
 
@@ -162,7 +162,7 @@ bool Roster::IsPausing() const {
 }
 
 void Roster::Greet() {
-  if (is_greeting_) return;
+  if (absl::Now() < next_greeting_) return;
   const std::string kind = absl::StrCat("greet", greeted_.size());
   std::vector<std::string> jobs, addresses;
   for (const auto& [job, address] :
@@ -172,8 +172,12 @@ void Roster::Greet() {
     addresses.push_back(address);
   }
   if (jobs.empty()) return;
-  is_greeting_ = true;
-  greeting_ = std::async(std::launch::async, [this, kind, jobs, addresses, number = change()] {
+  // Reports that come together share a key, but none waits for a port that drops packets.
+  next_greeting_ = absl::Now() + options_.rules.between_knocks;
+  greetings_.remove_if([](const std::future<void>& one) {
+    return one.wait_for(std::chrono::seconds(0)) == std::future_status::ready;
+  });
+  const auto greet = [this, kind, jobs, addresses, number = change()] {
     const auto goes_on = [&, end = absl::Now() + options_.rules.greeting()] {
       const Lock lock(mutex_);
       return failure_ == absl::StatusCode::kOk && change() == number && absl::Now() < end;
@@ -184,10 +188,11 @@ void Roster::Greet() {
       are_open[i] ? greetings.add_open(jobs[i]) : greetings.add_closed(jobs[i]);
     }
     const Lock lock(mutex_);
-    is_greeting_ = false;
+    next_greeting_ = absl::InfinitePast();
     if (change() != number) return;
     Put(LedgerKey(number, kind.c_str(), options_.name), greetings.SerializeAsString());
-  });
+  };
+  greetings_.push_back(std::async(std::launch::async, greet));
 }
 
 // A port that drops packets takes long to find, and the members train meanwhile.

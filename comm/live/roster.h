@@ -12,6 +12,7 @@
 #include <cstdint>
 #include <functional>
 #include <future>
+#include <list>
 #include <map>
 #include <memory>
 #include <mutex>
@@ -267,8 +268,8 @@ class Roster {
   RetryPauses pauses_{options_.rules};
   absl::Time next_try_ = absl::InfinitePast(), shut_out_since_ = absl::InfiniteFuture();
   std::string closed_port_;  // for which the last try has failed
-  std::future<void> greeting_;
-  bool is_greeting_ = false;
+  std::list<std::future<void>> greetings_;
+  absl::Time next_greeting_ = absl::InfinitePast();
   std::set<std::string> greeted_;  // jobs, in this change
 
   std::shared_ptr<LiveLink> link_;

@@ -25,6 +25,7 @@ Roster::Wait Roster::WhatIsAwaited() const {
     if (!store_trouble_.empty()) return {absl::StrCat("the store: ", store_trouble_)};
     if (!pending_.without_limit.empty()) return {pending_.without_limit, pending_.awaited};
     if (!closed_port_.empty()) return {absl::StrCat("an open port: ", closed_port_)};
+    if (pending_.awaited == std::vector<int>{options_.name.site}) return {"its connections"};
     if (!pending_.awaited.empty()) return {SitesText(pending_.awaited), pending_.awaited};
     return {absl::Now() < next_try_ ? "its next try to join" : "the store"};
   }
@@ -110,6 +111,7 @@ absl::Status Roster::Poll() {
         "site ", options_.name.site,
         " was asked to stop, and has left the run while it waited for ", WhatIsAwaited().what));
     lock.unlock();
+    options_.tell(std::string(status.message()));
   }
   if (status.ok() || !options_.finishes_step) return status;
   lock.lock();
