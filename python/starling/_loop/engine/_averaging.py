@@ -77,7 +77,9 @@ def _is_g_free(stepper: Stepper) -> bool:
     parameters = stepper.session.parameters
     if not parameters.has_g or stepper.phase is Phase.REDUCED:
         return False
-    return not (parameters.has_new_gradients and parameters.g.any())
+    # Each of the two makes a temporary of a byte or more per entry on the other kind of device.
+    has_values = torch.count_nonzero if parameters.device.type == "cpu" else torch.any
+    return not (parameters.has_new_gradients and has_values(parameters.g))
 
 
 def average(stepper: Stepper, renewal: Renewal) -> None:
