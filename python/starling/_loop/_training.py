@@ -191,6 +191,10 @@ class Training:
     def add_tokens(self, tokens: Any) -> None:
         self.stepper.tokens.add(tokens, self._renewal.is_first_step)
 
+    def take_own_weights(self) -> None:
+        """After a resume, when the model is known to be that of the same checkpoint."""
+        self._renewal.reclaim(is_certain=True)
+
     def after_stop(self) -> None:
         if self._inequality:
             self._inequality.after_stop()

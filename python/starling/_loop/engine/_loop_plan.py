@@ -43,6 +43,8 @@ class Options:
     offload: bool | None = None
     is_module: bool = False  # A DataParallel tells of forward passes, and the model holds weights.
     gradients_only: bool = False  # The script's optimizers step by themselves, as with DDP.
+    # What else the sites must agree on. A framework's adapter adds to it until the method starts.
+    terms: dict[str, Any] = dataclasses.field(default_factory=dict)
 
 
 @dataclasses.dataclass(frozen=True)
@@ -285,6 +287,7 @@ class Plan:
             **{name: bool(on) for name, on in vars(options).items() if isinstance(on, int)},
             "offload": facts.offloads,
             "train.sync_seconds": facts.sync_seconds,
+            **options.terms,
         }
 
     def details(self) -> list[str]:

@@ -109,13 +109,13 @@ class Renewal:
         can_grow = session.optimizer is not None or session.options.gradients_only
         return can_grow and session.parameters.have_grown(session.groups())
 
-    def reclaim(self) -> None:
+    def reclaim(self, is_certain: bool = False) -> None:
         """Gives a resumed worker its own weights again, if the checkpoint's model replaced them."""
         loaded, self._loaded = self._loaded, None
         if loaded is None or self.sums is None:
             return
         self.sums = loaded.sums
-        if loaded.is_of_model(self._sums()):
+        if is_certain or loaded.is_of_model(self._sums()):
             loaded.give_to(self._session.parameters)
             self.sums = None
 
