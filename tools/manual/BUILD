@@ -1,6 +1,6 @@
 py_library(
     name = "library",
-    srcs = ["check.py", "fields.py", "pages.py", "python_api.py", "reference.py"],
+    srcs = ["check.py", "fields.py", "pages.py", "python_api.py", "redirects.py", "reference.py"],
     visibility = ["//tests:__pkg__"],
 )
 
