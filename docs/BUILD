@@ -2,9 +2,8 @@ exports_files(
     [
         "clusters.md",
         "compatibility.md",
-        "gpus.md",
         "methods/tracking.py",
-        "own.md",
+        "models.md",
         "results.md",
         "starling.sbatch",
     ],
@@ -14,19 +13,19 @@ exports_files(
 # A page and its examples.
 filegroup(
     name = "pytorch",
-    srcs = glob(["pytorch/*"]) + ["pytorch.md"],
+    srcs = glob(["pytorch/*"]) + ["models.md"],
     visibility = ["//tests:__pkg__"],
 )
 
 filegroup(
     name = "python_runs",
-    srcs = ["python_runs.md", "python_runs/new_method.ipynb"],
+    srcs = ["sweeps.md", "python_runs/new_method.ipynb"],
     visibility = ["//python:__pkg__"],
 )
 
 filegroup(
     name = "own_loop",
-    srcs = glob(["own_loop/*.py"]) + ["own_loop.md"],
+    srcs = glob(["own_loop/*.py"]) + ["data_parallel.md"],
     visibility = ["//python/loop:__pkg__"],
 )
 
@@ -39,7 +38,7 @@ filegroup(
 # What `./bazelw run //experiments:papers` writes.
 filegroup(
     name = "papers",
-    srcs = ["papers.md"] + glob(["figures/papers_*.svg"]),
+    srcs = ["reproductions.md"] + glob(["figures/papers_*.svg"]),
     visibility = ["//experiments/papers:__pkg__"],
 )
 
@@ -48,3 +47,8 @@ alias(name = "site", actual = "//tools/manual")
 
 # Rewrites the generated pages:  ./bazelw run //docs:reference
 alias(name = "reference", actual = "//tools/manual:write_reference")
+
+# The labels of pages that have moved (redirects.txt).
+alias(name = "gpus.md", actual = "clusters.md", visibility = ["//tests:__subpackages__"])
+
+alias(name = "own.md", actual = "models.md", visibility = ["//tests:__subpackages__"])

@@ -59,7 +59,7 @@ starling_sweep(
 # The leaderboard of all methods:  ./bazelw run //experiments:league
 alias(name = "league", actual = "//experiments/league")
 
-# What the papers behind Starling claim, tried, and docs/papers.md with what came out.
+# What the papers behind Starling claim, tried, and docs/reproductions.md with what came out.
 alias(
     name = "papers",
     actual = "//experiments/papers",

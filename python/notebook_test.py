@@ -42,7 +42,7 @@ class NotebookTest(unittest.TestCase):
 
     def test_the_page(self):
         blocks = re.findall(
-            r"```python\n(.*?)```", (DOCS / "python_runs.md").read_text(), re.DOTALL
+            r"```python\n(.*?)```", (DOCS / "sweeps.md").read_text(), re.DOTALL
         )
         notebook = nbformat.v4.new_notebook(cells=list(map(nbformat.v4.new_code_cell, blocks)))
         printed = self.execute(notebook, "run.status, list(sweep.runs.status)")

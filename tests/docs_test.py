@@ -74,7 +74,7 @@ class DocsTest(unittest.TestCase):
 
     @classmethod
     def setUpClass(cls):
-        cls.config = block_starting("README.md", 'name: "mine"')
+        cls.config = block_starting("docs/quickstart.md", 'name: "mine"')
         cls.folder = starling.scratch()
         sweep = block_starting("docs/sweeps.md", 'name: "mine"')
         topologies = block_starting("docs/quickstart.md", 'name: "topologies"')
@@ -183,16 +183,17 @@ class DocsTest(unittest.TestCase):
                     self.assertRegex(helps[verb], flag + r"\b")
         self.assertGreater(len(helps), 12)
 
-    def test_parts_named_in_the_readme_exist(self):
+    def test_components_named_in_the_concepts_exist(self):
         listed = set(re.findall(r"^  (\S+)", starling.run("list").out, re.MULTILINE))
-        table = re.search(r"^\| component \|(?:.*\n)+?\n", read("README.md"), re.MULTILINE).group(0)
+        table = re.search(r"^\| component \|(?:.*\n)+?\n", read("docs/concepts.md"),
+                          re.MULTILINE).group(0)
         names = set(re.findall(r"`(\w+)`", table)) - {"nccl"}  # in programs with CUDA only
         self.assertGreater(len(names), 20)
         self.assertLessEqual(names, listed)
 
-    def test_the_readme_counts_the_method_recipes(self):
+    def test_the_concepts_count_the_method_recipes(self):
         count = len(find("experiments/recipes/methods/*.textproto"))
-        self.assertIn("There are %d method recipes" % count, read("README.md"))
+        self.assertIn("There are %d method recipes" % count, read("docs/concepts.md"))
 
     def test_commands_run(self):
         """Trainings are only planned. What needs files of a run or of a cluster is left out."""
@@ -200,7 +201,7 @@ class DocsTest(unittest.TestCase):
         for page, verb, arguments in commands(PAGES):
             line = " ".join(arguments)
             config = re.search(r"--config=(mine|topologies)\.\S+", line)
-            if verb in TRAINING and config and page != "docs/gpus.md":
+            if verb in TRAINING and config and not re.search("cuda|nccl", line):
                 settings = ["--set=" + value for flag, value in zip(arguments, arguments[1:])
                             if flag == "--set"]
                 planned.add((verb, config.group(0), *settings,
@@ -236,7 +237,7 @@ class DocsTest(unittest.TestCase):
             self.assertEqual(result.code, 0, piece + result.err)
 
     def test_mistakes_shown_are_answered_like_that(self):
-        shown = re.findall(r"^    (mine.textproto:\d+:\d+: [^;]*)", read("docs/config.md"),
+        shown = re.findall(r"^    (mine.textproto:\d+:\d+: [^;]*)", read("docs/train.md"),
                            re.MULTILINE)
         mistakes = [("one_peer_exp", "one_per_exp"), ("batch_size: 256", "batch_size: 250")]
         self.assertEqual(len(shown), len(mistakes))

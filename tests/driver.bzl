@@ -40,7 +40,7 @@ def driver_test(name, size = "medium", srcs = None, binary = None, alone = False
     )
 
 def driver_proof(name, size = "enormous", tags = [], **kwargs):
-    """Declares a driver_test that takes long and runs alone, only on demand (docs/proofs.md)."""
+    """Declares a driver_test that takes long and runs alone, on demand (docs/benchmarks.md)."""
     driver_test(name, size, alone = True, tags = ["manual", "proof"] + tags, **kwargs)
 
 def light_driver(name, plugins, **kwargs):

@@ -1,4 +1,4 @@
-"""Mistakes of size get a clear answer at once, within a cap on memory (docs/limits.md)."""
+"""Mistakes of size get a clear answer at once, within a cap on memory (docs/train.md)."""
 
 import json
 import os

@@ -101,7 +101,7 @@ class PapersTest(unittest.TestCase):
         self.assertEqual(result["arms"]["gossip"]["values"], [None] * 3)
         reference = result["arms"]["all-reduce"]
         self.assertEqual((reference["lr"], reference["trials"], len(set(reference["values"]))), (0.3, 2, 3))
-        self.assertIn("figures/papers_consensus_control.svg", self.read("docs/papers.md"))
+        self.assertIn("figures/papers_consensus_control.svg", self.read("docs/reproductions.md"))
         self.assertIn("gossip vs. all-reduce", self.read("docs/figures/papers_consensus_control.svg"))
 
         def written():
@@ -117,7 +117,7 @@ class PapersTest(unittest.TestCase):
         code, out = self.run_papers("consensus_control", "--set=seeds=1", "--set=base.train.max_steps=4")
         self.assertEqual(code, 0, out)
         self.assertIn("Seen: no verdict: the task was changed by --set.\n", out)
-        self.assertIn("with 1 seed and `--set=seeds=1` and ", self.read("docs/papers.md"))
+        self.assertIn("with 1 seed and `--set=seeds=1` and ", self.read("docs/reproductions.md"))
 
     def test_what_fails_is_named_and_leaves_the_page_alone(self):
         self.assertEqual(self.run_papers("consensus_control", "--set=seeds=none")[0],

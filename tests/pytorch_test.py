@@ -1,4 +1,4 @@
-"""The examples of docs/pytorch.md train, and a run keeps the Python files that it was made with."""
+"""The examples of docs/models.md train, and a run keeps the Python files that it was made with."""
 
 import importlib.util
 import json

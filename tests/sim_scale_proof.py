@@ -1,6 +1,6 @@
 """How large a world the backend sim takes on: each run in less than five minutes on two cores.
 
-Prints how long each took and how much memory it needed; see docs/proofs.md.
+Prints how long each took and how much memory it needed; see docs/benchmarks.md.
 """
 
 import os

@@ -127,7 +127,7 @@ numpy.save("big.npy", x.astype(">f4"))
 
     @unittest.skipUnless(HAS_JIT and HAS_NUMPY, "needs numpy, and a torch that writes TorchScript")
     def test_guide_works_as_it_stands(self):
-        guide = read("docs/own.md")
+        guide = read("docs/models.md").split("## TorchScript and array files\n")[1]
         for example in python_blocks(guide):
             python(example, self.folder)
         own = re.search(r'    name: "own"\n(?:    [^\n]*\n)+', guide).group(0)

@@ -1,4 +1,4 @@
-"""Compares gossip with two robust rules under attack, with and without skew. See docs/paper.md."""
+"""Compares gossip with two robust rules under attack and skew. See docs/paper_experiments.md."""
 
 import argparse
 import json

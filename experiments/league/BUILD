@@ -17,7 +17,7 @@ py_library(
     deps = ["//experiments/output:figure"],
 )
 
-# Trains the rows that are missing, and writes docs/league.md. It reads and writes the source tree.
+# Trains the rows that are missing, and writes docs/leaderboard.md. It works in the source tree.
 py_binary(
     name = "league",
     srcs = ["league.py"],

@@ -1,4 +1,4 @@
-"""Trains the rows of the leaderboard that have no result yet, and writes docs/league.md.
+"""Trains the rows of the leaderboard that have no result yet, and writes docs/leaderboard.md.
 
     ./bazelw run //experiments:league                      # goes on where it was stopped
     ./bazelw run //experiments:league -- --only=NAME       # one row, again if it has a result

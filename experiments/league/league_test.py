@@ -163,7 +163,7 @@ class PieceTest(Case):
         # Two workers send the model once per step, after computing for 0.1 s.
         for network, steps in definition.NETWORKS.items():
             self.assertAlmostEqual(result["seconds"][network][0], 32 * 0.1 * (1 + steps), places=2)
-        self.assertIn("1 of 2 rows are trained", (ours.docs / "league.md").read_text())
+        self.assertIn("1 of 2 rows are trained", (ours.docs / "leaderboard.md").read_text())
 
         places = league.select(ours.divisions, [])
         self.assertTrue(ours.replay(places, 1))
@@ -231,7 +231,7 @@ class PieceTest(Case):
         self.assertLess(result["seeds"][0]["result"], 2)  # Guessing has 2.3.
         self.assertEqual(result["timed_with"], "own model")
         self.assertGreater(result["seconds"]["slowest"][-1], 128 * 10)
-        self.assertIn("Trained: `mine`", (ours.docs / "league.md").read_text())
+        self.assertIn("Trained: `mine`", (ours.docs / "leaderboard.md").read_text())
         (self.folder / "mine.py").write_text(METHOD + "# edited\n")
         self.assertIsNone(ours.results.read(self.division, row))
 

@@ -1,4 +1,4 @@
-"""Writes docs/league.md and its figures."""
+"""Writes docs/leaderboard.md and its figures."""
 
 import math
 import statistics
@@ -167,7 +167,7 @@ def markdown(divisions: Sequence[Division], results: store.Store) -> str:
 
 
 def write(divisions: Sequence[Division], results: store.Store, docs: Path) -> None:
-    store.replace(docs / "league.md", markdown(divisions, results))
+    store.replace(docs / "leaderboard.md", markdown(divisions, results))
     for division in divisions:
         path, trained = docs / f"figures/league_{division.name}.svg", results.trained(division)
         if has_figure(trained):

@@ -64,7 +64,7 @@ class TreeTest(unittest.TestCase):
 
     def test_generated_files_are_current(self):
         advice = "run: ./bazelw run //experiments:league -- --pages"
-        self.assertEqual((definition.ROOT / "docs/league.md").read_text(encoding="utf-8"),
+        self.assertEqual((definition.ROOT / "docs/leaderboard.md").read_text(encoding="utf-8"),
                          page.markdown(divisions.DIVISIONS, self.results), advice)
         self.assertEqual({path.name: path.read_text(encoding="utf-8")
                           for path in (definition.HERE / "gpu").iterdir()}, gpu.files(), advice)
@@ -108,7 +108,7 @@ class GatesTest(Case):
             self.keep(controls() | change)
             with self.subTest(said), self.assertRaisesRegex(SystemExit, said):
                 page.write([TEXT], self.store, self.folder)
-        self.assertFalse((self.folder / "league.md").exists())
+        self.assertFalse((self.folder / "leaderboard.md").exists())
         self.assertEqual(gates.of_table(
             TEXT, controls() | {"no_exchange": result("no_exchange", 2.08, [0] * 5)}), [])
 
@@ -121,7 +121,7 @@ class PageTest(Case):
                                 "muloco": result("muloco", 1, (None, *NOISE[1:])),
                                 "alone": result("alone", 1) | {"definition": {}}})
         page.write([TEXT], self.store, self.folder)
-        text = (self.folder / "league.md").read_text(encoding="utf-8")
+        text = (self.folder / "leaderboard.md").read_text(encoding="utf-8")
         self.assertEqual(re.findall(r"^\| \[`(\w+)`\]\S*json", text, re.MULTILINE),
                          ["allreduce", "diloco", "no_exchange", "muloco"])
         self.assertIn("**4 of 14 rows are trained**", text)

@@ -1,4 +1,4 @@
-"""Makes docs/papers.md and its figures of what the sweeps have measured."""
+"""Makes docs/reproductions.md and its figures of what the sweeps have measured."""
 
 import math
 import re
@@ -202,5 +202,5 @@ def files(results):
     machines = " or ".join(sorted({result["machine"] for result in results.values()}))
     head = HEAD % ("They ran on an %s.\n" % machines if machines else "")
     table = _table(["paper", "claim", "task", "verdict"], rows)
-    written["docs/papers.md"] = "\n\n".join([head + "\n" + table, *sections, CHANGES]) + "\n"
+    written["docs/reproductions.md"] = "\n\n".join([head + "\n" + table, *sections, CHANGES]) + "\n"
     return written

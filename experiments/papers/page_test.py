@@ -18,7 +18,7 @@ def page_of(method, control):
     arms = {name: {"values": values, "lr": 0.25, "at_edge": name == "MC-DSGT", "trials": 5}
             for name, values in losses.items()}
     result = {"arms": arms, "seeds": [1, 2, 3], "overrides": [], "machine": "AMD EPYC"}
-    return page.files({"mc_dsgt": result})["docs/papers.md"]
+    return page.files({"mc_dsgt": result})["docs/reproductions.md"]
 
 
 class PageTest(unittest.TestCase):
@@ -28,7 +28,7 @@ class PageTest(unittest.TestCase):
         results = {path.stem: json.loads(path.read_bytes())
                    for path in (ROOT / "experiments/papers/results").glob("*.json")}
         files = page.files(results)
-        self.assertCountEqual(files, ["docs/papers.md", *(
+        self.assertCountEqual(files, ["docs/reproductions.md", *(
             "docs/figures/" + path.name for path in (ROOT / "docs/figures").glob("papers_*"))])
         for path, text in files.items():
             with self.subTest(path):
@@ -49,12 +49,13 @@ class PageTest(unittest.TestCase):
 
     def test_without_results_every_claim_is_shown_without_a_number(self):
         files = page.files({})
-        self.assertEqual(list(files), ["docs/papers.md"])
+        self.assertEqual(list(files), ["docs/reproductions.md"])
         for paper in PAPERS:
             for claim in paper.claims:
-                self.assertIn("| %s | %s | not run |" % (claim.statement, paper.kind), files["docs/papers.md"])
+                self.assertIn("| %s | %s | not run |" % (claim.statement, paper.kind),
+                              files["docs/reproductions.md"])
             for claim, _ in paper.untried:
-                self.assertIn("| %s |  | not tried |" % claim, files["docs/papers.md"])
+                self.assertIn("| %s |  | not tried |" % claim, files["docs/reproductions.md"])
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""Tries what the papers behind Starling claim, and writes docs/papers.md with what came out.
+"""Tries what the papers behind Starling claim, and writes docs/reproductions.md with what came out.
 
     ./bazelw run //experiments:papers                    all of them, one after the other
     ./bazelw run //experiments:papers -- mc_dsgt dtfm    these two
@@ -90,7 +90,7 @@ def main(arguments):
             continue
         results.store(root, paper, result)
         write_page(root)
-    print("\ndocs/papers.md says what came out.")
+    print("\ndocs/reproductions.md says what came out.")
     return "papers: no result of %s; the reason stands above" % ", ".join(failed) if failed else 0
 
 

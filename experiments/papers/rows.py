@@ -101,7 +101,7 @@ PAPERS = [
           tuple(_matches_all_reduce(steps) for steps in (400, 3200, 25600)),
           beside=(_gap_change(400, 3200), _gap_change(3200, 25600)),
           limits="In a separate NumPy simulation, the window causes most of the gap after 400 steps: one worker "
-          "without gossip shows it too. [Tuning AccumAdam](accum_adam.md) explains why."),
+          "without gossip shows it too. [Tuning AccumAdam](choosing.md#tuning-accumadam) explains why."),
     Paper("ravnest", "Ravnest",
           _source("Decentralized asynchronous training on heterogeneous devices", "2401.01728", "2024"),
           _sweep("ravnest"), "MLP, Fashion-MNIST",
@@ -127,7 +127,7 @@ PAPERS = [
                             ("gossip, step size 0.05",)), low=0.5),),
           measure="loss above the optimum",
           limits="This tests the theory, not the method's use on wide networks. `ist` takes no Python model, and "
-          "its [row in the leaderboard](league.md#iid-data) has far fewer neurons than it is meant for."),
+          "its [row in the leaderboard](leaderboard.md#iid-data) has far fewer neurons than it is meant for."),
     Paper("random_tma", "RandomTMA and SuperTMA", RANDOM_TMA,
           _sweep("random_tma"), "GCN, Cora",
           "Four workers train a GCN on their parts of Cora for 200 steps, and average every 10. The paper "
@@ -186,8 +186,8 @@ PAPERS = [
           untried=(("Worldwide training is 4.8 times as fast as with Megatron.",
                     "Starling has no tensor parallelism, and does not simulate Megatron."),),
           limits="These times are simulated, with an assumed compute time. Between regions the authors measured much "
-          "longer steps than Starling predicts. Its model of time is [checked against their measurements](proofs.md#accuracy) only on uniform links, and the search "
-          "[on emulated networks](proofs.md#pipeline-parallelism). The search gains nothing over a pipeline per region "
+          "longer steps than Starling predicts. Its model of time is [checked against their measurements](benchmarks.md#accuracy) only on uniform links, and the search "
+          "[on emulated networks](benchmarks.md#pipeline-parallelism). The search gains nothing over a pipeline per region "
           "here. It minimizes a communication cost, so [another placement can be faster]"
           "(../cluster/pipeline/placements/dtfm/README.md)."),
     Paper("consensus_control", "Consensus control",

@@ -43,7 +43,8 @@ class ExampleTest(unittest.TestCase):
         self.assertLess(max(first, validation), 4.5)  # Guessing has ln 256 = 5.5.
 
     def test_the_diff_leads_back_to_ddp(self):
-        _, diff = re.findall(r"```diff\n(.*?)```", (DOCS / "own_loop.md").read_text(), re.DOTALL)
+        page = (DOCS / "data_parallel.md").read_text()
+        (diff,) = re.findall(r"```diff\n(.*?)```", page, re.DOTALL)
         added, removed = (re.findall(rf"^\{sign}(.*)", diff, re.MULTILINE) for sign in "+-")
         self.assertEqual((len(added), len(removed)), (2, 1))
         text = SCRIPT.read_text()

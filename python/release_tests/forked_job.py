@@ -24,7 +24,11 @@ def as_main(arguments: list[str], **replaced: Any) -> str:
     sys.argv = arguments
     sys.path.insert(0, os.path.dirname(os.path.abspath(arguments[0])))
     with contextlib.redirect_stdout(io.StringIO()) as printed:
-        runpy.run_path(arguments[0], replaced, "__main__")
+        try:
+            runpy.run_path(arguments[0], replaced, "__main__")
+        except SystemExit as end:
+            if end.code:
+                raise
     return printed.getvalue()
 
 

@@ -16,7 +16,7 @@ from starling._comm import _watchdog, _wire
 from workers import assert_same, flat, loss, net, on, run, train
 
 _watchdog._TICK_SECONDS = 0.1
-if torch.__version__ < "2.8":  # as docs/own_loop_gpu.md advises
+if torch.__version__ < "2.8":  # as docs/data_parallel_gpus.md advises
     os.environ["TORCH_NCCL_DUMP_ON_TIMEOUT"] = "0"
 
 

@@ -1,7 +1,7 @@
 """Peaks in torch's allocator, in requested bytes per parameter, for two workers with fused AdamW.
 
 The model has a million parameters, a quarter of them in one tensor. Buckets and pieces shrink as
-if it had a billion. Run this file to print the table of docs/own_loop_gpu.md.
+if it had a billion. Run this file to print the table of docs/data_parallel_gpus.md.
 """
 
 import contextlib

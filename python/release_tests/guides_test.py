@@ -8,6 +8,7 @@ import shutil
 import tempfile
 import unittest
 import warnings
+from unittest import mock
 
 import forked_job
 import site_jobs
@@ -54,7 +55,7 @@ class GuidesTest(unittest.TestCase):
         os.chdir(folder.name)
 
     def test_the_script_of_the_own_loop(self):
-        script = fenced("own_loop.md", "python")[0]
+        script = fenced("data_parallel.md", "python")[0]
         accuracy, by_gossip = numbers(torchrun(script))
         self.assertGreater(accuracy, 0.8)  # Guessing has 0.5.
         self.assertIn("0.weight", torch.load("model.pt"))
@@ -78,7 +79,8 @@ class GuidesTest(unittest.TestCase):
         (script,) = fenced("ddp_to_diloco.md", "python")
         script = patched(script, "-STEPS = 320\n+STEPS = 32")
         results = [numbers(torchrun(script))]
-        for diff in fenced("ddp_to_diloco.md", "diff"):
+        *methods, time_limit = fenced("ddp_to_diloco.md", "diff")
+        for diff in methods:
             script = patched(script, diff)
             results.append(numbers(torchrun(script)))
         ddp, allreduce, diloco, sparseloco = results
@@ -86,6 +88,16 @@ class GuidesTest(unittest.TestCase):
         self.assertLess(max(loss for loss, *_ in results), 5)  # Guessing has ln 256 = 5.5.
         self.assertAlmostEqual(allreduce[1] / diloco[1], 16, delta=0.2)
         self.assertLess(sparseloco[1], diloco[1] / 50)
+
+        undisturbed = torch.load("model.pt")
+        os.remove("model.pt")
+        script = patched(script, time_limit)
+        with mock.patch.dict(os.environ, DEADLINE="0"):
+            self.assertEqual(torchrun(script), "")
+        self.assertGreater(torch.load("checkpoint1.pt")["step"], 0)
+        self.assertFalse(os.path.exists("model.pt"))  # The Slurm script requeues by this.
+        torchrun(script)
+        torch.testing.assert_close(torch.load("model.pt"), undisturbed, rtol=0, atol=0)
 
     def test_across_sites(self):
         """A site dies after its first outer step. sites_test.py has those that return and join."""

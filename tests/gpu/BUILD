@@ -439,7 +439,7 @@ py_test(
     name = "host_card_test",
     size = "medium",
     srcs = ["host_card_test.py"],
-    data = [":starling_on_host_card", "//docs:gpus.md"],
+    data = [":starling_on_host_card", "//docs:clusters.md"],
     tags = ["torch"],
     target_compatible_with = WITHOUT_CUDA,
     deps = ["//tests:starling"],

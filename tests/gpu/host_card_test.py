@@ -1,5 +1,5 @@
 """Training with CUDA's device and kernels, on the host as the card, gives the bits of the host. What
-cannot train on a card says so before it starts, and so does docs/gpus.md."""
+cannot train on a card says so before it starts, and so does docs/clusters.md."""
 
 import os
 import re
@@ -9,7 +9,7 @@ from tests import starling
 
 BINARY = os.path.join(os.environ["TEST_SRCDIR"], os.environ["TEST_WORKSPACE"], "tests", "gpu",
                       "starling_on_host_card")
-GUIDE = os.path.join(os.environ["TEST_SRCDIR"], os.environ["TEST_WORKSPACE"], "docs", "gpus.md")
+GUIDE = os.path.join(os.environ["TEST_SRCDIR"], os.environ["TEST_WORKSPACE"], "docs", "clusters.md")
 ON_CARD = '--set=backend={name: "threads" config {device: "cuda:0"}}'
 
 
@@ -80,7 +80,7 @@ class HostCardTest(unittest.TestCase):
                     self.assertRegex(result.err, r"\b(host|CPU)\b", name)
                     self.assertNotIn("step 1", result.err, name)
         with open(GUIDE, encoding="utf-8") as file:
-            section = file.read().split("## On the host only\n")[1].split("\n## ")[0]
+            section = file.read().split("## On the host only\n")[1].split("\n#")[0]
         rows = re.findall(r"^\| (`.*?) \|", section, re.MULTILINE)
         self.assertEqual(refused, set(re.findall(r"`(\w+)`", " ".join(rows))))
 

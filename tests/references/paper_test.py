@@ -1,4 +1,4 @@
-"""The script of docs/paper.md leads from an empty folder to the figures and tables of a paper."""
+"""The script of docs/paper_experiments.md leads from an empty folder to figures and tables."""
 
 import os
 import pathlib

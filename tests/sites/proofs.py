@@ -1,4 +1,4 @@
-"""Long checks of training across sites (docs/proofs.md). All need root and etcd.
+"""Long checks of training across sites (docs/benchmarks.md). All need root and etcd.
 
 failures  sites with private data on a distant, lossy network are killed, wiped, frozen and cut off
 cost      the seconds for which a failure stalls the others with default settings
