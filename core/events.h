@@ -1,5 +1,5 @@
 // JSON events for a program that runs Starling, such as the Python package. They go to the file
-// descriptor in STARLING_EVENTS_FD; docs/environment.md lists them. Without that variable nothing
+// descriptor in STARLING_EVENTS_FD; docs/cli.md lists them. Without that variable nothing
 // is sent. Sending is thread-safe, and an event that the descriptor has no room for is dropped.
 #ifndef CORE_EVENTS_H_
 #define CORE_EVENTS_H_

@@ -55,7 +55,7 @@ absl::StatusOr<FoundPython> FindPython() {
   if (std::getenv("STARLING_BUNDLE") != nullptr) {
     return absl::FailedPreconditionError(
         "a bundle has libraries of its own, which do not fit a machine's Python; build Starling on "
-        "such a machine, or train a model and data from files (docs/own.md)");
+        "such a machine, or train a model and data from files (docs/models.md)");
   }
   const std::string version = LinkedPython(), torch = LinkedTorch();
   if (version.empty()) {

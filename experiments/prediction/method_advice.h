@@ -1,4 +1,4 @@
-// Ranks the methods of a profile from the own loop (docs/advice.md) by the time of their steps.
+// Ranks the methods of a profile from the own loop (docs/predict.md) by the time of their steps.
 //
 // The own loop leaves the update to the script's step(), so it overlaps less than `starling train`:
 //

@@ -1,4 +1,4 @@
-"""Federated and Byzantine-robust baselines, written to be copied. See docs/baselines.md.
+"""Federated and Byzantine-robust baselines, written to be copied. See docs/federated.md.
 
 A communication round is `mixing.every_steps` local steps of the config's optimizer. There is no
 server process: every worker gets the same messages, and computes the server's step itself.

@@ -2,7 +2,7 @@
 
 A run is never part of the caller's process, because it replaces its process, takes signals and
 exits by itself. Its text is only shown. Progress, the directory and errors come as JSON events
-(docs/environment.md).
+(docs/cli.md).
 """
 
 import collections
