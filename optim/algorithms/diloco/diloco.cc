@@ -104,6 +104,7 @@ class Diloco final : public AlgorithmBase, private CatchUp {
     }
     fragments_ = CutIntoFragments(layout, config_.fragments(), config_.split_tensors());
     RETURN_IF_ERROR(outer_.Start(x, worker.mixing));
+    RETURN_IF_ERROR(MakeRoomForD(worker, g));
     Worker by_fragment = worker;
     by_fragment.layout = &fragments_.layout;
     if (outer_.is_apart()) by_fragment.place = Place::kHost;
@@ -114,11 +115,6 @@ class Diloco final : public AlgorithmBase, private CatchUp {
     members_.resize(worker.count);
     std::iota(members_.begin(), members_.end(), 0);
     x_ = x;
-    d_ = g;  // A gradient has done its work when D is computed.
-    if (config_.delay() > 0 || outer_.is_apart()) {
-      ASSIGN_OR_RETURN(under_way_, MakeArena(x.count, x.type, outer_.place()));
-      d_ = under_way_.buffer();
-    }
     due_ = -1;
     return AlgorithmBase::Start(worker, x, g);
   }
@@ -126,7 +122,7 @@ class Diloco final : public AlgorithmBase, private CatchUp {
   absl::Status OnBucketReady(const StepInfo& info, int b) override {
     if (info.step < start_step_) return gradients_->Begin(info.step, b, g(b));
     RETURN_IF_ERROR(worker().optimizer->Update(UpdateOf(info, b)));
-    if (!info.mixes) return absl::OkStatus();
+    if (!info.mixes || in_pieces_) return absl::OkStatus();
     const Range& bucket = worker().layout->buckets[b];
     for (int part : FragmentOf(info.round).buckets) {
       const Range& range = fragments_.layout.buckets[part];
@@ -140,6 +136,7 @@ class Diloco final : public AlgorithmBase, private CatchUp {
 
   absl::Status OnStepEnd(const StepInfo& info) override {
     if (info.step < start_step_) return EndAllReduceStep(info);
+    if (info.mixes && in_pieces_) return MixInPieces(info);
     if (info.mixes) {
       if (weighs() || info.tokens) RETURN_IF_ERROR(BeginWeighted(info));
       round_ = info.round;
@@ -231,6 +228,50 @@ class Diloco final : public AlgorithmBase, private CatchUp {
     return whole.Slice(range.offset, range.count);
   }
 
+  absl::Status MakeRoomForD(const Worker& worker, Buffer g) {
+    const MixingOptions& mixing = worker.mixing;
+    const bool outlasts_g = config_.delay() > 0 || outer_.is_apart();
+    d_ = g;  // A gradient has done its work when D is computed.
+    // Clipping needs the whole mean, and live members may have to repeat the whole average.
+    in_pieces_ = mixing.device_piece > 0 && !outlasts_g && config_.outer_clip_norm() == 0 &&
+                 !worker.is_live && worker.conditions == nullptr;
+    if (!outlasts_g && mixing.device_piece == 0) return absl::OkStatus();
+    int64_t count = g.count;
+    if (in_pieces_) {
+      // Each piece costs a round trip, which counts for more where messages are short.
+      const bool compresses = mixing.compressor != nullptr;
+      const int64_t most = std::max(mixing.device_piece, compresses ? g.count / 16 : 0);
+      count = CutBucketsIntoPieces(most, /*whole_tensors=*/compresses, &fragments_);
+    }
+    ASSIGN_OR_RETURN(under_way_, MakeArena(count, g.type, outer_.place()));
+    d_ = under_way_.buffer();
+    return absl::OkStatus();
+  }
+
+  absl::StatusOr<Buffer> PieceOfD(const Range& range) const {
+    const Buffer d = d_.Slice(0, range.count);
+    RETURN_IF_ERROR(outer_.Difference(range, Of(x_, range), d));
+    return d;
+  }
+
+  absl::Status MixInPieces(const StepInfo& info) {
+    double factor = 1;
+    if (weighs() || info.tokens) {
+      ASSIGN_OR_RETURN(factor, Weigh(info));
+    }
+    for (int part : FragmentOf(info.round).buckets) {
+      const Range& range = fragments_.layout.buckets[part];
+      ASSIGN_OR_RETURN(const Buffer d, PieceOfD(range));
+      if (factor != 1) ops::Scale(factor, d);
+      RETURN_IF_ERROR(average_->Begin(info.round, part, d));
+      RETURN_IF_ERROR(average_->End(part));
+      if (!average_->counted_any(part)) continue;
+      outer_.Take(range, d);
+      RETURN_IF_ERROR(outer_.Blend(range, config_.blend(), Of(x_, range), d));
+    }
+    return absl::OkStatus();
+  }
+
   absl::Status VisitWhatIsDue(StateVisitor* visitor) {
     RETURN_IF_ERROR(visitor->Visit("under_way_round", AsBuffer(absl::MakeSpan(&round_, 1))));
     arrived_ = true;
@@ -264,8 +305,11 @@ class Diloco final : public AlgorithmBase, private CatchUp {
   absl::StatusOr<double> Norm(const Fragment& fragment, double* tokens) const {
     double squares = 0;
     for (const Range& tensor : fragment.tensors) {
-      const Buffer d = Of(d_, tensor);
-      squares += ops::Dot(d, d);
+      for (int64_t at = 0; at < tensor.count; at += d_.count) {
+        const Range range{tensor.offset + at, std::min(d_.count, tensor.count - at)};
+        ASSIGN_OR_RETURN(const Buffer d, in_pieces_ ? PieceOfD(range) : Of(d_, range));
+        squares += ops::Dot(d, d);
+      }
     }
     if (worker().sum_over_shards) RETURN_IF_ERROR(worker().sum_over_shards(&squares, tokens));
     return std::sqrt(squares);
@@ -279,7 +323,8 @@ class Diloco final : public AlgorithmBase, private CatchUp {
     return static_cast<double>(1 + (DigestBytes(bytes) >> 12));
   }
 
-  absl::Status BeginWeighted(const StepInfo& info) {
+  // Agrees on the workers' weights, and returns the factor that this one has to apply by itself.
+  absl::StatusOr<double> Weigh(const StepInfo& info) {
     const Fragment& fragment = FragmentOf(info.round);
     Contribution own{info.tokens.value_or(0)};
     ASSIGN_OR_RETURN(own.norm, Norm(fragment, info.tokens ? &own.tokens : nullptr));
@@ -295,6 +340,12 @@ class Diloco final : public AlgorithmBase, private CatchUp {
       ASSIGN_OR_RETURN(factor, NormWeight(worker(), members_, /*stream=*/2, info.round, own.norm,
                                           config_.norm_penalty()));
     }
+    return factor;
+  }
+
+  absl::Status BeginWeighted(const StepInfo& info) {
+    const Fragment& fragment = FragmentOf(info.round);
+    ASSIGN_OR_RETURN(const double factor, Weigh(info));
     for (int part : fragment.buckets) {
       const Buffer d = Of(d_, fragments_.layout.buckets[part]);
       if (factor != 1) ops::Scale(factor, d);
@@ -322,7 +373,8 @@ class Diloco final : public AlgorithmBase, private CatchUp {
   std::unique_ptr<ExactAverage> average_;    // over the buckets of fragments_.layout
   std::unique_ptr<ExactAverage> gradients_;  // before start_step_, or null
   std::vector<int> members_;
-  Buffer x_, d_;  // d_: D, of each worker and then of all
+  Buffer x_, d_;            // d_: D, of each worker and then of all
+  bool in_pieces_ = false;  // d_ then holds only one piece of D at a time.
   Arena under_way_;
   std::unique_ptr<Work> empty_sum_;
 

@@ -80,9 +80,10 @@ class Eager final : public AlgorithmBase {
   absl::Status Start(const Worker& worker, Buffer x, Buffer g) override {
     RETURN_IF_ERROR(outer_.Start(x, worker.mixing));
     Worker averaging = worker;
-    if (outer_.is_apart()) {
-      averaging.place = Place::kHost;
-      d_ = Arena(x.count, x.type);
+    if (outer_.is_apart()) averaging.place = Place::kHost;
+    const int64_t piece = worker.mixing.device_piece;
+    if (outer_.is_apart() || piece > 0) {
+      ASSIGN_OR_RETURN(d_, MakeArena(piece > 0 ? piece : x.count, x.type, outer_.place()));
     }
     ASSIGN_OR_RETURN(average_, ExactAverage::Create(averaging, x.type));
     ASSIGN_OR_RETURN(mean_, MakeArena(x.count, x.type, outer_.place()));
@@ -100,16 +101,11 @@ class Eager final : public AlgorithmBase {
     if (!info.mixes) return absl::OkStatus();
     RETURN_IF_ERROR(Quiesce());
     for (int b = 0; b < buckets(); ++b) {
-      const Range& range = worker().layout->buckets[b];
-      const Buffer d = d_.empty() ? g(b) : Part(d_.buffer(), b);  // g has done its work.
-      const Buffer mean = Part(mean_.buffer(), b), share = Part(share_.buffer(), b);
-      RETURN_IF_ERROR(outer_.Difference(range, x(b), d));
-      ops::WeightedSum({{1, mean}, {1.0 / members_, d}, {-1, share}}, share);  // G
-      outer_.Take(range, share);
-      ops::WeightedSum({{1.0 / members_, d}}, share);
-      ops::Copy(d, mean);
-      RETURN_IF_ERROR(outer_.Move(outer_.anchor(range), x(b)));
-      RETURN_IF_ERROR(average_->Begin(info.round, b, mean));
+      const Buffer d = d_.empty() ? g(b) : d_.buffer();  // g has done its work.
+      for (int64_t at = 0; at < x(b).count; at += d.count) {
+        RETURN_IF_ERROR(TakeOuterStep(b, at, d.Slice(0, std::min(d.count, x(b).count - at))));
+      }
+      RETURN_IF_ERROR(average_->Begin(info.round, b, Part(mean_.buffer(), b)));
     }
     under_way_ = true;
     return absl::OkStatus();
@@ -137,12 +133,26 @@ class Eager final : public AlgorithmBase {
   }
 
  private:
+  // Takes it for as many elements as `d` has room for, from element `at` of a bucket on.
+  absl::Status TakeOuterStep(int bucket, int64_t at, Buffer d) {
+    const Range range{worker().layout->buckets[bucket].offset + at, d.count};
+    const Buffer own = x(bucket).Slice(at, d.count);
+    const Buffer mean = mean_.buffer().Slice(range.offset, d.count);
+    const Buffer share = share_.buffer().Slice(range.offset, d.count);
+    RETURN_IF_ERROR(outer_.Difference(range, own, d));
+    ops::WeightedSum({{1, mean}, {1.0 / members_, d}, {-1, share}}, share);  // G
+    outer_.Take(range, share);
+    ops::WeightedSum({{1.0 / members_, d}}, share);
+    ops::Copy(d, mean);
+    return outer_.Move(outer_.anchor(range), own);
+  }
+
   const DilocoConfig config_;
   OuterStep outer_;
   std::unique_ptr<ExactAverage> average_;
   Arena mean_;   // of all D of the last mixing, once it has arrived
   Arena share_;  // what this worker's own D has put into it
-  Arena d_;      // D on the host, or empty
+  Arena d_;      // D or a piece of it, or empty
   int members_ = 0;
   bool under_way_ = false;
 };

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
+#include <set>
 #include <utility>
 
 #include "absl/strings/str_format.h"
@@ -79,6 +80,30 @@ Fragments CutBetweenTensors(const Layout& whole, const Layout& layout, int count
 
 Fragments CutIntoFragments(const Layout& layout, int count, bool split_tensors) {
   return CutBetweenTensors(layout, split_tensors ? SplitTensors(layout, count) : layout, count);
+}
+
+int64_t CutBucketsIntoPieces(int64_t most, bool whole_tensors, Fragments* fragments) {
+  Layout& layout = fragments->layout;
+  std::set<int64_t> borders = {layout.size};
+  for (const TensorInfo& tensor : layout.tensors) borders.insert(tensor.offset);
+  std::vector<int> first_piece;  // by bucket
+  int64_t largest = 0;
+  for (const Range& bucket : std::exchange(layout.buckets, {})) {
+    first_piece.push_back(static_cast<int>(layout.buckets.size()));
+    for (int64_t at = bucket.offset, end; at < bucket.offset + bucket.count; at = end) {
+      end = std::min(at + most, bucket.offset + bucket.count);
+      if (whole_tensors) end = std::max(*--borders.upper_bound(end), *borders.upper_bound(at));
+      layout.buckets.push_back({at, end - at});
+      largest = std::max(largest, end - at);
+    }
+  }
+  first_piece.push_back(static_cast<int>(layout.buckets.size()));
+  for (Fragment& fragment : fragments->parts) {
+    for (const int b : std::exchange(fragment.buckets, {})) {
+      for (int i = first_piece[b]; i < first_piece[b + 1]; ++i) fragment.buckets.push_back(i);
+    }
+  }
+  return largest;
 }
 
 std::string WarnOfUnevenFragments(const Layout& layout, int count, bool split_tensors) {

@@ -28,6 +28,10 @@ struct Fragments {
 // that pipeline stages share is cut by itself, and so alike in all of them.
 Fragments CutIntoFragments(const Layout& layout, int count, bool split_tensors);
 
+// Cuts the buckets into pieces of at most `most` elements, or with `whole_tensors` of one tensor if
+// that is larger. Returns the size of the largest.
+int64_t CutBucketsIntoPieces(int64_t most, bool whole_tensors, Fragments* fragments);
+
 // Returns a warning if one of these fragments is empty or much larger than its share, or "".
 std::string WarnOfUnevenFragments(const Layout& layout, int count, bool split_tensors);
 
