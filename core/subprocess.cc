@@ -149,6 +149,9 @@ absl::StatusOr<Subprocess> Subprocess::Start(const std::vector<std::string>& com
   pthread_sigmask(SIG_SETMASK, &mask, nullptr);
   if (child.pid_ < 0) return NoSubprocess(error);
   report.CloseWriter();
+  // If another thread has just forked, say a data loader, that child keeps the pipe open.
+  pollfd reported{report.ends[0], POLLIN, 0};
+  if (TEMP_FAILURE_RETRY(poll(&reported, 1, /*timeout=*/2000)) == 0) return child;
   if (TEMP_FAILURE_RETRY(read(report.ends[0], &error, sizeof(error))) <= 0) return child;
   child.Wait();
   return FileError(error, "start", command[0]);
