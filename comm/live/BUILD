@@ -60,6 +60,8 @@ starling_library(
         "//comm/processes:knock",
         "//comm/processes:names",
         "//comm/processes:network",
+        "//comm/relay:loss_inquiry",
+        "//comm/relay:tunnel",
         "//comm/transport",
         "//core:status",
     ],

@@ -47,6 +47,13 @@ std::string KeysText(const StoreKeys& keys, live::Keys message = {}) {
   return message.SerializeAsString();
 }
 
+// Through a tunnel, the kernel's keepalive reaches only the local ssh.
+void SendStoreHeartbeats(zmq::socket_t* socket) {
+  const auto silence = static_cast<int>(absl::ToInt64Milliseconds(kSiteSilence));
+  socket->set(zmq::sockopt::heartbeat_ivl, silence / 6);
+  socket->set(zmq::sockopt::heartbeat_timeout, silence);
+}
+
 class StoreServer {
  public:
   absl::Status Load(const std::string& path) {
@@ -76,16 +83,19 @@ class StoreServer {
   }
 
   absl::Status Serve(const SiteAddress& address, const Pass& pass,
-                     const std::function<bool(int)>& goes_on) {
+                     const std::function<bool(int)>& goes_on,
+                     const std::function<void(int)>& open_tunnel) {
     zmq::socket_t door = OpenDoor(&context_);
     socket_ = OpenReconnectingSocket(&context_, zmq::socket_type::router, kSiteSilence);
     socket_.set(zmq::sockopt::router_mandatory, true);
     AskForPass(&socket_, pass);
+    if (open_tunnel) SendStoreHeartbeats(&socket_);
     // The watch begins first, or a client that is dialing already would go uncounted.
     zmq::socket_t events =
         WatchSocket(&context_, &socket_, ZMQ_EVENT_ACCEPTED | ZMQ_EVENT_DISCONNECTED);
     const absl::Cleanup closer = [&] { CloseWatched(&socket_, &events); };
     socket_.bind(absl::StrCat("tcp://", address.host, ":", address.port));
+    if (open_tunnel) open_tunnel(BoundPort(socket_));
     zmq_pollitem_t items[] = {
         {door, 0, ZMQ_POLLIN, 0}, {events, 0, ZMQ_POLLIN, 0}, {socket_, 0, ZMQ_POLLIN, 0}};
     absl::Status status;
@@ -177,8 +187,10 @@ class StoreServer {
 
 class StoreClient final : public OnceStore {
  public:
-  StoreClient(const SiteAddress& address, const std::string& secret)
-      : place_(absl::StrCat(address.host, ":", address.port)), pass_{kStoreWord, secret} {}
+  StoreClient(const SiteAddress& address, const std::string& secret, bool is_tunneled)
+      : place_(absl::StrCat(address.host, ":", address.port)),
+        pass_{kStoreWord, secret},
+        is_tunneled_(is_tunneled) {}
 
   ~StoreClient() override {
     {
@@ -215,6 +227,7 @@ class StoreClient final : public OnceStore {
     zmq::socket_t socket =
         OpenReconnectingSocket(&context_, zmq::socket_type::dealer, kSiteSilence);
     ShowPass(&socket, pass_);
+    if (is_tunneled_) SendStoreHeartbeats(&socket);
     zmq::socket_t events = WatchSocket(
         &context_, &socket,
         ZMQ_EVENT_HANDSHAKE_SUCCEEDED | ZMQ_EVENT_DISCONNECTED | ZMQ_EVENT_CONNECT_RETRIED);
@@ -301,6 +314,7 @@ class StoreClient final : public OnceStore {
 
   const std::string place_;
   const Pass pass_;
+  const bool is_tunneled_;
   const int wake_ = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
   Listener listener_;
   zmq::context_t context_;
@@ -319,11 +333,12 @@ class StoreClient final : public OnceStore {
 
 absl::Status ServeEmbeddedStore(const SiteAddress& address, const std::string& secret,
                                 const std::string& file,
-                                const std::function<bool(int clients)>& goes_on) {
+                                const std::function<bool(int clients)>& goes_on,
+                                const std::function<void(int port)>& open_tunnel) {
   try {
     StoreServer server;
     RETURN_IF_ERROR(server.Load(file));
-    return server.Serve(address, {kStoreWord, secret}, goes_on);
+    return server.Serve(address, {kStoreWord, secret}, goes_on, open_tunnel);
   } catch (const zmq::error_t& error) {
     return absl::FailedPreconditionError(absl::StrCat(
         "the store cannot listen at ", address.host, ":", address.port, ": ",
@@ -331,9 +346,9 @@ absl::Status ServeEmbeddedStore(const SiteAddress& address, const std::string& s
   }
 }
 
-std::unique_ptr<OnceStore> OpenEmbeddedStore(const SiteAddress& address,
-                                             const std::string& secret) {
-  return std::make_unique<StoreClient>(address, secret);
+std::unique_ptr<OnceStore> OpenEmbeddedStore(const SiteAddress& address, const std::string& secret,
+                                             bool is_tunneled) {
+  return std::make_unique<StoreClient>(address, secret, is_tunneled);
 }
 
 }  // namespace starling

@@ -18,11 +18,15 @@ namespace starling {
 // Serves at `address` until `goes_on` returns false, which it calls several times a second with the
 // number of clients. Returns FAILED_PRECONDITION if the port is taken, and DATA_LOSS if `file` is
 // damaged anywhere but in its last record.
+//
+// A server behind a tunnel passes `open_tunnel`, which gets the port once that is bound.
 absl::Status ServeEmbeddedStore(const SiteAddress& address, const std::string& secret,
                                 const std::string& file,
-                                const std::function<bool(int clients)>& goes_on);
+                                const std::function<bool(int clients)>& goes_on,
+                                const std::function<void(int port)>& open_tunnel = nullptr);
 
-std::unique_ptr<OnceStore> OpenEmbeddedStore(const SiteAddress& address, const std::string& secret);
+std::unique_ptr<OnceStore> OpenEmbeddedStore(const SiteAddress& address, const std::string& secret,
+                                             bool is_tunneled = false);
 
 }  // namespace starling
 

@@ -74,7 +74,7 @@ class Links {
   virtual std::string address() const = 0;  // the same for all of them
 
   // Only links for the same `change` let each other in. Any thread calls `lost` with a process that
-  // cannot be reached, until the link is closed.
+  // cannot be reached, or with -1 if only a connection has ended, until the link is closed.
   virtual absl::StatusOr<std::shared_ptr<LiveLink>> Open(int64_t change,
                                                          std::function<void(int process)> lost) = 0;
 

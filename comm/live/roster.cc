@@ -290,12 +290,18 @@ void Roster::Freeze(Lock* lock) {
   lock->unlock();
   auto link = links_->Open(number, [this](int process) {
     const Lock lock(mutex_);
-    if (cause_ != live::Alarm::OUT_OF_STEP) suspects_.insert(process / options_.shards);
+    if (process >= 0 && cause_ != live::Alarm::OUT_OF_STEP) {
+      suspects_.insert(process / options_.shards);
+    }
     is_alarmed_ = has_news_ = true;
     news_.notify_all();
   });
   lock->lock();
-  if (!link.ok()) return Fail(absl::StatusCode::kUnavailable, std::string(link.status().message()));
+  if (!link.ok()) {
+    const bool is_final = absl::IsFailedPrecondition(link.status());
+    return Fail(is_final ? link.status().code() : absl::StatusCode::kUnavailable,
+                std::string(link.status().message()));
+  }
   link_ = *std::move(link);
   Put(LedgerKey(number, "report", options_.name), report.SerializeAsString());
 }

@@ -15,6 +15,7 @@
 #include <cstdint>
 #include <cstdio>
 #include <cstring>
+#include <future>
 #include <map>
 #include <mutex>
 #include <string>
@@ -31,6 +32,8 @@
 #include "comm/processes/connection_watch.h"
 #include "comm/processes/knock.h"
 #include "comm/processes/names.h"
+#include "comm/relay/loss_inquiry.h"
+#include "comm/relay/tunnel.h"
 #include "comm/transport/transport.h"
 #include "core/status.h"
 
@@ -38,7 +41,8 @@ namespace starling {
 namespace {
 
 // An address is "HOST:PORT:MACHINE". A process may be unable to reach its own site's public host,
-// so those of one machine recognize each other by the last word.
+// so those of one machine recognize each other by the last word. At a relay, the whole address is a
+// process's name.
 struct LinkAddress {
   explicit LinkAddress(const std::string& text) {
     std::vector<std::string> words = absl::StrSplit(text, absl::MaxSplits(':', 2));
@@ -57,6 +61,9 @@ Network NetworkOf(const TcpLinkOptions& options) {
   if (!options.encrypts) network.secret.clear();
   return network;
 }
+
+// Suffices to reopen a tunnel. The others stand still for so long when a site is killed.
+constexpr absl::Duration kTimeToReopen = absl::Seconds(10);
 
 // The descriptors of a link without connections. ZeroMQ aborts if it lacks some of them.
 constexpr int64_t kFilesOfLink = 16;
@@ -89,6 +96,9 @@ class TcpLinks final : public Links {
     char machine[HOST_NAME_MAX + 1] = "";
     gethostname(machine, sizeof(machine) - 1);
     address_ = absl::StrCat(options.address.host, ":", options.address.port, ":", machine);
+    if (options.relay.empty()) return;
+    tunnel_ = std::make_unique<Tunnel>(options.relay, options.network.secret, address_,
+                                       options.address.port);
   }
   ~TcpLinks() override { close(listener_); }
 
@@ -97,12 +107,14 @@ class TcpLinks final : public Links {
                                                  std::function<void(int)> lost) override;
 
   bool IsRefused(const std::string& address) override {
+    if (IsRelayed(address)) return false;  // Only a tunnel may be gone.
     const LinkAddress other(address);
     return KnockAt(HostOf(other), other.port) == PortState::kClosed;
   }
 
   std::vector<bool> Reach(const std::vector<std::string>& addresses,
                           const std::function<bool()>& goes_on) override {
+    if (tunnel_ != nullptr) return ReachAtRelay(addresses, goes_on);
     std::vector<SiteAddress> ports;
     for (const std::string& address : addresses) {
       const LinkAddress other(address);
@@ -111,9 +123,23 @@ class TcpLinks final : public Links {
     return ConnectToAll(ports, goes_on);
   }
 
+  Tunnel* tunnel() const { return tunnel_.get(); }
+  bool IsRelayed(const std::string& address) const {
+    return tunnel_ != nullptr && !IsLocal(LinkAddress(address));
+  }
+
+  absl::StatusOr<std::string> EndpointOf(const std::string& address) const {
+    if (IsRelayed(address)) {
+      ASSIGN_OR_RETURN(const int port, tunnel_->PortTo(address));
+      return absl::StrCat("tcp://", kTunnelHost, ":", port);
+    }
+    const LinkAddress other(address);
+    ASSIGN_OR_RETURN(const std::string host, NumericAddress(HostOf(other)));
+    return absl::StrCat("tcp://", host, ":", other.port);
+  }
+
   std::string HostOf(const LinkAddress& other) const {
-    const LinkAddress own(address_);
-    if (other.host != own.host || other.machine != own.machine) return Choose(other);
+    if (!IsLocal(other)) return Choose(other);
     const std::string& host = options_.network.listen_host;
     return host == "0.0.0.0" ? "127.0.0.1" : host;
   }
@@ -128,6 +154,23 @@ class TcpLinks final : public Links {
   }
 
  private:
+  bool IsLocal(const LinkAddress& other) const {
+    const LinkAddress own(address_);
+    return other.host == own.host && other.machine == own.machine;
+  }
+
+  std::vector<bool> ReachAtRelay(const std::vector<std::string>& addresses,
+                                 const std::function<bool()>& goes_on) const {
+    std::vector<std::future<bool>> answers(addresses.size());
+    for (size_t i = 0; i < answers.size(); ++i) {
+      answers[i] =
+          std::async(std::launch::async, [&, i] { return tunnel_->Reach(addresses[i], goes_on); });
+    }
+    std::vector<bool> are_open(answers.size());
+    for (size_t i = 0; i < answers.size(); ++i) are_open[i] = answers[i].get();
+    return are_open;
+  }
+
   PortState KnockAt(const std::string& host, int port) const {
     return Knock(host, port, options_.network.secret, absl::Milliseconds(500));
   }
@@ -159,6 +202,7 @@ class TcpLinks final : public Links {
   // It outlives the links, since forked data loaders hold it and the port could not be bound again.
   const int listener_;
   std::string address_;
+  std::unique_ptr<Tunnel> tunnel_;  // or null
 };
 
 class TcpLink final : public LiveLink {
@@ -167,7 +211,13 @@ class TcpLink final : public LiveLink {
       : LiveLink(options.process, options.processes),
         links_(links),
         lost_(std::move(lost)),
-        transport_(options.process, options.processes, lost_, NetworkOf(options)) {}
+        relayed_(options.processes),
+        inquiry_(links->tunnel(), std::min(kTimeToReopen, options.heartbeat)),
+        transport_(
+            options.process, options.processes, [this](int process) { OnEnd(process); },
+            NetworkOf(options)) {
+    if (links->tunnel() != nullptr) transport_.FixStripes(kTunnelStreams);
+  }
 
   TcpTransport* transport() { return &transport_; }
 
@@ -176,9 +226,8 @@ class TcpLink final : public LiveLink {
     links_->MakeRoomForPeers(static_cast<int64_t>(watched.size()));
     std::vector<std::string> numeric(addresses.size());
     for (const int process : watched) {
-      const LinkAddress other(addresses[process]);
-      const absl::StatusOr<std::string> host = NumericAddress(links_->HostOf(other));
-      if (host.ok()) numeric[process] = absl::StrCat("tcp://", *host, ":", other.port);
+      numeric[process] = links_->EndpointOf(addresses[process]).value_or("");
+      if (links_->IsRelayed(addresses[process])) relayed_[process] = addresses[process];
     }
     transport_.SetAddresses(numeric);
     for (const int process : watched) {
@@ -187,11 +236,20 @@ class TcpLink final : public LiveLink {
   }
 
  private:
+  void OnEnd(int process) {
+    if (relayed_[process].empty()) return lost_(process);
+    inquiry_.Begin(relayed_[process],
+                   [this, process](bool is_lost) { lost_(is_lost ? process : -1); });
+  }
+
   std::unique_ptr<Work> Post(const std::shared_ptr<Exchanging>& exchange) override {
     transport_.Post(exchange);
     return std::make_unique<TcpWork>(&transport_, &slots_, exchange);
   }
-  void HangUp() override { transport_.Close(); }
+  void HangUp() override {
+    transport_.Close();
+    inquiry_.Stop();
+  }
   Mailbox* mailbox() override { return transport_.mailbox(); }
   std::chrono::steady_clock::time_point last_transfer() override {
     return transport_.last_transfer();
@@ -199,6 +257,8 @@ class TcpLink final : public LiveLink {
 
   const TcpLinks* const links_;
   const std::function<void(int)> lost_;
+  std::vector<std::string> relayed_;  // by process: its name at the relay, or ""
+  LossInquiry inquiry_;
   ComputeSlots slots_{2};  // Waiting gives one back before it takes one, so none ever lacks.
   TcpTransport transport_;
 };
@@ -207,6 +267,9 @@ absl::StatusOr<std::shared_ptr<LiveLink>> TcpLinks::Open(int64_t change,
                                                          std::function<void(int)> lost) {
   if (const std::string lack = MakeRoomForFiles(kFilesOfLink); !lack.empty()) {
     return absl::ResourceExhaustedError(lack);
+  }
+  if (tunnel_ != nullptr) {
+    if (absl::Status now = tunnel_->status(); !now.ok() && !absl::IsUnavailable(now)) return now;
   }
   const int listener = fcntl(listener_, F_DUPFD_CLOEXEC, 0);
   if (listener < 0) return absl::ErrnoToStatus(errno, "cannot open connections to the sites");
@@ -224,6 +287,10 @@ absl::StatusOr<std::shared_ptr<LiveLink>> TcpLinks::Open(int64_t change,
 }  // namespace
 
 absl::StatusOr<std::unique_ptr<Links>> OpenTcpLinks(TcpLinkOptions options) {
+  if (!options.relay.empty()) {
+    options.network.listen_host = kTunnelHost;
+    options.address.port = 0;
+  }
   const auto failure = [&](const std::string& why) {
     return absl::FailedPreconditionError(absl::StrCat(
         "cannot listen at ", options.network.listen_host, ":", options.address.port, ": ", why));

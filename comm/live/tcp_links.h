@@ -3,6 +3,7 @@
 #define COMM_LIVE_TCP_LINKS_H_
 
 #include <memory>
+#include <string>
 
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
@@ -21,6 +22,10 @@ struct TcpLinkOptions {
 
   // A process that answers no heartbeat for so long is lost.
   absl::Duration heartbeat = kSiteSilence;
+
+  // If not empty, the destination of a Tunnel that the links own. The address then has no meaning
+  // but for its host, which must be unique to the site.
+  std::string relay{};
 };
 
 // Returns FAILED_PRECONDITION if the port cannot be had.

@@ -34,11 +34,12 @@ absl::StatusOr<std::unique_ptr<ProbeServer>> ProbeServer::Open(const Network& ne
     server->socket_ = OpenSocket(&server->context_, zmq::socket_type::router, kSiteSilence);
     server->socket_.set(zmq::sockopt::linger, 1000);
     AskForPass(&server->socket_, {kMeetingWord, network.secret});
-    for (; port < first + kSitePorts + spare_ports; ++port) {
+    for (; port < (first == 0 ? 1 : first + kSitePorts + spare_ports); ++port) {
       const std::string place = absl::StrCat("tcp://", network.listen_host, ":", port);
       const bool is_bound = zmq_bind(server->socket_.handle(), place.c_str()) == 0;
       if (!is_bound && port < first + kSitePorts) throw zmq::error_t();
     }
+    server->last_port_ = BoundPort(server->socket_);
     server->thread_ = std::thread([self = server.get()] {
       while (true) {
         try {

@@ -22,11 +22,13 @@ namespace starling {
 class ProbeServer {
  public:
   // Listens at the kSitePorts ports of `site`, and at those of the next `spare_ports` that are
-  // free. Returns UNAVAILABLE if one of the former is taken.
+  // free. Returns UNAVAILABLE if one of the former is taken. With port 0 it listens only at one
+  // that the system picks.
   static absl::StatusOr<std::unique_ptr<ProbeServer>> Open(const Network& network, int site,
                                                            int spare_ports);
   ~ProbeServer();
 
+  int last_port() const { return last_port_; }
   void Publish(const std::string& report);
   bool HasFetched(int site);  // the report
 
@@ -35,6 +37,7 @@ class ProbeServer {
   void Answer();
 
   const std::string secret_;
+  int last_port_ = 0;
   zmq::context_t context_;
   zmq::socket_t door_, socket_;
   std::mutex mutex_;  // guards the next two

@@ -6,6 +6,7 @@
 #include <cstring>
 #include <vector>
 
+#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 
 namespace starling {
@@ -73,6 +74,12 @@ zmq::socket_t OpenReconnectingSocket(zmq::context_t* context, zmq::socket_type t
   socket.set(zmq::sockopt::connect_timeout, Milliseconds(std::max(silence / 6, absl::Seconds(4))));
   socket.set(zmq::sockopt::reconnect_ivl_max, 500);
   return socket;
+}
+
+int BoundPort(const zmq::socket_t& socket) {
+  const std::string endpoint = socket.get(zmq::sockopt::last_endpoint);
+  int port = 0;
+  return absl::SimpleAtoi(endpoint.substr(endpoint.rfind(':') + 1), &port) ? port : 0;
 }
 
 zmq::socket_t OpenDoor(zmq::context_t* context) {

@@ -28,6 +28,9 @@ zmq::socket_t OpenSocket(zmq::context_t* context, zmq::socket_type type, absl::D
 zmq::socket_t OpenReconnectingSocket(zmq::context_t* context, zmq::socket_type type,
                                      absl::Duration silence);
 
+// Returns the TCP port that `socket` has bound last.
+int BoundPort(const zmq::socket_t& socket);
+
 // What a newcomer must know.
 struct Pass {
   std::string word;      // at most 32 characters if there is a secret

@@ -115,6 +115,11 @@ void TcpTransport::StandAlone(int listener, absl::Duration patience) {
   heartbeat_ = patience;
 }
 
+void TcpTransport::FixStripes(int stripes) {
+  has_fixed_stripes_ = true;
+  for (Peer& peer : peers_) peer.stripes = stripes;
+}
+
 absl::StatusOr<std::string> TcpTransport::Listen(const std::string& host, const std::string& word,
                                                  int port) {
   pass_ = {word, network_.secret};
@@ -384,7 +389,7 @@ void TcpTransport::LookAtConnections() {
 void TcpTransport::NoteRoundTrip(const std::string& address, absl::Duration round_trip) {
   std::lock_guard<std::mutex> lock(out_mutex_);
   const auto found = std::find(addresses_.begin(), addresses_.end(), address);
-  if (found == addresses_.end() || round_trip == absl::ZeroDuration()) return;
+  if (has_fixed_stripes_ || found == addresses_.end() || round_trip == absl::ZeroDuration()) return;
   // A later connection's round trip includes the queue that the earlier ones have built.
   Peer& peer = peers_[found - addresses_.begin()];
   const int stripes = StreamsFor(round_trip);

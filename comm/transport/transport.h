@@ -61,6 +61,9 @@ class TcpTransport {
   // answers no heartbeat for `patience`.
   void StandAlone(int listener, absl::Duration patience);
 
+  // For a tunnel, whose round trip the kernel does not see. Call it before Listen.
+  void FixStripes(int stripes);
+
   // Connects now, and not with the first message, so that `lost` hears of `worker` in any case.
   void Connect(int worker);
 
@@ -139,6 +142,7 @@ class TcpTransport {
   Mailbox mailbox_;
   Pass pass_;
   int listener_ = -1;
+  bool has_fixed_stripes_ = false;
   std::optional<absl::Duration> heartbeat_;  // if it stands alone
   std::atomic<int64_t> striped_{0};          // numbers the messages that are cut into pieces
   std::vector<std::string> addresses_;       // by worker

@@ -27,7 +27,7 @@ namespace starling {
 namespace {
 
 struct SitesOptions {
-  std::string out = "sites", store;
+  std::string out = "sites", store, relay;
   bool add = false;
 
   void AddTo(Flags* flags) {
@@ -35,11 +35,16 @@ struct SitesOptions {
     flags->Add("store", &store,
                "where sites agree on their members: etcd, embedded, or the path of a directory "
                "that all sites share; default: etcd if it is installed here, else embedded");
+    flags->Add("relay", &relay,
+               "USER@HOST of a machine that all sites reach by SSH; they then need no open port, "
+               "and may have any names");
     flags->Add("add", &add, "write folders for further sites of a loop, beside those in --out");
   }
 };
 
-std::string ChosenStore(const std::string& flag) {
+std::string ChosenStore(const SitesOptions& options) {
+  const std::string& flag = options.store;
+  if (flag.empty() && !options.relay.empty()) return kEmbeddedStore;
   if (flag.empty()) return CheckEtcdIsInstalled().ok() ? kEtcdStore : kEmbeddedStore;
   // A word without a slash may be a misspelt name, which CheckSite refuses.
   if (!absl::StrContains(flag, '/')) return flag;
@@ -66,6 +71,11 @@ std::string WhatTheStoreSurvives(const SiteFolder& site) {
 }
 
 void PrintPortsToOpen(const SiteFolder& site) {
+  if (site.has_relay()) {
+    std::printf("%s: worker %d, no open port; `ssh %s` must work there without a prompt\n",
+                site.folder.c_str(), site.worker, site.relay.c_str());
+    return;
+  }
   const SiteAddress& own = site.network.sites[site.worker];
   const int ports = site.worker < site.store_members ? kAllSitePorts : kSitePorts;
   const int first_of_loop = own.port + kAllSitePorts;
@@ -81,9 +91,11 @@ void PrintPortsToOpen(const SiteFolder& site) {
 }
 
 absl::StatusOr<int> WriteSites(const SitesOptions& options, const Call& call) {
-  if (options.add && (call.words.empty() || options.out.empty() || !options.store.empty())) {
+  if (options.add && (call.words.empty() || options.out.empty() || !options.store.empty() ||
+                      !options.relay.empty())) {
     return absl::InvalidArgumentError(
-        "name the new sites, and the place of the others' folders, whose store they share: "
+        "name the new sites, and the place of the others' folders, whose store and relay they "
+        "share: "
         "starling sites --out=sites --add d.example");
   }
   if (!options.add && (call.words.size() < 2 || options.out.empty())) {
@@ -93,8 +105,9 @@ absl::StatusOr<int> WriteSites(const SitesOptions& options, const Call& call) {
   }
   const std::string out = UserPath(options.out);
   ASSIGN_OR_RETURN(const std::vector<SiteFolder> sites,
-                   options.add ? AddSiteFolders(out, call.words)
-                               : WriteSiteFolders(out, call.words, ChosenStore(options.store)));
+                   options.add
+                       ? AddSiteFolders(out, call.words)
+                       : WriteSiteFolders(out, call.words, ChosenStore(options), options.relay));
   for (const SiteFolder& site : sites) PrintPortsToOpen(site);
   std::printf("The folders hold secrets. Copy each to its site, and keep a backup.\n");
   if (options.add) {
@@ -175,9 +188,10 @@ absl::StatusOr<int> RunStoreMember(const StoreOptions& options, const Call&) {
 }
 
 const bool registered =
-    RegisterVerb({"sites", "sites [--out=DIR] [--store=KIND | --add] HOST[:PORT]...",
-                  "write keys and addresses for training across sites", "", Verb::kAnyNumber},
-                 WriteSites) &&
+    RegisterVerb(
+        {"sites", "sites [--out=DIR] [--store=KIND | --relay=USER@HOST | --add] HOST[:PORT]...",
+         "write keys and addresses for training across sites", "", Verb::kAnyNumber},
+        WriteSites) &&
     RegisterVerb({"status", "status --site=FOLDER [--json]",
                   "show the members, waits and changes of a run across sites",
                   "the folder is --site=FOLDER"},

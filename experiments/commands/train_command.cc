@@ -306,9 +306,10 @@ class Training {
 
  private:
   absl::Status Meet(const Job& job) {
+    ASSIGN_OR_RETURN(const Network network, deployment_.FixedNetwork(*job.plan));
     stopper_->set_can_end_now(true);
     absl::StatusOr<std::unique_ptr<FixedMeeting>> meeting =
-        OpenMeeting(*job.plan, place_.directory, deployment_.FixedNetwork(),
+        OpenMeeting(*job.plan, place_.directory, network,
                     [this] { deployment_.SayThatStartWaits(place_.directory); });
     absl::StatusOr<Gathering> met = meeting.ok() ? (*meeting)->Join() : meeting.status();
     stopper_->set_can_end_now(false);

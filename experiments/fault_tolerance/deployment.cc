@@ -28,7 +28,9 @@ class SharedDeployment final : public Deployment {
   bool has_own_disk() const override { return false; }
   bool has_own_user() const override { return false; }
   std::string RunName(const Plan&, const std::string&) const override { return ""; }
-  Network FixedNetwork() const override { return {kDefaultSilence}; }
+  absl::StatusOr<Network> FixedNetwork(const Plan&) const override {
+    return Network{kDefaultSilence};
+  }
 
   bool SurvivesFailures(const Plan& plan, const RunPlace&) const override {
     return plan.config.has_min_workers();
@@ -96,13 +98,28 @@ std::vector<std::filesystem::path> MissingForLock(const std::string& run_directo
   return missing;
 }
 
+// A fixed group ends with its first broken connection, and judges silence by the kernel's counters.
+absl::Status RefusalOfRelay(const Plan& plan) {
+  const std::string obstacle = ObstacleToLiveMembers(plan);
+  return absl::InvalidArgumentError(absl::StrCat(
+      "a run through a relay must be able to change its members while it trains, and this one "
+      "cannot: ",
+      obstacle.empty()
+          ? "it keeps no checkpoints, has faults.leave, or resumes from a chosen checkpoint"
+          : obstacle));
+}
+
 class SiteDeployment final : public Deployment {
  public:
   explicit SiteDeployment(SiteFolder site) : site_(std::move(site)) {}
 
   bool has_own_disk() const override { return true; }
   bool has_own_user() const override { return true; }
-  Network FixedNetwork() const override { return site_.network; }
+
+  absl::StatusOr<Network> FixedNetwork(const Plan& plan) const override {
+    if (site_.has_relay()) return RefusalOfRelay(plan);
+    return site_.network;
+  }
 
   std::string RunName(const Plan& plan, const std::string& directory) const override {
     return plan.config.has_min_workers() ? RunNameOf(directory) : "";
@@ -136,6 +153,11 @@ class SiteDeployment final : public Deployment {
     Access access{nullptr, site_.network, {}};
     access.link.network.secret = site_.network.secret;
     access.link.address = site_.network.sites[site_.worker];
+    if (site_.has_relay()) {
+      if (!ObstacleToLiveMembers(plan).empty()) return RefusalOfRelay(plan);
+      access.link.relay = site_.relay;
+      access.network.sites.clear();  // They are no addresses to knock at.
+    }
     ASSIGN_OR_RETURN(access.store, plan.config.has_min_workers()
                                        ? OpenSiteStore(site_, {ProgramFile()}, /*may_start=*/false)
                                        : OpenStoreOfAllSites(site_));

@@ -38,7 +38,7 @@ class Deployment {
 
   // Returns whether workers that meet call TrainThroughFailures. If not, they use FixedNetwork.
   virtual bool SurvivesFailures(const Plan& plan, const RunPlace& place) const = 0;
-  virtual Network FixedNetwork() const = 0;
+  virtual absl::StatusOr<Network> FixedNetwork(const Plan& plan) const = 0;
   virtual void SayThatStartWaits(const std::string& directory) const = 0;
 
   // Calls KeepWorker, and meanwhile runs what has to outlive the worker.

@@ -45,8 +45,19 @@ starling_library(
 )
 
 starling_library(
+    name = "store_access",
+    deps = [
+        ":site",
+        "//comm/live:embedded_store",
+        "//comm/live:once_store",
+        "//comm/relay:tunnel",
+        "//core:status",
+    ],
+)
+
+starling_library(
     name = "embedded_process",
-    deps = [":site", "//comm/live:embedded_store", "//core:status", "//core/files:file_lock"],
+    deps = [":site", ":store_access", "//core:status", "//core/files:file_lock"],
 )
 
 starling_library(
@@ -55,7 +66,7 @@ starling_library(
     deps = [
         ":member_starter",
         ":site",
-        "//comm/live:embedded_store",
+        ":store_access",
         "//comm/live:once_directory",
         "//comm/live:once_store",
         "//core:status",

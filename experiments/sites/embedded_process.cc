@@ -5,13 +5,14 @@
 
 #include <cstdio>
 #include <memory>
+#include <string>
 
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
 #include "absl/time/time.h"
-#include "comm/live/embedded_store.h"
 #include "core/files/file_lock.h"
 #include "core/status.h"
+#include "experiments/sites/store_access.h"
 
 namespace starling {
 namespace {
@@ -51,13 +52,13 @@ absl::Status RunEmbeddedStore(const SiteFolder& site, bool while_needed) {
                      return is_told() || (while_needed && tries >= 2);
                    }));
   if (lock == nullptr) return absl::OkStatus();
-  const SiteAddress address{site.network.listen_host,
-                            site.network.sites[0].port + kStoreClientPort};
+  const std::string place = site.has_relay() ? "the relay " + site.relay
+                                             : absl::StrCat("port ", site.StoreAddress(0).port);
   bool has_begun = false;
   absl::Time needed = absl::Now();
   const auto goes_on = [&](int clients) {
     if (!has_begun) {
-      std::fprintf(stderr, "site 0 serves the embedded store at port %d%s\n", address.port,
+      std::fprintf(stderr, "site 0 serves the embedded store at %s%s\n", place.c_str(),
                    while_needed ? "; it ends when no site trains any more" : "");
     }
     has_begun = true;
@@ -69,7 +70,7 @@ absl::Status RunEmbeddedStore(const SiteFolder& site, bool while_needed) {
     return absl::Now() - needed < kEmbeddedLinger &&
            access(site.File(kSiteFile).c_str(), F_OK) == 0;
   };
-  return ServeEmbeddedStore(address, site.network.secret, site.File(kEmbeddedDataFile), goes_on);
+  return ServeStoreAt(site, kStoreClientPort, site.File(kEmbeddedDataFile), goes_on);
 }
 
 }  // namespace starling

@@ -3,19 +3,18 @@
 #include <atomic>
 #include <chrono>
 #include <future>
-#include <mutex>
 #include <utility>
 
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
 #include "absl/synchronization/notification.h"
 #include "absl/time/clock.h"
-#include "comm/live/embedded_store.h"
 #include "comm/live/once_directory.h"
 #include "core/status.h"
 #include "experiments/sites/etcd/once_etcd.h"
 #include "experiments/sites/etcd/presence.h"
 #include "experiments/sites/member_starter.h"
+#include "experiments/sites/store_access.h"
 #include "openssl/sha.h"
 
 namespace starling {
@@ -36,62 +35,51 @@ struct ServedStore final : OnceStore {
     client = nullptr;
     ends = absl::ToUnixNanos(absl::Now() + absl::Seconds(3));  // The others may need the last keys.
   }
-  void Listen(Listener listener) override { client->Listen(std::move(listener)); }
+  void Listen(Listener listener) override {
+    listener.on_trouble = [this, tell = listener.on_trouble](const absl::Status& trouble) {
+      const bool has_failed =
+          server.valid() && server.wait_for(std::chrono::seconds(0)) == std::future_status::ready;
+      tell(has_failed ? server.get() : trouble);
+    };
+    client->Listen(std::move(listener));
+  }
   void Put(const std::string& key, const std::string& value) override { client->Put(key, value); }
 
   std::atomic<int64_t> ends{INT64_MAX};
   absl::Notification has_tried;
-  std::future<absl::Status> server;  // Its destructor waits.
+  std::shared_future<absl::Status> server;  // Its destructor waits.
   std::unique_ptr<OnceStore> client;
 };
-
-SiteAddress AddressOfServedStore(const SiteFolder& site) {
-  SiteAddress address = site.StoreAddress(0);
-  address.port += kControlPort - kStoreClientPort;
-  return address;
-}
 
 }  // namespace
 
 absl::StatusOr<std::unique_ptr<OnceStore>> OpenStoreOfAllSites(const SiteFolder& site) {
-  const SiteAddress address = AddressOfServedStore(site);
   auto store = std::make_unique<ServedStore>();
   if (site.worker == 0) {
     bool serves = false;
-    store->server =
-        std::async(std::launch::async, [&serves, site, port = address.port, self = store.get()] {
-          absl::Status status = ServeEmbeddedStore(
-              {site.network.listen_host, port}, site.network.secret, site.File("train-store-data"),
-              [&](int clients) {
-                if (!self->has_tried.HasBeenNotified()) {
-                  serves = true;
-                  self->has_tried.Notify();
-                }
-                return self->ends == INT64_MAX ||
-                       (clients > 0 && absl::ToUnixNanos(absl::Now()) < self->ends);
-              });
-          if (!self->has_tried.HasBeenNotified()) self->has_tried.Notify();
-          return status;
-        });
+    store->server = std::async(std::launch::async, [&serves, site, self = store.get()] {
+      absl::Status status =
+          ServeStoreAt(site, kControlPort, site.File("train-store-data"), [&](int clients) {
+            if (!self->has_tried.HasBeenNotified()) {
+              serves = true;
+              self->has_tried.Notify();
+            }
+            return self->ends == INT64_MAX ||
+                   (clients > 0 && absl::ToUnixNanos(absl::Now()) < self->ends);
+          });
+      if (!self->has_tried.HasBeenNotified()) self->has_tried.Notify();
+      return status;
+    });
     store->has_tried.WaitForNotification();
     if (!serves) return store->server.get();
   }
-  store->client = OpenEmbeddedStore(address, site.network.secret);
+  store->client = DialStoreAt(site, kControlPort);
   return store;
 }
 
 absl::StatusOr<std::unique_ptr<OnceStore>> OpenStoreInUse(const SiteFolder& site) {
-  const SiteAddress address = AddressOfServedStore(site);
-  // A run with fixed members has another service at that port, so only an answer counts.
-  std::promise<bool> answers;
-  std::once_flag once;
-  const auto say = [&](bool answer) { std::call_once(once, [&] { answers.set_value(answer); }); };
-  std::future<bool> answer = answers.get_future();
-  const auto probe = OpenEmbeddedStore(address, site.network.secret);
-  probe->Listen({[&](const StoreKeys&) { say(true); }, [&](const absl::Status&) { say(false); }});
-  if (answer.wait_for(std::chrono::seconds(10)) == std::future_status::ready && answer.get()) {
-    return OpenEmbeddedStore(address, site.network.secret);
-  }
+  ASSIGN_OR_RETURN(const bool is_served, IsStoreServedAt(site, kControlPort));
+  if (is_served) return DialStoreAt(site, kControlPort);
   return OpenSiteStore(site, {}, /*may_start=*/false);
 }
 
@@ -111,7 +99,7 @@ absl::StatusOr<std::unique_ptr<OnceStore>> OpenSiteStore(const SiteFolder& site,
   auto store = std::make_unique<TendedStore>();
   if (site.store == kEmbeddedStore) {
     if (may_start) store->starter = MemberStarter::OpenEmbedded(site, program);
-    store->client = OpenEmbeddedStore(site.StoreAddress(0), site.network.secret);
+    store->client = DialStoreAt(site, kStoreClientPort);
     return store;
   }
   ASSIGN_OR_RETURN(store->client, OpenOnceEtcd(site));

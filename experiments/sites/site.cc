@@ -7,6 +7,7 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/strip.h"
 #include "core/config/text.h"
 #include "core/files/file_io.h"
 #include "core/status.h"
@@ -23,6 +24,17 @@ bool IsHost(const std::string& host) {
          std::all_of(host.begin(), host.end(), fits) && host != "0.0.0.0";
 }
 
+// A folder comes from another lab, and ssh may put parts of this into a ProxyCommand.
+bool IsSshDestination(absl::string_view text) {
+  const absl::string_view signs = absl::ConsumePrefix(&text, "ssh://") ? "._-@:" : "._-@";
+  const auto fits = [&](char c) { return absl::ascii_isalnum(c) || absl::StrContains(signs, c); };
+  const auto is_name = [](absl::string_view part) {
+    return !part.empty() && (absl::ascii_isalnum(part[0]) || part[0] == '_');
+  };
+  return text.size() < 512 && std::all_of(text.begin(), text.end(), fits) && is_name(text) &&
+         is_name(text.substr(text.rfind('@') + 1));
+}
+
 absl::StatusOr<SiteFolder> Read(const std::string& folder) {
   SiteFolder site;
   site.folder = folder;
@@ -32,6 +44,7 @@ absl::StatusOr<SiteFolder> Read(const std::string& folder) {
   site.store_members = config.store_members();
   site.names_store = !config.store().empty();
   if (site.names_store) site.store = config.store();
+  site.relay = config.relay();
   site.added = config.added();
   for (const SiteConfig::Address& address : config.site()) {
     site.network.sites.push_back({address.host(), address.port()});
@@ -78,6 +91,9 @@ absl::Status CheckSite(const SiteFolder& site) {
     }
     for (int j = 0; j < i; ++j) {
       const SiteAddress& other = site.network.sites[j];
+      if (other.host == address.host && site.has_relay()) {
+        return invalid("sites ", j, " and ", i, " are both called ", address.host);
+      }
       if (other.host == address.host && std::abs(other.port - address.port) < kAllSitePorts) {
         return invalid("sites ", j, " and ", i, " share ports of ", address.host, "; each needs ",
                        kAllSitePorts, " of its own");
@@ -90,6 +106,14 @@ absl::Status CheckSite(const SiteFolder& site) {
   if (site.store_members < 1 || site.store_members > site.sites()) {
     return invalid("store_members is ", site.store_members, "; it must be from 1 to ",
                    site.sites());
+  }
+  if (site.has_relay() && !IsSshDestination(site.relay)) {
+    return invalid("the relay is \"", absl::CHexEscape(site.relay),
+                   "\"; it must be USER@HOST, ssh://USER@HOST:PORT or a Host of ~/.ssh/config");
+  }
+  if (site.has_relay() && site.store != kEmbeddedStore) {
+    return invalid("the store is \"", absl::CHexEscape(site.store),
+                   "\", and only the embedded one works through a relay");
   }
   if (site.has_shared_store() &&
       (!absl::StartsWith(site.store, "/") || absl::StrContains(site.store, '\0'))) {

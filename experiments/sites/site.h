@@ -44,17 +44,19 @@ struct SiteFolder {
   std::string store = kEtcdStore;  // one of the two names, or an absolute path
   bool added = false;              // after the first sites, whose folders do not name it
   bool names_store = true;         // false in earlier releases' folders, which may lack etcd
+  std::string relay{};             // as in site.proto
 
   int sites() const { return static_cast<int>(network.sites.size()); }
   std::string File(absl::string_view name) const;
+  bool has_relay() const { return !relay.empty(); }
   bool has_shared_store() const { return store != kEtcdStore && store != kEmbeddedStore; }
 
   // Returns where this site reaches the client port of the store at site `member`.
   SiteAddress StoreAddress(int member) const;
 };
 
-// Returns INVALID_ARGUMENT if a host or the store is malformed, or ports are out of range or
-// overlap.
+// Returns INVALID_ARGUMENT if a host, the relay or the store is malformed, or ports are out of
+// range or overlap.
 absl::Status CheckSite(const SiteFolder& site);
 
 // Reads and checks a site's folder. Every error is INVALID_ARGUMENT and names the file.

@@ -47,6 +47,7 @@ std::string SiteText(const SiteFolder& site) {
   absl::StrAppend(&text, "store_members: ", site.store_members, "\nlisten_host: \"",
                   site.network.listen_host, "\"\n");
   absl::StrAppend(&text, "store: \"", absl::Utf8SafeCEscape(site.store), "\"\n");
+  if (site.has_relay()) absl::StrAppend(&text, "relay: \"", site.relay, "\"\n");
   return site.added ? text + "added: true\n" : text;
 }
 
@@ -76,12 +77,16 @@ absl::StatusOr<std::vector<SiteFolder>> PlanFolders(const std::string& parent,
                                                     SiteFolder common) {
   const int first = common.sites();
   for (const std::string& text : addresses) {
+    if (common.has_relay() && text.find(':') != std::string::npos) {
+      return absl::InvalidArgumentError(
+          absl::StrCat("\"", text, "\": with a relay, a site has a name and no port"));
+    }
     ASSIGN_OR_RETURN(common.network.sites.emplace_back(), ParseAddress(text));
   }
   RETURN_IF_ERROR(CheckSite(common));
   const auto& all = common.network.sites;
   const auto local = std::count_if(all.begin(), all.end(), IsThisMachine);
-  if (local > 0 && local < common.sites()) {
+  if (!common.has_relay() && local > 0 && local < common.sites()) {
     return absl::InvalidArgumentError(
         "other machines cannot reach a loopback address; name each site as the others know it");
   }
@@ -148,9 +153,11 @@ absl::StatusOr<std::vector<SiteFolder>> AddLocked(const std::string& parent,
 
 absl::StatusOr<std::vector<SiteFolder>> WriteSiteFolders(const std::string& parent,
                                                          const std::vector<std::string>& addresses,
-                                                         const std::string& store) {
+                                                         const std::string& store,
+                                                         const std::string& relay) {
   SiteFolder common;
   common.store = store;
+  common.relay = relay;
   common.store_members = std::min(static_cast<int>(addresses.size()), kMostStoreMembers);
   ASSIGN_OR_RETURN(common.network.secret, NewSecret());
   ASSIGN_OR_RETURN(std::vector<SiteFolder> sites, PlanFolders(parent, addresses, common));

@@ -14,10 +14,11 @@ inline constexpr int kDefaultSitePort = 7470;
 
 // `addresses` are "HOST" or "HOST:PORT", by rank. Their folders are `parent`/HOST and
 // `parent`/HOST_PORT, and only the user can read them. Nothing is written if an address is wrong
-// (INVALID_ARGUMENT) or a folder exists (FAILED_PRECONDITION). `store` is as in SiteFolder.
+// (INVALID_ARGUMENT) or a folder exists (FAILED_PRECONDITION). The rest is as in SiteFolder.
 absl::StatusOr<std::vector<SiteFolder>> WriteSiteFolders(const std::string& parent,
                                                          const std::vector<std::string>& addresses,
-                                                         const std::string& store = kEtcdStore);
+                                                         const std::string& store = kEtcdStore,
+                                                         const std::string& relay = "");
 
 // Writes folders for further sites beside those in `parent`, which stay as they are. The ranks
 // continue the longest list of sites there. No certificate can be signed any more, so the new sites

@@ -170,6 +170,9 @@ py::dict DictOf(const google::protobuf::Message& message) {
 }  // namespace
 
 STARLING_BINDINGS(module) {
+  module.def("site_has_relay", [](const std::string& folder) {
+    return ValueInEngine([&] { return ReadSite(folder); }).has_relay();
+  });
   module.def("read_site", [](const std::string& folder) {
     const SiteFolder site = ValueInEngine([&] { return ReadSite(folder); });
     return std::pair(site.worker, site.sites());

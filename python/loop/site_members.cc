@@ -89,7 +89,8 @@ absl::StatusOr<std::unique_ptr<LiveMembers>> OpenSiteMembers(const LoopPlan& pla
   link.processes = workers * request.shards;
   link.address = site.network.sites[site.worker];
   link.address.port += kAllSitePorts + request.shard;
-  if (!request.host.empty()) link.address.host = request.host;
+  link.relay = site.relay;
+  if (!request.host.empty() && !site.has_relay()) link.address.host = request.host;
   link.network = site.network;
   link.network.sites.clear();
   if (settings.grace_seconds) link.heartbeat = options.grace;

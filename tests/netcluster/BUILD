@@ -16,6 +16,15 @@ py_library(
     visibility = ["//tests:__subpackages__"],
 )
 
+# The same behind NAT, with an SSH relay.
+py_library(
+    name = "lab",
+    testonly = True,
+    srcs = ["lab.py"],
+    visibility = ["//python:__subpackages__", "//tests:__subpackages__"],
+    deps = [":sites", "//tools/packages:needs"],
+)
+
 # Makes namespaces and measures rates: outside the sandbox, with nothing beside it.
 py_test(
     name = "netcluster_test",

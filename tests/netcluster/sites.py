@@ -198,16 +198,21 @@ class Sites:
     def _environment(env: Mapping[str, str] | None) -> dict[str, str]:
         return {**os.environ, "XDG_CACHE_HOME": DISK + "/cache", **(env or {})}
 
-    def _add(self, site: int, congestion: str) -> int:
-        """Creates a site, and returns the other end of its network card."""
+    def _hold(self, site: int, name: str) -> "subprocess.Popen[bytes]":
+        """Starts the process that holds the namespaces of a host with the site's disk."""
         os.makedirs(self.disk(site), exist_ok=True)
-        hold = ["sh", "-c", _HOLD, f"host{site}", str(self._root), self.disk(site)]
+        hold = ["sh", "-c", _HOLD, name, str(self._root), self.disk(site)]
         holder = subprocess.Popen(
             ["unshare", "--net", "--mount", "--uts", *hold], stdout=subprocess.PIPE
         )
-        self._holders.append(holder)
         if holder.stdout is None or not holder.stdout.readline():
             raise RuntimeError(f"cannot create site {site}")
+        return holder
+
+    def _add(self, site: int, congestion: str) -> int:
+        """Creates a site, and returns the other end of its network card."""
+        holder = self._hold(site, f"host{site}")
+        self._holders.append(holder)
         port = wire.open_port("eth0")
         subprocess.run(["ip", "link", "set", "eth0", "netns", str(holder.pid)], check=True)
         card = "02:00:00:00:00:{:02x}".format

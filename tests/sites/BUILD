@@ -1,3 +1,4 @@
+load("//python:testing.bzl", "package_test")
 load("//tests:driver.bzl", "driver_proof", "driver_test")
 
 # Runs on emulated machines that share no disk. They make namespaces, so no sandbox.
@@ -36,6 +37,27 @@ driver_test(
     mpirun = True,
     tags = ["local", "no-sandbox"],
     deps = [":site_run", "//tests:kills", "//tests/netcluster:sites"],
+)
+
+driver_test(
+    name = "relay_test",
+    size = "large",
+    tags = ["local", "no-sandbox"],
+    deps = [":site_run", "//tests/netcluster:lab", "//tests/netcluster:sites"],
+)
+
+package_test(
+    name = "relay_loop_test",
+    size = "large",
+    data = ["relay_loop.py"],
+    tags = ["local", "no-sandbox"],
+    deps = ["//tests/netcluster:lab", "//tests/netcluster:sites"],
+)
+
+driver_proof(
+    name = "relay_rate_proof",
+    tags = ["local", "no-sandbox"],
+    deps = ["//tests/netcluster:lab", "//tests/netcluster:sites"],
 )
 
 # No driver_proof, which would run alone: this one mostly waits, and judges no time.

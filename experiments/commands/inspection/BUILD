@@ -69,6 +69,7 @@ starling_library(
         "//comm/processes:knock",
         "//comm/processes:link_probe",
         "//comm/processes:names",
+        "//comm/relay:tunnel",
         "//core:status",
         "//core/config:text",
         "//core/files:checksum",

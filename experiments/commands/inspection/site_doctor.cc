@@ -19,6 +19,7 @@
 #include "comm/processes/knock.h"
 #include "comm/processes/link_probe.h"
 #include "comm/processes/names.h"
+#include "comm/relay/tunnel.h"
 #include "core/config/text.h"
 #include "core/files/checksum.h"
 #include "core/files/file_io.h"
@@ -73,22 +74,67 @@ std::string Trouble(PortState state, bool is_store) {
 class SiteDoctor {
  public:
   SiteDoctor(SiteFolder site, int processes)
-      : site_(std::move(site)), me_(site_.worker), processes_(processes) {}
+      : site_(std::move(site)), me_(site_.worker), processes_(processes), probed_(site_.network) {}
 
   absl::StatusOr<int> Run(const std::string& out, absl::Duration patience) {
     std::printf("this is %s\n", Title(me_).c_str());
+    if (site_.has_relay()) return RunAtRelay(out, patience);
     if (site_.added) return CheckFromOutside(patience);
     auto server = ProbeServer::Open(site_.network, me_, PortsOf(me_) - kSitePorts);
     is_fine_ = server.ok();
     Row("ports", server.ok() ? PortRange(me_) : std::string(server.status().message()));
     may_reach_store_ = Judge(CheckStoreLocally(site_));
-    if (server.ok()) {
-      Row("waiting", absl::StrCat("up to ", absl::FormatDuration(patience),
-                                  " for the other sites to run this command too"));
-    }
+    if (server.ok()) SayThatItWaits(patience);
     RETURN_IF_ERROR(FindOthers(absl::Now() + (server.ok() ? patience : absl::ZeroDuration())));
     if (!server.ok()) return 1;
-    MeasureInTurn(server->get());
+    return CheckTogether(*std::move(server), out, patience);
+  }
+
+ private:
+  static void SayThatItWaits(absl::Duration patience) {
+    Row("waiting", absl::StrCat("up to ", absl::FormatDuration(patience),
+                                " for the other sites to run this command too"));
+  }
+
+  absl::StatusOr<int> RunAtRelay(const std::string& out, absl::Duration patience) {
+    const auto name_of = [](int site) { return absl::StrCat("doctor of site ", site); };
+    probed_.listen_host = kTunnelHost;
+    probed_.sites.assign(site_.sites(), {kTunnelHost, 0});
+    ASSIGN_OR_RETURN(auto server, ProbeServer::Open(probed_, me_, 0));
+    Tunnel tunnel(site_.relay, probed_.secret, name_of(me_), server->last_port());
+    const absl::Status login = tunnel.AwaitFirstTry();
+    Row("relay",
+        login.ok() ? site_.relay + " forwards to this site" : std::string(login.message()));
+    if (!login.ok()) return 1;
+    const auto dial = [&](int site) -> absl::Status {
+      ASSIGN_OR_RETURN(probed_.sites[site].port, tunnel.PortTo(name_of(site)));
+      ASSIGN_OR_RETURN(clients_[site], ProbeClient::Open(probed_, me_, site));
+      return absl::OkStatus();
+    };
+    if (!site_.added) SayThatItWaits(patience);
+    const auto goes_on = [end = absl::Now() + patience] { return absl::Now() < end; };
+    for (int site = 0; site < site_.sites() && !site_.added; ++site) {
+      if (site == me_) continue;
+      const bool is_there = tunnel.Reach(name_of(site), goes_on) || tunnel.Answers(name_of(site));
+      std::printf("%s\n", Title(site).c_str());
+      Row("tunnel", is_there
+                        ? "answers"
+                        : "no answer; run this there at the same time, with a folder of the same "
+                          "`starling sites`, and the same machine and account as its relay");
+      if (is_there) RETURN_IF_ERROR(dial(site));
+    }
+    may_reach_store_ = true;
+    if (!clients_.empty()) return CheckTogether(std::move(server), out, patience);
+    std::printf("from here\n");
+    ClusterSpec unused;
+    RETURN_IF_ERROR(dial(me_));
+    RETURN_IF_ERROR(Measure(me_, &unused));
+    return site_.added ? WriteAlone(patience) : 1;
+  }
+
+  absl::StatusOr<int> CheckTogether(std::unique_ptr<ProbeServer> server, const std::string& out,
+                                    absl::Duration patience) {
+    MeasureInTurn(server.get());
     if (has_other_keys_) absl::SleepFor(kFarewell);  // so that they find it out too
     const int links = site_.sites() * (site_.sites() - 1) / 2;
     if (static_cast<int>(links_.size()) < links) {
@@ -104,7 +150,7 @@ class SiteDoctor {
     }
     if (!may_reach_store_) return is_fine_ ? 0 : 1;
     clients_.clear();
-    server->reset();             // It has the store's ports.
+    server.reset();              // It has the store's ports.
     absl::SleepFor(2 * kPause);  // So may the others, who learn the end a little later.
     Crc64 word;  // All sites know the measurements, and no earlier check had the same.
     word.Add(cluster);
@@ -114,7 +160,6 @@ class SiteDoctor {
     return is_fine_ ? 0 : 1;
   }
 
- private:
   int PortsOf(int site) const {
     if (processes_ > 0) return kAllSitePorts + processes_;
     return site < site_.store_members ? kAllSitePorts : kSitePorts;
@@ -122,6 +167,7 @@ class SiteDoctor {
   static bool IsOfStore(int port) { return port >= kSitePorts && port < kAllSitePorts; }
   const SiteAddress& AddressOf(int site) const { return site_.network.sites[site]; }
   std::string NameOf(int site) const {
+    if (site_.has_relay()) return AddressOf(site).host;
     return absl::StrCat(AddressOf(site).host, ":", AddressOf(site).port);
   }
   std::string Title(int site) const { return absl::StrCat("site ", site, " (", NameOf(site), ")"); }
@@ -165,6 +211,10 @@ class SiteDoctor {
                                            : Trouble(state, false));
       is_fine_ = is_fine_ && (state == PortState::kOurs || state == PortState::kClosed);
     }
+    return WriteAlone(patience);
+  }
+
+  absl::StatusOr<int> WriteAlone(absl::Duration patience) {
     ASSIGN_OR_RETURN(const std::string word, RandomWord());
     if (Judge(CheckStoreLocally(site_))) Write(word, {me_}, patience);
     return is_fine_ ? 0 : 1;
@@ -254,20 +304,21 @@ class SiteDoctor {
     ASSIGN_OR_RETURN(const double single, client.BitsPerSecond(time));
     const double window = single / 8 * absl::ToDoubleSeconds(round_trip);
     constexpr double kSmallestWindow = 48e3;  // Even without window scaling, TCP allows 64 kB.
-    const int streams = window < kSmallestWindow ? 1 : StreamsFor(round_trip);
+    const int most = site_.has_relay() ? kTunnelStreams : StreamsFor(round_trip);
+    const int streams = window < kSmallestWindow ? 1 : most;
     double rate = single;
     if (streams > 1) {
       ASSIGN_OR_RETURN(rate, StripedRate(site, streams, time));
     }
-    Row(absl::StrCat("to site ", site),
+    Row(site == me_ ? "to relay and back" : absl::StrCat("to site ", site),
         absl::StrFormat("round trip %.1f ms, %.4g Mbit/s", absl::ToDoubleMilliseconds(round_trip),
                         rate / 1e6));
-    if (rate > 1.5 * single) {
+    if (!site_.has_relay() && rate > 1.5 * single) {
       Row("window", absl::StrFormat(
                         "TCP's window of %.2g MB limits a stream to %.4g Mbit/s, so a run uses %d",
                         window / 1e6, single / 1e6, streams));
     }
-    if (streams > 1 && rate > 0.7 * streams * single) {
+    if (!site_.has_relay() && streams > 1 && rate > 0.7 * streams * single) {
       Row("window", "it limits these too; raise net.ipv4.tcp_wmem here and tcp_rmem there");
     }
     SiteLink* link = own->add_site_link();
@@ -280,7 +331,7 @@ class SiteDoctor {
 
   absl::StatusOr<double> StripedRate(int site, int streams, absl::Duration time) const {
     const auto measure = [&]() -> absl::StatusOr<double> {
-      ASSIGN_OR_RETURN(const auto client, ProbeClient::Open(site_.network, me_, site));
+      ASSIGN_OR_RETURN(const auto client, ProbeClient::Open(probed_, me_, site));
       RETURN_IF_ERROR(client->RoundTrip().status());  // so that the handshake is not timed
       return client->BitsPerSecond(time);
     };
@@ -339,6 +390,7 @@ class SiteDoctor {
 
   const SiteFolder site_;
   const int me_, processes_;
+  Network probed_;  // With a relay it has the local ends of the tunnel.
   bool is_fine_ = true, has_other_keys_ = false, may_reach_store_ = false;
   int site_without_store_ = -1;                          // another one that has said so
   std::map<int, std::unique_ptr<ProbeClient>> clients_;  // by site, for those that take part

@@ -1,0 +1,228 @@
+#include "comm/relay/tunnel.h"
+
+#include <netinet/in.h>
+#include <poll.h>
+#include <signal.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <chrono>
+#include <cstdio>
+#include <utility>
+
+#include "absl/cleanup/cleanup.h"
+#include "absl/strings/escaping.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/substitute.h"
+#include "absl/time/clock.h"
+#include "comm/relay/ssh_login.h"
+#include "core/status.h"
+#include "openssl/sha.h"
+
+namespace starling {
+namespace {
+
+constexpr absl::Duration kFirstRedial = absl::Milliseconds(250), kLastRedial = absl::Seconds(4);
+constexpr absl::Duration kRedialIfDenied = absl::Minutes(1);     // Servers ban those who insist.
+constexpr absl::Duration kBetweenFileChecks = absl::Minutes(5);  // Somebody may clean /tmp.
+
+std::string HashForRelay(const std::string& text) {
+  unsigned char digest[SHA256_DIGEST_LENGTH];
+  SHA256(reinterpret_cast<const unsigned char*>(text.data()), text.size(), digest);
+  return absl::BytesToHexString({reinterpret_cast<const char*>(digest), 8});
+}
+
+sockaddr_in TunnelAddress(int port) { return {AF_INET, htons(port), {htonl(INADDR_LOOPBACK)}, {}}; }
+
+// ZeroMQ speaks first, so a byte proves the whole path.
+bool IsGreetedAt(int port, const std::function<bool()>& goes_on) {
+  pollfd item{socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0), POLLIN, 0};
+  if (item.fd < 0) return false;
+  const absl::Cleanup closer = [&] { close(item.fd); };
+  const sockaddr_in to = TunnelAddress(port);
+  (void)connect(item.fd, reinterpret_cast<const sockaddr*>(&to), sizeof(to));  // recv will tell.
+  while (poll(&item, 1, 50) <= 0 && goes_on()) {
+  }
+  char byte = 0;
+  return recv(item.fd, &byte, 1, 0) == 1;
+}
+
+}  // namespace
+
+Tunnel::Tunnel(std::string relay, std::string secret, std::string name, int port)
+    : relay_(std::move(relay)),
+      secret_(std::move(secret)),
+      name_(std::move(name)),
+      port_(port),
+      trouble_(absl::StrCat("`ssh ", relay_, "` has not logged in yet")) {
+  sigset_t all, before;  // The process may take its signals with sigwait.
+  sigfillset(&all);
+  pthread_sigmask(SIG_BLOCK, &all, &before);
+  thread_ = std::thread([this] { Keep(); });
+  pthread_sigmask(SIG_SETMASK, &before, nullptr);
+}
+
+Tunnel::~Tunnel() {
+  {
+    const std::lock_guard<std::mutex> lock(mutex_);
+    stop_ = true;
+  }
+  news_.notify_all();
+  thread_.join();
+  for (const auto& [name, entrance] : entrances_) close(entrance.reservation);
+}
+
+std::string Tunnel::Folder() const { return "/tmp/starling-relay-" + HashForRelay(secret_); }
+
+std::string Tunnel::FileOf(const std::string& name) const {
+  return absl::StrCat(Folder(), "/", HashForRelay(name));
+}
+
+absl::Status Tunnel::status() const {
+  const std::lock_guard<std::mutex> lock(mutex_);
+  return {code_, trouble_};
+}
+
+absl::Status Tunnel::AwaitFirstTry() const {
+  std::unique_lock<std::mutex> lock(mutex_);
+  news_.wait(lock, [this] { return has_tried(); });
+  return {code_, trouble_};
+}
+
+absl::StatusOr<int> Tunnel::Reserve(const std::string& name) {
+  const std::lock_guard<std::mutex> lock(mutex_);
+  if (entrances_.count(name) > 0) return entrances_.at(name).port;
+  sockaddr_in address = TunnelAddress(0);
+  socklen_t size = sizeof(address);
+  const int reservation = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0), yes = 1;
+  if (reservation < 0 || bind(reservation, reinterpret_cast<sockaddr*>(&address), size) != 0) {
+    const int error = errno;
+    if (reservation >= 0) close(reservation);
+    return absl::ErrnoToStatus(error, "cannot open a port for the tunnel");
+  }
+  setsockopt(reservation, SOL_SOCKET, SO_REUSEADDR, &yes, sizeof(yes));
+  getsockname(reservation, reinterpret_cast<sockaddr*>(&address), &size);
+  has_new_entrance_ = true;
+  news_.notify_all();
+  return (entrances_[name] = {reservation, ntohs(address.sin_port), false}).port;
+}
+
+absl::StatusOr<int> Tunnel::PortTo(const std::string& name) {
+  ASSIGN_OR_RETURN(const int port, Reserve(name));
+  std::unique_lock<std::mutex> lock(mutex_);
+  news_.wait_for(lock, std::chrono::seconds(5), [&] {
+    return code_ != absl::StatusCode::kOk || entrances_.at(name).is_forwarded;
+  });
+  return port;
+}
+
+bool Tunnel::IsGreetedSoonAt(int port) const {
+  const absl::Time end = absl::Now() + absl::Seconds(4);
+  return IsGreetedAt(port, [&] { return !stop_ && absl::Now() < end; });
+}
+
+bool Tunnel::Answers(const std::string& name) {
+  const absl::StatusOr<int> port = PortTo(name);
+  return port.ok() && IsGreetedSoonAt(*port);
+}
+
+bool Tunnel::Reach(const std::string& name, const std::function<bool()>& goes_on) {
+  const absl::StatusOr<int> port = PortTo(name);
+  for (int tries = 1; port.ok() && goes_on(); ++tries) {
+    // A connection to a file that is replaced meanwhile would stay silent.
+    const absl::Time end = absl::Now() + absl::Seconds(5);
+    if (IsGreetedAt(*port, [&] { return goes_on() && absl::Now() < end; })) return true;
+    // The relay logs each failure.
+    for (int i = std::min(tries, 20); i > 0 && goes_on(); --i)
+      absl::SleepFor(absl::Milliseconds(50));
+  }
+  return false;
+}
+
+void Tunnel::Keep() {
+  for (absl::Duration pause; !stop_;) {
+    const absl::Status end = Hold();
+    pause = status().ok()              ? kFirstRedial
+            : absl::IsUnavailable(end) ? std::clamp(2 * pause, kFirstRedial, kLastRedial)
+                                       : kRedialIfDenied;
+    if (!stop_) Note(end);
+    Pause(pause);
+  }
+}
+
+// Returns why the connection has ended.
+absl::Status Tunnel::Hold() {
+  {
+    const std::lock_guard<std::mutex> lock(mutex_);
+    for (auto& [name, entrance] : entrances_) entrance.is_forwarded = false;
+  }
+  SshLogin login(relay_, &stop_);
+  RETURN_IF_ERROR(login.Open());
+  if (!name_.empty()) RETURN_IF_ERROR(Offer(&login));
+  for (absl::Time checked = absl::Now(); !stop_;) {
+    RETURN_IF_ERROR(login.Check());
+    RETURN_IF_ERROR(ForwardEntrances(&login));
+    Note(absl::OkStatus());
+    if (!name_.empty() && absl::Now() - checked > kBetweenFileChecks) {
+      if (absl::IsFailedPrecondition(login.Run("test -S " + FileOf(name_)))) {
+        return absl::UnavailableError(absl::StrCat(relay_, " has lost ", FileOf(name_)));
+      }
+      checked = absl::Now();
+    }
+    std::unique_lock<std::mutex> lock(mutex_);
+    news_.wait_for(lock, std::chrono::milliseconds(100),
+                   [this] { return stop_ || has_new_entrance_; });
+  }
+  return absl::OkStatus();
+}
+
+absl::Status Tunnel::Offer(SshLogin* login) {
+  ASSIGN_OR_RETURN(const int own, Reserve(name_));
+  RETURN_IF_ERROR(ForwardEntrances(login));
+  // Taking the name of a store that lives on another node would split its clients.
+  for (; !stop_ && IsGreetedSoonAt(own); Pause(kLastRedial)) {
+    Note(absl::UnavailableError(absl::StrCat("another process is the ", name_, " at ", relay_)));
+  }
+  if (stop_) return absl::CancelledError();
+  RETURN_IF_ERROR(login->Run(absl::Substitute(
+      "umask 077; mkdir -p $0 || exit; if test -h $0; then false; else test -O $0; fi || "
+      "{ echo $0 belongs to another user.; exit 1; }; rm -f $1",
+      Folder(), FileOf(name_))));
+  return login->Forward(absl::StrCat("-R", FileOf(name_), ":", kTunnelHost, ":", port_));
+}
+
+absl::Status Tunnel::ForwardEntrances(SshLogin* login) {
+  std::unique_lock<std::mutex> lock(mutex_);
+  has_new_entrance_ = false;
+  for (auto& [name, entrance] : entrances_) {  // None is ever erased.
+    if (entrance.is_forwarded) continue;
+    lock.unlock();
+    RETURN_IF_ERROR(
+        login->Forward(absl::StrCat("-L", kTunnelHost, ":", entrance.port, ":", FileOf(name))));
+    lock.lock();
+    entrance.is_forwarded = true;
+  }
+  return absl::OkStatus();
+}
+
+void Tunnel::Note(const absl::Status& status) {
+  const std::lock_guard<std::mutex> lock(mutex_);
+  trouble_ = std::string(status.message());
+  if (has_stood_ && !name_.empty() && status.ok() != (code_ == absl::StatusCode::kOk)) {
+    std::fprintf(stderr, "starling: the tunnel of %s %s%s\n", name_.c_str(),
+                 status.ok() ? "is open again" : "has broken: ", trouble_.c_str());
+  }
+  code_ = has_stood_ && !status.ok() ? absl::StatusCode::kUnavailable : status.code();
+  has_stood_ |= status.ok();
+  has_tried_ = true;
+  news_.notify_all();
+}
+
+void Tunnel::Pause(absl::Duration time) {
+  std::unique_lock<std::mutex> lock(mutex_);
+  news_.wait_for(lock, absl::ToChronoMilliseconds(time), [this] { return stop_.load(); });
+}
+
+}  // namespace starling

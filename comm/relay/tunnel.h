@@ -1,0 +1,86 @@
+// Connects processes that accept no connections, through a machine with a default sshd.
+//
+// A listener has a name, which stands for a socket file on that relay. A port would not do, because
+// sshd holds that of a vanished machine for hours, while a file can be replaced. A thread keeps one
+// SSH connection, and reopens it with the same names and local ports.
+#ifndef COMM_RELAY_TUNNEL_H_
+#define COMM_RELAY_TUNNEL_H_
+
+#include <atomic>
+#include <condition_variable>
+#include <functional>
+#include <map>
+#include <mutex>
+#include <string>
+#include <thread>
+
+#include "absl/status/status.h"
+#include "absl/status/statusor.h"
+#include "absl/time/time.h"
+
+namespace starling {
+
+class SshLogin;
+
+inline constexpr char kTunnelHost[] = "127.0.0.1";  // of all ports below
+
+// ssh gives each stream a window of 2 MB, and these together fill that of its TCP connection.
+inline constexpr int kTunnelStreams = 8;
+
+// Thread-safe.
+class Tunnel {
+ public:
+  // Does not wait. `relay` is ssh's destination. Tunnels with the same `secret` share their names,
+  // and the relay sees only hashes of it. With a `name`, the others reach the ZeroMQ socket at
+  // `port` by it, as soon as no other one answers to it.
+  Tunnel(std::string relay, std::string secret, std::string name = "", int port = 0);
+  ~Tunnel();
+
+  // OK while it stands. Any error but UNAVAILABLE means that it never has, and the user must act.
+  absl::Status status() const;
+  absl::Status AwaitFirstTry() const;
+  bool has_tried() const { return has_tried_; }
+
+  // Returns the local port that leads to `name` whenever the tunnel stands. It accepts connections
+  // whether or not anybody has that name.
+  absl::StatusOr<int> PortTo(const std::string& name);
+
+  // Returns whether `name` has greeted a connection. Reach tries again as long as `goes_on` allows.
+  bool Answers(const std::string& name);
+  bool Reach(const std::string& name, const std::function<bool()>& goes_on);
+
+ private:
+  struct Entrance {
+    int reservation, port;  // A bound socket keeps the port while no ssh listens at it.
+    bool is_forwarded;
+  };
+
+  std::string Folder() const;
+  std::string FileOf(const std::string& name) const;
+  absl::StatusOr<int> Reserve(const std::string& name);
+  bool IsGreetedSoonAt(int port) const;
+
+  // These are the thread's.
+  void Keep();
+  absl::Status Hold();
+  absl::Status Offer(SshLogin* login);
+  absl::Status ForwardEntrances(SshLogin* login);
+  void Note(const absl::Status& status);
+  void Pause(absl::Duration time);
+
+  const std::string relay_, secret_, name_;
+  const int port_;
+  std::atomic<bool> stop_{false}, has_tried_{false};
+
+  mutable std::mutex mutex_;  // guards what follows
+  mutable std::condition_variable news_;
+  std::map<std::string, Entrance> entrances_;  // by name
+  absl::StatusCode code_ = absl::StatusCode::kUnavailable;
+  std::string trouble_;
+  bool has_stood_ = false, has_new_entrance_ = false;
+  std::thread thread_;
+};
+
+}  // namespace starling
+
+#endif  // COMM_RELAY_TUNNEL_H_
