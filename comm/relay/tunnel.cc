@@ -42,7 +42,8 @@ bool IsGreetedAt(int port, const std::function<bool()>& goes_on) {
   if (item.fd < 0) return false;
   const absl::Cleanup closer = [&] { close(item.fd); };
   const sockaddr_in to = TunnelAddress(port);
-  (void)connect(item.fd, reinterpret_cast<const sockaddr*>(&to), sizeof(to));  // recv will tell.
+  const int result = connect(item.fd, reinterpret_cast<const sockaddr*>(&to), sizeof(to));
+  if (result != 0 && errno != EINPROGRESS) return false;
   while (poll(&item, 1, 50) <= 0 && goes_on()) {
   }
   char byte = 0;
