@@ -25,7 +25,7 @@ def train(face, method, seconds, model=None, **options):
     loop = faces.wrap(face, model, faces.adamw(model), method, set=SETTINGS, **options)
     loop.optimizer.param_groups[0]["lr"] = 0.02
     scheduler, made = torch.optim.lr_scheduler.ExponentialLR(loop.optimizer, DECAY), []
-    for step in loop.face.steps(TOTAL, share=[scheduler]):
+    for step in loop.face.steps(TOTAL):
         clock[0] += seconds
         made.append(step)
         if method == "diloco":
@@ -93,7 +93,7 @@ class PaceTest(unittest.TestCase):
             optimizer.step()
         torch.optim.lr_scheduler.ExponentialLR(optimizer, DECAY)
         with self.assertWarnsRegex(UserWarning, "scheduler into share="):
-            steps = optimizer.steps(2 * EVERY)
+            steps = optimizer.steps(2 * EVERY, find_schedulers=False)
         for step in steps:
             optimizer.skip_step()
             for call in optimizer.state_dict, optimizer.average:

@@ -402,7 +402,7 @@ class HandOverTest(unittest.TestCase):
             def warnings_with(*share):
                 with warnings.catch_warnings(record=True) as caught:
                     warnings.simplefilter("always")
-                    loop.face.steps(1, share=share)
+                    loop.face.steps(1, share=share, find_schedulers=False)
                 return sum("scheduler is not in share=" in str(one) for one in caught)
 
             without = warnings_with()

@@ -11,6 +11,7 @@ from starling._comm._stop import Stop
 from starling._loop._training import Training
 from starling._loop.profiling import _profile
 from starling._loop.stepping._join import Join
+from starling._loop.stepping._steps import with_schedulers
 
 
 class Trainings:
@@ -22,6 +23,7 @@ class Trainings:
         self._running = [base]
         self._join: Join | None = None
         self._stop: Stop | None = None
+        self._requests: list[tuple[int, Callable[[], object]]] = []  # of the latest step
 
     def running(self) -> list[Training]:
         """It is a collective call, which may resume from loaded checkpoints."""
@@ -30,6 +32,9 @@ class Trainings:
     def start_for_steps(self) -> Training:
         """Returns the training whose steps count. It is a collective call."""
         return self.base
+
+    def after_checkpoint(self) -> None:
+        """A framework at a site has loaded the model and the optimizer from one checkpoint."""
 
     def add_tokens(self, tokens: Any) -> None:
         for training in self._running or [self.base]:
@@ -46,7 +51,7 @@ class Trainings:
         if site is None or site.roster is None or not site.has_joined:
             is_due = self._stops_job(asks)
         elif not (is_due := site.roster.do_all_stop()):
-            site.departure.on_should_stop(requested)
+            site.departure.on_should_stop(self._with_other_requests(requested))
             if asks and all_sites:
                 site.roster.stop_all()
             if is_due := self._stops_job((asks and not all_sites) or site.departure.has_left):
@@ -54,6 +59,14 @@ class Trainings:
         for training in self._running if is_due else ():
             training.after_stop()
         return is_due
+
+    def _with_other_requests(self, requested: object) -> object:
+        """A framework and its script may each pass a function, and a wait must ask both."""
+        if not callable(requested):
+            return requested
+        now = self._steps()
+        self._requests = [*(one for one in self._requests if one[0] == now), (now, requested)]
+        return lambda: any(asks() for _, asks in self._requests)
 
     def _stops_job(self, requested: bool) -> bool:
         session = self.base.session
@@ -103,7 +116,9 @@ class Face:
     def _own(self) -> Trainings:
         raise NotImplementedError
 
-    def steps(self, total: int, *, share: Iterable[Any] = ()) -> Iterator[int]:
+    def steps(
+        self, total: int, *, share: Iterable[Any] = (), find_schedulers: bool = True
+    ) -> Iterator[int]:
         """Yields the numbers of the steps up to `total`, from that of a loaded state on.
 
         Each iteration makes one step. With `site`, members change only between iterations, and a
@@ -112,8 +127,12 @@ class Face:
         Args:
             total: The number of steps of the whole run.
             share: What else such a site takes over: dicts, and objects with a `state_dict`.
+            find_schedulers: Adds the optimizer's schedulers to a `share` that has none.
         """
-        return self._own.start_for_steps().steps(total, share)
+        training = self._own.start_for_steps()
+        if find_schedulers:
+            share = with_schedulers(training.session, share)
+        return training.steps(total, share)
 
     def skip_step(self) -> None:
         """Takes the place of the optimizers' `step()` where this worker alone leaves it out.

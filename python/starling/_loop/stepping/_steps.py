@@ -13,6 +13,7 @@ from starling._loop.engine._membership import Membership
 from starling._loop.engine._renewal import Renewal
 from starling._loop.engine._session import Session
 from starling._loop.engine._stepper import Stepper
+from starling._loop.stepping import _schedulers
 from starling._loop.stepping._mode import Mode
 from starling._loop.stepping._pace import Pace
 
@@ -20,6 +21,14 @@ from starling._loop.stepping._pace import Pace
 def _may_schedule(one: Any) -> bool:
     """Frameworks wrap schedulers in classes of their own."""
     return hasattr(one, "step") or hasattr(one, "get_last_lr")
+
+
+def with_schedulers(session: Session, share: Any) -> list[Any]:
+    """Adds the optimizer's schedulers where a worker may skip steps, unless `share` has one."""
+    objects = check_share(share, travels=False)
+    if session.facts.needs_steps and not any(map(_may_schedule, objects)):
+        objects += _schedulers.find(session)
+    return objects
 
 
 def _next_step(session: Session, membership: Membership, hand_over: HandOver) -> int | None:
