@@ -75,13 +75,18 @@ def _work(name: str, rank: int, count: int, function: Callable[[], Any]) -> None
 class Sites:
     """Site folders in the current directory, and the jobs that were started on them."""
 
-    def __init__(self, count: int, store: str) -> None:
-        self._first = _free_ports(_PORTS_OF_SITE * count)
+    def __init__(self, count: int, store: str, spare: int = 0) -> None:
+        self._first = _free_ports(_PORTS_OF_SITE * (count + spare))
         self._jobs: dict[str, list[Any]] = {}
         command = [sys.executable, "-m", "starling", "sites", "--out=sites", f"--store={store}"]
         subprocess.run(
             [*command, *map(self._address, range(count))], check=True, capture_output=True
         )
+
+    def add(self, site: int) -> None:
+        """Writes the folder of the next spare site."""
+        command = [sys.executable, "-m", "starling", "sites", "--out=sites", "--add"]
+        subprocess.run([*command, self._address(site)], check=True, capture_output=True)
 
     def _address(self, site: int) -> str:
         return f"127.0.0.1:{self._first + _PORTS_OF_SITE * site}"
@@ -121,12 +126,12 @@ class Sites:
 
 
 @contextlib.contextmanager
-def sites(count: int, store: str = "./store") -> Iterator[Sites]:
+def sites(count: int, store: str = "./store", spare: int = 0) -> Iterator[Sites]:
     before = os.getcwd()
     with tempfile.TemporaryDirectory() as folder:
         os.chdir(folder)
         try:
-            with contextlib.closing(Sites(count, store)) as made:
+            with contextlib.closing(Sites(count, store, spare)) as made:
                 yield made
         finally:
             os.chdir(before)

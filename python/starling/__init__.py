@@ -21,6 +21,7 @@ _MODULES: dict[str, str] = {
     "Optimizer": "_loop._optimizer",
     "Partition": "_plugins._parts",
     "Run": "results",
+    "Sampler": "_sites._sampler",
     "Sweep": "results",
     "Topology": "_plugins._parts",
     "Worker": "_plugins._worker",

@@ -18,6 +18,7 @@ from starling._plugins._worker import Generators as Generators
 from starling._plugins._worker import Messages as Messages
 from starling._plugins._worker import Mixer as Mixer
 from starling._plugins._worker import Worker as Worker
+from starling._sites._sampler import Sampler as Sampler
 from starling.results import Arms as Arms
 from starling.results import Figure as Figure
 from starling.results import Run as Run

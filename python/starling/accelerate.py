@@ -11,11 +11,14 @@ import torch
 from torch.nn.parallel import DistributedDataParallel
 
 from starling import _config, _torch_internals, _warnings, _worker_files
+from starling._comm import _team
 from starling._errors import ConfigError, RunError
 from starling._loop._data_parallel import DataParallel
 from starling._loop._face import Face
 from starling._loop._wrapped import Reducing
 from starling._loop.model import _adoption
+from starling._sites import _loaders
+from starling._sites._site import Site
 
 _TESTED = "accelerate 1.16"
 _NEEDS = [
@@ -80,9 +83,34 @@ def _watch_loaders(accelerator: Any, wrappers: list[DataParallel]) -> None:
         nonlocal has_warned
         loader = accelerator.gradient_state.active_dataloader
         has_warned = has_warned or _warns_of_dispatch(accelerator, loader, wrappers)
+        if loader is not None and (site := accelerator._starling_site):
+            _loaders.warn_of_same_examples(site, [loader], ", prepared with the model or later")
         return plain(*arguments, **options)
 
     accelerator.backward = backward
+
+
+def _prepare_for_site(accelerator: Any, site: Site) -> None:
+    plain_loader, plain_scheduler = accelerator.prepare_data_loader, accelerator.prepare_scheduler
+    if (seed := accelerator.dataloader_config.data_seed) is None:
+        seed = _team.gather(torch.initial_seed, accelerator.device)[0]
+
+    def prepare_data_loader(*arguments: Any, **options: Any) -> Any:
+        loader, state = plain_loader(*arguments, **options), accelerator.gradient_state
+        return _loaders.for_script(loader, site, seed, state.num_steps, state.sync_with_dataloader)
+
+    def prepare_scheduler(*arguments: Any, **options: Any) -> Any:
+        if accelerator.step_scheduler_with_optimizer and not accelerator.split_batches:
+            site.require_equal(
+                "the number of processes, by which Accelerate multiplies a prepared scheduler's "
+                "steps (leave the scheduler out of prepare)",
+                accelerator.num_processes,
+            )
+        return plain_scheduler(*arguments, **options)
+
+    vars(accelerator).update(
+        prepare_data_loader=prepare_data_loader, prepare_scheduler=prepare_scheduler
+    )
 
 
 def _check_wrapped(accelerator: Any, model: torch.nn.Module) -> None:
@@ -162,6 +190,8 @@ def _checkpoint_each_worker(accelerator: Any, wrappers: list[DataParallel]) -> N
     def load_state(*arguments: Any, **options: Any) -> Any:
         result = plain_load(*arguments, **options)
         _load_own_file(accelerator, loaded_folders.pop())
+        if accelerator._starling_site:
+            accelerator._starling_site.after_load()
         return result
 
     accelerator.register_save_state_pre_hook(save)
@@ -185,7 +215,8 @@ def prepare(accelerator: Any, *objects: Any, method: _config.Config, **options: 
         accelerator: An `accelerate.Accelerator` for several GPUs or CPU processes.
         *objects: What `accelerator.prepare` takes.
         method: A recipe's name, a config file or a dict, as for `starling.Optimizer`.
-        **options: Further arguments of `starling.DataParallel`, such as `set`.
+        **options: Further arguments of `starling.DataParallel`, such as `set` and `site`. At a
+            site, loaders that shuffle follow the site and the step, unless `own_sampler=True`.
     """
     kind = accelerator.distributed_type.value
     if not kind.startswith("MULTI_") or getattr(accelerator, "parallelism_config", None):
@@ -195,11 +226,16 @@ def prepare(accelerator: Any, *objects: Any, method: _config.Config, **options: 
         )
     _torch_internals.expect(_NEEDS, _TESTED)
     if not hasattr(accelerator, "_starling_wrappers"):
-        accelerator._starling_wrappers = []
+        accelerator._starling_wrappers, accelerator._starling_site = [], None
         _checkpoint_each_worker(accelerator, accelerator._starling_wrappers)
         _watch_loaders(accelerator, accelerator._starling_wrappers)
+    if (site := Site.of(options)) and not accelerator._starling_site:
+        accelerator._starling_site = site
+        _prepare_for_site(accelerator, site)
     with _in_place_of_ddp(accelerator._starling_wrappers, method=method, **options):
         prepared = accelerator.prepare(*objects)
+    if site and accelerator._starling_wrappers:
+        accelerator._starling_site.attach(accelerator._starling_wrappers[-1])
     for one in prepared if len(objects) != 1 else [prepared]:
         if isinstance(one, torch.nn.Module):
             _check_wrapped(accelerator, one)

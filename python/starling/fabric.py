@@ -12,6 +12,9 @@ import torch
 
 from starling import _config, _torch_internals, _worker_files
 from starling._loop._data_parallel import DataParallel
+from starling._sites import _loaders
+from starling._sites._sampler import check_count
+from starling._sites._site import Site
 
 try:
     from lightning.fabric.strategies import DDPStrategy
@@ -49,13 +52,21 @@ class Strategy(DDPStrategy):
 
     Args:
         method: A recipe's name, a config file or a dict, as for `starling.Optimizer`.
-        **options: Those of Fabric's DDPStrategy and of `starling.DataParallel`, such as `set`.
+        batches_per_step: With `site`, how many batches the script accumulates in each step.
+        **options: Those of Fabric's DDPStrategy and of `starling.DataParallel`, such as `set` and
+            `site`. At a site, loaders that shuffle follow the site and the step, unless
+            `own_sampler=True`.
     """
 
     checkpoint_io: Any
 
-    def __init__(self, method: _config.Config, **options: Any) -> None:
+    def __init__(
+        self, method: _config.Config, *, batches_per_step: int = 1, **options: Any
+    ) -> None:
         _torch_internals.expect(_NEEDS, _TESTED)
+        check_count("batches_per_step", batches_per_step)
+        self._site, self._per_step = Site.of(options), batches_per_step
+        self._unchecked: list[Any] = []  # loaders, until the first step
         super().__init__(method=method, **options)
         self._models: list[DataParallel] = []
 
@@ -75,7 +86,23 @@ class Strategy(DDPStrategy):
     def setup_module(self, module: torch.nn.Module) -> DataParallel:
         model = DataParallel(module, self._determine_ddp_device_ids(), **self._ddp_kwargs)
         self._models = [*self.models, model]
+        if self._site:
+            self._site.attach(model)
         return model
+
+    def process_dataloader(self, dataloader: Any) -> Any:
+        if self._site:
+            dataloader = _loaders.for_script(
+                dataloader, self._site, torch.initial_seed(), self._per_step, is_cut=False
+            )
+            self._unchecked += [] if self._site.step else [dataloader]
+        return dataloader
+
+    def optimizer_step(self, *arguments: Any, **options: Any) -> Any:
+        if self._site and self._unchecked:
+            _loaders.warn_of_same_examples(self._site, self._unchecked, "")
+            self._unchecked = []
+        return super().optimizer_step(*arguments, **options)
 
     def save_checkpoint(
         self, path: Any, state: dict[str, Any], storage_options: Any = None, filter: Any = None
@@ -90,15 +117,21 @@ class Strategy(DDPStrategy):
         _worker_files.save(self.checkpoint_io, state, path, self.global_rank, storage_options)
 
     def load_checkpoint(self, path: Any, *arguments: Any, **options: Any) -> Any:
-        io = self.checkpoint_io
+        io, holds_optimizer = self.checkpoint_io, False
 
         def load(path: Any, **options: Any) -> Any:
+            nonlocal holds_optimizer
             read = functools.partial(io.load_checkpoint, **options)
-            return _worker_files.load(read, path, self.global_rank)
+            checkpoint = _worker_files.load(read, path, self.global_rank)
+            holds_optimizer = bool(_worker_files.steps_in(checkpoint))
+            return checkpoint
 
         # Fabric reads and restores in one call, and no optimizer may get another worker's state.
         self.checkpoint_io = types.SimpleNamespace(load_checkpoint=load)
         try:
-            return super().load_checkpoint(path, *arguments, **options)
+            rest = super().load_checkpoint(path, *arguments, **options)
         finally:
             self.checkpoint_io = io
+        if self._site and holds_optimizer and not _worker_files.steps_in(rest):
+            self._site.after_load()
+        return rest

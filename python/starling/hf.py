@@ -2,7 +2,9 @@
 
 import contextlib
 import functools
+import math
 import os
+from collections.abc import Iterator
 from typing import Any, TypeVar
 
 import torch
@@ -10,14 +12,21 @@ import transformers
 
 from starling import _config, _torch_internals, _warnings, _worker_files
 from starling._errors import ConfigError
+from starling._loop._data_parallel import DataParallel
 from starling._loop._optimizer import Optimizer
 from starling._loop.model import _adoption
-from starling.accelerate import _averaged_for, _warns_of_dispatch
+from starling._sites import _loaders
+from starling._sites._course import Course, refuse
+from starling._sites._site import Site
+from starling.accelerate import _averaged_for, _in_place_of_ddp, _warns_of_dispatch
 from starling.accelerate import prepare as prepare
 
 _T = TypeVar("_T")
 _TESTED = "transformers 5.27"
 _TORN = "SIGTERM may find the workers in different steps"
+_NO_SITE = "site= will fail"
+_START = 'start the script with torchrun, and on CPUs pass use_cpu=True and ddp_backend="gloo"'
+_NO_FOLDER = ""  # The Trainer begins in mid-epoch only if its checkpoint is not None.
 _NEEDS = [
     ("transformers:Trainer", "_save_optimizer_and_scheduler", "checkpoints lack workers' states"),
     ("transformers:Trainer", "_load_optimizer_and_scheduler", "a resume is not exact"),
@@ -25,6 +34,13 @@ _NEEDS = [
     ("transformers:Trainer", "create_accelerator_and_postprocess", "training will fail"),
     ("transformers:Trainer", "_save_checkpoint", "enable_jit_checkpoint will fail"),
     ("transformers.trainer_jit_checkpoint:JITCheckpointCallback.__init__", "jit_manager", _TORN),
+    ("transformers:Trainer", "_run_epoch _load_rng_state get_resumed_dataloader", _NO_SITE),
+    (
+        "transformers:Trainer._inner_training_loop",
+        "_globalstep_last_logged _initial_global_step",
+        _NO_SITE,
+    ),
+    ("accelerate:Accelerator.prepare_model", "_is_accelerate_prepared", "site= may be refused"),
     ("accelerate:Accelerator", "prepare_model no_sync", "training will fail"),
 ]
 
@@ -37,7 +53,8 @@ class _Events(transformers.TrainerCallback):
 
     def on_train_begin(self, *_: Any, train_dataloader: Any = None, **__: Any) -> None:
         trainer = self._trainer
-        _warns_of_dispatch(trainer.accelerator, train_dataloader, [trainer._optimizer()])
+        if trainer._at_site is None:
+            _warns_of_dispatch(trainer.accelerator, train_dataloader, [trainer._optimizer()])
         for callback in trainer.callback_handler.callbacks:
             # That of enable_jit_checkpoint saves wherever its own process notices the signal.
             if (manager := getattr(callback, "jit_manager", None)) is not None:
@@ -47,7 +64,8 @@ class _Events(transformers.TrainerCallback):
 
     def _save_on_signal(self, manager: Any, args: Any, state: Any, control: Any, **_: Any) -> None:
         trainer = self._trainer
-        if not trainer._optimizer().should_stop(manager.is_checkpoint_requested):
+        stopper = trainer._at_site.course if trainer._at_site else trainer._optimizer()
+        if not (stopper and stopper.should_stop(lambda: manager.is_checkpoint_requested)):
             return
         control.should_save, control.should_training_stop = False, True
         # The manager marks the folder as incomplete, and processes would race to remove that mark.
@@ -58,9 +76,106 @@ class _Events(transformers.TrainerCallback):
         trainer.accelerator.wait_for_everyone()
         manager.is_checkpoint_requested = False
 
+    def on_step_end(self, args: Any, state: Any, control: Any, **_: Any) -> None:
+        at_site = self._trainer._at_site
+        if at_site and at_site.course and not args.enable_jit_checkpoint:
+            if at_site.course.should_stop(False):  # A callback or another site may have asked.
+                control.should_save, control.should_training_stop = args.save_strategy != "no", True
+
     def on_train_end(self, *_: Any, **__: Any) -> None:
-        if self._trainer.starling is not None and not self._trainer._options.get("legacy"):
-            self._trainer.starling.average()
+        own = self._trainer.starling
+        if isinstance(own, Optimizer) and not self._trainer._options.get("legacy"):
+            own.average()
+
+
+class _JumpError(Exception):
+    """Leaves the Trainer's epoch, because the site goes on at another step."""
+
+
+class _AtSite:
+    """Runs the Trainer's epochs from wherever the run is, as if it had resumed there."""
+
+    def __init__(self, trainer: "Trainer", site: Site) -> None:
+        self._trainer, self.site = trainer, site
+        self.course: Course | None = None
+        skips, is_legacy = trainer.args.ignore_data_skip, trainer._options.pop("legacy", False)
+        refuse({"ignore_data_skip, because batches follow the step": skips, "legacy": is_legacy})
+
+    def wrap(self, prepare_model: Any) -> Any:
+        trainer = self._trainer
+        made: list[DataParallel] = []
+        # After an evaluate() or another Trainer, Accelerate would return the model as it is.
+        if trainer.model.__dict__.pop("_is_accelerate_prepared", False):
+            trainer.accelerator.unwrap_model(trainer.model, keep_fp32_wrapper=False)
+        with _in_place_of_ddp(made, method=trainer._method, **trainer._options):
+            model = prepare_model(trainer.model, device_placement=False)
+        if made:
+            trainer.starling = made[0]
+            self.site.attach(made[0])
+        return model
+
+    def batches_of(self, loader: Any) -> Any:
+        args = self._trainer.args
+        seed = args.seed if args.data_seed is None else args.data_seed
+        self._per_step = args.gradient_accumulation_steps
+        self._batches, self._per_epoch = _loaders.for_trainer(
+            loader, self.site, seed, self._per_step, args.max_steps
+        )
+        return _loaders.stand_in(self._batches.loader, __len__=lambda _: self._per_epoch)
+
+    def _evaluations(self) -> tuple[int, float] | None:
+        """Returns their interval and their delay, in steps."""
+        args, epoch = self._trainer.args, math.ceil(self._per_epoch / self._per_step)
+        if args.eval_strategy == "epoch":
+            return epoch, float(args.eval_delay * epoch)
+        steps = self._trainer.state.eval_steps
+        return (steps, float(args.eval_delay)) if args.eval_strategy == "steps" else None
+
+    def averaged(self, evaluates: bool) -> contextlib.AbstractContextManager[None]:
+        if self.course is None:
+            return contextlib.nullcontext()
+        step, planned = self._trainer.state.global_step, self._evaluations()
+        is_due = planned and step % planned[0] == 0 and step >= planned[1]
+        is_alone = self._trainer.control.should_training_stop and not is_due
+        return self.course.averaged(evaluates, is_alone)
+
+    def _following(self, course: Course) -> Iterator[Any]:
+        while course.begin_step() == self._trainer.state.global_step:
+            yield next(self._batches.following)
+        raise _JumpError
+
+    def run(self, run_epoch: Any, given: dict[str, Any]) -> None:
+        trainer, state = self._trainer, self._trainer.state
+        refuse({f"a model that Accelerate has not put into DDP: {_START}": not trainer.starling})
+        steps = state.global_step, state.max_steps
+        self.course = Course(self.site, *steps, self._evaluations(), [trainer.lr_scheduler])
+        try:
+            self._run_epochs(self.course, run_epoch, given)
+            trainer.control.should_training_stop = True
+            self.course.finish()
+        finally:
+            self._batches.close()
+            self.course.leave()
+
+    def _run_epochs(self, course: Course, run_epoch: Any, given: dict[str, Any]) -> None:
+        trainer, state = self._trainer, self._trainer.state
+        checkpoint, seeks = given["resume_from_checkpoint"] or _NO_FOLDER, True
+        while (step := course.begin_step()) is not None:
+            epoch, batch = _loaders.place_of(step, self._per_step, self._per_epoch)
+            if (skipped := step - state.global_step) or seeks:
+                self._batches.seek(epoch * self._per_epoch + batch)
+            trainer._globalstep_last_logged += skipped  # Mean losses are over the steps made here.
+            trainer._initial_global_step += skipped
+            state.__dict__.update(global_step=step, epoch=epoch + batch / self._per_epoch)
+            given.update(epoch=epoch, epochs_trained=epoch, steps_trained_in_current_epoch=batch)
+            given.update(resume_from_checkpoint=checkpoint)
+            given.update(train_dataloader=self._following(course))
+            checkpoint, seeks = _NO_FOLDER, False
+            with contextlib.suppress(_JumpError):
+                run_epoch(**given)
+                if trainer.control.should_training_stop:
+                    return
+                trainer.callback_handler.on_epoch_begin(trainer.args, state, trainer.control)
 
 
 class Trainer(transformers.Trainer):
@@ -74,13 +189,20 @@ class Trainer(transformers.Trainer):
         method: A recipe's name, a config file or a dict, as for `starling.Optimizer`.
         set: Overrides by path, such as `{"mixing.every_steps": 100}`.
         legacy: As for `starling.Optimizer`. `train` then leaves each worker its own model.
+        site: A folder of `starling sites`. The job is then one worker, with DDP inside. Its
+            checkpoints hold the average only in steps that evaluate, and at the end.
+        run_name: As for `starling.Optimizer`.
+        own_sampler: Keeps the Trainer's order of examples at a site, as for private data.
+        steps_per_epoch: With `site`, the length of an epoch, for sites whose own would differ.
 
     Attributes:
-        starling: The `starling.Optimizer`, once training has begun.
+        starling: The `starling.Optimizer`, or with `site` the `starling.DataParallel`, once
+            training has begun.
     """
 
     optimizer: Any
-    starling: Optimizer | None = None
+    starling: Optimizer | DataParallel | None = None
+    _at_site: _AtSite | None = None
 
     def __init__(
         self,
@@ -88,14 +210,21 @@ class Trainer(transformers.Trainer):
         method: _config.Config,
         set: _config.Overrides | None = None,
         legacy: bool = False,
+        site: str | os.PathLike[str] | None = None,
+        run_name: str | None = None,
+        own_sampler: bool = False,
+        steps_per_epoch: int | None = None,
         **options: Any,
     ) -> None:
         super().__init__(*arguments, **options)
-        self._use(method, {"set": set, "legacy": legacy})
+        own = {"set": set, "legacy": legacy, "site": site, "run_name": run_name}
+        self._use(method, {**own, "own_sampler": own_sampler, "steps_per_epoch": steps_per_epoch})
 
     def _use(self, method: _config.Config, options: dict[str, Any]) -> None:
         self._method, self._options = method, options
         _torch_internals.expect(_NEEDS, _TESTED)
+        if site := Site.of(options, has_epochs=True):
+            self._at_site = _AtSite(self, site)
         self._refuse_unsupported()
         self.callback_handler.callbacks.insert(0, _Events(self))
 
@@ -112,29 +241,35 @@ class Trainer(transformers.Trainer):
             if is_on:
                 raise ConfigError(f"starling.hf.Trainer does not support {what}")
         if self.args.world_size == 1 and not torch.distributed.is_initialized():
-            raise ConfigError(
-                "starling.hf.Trainer needs several processes: start the script with torchrun, and "
-                'on CPUs pass use_cpu=True and ddp_backend="gloo"'
-            )
+            lack = "a process group" if self._at_site else "several processes"
+            raise ConfigError(f"starling.hf.Trainer needs {lack}: {_START}")
 
     def create_accelerator_and_postprocess(self) -> None:
         super().create_accelerator_and_postprocess()
         self._leave_out_ddp()
 
     def _leave_out_ddp(self) -> None:
-        plain = self.accelerator.prepare_model
+        plain, no_sync = self.accelerator.prepare_model, self.accelerator.no_sync
 
         # Accelerate's only switch against DistributedDataParallel is the one for evaluation.
-        def prepare_model(model: Any, device_placement: Any = None, *_: Any, **__: Any) -> Any:
+        def prepare_model(
+            model: Any, device_placement: Any = None, evaluation_mode: bool = False, **_: Any
+        ) -> Any:
+            if self._at_site and model is self.model and not evaluation_mode:
+                return self._at_site.wrap(plain)
             moves = False if model is self.model else device_placement
             return plain(model, device_placement=moves, evaluation_mode=True)
 
         self.accelerator.prepare_model = prepare_model
-        self.accelerator.no_sync = lambda model: self._optimizer().no_sync()
+        self.accelerator.no_sync = lambda model: (
+            no_sync(model) if self._at_site else self._optimizer().no_sync()
+        )
 
-    def _optimizer(self) -> Optimizer:
-        """Returns Starling's optimizer around whichever one the Trainer has."""
+    def _optimizer(self) -> Any:
+        """Returns Starling's optimizer around whichever one the Trainer has, or at a site that."""
         own, inner = self.starling, _adoption.unwrapped(self.optimizer)
+        if self._at_site:
+            return inner
         if own is not None and (inner is own or inner is own._inner):
             return own
         if own is not None:
@@ -156,7 +291,29 @@ class Trainer(transformers.Trainer):
             self._optimizer()
         return self.optimizer
 
+    def train(self, *arguments: Any, **options: Any) -> Any:
+        again = "a second train(); make a new Trainer, and resume from a checkpoint"
+        refuse({again: self._at_site and self.starling})
+        return super().train(*arguments, **options)
+
+    def set_initial_training_values(self, args: Any, dataloader: Any, *more: Any) -> Any:
+        loader = self._at_site.batches_of(dataloader) if self._at_site else dataloader
+        return super().set_initial_training_values(args, loader, *more)
+
+    def _run_epoch(self, *arguments: Any, **given: Any) -> Any:
+        plain = functools.partial(super()._run_epoch, *arguments)
+        return self._at_site.run(plain, given) if self._at_site else plain(**given)
+
+    def get_resumed_dataloader(self, dataloader: Any, num_batches: int) -> Any:
+        plain = super().get_resumed_dataloader
+        return dataloader if self._at_site else plain(dataloader, num_batches)
+
+    def _load_rng_state(self, checkpoint: str | None) -> None:
+        super()._load_rng_state(None if checkpoint == _NO_FOLDER else checkpoint)
+
     def _averaged(self, call: str) -> contextlib.AbstractContextManager[Any]:
+        if self._at_site:
+            return self._at_site.averaged(evaluates=call != "save_model")
         return _averaged_for(f"trainer.{call}()", [] if self.starling is None else [self.starling])
 
     def evaluate(self, *arguments: Any, **options: Any) -> Any:
@@ -174,7 +331,7 @@ class Trainer(transformers.Trainer):
     def _load_best_model(self) -> None:
         super()._load_best_model()
         # All workers have this model now. Push-sum would still average its own numerators.
-        if self.starling is not None:
+        if isinstance(self.starling, Optimizer):
             self.starling.close()
             self.optimizer, self.starling = self.starling._inner, None
 
@@ -223,7 +380,8 @@ def attach(trainer: _T, method: _config.Config, **options: Any) -> _T:
     Args:
         trainer: Before its `train`. It is changed, and returned.
         method: A recipe's name, a config file or a dict, as for `starling.Optimizer`.
-        **options: Further arguments of `starling.Optimizer`, such as `set`.
+        **options: Further arguments of `starling.hf.Trainer` or `starling.Optimizer`, such as `set`
+            and `site`.
     """
     kind = type(trainer)
     if not isinstance(trainer, transformers.Trainer) or isinstance(trainer, Trainer):

@@ -4,12 +4,17 @@ import contextlib
 import os
 import re
 import signal
+from collections.abc import Iterator
+from inspect import signature
 from typing import Any
 
 import torch
 
 from starling import _config, _torch_internals, _worker_files
 from starling._loop._data_parallel import DataParallel
+from starling._sites import _loaders
+from starling._sites._course import Course, refuse
+from starling._sites._site import Site
 
 try:
     from lightning.pytorch.strategies import DDPStrategy
@@ -25,6 +30,9 @@ _NEEDS = [
     (f"{_TRAINER}:Trainer.__init__", "_signal_connector", _TORN),
     (_CONNECTOR, "_sigterm_notifier_fn _slurm_sigusr_handler_fn", _TORN),
     (_LOOP, "_broadcast_sigterm_tensor", _TORN),
+    (_LOOP, "advance _should_accumulate _should_check_val_fx", "site= will fail"),
+    (f"{_LOOP}.__init__", "_batches_that_stepped", "a site that joins logs at the wrong steps"),
+    (f"{_TRAINER}.loops.fit_loop:_FitLoop.__init__", "_data_fetcher", "site= will fail"),
     (f"{DDPStrategy.__module__}:DDPStrategy", "_setup_model", "plain DDP will refuse the method"),
     (f"{DDPStrategy.__module__}:DDPStrategy.__init__", "_ddp_kwargs", "training will fail"),
 ]
@@ -67,20 +75,142 @@ class _Signals:
         trainer = self._trainer
         if self._loop.batch_progress.current.ready % trainer.accumulate_grad_batches:
             return
-        if not self._model.should_stop(bool(self._seen)):
-            return
-        if self._anywhere("requeue"):  # Training goes on until Slurm ends it.
+        if self._model.should_stop(self.has_any()):
+            self.act()
+
+    def has_any(self) -> bool:
+        return bool(self._seen)
+
+    def act(self) -> bool:
+        """Returns whether a signal was the cause of the stop."""
+        trainer = self._trainer
+        if requeues := self._anywhere("requeue"):  # Training goes on until Slurm ends it.
             number = getattr(trainer.strategy.cluster_environment, "requeue_signal", signal.SIGUSR1)
             self._requeue(number, None)
             self._seen.discard("requeue")
         if self._anywhere("terminate"):
             self._connector.received_sigterm = True
             self._terminate()
+        return requeues
 
     def close(self) -> None:
         self._connector.received_sigterm |= "terminate" in self._seen
         del self._connector._sigterm_notifier_fn, self._connector._slurm_sigusr_handler_fn
         del self._loop._broadcast_sigterm_tensor
+
+
+def _set_counts(tracker: Any, count: int, begun: int = 0) -> None:
+    for name in vars(tracker):
+        setattr(tracker, name, count + begun * (name in ("ready", "started")))
+
+
+class _AtSite:
+    """Sets the counters of Lightning's loops to wherever the run is, before each step."""
+
+    def __init__(self, trainer: Any, site: Site) -> None:
+        self._trainer, self._site, self._per_step = trainer, site, trainer.accumulate_grad_batches
+        self._fit, self._loop = trainer.fit_loop, trainer.fit_loop.epoch_loop
+        self._batches: list[_loaders.Batches] = []
+        self._has_sought = False
+        self.course: Course | None = None
+        module, kinds = trainer.lightning_module, {type(one).__name__ for one in trainer.callbacks}
+        unknown = {
+            "manual optimization": not module.automatic_optimization,
+            "dataloader_iter": "dataloader_iter" in signature(module.training_step).parameters,
+            "GradientAccumulationScheduler": "GradientAccumulationScheduler" in kinds,
+            "reload_dataloaders_every_n_epochs": trainer.reload_dataloaders_every_n_epochs,
+        }
+        refuse({f"{k}, under which a step's batches are unknown": v for k, v in unknown.items()})
+        refuse({"a second fit(); make a new Trainer, and resume from a checkpoint": site.model})
+
+    def take_over(self, signals: _Signals) -> None:
+        self._signals, self._plain = signals, (self._fit.run, self._loop.advance)
+        vars(self._fit).update(run=self._run)
+        vars(self._loop).update(advance=self._advance, _broadcast_sigterm_tensor=lambda: None)
+
+    def batches_of(self, loader: Any) -> Any:
+        batches, count = _loaders.for_trainer(
+            loader, self._site, torch.initial_seed(), self._per_step, self._trainer.max_steps
+        )
+        self._batches.append(batches)
+
+        def following(_: Any) -> Iterator[Any]:
+            while True:
+                yield next(batches.following)
+
+        return _loaders.stand_in(batches.loader, __len__=lambda _: count, __iter__=following)
+
+    def _events(self) -> tuple[Any, ...]:
+        """Returns what decides the steps of validations and of epochs' schedulers."""
+        trainer, per_step, batches = self._trainer, self._per_step, self._fit.max_batches
+        by_epoch = any(one.interval == "epoch" for one in trainer.lr_scheduler_configs)
+        validations = None
+        if trainer.enable_validation:
+            every, epochs = trainer.val_check_batch, trainer.check_val_every_n_epoch
+            refuse({"a val_check_interval in time, because sites validate together": not every})
+            validations = every / per_step, epochs
+            by_epoch |= bool(epochs or batches % per_step)
+        return validations, by_epoch and batches / per_step
+
+    def _run(self) -> None:
+        trainer, fit = self._trainer, self._fit
+        fit.setup_data()
+        if self._batches:
+            steps = trainer.global_step, trainer.estimated_stepping_batches
+            share = [one.scheduler for one in trainer.lr_scheduler_configs]
+            self.course = Course(self._site, *steps, self._events(), share)
+            # A checkpoint counts an epoch that was cut short as complete, so only its step holds.
+            fit.on_iteration_done()
+            self._loop.restarting = False
+            self._count_from(trainer.global_step, in_epoch=False)
+        self._plain[0]()
+
+    def _count_from(self, step: int, in_epoch: bool) -> None:
+        fit, loop = self._fit, self._loop
+        epoch, batch = _loaders.place_of(step, self._per_step, fit.max_batches)
+        for tracker in fit.epoch_progress.total, fit.epoch_progress.current:
+            _set_counts(tracker, epoch, in_epoch)
+        _set_counts(loop.batch_progress.total, epoch * fit.max_batches + batch)
+        _set_counts(loop.batch_progress.current, batch)
+        _set_counts(loop.automatic_optimization.optim_progress.optimizer.step.total, step)
+        loop._batches_that_stepped, fit._data_fetcher.fetched = step, batch
+
+    def _advance(self, fetcher: Any) -> None:
+        trainer, progress = self._trainer, self._loop.batch_progress
+        assert self.course is not None
+        if progress.current.ready % self._per_step == 0:
+            if (step := self.course.begin_step()) is None:
+                vars(trainer).update(should_stop=True)
+                raise StopIteration
+            seeks, self._has_sought = step != trainer.global_step or not self._has_sought, True
+            self._count_from(step, in_epoch=True)
+            for batches in self._batches if seeks else ():
+                batches.seek(progress.total.ready)
+        try:
+            self._plain[1](fetcher)
+        except StopIteration:
+            refuse({"a hook that ends an epoch early, because epochs follow the step": True})
+        if not self._loop._should_accumulate() and self.course.should_stop(self._signals.has_any):
+            if not self._signals.act():
+                vars(trainer).update(should_stop=True)
+
+    def averaged(self, evaluates: bool) -> contextlib.AbstractContextManager[None]:
+        if self.course is None:
+            return contextlib.nullcontext()
+        is_alone = False
+        if evaluates and self._trainer.should_stop:  # which makes Lightning validate
+            vars(self._trainer).update(should_stop=False)
+            is_alone = not self._loop._should_check_val_fx(self._fit._data_fetcher)
+            vars(self._trainer).update(should_stop=True)
+        return self.course.averaged(evaluates, is_alone)
+
+    def close(self) -> None:
+        vars(self._fit).pop("run", None)
+        vars(self._loop).pop("advance", None)
+        for batches in self._batches:
+            batches.close()
+        if self.course is not None:
+            self.course.leave(is_whole=self._trainer.received_sigterm)
 
 
 class Strategy(DDPStrategy):
@@ -95,18 +225,31 @@ class Strategy(DDPStrategy):
     Args:
         method: A recipe's name, a config file or a dict, as for `starling.Optimizer`.
         **options: Those of Lightning's DDPStrategy and of `starling.DataParallel`, such as `set`.
+            `site`, `own_sampler` and `steps_per_epoch` are as for `starling.hf.Trainer`.
     """
 
     def __init__(self, method: _config.Config, **options: Any) -> None:
         _torch_internals.expect(_NEEDS, _TESTED)
+        self._site = Site.of(options, has_epochs=True)
+        self._at_site: _AtSite | None = None  # during fit()
         super().__init__(method=method, **options)
         self._in_validation = contextlib.ExitStack()
         self._signals: _Signals | None = None
 
+    def setup_environment(self) -> None:
+        super().setup_environment()
+        # Not in setup(), before which the script's own may ask for the number of batches.
+        if self._site and (trainer := self.lightning_module.trainer).state.fn == "fit":
+            self._at_site = _AtSite(trainer, self._site)
+
     def setup(self, trainer: Any) -> None:
         super().setup(trainer)
+        if self._site and self._at_site:
+            self._site.attach(self.model)
+            self._signals = _Signals(trainer, self.model)
+            self._at_site.take_over(self._signals)
         # Where a name is missing, a warning has said so, and Lightning's handlers stay as they are.
-        if isinstance(self.model, DataParallel) and self.world_size > 1:
+        elif isinstance(self.model, DataParallel) and self.world_size > 1:
             with contextlib.suppress(AttributeError):
                 self._signals = _Signals(trainer, self.model)
 
@@ -116,21 +259,34 @@ class Strategy(DDPStrategy):
     def pre_backward(self, closure_loss: torch.Tensor) -> None:
         pass  # That of DDPStrategy prepares DDP's reducer.
 
-    def _averaged(self) -> contextlib.AbstractContextManager[Any]:
+    def process_dataloader(self, dataloader: Any) -> Any:
+        if self._at_site and self.lightning_module.trainer.training:
+            return self._at_site.batches_of(dataloader)
+        return dataloader
+
+    def _averaged(self, evaluates: bool = False) -> contextlib.AbstractContextManager[Any]:
+        if self._at_site:
+            return self._at_site.averaged(evaluates)
         is_fitting = isinstance(self.model, DataParallel)
         return self.model.averaged() if is_fitting else contextlib.nullcontext()
 
     def on_validation_start(self) -> None:
-        self._in_validation.enter_context(self._averaged())
+        self._in_validation.enter_context(self._averaged(evaluates=True))
 
     def on_validation_end(self) -> None:
         self._in_validation.close()
 
     def on_train_end(self) -> None:
-        self.model.average()
+        if self._at_site and self._at_site.course:
+            self._at_site.course.finish()
+        else:
+            self.model.average()
 
     def teardown(self) -> None:
         self._in_validation.close()
+        at_site, self._at_site = self._at_site, None
+        if at_site is not None:
+            at_site.close()
         if self._signals is not None:
             self._signals.close()
             self._signals = None

@@ -14,7 +14,7 @@ LAYERS = """
     topologies
     _gpu _comm _plugins methods
     _loop/model _loop/engine _loop/checkpoints _loop/profiling _loop/stepping _loop
-    _worker_files accelerate fabric hf lightning _experiments results runs _cli __main__
+    _sites _worker_files accelerate fabric hf lightning _experiments results runs _cli __main__
 """.split()
 INTERNALS = ROOT + "_torch_internals.py"
 ADAPTERS = [ROOT + name for name in ("accelerate.py", "fabric.py", "hf.py", "lightning.py")]

@@ -17,6 +17,7 @@ from starling._loop.engine._session import Session
 from starling._loop.model import _holders
 from starling._loop.model._adoption import Adoption
 from starling._loop.model._holders import parameters_of
+from starling._loop.model._parameters import checksum
 from starling._loop.profiling import _profile
 
 _ONE_OPTIMIZER = (
@@ -90,6 +91,7 @@ class Adopting(Wrapped):
         # many steps each training had made when they were added.
         self._tokens: list[Any] = []
         self._steps_at_tokens: dict[Training, int] = {}
+        self._sums_of_checkpoint: list[float] | None = None
         self.base.on_close(self._close)
         parameters, facts = self.base.session.parameters, self.base.session.facts
         if not parameters.is_copy:  # An optimizer of all of them will find them in place.
@@ -154,6 +156,12 @@ class Adopting(Wrapped):
             self._has_searched = True
         return self._running
 
+    def after_checkpoint(self) -> None:
+        # A site lacks the other workers' checksums, by which a resume knows their average.
+        self._sums_of_checkpoint = [*map(checksum, self.model.parameters())]
+        for training in self._running:
+            training.take_own_weights()
+
     def add(self, training: Training) -> None:
         def remove() -> None:
             session = training.session
@@ -166,6 +174,9 @@ class Adopting(Wrapped):
                 _Waiting(session.optimizer, was_displaced=session.wire.progress.steps == 1)
 
         training.on_close(remove)
+        sums, self._sums_of_checkpoint = self._sums_of_checkpoint, None
+        if sums and sums == [*map(checksum, self.model.parameters())]:
+            training.take_own_weights()
         if self._running:
             self._running[0].mode.give_up_profile(_profile.ONE_OPTIMIZER)
         else:

@@ -1,0 +1,1 @@
+"""What the frameworks share at a site: its steps, its averages and its examples."""

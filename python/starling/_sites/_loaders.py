@@ -1,0 +1,208 @@
+"""Gives a framework's DataLoader the site's examples, and lets it begin at any step."""
+
+import copy
+import itertools
+import math
+from collections.abc import Iterator
+from typing import Any
+
+import torch
+import torch.distributed as dist
+from torch.utils import data
+
+from starling import _warnings
+from starling._errors import ConfigError, RunError
+from starling._sites._sampler import Pass, Sampler, has_jumped
+from starling._sites._site import Site
+
+_SAME_EXAMPLES = (
+    "Starling cannot give each site its own examples from this loader, so all may train on the "
+    "same. Use a DataLoader with shuffle=True on a dataset with a length{}, or pass "
+    "own_sampler=True if each site has its own data or its own order"
+)
+
+
+class _Skipping:
+    """Stands for a batch sampler, and leaves out the first batches without reading them."""
+
+    def __init__(self, inner: Any) -> None:
+        self.inner, self.skipped = inner, 0
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(vars(self).get("inner"), name)
+
+    def __len__(self) -> int:
+        return len(self.inner)
+
+    def __iter__(self) -> Iterator[Any]:
+        skipped, self.skipped = self.skipped, 0  # lazily: a DataLoader may call iter() twice
+        yield from itertools.islice(self.inner, skipped, None)
+
+
+def _has_indices(loader: Any) -> bool:
+    if not isinstance(loader, data.DataLoader) or isinstance(loader.dataset, data.IterableDataset):
+        return False
+    is_dispatched = hasattr(loader, "slice_fn")  # Accelerate's process 0 reads for all.
+    has_state = hasattr(getattr(loader, "base_dataloader", loader), "state_dict")
+    return loader.batch_sampler is not None and not (is_dispatched or has_state)
+
+
+def _pass_for(loader: Any, site: Site, seed: int) -> Pass | None:
+    """Returns None unless the site's processes divide all examples, in order or at random."""
+    if site.own_sampler or not _has_indices(loader):
+        return None
+    outer, processes = loader.batch_sampler, dist.get_world_size()
+    parts = getattr(outer, "num_processes", 1)  # of Accelerate's shard
+    batches: Any = getattr(outer, "batch_sampler", None) if parts > 1 else outer
+    if type(batches) is not data.BatchSampler:
+        return None
+    sampler: Any = batches.sampler
+    name, examples = type(sampler).__name__, len(loader.dataset)
+    if type(sampler) is data.DistributedSampler and len(sampler.dataset) == examples:
+        parts, seed, shuffle = parts * sampler.num_replicas, sampler.seed, sampler.shuffle
+    elif name in ("RandomSampler", "SeedableRandomSampler", "SequentialSampler"):
+        if len(sampler) != examples or getattr(sampler, "replacement", False):
+            return None
+        shuffle = name != "SequentialSampler"
+    else:
+        return None
+    size = batches.batch_size // (parts if getattr(outer, "split_batches", False) else 1)
+    place = site.rank, dist.get_rank(), processes
+    made = Pass(examples, size, *place, seed, shuffle, batches.drop_last)
+    return made if parts == processes else None
+
+
+def stand_in(loader: Any, **methods: Any) -> Any:
+    """Returns an object with the loader's fields and class, which frameworks look at."""
+    if not isinstance(loader, data.DataLoader):
+        return type("Loader", (), methods)()
+    made: Any = object.__new__(type(type(loader).__name__, (type(loader),), methods))
+    made.__dict__ = vars(loader)
+    return made
+
+
+class Batches:
+    """A loader's passes, one after the other."""
+
+    def __init__(self, loader: Any, order: Pass | None) -> None:
+        self._skipping, self._order, self._generator = None, order, torch.Generator()
+        if _has_indices(loader):
+            self._skipping = _Skipping(loader.batch_sampler if order is None else order)
+            if (base := getattr(loader, "base_dataloader", None)) is None:
+                base = loader = copy.copy(loader)  # It may be the script's own.
+            vars(base).update(batch_sampler=self._skipping, _iterator=None)
+            # A loader seeds its workers at each start, which must not shift the model's dropout.
+            vars(base).update({"generator": self._generator} if order else {})
+        self.loader = loader
+        try:
+            self.length: int | None = len(loader)
+        except (TypeError, NotImplementedError):
+            self.length = None
+
+    def rest_of_pass(self, epoch: int, skipped: int) -> Iterator[Any]:
+        if order := self._order:
+            key = order.seed, order.site, order.process, epoch, skipped
+            self._generator.manual_seed(hash(key))
+        parts = [self.loader]
+        for name in "batch_sampler", "batch_sampler", "sampler":
+            parts += [getattr(part, name, None) for part in parts]
+        for part in parts:
+            if hasattr(part, "set_epoch"):
+                part.set_epoch(epoch)
+        if self._skipping is not None:
+            self._skipping.skipped, skipped = skipped, 0
+        return itertools.islice(self.loader, skipped, None)
+
+    def _passes(self, first: int, skipped: int) -> Iterator[Any]:
+        for epoch in itertools.count(first):
+            is_empty = True
+            for batch in self.rest_of_pass(epoch, skipped if epoch == first else 0):
+                is_empty = False
+                yield batch
+            if is_empty:
+                raise RunError(f"the training loader has given no batch in its pass {epoch}")
+
+    def seek(self, position: int) -> None:
+        """Makes `following` an endless iterator from that batch on."""
+        if self.length:
+            self.following = self._passes(*divmod(position, self.length))
+        else:
+            self.following = itertools.islice(self._passes(0, 0), position, None)
+
+    def close(self) -> None:
+        """Ends the loader's workers, whose forks hold the site's sockets."""
+        self.following = iter(())
+        if self._skipping is not None:
+            vars(getattr(self.loader, "base_dataloader", self.loader)).update(_iterator=None)
+
+
+def place_of(step: int, per_step: int, per_epoch: int) -> tuple[int, int]:
+    """Returns a step's epoch, and its first batch in that. An epoch's last step may be short."""
+    epoch, steps = divmod(step, math.ceil(per_epoch / per_step))
+    return epoch, steps * per_step
+
+
+def for_trainer(
+    loader: Any, site: Site, seed: int, per_step: int, max_steps: int
+) -> tuple[Batches, int]:
+    """Returns the batches for a framework's own loop, and how many make an epoch."""
+    if (order := _pass_for(loader, site, seed)) is None and not site.own_sampler:
+        raise ConfigError(_SAME_EXAMPLES.format(""))
+    batches = Batches(loader, order)
+    if batches.length == 0:
+        raise ConfigError("the training loader has no batch")
+    count = (site.steps_per_epoch or 0) * per_step or batches.length or max_steps * per_step
+    if count <= 0:
+        raise ConfigError("a loader without a length needs max_steps or steps_per_epoch")
+    return batches, count
+
+
+def for_script(loader: Any, site: Site, seed: int, per_step: int, is_cut: bool) -> Any:
+    """Returns a loader that follows steps(). One that does not shuffle may be for evaluation.
+
+    `is_cut` says that the end of a pass ends a step.
+    """
+    if not (order := _pass_for(loader, site, seed)) or not order.shuffle:
+        return loader
+    batches, length = Batches(loader, order), len(order)
+    before: int | None = None  # the step of the last batch
+    epoch = given = 0
+
+    def place() -> tuple[int, int]:
+        step = site.step
+        return place_of(step, per_step, length) if is_cut else divmod(step * per_step, length)
+
+    def iterate(_: Any) -> Iterator[Any]:
+        nonlocal before, epoch, given
+        if not (site.is_training and torch.is_grad_enabled()):  # An evaluation needs a whole pass.
+            step = site.step
+            for batch in batches.rest_of_pass(place()[0], 0):
+                yield batch
+                if site.step != step and length > per_step:  # The script does train on it.
+                    break
+            else:
+                return
+            before = None
+        while True:
+            if has_jumped(before, site.step):
+                epoch, given = place()
+            elif given == length:
+                epoch, given = epoch + 1, 0
+            for batch in batches.rest_of_pass(epoch, given):
+                before, given = site.step, given + 1
+                yield batch
+                if has_jumped(before, site.step):
+                    break
+            else:
+                return
+
+    return stand_in(batches.loader, __iter__=iterate)
+
+
+def warn_of_same_examples(site: Site, loaders: list[Any], how: str) -> None:
+    """One of `loaders` is being trained on."""
+    samplers = [getattr(loader, "batch_sampler", None) for loader in loaders]
+    samplers += [getattr(one, "batch_sampler", None) for one in samplers]
+    is_ours = any(isinstance(one, _Skipping | Sampler) for one in samplers)
+    if loaders and not (is_ours or site.own_sampler) and dist.get_rank() == 0:
+        _warnings.warn(_SAME_EXAMPLES.format(how))

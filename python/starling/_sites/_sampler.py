@@ -1,0 +1,131 @@
+"""Which examples a process reads, as a function of the seed, its site and the step."""
+
+import dataclasses
+import itertools
+from collections.abc import Iterable, Iterator, Sized
+from typing import Any
+
+import numpy
+
+from starling._errors import ConfigError
+from starling._loop._face import Face
+
+
+def check_count(name: str, value: Any, least: int = 1) -> None:
+    if isinstance(value, bool) or not isinstance(value, int | numpy.integer) or value < least:
+        raise ConfigError(f"{name} is a whole number of at least {least}, not {value!r}")
+
+
+def has_jumped(before: int | None, step: int) -> bool:
+    return before is None or step - before not in (0, 1)
+
+
+@dataclasses.dataclass
+class Pass:
+    """A process's batches in its site's pass over all examples. Accelerate reads the fields."""
+
+    examples: int
+    batch_size: int
+    site: int
+    process: int
+    num_processes: int
+    seed: int
+    shuffle: bool
+    drop_last: bool
+    epoch: int = 0
+
+    def set_epoch(self, epoch: int) -> None:
+        self.epoch = epoch
+
+    def __len__(self) -> int:
+        whole, rest = divmod(self.examples, self.batch_size * self.num_processes)
+        return whole + bool(rest and not self.drop_last)
+
+    def __iter__(self) -> Iterator[list[int]]:
+        order = numpy.arange(self.examples)
+        if self.shuffle:  # NumPy keeps this generator's stream, and sites' versions may differ.
+            key = [*divmod(int(self.seed) % 2**64, 2**32), self.epoch]
+            numpy.random.RandomState(key).shuffle(order)
+        # Sites begin at 0, 1/2, 1/4, 3/4 and so on, which spreads them however many will come.
+        bits = f"{self.site:b}"
+        order = numpy.roll(order, -(self.examples * int(bits[::-1], 2) >> len(bits)))
+        size, of_site = self.batch_size, self.batch_size * self.num_processes
+        if self.num_processes > 1:  # All need a last batch.
+            order = numpy.resize(order, len(self) * of_site)
+        for start in range(self.process * size, len(self) * of_site, of_site):
+            yield order[start : start + size].tolist()
+
+
+class Sampler:
+    """An endless `batch_sampler` whose batches follow from the seed, the worker and the step.
+
+        sampler = starling.Sampler(optimizer, dataset, batch_size=8)
+        batches = sampler.follow(DataLoader(dataset, batch_sampler=sampler, num_workers=4))
+        for step in optimizer.steps(total):
+            batch = next(batches)
+
+    Each site or worker passes over all examples, from a place of its own in their common order, and
+    divides them among its processes. There is no state to save or share.
+
+    Args:
+        run: The `starling.Optimizer` or `starling.DataParallel` whose steps count.
+        dataset: Anything with a length.
+        batch_size: That of one process. Sites may differ in it.
+        seed: It is equal in all processes.
+        shuffle: Gives each pass a random order.
+        drop_last: Leaves out a pass's last batch if that is short. Otherwise a worker of several
+            processes fills it with the pass's first examples.
+        batches_per_step: How many a process accumulates in each step.
+    """
+
+    def __init__(
+        self,
+        run: Face,
+        dataset: Sized,
+        batch_size: int,
+        *,
+        seed: int = 0,
+        shuffle: bool = True,
+        drop_last: bool = False,
+        batches_per_step: int = 1,
+    ) -> None:
+        if not isinstance(run, Face) or not isinstance(dataset, Sized):
+            raise ConfigError(
+                "Sampler takes a starling.Optimizer or DataParallel and a dataset with a length, "
+                f"not a {type(run).__name__} and a {type(dataset).__name__}"
+            )
+        check_count("batch_size", batch_size)
+        check_count("batches_per_step", batches_per_step)
+        check_count("seed", seed, least=0)
+        team = run._own.base.session.team
+        place = run.worker, team.position, len(team.own_ranks)
+        self._pass = Pass(len(dataset), batch_size, *place, seed, shuffle, drop_last)
+        self._run, self._per_step = run, batches_per_step
+        if not len(self._pass):
+            raise ConfigError(f"{len(dataset)} examples are too few for a batch in each process")
+
+    def _from_this_step(self) -> Iterator[list[int]]:
+        first, skip = divmod(self._run._own.first.stepper.steps * self._per_step, len(self._pass))
+        passes = (dataclasses.replace(self._pass, epoch=epoch) for epoch in itertools.count(first))
+        return itertools.islice(itertools.chain.from_iterable(passes), skip, None)
+
+    def __iter__(self) -> Iterator[list[int]]:
+        return self._restarting(self._from_this_step)
+
+    def follow(self, loader: Iterable[Any]) -> Iterator[Any]:
+        """Yields the batches of a loader that has this sampler.
+
+        When the site goes on at another step, it drops those that the loader has read ahead.
+        Without `num_workers`, `iter(loader)` does as well.
+        """
+        if getattr(loader, "batch_sampler", None) is not self:
+            raise ConfigError("follow() takes a DataLoader with this sampler as its batch_sampler")
+        return self._restarting(loader.__iter__)
+
+    def _restarting(self, start: Any) -> Iterator[Any]:
+        before = None
+        while True:
+            if has_jumped(before, step := self._run._own.first.stepper.steps):
+                batches = start()
+            before = step
+            yield next(batches)

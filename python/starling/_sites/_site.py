@@ -1,0 +1,63 @@
+"""The options of a framework's adapter with site=, and the model that it has wrapped."""
+
+import os
+from typing import Any
+
+from starling import _engine
+from starling._errors import ConfigError
+from starling._loop._data_parallel import DataParallel
+from starling._loop.engine._stepper import Phase
+from starling._sites._sampler import check_count
+
+
+class Site:
+    """A script may make its loaders and schedulers before or after its model."""
+
+    def __init__(self, folder: Any, own_sampler: bool, steps_per_epoch: int | None) -> None:
+        if not isinstance(folder, str | os.PathLike):
+            raise ConfigError(f"site is a folder that `starling sites` wrote, not {folder!r}")
+        if not isinstance(own_sampler, bool):
+            raise ConfigError(f"own_sampler is True or False, not {own_sampler!r}")
+        if steps_per_epoch is not None:
+            check_count("steps_per_epoch", steps_per_epoch)
+        self.rank = _engine.read_site(os.fsencode(folder))[0]
+        self.own_sampler, self.steps_per_epoch = own_sampler, steps_per_epoch
+        self.model: DataParallel | None = None
+        self._terms: dict[str, Any] = {}
+
+    @classmethod
+    def of(cls, options: dict[str, Any], has_epochs: bool = False) -> "Site | None":
+        """Takes out of `options` those that DataParallel does not know."""
+        own_sampler = options.pop("own_sampler", False)
+        steps_per_epoch = options.pop("steps_per_epoch", None) if has_epochs else None
+        if options.get("site") is not None:
+            return cls(options["site"], own_sampler, steps_per_epoch)
+        if steps_per_epoch is not None:
+            raise ConfigError("steps_per_epoch needs site=")
+        return None
+
+    def attach(self, model: DataParallel) -> None:
+        self.model = model
+        model._own.options.terms.update(self._terms)
+
+    def require_equal(self, what: str, value: Any) -> None:
+        """A site with another value is refused when it tries to join, as differing in `what`."""
+        self._terms[what] = value
+        if self.model is not None:
+            self.attach(self.model)
+
+    def after_load(self) -> None:
+        if self.model is not None:
+            self.model._own.after_checkpoint()
+
+    @property
+    def step(self) -> int:
+        return 0 if self.model is None else self.model._own.first.stepper.steps
+
+    @property
+    def is_training(self) -> bool:
+        """Whether the script is inside steps(), and does not evaluate."""
+        if self.model is None or not (membership := self.model._own.first.session.membership):
+            return False
+        is_averaged = self.model._own.first.stepper.phase is Phase.AVERAGED
+        return membership.departure.is_in_loop and self.model.training and not is_averaged
