@@ -315,7 +315,11 @@ class Decision {
           ", so joining would discard its progress. Start it without the checkpoint to join them, "
           "or all sites under a new run_name to resume from it");
     }
-    if (refusal.empty()) return true;
+    if (const Reporter& leads = reporters_.at(lead); refusal.empty()) {
+      if (!reporter.NeedsLanesOf(leads)) return true;
+      (*entry_.mutable_lanes())[reporter.job] = leads.shards[0]->lanes().count();
+      return false;
+    }
     // Members that answered another job's alarm may have stopped long ago, with settings that
     // nobody has any more. The site applies again, and is refused if they answer that.
     const bool has_asked = page_.alarm->by() == site && page_.alarm->job() == reporter.job;
@@ -494,6 +498,10 @@ class Decision {
       for (const auto& [site, reporter] : reporters_) {
         entry_.mutable_refusal()->insert({reporter.job, entry_.news(0)});
       }
+      return entry_;
+    }
+    if (!entry_.lanes().empty()) {  // Those sites are back in a moment, and all start together.
+      entry_.set_reason(absl::StrCat("the sites take over the lanes of site ", lead));
       return entry_;
     }
     // Where nobody can join later, all try again.

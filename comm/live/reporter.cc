@@ -41,16 +41,26 @@ bool Reporter::Equals(const Reporter& other,
 
 std::string Reporter::Disagreement(const Reporter& lead) const {
   if (shards[0]->greets() != lead.shards[0]->greets()) return "the version of Starling";
-  if (shards.size() != lead.shards.size()) return "the number of processes";
+  if (NeedsLanesOf(lead)) return "";
   std::set<std::string> all;  // One may only follow from another.
-  for (size_t shard = 0; shard < shards.size(); ++shard) {
-    const auto& own = shards[shard]->agreement();
-    for (const auto& [what, value] : lead.shards[shard]->agreement()) {
-      const auto found = own.find(what);
-      if (found == own.end() || found->second != value) all.insert(what);
+  const auto compare = [&all](const live::Report& one, const live::Report& other) {
+    for (const auto& [what, value] : one.agreement()) {
+      const auto found = other.agreement().find(what);
+      if (found == other.agreement().end() || found->second != value) all.insert(what);
     }
+  };
+  for (size_t shard = 0; shard < std::min(shards.size(), lead.shards.size()); ++shard) {
+    compare(*shards[shard], *lead.shards[shard]);
+    compare(*lead.shards[shard], *shards[shard]);
   }
+  if (all.empty() && shards.size() != lead.shards.size()) return "the number of processes";
   return absl::StrJoin(all, " and in ");
+}
+
+bool Reporter::NeedsLanesOf(const Reporter& lead) const {
+  const live::Lanes &own = shards[0]->lanes(), &leads = lead.shards[0]->lanes();
+  return !own.settings().empty() && own.settings() == leads.settings() &&
+         own.count() != leads.count();
 }
 
 bool Reporter::OwesGreeting(const Reporter& other) const {

@@ -27,6 +27,9 @@ struct Reporter {
   // Returns in what this site's settings differ from those of `lead`, or "".
   std::string Disagreement(const Reporter& lead) const;
 
+  // Returns whether it differs from `lead` only in its lanes, which it can change.
+  bool NeedsLanesOf(const Reporter& lead) const;
+
   bool OwesGreeting(const Reporter& other) const;
 
   // Names a port of `other` to which this site cannot connect, or returns "".

@@ -59,11 +59,18 @@ void Roster::OnKeys(const StoreKeys& keys) {
 
 Roster::~Roster() { Stop(); }
 
+void Roster::Abandon(const std::string& why) {
+  const Lock lock(mutex_);
+  Fail(absl::StatusCode::kAborted, why);
+}
+
+std::optional<int> Roster::lanes_of_run() {
+  const Lock lock(mutex_);
+  return lanes_of_run_;
+}
+
 void Roster::Stop() {
-  {
-    const Lock lock(mutex_);
-    Fail(absl::StatusCode::kAborted, "this site has left the run");
-  }
+  Abandon("this site has left the run");
   if (thread_.joinable()) thread_.join();
   store_.reset();
   knocks_.clear();
@@ -284,6 +291,7 @@ void Roster::Freeze(Lock* lock) {
   report.set_run_name(options_.run_name);
   report.set_total(total_);
   report.set_greets(true);
+  *report.mutable_lanes() = options_.lanes;
   has_reported_ = true;
   CloseLink(lock);
   const int64_t number = change();
@@ -425,6 +433,9 @@ void Roster::LeaveOut(const live::Entry& entry) {
       refusal != entry.refusal().end()) {
     Fail(role_ == Role::kMember ? absl::StatusCode::kAborted : absl::StatusCode::kInvalidArgument,
          refusal->second);
+  } else if (entry.lanes().count(options_.name.job) > 0) {
+    lanes_of_run_ = entry.lanes().at(options_.name.job);
+    Fail(absl::StatusCode::kAborted, absl::StrCat("the run has ", *lanes_of_run_, " lanes"));
   } else if (place != entry.place().end() && place->second.job() > options_.name.job &&
              role_ != Role::kApplicant) {
     Fail(absl::StatusCode::kAborted, absl::StrCat("a later job has taken the place of site ", site,

@@ -65,6 +65,8 @@ struct RosterOptions {
   // For a trainer that saves only as a member. If this Wish is held up by the store or by a late
   // site, it decides by itself that it is the only member, and writes to the store no more.
   int wish_to_leave = 0;
+
+  live::Lanes lanes = {};
 };
 
 // Thread-safe, but for what is marked as the training thread's.
@@ -162,7 +164,9 @@ class Roster {
 
   // Hangs up for good.
   void Stop();
-  absl::Status failure();  // why this process is out of the run for good
+  void Abandon(const std::string& why);  // Ends all waits, and waits for nothing.
+  absl::Status failure();                // why this process is out of the run for good
+  std::optional<int> lanes_of_run();     // if that is because it has another count
 
   // All that follows is the training thread's.
 
@@ -242,6 +246,7 @@ class Roster {
   bool has_news_ = false;         // for the roster's own
   absl::StatusCode failure_ = absl::StatusCode::kOk;
   std::string why_failed_, store_trouble_;
+  std::optional<int> lanes_of_run_;
 
   Ledger ledger_;
   bool has_ledger_ = false;

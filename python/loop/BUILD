@@ -62,6 +62,11 @@ starling_library(
 )
 
 starling_library(
+    name = "share_communicator",
+    deps = ["//comm:communicator", "//comm/live:members", "//core:status"],
+)
+
+starling_library(
     name = "site_members",
     deps = [
         ":loop_plan",
@@ -95,6 +100,7 @@ starling_library(
         ":loop_members",
         ":loop_optimizer",
         ":loop_plan",
+        ":share_communicator",
         ":wire_communicator",
         "//core:buffer",
         "//core:state",

@@ -97,6 +97,8 @@ std::shared_ptr<LoopPlan> MakePlan(const py::kwargs& given) {
   method.sites = given["sites"].cast<int>();
   request.deterministic = given["deterministic"].cast<bool>();
   request.offload = given["offload"].cast<std::optional<bool>>();
+  request.saves_gpu_memory = given["saves_gpu_memory"].cast<bool>();
+  request.narrow_vectors = given["narrow_vectors"].cast<bool>();
   request.sharded = given["sharded"].cast<bool>();
   request.one_update = given["one_update"].cast<bool>();
   request.may_send_x = given["may_send_x"].cast<bool>();
@@ -148,16 +150,42 @@ py::dict FactsOf(const LoopPlan& plan) {
   facts["offloads"] = plan.offload && plan.on_gpu;
   facts["takes_tokens"] = plan.facts.takes_tokens;
   facts["takes_norms"] = plan.facts.takes_norms;
+  facts["algorithm"] = plan.config.algorithm().name();
+  facts["compresses"] = plan.compressor != nullptr;
+  facts["overlaps"] = plan.config.mixing().overlap();
+  facts["takes_shards"] = plan.facts.TakesShards();
+  facts["has_outer_step"] = plan.has_outer_step;
+  facts["stays_in_flight"] = plan.stays_in_flight;
+  facts["delay"] = plan.facts.steps_in_flight;
   return facts;
+}
+
+// `siblings` is a starling._comm._siblings.Siblings.
+Replicas ReplicasOf(const LoopPlan& plan, py::handle siblings) {
+  Replicas replicas;
+  if (siblings.is_none()) return replicas;
+  replicas.position = siblings.attr("position").cast<int>();
+  replicas.count = siblings.attr("count").cast<int>();
+  replicas.broadcast = [siblings](Buffer values, int source) {
+    return InPython(
+        [&] { siblings.attr("broadcast")(DeviceFunction("view")(ToPython(values)), source); });
+  };
+  if (!plan.members) return replicas;
+  replicas.any = [siblings](bool* flag) {
+    return InPython([&] { *flag = siblings.attr("any")(*flag).cast<bool>(); });
+  };
+  return replicas;
 }
 
 std::unique_ptr<LoopWorker> StartWorker(const std::shared_ptr<LoopPlan>& plan, int rank,
                                         uintptr_t x, uintptr_t g, py::handle wire,
-                                        py::handle inner_step, py::handle sum_over_shards) {
+                                        py::handle inner_step, py::handle sum_over_shards,
+                                        py::handle replicas) {
   const auto inner = [inner_step](int64_t offset, Buffer values, Buffer gradient) {
     return InPython([&] { inner_step(offset, ToPython(values), ToPython(gradient)); });
   };
   LoopWorker::Peers peers;
+  peers.replicas = ReplicasOf(*plan, replicas);
   if (plan->members) {
     peers.members = wire.cast<LoopMembers*>();
   } else {
@@ -201,6 +229,11 @@ STARLING_BINDINGS(module) {
   py::class_<LoopPlan, std::shared_ptr<LoopPlan>>(module, "LoopPlan")
       .def(py::init(&MakePlan))
       .def("facts", &FactsOf)
+      .def("neighbours", &NeighboursInLoop)
+      .def("mixes_in",
+           [](const LoopPlan& plan, int64_t step) {
+             return step >= 0 && plan.mixing_steps.MixingIn(step).has_value();
+           })
       .def("check_same_method", [](const LoopPlan& plan, const std::string& saved) {
         InEngine([&] { return CheckSameMethod(saved, plan.config); });
       });
@@ -208,7 +241,7 @@ STARLING_BINDINGS(module) {
   // A worker keeps its wire, or its LoopMembers, and its callbacks alive.
   py::class_<LoopWorker>(module, "LoopWorker")
       .def(py::init(&StartWorker), py::keep_alive<1, 6>(), py::keep_alive<1, 7>(),
-           py::keep_alive<1, 8>())
+           py::keep_alive<1, 8>(), py::keep_alive<1, 9>())
       .def("set_tokens", &LoopWorker::SetTokens)
       .def("mixes", &LoopWorker::mixes)
       .def("steps", &LoopWorker::steps)
@@ -224,6 +257,8 @@ STARLING_BINDINGS(module) {
       .def("bucket_ready", Unlocked(&LoopWorker::BucketReady))
       .def("end_step", Unlocked(&LoopWorker::EndStep))
       .def("deferred_update", Unlocked(&LoopWorker::DeferredUpdate))
+      .def("local_step", Unlocked(&LoopWorker::LocalStep))
+      .def("restart_optimizer", Unlocked(&LoopWorker::RestartOptimizer))
       .def("quiesce", Unlocked(&LoopWorker::Quiesce))
       .def("visit_state",
            [](LoopWorker& worker, py::handle visit) {

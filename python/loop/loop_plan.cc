@@ -109,10 +109,14 @@ void LayOut(const LoopRequest& request, LoopPlan* plan) {
     tensors[t].decay = DecaysByDefault(tensors[t].shape);
   }
   plan->layout = MakeLayout(std::move(tensors), INT64_MAX, SizeOf(plan->dtype));
-  if (request.one_update && !plan->defers_update) return;
   const Train& train = plan->config.train();
   int64_t bytes = BucketBytes(train, plan->layout, plan->dtype);
   if (!train.has_bucket_mb()) bytes = std::max(bytes, kSmallestBucketBytes);
+  if (request.saves_gpu_memory) {
+    plan->device_piece =
+        std::min(std::max<int64_t>(bytes / SizeOf(plan->dtype), kTensorPadding), plan->layout.size);
+  }
+  if (request.one_update && !plan->defers_update) return;
   plan->layout = MakeLayout(plan->layout.tensors, bytes, SizeOf(plan->dtype));
 }
 
@@ -156,6 +160,18 @@ std::vector<std::vector<int>> SubgroupsOf(const Topology* topology) {
   return {groups.begin(), groups.end()};
 }
 
+absl::Status Classify(LoopPlan* plan) {
+  const Experiment& config = plan->config;
+  ASSIGN_OR_RETURN(const auto algorithm, MakePlugin<Algorithm>(config.algorithm(), {}, {}));
+  const std::string& name = config.algorithm().name();
+  plan->has_outer_step =
+      name == "diloco" || (name == "local_sgd" && algorithm->catch_up() != nullptr);
+  const AlgorithmFacts::Exchange& exchange = plan->facts.exchange;
+  plan->stays_in_flight = plan->facts.steps_in_flight > 0 || config.mixing().staleness() > 0 ||
+                          (exchange.steps_later > 0 && exchange.needed == Moment::kStepEnd);
+  return absl::OkStatus();
+}
+
 absl::Status Fill(const LoopRequest& request, LoopPlan* plan) {
   ASSIGN_OR_RETURN(const LoopMethod method, ReadMethod(request.method));
   const Experiment& config = method.config;
@@ -197,6 +213,9 @@ absl::Status Fill(const LoopRequest& request, LoopPlan* plan) {
     }
   }
   if (!plan->members) plan->subgroups = SubgroupsOf(plan->topology.get());
+  RETURN_IF_ERROR(Classify(plan));
+  const DType narrow = config.mixing().precision() == Mixing::F16 ? DType::kF16 : DType::kBF16;
+  plan->vector_type = request.narrow_vectors ? narrow : plan->dtype;
   LayOut(request, plan);
   if (std::string note = optimizer->Note(plan->layout); !note.empty()) {
     plan->notes.push_back(std::move(note));
@@ -209,6 +228,25 @@ absl::Status Fill(const LoopRequest& request, LoopPlan* plan) {
 }
 
 }  // namespace
+
+std::vector<int> NeighboursInLoop(const LoopPlan& plan, int worker) {
+  if (plan.topology == nullptr || !plan.facts.needs_topology) return {};
+  const int workers = plan.topology->size();
+  std::set<int> all;
+  if (plan.topology->facts().period == 0) {
+    for (int other = 0; other < workers; ++other) all.insert(other);
+  } else {
+    for (const MixingRound& round : PeriodOf(*plan.topology)) {
+      const auto size = static_cast<int>(round.group(worker).size());
+      const bool sums = size == workers || (size > 0 && !plan.subgroups.empty());
+      if (sums && plan.compressor == nullptr) continue;
+      for (const Edge& edge : round.in(worker)) all.insert(edge.from);
+      for (const Edge& edge : round.out(worker)) all.insert(edge.to);
+    }
+  }
+  all.erase(worker);
+  return {all.begin(), all.end()};
+}
 
 absl::StatusOr<std::shared_ptr<LoopPlan>> MakeLoopPlan(const LoopRequest& request) {
   auto plan = std::make_shared<LoopPlan>();

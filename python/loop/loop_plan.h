@@ -35,6 +35,9 @@ struct LoopRequest {
   // Whether outer steps keep their state on the host. By default they do if members change.
   std::optional<bool> offload;
   bool deterministic = false;
+
+  bool saves_gpu_memory = false;  // All workers are on GPUs, and may work piece by piece.
+  bool narrow_vectors = false;    // x and g have the type of mixing.precision.
 };
 
 struct LoopPlan : MixingPlan {
@@ -58,7 +61,18 @@ struct LoopPlan : MixingPlan {
 
   // The subgroups that all-reduce and deserve a process group of their own.
   std::vector<std::vector<int>> subgroups;
+
+  DType vector_type = DType::kF32;  // of x and g
+  int64_t device_piece = 0;         // as in MixingOptions
+
+  // It is of the DiLoCo family: the update comes first, the rest needs no gradient and happens only
+  // around a mixing, and all of its vectors are laid out as x is.
+  bool has_outer_step = false;
+  bool stays_in_flight = false;  // An exchange is meant to outlast its step.
 };
+
+// Returns those with whom `worker` ever exchanges messages by the topology, beside sums.
+std::vector<int> NeighboursInLoop(const LoopPlan& plan, int worker);
 
 // All errors are INVALID_ARGUMENT.
 absl::StatusOr<std::shared_ptr<LoopPlan>> MakeLoopPlan(const LoopRequest& request);

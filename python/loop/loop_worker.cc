@@ -34,21 +34,26 @@ absl::StatusOr<std::unique_ptr<LoopWorker>> LoopWorker::Start(
   auto worker = absl::WrapUnique(new LoopWorker(plan));
   const Place place = plan->on_gpu ? Place::kDevice : Place::kHost;
   LoopMembers* const members = peers.members;
-  if (members != nullptr) {
-    worker->comm_ = std::make_unique<MemberCommunicator>(rank, plan->config.workers(), place,
-                                                         members->members());
+  if (plan->members) {
+    worker->comm_ = std::make_unique<MemberCommunicator>(
+        rank, plan->config.workers(), place, members == nullptr ? nullptr : members->members());
   } else {
     worker->wire_ = std::move(peers.wire);
     worker->comm_ = std::make_unique<WireCommunicator>(rank, *plan, worker->wire_.get());
   }
-  ASSIGN_OR_RETURN(Engine::Parts parts, EnginePartsOf(*plan, worker->comm_.get(), &plan->layout));
+  Communicator* comm = worker->comm_.get();
+  if (peers.replicas.count > 1) {
+    worker->shares_ = std::make_unique<ShareCommunicator>(comm, std::move(peers.replicas));
+    comm = worker->shares_.get();
+  }
+  ASSIGN_OR_RETURN(Engine::Parts parts, EnginePartsOf(*plan, comm, &plan->layout));
   parts.worker.sum_over_shards = std::move(peers.sum_over_shards);
   parts.worker.outcome = &worker->outcome_;
   parts.worker.log = [logged = &worker->logged_](absl::string_view name, double value) {
     (*logged)[std::string(name)] = value;
   };
+  parts.worker.is_live = plan->members.has_value();
   if (members != nullptr) {
-    parts.worker.is_live = true;
     parts.worker.on_outer_step = [members, algorithm = parts.algorithm.get()] {
       return members->elastic()->OnOuterStep(algorithm);
     };
@@ -57,8 +62,9 @@ absl::StatusOr<std::unique_ptr<LoopWorker>> LoopWorker::Start(
   parts.worker.mixing.encodes_on_device = plan->encodes_on_gpu;
   parts.worker.mixing.kernels = plan->kernels.get();
   parts.worker.mixing.may_send_x = plan->may_send_x;
-  parts.x = {x, plan->layout.size, plan->dtype, place};
-  parts.g = {g, plan->layout.size, plan->dtype, place};
+  parts.worker.mixing.device_piece = plan->device_piece;
+  parts.x = {x, plan->layout.size, plan->vector_type, place};
+  parts.g = {g, plan->layout.size, plan->vector_type, place};
   auto optimizer =
       std::make_unique<LoopOptimizer>(plan.get(), std::move(parts.optimizer), std::move(inner));
   optimizer->set_lrs(plan->lrs);
@@ -118,6 +124,16 @@ absl::Status LoopWorker::EndStep() {
 absl::Status LoopWorker::DeferredUpdate() {
   ++steps_;
   return optimizer_->Apply({0, engine_->x(), engine_->g(), {}, {}, lr_});
+}
+
+absl::Status LoopWorker::LocalStep() {
+  optimizer_->BeginStep();
+  earlier_lr_max_ = lr_max();
+  return DeferredUpdate();
+}
+
+absl::Status LoopWorker::RestartOptimizer() {
+  return optimizer_->Start(plan_->layout, plan_->dtype, engine_->x().place);
 }
 
 absl::Status LoopWorker::VisitState(StateVisitor* visitor) {

@@ -22,6 +22,7 @@
 #include "python/loop/loop_members.h"
 #include "python/loop/loop_optimizer.h"
 #include "python/loop/loop_plan.h"
+#include "python/loop/share_communicator.h"
 #include "python/loop/wire_communicator.h"
 
 namespace starling {
@@ -29,11 +30,13 @@ namespace starling {
 class LoopWorker {
  public:
   struct Peers {
-    // One of these two carries the messages. `members` is not owned.
+    // One of these two carries the messages. Without either, the worker makes only LocalSteps.
+    // `members` is not owned.
     std::unique_ptr<Wire> wire;
     LoopMembers* members = nullptr;
 
     std::function<absl::Status(double* squares, double* tokens)> sum_over_shards;  // as in Worker
+    Replicas replicas;
   };
 
   // `x` and `g` are the caller's, and have the plan's layout, type and place.
@@ -54,6 +57,10 @@ class LoopWorker {
 
   // Updates x by g, if the plan defers that. Until then the step may be made again.
   absl::Status DeferredUpdate();
+
+  // Makes a whole step of the optimizer alone, and leaves the algorithm's state as it is.
+  absl::Status LocalStep();
+  absl::Status RestartOptimizer();
 
   // These may also be called after BeginStep, before the first bucket. What that has started is in
   // the state in which `starling train` leaves an exchange that it starts a step ahead.
@@ -80,6 +87,7 @@ class LoopWorker {
   const std::shared_ptr<const LoopPlan> plan_;
   std::unique_ptr<Wire> wire_;
   std::unique_ptr<Communicator> comm_;
+  std::unique_ptr<Communicator> shares_;  // in front of `comm_`, or null
   AverageOutcome outcome_;
   std::map<std::string, double> logged_;
   std::unique_ptr<Engine> engine_;

@@ -111,6 +111,8 @@ std::unique_ptr<LoopMembers> OpenSite(const std::shared_ptr<LoopPlan>& plan, int
   request.agreement = given["agreement"].cast<std::map<std::string, std::string>>();
   request.details = given["details"].cast<std::vector<std::string>>();
   request.run_name = given["run_name"].cast<std::string>();
+  request.lanes.set_count(given["lanes"].cast<int>());
+  request.lanes.set_settings(given["settings"].cast<std::string>());
   const auto python = std::make_shared<PythonDeparture>(departure);
   request.tell = [python](const std::string& text) {
     python->Call([&](py::handle self) { self.attr("tell")(text); }).IgnoreError();
@@ -199,6 +201,8 @@ STARLING_BINDINGS(module) {
            })
       .def("has_parted",
            [](Roster& roster) { return roster.origin().parting() != live::Origin::WITH_RUN; })
+      .def("lanes_of_run", &Roster::lanes_of_run)
+      .def("abandon", &Roster::Abandon)
       .def("set_total", &Roster::SetTotal)
       .def("stop_all", [](Roster& roster) { roster.Wish(1); })
       .def("do_all_stop", &Roster::IsAnyWishApplied)

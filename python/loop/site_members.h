@@ -31,6 +31,7 @@ struct SiteRequest {
   std::function<absl::Status()> interruption;
   std::function<bool()> wants_to_leave;
   std::string run_name;
+  live::Lanes lanes;
 };
 
 // Waits for no other site. Returns INVALID_ARGUMENT if the folder does not fit the plan.

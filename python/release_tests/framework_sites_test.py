@@ -25,8 +25,8 @@ from transformers import AutoModelForCausalLM, GPT2Config, GPT2LMHeadModel
 from trl import SFTConfig, SFTTrainer
 
 SCRIPT = pathlib.Path(__file__).resolve().parents[2] / "docs/own_loop/fine_tune_sites.py"
-PROCESSES = 2, 2  # of two sites
-PROCESSES_IN_STORY = 2, 2, 2
+PROCESSES = 1, 2  # of two sites
+PROCESSES_IN_STORY = 1, 2, 1
 TRAINERS = "trainer", "lightning"
 FRAMEWORKS = *TRAINERS, "accelerate", "fabric"
 PAUSE = 0.03  # in each step of a site that trains until something happens

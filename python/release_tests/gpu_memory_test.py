@@ -21,8 +21,9 @@ import torch
 import torch.distributed as dist
 import torch.distributed.checkpoint as dcp
 import workers
+from starling import _torch_internals
 from starling._comm import _team, _wire
-from starling._gpu import _compressors, _device, _pieces
+from starling._gpu import _compressors, _device, _peaks, _pieces
 from starling._loop.model._parameters import checksum
 from torch import nn
 from torch.distributed.checkpoint.state_dict import get_state_dict, set_state_dict
@@ -37,17 +38,27 @@ _compressors._SLAB //= SCALE
 _wire._PIECE_BYTES //= SCALE
 _pieces._ENTRIES = _device._CHUNK
 PIECES = 0.25  # A copy of the largest tensor in bfloat16 would take 0.5.
+TYPES = torch.float32, torch.bfloat16
+
+
+class Layer(nn.Module):
+    def __init__(self, weight):
+        super().__init__()
+        self.weight = nn.Parameter(weight)
+
+    def forward(self, before):
+        return before + (self.weight * (dist.get_rank() - 0.3)).sum()
 
 
 class Net(nn.Module):
     def __init__(self, dtype):
         super().__init__()
         shapes = [(2048, 128), *[(256, 256)] * 12]
-        self.tensors = nn.ParameterList(torch.randn(shape, dtype=dtype) for shape in shapes)
+        self.layers = nn.ModuleList(Layer(torch.randn(shape, dtype=dtype)) for shape in shapes)
         self.cuda()
 
     def forward(self):
-        return sum((tensor * (dist.get_rank() - 0.3)).sum() for tensor in self.tensors)
+        return functools.reduce(lambda total, layer: layer(total), self.layers, 0)
 
 
 def requested(which):
@@ -59,9 +70,11 @@ class Run:
         warnings.simplefilter("ignore")
         os.environ["LOCAL_WORLD_SIZE"] = "1"  # A resume on a graph must keep this number.
         net, settings = Net(dtype), {"train.bucket_mb": 25 / SCALE}
-        if "group" in options:
-            fully_shard(net, mesh=options["group"])
-        if method == "DDP":
+        for module in [*net.layers, net] if "group" in options else ():
+            fully_shard(module, mesh=options["group"])
+        if method == "DDP" and "group" in options:
+            self.model = net
+        elif method == "DDP":
             self.model = nn.parallel.DistributedDataParallel(
                 net, bucket_cap_mb=25 / SCALE, gradient_as_bucket_view=True
             )
@@ -98,11 +111,14 @@ class MemoryTest(unittest.TestCase):
     def check(self, method, dtype, budget, **options):
         name = " ".join([method, str(dtype), *options])
         with self.within(name, budget):
-            (run := Run(method, dtype, **options)).train(5)
+            (run := Run(method, dtype, **options)).train(1)
+            after_first_step = requested("current")
+            run.train(4)
         if dist.get_rank() == 0:
             print(f"{name}: {requested('peak'):.1f} bytes per parameter", flush=True)
         if method == "DDP":
             return
+        self.assertAlmostEqual(requested("current"), after_first_step, delta=0.01)
         with self.within(f"{name}: averaged()"), run.model.averaged():
             run.optimizer.state_dict()
         with self.within(f"{name}: saving"):
@@ -113,21 +129,52 @@ class MemoryTest(unittest.TestCase):
             run.train(2)
 
     def test_only_training_makes_the_peak(self):
-        rows = [
-            ("DDP", {}, 17, 8.5),
-            ("allreduce", {}, 17, 14),
-            ("gossip", {}, 20, 20),
-            ("diloco", {}, 28, 24),
-            ("diloco", {"offload": True}, 20, 16),
-        ]
-        for method, options, *budgets in rows:
-            for dtype, budget in zip((torch.float32, torch.bfloat16), budgets, strict=True):
+        for row, budgets in _peaks.PEAKS.items():
+            for dtype, budget in zip(TYPES, budgets, strict=True):
+                method, options = row.split()[0], {"offload": True} if "offload" in row else {}
                 workers.run(2, functools.partial(self.check, method, dtype, budget, **options))
 
-    @on(4)
-    def test_the_same_holds_for_shards(self):
-        mesh = init_device_mesh("cuda", (2, 2), mesh_dim_names=("workers", "shards"))["shards"]
-        self.check("diloco", torch.bfloat16, 13.5, group=mesh)
+    def test_compression_adds_temporaries_of_one_tensor(self):
+        for budget, options in (8 + 8 + 2, {}), (8 + 1, {"offload": True}):
+            arguments = "sparseloco", torch.bfloat16, budget + PIECES
+            workers.run(2, functools.partial(self.check, *arguments, **options))
+
+    def test_shards_add_their_share_to_what_fsdp2_needs(self):
+        def check(method, dtype, added, **options):
+            mesh = init_device_mesh("cuda", (2, 2), mesh_dim_names=("all", "shards"))["shards"]
+            self.check(method, dtype, 2.45 * dtype.itemsize + added, group=mesh, **options)
+
+        for dtype in TYPES:
+            bucket = 0.3 * dtype.itemsize  # FSDP2 has reduced it, and it is not yet in g.
+            for method, added in ("DDP", 0), ("allreduce", bucket), ("diloco", 4), ("gossip", 4):
+                workers.run(4, functools.partial(check, method, dtype, added))
+            workers.run(4, functools.partial(check, "diloco", dtype, 0, offload=True))
+
+    @on(2)
+    def test_all_wrappers_and_optimizers_share_two_groups(self):
+        before = len(_torch_internals.process_groups())
+        runs = [Run(method) for method in ("diloco", "gossip", "allreduce")]
+        while runs:
+            for run in runs * 2:
+                run.train(1)
+            self.assertEqual(len(_torch_internals.process_groups()), before + 2)
+            runs.pop(0).model.close()
+        self.assertEqual(len(_torch_internals.process_groups()), before)
+
+    @on(3)
+    def test_the_first_step_connects_the_neighbours(self):
+        for method in "noloco", "sparseloco":
+            (run := Run(method)).train(1)
+            with mock.patch.object(_wire.Wire, "_await_contact", side_effect=AssertionError):
+                run.train(3)
+            self.assertGreater(run.model.bytes_sent, 0)
+
+    @on(2)
+    def test_a_state_that_does_not_fit_fails_in_the_first_step_and_names_offload(self):
+        run, full = Run("diloco"), torch.OutOfMemoryError("CUDA out of memory.")
+        with mock.patch.object(_device, "allocate", side_effect=full):
+            with self.assertRaisesRegex(type(full), "^CUDA out of memory.\n.*offload=True"):
+                run.train(1)
 
     def test_a_resume_with_more_workers_needs_no_more_than_training(self):
         def save(method, folder):

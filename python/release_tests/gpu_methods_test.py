@@ -101,6 +101,13 @@ class RecipesTest(unittest.TestCase):
             models = net(dtype=torch.bfloat16).cpu(), net(dtype=torch.bfloat16)
             assert_same(*(trained(m, "DataParallel", name, deterministic=True) for m in models), 0)
 
+    @on(2)
+    def test_16_bit_weights_in_place_give_the_result_of_copies(self):
+        for name in "allreduce", "local_sgd", "gossip", "edit", "eager_diloco", "streaming_diloco":
+            both = [net(dtype=torch.bfloat16) for _ in range(2)]
+            ends = [trained(m, "Optimizer", name, deterministic=m is both[0]) for m in both]
+            assert_same(*ends, 0)
+
 
 class HabitsTest(unittest.TestCase):
     @on(2)
@@ -190,6 +197,7 @@ class ScriptsTest(unittest.TestCase):
         report = json.loads(pathlib.Path(self.folder, "starling-gpu-report.json").read_text())
         self.assertTrue(report["passed"])
         self.assertRegex(text, r"methods/demo +ok .*\n(.*\n)+Passed")
+        self.assertRegex(text, r"diloco with offload=True +16 +8\n")
         others = {name[8:] for name, one in report["methods"].items() if one["status"] != "ok"}
         self.assertEqual(
             others, NOT_FOR_A_LOOP | {"cd_adam", "gossip_accum_adam"}

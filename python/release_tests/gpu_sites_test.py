@@ -7,9 +7,13 @@ import gpus  # noqa: F401
 
 # isort: split
 import faces
+import torch
+import torch.distributed as dist
+import unequal_sites
 import workers
 from site_story import Story, check_survivors
 from starling._gpu import _compressors
+from torch.distributed.device_mesh import init_device_mesh
 
 
 class GpuSitesTest(unittest.TestCase):
@@ -19,6 +23,27 @@ class GpuSitesTest(unittest.TestCase):
         live = story.live()
         check_survivors(live, faces.EVERY)
         story.check_replay(live)
+
+    def test_unequal_sites_equal_plain_pytorch(self):
+        shapes = [(2, "DDP"), (1, "DDP"), (3, "FSDP2")]
+        unequal_sites.Run(shapes).check_against_plain_pytorch((3, "DDP"))
+        compressed = unequal_sites.Run(shapes[:2], "sparseloco", options={"offload": False})
+        unequal_sites.check_equal(compressed.with_return((2, "FSDP2")))
+
+    @workers.on(4)
+    def test_one_process_saves_while_the_lanes_of_the_others_are_in_flight(self):
+        pair, states = init_device_mesh("cuda", (2, 2), mesh_dim_names=("all", "pair"))["pair"], []
+        for lanes in None, "whole":
+            settings = {"mixing.every_steps": faces.EVERY, "algorithm.config.delay": 1}
+            loop = faces.started("DataParallel", "diloco", group=pair, set=settings, lanes=lanes)
+            workers.train(loop.model, loop.optimizer)
+            if dist.get_rank() == 0:
+                saved = loop.optimizer.state_dict()["param_groups"][0]["starling"]
+                states.append(saved["shard 0 of 1"]["shared"]["engine"])
+            dist.barrier()
+            loop.face.close()
+        if states:
+            torch.testing.assert_close(*states, rtol=0, atol=0)
 
     def test_all_reduce_and_gossip_survive(self):
         check_survivors(Story("DataParallel", "allreduce").live(), 1)

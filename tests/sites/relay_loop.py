@@ -8,10 +8,11 @@ import starling
 import torch
 import torch.distributed as dist
 
-PROCESSES = 2
+PROCESSES = int(sys.argv[1])
 
 
 def train(rank: int) -> None:
+    os.environ["GROUP_RANK"] = str(rank)  # Through a relay, further nodes need no name.
     dist.init_process_group("gloo", "file:///run/tmp/group", rank=rank, world_size=PROCESSES)
     torch.manual_seed(0)
     model = torch.nn.parallel.DistributedDataParallel(torch.nn.Linear(512, 256))

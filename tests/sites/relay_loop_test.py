@@ -13,6 +13,8 @@ from pathlib import Path
 from tests.netcluster import lab, sites
 
 SCRIPT = str(Path(__file__).absolute().with_name("relay_loop.py"))
+PROCESSES = 2, 1, 3, 2  # by node
+MODEL_BYTES = 4 * 513 * 256
 
 
 class RelayLoopTest(unittest.TestCase):
@@ -27,7 +29,7 @@ class RelayLoopTest(unittest.TestCase):
 
     def start(self, node, name):
         shutil.copytree(self.folders / name, Path(self.net.disk(node), "site"))
-        self.jobs[node] = self.net.start(node, [sys.executable, SCRIPT])
+        self.jobs[node] = self.net.start(node, [sys.executable, SCRIPT, str(PROCESSES[node])])
 
     def logs(self):
         return "".join(f"\n--- node {node}\n{self.net.log(node)[-2500:]}" for node in range(4))
@@ -44,12 +46,26 @@ class RelayLoopTest(unittest.TestCase):
 
         self.assertTrue(sites.wait_until(agree, 200), self.logs())
 
+    def progress(self, least):
+        """Returns the outer steps so far, and the bytes that have left the first two nodes."""
+
+        def outer_steps():
+            return self.net.log(0).count("\nstep ")
+
+        self.assertTrue(sites.wait_until(lambda: outer_steps() >= least, 200), self.logs())
+        return outer_steps(), [self.net.sent(node) for node in range(2)]
+
     def test_sites_outlive_sshd_join_and_return_from_another_node(self):
         net = self.net
         self.write_folders("--relay=" + lab.RELAY, "a", "b")
         self.start(0, "a")
         self.start(1, "b")
         self.await_one_model()
+
+        steps, sent = self.progress(0)
+        later, in_all = self.progress(steps + 10)
+        for before, after in zip(sent, in_all, strict=True):
+            self.assertAlmostEqual((after - before) / (later - steps) / MODEL_BYTES, 1, delta=0.25)
 
         net.restart_sshd()
         self.await_one_model()

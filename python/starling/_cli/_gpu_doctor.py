@@ -23,6 +23,7 @@ from torch import nn
 
 from starling import _engine
 from starling._errors import ConfigError, Error
+from starling._gpu import _peaks
 from starling._loop._optimizer import Optimizer
 
 _STEPS, _EVERY_STEPS, _TIMED_STEPS = 6, 3, 6
@@ -177,6 +178,7 @@ def _examine(report: _Report, recipes: list[str], device: torch.device, say: Any
     """`say` prints a line, and writes the report, so that a crash leaves it behind."""
     report["machine"] = machine = _machine(device)
     say(f"{machine['processes']} x {machine['gpu']}, torch {machine['torch']}")
+    say(f"\n{_peaks.table()}\n")
     model, ddp_seconds = _timed_model(device)
     size = sum(parameter.numel() for parameter in model.parameters())
     report.update(timed_parameters=size, ddp_step_seconds=ddp_seconds, methods={})

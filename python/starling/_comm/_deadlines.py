@@ -9,18 +9,21 @@ import collections
 import sys
 import threading
 import time
+import weakref
 from collections.abc import Callable
 from typing import Any, NamedTuple
 
 import torch
 
 from starling import _torch_internals
-from starling._comm._watchdog import Progress, Wait
+from starling._comm._watchdog import Progress, Wait, with_patience
 from starling._errors import RunError
 
 _TICK_SECONDS = 0.05
 _POLL_SECONDS = 0.0005  # while the host itself waits
 _UNHEARD_SECONDS = 10.0
+
+aborted: "weakref.WeakSet[Any]" = weakref.WeakSet()  # process groups, which wires may share
 
 
 class _Entry(NamedTuple):
@@ -46,6 +49,7 @@ class Deadlines:
         self.has_left_garbage = False  # which the stream has gone on to compute with
         self._entries: collections.deque[_Entry] = collections.deque()
         self._blocked: _Entry | None = None
+        self._key_of_garbage = progress.key(f"garbage/{progress.team.worker}")
         self._last_end = 0.0
         self._failure = ""
         self._lock = threading.Lock()  # for taking entries out; the training thread only appends
@@ -54,7 +58,13 @@ class Deadlines:
         self._thread.start()
 
     def include(self, group: Any) -> None:
-        self._groups.append(group)
+        if group not in self._groups:
+            self._groups.append(group)
+
+    def before_post(self) -> None:
+        if aborted and any(group in aborted for group in self._groups):
+            self.abort()
+        self.check()
 
     def follow(self, work: Any, wait: Wait) -> None:
         """Makes the current stream wait for `work`."""
@@ -86,14 +96,28 @@ class Deadlines:
             time.sleep(_POLL_SECONDS)
         self.check()
 
+    def check_siblings(self) -> None:
+        """Raises if another process of this worker may have handed on what never arrived."""
+        self._runtime.current_stream(self._device).synchronize()
+        counts: list[int] = []
+        with_patience(lambda: counts.append(self._progress.store.add(self._key_of_garbage, 0)))
+        if any(counts):
+            self.abort()
+            self.has_left_garbage = True
+            raise RunError("an exchange of another process of this worker has failed")
+
     def abort(self) -> None:
         is_waiting = self._oldest() is not None
         with self._lock:
             if self.has_aborted:
                 return
             self.has_aborted, self.has_left_garbage = True, is_waiting
+        groups = [group for group in self._groups if group not in aborted]
+        aborted.update(groups)
+        if is_waiting and self._progress.team.lanes[1:]:
+            with_patience(lambda: self._progress.store.add(self._key_of_garbage, 1))
         # At the same time, because NCCL's abort of one communicator may wait for another's kernel.
-        threads = [threading.Thread(target=group.abort, daemon=True) for group in self._groups]
+        threads = [threading.Thread(target=group.abort, daemon=True) for group in groups]
         for thread in threads:
             thread.start()
         for thread in threads:
@@ -106,7 +130,10 @@ class Deadlines:
         self._groups = []
 
     def _backend_has_failed(self) -> bool:
-        return any(_torch_internals.has_failed(group, self._device) for group in self._groups)
+        return any(
+            group in aborted or _torch_internals.has_failed(group, self._device)
+            for group in self._groups
+        )
 
     def _oldest(self) -> _Entry | None:
         """Returns the first wait of the stream that has not ended well."""

@@ -26,6 +26,19 @@ class Lane(abc.ABC):
         """Whether the GPU has computed with values that never arrived."""
         return False
 
+    @property
+    def may_post_early(self) -> bool:
+        """False if the messages of several methods could get into different orders."""
+        return True
+
+    def warm_up(self, peers: list[int], size: int) -> None:
+        """Makes the connections that all-reduces of `size` bytes and messages to `peers` need."""
+        return None
+
+    def check_siblings(self) -> None:
+        """Follows `settle` where the worker's other processes hand on what they receive."""
+        return None
+
     @abc.abstractmethod
     def settle(self) -> None:
         """Raises unless all values that were waited for have arrived."""

@@ -137,14 +137,22 @@ class Team:
             _own_groups.add(group)
         return group
 
+    def new_name(self) -> str:
+        """Returns a key for torch's store. All processes of the team call it."""
+        self._made += 1
+        return f"starling/{self.token}/worker {self.worker}/{self._made}"
+
     def name(self, worker: int) -> str:
         """Returns what messages call the process of `worker` in this lane."""
         rank = self.lane[worker]
         return f"worker {worker}" + (f" (rank {rank})" if rank != worker or self.lanes[1:] else "")
 
+    def gather(self, make: Callable[[], _T]) -> list[_T]:
+        return gather(make, self._device, self._among)
+
     def agree(self, describe: Callable[[], dict[str, Any]]) -> None:
         """Raises in all processes unless `describe` returns the same in those of each lane."""
-        answers = dict(zip(self.ranks, gather(describe, self._device, self._among), strict=True))
+        answers = dict(zip(self.ranks, self.gather(describe), strict=True))
         for lane in self.lanes:
             for worker, rank in enumerate(lane):
                 for what, value in answers[rank].items():

@@ -16,6 +16,7 @@ import torch.distributed as dist
 
 from starling._comm import _roll_call, _timeline, _watchdog
 from starling._comm._deadlines import Deadlines
+from starling._comm._group_pool import Lease
 from starling._comm._lane import Lane
 from starling._comm._team import Team
 from starling._errors import RunError
@@ -65,7 +66,9 @@ class Wire(Lane):
         timeout: float,
         deterministic: bool,
         in_pieces: bool,
+        stays_in_flight: bool = False,
     ) -> None:
+        self._stays_in_flight = stays_in_flight
         self._team, self._timeout, self._deterministic = team, timeout, deterministic
         default = str(dist.get_backend())
         self._is_gloo = default != "mpi" and (
@@ -91,7 +94,9 @@ class Wire(Lane):
         def connect(members: Sequence[int]) -> Any:
             with without_nccl_watchdog() if self._deadlines else contextlib.nullcontext():
                 group = team.new_group(members, limit, backend)
-            if self._deadlines and team.worker in members:
+            if team.worker not in members:
+                return None
+            if self._deadlines:
                 # NCCL wants all members in a group's first call, and cannot abort that.
                 self._deadlines.include(group)
                 others = [worker for worker in members if worker != team.worker]
@@ -101,17 +106,40 @@ class Wire(Lane):
         # Groups of our own keep the user's collectives out of the order of our messages.
         everyone = tuple(range(team.workers))
         self._groups: dict[tuple[int, ...], Any] = {}
+        self._lease = lease = Lease(team, self.progress, shares=self._deadlines is not None)
         try:
             with _device.current(self._device):
-                self._side = connect(everyone)  # for what happens between steps
+                self._side = lease.take("between steps", lambda: connect(everyone))
                 for members in [everyone, *map(tuple, subgroups)]:
-                    group = connect(members)
-                    if team.worker in members:
+                    group = lease.take(members, functools.partial(connect, members))
+                    if group is not None:
                         self._groups[members] = group
             self._main = self._groups[everyone]
         except RuntimeError as error:
             raise RunError(f"the workers could not connect: {error}") from error
+        if self._deadlines:
+            for _, group in self._all_groups():
+                self._deadlines.include(group)
         _watchdog.watch(self.progress)
+
+    @property
+    def may_post_early(self) -> bool:
+        return self._lease.steps_alone
+
+    def warm_up(self, peers: list[int], size: int) -> None:
+        # NCCL allocates outside torch's cache, which may have taken all memory by the first mixing.
+        if self._deadlines is None or not self._others:
+            return
+        values = torch.zeros(max(min(size, _PIECE_BYTES) // 4, len(peers) + 1), device=self._device)
+        for members, group in self._all_groups():
+            others = [worker for worker in members if worker != self._team.worker]
+            self.wait(self._collective(group.allreduce, values, others))
+        own, *theirs = values[: len(peers) + 1].split(1)
+        self.wait(self._exchange([(to, own) for to in peers], [*zip(peers, theirs, strict=True)]))
+
+    def check_siblings(self) -> None:
+        if self._deadlines is not None:
+            self._deadlines.check_siblings()
 
     @property
     def orders_streams(self) -> bool:
@@ -131,7 +159,7 @@ class Wire(Lane):
 
     def _start(self, workers: Sequence[int], start: Any, *arguments: Any) -> Any:
         if self._deadlines is not None:
-            self._deadlines.check()
+            self._deadlines.before_post()
         try:
             return start(*arguments)
         except RuntimeError as error:
@@ -161,12 +189,18 @@ class Wire(Lane):
         receives: list[tuple[int, _device.Buffer]],
     ) -> int:
         """Starts to send and receive, and returns a ticket for `wait`."""
+        both = ([(w, _device.view(buffer)) for w, buffer in some] for some in (sends, receives))
+        return self._exchange(*both)
+
+    def _exchange(
+        self, sends: list[tuple[int, torch.Tensor]], receives: list[tuple[int, torch.Tensor]]
+    ) -> int:
         exchange = _Exchange([], [], [])
         batches: dict[int, list[tuple[int, Any]]] = collections.defaultdict(list)
         for function, messages in (dist.irecv, receives), (dist.isend, sends):
             offsets: collections.Counter[int] = collections.Counter()  # by worker
-            for worker, buffer in messages:
-                values = _device.view(buffer).view(torch.uint8)
+            for worker, message in messages:
+                values = message.view(torch.uint8)
                 moved = self._staged(values, exchange, lands=function is dist.irecv)
                 for piece in self._pieces(moved):
                     operation = dist.P2POp(function, piece, self._team.lane[worker], self._main)
@@ -206,7 +240,8 @@ class Wire(Lane):
         if buffer[2] == "BF16" and self._is_gloo and torch.__version__ < "2.1":
             return None
         others = [worker for worker in members if worker != self._team.worker]
-        return self._collective(group.allreduce, _device.view(buffer), others)
+        values = _device.view(buffer)
+        return self._collective(group.allreduce, values, others, may_wait=not self._stays_in_flight)
 
     def start_sum(self, values: torch.Tensor) -> int:
         """Starts a sum over all workers, and returns a ticket for `wait`."""
@@ -242,17 +277,18 @@ class Wire(Lane):
             self.progress.set_wait(None)
 
     def meet(self, call: int, *numbers: int) -> list[list[int]]:
+        mark = int(self._team.token[:8], 16) * len(_CALLS) + call  # Wires may share a group.
         rows = torch.zeros(self._team.workers, 8, dtype=torch.int64, device="cpu")
-        rows[self._team.worker, : 1 + len(numbers)] = torch.tensor([call, *numbers], device="cpu")
+        rows[self._team.worker, : 1 + len(numbers)] = torch.tensor([mark, *numbers], device="cpu")
         with self.progress.calling(_CALLS[call]):
             answers = self.sum(rows.view(-1)).view(-1, 8).tolist()
         for worker, (theirs, *_) in enumerate(answers):
-            if theirs != call:
+            if theirs != mark:
+                where = _CALLS[theirs % len(_CALLS)]
+                where += " of another model or optimizer" * (where == _CALLS[call])
                 own, other = (self._team.name(one) for one in (self._team.worker, worker))
                 raise RunError(
-                    _watchdog.out_of_step(
-                        f"{own} is in {_CALLS[call]}", f"{other} is in {_CALLS[theirs]}"
-                    )
+                    _watchdog.out_of_step(f"{own} is in {_CALLS[call]}", f"{other} is in {where}")
                 )
         return [row[1 : 1 + len(numbers)] for row in answers]
 
@@ -336,7 +372,7 @@ class Wire(Lane):
             self.hang_up()
         if self._deadlines is not None:
             self._deadlines.close()
-        for _, group in self._all_groups():
+        for group in self._lease.end():
             # The user may have destroyed all groups.
             with contextlib.suppress(RuntimeError, ValueError, AssertionError):
                 dist.destroy_process_group(group)
@@ -369,8 +405,17 @@ class Wire(Lane):
         return moved
 
     def _collective(
-        self, start: Any, values: torch.Tensor, others: Sequence[int], name: str = "all-reduce"
+        self,
+        start: Any,
+        values: torch.Tensor,
+        others: Sequence[int],
+        name: str = "all-reduce",
+        may_wait: bool = True,
     ) -> int:
+        if may_wait and self.orders_streams and not _device.is_gpu(values.device):
+            *first, values = self._pieces(values)  # The GPU holds one of them at a time.
+            for piece in first:
+                self.wait(self._collective(start, piece, others, name))
         exchange = _Exchange([], [], [])
         moved = self._staged(values, exchange, lands=True)
         self._peers.update(others)

@@ -5,7 +5,7 @@ import ctypes
 import functools
 import itertools
 from collections.abc import Callable, Iterator
-from typing import Any
+from typing import Any, NamedTuple
 
 import torch
 
@@ -27,10 +27,20 @@ _TYPES = {
 # Operations take this many elements at a time, so that no temporary is as large as the model.
 _CHUNK = 1 << 23
 
+
+class Scattered(NamedTuple):
+    """A vector whose elements lie in several tensors, which may have narrower types."""
+
+    dtype: torch.dtype  # for the engine
+    parts: Callable[[int, int], Iterator[torch.Tensor]]  # flat views, from one element to another
+
+
+_Provide = Callable[[], torch.Tensor | Scattered]
+
 _gpu: torch.device | None = None
 _has_bits_of_cpu = False
 # The memory that the engine knows, by address: its size, and what returns it as a flat tensor.
-_blocks: dict[int, tuple[int, Callable[[], torch.Tensor]]] = {}
+_blocks: dict[int, tuple[int, _Provide]] = {}
 # The engine only passes a GPU's addresses back to us, so these need not be real.
 _handles = itertools.count(1 << 62, 1 << 40)
 
@@ -53,6 +63,27 @@ def current(device: torch.device) -> contextlib.AbstractContextManager[Any]:
     return choose(device) if choose and is_gpu(device) else contextlib.nullcontext()
 
 
+def stream(device: torch.device, is_new: bool = False) -> Any:
+    """Returns this thread's stream or a new one, and None for the CPU."""
+    if not is_gpu(device):
+        return None
+    runtime = getattr(torch, device.type)
+    return runtime.Stream(device) if is_new else runtime.current_stream(device)
+
+
+@contextlib.contextmanager
+def on_stream(chosen: Any) -> Iterator[None]:
+    with contextlib.ExitStack() as stack:
+        if chosen is not None:
+            stack.enter_context(current(chosen.device))
+            stack.enter_context(getattr(torch, chosen.device.type).stream(chosen))
+        yield
+
+
+def chunk() -> int:
+    return _CHUNK
+
+
 def use(device: torch.device, deterministic: bool) -> None:
     """Makes `device` the GPU on which the engine allocates."""
     global _gpu, _has_bits_of_cpu
@@ -61,7 +92,7 @@ def use(device: torch.device, deterministic: bool) -> None:
     _gpu, _has_bits_of_cpu = device, deterministic or (_has_bits_of_cpu and bool(_blocks))
 
 
-def lend(size: int, provide: Callable[[], torch.Tensor]) -> int:
+def lend(size: int, provide: _Provide) -> int:
     """Returns an address for the engine, until `free`. Each use of it calls `provide`."""
     address = next(_handles)
     _blocks[address] = size, provide
@@ -103,16 +134,30 @@ def _array_type(size: int) -> Any:
     return ctypes.c_char * size
 
 
+class _Parts(NamedTuple):
+    dtype: torch.dtype
+    tensors: list[torch.Tensor]
+
+
 def view(buffer: Buffer, owner: object = None) -> torch.Tensor:
     """Returns a flat tensor that shares the buffer's memory, and keeps its `owner` alive."""
+    found = _find(buffer, owner)
+    assert not isinstance(found, _Parts)
+    return found
+
+
+def _find(buffer: Buffer, owner: object = None) -> torch.Tensor | _Parts:
     address, count, name = buffer
     dtype, size = _TYPES[name]
     if count == 0:
         return torch.empty(0, dtype=dtype, device="cpu")
     for start, (length, provide) in tuple(_blocks.items()):
         if start <= address < start + length:
-            block = provide().data.view(torch.uint8)
-            return block[address - start : address - start + count * size].view(dtype)
+            block, begin, end = provide(), address - start, address - start + count * size
+            if not isinstance(block, Scattered):
+                return block.data.view(torch.uint8)[begin:end].view(dtype)
+            width = torch.finfo(block.dtype).bits // 8
+            return _Parts(block.dtype, [*block.parts(begin // width, end // width)])
     memory = _array_type(count * size).from_address(address)
     vars(memory)["owner"] = owner
     return torch.frombuffer(memory, dtype=dtype)
@@ -203,9 +248,26 @@ _OPERATIONS: dict[str, Callable[..., Any]] = {
 }
 
 
+def _run_on_parts(name: str, numbers: list[float], operands: list[Any], cut: _Parts) -> None:
+    assert name in ("convert", "weighted_sum"), name
+
+    def split(one: Any) -> Any:
+        if isinstance(one, _Parts):
+            return one.tensors
+        values = one.view(cut.dtype) if one.dtype == torch.uint8 else one  # Copies come as bytes.
+        return values.split([*map(len, cut.tensors)])
+
+    for tensors in zip(*map(split, operands), strict=True):
+        _OPERATIONS[name](numbers, *tensors)
+
+
 def run(name: str, numbers: list[float], buffers: list[Buffer]) -> float:
     """Runs an operation for the engine, and returns its result if that is a number."""
-    tensors, (verb, _, compressor) = [*map(view, buffers)], name.partition(" ")
+    tensors: list[Any] = [*map(_find, buffers)]
+    if cut := next((one for one in tensors if isinstance(one, _Parts)), None):
+        _run_on_parts(name, numbers, tensors, cut)
+        return 0.0
+    verb, _, compressor = name.partition(" ")
     if compressor:
         return _compressors.run(verb, compressor, numbers, tensors)
     if name in _update_rules.RULES:

@@ -1,5 +1,6 @@
 """Keeps temporaries of a model's size off the GPU."""
 
+import mmap
 from collections.abc import Mapping
 from typing import Any
 
@@ -16,6 +17,14 @@ def pieces(tensor: torch.Tensor, most: int | None = None) -> list[torch.Tensor]:
     if rows := most // tensor[0].numel():
         return list(tensor.split(rows))
     return [piece for row in tensor for piece in pieces(row, most)]
+
+
+def zeros(size: int, dtype: torch.dtype, device: torch.device) -> torch.Tensor:
+    """On the host, a large vector takes its memory only as it is written to."""
+    if device.type != "cpu" or size <= _ENTRIES:
+        return torch.zeros(size, dtype=dtype, device=device)
+    memory = mmap.mmap(-1, size * torch.finfo(dtype).bits // 8, mmap.MAP_PRIVATE)
+    return torch.frombuffer(memory, dtype=dtype)
 
 
 def on_host(value: Any, copy: bool = False) -> Any:

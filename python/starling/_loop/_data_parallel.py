@@ -65,6 +65,7 @@ class DataParallel(Face, _torch_internals.DdpInName):
         site: As for `starling.Optimizer`. The model then has one optimizer.
         run_name: As for `starling.Optimizer`.
         offload: As for `starling.Optimizer`.
+        lanes: As for `starling.Optimizer`.
         in_backward: As for `starling.Optimizer`.
         deterministic: As for `starling.Optimizer`.
         average_buffers: As for `starling.Optimizer`.
@@ -89,6 +90,7 @@ class DataParallel(Face, _torch_internals.DdpInName):
         site: str | os.PathLike[str] | None = None,
         run_name: str | None = None,
         offload: bool | None = None,
+        lanes: int | str | None = None,
         in_backward: bool = False,
         deterministic: bool = False,
         average_buffers: bool = False,
@@ -136,6 +138,7 @@ class DataParallel(Face, _torch_internals.DdpInName):
             site=site,
             run_name=run_name,
             offload=offload,
+            lanes=lanes,
             in_backward=in_backward,
             deterministic=deterministic,
             is_module=True,

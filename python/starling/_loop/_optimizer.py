@@ -56,6 +56,9 @@ class Optimizer(Face, _torch_internals.Unscaling):
         offload: Keeps the outer step's anchor, momentum and error feedback in host memory, and
             makes that step on the CPU. The GPU still compresses, unless `deterministic` is set. It
             is the default with `site`.
+        lanes: Into how many parts a new run across sites cuts the model, if this site is its
+            first. The default is its number of processes. With "whole", each process of DDP sends
+            the whole model in place of its share, also with `group`.
         in_backward: Updates and sends each bucket as soon as its gradient is complete. Gradients
             can then be neither clipped nor scaled.
         deterministic: Adds in the order of `starling train`, for bitwise identical results.
@@ -94,6 +97,7 @@ class Optimizer(Face, _torch_internals.Unscaling):
         site: str | os.PathLike[str] | None = None,
         run_name: str | None = None,
         offload: bool | None = None,
+        lanes: int | str | None = None,
         in_backward: bool = False,
         deterministic: bool = False,
         broadcast_buffers: bool = True,
@@ -108,6 +112,7 @@ class Optimizer(Face, _torch_internals.Unscaling):
             site=site,
             run_name=run_name,
             offload=offload,
+            lanes=lanes,
             in_backward=in_backward,
             deterministic=deterministic,
             broadcast_buffers=broadcast_buffers,

@@ -5,6 +5,7 @@ import functools
 import hashlib
 import io
 import pickle
+import threading
 from collections.abc import Callable, Iterable, Mapping, MutableMapping, Sequence
 from typing import Any
 
@@ -12,9 +13,12 @@ import numpy
 import torch
 
 from starling import _engine, _warnings
+from starling._comm._siblings import Siblings
 from starling._errors import ConfigError
+from starling._gpu import _device
 from starling._gpu._pieces import pieces
 from starling._loop.engine import _engine_state
+from starling._loop.engine._lanes import OwnLane
 from starling._loop.engine._stepper import Phase, Stepper
 from starling._loop.model._parameters import ignored, is_sharded, local
 from starling._torch_internals import load_from_peer
@@ -22,6 +26,10 @@ from starling._torch_internals import load_from_peer
 _SHARD, _NUMPY = "starling shard", "starling numpy"
 _NUMPY_TYPES = numpy.generic, numpy.ndarray
 _PLAIN = "tensors, NumPy's numbers and arrays, numbers, strings, lists and dicts"
+_SHARDS_IN_SHARE = (
+    "share holds sharded tensors, so every site needs FSDP2 with as many processes as the run has "
+    "lanes"
+)
 _STREAMED = 1 << 10  # A tensor of more elements travels after the state that holds it.
 
 # Sends or fills so many bytes at an address, and returns False if the download was cut short.
@@ -152,6 +160,8 @@ class HandOver:
         self._plain, self._share, self._has_read = plain, share, False
         self._steps, self._has_warned = 0, False
         self.is_downloading = False  # The state is partly this site's, and partly its donor's.
+        self._lock = threading.Lock()  # Lanes call from threads of their own.
+        self._check_for_lanes()
 
     def after_step(self) -> None:
         """Warns, after ever rarer steps, of a state that no joiner could take."""
@@ -193,9 +203,7 @@ class HandOver:
             self._session.parameters.write()
 
     def _frozen(self) -> list[torch.Tensor]:
-        model = self._session.model
-        left_out = {*map(id, self._session.parameters.params), *ignored(model)}
-        return [local(p) for p in model.parameters() if id(p) not in left_out]
+        return [*map(local, self._session.parameters.frozen())]
 
     def _buffers(self) -> dict[str, torch.Tensor]:
         model = self._session.model
@@ -204,12 +212,37 @@ class HandOver:
         buffers = self._session.parameters.buffers().items()
         return {name: b for name, b in buffers if b.data_ptr() not in stay and 0 not in b.stride()}
 
-    def digest_of_state(self) -> str:
-        session, entries = self._session, self._stepper.entries()
+    def of_lane(self, lane: OwnLane) -> "_LaneHandOver":
+        return _LaneHandOver(self, lane)
+
+    def change_lanes(self, count: int) -> None:
+        self._stepper.change_lanes(count, are_of_state=False)
+        self._check_for_lanes()
+
+    def _check_for_lanes(self) -> None:
+        def check(value: Any) -> None:
+            if is_sharded(value):
+                raise ConfigError(_SHARDS_IN_SHARE)
+
+        for one in self._share if self._session.sharing.lanes else ():
+            _mapped(_state_of(one), check)
+
+    def pass_on(self, siblings: Siblings) -> None:
+        """Gives the site's other processes what the first one has got beside the engine's state."""
+
+        def move(address: int, size: int) -> bool:
+            siblings.broadcast(_device.view((address, size, "U8")), 0)
+            return True
+
+        (self.load if siblings.position else self.save)(move, False, with_optimizer=True)
+
+    def digest_of_state(self, lane: OwnLane | None = None) -> str:
+        session = self._session
+        entries = _engine_state.entries(lane.engine) if lane else self._stepper.entries()
         names = sorted(_engine_state.shared(entries, session.facts) - _engine_state.COUNTERS)
         tensors = [entry for name in names if isinstance(entry := entries[name], torch.Tensor)]
         if self._stepper.steps == 0 or session.facts.workers_are_equal:
-            tensors = [session.parameters.x, *self._buffers().values()]
+            tensors = [(lane or session.parameters).x, *self._buffers().values()]
         return _digest(tensors)
 
     def digest_of_frozen(self) -> str:
@@ -219,10 +252,14 @@ class HandOver:
         if frozen:
             _stream(self._frozen(), move, receives=False)
             return
-        entries, plain = self._stepper.entries(), dict(self._plain.state_dict())
+        with self._lock:
+            self._send(move, with_optimizer)
+
+    def _send(self, move: _Move, with_optimizer: bool) -> None:
+        entries, plain = _engine_state.entries(self._session.engine), dict(self._plain.state_dict())
         state = {
             "counters": {name: entries[name] for name in _engine_state.COUNTERS},
-            "buffers": self._buffers(),
+            "buffers": [*self._buffers().values()],
             "optimizer": plain if with_optimizer else {**plain, "state": {}},
             "share": [*map(_state_of, self._share)],
         }
@@ -241,6 +278,8 @@ class HandOver:
             streamed.append(values := values.new_empty_strided(*packed["form"]))
         if not packed["dims"]:
             return values
+        if self._session.sharing.lanes or not parameters.sharded:
+            raise ConfigError(_SHARDS_IN_SHARE)
         from torch.distributed.tensor import DTensor, Replicate, Shard
 
         mesh = next(p.device_mesh for p in parameters.params if is_sharded(p))
@@ -274,10 +313,14 @@ class HandOver:
         if frozen:
             _stream(self._frozen(), move, receives=True)
             return
-        if with_optimizer and session.optimizer is not None:
+        if with_optimizer and session.optimizer is not None and not session.sharing.lanes:
             session.optimizer.state.clear()  # It makes room for the donor's.
-        if (state := self._receive(move)) is None:
-            return
+        if (state := self._receive(move)) is not None:
+            with self._lock:
+                self._take(state)
+
+    def _take(self, state: Any) -> None:
+        session = self._session
         if len(state["share"]) != len(self._share):
             raise ConfigError(
                 f"share has {len(self._share)} objects here, and {len(state['share'])} at the "
@@ -285,8 +328,8 @@ class HandOver:
             )
         _engine_state.restore(session.engine, state["counters"], whole=False)
         self._stepper.resume_at(session.engine.steps(), tokens=0)
-        for name, buffer in self._buffers().items():
-            buffer.copy_(state["buffers"][name])
+        for buffer, theirs in zip(self._buffers().values(), state["buffers"], strict=True):
+            buffer.copy_(theirs)
         self._plain.load_state_dict(state["optimizer"])
         for one, theirs in zip(self._share, state["share"], strict=True):
             if isinstance(one, MutableMapping):
@@ -294,3 +337,39 @@ class HandOver:
                 one.update(theirs)
             else:
                 one.load_state_dict(theirs)
+
+
+class _LaneHandOver:
+    """Takes the place of a HandOver for one lane, before one step."""
+
+    def __init__(self, whole: HandOver, lane: OwnLane) -> None:
+        self._whole, self._lane = whole, lane
+        self.has_state = self.has_frozen = False  # that it has downloaded
+
+    def engine(self, anew: bool) -> _engine.LoopWorker:
+        if anew:
+            self._lane.restart()
+        return self._lane.engine
+
+    def begin_download(self) -> None:
+        self.has_state = True
+        self._whole.begin_download()
+
+    def digest_of_state(self) -> str:
+        return self._whole.digest_of_state(self._lane)
+
+    def digest_of_frozen(self) -> str:
+        return _digest(self._lane.frozen.values())
+
+    def save(self, move: _Move, frozen: bool, with_optimizer: bool) -> None:
+        if frozen:
+            _stream(self._lane.frozen.values(), move, receives=False)
+        else:
+            self._whole.save(move, frozen, with_optimizer)
+
+    def load(self, move: _Move, frozen: bool, with_optimizer: bool) -> None:
+        if frozen:
+            self.has_frozen = True
+            _stream(self._lane.frozen.values(), move, receives=True)
+        else:
+            self._whole.load(move, frozen, with_optimizer)

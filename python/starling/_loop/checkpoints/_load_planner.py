@@ -17,6 +17,7 @@ from starling._gpu._pieces import on_host
 
 KEY = "starling"
 ORIGIN = "origin"  # a state's run and its place there, which only sites record
+LANES = "lanes"  # their number, which the states of releases lack
 _Path = tuple[str | int, ...]
 
 
@@ -80,8 +81,9 @@ class _Template:
         for path in in_groups:
             if self._stored_below(path):
                 self._drop_absent_parts(path, levels=2)  # shards and workers
-                if ".".join(map(str, (*path, ORIGIN))) not in self._stored:
-                    self._drop((*path, ORIGIN))
+                for key in ORIGIN, LANES:
+                    if ".".join(map(str, (*path, key))) not in self._stored:
+                        self._drop((*path, key))
             else:
                 self._drop(path)
                 self._take_record((*path[:-3], KEY))

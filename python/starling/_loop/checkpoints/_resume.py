@@ -19,6 +19,7 @@ from starling._loop.engine import _engine_state
 from starling._loop.engine._renewal import Loaded, Renewal
 from starling._loop.engine._session import Session
 from starling._loop.engine._stepper import Phase, Stepper
+from starling._loop.model._holding import bare
 from starling._loop.model._parameters import local
 
 # For how long a worker waits to hear what the others have loaded. It goes on without.
@@ -68,7 +69,7 @@ def _check_model(session: Session, renewal: Renewal, record: Record) -> None:
         renewal.grow(also=trained)
         parameters = session.parameters
     for theirs, ours in itertools.zip_longest(record["tensors"], parameters.describe()):
-        if theirs != ours:
+        if bare(str(theirs)) != bare(str(ours)):
             raise ConfigError(f"the state is that of another model: it has {theirs}, not {ours}")
     if list(record["weight_decays"]) != session.plan.weight_decays:
         raise ConfigError(
@@ -79,8 +80,10 @@ def _check_model(session: Session, renewal: Renewal, record: Record) -> None:
         return
     if not _engine_state.fits(record["parameters"], parameters.x):
         raise ConfigError("the state is damaged: its parameters have another size or type")
+    by_bare_name = {bare(name): buffer for name, buffer in record["buffers"].items()}
+    saved = record["buffers"] = dict(record["buffers"])
     for name, buffer in parameters.buffers().items():
-        if not _engine_state.fits(record["buffers"].get(name), buffer):
+        if not _engine_state.fits(saved.setdefault(name, by_bare_name.get(bare(name))), buffer):
             raise ConfigError(f"the state is that of another model: it has no such buffer {name}")
 
 
@@ -172,6 +175,11 @@ def load(
     loaded = _check(session, renewal, record)
     if session.roster and not session.roster.set_origin(str(record.get(_saved_state.ORIGIN, ""))):
         raise ConfigError("the state is damaged: its origin cannot be read")
+    # A method that starts anew, as on other shards, is bound to no lanes.
+    saved_lanes = record.get(_saved_state.LANES) or 0 if "engine" in record else session.next_lanes
+    if type(saved_lanes) is not int or saved_lanes < 0:
+        raise ConfigError(f"the state is damaged: it has {saved_lanes!r} lanes")
+    lanes, are_its_own = session.sharing.count_for(saved_lanes)
     loss = _loss(stepper, record)
     if "sum_of_moments" in record and not session.parameters.sharded:
         moments = _saved_state.sum_of_moments(plain)
@@ -191,7 +199,9 @@ def load(
     with session.failing():
         whole = not loss and loaded is not None
         kept = entries if whole else _engine_state.portable(entries, session.facts)
+        kept = kept if are_its_own else _engine_state.without_flight(kept)
         _engine_state.restore(session.engine, kept, whole)
+    session.resume_in(lanes)
     stepper.resume_at(int(entries["steps"]), record.get("tokens", 0) if whole else 0)
     session.restore_bytes_sent(record.get("bytes_sent", 0))
     sums = None

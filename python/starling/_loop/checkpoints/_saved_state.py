@@ -27,7 +27,7 @@ from starling._loop.engine._session import Session
 from starling._loop.engine._stepper import Phase, Stepper
 from starling._loop.model._parameters import checksum, local
 
-KEY, ORIGIN = _load_planner.KEY, _load_planner.ORIGIN
+KEY, LANES, ORIGIN = _load_planner.KEY, _load_planner.LANES, _load_planner.ORIGIN
 Record = dict[str, Any]
 
 _FORMAT_OF_RECORD, _FORMAT_IN_GROUP = 1, 2
@@ -64,6 +64,7 @@ def _record(stepper: Stepper, renewal: Renewal, own: OwnModel | None) -> Record:
         "format": _FORMAT_OF_RECORD,
         **place(session),
         "method": session.facts.method,
+        LANES: session.next_lanes,
         "tensors": parameters.describe(),
         "weight_decays": session.plan.weight_decays,
         "parameters": parameters.x if own is None else on_host(own.x, copy=own.in_g),
@@ -122,7 +123,8 @@ def state_dict(
     steps = int(engine["steps"])
     shared = {key: record[key] for key in _OF_SHARD}
     shared.update(steps=steps, engine={name: engine[name] for name in names})
-    mine = {k: v for k, v in record.items() if k not in {"format", ORIGIN, *_OF_RUN, *_OF_SHARD}}
+    elsewhere = {"format", LANES, ORIGIN, *_OF_RUN, *_OF_SHARD}
+    mine = {k: v for k, v in record.items() if k not in elsewhere}
     mine.update(steps=steps, engine={k: v for k, v in engine.items() if k not in names})
     if _torch_internals.in_distributed_checkpoint():
         if stepper.tokens.count and session.membership is None:
@@ -141,8 +143,7 @@ def state_dict(
         mine["sum_of_moments"] = sum_of_moments(plain)
     worker = f"worker {0 if replicated or is_for_all else record['worker']}"
     in_group = {"format": _FORMAT_IN_GROUP, "steps": steps, **{key: record[key] for key in _OF_RUN}}
-    if ORIGIN in record:
-        in_group[ORIGIN] = record[ORIGIN]
+    in_group |= {key: record[key] for key in (LANES, ORIGIN) if key in record}
     if not (is_for_all and record["shards"] > 1):
         in_group["shard {shard} of {shards}".format_map(record)] = {"shared": shared, worker: mine}
     first, *others = plain["param_groups"]
@@ -159,7 +160,7 @@ def _check_format(saved: Any, expected: int) -> None:
 def _record_in(in_group: Mapping[str, Any], here: Mapping[str, int]) -> Record:
     """Returns this worker's record, else that of another one, else only what the run's says."""
     run = {key: in_group[key] for key in (*_OF_RUN, "steps")}
-    run[ORIGIN] = in_group.get(ORIGIN, "")
+    run[ORIGIN], run[LANES] = in_group.get(ORIGIN, ""), in_group.get(LANES)
     shard = in_group.get("shard {shard} of {shards}".format_map(here), {})
     # What a checkpoint lacks keeps the values of the optimizer that it was loaded into.
     current = {key: part for key, part in shard.items() if part["steps"] == run["steps"]}

@@ -61,15 +61,12 @@ def _check_that_others_counted(stepper: Stepper) -> None:
 
 
 def _replace(stepper: Stepper) -> None:
-    session = stepper.session
-    parameters, wire = session.parameters, session.wire
+    session, wire = stepper.session, stepper.session.wire
     with session.failing():
         if not session.facts.workers_are_equal:
-            weight = session.engine.estimate_in_place()
-            wire.average(parameters.x, weight)
-            parameters.write()
+            session.average_weights()
         session.buffers.average(wire)
-        wire.settle()
+        session.settle()
     _check_that_others_counted(stepper)
 
 
@@ -114,7 +111,7 @@ def averaged(stepper: Stepper, renewal: Renewal) -> Iterator[OwnModel | None]:
         stepper.enter(own.phase)
         if kept is not x:
             parameters.read()
-            x.copy_(kept)
+            parameters.x.copy_(kept)
             parameters.write()
             if in_g:
                 parameters.release_g()

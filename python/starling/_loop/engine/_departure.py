@@ -12,6 +12,7 @@ import threading
 from collections.abc import Callable, Iterator
 
 from starling._comm._watchdog import Progress
+from starling._loop.engine._crew import THREAD_NAME
 
 # Schedulers announce a time limit with these, but scripts have other uses for them too.
 _WITH_SHOULD_STOP = {signal.SIGINT, signal.SIGHUP, signal.SIGUSR1, signal.SIGUSR2, signal.SIGXCPU}
@@ -66,7 +67,8 @@ class Departure:
         self.is_in_loop = False
 
     def tell(self, text: str) -> None:
-        if self._progress.team.rank == 0:
+        # Each lane of a process has the same news, and the first has no thread of its own.
+        if self._progress.team.rank == 0 and threading.current_thread().name != THREAD_NAME:
             print(f"starling: {text}\n", end="", file=sys.stderr, flush=True)  # one write
 
     @contextlib.contextmanager
@@ -111,6 +113,9 @@ class Departure:
         with contextlib.suppress(RuntimeError):  # The store may be gone.
             self.has_left = self._progress.store.add(self._progress.key("leaves"), int(wants)) > 0
         return self.has_left
+
+    def follow(self) -> None:
+        self._leave_if(False)
 
     def wants_to_leave(self) -> bool:
         self._hear_signals()

@@ -81,6 +81,14 @@ def portable(saved: Mapping[str, Any], facts: Facts) -> Entries:
     return {k: v for k, v in saved.items() if k in common or k.startswith("optimizer/")}
 
 
+def without_flight(saved: Mapping[str, Any]) -> Entries:
+    """Drops a delayed outer step, whose fragment has other elements in other lanes.
+
+    The workers keep their progress in that fragment, and exchange it in its next turn.
+    """
+    return {k: torch.full_like(v, -1) if k == "algorithm/due_step" else v for k, v in saved.items()}
+
+
 def others(saved: Mapping[str, Any], kept: Mapping[str, Any] | tuple[str, ...]) -> list[str]:
     """Returns the names of the algorithm's tensors that are not `kept`."""
     return [

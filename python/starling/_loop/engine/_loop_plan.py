@@ -14,6 +14,8 @@ from starling._comm._team import Team
 from starling._errors import ConfigError
 from starling._gpu import _device
 from starling._loop.model import _parameters
+from starling._loop.model._holding import bare
+from starling._loop.model._in_place import InPlace, InPlaceWithGradients
 from starling._loop.model._inner import Inner
 from starling._loop.model._shards import SumOverShards
 
@@ -22,6 +24,7 @@ _NOT_OF_THE_RULE = {"params", "param_names", "name", "initial_lr", "max_lr", "mi
 _PRECISION = re.compile(r"\bprecision: (\w+)")  # in a resolved config
 _NARROW = {torch.bfloat16: "BF16", torch.float16: "F16"}
 _LARGE = 1 << 16  # values
+BUCKETS = "the buckets (train.bucket_mb)"
 
 
 @dataclasses.dataclass(frozen=True)
@@ -41,6 +44,7 @@ class Options:
     site: str | os.PathLike[str] | None = None
     run_name: str | None = None
     offload: bool | None = None
+    lanes: int | str | None = None
     is_module: bool = False  # A DataParallel tells of forward passes, and the model holds weights.
     gradients_only: bool = False  # The script's optimizers step by themselves, as with DDP.
     # What else the sites must agree on. A framework's adapter adds to it until the method starts.
@@ -73,6 +77,13 @@ class Facts:
     offloads: bool
     takes_tokens: bool
     takes_norms: bool
+    algorithm: str
+    compresses: bool
+    overlaps: bool
+    takes_shards: bool
+    has_outer_step: bool  # These two are as in python/loop/loop_plan.h.
+    stays_in_flight: bool
+    delay: int  # steps from a mixing to its outer step
 
     @classmethod
     def of(cls, plan: _engine.LoopPlan) -> "Facts":
@@ -100,7 +111,7 @@ def _fields(config: str) -> list[str]:
     return fields
 
 
-def _digest(value: object) -> str:
+def digest(value: object) -> str:
     return hashlib.sha256(repr(value).encode()).hexdigest()
 
 
@@ -151,7 +162,7 @@ class Plan:
         self._options = options
         self.worker, sites = _place(team, options)
         two_levels = options.group is not None
-        has_inner = optimizer is not None or options.gradients_only
+        self.has_inner = has_inner = optimizer is not None or options.gradients_only
         self.parameters = parameters = _parameters.of_model(
             model, groups, team.own_ranks if two_levels else None, also
         )
@@ -173,6 +184,7 @@ class Plan:
             _device.use(parameters.device, options.deterministic or team.has_cpus)
         # A GPU gains nothing from small pieces, unless they overlap with the backward pass.
         self.is_whole = not (team.has_cpus or options.in_backward)
+        saves_memory = self.is_whole and not (options.deterministic or options.legacy)
         source = _config.source(options.method)
         self._request: dict[str, Any] = dict(
             text=source.text,
@@ -190,6 +202,8 @@ class Plan:
             one_update=one_update or self.is_whole,
             may_send_x=not (options.legacy or options.deterministic or parameters.is_copy),
             may_defer=not (options.in_backward or (two_levels and options.legacy)),
+            saves_gpu_memory=saves_memory,
+            narrow_vectors=False,
             rehearse=team.is_first,
             tensors=parameters.for_engine(),
             groups=[
@@ -197,10 +211,12 @@ class Plan:
                 for group, decay in zip(groups, self.weight_decays, strict=True)
             ],
         )
-        self.of_engine = _engine.LoopPlan(**self._request)
-        self.facts = Facts.of(self.of_engine)
+        self._ask_engine()
         if self.facts.replicated and parameters.has_half and not options.legacy:
             self._send_as_ddp_does()
+        if saves_memory and has_inner and (kind := self._way_without_copies()):
+            self.parameters = parameters = kind(model, groups, also, parameters.sharded)
+            self.inner = None if optimizer is None else Inner(optimizer, parameters)
         if options.process_group is not None:
             self._check_beside_other_teams()
         if self.inner and self.facts.workers > 1 and not (self.facts.replicated or options.legacy):
@@ -209,6 +225,26 @@ class Plan:
         if len(team.lanes) > 1 and self.facts.takes_tokens:
             takes_norms = self.facts.takes_norms
             self.sum_over_shards = SumOverShards(options.group, parameters, takes_norms)
+
+    def _ask_engine(self, **changes: Any) -> None:
+        self._request.update(changes)
+        self.of_engine = _engine.LoopPlan(**self._request)
+        self.facts = Facts.of(self.of_engine)
+
+    def _way_without_copies(self) -> type[InPlace] | None:
+        facts, parameters = self.facts, self.parameters
+        if not (parameters.is_copy and parameters.are_dense):
+            return None
+        if facts.has_outer_step or (facts.algorithm == "gossip" and not facts.compresses):
+            return InPlace
+        dtype, *others = parameters.sizes_by_type()
+        if others or not facts.defers_update:
+            return None
+        if parameters.has_half:
+            if _NARROW[dtype] not in _PRECISION.findall(facts.method):
+                return None
+            self._ask_engine(narrow_vectors=True)
+        return InPlaceWithGradients
 
     def _note(self, text: str) -> None:
         notes = (*self.facts.notes, f"starling: {text}")
@@ -220,9 +256,8 @@ class Plan:
             return
         sizes = self.parameters.sizes_by_type()
         if len(sizes) == 1:
-            self._request["set"] += [f"mixing.precision={_NARROW[next(iter(sizes))]}"]
-            self.of_engine = _engine.LoopPlan(**self._request)
-            self.facts = Facts.of(self.of_engine)
+            precision = f"mixing.precision={_NARROW[next(iter(sizes))]}"
+            self._ask_engine(set=[*self._request["set"], precision])
         elif sum(sizes.get(dtype, 0) for dtype in _NARROW) >= _LARGE:
             self._note(
                 "the trained parameters have several types, so all gradients travel in float32, "
@@ -255,6 +290,14 @@ class Plan:
         lazy &= not (facts.workers_are_equal or options.legacy)
         self.parameters.allocate(facts.offsets, facts.bucket_ends, options.gradients_only, lazy)
 
+    def peers(self, weighs: bool) -> list[int]:
+        """Returns the workers to whom later steps may send messages, beside all-reduces."""
+        facts = self.facts
+        if facts.has_topology:
+            return self.of_engine.neighbours(self.worker)
+        gathers = facts.compresses or facts.takes_norms or weighs
+        return [other for other in range(facts.workers) if gathers and other != self.worker]
+
     def check_optimizer(self, groups: _parameters.Groups) -> None:
         """Refuses what the script has changed since, and a step cannot follow."""
         if self.inner is not None:
@@ -272,19 +315,44 @@ class Plan:
         others = {"may_defer": True, "rehearse": False}
         return Facts.of(_engine.LoopPlan(**{**self._request, **method, **others}))
 
-    def agreement(self) -> dict[str, Any]:
-        """Returns what all workers must agree on."""
+    def of_lane(self, tensors: list[Any], is_shard: bool) -> _engine.LoopPlan:
+        """Returns the outer step's plan, with the buckets of a process that holds `tensors`."""
+        one_update = self.inner is not None and (is_shard or not self.inner.takes_parts)
+        own = {"tensors": tensors, "groups": [(1.0, None)], "has_inner": True, "rehearse": False}
+        own["set"] = [one for one in self._request["set"] if not one.startswith("optimizer")]
+        own["one_update"] = one_update or self.is_whole
+        return _engine.LoopPlan(**{**self._request, **own})
+
+    def _whole_tensors(self) -> tuple[list[str], list[str]]:
+        """Describes the trained tensors and the others, however the processes hold them."""
+        trained, model = self.parameters.of_worker, self.parameters.model
+        left_out = {*map(id, trained), *_parameters.ignored(model)}
+
+        def line(name: str, tensor: torch.Tensor) -> str:
+            return f"{bare(name)} {list(tensor.shape)} of {tensor.dtype}"
+
+        def order(tensor: torch.Tensor) -> str:
+            return " channels_last" * _parameters.is_channels_last(_parameters.local(tensor))
+
+        named = [*model.named_parameters(), *model.named_buffers()]
+        return (
+            [f"{line(name, p)}{order(p)} in group {group}" for p, (name, group) in trained.items()],
+            [line(name, tensor) for name, tensor in named if id(tensor) not in left_out],
+        )
+
+    def agreement(self, among_sites: bool = False) -> dict[str, Any]:
+        """Returns what all workers must agree on. Sites need not hold the model alike."""
         parameters, facts, options = self.parameters, self.facts, self._options
+        held = parameters.describe(), [(one.shape, one.dtype) for one in parameters.others()]
+        trained, others = self._whole_tensors() if among_sites else held
+        switches = {name: bool(on) for name, on in vars(options).items() if isinstance(on, int)}
         return {
-            "the trained parameters (names, shapes, types or groups)": _digest(
-                parameters.describe()
-            ),
-            "the model's frozen parameters or buffers": _digest(
-                [(tensor.shape, tensor.dtype) for tensor in parameters.others()]
-            ),
-            "the method": _digest((facts.method, facts.clip_norm)),
-            "the buckets (train.bucket_mb)": _digest(list(facts.bucket_ends)),
-            **{name: bool(on) for name, on in vars(options).items() if isinstance(on, int)},
+            "the trained parameters (names, shapes, types or groups)": digest(trained),
+            "the model's frozen parameters or buffers": digest(others),
+            "the method": digest((facts.method, facts.clip_norm)),
+            BUCKETS: digest(list(facts.bucket_ends)),
+            **switches,
+            "lanes": None if among_sites else options.lanes,
             "offload": facts.offloads,
             "train.sync_seconds": facts.sync_seconds,
             **options.terms,
@@ -292,12 +360,6 @@ class Plan:
 
     def details(self) -> list[str]:
         """Returns the fields and tensors behind `agreement`, so that a refusal can name one."""
-        parameters = self.parameters
-        others = set(map(id, parameters.params)) | set(_parameters.ignored(parameters.model))
-        named = [*parameters.model.named_parameters(), *parameters.model.named_buffers()]
-        return [
-            *_fields(self.facts.method),
-            f"train.grad_clip_norm: {self.facts.clip_norm}",
-            *parameters.describe(),
-            *(f"{n} {list(t.shape)} of {t.dtype}" for n, t in named if id(t) not in others),
-        ]
+        trained, others = self._whole_tensors()
+        clipping = f"train.grad_clip_norm: {self.facts.clip_norm}"
+        return [*_fields(self.facts.method), clipping, *trained, *others]

@@ -11,12 +11,15 @@ import torch.distributed as dist
 from torch.nn.parallel import DistributedDataParallel
 
 from starling import _engine, _installation
-from starling._comm import _team, _watchdog, _wire
+from starling._comm import _watchdog, _wire
 from starling._comm._lane import Lane
 from starling._comm._team import Team
-from starling._errors import ConfigError, RunError
+from starling._errors import ConfigError, Error, RunError
 from starling._loop.engine._departure import Departure
+from starling._loop.engine._lane_members import LaneMembers
+from starling._loop.engine._lanes import Lanes, OwnLane
 from starling._loop.engine._loop_plan import Options, Plan
+from starling._loop.engine._sharing import LanePlan, Sharing
 from starling._loop.model._parameters import is_sharded
 
 _HOST = "STARLING_SITE_HOST"
@@ -60,49 +63,71 @@ class Membership(Lane):
         self._of_engine: _engine.LoopMembers | None = None
         self._wire: _wire.Wire | None = None  # of a replay
         self._at_end: tuple[list[int], list[Any]] = [], []  # members and history
+        # These outlast a change of lanes, for which it closes and opens again.
+        self._openings, self._total, self._origin = 0, 0, ""
+        self._agreement, self._details = plan.agreement(among_sites=True), plan.details()
 
-    def open(self) -> None:
+    def open(self, sharing: Sharing, lanes: Lanes | None) -> None:
         """It is a collective call, and waits for no other site."""
         team, plan, device = self._team, self._plan, self._plan.parameters.device
+        held = LanePlan(team.position, team.position, plan.of_engine, plan.facts, [])
+        own = [lane.plan for lane in lanes.own] if lanes else [held]
+        members: list[_engine.LoopMembers] = []
+
+        def open_site() -> int:
+            members.extend(self._open_lane(sharing, lane) for lane in own)
+            return plan.worker
+
+        self._openings += 1
         try:
             if self._options.site is None:
                 # A worker that is away waits for as long as the others train without it.
-                self._wire = _wire.Wire(
+                self._wire = wire = _wire.Wire(
                     team, [], device, math.inf, deterministic=True, in_pieces=False
                 )
-                self._of_engine = _engine.replay(
-                    plan.of_engine, plan.worker, team.position, self._wire
-                )
-            elif len(set(_team.gather(self._open_site, device))) > 1:
+                members += [_engine.replay(a.of_engine, plan.worker, a.number, wire) for a in own]
+            elif len(set(team.gather(open_site))) > 1:
                 raise ConfigError("the processes of a job have the folders of different sites")
+            departure = None if self._options.site is None else self.departure
+            made: Any = LaneMembers(lanes, members, departure) if lanes else members[0]
         except BaseException:
+            for one in members:
+                one.leave(False)
             self.close(wait=False)
             raise
+        self._of_engine, self.roster = made, made.roster()
+        if self.roster is not None:
+            self.roster.set_origin(self._origin)
+        self.set_total(self._total)
         _open.add(self)
 
-    def _open_site(self) -> int:
-        team, plan = self._team, self._plan
-        if int(os.environ.get("GROUP_RANK", 0)) > 0 and _HOST not in os.environ:
+    def _open_lane(self, sharing: Sharing, lane: LanePlan) -> _engine.LoopMembers:
+        team, plan, folder = self._team, self._plan, os.fsencode(self._options.site or "")
+        is_nameless = int(os.environ.get("GROUP_RANK", 0)) > 0 and _HOST not in os.environ
+        if is_nameless and not _engine.site_has_relay(folder):
             raise ConfigError(
                 f"this job has several machines; on each but the first, set {_HOST} to the name "
                 "at which the other sites reach it"
             )
-        self._of_engine = _engine.open_site(
-            plan.of_engine,
+        return _engine.open_site(
+            lane.of_engine,
             plan.worker,
             self.departure,
-            folder=os.fsencode(self._options.site or ""),
-            job=f"{team.started:020}{team.token}",
-            shard=team.position,
-            shards=len(team.lanes),
+            folder=folder,
+            job=f"{team.started + self._openings:020}{team.token}",
+            shard=lane.number,
+            shards=len(sharing.lanes or team.lanes),
             host=os.environ.get(_HOST, ""),
             program=[*map(os.fsencode, _installation.command())],
-            agreement={what: str(value) for what, value in plan.agreement().items()},
-            details=plan.details(),
+            details=self._details,
             run_name=self._options.run_name or "",
+            **sharing.terms(self._agreement, lane.facts),
         )
-        self.roster = self._of_engine.roster()
-        return plan.worker
+
+    def set_total(self, total: int) -> None:
+        self._total = total
+        if self.roster is not None:
+            self.roster.set_total(total)
 
     @property
     def of_engine(self) -> _engine.LoopMembers:
@@ -112,9 +137,16 @@ class Membership(Lane):
 
     def before_step(self, step: int, hand_over: Any) -> int | None:
         """Applies the changes that are due. Returns the step to make, or None after the run."""
-        following = self.of_engine.before_step(step, hand_over)
-        self.has_joined = True
-        return following
+        while True:
+            try:
+                following = self.of_engine.before_step(step, hand_over)
+                self.has_joined = True
+                return following
+            except Error:
+                lanes = self.roster.lanes_of_run() if self.roster else None
+                if lanes is None or hand_over.is_downloading:
+                    raise
+            hand_over.change_lanes(lanes)
 
     @property
     def members(self) -> list[int]:
@@ -136,14 +168,15 @@ class Membership(Lane):
     def settle(self) -> None:
         pass  # Values have arrived on the host when a wait ends.
 
-    def _sum(self, values: torch.Tensor, round: int = 0) -> list[int]:
+    def _sum(self, values: torch.Tensor, round: int = 0, lane: OwnLane | None = None) -> list[int]:
         """Returns the members that have counted."""
         if not self.has_joined:
             return [self._plan.worker]
         dtype = torch.float32 if values.dtype == torch.float32 else torch.float64
         staged = values.to("cpu", dtype).contiguous()
         is_double = dtype == torch.float64
-        counted = self.of_engine.sum(staged.data_ptr(), staged.numel(), is_double, round)
+        members: _engine.LoopMembers = lane.peers if lane else self.of_engine
+        counted = members.sum(staged.data_ptr(), staged.numel(), is_double, round)
         self.was_alone = len(counted) == 1 and self.has_been_dropped
         if staged is not values:
             values.copy_(staged)
@@ -156,6 +189,9 @@ class Membership(Lane):
     def average(self, values: torch.Tensor, weight: float | None = None) -> torch.Tensor:
         assert weight in (None, 1), "push-sum takes no site"
         return values.div_(len(self._sum(values)))
+
+    def average_lane(self, lane: OwnLane) -> None:
+        lane.x.div_(len(self._sum(lane.x, lane=lane)))
 
     def meet(self, call: int, *numbers: int) -> list[list[int]]:
         rows = torch.zeros(self._plan.facts.workers, 7, dtype=torch.int64, device="cpu")
@@ -192,7 +228,7 @@ class Membership(Lane):
         finally:
             _open.discard(self)
             self._at_end, self._of_engine = (self.members, self.history), None
-            self.roster = None
+            self._origin, self.roster = self.roster.origin() if self.roster else "", None
             if self._wire is not None:
                 self._wire.close(wait)
                 self._wire = None

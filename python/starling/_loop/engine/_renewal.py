@@ -146,6 +146,11 @@ class Renewal:
 
     def _settle(self) -> None:
         stepper, session = self._stepper, self._session
+        lanes = session.next_lanes
+        if session.membership is not None and session.team.lanes[1:]:
+            lanes = session.team.gather(lambda: session.next_lanes)[0]
+        if lanes != session.sharing.count:
+            stepper.change_lanes(lanes, are_of_state=lanes == session.next_lanes)
         own = stepper.steps, not self.loss, self._has_weights, any(self.changed())
         rows = stepper.meet(_wire.FIRST_STEP, *own, stepper.tokens.are_given)
         steps, exact, have, loaded, weigh = zip(*rows, strict=True)
@@ -156,6 +161,7 @@ class Renewal:
                     f"worker {worker} starts at step {theirs} and worker 0 at step {steps[0]}; "
                     "all workers load a state of the same step"
                 )
+        session.warm_up(stepper.tokens.are_weights)
         if any(have) and not all(have):
             x = session.parameters.x
             # The shards of a site must make equally many calls.

@@ -2,7 +2,7 @@
 
 import contextlib
 from collections.abc import Callable, Collection, Iterator
-from typing import Any
+from typing import Any, cast
 
 import torch
 
@@ -12,8 +12,11 @@ from starling._comm._team import Team
 from starling._comm._wire import Wire
 from starling._errors import RunError
 from starling._gpu import _device
+from starling._loop.engine._lane_engine import LaneEngine
+from starling._loop.engine._lanes import Lanes, OwnLane
 from starling._loop.engine._loop_plan import Options, Plan
 from starling._loop.engine._membership import Membership
+from starling._loop.engine._sharing import WHOLE, Sharing
 from starling._loop.model import _hooks
 from starling._loop.model._buffers import Buffers
 from starling._loop.model._parameters import Groups, local
@@ -47,6 +50,7 @@ class Session:
         self._engine: _engine.LoopWorker | None = None
         self._earlier_bytes = 0  # sent by other engines than the present one
         self._hooks: list[Any] = []
+        self._lanes: Lanes | None = None
 
         def plan() -> dict[str, Any]:
             self.model, self.optimizer = prepare()
@@ -57,8 +61,19 @@ class Session:
         has_members = self.facts.has_members
         self.membership = Membership(self.team, options, self.plan) if has_members else None
 
-    def _use(self, plan: Plan) -> None:
+    def _use(self, plan: Plan, lanes: int | None = None) -> None:
         self.plan, self.parameters, self.facts = plan, plan.parameters, plan.facts
+        self.sharing = Sharing(self.team, self.options, plan, lanes)
+        self.next_lanes = self.sharing.count  # from the next first step on
+
+    def resume_in(self, lanes: int) -> None:
+        self.next_lanes = lanes
+
+    @property
+    def sends_early(self) -> bool:
+        """Replicas that split a message must not meet in the middle of DDP's collectives."""
+        meet = self.sharing.replicas and (self.facts.compresses or not self.facts.overlaps)
+        return self.facts.sends_early and not meet
 
     def connect(self) -> None:
         self.wire: Lane = self.membership or Wire(
@@ -68,7 +83,13 @@ class Session:
             self.facts.timeout,
             self.options.deterministic,
             in_pieces=self.plan.is_whole and not self.facts.defers_update,
+            stays_in_flight=self.facts.stays_in_flight,
         )
+
+    def warm_up(self, weighs: bool) -> None:
+        """Connects in the first step what only later ones would use."""
+        if self.wire.orders_streams and (self.facts.every_steps > 1 or self.facts.has_topology):
+            self.wire.warm_up(self.plan.peers(weighs), 4 * self.facts.bucket_ends[-1])
 
     def start(self, hook: Callable[[], list[Any]], on_stop: Callable[[], None]) -> None:
         """Starts the engine on the plan's parameters.
@@ -81,21 +102,65 @@ class Session:
         if self.plan.inner is None:
             for group, lr in zip(self.groups(), self.facts.lrs, strict=True):
                 group.setdefault("lr", lr)
-        if self.membership is not None:
-            self.membership.open()
+        self._open()
         with self.failing():
             self.plan.allocate()
             self._start_engine()
         self.buffers = Buffers(self.model, self.parameters.device)
         self._hooks = hook()
 
+    def _open(self) -> None:
+        with self.failing():
+            self._lanes = Lanes(self.team, self.plan, self.sharing) if self.sharing.lanes else None
+            if self.membership is not None:
+                self.membership.open(self.sharing, self._lanes)
+            elif self._lanes is not None:
+                self._lanes.connect([self.wire] * len(self._lanes.own))
+
+    def _close_lanes(self, wait: bool) -> None:
+        lanes, self._lanes = self._lanes, None
+        if lanes is not None:
+            lanes.close(wait)
+
     def _start_engine(self) -> None:
         x, g = self.parameters.addresses
         plan, peers = self.plan, self.membership.of_engine if self.membership else self.wire
-        self._engine = _engine.LoopWorker(
-            plan.of_engine, plan.worker, x, g, peers, plan.inner, plan.sum_over_shards
+        callbacks = plan.inner, plan.sum_over_shards, self.sharing.replicas
+        engine = _engine.LoopWorker(
+            plan.of_engine, plan.worker, x, g, None if self._lanes else peers, *callbacks
         )
+        self._engine = cast(Any, LaneEngine(engine, self._lanes, plan)) if self._lanes else engine
         self._rejections = 0
+
+    def restart_in(self, lanes: int) -> None:
+        """As `restart`, with another number of lanes. All processes call it."""
+        self._stop_engine()
+        if self.membership is not None:
+            self.team.gather(bool)  # The first process may have to keep the store alive till then.
+            self.membership.close(wait=self.options.site is None)
+            self.team.gather(bool)  # Another process may get this one's port.
+        self._close_lanes(wait=True)
+        self._use(self.plan, lanes)
+        self._open()
+        self.restart()
+
+    def average_weights(self) -> None:
+        """Replaces them by the workers' average, for which each worker sends one model."""
+        weight, replicas = self.engine.estimate_in_place(), self.sharing.replicas
+
+        def of_lane(lane: OwnLane) -> None:
+            self.wire.average(lane.x, weight)
+
+        if self._lanes is not None:
+            self._lanes.average(self.membership.average_lane if self.membership else of_lane)
+        elif replicas is None:
+            self.wire.average(self.parameters.x, weight)
+        else:
+            shares = self.parameters.x.tensor_split(replicas.count)
+            self.wire.average(shares[replicas.position], weight)
+            for source, share in enumerate(shares):
+                replicas.broadcast(share, source)
+        self.parameters.write()
 
     def _stop_engine(self) -> None:
         self._earlier_bytes, self._engine = self.bytes_sent, None
@@ -139,15 +204,28 @@ class Session:
             yield
         except BaseException as error:
             if not self.has_ended:
+                self._advise_on_memory(error)
                 self._failure = f"has failed earlier: {str(error) or type(error).__name__}"
                 self.has_ended = True
                 self.wire.hang_up()
+                if self._lanes is not None:
+                    self._lanes.hang_up()
             raise
+
+    def _advise_on_memory(self, error: BaseException) -> None:
+        # The error keeps its type and its first words, by which scripts lower their batch size.
+        if isinstance(error, torch.cuda.OutOfMemoryError) and not self.facts.replicated:
+            advice = "To keep the state of the DiLoCo family in host memory, pass offload=True"
+            if self.facts.offloads:
+                advice = "offload=True is in effect, so lower train.bucket_mb or shard the model"
+            error.args = (f"{error}\nStarling has run out of GPU memory. {advice}.",)
 
     def settle(self) -> None:
         """On a GPU, waits until the steps that were made have ended well."""
         with self.failing():
             self.wire.settle()
+            if self.sharing.replicas or self._lanes:
+                self.wire.check_siblings()
 
     def before_save(self, *_: Any) -> None:
         """Keeps a checkpoint from holding what a failed exchange has left on the GPU."""
@@ -161,7 +239,7 @@ class Session:
         engine = self.engine
         with self.failing():
             engine.quiesce()
-            self.wire.settle()
+        self.settle()
 
     def restart(self) -> None:
         """Replaces the engine, which has nothing in flight, by one that has made no step."""
@@ -186,8 +264,9 @@ class Session:
         """As `restart`, with the parameters of `plan`. New ones begin at the workers' mean."""
         old = set(self.parameters.names)
         self._stop_engine()
+        self._close_lanes(wait=True)
         self._unhook()
-        self._use(plan)
+        self._use(plan, WHOLE if self.next_lanes == WHOLE else None)
         for name, parameter in zip(self.parameters.names, self.parameters.params, strict=True):
             if name not in old:
                 self.wire.mean(local(parameter))
@@ -210,6 +289,7 @@ class Session:
         finally:
             self.wire.close(wait and not self.has_ended)
             self._stop_engine()
+            self._close_lanes(wait and not self.has_ended)
             self.has_ended = self._is_closed = True
             self._unhook()
             if self.wire.has_left_garbage:

@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from starling import _warnings
 from starling._comm import _timeline
 from starling._errors import RunError
+from starling._gpu._pieces import on_host
 from starling._loop.engine import _engine_state, _loop_plan
 from starling._loop.engine._session import Session
 from starling._loop.engine._tokens import Tokens
@@ -174,6 +175,13 @@ class Stepper:
             self.begin()
         self.quiesce()
         return [row[2:] for row in rows]
+
+    def change_lanes(self, count: int, are_of_state: bool) -> None:
+        """Keeps the state. All processes call it."""
+        session, entries = self.session, on_host(self.entries(), copy=True)
+        session.restart_in(count)
+        kept = entries if are_of_state else _engine_state.without_flight(entries)
+        _engine_state.restore(session.engine, kept, whole=True)
 
     def restart(self, plan: _loop_plan.Plan | None = None) -> None:
         """Drops a step that has begun, and replaces the engine by one that has made none."""

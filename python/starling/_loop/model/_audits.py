@@ -48,17 +48,13 @@ class Edits:
     """Tells whether the script has changed the weights since `mark`."""
 
     def __init__(self, wire: Lane, parameters: Parameters) -> None:
-        self._parameters = parameters
-        # Edits through `data` leave no version.
-        sizes = parameters.starts.new_tensor([local(p).numel() for p in parameters.params])
-        steps = torch.arange(_SAMPLES_PER_TENSOR, device=parameters.device)
-        at = parameters.starts[:, None] + sizes[:, None] * steps // _SAMPLES_PER_TENSOR
-        self._samples, self._flags = at.flatten(), _Flags(1, wire)
+        self._parameters, self._flags = parameters, _Flags(1, wire)
         self._marked: tuple[int, torch.Tensor] | None = None
 
     def _now(self) -> tuple[int, torch.Tensor]:
         versions = sum(map(_torch_internals.version, self._parameters.params))
-        return versions, self._parameters.x.index_select(0, self._samples).view(torch.int32)
+        # Edits through `data` leave no version.
+        return versions, self._parameters.samples(_SAMPLES_PER_TENSOR).view(torch.int32)
 
     def mark(self) -> None:
         self._marked = self._marked or self._now()

@@ -44,9 +44,8 @@ class Inner:
         self._is_torchs = type(optimizer).__module__.startswith("torch.optim")
         # torch's own optimizers treat each tensor by itself, so one bucket can be updated while the
         # next is in flight. Others may count steps or sum over tensors, and get one call per step.
-        self.by_bucket = (
-            self._is_torchs and not has_step_hooks(optimizer) and not parameters.sharded
-        )
+        self.takes_parts = self._is_torchs and not has_step_hooks(optimizer)
+        self.by_bucket = self.takes_parts and not parameters.sharded
         self._unused: Collection[int] | None = None
         self._members: dict[range, list[list[torch.Tensor]]] = {}  # by bucket and group
         self._trials = 0  # updates that are still to be watched

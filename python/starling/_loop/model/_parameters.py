@@ -15,7 +15,7 @@ from torch.utils import dlpack
 from starling._comm._team import ranks_of
 from starling._errors import ConfigError, RunError
 from starling._gpu import _device
-from starling._gpu._pieces import pieces
+from starling._gpu._pieces import pieces, zeros
 from starling._loop.model import _homes
 from starling._torch_internals import IGNORED_BY_DDP, buffers_of, is_fsdp1, uncompiled, version
 
@@ -69,7 +69,7 @@ def _reshard(model: torch.nn.Module) -> None:
             module.reshard()
 
 
-def _is_channels_last(tensor: torch.Tensor) -> bool:
+def is_channels_last(tensor: torch.Tensor) -> bool:
     form = {4: torch.channels_last, 5: torch.channels_last_3d}.get(tensor.dim())
     return (
         form is not None and not tensor.is_contiguous() and tensor.is_contiguous(memory_format=form)
@@ -148,6 +148,12 @@ class Parameters:
         candidates = [p for p in reversed(names) if p in group_of and local(p).numel()]
         self.params = [p for p in candidates if p.requires_grad or names[p] in also]
         self._frozen = [p for p in candidates if not (p.requires_grad or names[p] in also)]
+        # Also those of which this process holds nothing, each with its name and group.
+        self.of_worker = {
+            p: (name, group_of[p])
+            for p, name in reversed(names.items())
+            if p in group_of and p.numel() and (p.requires_grad or name in also)
+        }
         self._sizes = [len(group["params"]) for group in groups]
         if not self.params:
             raise ConfigError("the optimizer has no parameter that requires a gradient")
@@ -172,13 +178,18 @@ class Parameters:
         self._xs: list[torch.Tensor] = []
         self._in_x: list[tuple[str, torch.Tensor, torch.Tensor]] = []  # name, parameter, its part
         self._shapes = [tuple(value.shape) for value in values]
-        self._channels_last = [_is_channels_last(value) for value in values]
+        self._channels_last = [is_channels_last(value) for value in values]
         self._strides = [
             value.stride()
             if last or value.is_contiguous()
             else torch.empty(value.shape, device="meta").stride()
             for value, last in zip(values, self._channels_last, strict=True)
         ]
+
+    @property
+    def are_dense(self) -> bool:
+        """Whether each tensor fills a block of memory, in the order that it has in x."""
+        return [local(parameter).stride() for parameter in self.params] == self._strides
 
     def _check(self, name: str, value: torch.Tensor) -> None:
         if type(value) is not torch.Tensor or value.layout != torch.strided:
@@ -229,6 +240,11 @@ class Parameters:
         """Returns the model's dense tensors that are not in x: other parameters, and buffers."""
         return [*map(local, self._dense_without({*map(id, self.params), *ignored(self.model)}))]
 
+    def frozen(self) -> list[torch.Tensor]:
+        """Returns the parameters that are not trained, and equal in all workers."""
+        left_out = {*map(id, self.of_worker), *ignored(self.model)}
+        return [p for p in self.model.parameters() if id(p) not in left_out]
+
     def _dense_without(self, ids: Collection[int]) -> list[torch.Tensor]:
         tensors = [t for t in (*self.model.parameters(), *self.model.buffers()) if id(t) not in ids]
         return [t for t in tensors if t.layout == torch.strided and local(t).numel()]
@@ -250,26 +266,41 @@ class Parameters:
         If `lazy`, a step copies into x and g only when somebody asks for them, which a local step
         with a torch optimizer does not. That needs a GPU, where the engine asks for each use.
         """
-        self._offsets, self._is_lazy, size = offsets, lazy, ends[-1]
+        self._offsets, self._is_lazy, self._size = offsets, lazy, ends[-1]
         self.buckets = [self.between(*pair) for pair in itertools.pairwise([0, *ends])]
         self.bucket_of = [bisect.bisect_right(ends, offset) for offset in offsets]
         self.starts = torch.tensor(offsets, device=self.device)
         self._g: torch.Tensor | None = None
         self._x_is_stale = self._g_was_used = self._g_stays = False
-        if gradients_only or self.is_copy:
-            self._x = torch.zeros(size, dtype=self.dtype, device=self.device)
-        if not gradients_only:
-            self.move_in(offsets, size)
-        if not lazy:
-            self._g = self._x if gradients_only else torch.zeros_like(self._x)
-            self._gs = self.cut(self._g)
+        self._sampled: torch.Tensor | None = None
+        self._allocate_vectors(gradients_only)
+        self.mark_gradients()
+
+    @property
+    def _engine_dtype(self) -> torch.dtype:
+        return self.dtype
+
+    def _allocate_g(self) -> torch.Tensor:
+        self._g = zeros(self._size, self._engine_dtype, self.device)
+        self._gs = self.cut(self._g)
+        return self._g
+
+    def _allocate_vectors(self, gradients_only: bool) -> None:
+        size = self._size
+        if gradients_only:
+            self._x = self._allocate_g()
+        else:
+            if self.is_copy:
+                self._x = torch.zeros(size, dtype=self.dtype, device=self.device)
+            self.move_in(self._offsets, size)
+            if not self._is_lazy:
+                self._allocate_g()
         # The addresses of x and g for the engine.
         if _device.is_gpu(self.device):
             size *= self._x.element_size()
             self.addresses = _device.lend(size, lambda: self.x), _device.lend(size, lambda: self.g)
         else:
             self.addresses = self.x.data_ptr(), self.g.data_ptr()
-        self.mark_gradients()
 
     def move_in(self, offsets: Sequence[int], size: int) -> None:
         """Makes x hold the parameters. A later plan with the same layout finds them in place."""
@@ -305,12 +336,19 @@ class Parameters:
     def g(self) -> torch.Tensor:
         self._g_was_used = True
         if self._g is None:
-            self._g = torch.zeros_like(self._x)
-            self._gs = self.cut(self._g)
+            self._g = self._allocate_g()
             with torch.no_grad():
                 for index in range(len(self.params)):
                     self.collect(index)
         return self._g
+
+    def samples(self, count: int) -> torch.Tensor:
+        """Returns `count` weights of each tensor, always the same ones."""
+        if self._sampled is None:
+            sizes = self.starts.new_tensor([local(p).numel() for p in self.params])
+            steps = torch.arange(count, device=self.device)
+            self._sampled = (self.starts[:, None] + sizes[:, None] * steps // count).flatten()
+        return self.x.index_select(0, self._sampled)
 
     @property
     def has_g(self) -> bool:
@@ -479,7 +517,9 @@ class Parameters:
         for i in indices if gs else (self.missing | self._apart).intersection(indices):
             values = gs[i - indices.start] if gs else self._gs[i]
             # An algorithm may have put another gradient where this worker had none.
-            if i not in self.missing or (values.any() if unused is None else i not in unused):
+            if i not in self.missing or (
+                local(values).any() if unused is None else i not in unused
+            ):
                 self._give(i, values)
 
     @contextlib.contextmanager

@@ -141,17 +141,19 @@ class Mode:
         if self._broadcasts_at_begin():
             self._begin()
         # A forward pass may be one worker's alone, so it does nothing for which all must meet. An
-        # exchange over NCCL would hold up every later collective of that worker.
-        if self._session.facts.sends_early and self._session.wire.orders_streams:
+        # exchange over NCCL would hold up every later collective of that worker, and one that
+        # replicas split needs them all to end.
+        session = self._session
+        if session.sends_early and (session.wire.orders_streams or session.sharing.replicas):
             self._sends_in_backward = True
-        elif self._session.facts.sends_early:
+        elif session.sends_early:
             self._send_early()
 
     def _renew_before_forward(self) -> None:
         self._renewal.reclaim()
 
     def _send_early(self) -> None:
-        if self._stepper.may_step:
+        if self._stepper.may_step and self._session.wire.may_post_early:
             if self._guards.may_send_early and not self._renewal.is_due():
                 self._begin()
             self._guards.mark_weights()

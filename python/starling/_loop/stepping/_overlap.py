@@ -138,6 +138,8 @@ class Deferred(_ByBucket):
         if self._stepper.phase is Phase.AVERAGED:
             return
         self._is_unreduced = True
+        if self._session.parameters.sharded:
+            self._session.parameters.take(index)
         if not self._seen and self._may_sync():
             self._seen.add(index)
             # DDP and FSDP2 finish the group's gradients in callbacks, which must come first.

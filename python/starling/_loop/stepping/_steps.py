@@ -90,8 +90,7 @@ def steps(
             with session.failing(), torch.no_grad():
                 session.parameters.read()
                 renewal.before_step()
-        if membership.roster is not None:
-            membership.roster.set_total(math.ceil(total) if total < 2**62 else 0)
+        membership.set_total(math.ceil(total) if total < 2**62 else 0)
         is_past = session.engine.steps() > total  # as when a script that resumes skips an epoch
         with membership.departure.in_loop():
             while session.engine.steps() < total:

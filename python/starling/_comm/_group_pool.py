@@ -1,0 +1,54 @@
+"""Lets the wires among the same processes share NCCL's groups, since each costs GPU memory."""
+
+import dataclasses
+from collections.abc import Callable, Hashable
+from typing import Any
+
+from starling import _torch_internals
+from starling._comm import _deadlines
+from starling._comm._team import Team
+from starling._comm._watchdog import Progress
+
+
+@dataclasses.dataclass(eq=False)
+class _Shared:
+    group: Any  # None in a process that is not in it
+    users: list[Progress]
+
+
+_pool: dict[Hashable, _Shared] = {}
+
+
+class Lease:
+    """One wire's groups. Making it is a collective call, if it `shares`."""
+
+    def __init__(self, team: Team, user: Progress, shares: bool) -> None:
+        self._team, self._user = tuple(team.lanes), user
+        self._pool = _pool if shares else {}
+        self._held: dict[Hashable, _Shared] = {}
+        alive = [one for one in _torch_internals.process_groups() if one not in _deadlines.aborted]
+        own = {key for key, one in self._pool.items() if one.group is None or one.group in alive}
+        self._sound = set.intersection(*team.gather(lambda: own)) if shares else set()
+
+    def take(self, name: Hashable, connect: Callable[[], Any]) -> Any:
+        key = self._team, name
+        if key not in self._sound:
+            self._pool[key] = _Shared(connect(), [])
+        self._held[key] = shared = self._pool[key]
+        shared.users.append(self._user)
+        return shared.group
+
+    @property
+    def steps_alone(self) -> bool:
+        """Whether no other wire makes steps on these groups."""
+        users = (user for shared in self._held.values() for user in shared.users)
+        return not any(user.steps for user in users if user is not self._user)
+
+    def end(self) -> list[Any]:
+        """Returns the groups that nobody needs any more."""
+        held, self._held = self._held, {}
+        for key, shared in held.items():
+            shared.users.remove(self._user)
+            if not shared.users and self._pool.get(key) is shared:
+                del self._pool[key]
+        return [one.group for one in held.values() if one.group is not None and not one.users]

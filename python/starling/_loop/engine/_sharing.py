@@ -1,0 +1,134 @@
+"""Decides how the processes of a worker divide its exchange, so that it sends one model.
+
+There are three ways.
+* Each process exchanges what it holds. That suits one process, and shards that are the run's lanes.
+* Replicas run the same engine, and split each message (python/loop/share_communicator.h).
+* The outer step runs in lanes, which need not match the processes (_lanes.py). That serves sites,
+  which may differ, and exchanges that outlast their step.
+"""
+
+from typing import Any, NamedTuple
+
+import torch
+
+from starling import _engine
+from starling._comm._siblings import Siblings
+from starling._comm._team import Team
+from starling._errors import ConfigError
+from starling._loop.engine._loop_plan import BUCKETS, Facts, Options, Plan, digest
+from starling._loop.model._holding import Holding, rows_of
+from starling._loop.model._parameters import is_channels_last, local
+
+WHOLE = 0  # as a number of lanes: each process sends all that it holds
+
+
+class LanePlan(NamedTuple):
+    number: int
+    owner: int  # a position in the worker
+    of_engine: _engine.LoopPlan
+    facts: Facts
+    params: list[torch.Tensor]  # of which it has rows
+
+
+class Sharing:
+    """Making one checks `lanes=` and sends nothing. `count` overrides that option."""
+
+    def __init__(self, team: Team, options: Options, plan: Plan, count: int | None = None) -> None:
+        self._options, self._plan, facts = options, plan, plan.facts
+        self.holding = holding = Holding(team, plan.parameters)
+        self._rigidity = self._why_rigid()
+        self.lanes: list[LanePlan] = []  # of all processes, if the outer step runs in lanes
+        self.replicas: Siblings | None = None  # if those split each message
+        count = self._asked() if count is None else count
+        self.count = holding.processes if count is None else count
+        if self.count == WHOLE or facts.workers == 1:
+            return
+        if not self._rigidity and (facts.has_members or facts.stays_in_flight):
+            try:
+                self._cut()
+            except ConfigError:
+                if count is not None:
+                    raise
+                self.count = 1  # The model is too small, or the compressor needs other shapes.
+                self._cut()
+        elif holding.replicas is not None and facts.takes_shards:
+            if not (facts.in_python or facts.stays_in_flight or options.legacy):
+                self.replicas = Siblings.of_script(holding.replicas, plan.parameters.device)
+
+    def _why_rigid(self) -> str:
+        """Names what keeps the outer step from running in lanes, if anything."""
+        facts, options, holding = self._plan.facts, self._options, self.holding
+        hands_over_optimizer = facts.has_members and not facts.takes_tokens
+        obstacles = {
+            f'algorithm "{facts.algorithm}" as configured': not facts.has_outer_step,
+            "a model that is neither whole nor sharded by plain FSDP2": not holding.is_regular,
+            "train.grad_clip_norm": facts.clip_norm > 0,
+            "in_backward or legacy": options.in_backward or options.legacy,
+            "a compressor in Python": 'name: "python"' in facts.method,
+            "eager updates on shards or without a torch optimizer": hands_over_optimizer
+            and (self._plan.parameters.sharded or not self._plan.has_inner),
+        }
+        return next((what for what, holds in obstacles.items() if holds), "")
+
+    def _asked(self) -> int | None:
+        lanes, processes = self._options.lanes, self.holding.processes
+        if lanes is None or lanes == "whole":
+            return None if lanes is None else WHOLE
+        if type(lanes) is not int or lanes < 1:
+            raise ConfigError(f'lanes is a positive number or "whole", not {lanes!r}')
+        if lanes != processes and not self.is_flexible:
+            why = f"with {self._rigidity}" if self._options.site else "without site="
+            raise ConfigError(f"{why}, lanes is the worker's number of processes, {processes}")
+        return lanes
+
+    @property
+    def is_flexible(self) -> bool:
+        return self._options.site is not None and not self._rigidity
+
+    def _cut(self) -> None:
+        holding, plan = self.holding, self._plan
+        is_held = holding.shards == holding.processes == self.count
+        if is_held and (self.count > 1 or not (plan.parameters.sharded and self.is_flexible)):
+            return
+        lanes = [self._lane(number) for number in range(self.count)]
+        if not is_held or lanes[0].facts.bucket_ends != plan.facts.bucket_ends:
+            self.lanes = lanes
+
+    def _lane(self, number: int) -> LanePlan:
+        tensors, params = [], []
+        for parameter, (name, _) in self._plan.parameters.of_worker.items():
+            if rows := rows_of(parameter, number, self.count):
+                rest = [*parameter.shape[1:]]
+                rest = rest[1:] + rest[:1] if is_channels_last(local(parameter)) else rest
+                tensors.append((name, (len(rows), *rest) if parameter.dim() else (), 0))
+                params.append(parameter)
+        if not tensors:
+            raise ConfigError(f"no trained tensor has rows enough for {self.count} lanes")
+        plan = self._plan.of_lane(tensors, is_shard=self.count > 1)
+        owner = number * self.holding.processes // self.count
+        return LanePlan(number, owner, plan, Facts.of(plan), params)
+
+    def count_for(self, saved: int) -> tuple[int, bool]:
+        """Returns with how many lanes a state resumes, and whether those are its own."""
+        if saved == WHOLE and self.holding.replicas is None:
+            saved = self.holding.processes
+        follows = self._options.lanes is None and (saved == WHOLE or self.is_flexible)
+        count = saved if follows else self.count
+
+        def parts(lanes: int) -> int:
+            return lanes if lanes and not self._rigidity else self.holding.shards
+
+        return count, parts(count) == parts(saved)
+
+    def terms(self, agreement: dict[str, Any], facts: Facts) -> dict[str, Any]:
+        """Returns what a lane with these facts must agree on with that of other sites."""
+        agreement = {**agreement, BUCKETS: None}
+        why = self._rigidity or 'lanes="whole"'
+        key = f"the number of processes or their sharding, which must be equal with {why}"
+        form = {key: digest(self.holding.form)}
+        settings = digest([sorted(agreement.items()), self._rigidity and form])
+        if self._rigidity or self.count == WHOLE:
+            agreement |= form
+        agreement[BUCKETS] = digest(list(facts.bucket_ends))
+        texts = {what: str(value) for what, value in agreement.items()}
+        return {"agreement": texts, "settings": settings, "lanes": self.count}

@@ -1,0 +1,98 @@
+"""Shards and 16-bit weights on a GPU, which the engine reads and writes where they lie."""
+
+import bisect
+import contextlib
+from collections.abc import Collection, Iterator
+
+import torch
+
+from starling._errors import RunError
+from starling._gpu import _device
+from starling._loop.model._parameters import Copies, Parameters, is_sharded, local
+
+
+def _flat(parameter: torch.Tensor) -> torch.Tensor:
+    values = local(parameter)
+    return values.as_strided([values.numel()], [1])
+
+
+class InPlace(Copies):
+    """For methods that write x at most once between two updates, so that no rounding is added.
+
+    To the package's own code, x is a copy in host memory that is made when it is asked for.
+    """
+
+    def _allocate_vectors(self, gradients_only: bool) -> None:
+        self._x_is_stale = True
+        size = self._size * torch.finfo(self._engine_dtype).bits // 8
+        scattered = _device.Scattered(self._engine_dtype, self._parts)
+        self.addresses = _device.lend(size, lambda: scattered), _device.lend(size, lambda: self.g)
+
+    def _parts(self, begin: int, end: int) -> Iterator[torch.Tensor]:
+        self._x_is_stale = True
+        index = bisect.bisect_right(self._offsets, begin) - 1
+        for i in range(index, bisect.bisect_left(self._offsets, end)):
+            values, at = local(self.params[i]), self._offsets[i]
+            if (values.shape, values.stride()) != (self._shapes[i], self._strides[i]):
+                raise RunError(f"{self.names[i]} has changed its shape or its memory format")
+            following = self._offsets[i + 1] if i + 1 < len(self.params) else self._size
+            yield _flat(values)[max(begin - at, 0) : end - at]
+            if (padding := min(following, end) - max(at + values.numel(), begin)) > 0:
+                yield values.new_zeros(padding)
+
+    @property
+    def x(self) -> torch.Tensor:
+        if not self._xs:
+            self._x = torch.zeros(self._size, dtype=self.dtype, device="cpu")
+            self._xs = self.cut(self._x)
+            self._in_x = list(zip(self.names, self.params, self._xs, strict=True))
+        if self._x_is_stale:
+            super().read()
+        return self._x
+
+    def read(self) -> None:
+        self._x_is_stale = True
+
+    def samples(self, count: int) -> torch.Tensor:
+        tensors = map(local, self.params)
+        return torch.cat([one.as_strided([count], [one.numel() // count]) for one in tensors])
+
+    @contextlib.contextmanager
+    def exposing(
+        self, offset: int, x: _device.Buffer, g: _device.Buffer, unused: Collection[int] | None
+    ) -> Iterator[range]:
+        indices, xs, gs = self._vectors(offset, x, g)
+        assert xs is None and gs is None
+        self.read()
+        self._give_for_update(indices, None, unused)
+        yield indices
+
+
+class InPlaceWithGradients(InPlace):
+    """For plain all-reduce: gradients of one type live in g, as in DDP's buckets."""
+
+    @property
+    def _engine_dtype(self) -> torch.dtype:
+        return self._dtypes[0]
+
+    def _allocate_vectors(self, gradients_only: bool) -> None:
+        super()._allocate_vectors(gradients_only)
+        self._allocate_g()
+        for index, one in enumerate(self.params):
+            if is_sharded(one):
+                from torch.distributed.tensor import DTensor
+
+                place = one.device_mesh, one.placements
+                form = {"shape": one.shape, "stride": one.stride()}
+                self._gs[index] = DTensor.from_local(self._gs[index], *place, **form)
+
+    def take(self, index: int) -> None:
+        if self.params[index].grad is not None:
+            self.collect(index)
+
+    def collect(self, index: int) -> None:
+        self._prepare(index)
+        Parameters.collect(self, index)
+
+    def _give(self, index: int, values: torch.Tensor) -> None:
+        Parameters._give(self, index, values)
