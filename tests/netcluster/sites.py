@@ -35,12 +35,16 @@ echo
 exec sleep infinity"""
 
 
+def is_isolated() -> bool:
+    return _ISOLATED in os.environ
+
+
 def isolate() -> None:
     """Starts this script again in namespaces of its own, if the machine allows that.
 
     No packet can leave them, and no process outlives the script.
     """
-    if _ISOLATED in os.environ:
+    if is_isolated():
         return
     os.environ["PATH"] += ":/usr/sbin:/sbin"
     if not shutil.which("unshare"):
