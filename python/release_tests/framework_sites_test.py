@@ -218,7 +218,7 @@ class FrameworksTest(unittest.TestCase):
             return made.model.lm_head.weight.detach().clone()
 
         with sites(2) as run:
-            first, second = at_both(run, "a", site)
+            first, second = at_both(run, "a", site, (2, 2))
         self.assertTrue(first.equal(second))
         self.assertFalse(first.equal(tiny_gpt("abcdef")[0].lm_head.weight))
 
