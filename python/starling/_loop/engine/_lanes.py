@@ -24,6 +24,7 @@ from starling._loop.model._holding import Rows, rows_of, spread
 from starling._loop.model._parameters import is_channels_last, local
 
 _Tensors = Mapping[torch.Tensor, torch.Tensor]  # by parameter
+_Sides = tuple[_Tensors, _Tensors, list[_Tensors]]  # the arguments of a push or a pull
 
 
 class OwnLane:
@@ -132,7 +133,7 @@ class Lanes:
                 rows = Rows(rows_of(one, lane.number, len(self._all)), values)
                 spread(via or self._siblings, lane.owner, rows, like[one], [target])
 
-    def _of_model(self, frozen: bool) -> tuple[_Tensors, _Tensors, list[_Tensors]]:
+    def _of_model(self, frozen: bool) -> _Sides:
         params = self._parameters.frozen() if frozen else self._parameters.of_worker
         parts = [lane.frozen if frozen else lane.cut(lane.x) for lane in self.own]
         return {p: p for p in params}, {p: local(p) for p in params}, parts
@@ -162,7 +163,7 @@ class Lanes:
         states = [*map(_engine_state.entries, [home, *(lane.engine for lane in self.own)])]
         return [[state[name] for state in states] for name in _engine_state.others(states[0], ())]
 
-    def _of_vector(self, home: torch.Tensor, lanes: list[torch.Tensor]) -> Any:
+    def _of_vector(self, home: torch.Tensor, lanes: list[torch.Tensor]) -> _Sides:
         parameters = self._parameters
         return (
             {

@@ -22,6 +22,8 @@ class InPlace(Copies):
     To the package's own code, x is a copy in host memory that is made when it is asked for.
     """
 
+    _xs: list[torch.Tensor]
+
     def _allocate_vectors(self, gradients_only: bool) -> None:
         self._x_is_stale = True
         size = self._size * torch.finfo(self._engine_dtype).bits // 8
