@@ -22,7 +22,7 @@ ADAPTERS = [ROOT + name for name in ("accelerate.py", "fabric.py", "hf.py", "lig
 NOT_OF_TORCH = {"_getframe"}
 # Fields of other libraries' objects that ours have too, and `w.x`, which `-=` changes in place.
 OF_OTHERS = {"__reduce_ex__", "no_sync", "optimizer", "require_backward_grad_sync", "state", "x"}
-OF_OTHERS |= {"backward", "args"}  # of an Accelerator, and of an exception
+OF_OTHERS |= {"backward", "args", "timeout"}  # of an Accelerator, an exception and a barrier
 
 
 def _modules(tree):
