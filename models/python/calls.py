@@ -39,6 +39,8 @@ def handed(value: Any, convert: Callable[[Any], Any], device: str) -> Any:
         return value
     if type(value) in (list, tuple):
         return type(value)(handed(part, convert, device) for part in value)
+    if isinstance(value, Fields):
+        return fields_of((handed(part, convert, device) for part in value), value._fields)
     if hasattr(value, "to"):  # such as a PackedSequence, or a batch of graphs
         return value if device == "cpu" else value.to(device)
     if isinstance(value, tuple) and hasattr(value, "_fields"):

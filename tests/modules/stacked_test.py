@@ -1,6 +1,8 @@
 """train.workers_per_pass gives what each worker computes alone, whoever is in a pass with it."""
 
+import json
 import os
+import random
 import unittest
 
 import torch
@@ -46,6 +48,18 @@ REFUSED = [
     (Habit("Packed()", "rows(%d, %d)"), "differ in shape, or have more than tensors"),
 ]
 
+BUILT_IN = (
+    'dataset={name: "synthetic_classification" config {shape: [5] classes: 3 train_examples: 64 '
+    "validation_examples: 8 test_examples: 16}}"
+)
+CONDITIONS = (
+    "",
+    "sampled_workers: 2",
+    "message_loss: 0.3",
+    "byzantine_workers: 1 attack: LABEL_FLIP",
+    "byzantine_workers: 1 attack: SIGN_FLIP",
+)
+
 
 class StackedTest(Case):
     def test_workers_get_the_gradients_and_buffers_of_their_own_passes(self):
@@ -59,6 +73,27 @@ class StackedTest(Case):
                 torch.testing.assert_close(*states, rtol=1e-3, atol=1e-4)
                 losses = [starling.summary(run)["train_loss"] for run in runs]
                 self.assertAlmostEqual(losses[0] / losses[1], 1, delta=1e-4)
+
+    def test_datasets_and_conditions_train_as_without_batching(self):
+        draw, arms = random.Random(1), []
+        for data in (BUILT_IN, "dataset.config.train=points(64, 1)"):
+            for conditions in CONDITIONS:
+                net = draw.choice(["mlp()", *(habit.net for habit in RANDOM.values())])
+                option = draw.choice(["train.micro_batches=2", "mixing.every_steps=2", "seed=5"])
+                method = draw.choice([GOSSIP, ("workers=4", "algorithm.name=local_sgd")])
+                drawn = [*method, f"model.config.net={net}", option]
+                arms.append([data, f"conditions={{{conditions}}}", *drawn])
+        text = config() + "".join(
+            f'arm {{ name: "a{i}" set: {json.dumps(arm)} }}' for i, arm in enumerate(arms)
+        )
+        runs = []
+        for more in ((), ("train.workers_per_pass=3",)):
+            result, run = starling.train(text, *flags(("train.global_batch_size=32", *more)))
+            self.assertEqual(result.code, 0, result.err)
+            runs.append(run)
+        for i, arm in enumerate(arms):
+            alone, stacked = (starling.summary(f"{run}/a{i}")["eval_loss"] for run in runs)
+            self.assertAlmostEqual(alone / stacked, 1, delta=1e-4, msg=arm)
 
     def test_bits_depend_on_no_backend_timing_or_resume(self):
         expected = digests(self.train(RANDOM, *STACKED, "--cores=1")[1], RANDOM)
