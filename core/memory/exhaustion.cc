@@ -3,6 +3,7 @@
 #include <pthread.h>
 #include <signal.h>
 #include <sys/mman.h>
+#include <sys/resource.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -11,6 +12,7 @@
 #include <exception>
 #include <mutex>
 #include <new>
+#include <system_error>
 #include <utility>
 
 #include "absl/strings/match.h"
@@ -45,6 +47,19 @@ std::string Advice(const std::string& root = "") {
   return text + ", so use a smaller model or batch, or fewer workers per machine";
 }
 
+// The system gives one error code for all limits, so this names each that is set.
+std::string RefusedThreadText() {
+  std::string text = "the system refuses another thread; ";
+  if (const std::optional<int64_t> space = AddressSpaceLimit()) {
+    absl::StrAppend(&text, "ulimit -v allows ", MemoryText(static_cast<double>(*space)),
+                    ", of which each thread takes a stack (ulimit -s); ");
+  }
+  if (rlimit tasks = {}; getrlimit(RLIMIT_NPROC, &tasks) == 0 && tasks.rlim_cur != RLIM_INFINITY) {
+    absl::StrAppend(&text, "ulimit -u allows this user ", tasks.rlim_cur, " threads; ");
+  }
+  return text + "a cgroup may set pids.max. Raise the limit, or use fewer workers per machine";
+}
+
 [[noreturn]] void Exit(const std::function<std::string()>& sentence) {
   mutex.lock();
   if (reserve != MAP_FAILED) munmap(reserve, kReserveBytes);
@@ -54,6 +69,8 @@ std::string Advice(const std::string& root = "") {
     if (recorder != nullptr) (*recorder)(absl::ResourceExhaustedError(text));
   } catch (const std::bad_alloc&) {
     std::fputs("starling: out of memory\n", stderr);
+  } catch (const std::system_error&) {
+    std::fputs("starling: the run could not record this error\n", stderr);
   }
   _exit(1);
 }
@@ -63,6 +80,10 @@ void OnTerminate() {
     if (const std::exception_ptr error = std::current_exception()) std::rethrow_exception(error);
   } catch (const std::bad_alloc&) {
     Exit([] { return "out of memory" + Advice(); });
+  } catch (const std::system_error& error) {
+    // That is how std::thread fails, wherever it is started.
+    if (error.code() == std::errc::resource_unavailable_try_again) Exit(RefusedThreadText);
+    earlier_handler();
   } catch (...) {
     earlier_handler();
   }

@@ -17,6 +17,7 @@ namespace starling {
 absl::Status ExplainOutOfMemory(const absl::Status& status);
 
 // From now on an uncaught std::bad_alloc prints a sentence and ends the process with exit code 1.
+// So does a thread that the system refuses.
 void ExitCleanlyWhenOutOfMemory();
 
 // While it exists, `record` is called before the process ends for lack of memory. It may be called

@@ -9,6 +9,7 @@
 #include <new>
 #include <stdexcept>
 #include <string>
+#include <system_error>
 #include <thread>
 
 #include "core/buffer.h"
@@ -57,6 +58,18 @@ TEST(ExhaustionDeathTest, AFailedAllocationOnAnyThreadEndsInOneSentence) {
     }).join();
   };
   EXPECT_EXIT(allocate(), ExitedWithCode(1), "^starling: out of memory; [^\n]*\nrecorded 1\n$");
+}
+
+TEST(ExhaustionDeathTest, ARefusedThreadEndsWithTheLimits) {
+  const auto start = [] {
+    ExitCleanlyWhenOutOfMemory();
+    const OnOutOfMemory record(Record);
+    // Sanitizers cannot run under ulimit -v, and root ignores ulimit -u.
+    std::thread([] {
+      throw std::system_error(std::make_error_code(std::errc::resource_unavailable_try_again));
+    }).join();
+  };
+  EXPECT_EXIT(start(), ExitedWithCode(1), "refuses another thread; .*pids.max.*recorded 1");
 }
 
 TEST(ExhaustionDeathTest, OtherExceptionsStillAbort) {
