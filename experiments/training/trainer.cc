@@ -205,8 +205,9 @@ absl::Status Trainer::ReportLastStep() {
     report.loss = 0;
     report.targets = 0;
   }
+  if (first_loss_ == 0) first_loss_ = std::abs(report.loss);
   // Nobody comes back from such a loss, but in F64 it could grow for long before it is infinite.
-  if (report.loss > 1e12) report.loss = INFINITY;
+  if (report.loss > std::max(1e12, 1e6 * first_loss_)) report.loss = INFINITY;
   diverged_ = diverged_ || !std::isfinite(report.loss);
   absl::Status status = pace_->Report(info, report);
   unreported_.reset();

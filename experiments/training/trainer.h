@@ -150,6 +150,7 @@ class Trainer {
   };
   std::optional<Unreported> unreported_;
   LoggedSums logged_;      // since the last step ended
+  double first_loss_ = 0;  // the size of the first that was not 0, which gives the task's scale
   bool diverged_ = false;  // whether this worker has had a loss that is not finite
 
   // Whether the run ends here, because it has reached its target. Equal on all workers, because

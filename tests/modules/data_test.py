@@ -18,6 +18,13 @@ class DataTest(Case):
         result, _ = self.train(None, *settings, "dataset.config.align_splits=false")
         self.assertRegex(result.err, r"the splits overlap: \d+ of 20 test examples are also in")
 
+    def test_a_large_loss_diverges_only_if_it_grows(self):
+        prices = ("model.config.net=nn.Linear(5, 1)", "train.dtype=F64", "train.max_steps=20",
+                  "model.config.loss=lambda net, x, y: (net(x) - 1.5e6).square().mean()")
+        self.assertEqual(starling.summary(self.train(None, *prices)[1])["status"], "done")
+        _, run = starling.train(config(), *flags((*prices, "optimizer.config.lr=10")))
+        self.assertEqual(starling.summary(run)["status"], "diverged")
+
     def test_validation_examples_do_not_overlap_the_training_windows(self):
         result, _ = self.train(None, "model.config.net=bigrams()", "dataset.config.train=windows()",
                                "dataset.config.test=padded(4, 1)",
