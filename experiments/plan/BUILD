@@ -149,6 +149,7 @@ starling_library(
         ":make_plugin",
         ":mixing_plan",
         ":personalization",
+        ":shared_norms",
         ":simulated_parts",
         ":timed_model",
         "//cluster",
@@ -304,3 +305,5 @@ starling_library(
 )
 
 starling_library(name = "check_metrics", deps = [":experiment_cc_proto", "//core/config:problem"])
+
+starling_library(name = "shared_norms", srcs = [], deps = ["//core:state", "//optim:param_groups"])

@@ -26,6 +26,7 @@
 #include "experiments/plan/faults/conditions.h"
 #include "experiments/plan/make_plugin.h"
 #include "experiments/plan/pipeline/placing.h"
+#include "experiments/plan/shared_norms.h"
 #include "experiments/plan/simulated_parts.h"
 #include "experiments/plan/stacks/stacked_model.h"
 #include "experiments/plan/timed_model.h"
@@ -449,6 +450,11 @@ absl::StatusOr<std::unique_ptr<Plan>> MakePlan(const Experiment& config,
   ASSIGN_OR_RETURN(plan->personalization,
                    PlanPersonalization(config, plan->layout, *plan->dataset, plan->assignment,
                                        locations, &plan->notes));
+  if (!plan->personalization.local.empty()) {
+    SharedNorms norms(plan->personalization.local);
+    RETURN_IF_ERROR(parts.evaluated()->VisitState(&norms));
+    norms.AddNote(&plan->notes);
+  }
   if (std::string note = parts.optimizer->Note(plan->layout); !note.empty()) {
     plan->notes.push_back(std::move(note));
   }

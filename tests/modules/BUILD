@@ -15,6 +15,8 @@ driver_test(name = "state_test", deps = [":plain_loop"], needs = ["python3-torch
 
 driver_test(name = "data_test", mpirun = True, deps = [":plain_loop"], needs = ["python3-torch"])
 
+driver_test(name = "local_norms_test")
+
 driver_test(name = "cores_test", deps = [":plain_loop"], needs = ["python3-torch"])
 
 driver_test(
