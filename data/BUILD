@@ -120,6 +120,8 @@ starling_library(
     ],
 )
 
+starling_library(name = "feature_view", srcs = [], deps = [":dataset", "//core:status"])
+
 starling_library(name = "flip_labels", deps = [":dataset"])
 
 starling_test(name = "flip_labels_test", deps = [":flip_labels"])

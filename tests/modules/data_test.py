@@ -57,6 +57,17 @@ class DataTest(Case):
         for kind in ("pixels", "points"):
             self.assertEqual(found[kind], found[kind + "_listed"])
 
+    def test_built_in_models_take_bytes_and_columns_as_their_floats(self):
+        def digest(data, groups="[0, 1] * 8"):
+            _, run = self.train(None, 'model={name: "mlp"}', "workers=2", "partition.name=natural",
+                                f"dataset.config.train={data}", f"dataset.config.test={data}",
+                                f"dataset.config.group_by=list({groups})")
+            return starling.summary(run)["state_digest"]
+
+        scaled = "list(((x.double() / 255).float(), y) for x, y in pixels(16, 1))"
+        self.assertEqual(digest("pixels(16, 1)"), digest(scaled))
+        self.assertEqual(digest("Table(points(16, 1))", "train['writer']"), digest("points(16, 1)"))
+
     def test_workers_share_an_endless_stream(self):
         result, run = self.train(None, "model.config.net=Summing()", "workers=4",
                                  "dataset.config.train=numbered()", "train.max_steps=30")

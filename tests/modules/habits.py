@@ -143,6 +143,19 @@ class Causal(nn.Module):
         return {"logits": self.body(input_ids), "loss": loss}
 
 
+class Table(list):
+    """Has a column for each feature and one of writers, as a data set of Hugging Face may."""
+
+    column_names = ["label", "writer", *"abcde"]
+
+    def __init__(self, data):
+        values = ([int(y), f"w{i % 2}", *x.tolist()] for i, (x, y) in enumerate(data))
+        super().__init__(dict(zip(self.column_names, row, strict=True)) for row in values)
+
+    def __getitem__(self, key):
+        return [row[key] for row in self] if isinstance(key, str) else super().__getitem__(key)
+
+
 def pixels(count, seed):
     x, y = points(count, seed).tensors
     return TensorDataset((x * 40 + 128).to(torch.uint8), y.to(torch.int32))

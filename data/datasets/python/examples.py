@@ -3,7 +3,8 @@
 `name` is the split that an object is for, which the messages mention.
 """
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
+from typing import Any
 
 import numpy
 
@@ -165,9 +166,26 @@ def labels_of(data):
     return targets.tolist() if 0 <= targets.min() <= targets.max() < 2**31 else []
 
 
+def names_of_groups(expression: Callable[[Any], Any], data: Any, field: str) -> Any:
+    """Returns what the option `field` gives, also of a column that a transform hides."""
+    def read(source: Any) -> Any:
+        names = expression(source)
+        return names if hasattr(names, "__array__") else list(names)  # Columns are lazy.
+
+    try:
+        return read(data)
+    except (KeyError, ValueError):
+        if not hasattr(data, "with_format"):
+            raise
+    try:
+        return read(data.with_format(None))
+    except (KeyError, ValueError) as error:
+        raise Mistake(f"{field} fails ({error}); the columns are {data.column_names}") from None
+
+
 def groups_of(groups, size, field, split):
     """Returns the groups of a split's examples as places in their sorted names, and those."""
-    groups = numpy.asarray(groups if hasattr(groups, "__array__") else list(groups))
+    groups = numpy.asarray(groups)
     if groups.shape != (size,):
         raise Mistake(f"{field} gives {groups.size} names, but {split} has {size} "
                       "examples; each needs the name of its group")

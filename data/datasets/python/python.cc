@@ -287,7 +287,8 @@ void PythonDataset::Open(const PythonDatasetConfig& config, const Dataset::Conte
   const py::tuple loaded = Import("splits").attr("load")(
       expressions, config.collate_fn(), evaluate, GeneratorsOfFiles(), context.seed,
       context.workers, config.align_splits(),
-      context.is_part ? py::cast(context.numbering.classes) : py::object(py::none()));
+      context.is_part ? py::cast(context.numbering.classes) : py::object(py::none()),
+      gives_objects_ ? std::string() : config.group_by());
   spec_.numbering.classes = loaded[2].cast<std::vector<std::string>>();
   spec_.notes = loaded[1].cast<std::vector<std::string>>();
   for (const Split split : kSplits) {
@@ -312,7 +313,10 @@ void PythonDataset::FindGroups(const PythonDatasetConfig& config,
   const auto read = [&](Split split, const std::string& field, const std::string& expression) {
     const std::string name(SplitName(split));
     const py::object data = of(split).split.attr("source").attr("data");
-    const py::object found = evaluate(absl::StrCat("lambda ", name, ": ", expression))(data);
+    const py::object found =
+        Import("examples")
+            .attr("names_of_groups")(evaluate(absl::StrCat("lambda ", name, ": ", expression)),
+                                     data, field);
     NamedGroups groups;
     std::tie(groups.of_example, groups.names) =
         Import("examples")

@@ -1,6 +1,6 @@
 """Evaluates the user's expressions for the splits, and reads batches from them for python.cc."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from typing import Any
 
 import numpy
@@ -145,6 +145,19 @@ def _overlap_notes(splits: dict[str, Split]) -> list[str]:
     return notes
 
 
+def _without_groups(data: Any, group_by: str, relabel: Any) -> Any:
+    """Extends `relabel` to drop the names of groups, for which a batch of arrays has no place."""
+    columns = getattr(data, "column_names", None) if group_by else None
+    named = [key for key in columns or () if f"'{key}'" in group_by.replace('"', "'")]
+
+    def change(row: Any) -> Any:
+        if isinstance(row, Mapping):
+            row = {k: v for k, v in row.items() if k not in named or not isinstance(v, str)}
+        return relabel(row) if relabel else row
+
+    return change if named else relabel
+
+
 def load(
     expressions: dict[str, str],
     collate_fn: str,
@@ -154,10 +167,12 @@ def load(
     workers: int,
     align_splits: bool,
     common_classes: list[str] | None,
+    group_by: str,
 ) -> tuple[dict[str, Split], list[str], list[str]]:
     """Returns the splits by their names, notes for the user, and the names of the classes.
 
     `common_classes` is None unless the data are one worker's own. Only then do names matter.
+    Examples lose the columns of text that the expression `group_by` names.
     """
     notes: list[str] = []
 
@@ -182,6 +197,8 @@ def load(
                     source = sources.Indexed(name, sources.held(name, data, notes), of_files)
             splits[name] = Split(name, source, collate or own_collate)
             source.relabel = classes.relabeller(name)
+            if splits[name].collate is None:
+                source.relabel = _without_groups(data, group_by, source.relabel)
             splits[name].look(drew, classes.numbers(name))
         return splits
 

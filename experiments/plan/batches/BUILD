@@ -11,6 +11,7 @@ starling_library(
         "//core/config:text",
         "//core/config:worker_placeholder",
         "//data:dataset",
+        "//data:feature_view",
         "//data:partition",
         "//data:token_sampler",
         "//data/parts:joined",

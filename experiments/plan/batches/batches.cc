@@ -12,6 +12,7 @@
 #include "core/config/worker_placeholder.h"
 #include "core/registry.h"
 #include "core/status.h"
+#include "data/feature_view.h"
 #include "data/parts/joined.h"
 #include "data/parts/open.h"
 #include "data/token_sampler.h"
@@ -40,6 +41,14 @@ Dataset::Context DatasetContextOf(const Experiment& config) {
   return context;
 }
 
+// Other models, a user's among them, may take bytes and columns as they are.
+bool NeedsFeatureView(const Experiment& config) {
+  const std::string& model = config.model().name();
+  return config.dataset().name() == "python" &&
+         (model == "convnet" || model == "logistic_regression" || model == "mlp" ||
+          model == "resnet" || model == "ssfn");
+}
+
 }  // namespace
 
 PartSource PartSourceOf(const Experiment& config) {
@@ -52,10 +61,10 @@ absl::StatusOr<std::shared_ptr<const Dataset>> SharedDataset(const Experiment& c
   static std::mutex mutex;
   static auto* const made = new std::map<std::string, std::weak_ptr<const Dataset>>;
   const Dataset::Context context = DatasetContextOf(config);
-  const std::string key =
-      absl::StrCat(PrintText(config.dataset()), context.seed, " ", context.workers, " ",
-                   context.python_objects, context.needs_labels, context.needs_size,
-                   HasWorkerPlaceholder(config.dataset()) && PartSourceOf(config).with_lengths);
+  const std::string key = absl::StrCat(
+      PrintText(config.dataset()), context.seed, " ", context.workers, " ", context.python_objects,
+      context.needs_labels, context.needs_size, NeedsFeatureView(config),
+      HasWorkerPlaceholder(config.dataset()) && PartSourceOf(config).with_lengths);
   std::lock_guard<std::mutex> lock(mutex);
   std::weak_ptr<const Dataset>& known = (*made)[key];
   if (std::shared_ptr<const Dataset> dataset = known.lock()) return dataset;
@@ -64,6 +73,7 @@ absl::StatusOr<std::shared_ptr<const Dataset>> SharedDataset(const Experiment& c
     ASSIGN_OR_RETURN(dataset, OpenAllParts(PartSourceOf(config)));
   } else {
     ASSIGN_OR_RETURN(dataset, Registry<Dataset>::Global().Create(config.dataset(), context));
+    if (NeedsFeatureView(config)) dataset = FeatureView::Of(std::move(dataset));
   }
   known = dataset;
   return dataset;
