@@ -142,6 +142,23 @@ starling_library(
 )
 
 starling_library(
+    name = "round_statistics",
+    deps = [
+        ":collectives",
+        "//core:status",
+        "//core/ops",
+        "//experiments/plan",
+        "//experiments/training/measure:mean_statistics",
+        "//experiments/training/measure:on_host",
+        "//models:model",
+        "//optim:exact_average",
+        "//optim:param_groups",
+        "//optim:round_conditions",
+        "//optim:worker",
+    ],
+)
+
+starling_library(
     name = "trainer",
     deps = [
         ":attendance",
@@ -149,6 +166,7 @@ starling_library(
         ":collectives",
         ":evaluator",
         ":layer_problems",
+        ":round_statistics",
         ":step_source",
         ":training_batches",
         ":worker_model",
@@ -176,6 +194,7 @@ starling_library(
         "//experiments/training/pace",
         "//experiments/training/pace:lockstep",
         "//experiments/training/pace:own_pace",
+        "//optim:buffer_weights",
         "//optim:engine",
     ],
 )

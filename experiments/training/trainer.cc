@@ -26,6 +26,7 @@
 #include "experiments/training/pace/lockstep.h"
 #include "experiments/training/pace/own_pace.h"
 #include "experiments/training/training_batches.h"
+#include "optim/buffer_weights.h"
 
 namespace starling {
 namespace {
@@ -70,7 +71,13 @@ absl::Status Trainer::Build() {
   parts.worker.gradient_at = absl::bind_front(&SecondGradient::Compute, second_gradient_.get());
   parts.worker.log = absl::bind_front(&Trainer::Log, this);
   Equip(&parts);
+  const auto* const weighs = dynamic_cast<const BufferWeights*>(parts.algorithm.get());
   ASSIGN_OR_RETURN(engine_, Engine::Start(std::move(parts)));
+  statistics_ = std::make_unique<RoundStatistics>(plan_, model_.replicas, model);
+  if (numeric_ && plan_->config.train().average_statistics()) {
+    RETURN_IF_ERROR(
+        statistics_->Start(weighs != nullptr ? weighs->buffer_weights() : std::vector<double>()));
+  }
   ASSIGN_OR_RETURN(average_, MakeAverage());
   Model* const evaluated = model_.parts.evaluated();
   evaluator_ = std::make_unique<Evaluator>(average_.get(), plan_->dataset.get(), evaluated,
@@ -172,6 +179,7 @@ absl::Status Trainer::Step(const StepInfo& info) {
   RETURN_IF_ERROR(
       engine_->Step(info, [&](HandOverBucket hand_over) { return FeedEngine(step, hand_over); }));
   second_gradient_->Close();
+  if (info.mixes && statistics_->averages()) RETURN_IF_ERROR(statistics_->Average(info));
   if (unreported_) {
     recorder.Enter(Phase::kBackward);  // the host waits here while the card computes
     RETURN_IF_ERROR(ReportLastStep());
@@ -231,6 +239,7 @@ absl::StatusOr<std::optional<Evaluation>> Trainer::Evaluate(int64_t steps_done, 
                                                             bool continues) {
   const OverheadMeter::Scope scope(&meter_, &OverheadBytes::measurement);
   const Train& train = plan_->config.train();
+  average_->SetFresh(statistics_->Fresh(steps_done));
   auto evaluated = evaluator_->Evaluate(split, split == Split::kTest || train.validation_bleu());
   if (evaluated.ok() && continues) RETURN_IF_ERROR(average_->ContinueFromAverage());
   average_->Release();
@@ -285,6 +294,7 @@ absl::StatusOr<bool> Trainer::AnyDiverged() {
 
 absl::Status Trainer::Save(int64_t steps_done, Checkpointer::When when) {
   RETURN_IF_ERROR(engine_->Quiesce());
+  average_->SetFresh(statistics_->Fresh(steps_done));
   return WithContext(checkpointer_->Save(steps_done, when),
                      absl::StrCat("checkpoint after step ", steps_done));
 }

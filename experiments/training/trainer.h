@@ -28,6 +28,7 @@
 #include "experiments/training/gradient/second_gradient.h"
 #include "experiments/training/measure/average_model.h"
 #include "experiments/training/pace/pace.h"
+#include "experiments/training/round_statistics.h"
 #include "experiments/training/step_source.h"
 #include "experiments/training/worker_model.h"
 #include "optim/engine.h"
@@ -136,6 +137,7 @@ class Trainer {
   std::unique_ptr<StepSource> source_;
   std::unique_ptr<SecondGradient> second_gradient_;
   std::unique_ptr<Engine> engine_;
+  std::unique_ptr<RoundStatistics> statistics_;
   std::unique_ptr<AverageModel> average_;
   std::unique_ptr<Evaluator> evaluator_;
   std::unique_ptr<Checkpointer> checkpointer_;

@@ -26,6 +26,7 @@ starling_library(
         "//core/random",
         "//optim:algorithm",
         "//optim:algorithm_base",
+        "//optim:buffer_weights",
         "//optim:exact_average",
         "//optim:gatherer",
         "//optim:mixer",

@@ -16,6 +16,7 @@
 #include "core/ops/ops.h"
 #include "core/registry.h"
 #include "optim/algorithm_base.h"
+#include "optim/buffer_weights.h"
 #include "optim/exact_average.h"
 #include "optim/gatherer.h"
 #include "optim/mixer.h"
@@ -31,7 +32,7 @@ namespace py = pybind11;
 // draw from them too.
 constexpr int64_t kWatchedSteps = 8;
 
-class PythonAlgorithm final : public AlgorithmBase {
+class PythonAlgorithm final : public AlgorithmBase, public BufferWeights {
  public:
   static absl::StatusOr<std::unique_ptr<Algorithm>> Create(const PythonPartConfig& config,
                                                            const Context&) {
@@ -42,6 +43,7 @@ class PythonAlgorithm final : public AlgorithmBase {
   }
 
   AlgorithmFacts facts() const override { return facts_; }
+  std::vector<double> buffer_weights() const override { return buffer_weights_; }
 
   absl::Status Start(const Worker& worker, Buffer x, Buffer g) override {
     if (x.place != Place::kHost) {
@@ -152,6 +154,8 @@ class PythonAlgorithm final : public AlgorithmBase {
         py::cpp_function([this](const std::string& kind, const std::vector<double>& weights) {
           Serve([&] { return Open(kind, weights); });
         });
+    services["average_buffers"] =
+        py::cpp_function([this](const std::vector<double>& weights) { buffer_weights_ = weights; });
     services["begin"] = py::cpp_function([this](int channel, uintptr_t vector) {
       Serve([&] { return Begin(channels_[channel], VectorAt(vector)); });
     });
@@ -314,6 +318,7 @@ class PythonAlgorithm final : public AlgorithmBase {
   Buffer x_, g_;
   std::vector<std::pair<std::string, Buffer>> states_;
   std::vector<Channel> channels_;
+  std::vector<double> buffer_weights_;
 
   StepInfo info_;
   bool updated_ = false;  // in this step

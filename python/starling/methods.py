@@ -52,7 +52,7 @@ class FedAvg(Algorithm):
     def start(self, w: Worker) -> None:
         counts = self.examples if self.weighted else [1] * w.workers
         self.weights = w.examples if counts is None else counts
-        self.average = w.averager(self.weights)
+        self.average = w.averager(self.weights, buffers=True)
         self.model = w.state("server")
         self.local_steps = w.state("local_steps", scalar=True)  # of this round
 

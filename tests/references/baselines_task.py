@@ -18,5 +18,11 @@ def net() -> nn.Module:
     return task.mlp(64, 9, 10)
 
 
+def normalized() -> nn.Module:
+    model = nn.Sequential(net(), nn.BatchNorm1d(10).double())
+    model.register_buffer("constant", torch.tensor([0.1, -torch.inf], dtype=torch.float64))
+    return model
+
+
 def loss(model: nn.Module, inputs: torch.Tensor, labels: torch.Tensor) -> torch.Tensor:
     return nn.functional.cross_entropy(model(inputs.flatten(0, 1)), labels.flatten())

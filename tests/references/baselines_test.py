@@ -37,6 +37,7 @@ TASK = {
     "train": {"local_batch_size": 1, "max_steps": STEPS, "dtype": "F64", "eval_every_steps": 0},
 }
 SHARED, HEAD = ["0.weight", "0.bias"], ["2.weight", "2.bias"]
+NORMALIZED, MEAN = {"model.config.net": "normalized()"}, "1.running_mean"
 
 
 def projection(values):
@@ -66,6 +67,26 @@ def weights(run, rank, names=(*SHARED, *HEAD)):
     return torch.cat([saved["parameters/" + name].flatten() for name in names])
 
 
+def buffer(run, rank, name):
+    saved = _safetensors.read(max(run.path.glob(f"checkpoints/*/worker_{rank}.safetensors")))
+    return saved["model/" + name]
+
+
+def plain_round(server, ranks, counts, steps):
+    """Averages the clients' state_dict(), as Flower's examples do."""
+    total, mean = sum(counts[rank] for rank in ranks), {}
+    for rank in ranks:
+        model = copy.deepcopy(server)
+        optimizer = torch.optim.SGD(model.parameters(), lr=LR)
+        for _ in range(steps):
+            optimizer.zero_grad()
+            baselines_task.loss(model, *baselines_task.batches[rank : rank + 1]).backward()
+            optimizer.step()
+        for name, value in model.state_dict().items():
+            mean[name] = mean.get(name, 0) + counts[rank] / total * value
+    server.load_state_dict(mean)
+
+
 def setUpModule():
     quick_start.warm_package(_installation)
     os.chdir(tempfile.mkdtemp(dir=os.environ.get("TEST_TMPDIR")))
@@ -85,6 +106,36 @@ class BaselinesTest(unittest.TestCase):
             with self.subTest(name, source=row["source"]):
                 for rank in range(WORKERS):
                     self.assert_is_reference(name, rank, weights(runs[name], rank))
+
+    def test_batch_norm_under_sampling_is_that_of_plain_pytorch(self):
+        row = ROWS["fedavg_sampled"]
+        arms = {**arms_of(fedavg=methods.FedAvg()), "local_sgd": ["algorithm.name=local_sgd"]}
+        arms["apart"] = [*arms["fedavg"], "train.average_statistics=false"]
+        arms = {name: [*sets, *row["set"]] for name, sets in arms.items()}
+        runs, rounds = train(arms, NORMALIZED), row["contributors"]
+        for name, counts in ("fedavg", baselines_task.EXAMPLES), ("local_sgd", [1] * WORKERS):
+            server = baselines_task.normalized()
+            for ranks in rounds:
+                plain_round(server, ranks, counts, STEPS // len(rounds))
+            ours, plain = dict(runs[name].state_dict()), dict(server.state_dict())
+            del ours["1.num_batches_tracked"], plain["1.num_batches_tracked"]
+            torch.testing.assert_close(ours, plain, rtol=0, atol=TOLERANCE)
+            self.assertEqual(ours["constant"][0], 0.1)
+        sent = {name: run.summary["bytes_sent_per_worker"] for name, run in runs.items()}
+        self.assertGreater(sent["fedavg"], sent["apart"])
+
+    def test_statistics_of_idle_and_hostile_workers_do_not_count(self):
+        attacked = "conditions={byzantine_ranks: [1, 2, 3, 4, 5, 6, 7] attack: SIGN_FLIP}"
+        arms = {
+            "gossip": ["topology.name=ring", "conditions.sampled_workers=1"],
+            "fedavg": [*arms_of(fedavg=methods.FedAvg())["fedavg"], attacked],
+        }
+        runs = train(arms, {**NORMALIZED, "train.max_steps": 1})
+        sampled = max(range(WORKERS), key=lambda rank: buffer(runs["gossip"], rank, MEAN).norm())
+        for name, rank in ("gossip", sampled), ("fedavg", 0):
+            model = baselines_task.normalized()
+            plain_round(model, [rank], baselines_task.EXAMPLES, 1)
+            torch.testing.assert_close(runs[name].state_dict()[MEAN], model.state_dict()[MEAN])
 
     def test_every_method_has_a_reference(self):
         checked = {row["make"].partition("(")[0] for row in ROWS.values()}

@@ -210,7 +210,7 @@ absl::Status Checkpointer::Save(int64_t step, When when) {
   const double began = comm_->clock().NowSeconds();  // Frozen weights are written only once.
   const Metadata metadata = MetadataOfModel(step, files);
   bool from_files = when == When::kOnTheWay && !plan_->config.checkpoint().all_reduce_average() &&
-                    parts_.average->is_complete();
+                    parts_.average->is_plain_mean();
   if (from_files) {
     ASSIGN_OR_RETURN(const bool equal, parts_.average->WorkersAreEqual());
     from_files = !equal;

@@ -18,12 +18,13 @@ namespace {
 
 using Access = BrieflyOnHost::Access;
 
+}  // namespace
+
 bool IsStatistic(absl::string_view name, const Buffer& state) {
   const bool real = state.type == DType::kF64 || IsNarrower(state.type, DType::kF64);
   return real && !absl::StartsWith(name, kFixedState);
 }
 
-// Calls `body` with each statistic that is not `skipped`, by its number, on the host.
 absl::Status ForEachStatistic(Model* model, const std::vector<bool>& skipped, Access access,
                               absl::FunctionRef<void(Buffer)> body) {
   EachArray use([&](absl::string_view, Buffer state) {
@@ -38,8 +39,6 @@ absl::Status ForEachStatistic(Model* model, const std::vector<bool>& skipped, Ac
   });
   return model->VisitState(&choose);
 }
-
-}  // namespace
 
 absl::Status WithMeanStatistics(Collectives* replicas, bool skip_equal, Model* model,
                                 absl::FunctionRef<absl::Status()> use,

@@ -4,14 +4,24 @@
 
 #include <cstdint>
 #include <string>
+#include <vector>
 
 #include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
+#include "absl/strings/string_view.h"
 #include "absl/types/span.h"
 #include "experiments/training/collectives.h"
+#include "experiments/training/measure/on_host.h"
 #include "models/model.h"
 
 namespace starling {
+
+// Returns whether this state of a model is one that workers can average.
+bool IsStatistic(absl::string_view name, const Buffer& state);
+
+// Calls `body` with each statistic that is not `skipped`, by its number, on the host.
+absl::Status ForEachStatistic(Model* model, const std::vector<bool>& skipped,
+                              BrieflyOnHost::Access access, absl::FunctionRef<void(Buffer)> body);
 
 // Whose statistics count, and which.
 struct CountedStatistics {

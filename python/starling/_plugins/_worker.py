@@ -233,7 +233,7 @@ class Worker:
             raise ValueError("w.mixer() needs a topology, but needs_topology is False")
         return self._open("mixer", Mixer(self, len(self._mixers), averages=False))
 
-    def averager(self, weights: Sequence[float] | None = None) -> Mixer:
+    def averager(self, weights: Sequence[float] | None = None, buffers: bool = False) -> Mixer:
         """Returns a mixer that takes the mean over all workers.
 
         With a compressor it applies error feedback, so average updates then, not parameters.
@@ -241,6 +241,7 @@ class Worker:
         Args:
             weights: A positive number for each rank, such as `w.examples`. All workers give the
                 same ones.
+            buffers: Whether `train` averages the model's buffers alike after each mixing.
         """
         shares = [] if weights is None else [float(weight) for weight in weights]
         if weights is not None and (
@@ -249,6 +250,8 @@ class Worker:
             raise ValueError(f"expected {self.workers} positive weights, one for each worker")
         total = math.fsum(shares)
         shares = [share * self.workers / total for share in shares]  # A narrow type holds those.
+        if buffers:
+            self._services["average_buffers"](shares or [1.0] * self.workers)
         return self._open("averager", Mixer(self, len(self._mixers), averages=True), shares)
 
     def gatherer(self) -> Gatherer:
