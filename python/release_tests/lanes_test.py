@@ -2,7 +2,10 @@
 
 import functools
 import io
+import math
 import os
+import signal
+import time
 import unittest
 import warnings
 
@@ -13,6 +16,7 @@ import torch
 import torch.distributed as dist
 import unequal_sites
 from faces import EVERY, adamw, wrap
+from site_jobs import is_said, say, until
 from site_story import Story, check_survivors
 from starling._cli._gpu_doctor import shortened
 from torch import nn
@@ -108,6 +112,56 @@ class UnequalSitesTest(unittest.TestCase):
         with site_jobs.sites(2, "embedded") as sites:
             (first,), others = jobs(sites, "", [ONE, DDP2], site)
         self.assertEqual(others, [(first[0], [0, 1])] * 2)
+
+    def test_sites_that_wait_at_their_time_limit_can_save(self):
+        def site(folder, number):
+            signals = []
+            signal.signal(signal.SIGTERM, lambda *_: signals.append(1))
+            loop = Run([], settings={"min_workers": 3}).start(folder, "DDP", 0)
+            for step in loop.face.steps(10_000):
+                if number == 0 and step == EVERY + 1:
+                    say("0 dies")
+                    until(lambda: False)
+                if step == 2 * EVERY - 1:
+                    say(f"{number} waits")
+                Run.step(loop, step)
+                if loop.face.should_stop(bool(signals)):
+                    return loop.optimizer.state_dict()["param_groups"][0]["starling"]["steps"]
+
+        with site_jobs.sites(3) as sites:
+            for number, count in enumerate([2, 1, 3]):
+                sites.start(
+                    str(number), count, functools.partial(site, sites.folder(number), number)
+                )
+            until(lambda: all(map(is_said, ["0 dies", "1 waits", "2 waits"])))
+            for name in "12":
+                sites.signal(name, signal.SIGTERM)
+            for name in "12":
+                (steps,) = set(sites.results(name))
+                self.assertGreaterEqual(steps, 2 * EVERY)
+
+    def test_a_site_that_is_rejected_and_then_late_gets_the_model_back(self):
+        def site(folder, kind):
+            loop, seen = Run([], settings={"mixing.grace_seconds": 3}).start(folder, kind, 0), {}
+            is_odd = loop.face.worker == 1
+            for step in loop.face.steps(10_000, share=[seen]):
+                if is_odd and step == 1:
+                    loop.model.module[2].weight.data[-1] = math.nan
+                if is_odd and step == 2 * EVERY:
+                    until(lambda: is_said("dropped"))
+                row = Run.step(loop, step)
+                if step == EVERY - 1:
+                    self.assertEqual(row["counted"], [0])
+                if loop.face.members == [0]:
+                    say(seen.setdefault("word", "dropped"))
+                    time.sleep(0.05)  # It leaves the processors to the other site.
+                elif seen and (step + 1) % EVERY == 0:
+                    return row["weights"]
+
+        for shape in ONE, DDP3:
+            with site_jobs.sites(2) as sites:
+                first, odd = jobs(sites, "", [DDP2, shape], site)
+            assert_same(first[0], odd[-1], 0)
 
     def test_other_methods_refuse_by_name(self):
         def site(folder, kind):
