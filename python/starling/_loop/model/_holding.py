@@ -89,7 +89,8 @@ class Holding:
 
     def _look_at_shards(self, tensors: list[Any]) -> None:
         kinds = dict.fromkeys(
-            (t.device_mesh, t.placements) if is_sharded(t) else None for t in tensors
+            (t.device_mesh, t.placements) if is_sharded(t) and t.placements else None
+            for t in tensors
         )
         self.form += [kind and (kind[0].mesh.shape, str(kind[1])) for kind in kinds]
         kind, *others = kinds
