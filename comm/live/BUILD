@@ -64,6 +64,7 @@ starling_library(
         "//comm/relay:tunnel",
         "//comm/transport",
         "//core:status",
+        "//core/memory:thread_room",
     ],
 )
 

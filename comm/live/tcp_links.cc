@@ -35,6 +35,7 @@
 #include "comm/relay/loss_inquiry.h"
 #include "comm/relay/tunnel.h"
 #include "comm/transport/transport.h"
+#include "core/memory/thread_room.h"
 #include "core/status.h"
 
 namespace starling {
@@ -67,6 +68,7 @@ constexpr absl::Duration kTimeToReopen = absl::Seconds(10);
 
 // The descriptors of a link without connections. ZeroMQ aborts if it lacks some of them.
 constexpr int64_t kFilesOfLink = 16;
+constexpr int kThreadsOfLink = 3;  // the same: two are ZeroMQ's
 
 // Raises the soft limit on open files, which is mostly 1,024. Returns a message if this process
 // still cannot open `wanted` more, and otherwise "".
@@ -268,6 +270,7 @@ absl::StatusOr<std::shared_ptr<LiveLink>> TcpLinks::Open(int64_t change,
   if (const std::string lack = MakeRoomForFiles(kFilesOfLink); !lack.empty()) {
     return absl::ResourceExhaustedError(lack);
   }
+  RETURN_IF_ERROR(CheckRoomForThreads(kThreadsOfLink));
   if (tunnel_ != nullptr) {
     if (absl::Status now = tunnel_->status(); !now.ok() && !absl::IsUnavailable(now)) return now;
   }

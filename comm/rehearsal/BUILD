@@ -17,6 +17,7 @@ starling_library(
         "//core:buffer",
         "//core:clock",
         "//core:status",
+        "//core/memory:thread_room",
         "//third_party/glog",
     ],
 )

@@ -3,13 +3,13 @@
 #include <algorithm>
 #include <new>
 #include <string>
-#include <thread>
 #include <vector>
 
 #include "absl/status/statusor.h"
 #include "absl/types/span.h"
 #include "comm/rehearsal/rehearsal_world.h"
 #include "core/clock.h"
+#include "core/memory/thread_room.h"
 #include "core/status.h"
 
 namespace starling {
@@ -83,23 +83,18 @@ RehearsedWorkers::~RehearsedWorkers() = default;
 int64_t RehearsedWorkers::messages() const { return world_->messages(); }
 
 absl::Status RehearsedWorkers::Run(const std::function<absl::Status(Communicator*)>& worker) {
-  std::vector<std::thread> threads;
-  threads.reserve(world_->size());
-  for (int rank = 0; rank < world_->size(); ++rank) {
-    threads.emplace_back([&, rank] {
-      world_->Begin(rank);
-      Ticks clock;
-      RehearsalCommunicator comm(rank, workers_per_node_, waits_at_once_, world_.get(), &clock);
-      absl::Status status;
-      try {
-        status = worker(&comm);
-      } catch (const std::bad_alloc&) {  // Uncaught, it would end the process of a library's user.
-        status = absl::ResourceExhaustedError("as configured it needs more memory than there is");
-      }
-      world_->Finish(rank, status);
-    });
-  }
-  for (std::thread& thread : threads) thread.join();
+  RETURN_IF_ERROR(RunOnThreads(world_->size(), [&](int rank) {
+    world_->Begin(rank);
+    Ticks clock;
+    RehearsalCommunicator comm(rank, workers_per_node_, waits_at_once_, world_.get(), &clock);
+    absl::Status status;
+    try {
+      status = worker(&comm);
+    } catch (const std::bad_alloc&) {  // Uncaught, it would end the process of a library's user.
+      status = absl::ResourceExhaustedError("as configured it needs more memory than there is");
+    }
+    world_->Finish(rank, status);
+  }));
   return world_->result();
 }
 

@@ -3,7 +3,6 @@
 #include <pthread.h>
 #include <signal.h>
 #include <sys/mman.h>
-#include <sys/resource.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -21,6 +20,7 @@
 #include "absl/time/time.h"
 #include "core/events.h"
 #include "core/memory/limits.h"
+#include "core/memory/thread_room.h"
 
 namespace starling {
 namespace {
@@ -47,19 +47,6 @@ std::string Advice(const std::string& root = "") {
   return text + ", so use a smaller model or batch, or fewer workers per machine";
 }
 
-// The system gives one error code for all limits, so this names each that is set.
-std::string RefusedThreadText() {
-  std::string text = "the system refuses another thread; ";
-  if (const std::optional<int64_t> space = AddressSpaceLimit()) {
-    absl::StrAppend(&text, "ulimit -v allows ", MemoryText(static_cast<double>(*space)),
-                    ", of which each thread takes a stack (ulimit -s); ");
-  }
-  if (rlimit tasks = {}; getrlimit(RLIMIT_NPROC, &tasks) == 0 && tasks.rlim_cur != RLIM_INFINITY) {
-    absl::StrAppend(&text, "ulimit -u allows this user ", tasks.rlim_cur, " threads; ");
-  }
-  return text + "a cgroup may set pids.max. Raise the limit, or use fewer workers per machine";
-}
-
 [[noreturn]] void Exit(const std::function<std::string()>& sentence) {
   mutex.lock();
   if (reserve != MAP_FAILED) munmap(reserve, kReserveBytes);
@@ -81,8 +68,7 @@ void OnTerminate() {
   } catch (const std::bad_alloc&) {
     Exit([] { return "out of memory" + Advice(); });
   } catch (const std::system_error& error) {
-    // That is how std::thread fails, wherever it is started.
-    if (error.code() == std::errc::resource_unavailable_try_again) Exit(RefusedThreadText);
+    if (IsRefusedThread(error)) Exit([] { return std::string(RefusedThread().message()); });
     earlier_handler();
   } catch (...) {
     earlier_handler();

@@ -5,9 +5,11 @@
 #include <exception>
 #include <optional>
 #include <string>
+#include <system_error>
 #include <utility>
 #include <vector>
 
+#include "core/memory/thread_room.h"
 #include "core/status.h"
 #include "python/engine/bindings.h"
 
@@ -76,7 +78,12 @@ void InEngine(const std::function<absl::Status()>& body) {
   absl::Status status;
   {
     const py::gil_scoped_release unlocked;
-    status = body();
+    try {
+      status = body();
+    } catch (const std::system_error& error) {
+      if (!IsRefusedThread(error)) throw;
+      status = RefusedThread();
+    }
   }
   if (raised != nullptr) std::rethrow_exception(std::exchange(raised, nullptr));
   RaiseIfError(status);

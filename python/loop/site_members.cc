@@ -8,6 +8,8 @@
 #include "absl/time/time.h"
 #include "comm/live/live_members.h"
 #include "comm/live/tcp_links.h"
+#include "core/memory/exhaustion.h"
+#include "core/memory/thread_room.h"
 #include "core/status.h"
 #include "experiments/plan/make_plugin.h"
 #include "experiments/sites/once_stores.h"
@@ -18,6 +20,9 @@ namespace {
 
 // Every change of members stores each site's note, so it has only a short mark of each detail.
 constexpr size_t kMarkBytes = 3;
+
+// The fewest that a site has at once: for its members, its averages, its link and its store.
+constexpr int kThreadsOfSite = 6;
 
 std::string MarkOfDetail(const std::string& detail) {
   uint32_t hash = 2166136261;  // FNV-1a
@@ -95,6 +100,8 @@ absl::StatusOr<std::unique_ptr<LiveMembers>> OpenSiteMembers(const LoopPlan& pla
   link.network = site.network;
   link.network.sites.clear();
   if (settings.grace_seconds) link.heartbeat = options.grace;
+  RETURN_IF_ERROR(CheckRoomForThreads(kThreadsOfSite));
+  ExitCleanlyWhenOutOfMemory();  // Later threads are started where no script could catch the error.
   ASSIGN_OR_RETURN(auto links, OpenTcpLinks(link));
   ASSIGN_OR_RETURN(auto store,
                    OpenSiteStore(site, request.program, /*may_start=*/request.shard == 0));
