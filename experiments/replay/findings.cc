@@ -35,8 +35,9 @@ std::string CountsText(const TrailDifference& difference) {
 
 std::string CorrectionsText(const RecordedRun& run, const RunSymptoms& symptoms) {
   std::string text;
-  for (const std::string& correction :
-       CorrectionsSince(run.first_format, run.experiment, symptoms)) {
+  RunSymptoms all = symptoms;
+  all.lacks_version = run.version.empty();
+  for (const std::string& correction : CorrectionsSince(run.first_format, run.experiment, all)) {
     absl::StrAppend(&text, run.path, " was begun in format ", run.first_format, ", before the ",
                     correction, "\n");
   }

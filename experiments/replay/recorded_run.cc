@@ -32,6 +32,7 @@ absl::Status ReadManifest(RecordedRun* run) {
     };
     const Json& source = json.at("starling");
     run->commit = word(source, "commit");
+    run->version = word(source, "version");
     run->dirty = !source.at("dirty").is_null() && source.at("dirty").get<bool>();
     const Json& facts = json.at("run");
     run->cpu = word(facts, "cpu");

@@ -24,7 +24,7 @@ struct RecordedRun {
   int first_format = kFormatVersion;  // in which the run was begun
 
   // From manifest.json. What is unknown is empty.
-  std::string commit;
+  std::string commit, version;
   bool dirty = false;         // whether the source had changes, which are then in source.patch
   std::string cpu;            // the vector level that it computed with
   Fingerprints fingerprints;  // of what it has read from files

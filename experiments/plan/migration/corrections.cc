@@ -114,6 +114,13 @@ std::vector<std::string> CorrectionsSince(int format, const Experiment& config,
     found.push_back(
         absl::StrCat("correction in format ", correction.format, ": ", correction.text));
   }
+  const bool is_federated =
+      config.conditions().sampled_workers() > 0 || IsOneOf(config.algorithm(), {"python"});
+  if (symptoms.lacks_version && is_federated) {  // Version 0.4.0 has kept format 4.
+    found.emplace_back(
+        "correction in version 0.4.0: under the federated baselines and under client sampling, "
+        "buffers such as the statistics of batch norm follow the method");
+  }
   return found;
 }
 

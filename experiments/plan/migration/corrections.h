@@ -16,6 +16,7 @@ namespace starling {
 struct RunSymptoms {
   bool diverged = false;          // whether its loss, or that of its replay, has exploded
   bool lacks_validation = false;  // whether its data set has no validation examples
+  bool lacks_version = false;     // whether its manifest has none, as before version 0.4.0
 };
 
 // Returns a sentence for each correction since `format` that may change the results of the run.

@@ -89,6 +89,10 @@ TEST_F(UpgradeTest, CorrectionsAreNamedForEarlierRunsThatTheyConcern) {
   config_.mutable_train()->set_micro_batches(2);
   EXPECT_THAT(CorrectionsSince(1, config_), ElementsAre(HasSubstr("train.micro_batches")));
   EXPECT_THAT(CorrectionsSince(kFormatVersion, config_, {true, true}), IsEmpty());
+  config_.mutable_conditions()->set_sampled_workers(2);
+  EXPECT_THAT(CorrectionsSince(4, config_), IsEmpty());
+  EXPECT_THAT(CorrectionsSince(4, config_, {false, false, /*lacks_version=*/true}),
+              ElementsAre(HasSubstr("batch norm")));
 }
 
 }  // namespace

@@ -47,6 +47,7 @@ starling_library(
     visibility = ["//:__subpackages__"],
     deps = [
         ":host",
+        "//core:version",
         "//core/files:json",
         "//experiments/plan/identity:fingerprints",
         "//experiments/plan/migration:format",

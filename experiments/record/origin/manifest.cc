@@ -8,6 +8,7 @@
 #include "absl/base/config.h"
 #include "absl/strings/str_cat.h"
 #include "core/files/json.h"
+#include "core/version.h"
 #include "experiments/plan/migration/format.h"
 #include "experiments/record/fingerprint_fields.h"
 #include "experiments/record/origin/host.h"
@@ -79,6 +80,7 @@ std::string ManifestJson(const ManifestInputs& inputs) {
   json[kFormatKey] = kFormatVersion;
   json[kFirstFormatKey] = inputs.first_format;
   json["starling"] = Starling(inputs);
+  json["starling"]["version"] = kStarlingVersion;
   json["command_line"] = inputs.command_line;
   json["working_directory"] = WorkingDirectory();
   json["start_time"] = IsoTime(inputs.start);
