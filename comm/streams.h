@@ -16,6 +16,7 @@ inline constexpr uint16_t kGradientsStream = 14;
 inline constexpr uint16_t kSharedTensorStream = 15;  // gradients of tied weights
 inline constexpr uint16_t kEvaluatedStream = 16;     // activations of an evaluation
 
+inline constexpr uint16_t kStatisticsStream = 0x8000;      // buffers that a round averages
 inline constexpr uint16_t kAttackStream = 0xfff0;          // what colluding attackers learn
 inline constexpr uint16_t kTargetCountStream = 0xfff1;     // targets of all workers in a step
 inline constexpr uint16_t kProgressStream = 0xfff2;        // a site has completed a step

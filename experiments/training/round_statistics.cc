@@ -6,6 +6,7 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/match.h"
 #include "absl/time/time.h"
+#include "comm/streams.h"
 #include "core/ops/ops.h"
 #include "core/status.h"
 #include "experiments/training/measure/mean_statistics.h"
@@ -15,11 +16,6 @@
 #include "optim/round_conditions.h"
 
 namespace starling {
-namespace {
-
-constexpr uint16_t kStatisticsStream = 0x8000;  // far from both ranges of comm/streams.h
-
-}  // namespace
 
 // It neither compresses nor rounds, which could make a variance negative or infinite.
 Worker RoundStatistics::PlainWorker() const {

@@ -100,9 +100,10 @@ absl::Status TryStackedPass(const Plan& plan, const TextLocations& locations) {
   ASSIGN_OR_RETURN(const PassResults alone, ResultsOfPasses(plan, batches, /*is_stacked=*/false));
   absl::StatusOr<PassResults> stacked = ResultsOfPasses(plan, batches, /*is_stacked=*/true);
   if (!stacked.ok()) {
+    // The cause may lie in the module, in the batches or in Starling. Its text says where.
     return CannotStack(
         train.workers_per_pass(),
-        absl::StrCat("the module fails under torch.func.vmap (", stacked.status().message(), ")"),
+        absl::StrCat("a trial pass fails under torch.func.vmap (", stacked.status().message(), ")"),
         locations);
   }
   // Batch norm over few examples magnifies rounding a thousandfold. What vmap gets wrong is larger.
