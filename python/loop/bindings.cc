@@ -251,6 +251,7 @@ STARLING_BINDINGS(module) {
            [](const LoopWorker& worker) { return worker.outcome().do_anchors_differ; })
       .def("shares", [](const LoopWorker& worker) { return worker.outcome().shares; })
       .def("rejections", [](const LoopWorker& worker) { return worker.outcome().rejections; })
+      .def("buffer_weights", &LoopWorker::buffer_weights)
       .def("logged", &LoopWorker::logged)
       .def("set_lrs", Unlocked(&LoopWorker::SetLrs))
       .def("begin_step", Unlocked(&LoopWorker::BeginStep))

@@ -7,6 +7,7 @@
 #include "absl/memory/memory.h"
 #include "absl/strings/str_cat.h"
 #include "core/status.h"
+#include "optim/buffer_weights.h"
 
 namespace starling {
 namespace {
@@ -75,6 +76,11 @@ absl::StatusOr<std::unique_ptr<LoopWorker>> LoopWorker::Start(
     RETURN_IF_ERROR(worker->engine_->RestoreMembers(members->elastic()->membership()));
   }
   return worker;
+}
+
+std::vector<double> LoopWorker::buffer_weights() const {
+  const auto* const weighs = dynamic_cast<const BufferWeights*>(engine_->algorithm());
+  return weighs == nullptr ? std::vector<double>() : weighs->buffer_weights();
 }
 
 double LoopWorker::lr_max() const { return std::max(earlier_lr_max_, lr_); }

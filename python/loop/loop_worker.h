@@ -72,6 +72,7 @@ class LoopWorker {
 
   int64_t bytes_sent() const { return comm_->bytes_sent(Traffic::kTraining); }
   Engine* engine() const { return engine_.get(); }
+  std::vector<double> buffer_weights() const;  // as BufferWeights gives them
   const AverageOutcome& outcome() const { return outcome_; }
   const std::map<std::string, double>& logged() const { return logged_; }  // the latest values
   bool mixes() const { return mixes_; }  // in the step that has begun last

@@ -241,7 +241,7 @@ class Worker:
         Args:
             weights: A positive number for each rank, such as `w.examples`. All workers give the
                 same ones.
-            buffers: Whether `train` averages the model's buffers alike after each mixing.
+            buffers: Whether the model's buffers are averaged alike after each mixing.
         """
         shares = [] if weights is None else [float(weight) for weight in weights]
         if weights is not None and (

@@ -131,6 +131,8 @@ class Session:
         )
         self._engine = cast(Any, LaneEngine(engine, self._lanes, plan)) if self._lanes else engine
         self._rejections = 0
+        stay_local = self.options.legacy or not self.options.broadcast_buffers
+        self._buffer_weights = [] if stay_local else engine.buffer_weights()
 
     def restart_in(self, lanes: int) -> None:
         """As `restart`, with another number of lanes. All processes call it."""
@@ -161,6 +163,16 @@ class Session:
             for source, share in enumerate(shares):
                 replicas.broadcast(share, source)
         self.parameters.write()
+
+    def average_buffers(self, steps: int) -> None:
+        """Averages the model's buffers if the method or the script asks for it after `steps`."""
+        if not self._buffer_weights:
+            if self.options.average_buffers and steps % self.facts.every_steps == 0:
+                self.buffers.average(self.wire)
+        elif self.engine.mixes():
+            workers = len(self._buffer_weights)
+            size = self.buffers.average(self.wire, self._buffer_weights[self.plan.worker])
+            self._earlier_bytes += 2 * (workers - 1) * size // workers
 
     def _stop_engine(self) -> None:
         self._earlier_bytes, self._engine = self.bytes_sent, None

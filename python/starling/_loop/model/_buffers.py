@@ -72,13 +72,18 @@ class Buffers:
         for cache, theirs, fit in zip(caches, arrived, theirs_fit, strict=True):
             cache.copy_(torch.where(fit.to(cache.device), theirs, cache))
 
-    def average(self, wire: Lane) -> None:
-        """Gives all workers the mean of their persistent floating-point buffers."""
+    def average(self, wire: Lane, weight: float | None = None) -> int:
+        """Gives all workers the mean of their persistent floating-point buffers.
+
+        Returns the bytes of the all-reduced vector.
+        """
         buffers = [buffer for buffer in self._persistent() if buffer.is_floating_point()]
         if not buffers:
-            return
+            return 0
         # In float64, so that a buffer that all workers share stays as it is.
         flat = torch.cat([b.flatten().to(self._device, torch.float64) for b in buffers])
-        parts = wire.average(flat).split([buffer.numel() for buffer in buffers])
+        mean = wire.average(flat) if weight is None else wire.average(flat.mul_(weight), weight)
+        parts = mean.split([buffer.numel() for buffer in buffers])
         for buffer, values in zip(buffers, parts, strict=True):
             buffer.copy_(values.view(buffer.shape))
+        return flat.numel() * flat.element_size()

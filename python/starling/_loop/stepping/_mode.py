@@ -224,8 +224,7 @@ class Mode:
                 session.plan.inner.leave_alone(unused)
             self._end_in_engine()
             if not facts.workers_are_equal:
-                if session.options.average_buffers and stepper.steps % facts.every_steps == 0:
-                    session.buffers.average(session.wire)
+                session.average_buffers(stepper.steps)
             elif self._active is None:
                 self._guards.keep_equal()
         if profiler := self.set_profiler(None):
