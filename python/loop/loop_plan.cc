@@ -203,7 +203,7 @@ absl::Status Fill(const LoopRequest& request, LoopPlan* plan) {
   // The engine would clip gradients that GradScaler has not unscaled yet.
   plan->defers_update =
       request.may_defer && plan->replicated && config.train().grad_clip_norm() == 0;
-  plan->may_send_x = request.may_send_x && !plan->members;  // An exchange may lapse.
+  plan->may_send_x = request.may_send_x;
   if (plan->on_gpu && plan->compressor != nullptr) {
     plan->kernels = TorchKernelsOf(config.mixing().compressor());
     if (plan->kernels == nullptr) {
