@@ -3,6 +3,7 @@
 A tensor from state_dict() or detach() keeps a parameter's memory, and goes stale when that moves.
 """
 
+import ctypes
 import gc
 import time
 import weakref
@@ -15,6 +16,7 @@ from torch.multiprocessing.reductions import StorageWeakRef
 from starling import _torch_internals, _warnings
 
 _ATTEMPTS, _POLL_SECONDS = 100, 0.01
+_TRIM_BYTES = 4 << 20
 
 # The vectors' storages by address, for as long as any tensor lives in them.
 _homes: "weakref.WeakValueDictionary[int, Any]" = weakref.WeakValueDictionary()
@@ -42,6 +44,27 @@ def vector_for(params: Sequence[torch.Tensor], offsets: Sequence[int], size: int
         if at + parameter.numel() < end:  # An earlier method may have written to the padding.
             vector[at + parameter.numel() : end] = 0
     return vector
+
+
+class Vacated:
+    """Returns the host memory of tensors that move into `vector` to the system, until it is full.
+
+    glibc keeps freed blocks of up to 32 MB, which no flat vector is small enough to reuse. Later
+    gradients do reuse them, and would pay for fresh pages.
+    """
+
+    def __init__(self, vector: torch.Tensor) -> None:
+        self._to_come = vector.numel() if vector.device.type == "cpu" else 0
+        self._freed_bytes = 0
+
+    def add(self, moved: torch.Tensor) -> None:
+        if self._to_come <= 0:
+            return
+        self._to_come -= moved.numel()
+        self._freed_bytes += moved.numel() * moved.element_size()
+        if self._freed_bytes >= _TRIM_BYTES:
+            self._freed_bytes = 0
+            ctypes.CDLL(None).malloc_trim(0)
 
 
 class Move:

@@ -282,7 +282,7 @@ class Parameters:
 
     def _allocate_g(self) -> torch.Tensor:
         self._g = zeros(self._size, self._engine_dtype, self.device)
-        self._gs = self.cut(self._g)
+        self._gs, self._vacated = self.cut(self._g), _homes.Vacated(self._g)
         return self._g
 
     def _allocate_vectors(self, gradients_only: bool) -> None:
@@ -321,6 +321,7 @@ class Parameters:
         self.read()
         if moving:
             move.end(self._dense_without(set(map(id, self.params))))
+            _homes.Vacated(self._x).add(self._x)
 
     def let_go(self) -> None:
         """Leaves the parameters' memory to them alone."""
@@ -465,6 +466,7 @@ class Parameters:
             self._apart.add(index)
         else:
             parameter.grad = own
+            self._vacated.add(own)
 
     def _give(self, index: int, values: torch.Tensor) -> None:
         """Makes `values` a parameter's gradient."""
