@@ -1,8 +1,10 @@
 #include "core/ops/ops.h"
 
 #include <algorithm>
+#include <array>
 #include <cstring>
 #include <string>
+#include <utility>
 
 #include "absl/strings/str_cat.h"
 
@@ -55,7 +57,31 @@ HWY_INLINE void ForEachGroup(const Buffer& like, const Body& body) {
 
 // Lambdas do not inherit the vector unit of their surroundings; HWY_ATTR gives it to them.
 
+void ScaledCopyOf(Source source, Buffer out) {
+  ForEachGroup(out, [=](auto use, int64_t i) HWY_ATTR {
+    using V = typename decltype(use)::type;
+    Store(V(source.weight) * Load<V>(source.values, i), out, i);
+  });
+}
+
+// With a copy of so few sources, their weights and addresses stay in registers.
+template <size_t... kIndex>
+HWY_INLINE void WeightedSumOfFew(absl::Span<const Source> sources, Buffer out,
+                                 std::index_sequence<kIndex...>) {
+  const Source first = sources[0];
+  const std::array<Source, sizeof...(kIndex)> others = {sources[kIndex + 1]...};
+  ForEachGroup(out, [=](auto use, int64_t i) HWY_ATTR {
+    using V = typename decltype(use)::type;
+    V sum = V(first.weight) * Load<V>(first.values, i);
+    ((sum = sum + V(others[kIndex].weight) * Load<V>(others[kIndex].values, i)), ...);
+    Store(sum, out, i);
+  });
+}
+
 void WeightedSumOf(absl::Span<const Source> sources, Buffer out) {
+  if (sources.size() == 1) return ScaledCopyOf(sources[0], out);
+  if (sources.size() == 2) return WeightedSumOfFew(sources, out, std::make_index_sequence<1>());
+  if (sources.size() == 3) return WeightedSumOfFew(sources, out, std::make_index_sequence<2>());
   ForEachGroup(out, [=](auto use, int64_t i) HWY_ATTR {
     using V = typename decltype(use)::type;
     Store(Mix<V>(sources, i), out, i);
@@ -94,12 +120,7 @@ void AxpyOf(double a, Buffer x, Buffer y) {
   });
 }
 
-void ScaleOf(double a, Buffer x) {
-  ForEachGroup(x, [=](auto use, int64_t i) HWY_ATTR {
-    using V = typename decltype(use)::type;
-    Store(V(a) * Load<V>(x, i), x, i);
-  });
-}
+void ScaleOf(double a, Buffer x) { ScaledCopyOf({a, x}, x); }
 
 void MulOf(Buffer x, Buffer y) {
   ForEachGroup(y, [=](auto use, int64_t i) HWY_ATTR {
