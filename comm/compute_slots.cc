@@ -7,6 +7,32 @@ namespace {
 
 thread_local ComputeSlots* slots_of_thread = nullptr;  // null while the thread has no slot
 
+// The kernel would wake the next worker on an idle core, whose caches and branch predictors are
+// cold. So it is pinned to the core that becomes free, and released as soon as it runs there.
+class AnyCpuAfterWaiting {
+ public:
+  explicit AnyCpuAfterWaiting(ComputeSlots::Waiter* waiter) : waiter_(waiter) {
+    waiter->thread = pthread_self();
+    if (sched_getaffinity(0, sizeof(waiter->cpus), &waiter->cpus) != 0) CPU_ZERO(&waiter->cpus);
+  }
+  ~AnyCpuAfterWaiting() {
+    if (!std::exchange(waiter_->is_pinned, false)) return;
+    sched_setaffinity(0, sizeof(waiter_->cpus), &waiter_->cpus);
+  }
+
+ private:
+  ComputeSlots::Waiter* const waiter_;
+};
+
+void PinToThisCpu(ComputeSlots::Waiter* waiter) {
+  const int cpu = sched_getcpu();
+  if (cpu < 0 || cpu >= CPU_SETSIZE || !CPU_ISSET(cpu, &waiter->cpus)) return;
+  cpu_set_t one;
+  CPU_ZERO(&one);
+  CPU_SET(cpu, &one);
+  waiter->is_pinned = pthread_setaffinity_np(waiter->thread, sizeof(one), &one) == 0;
+}
+
 }  // namespace
 
 ComputeSlots::~ComputeSlots() {
@@ -34,6 +60,7 @@ void ComputeSlots::Release() {
 void ComputeSlots::Park(Waiter* waiter, std::chrono::steady_clock::time_point deadline) {
   std::unique_lock<std::mutex> lock(mutex_);
   if (std::exchange(waiter->called, false)) return;
+  const AnyCpuAfterWaiting unpins(waiter);
   waiter->has_slot = false;
   waiter->parked = true;
   GiveBack();
@@ -50,6 +77,7 @@ bool ComputeSlots::ParkUntilAllWait(Waiter* waiter) {
   constexpr std::chrono::milliseconds kMoment(2);
   std::unique_lock<std::mutex> lock(mutex_);
   if (std::exchange(waiter->called, false)) return false;
+  const AnyCpuAfterWaiting unpins(waiter);
   waiter->has_slot = false;
   waiter->parked = true;
   GiveBack();
@@ -76,7 +104,7 @@ void ComputeSlots::GiveBack() {
   if (waiting_.empty()) {
     if (++free_ == slots_) all_free_since_ = std::chrono::steady_clock::now();
   } else {
-    HandOver();
+    HandOver(/*with_cpu=*/true);
   }
 }
 
@@ -85,7 +113,7 @@ void ComputeSlots::Admit(Waiter* parked) {
   waiting_.push_back(parked);
   if (free_ == 0) return;
   --free_;
-  HandOver();
+  HandOver(/*with_cpu=*/false);
 }
 
 void ComputeSlots::LetOthers() {
@@ -93,19 +121,21 @@ void ComputeSlots::LetOthers() {
   if (slots == nullptr) return;
   std::unique_lock<std::mutex> lock(slots->mutex_);
   if (slots->waiting_.empty()) return;
-  slots->HandOver();
+  slots->HandOver(/*with_cpu=*/true);
   slots->Await(&lock);
 }
 
 void ComputeSlots::Await(std::unique_lock<std::mutex>* lock) {
   Waiter waiter;
+  const AnyCpuAfterWaiting unpins(&waiter);
   waiting_.push_back(&waiter);
   waiter.turn.wait(*lock, [&] { return waiter.has_slot; });
 }
 
-void ComputeSlots::HandOver() {
+void ComputeSlots::HandOver(bool with_cpu) {
   Waiter* const next = waiting_.front();
   waiting_.pop_front();
+  if (with_cpu) PinToThisCpu(next);
   next->has_slot = true;
   next->turn.notify_one();
 }

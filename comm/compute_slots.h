@@ -2,6 +2,9 @@
 #ifndef COMM_COMPUTE_SLOTS_H_
 #define COMM_COMPUTE_SLOTS_H_
 
+#include <pthread.h>
+#include <sched.h>
+
 #include <chrono>
 #include <condition_variable>
 #include <deque>
@@ -21,6 +24,9 @@ class ComputeSlots {
     bool has_slot = false;
     bool parked = false;  // neither has a slot nor waits for one
     bool called = false;  // Unpark came while it was not parked
+    pthread_t thread{};
+    cpu_set_t cpus{};        // that the thread may use
+    bool is_pinned = false;  // to one of them, until it runs
   };
 
   explicit ComputeSlots(int slots) : slots_(slots), free_(slots) {}
@@ -50,7 +56,8 @@ class ComputeSlots {
   void GiveBack();
   void Admit(Waiter* parked);
   void Await(std::unique_lock<std::mutex>* lock);
-  void HandOver();  // to the one who waits longest
+  // To the one who waits longest. With `with_cpu` the caller is about to sleep.
+  void HandOver(bool with_cpu);
 
   std::mutex mutex_;
   std::deque<Waiter*> waiting_;  // if anybody waits, no slot is free
