@@ -1,6 +1,7 @@
 #include "data/sampler.h"
 
 #include <algorithm>
+#include <deque>
 #include <iterator>
 #include <map>
 #include <mutex>
@@ -21,16 +22,25 @@ std::shared_ptr<const Order> Shuffled(Order order, uint64_t stream) {
   return std::make_shared<const Order>(std::move(order));
 }
 
-// Returns the order of all examples in an epoch. It is kept as long as a sampler of this process
-// uses it.
+// Workers that take turns at more local steps than an epoch has need each order again after all
+// have let go of it. The latest of those are kept, within these limits.
+constexpr int64_t kExamplesInKeptOrders = 1 << 21;
+constexpr size_t kKeptOrders = 256;
+
+// Returns the order of all examples in an epoch. It is kept at least as long as a sampler of this
+// process uses it.
 std::shared_ptr<const Order> SharedOrder(int64_t examples, uint64_t seed, int64_t epoch) {
+  using Key = std::tuple<int64_t, uint64_t, int64_t>;
   static std::mutex mutex;
-  static auto* const orders =
-      new std::map<std::tuple<int64_t, uint64_t, int64_t>, std::weak_ptr<const Order>>;
+  static auto* const orders = new std::map<Key, std::weak_ptr<const Order>>;
+  static auto* const kept = new std::deque<std::shared_ptr<const Order>>;
+  static int64_t kept_examples = 0;
   std::lock_guard<std::mutex> lock(mutex);
   for (auto known = orders->begin(); known != orders->end();) {
     known = known->second.expired() ? orders->erase(known) : std::next(known);
   }
+  const bool is_behind = orders->upper_bound({examples, seed, epoch}) !=
+                         orders->upper_bound({examples, seed, INT64_MAX});
   std::weak_ptr<const Order>& known = (*orders)[{examples, seed, epoch}];
   if (std::shared_ptr<const Order> order = known.lock()) return order;
   Order all(examples);
@@ -38,6 +48,12 @@ std::shared_ptr<const Order> SharedOrder(int64_t examples, uint64_t seed, int64_
   const auto order =
       Shuffled(std::move(all), StreamKey(seed, Purpose::kSampling, /*worker=*/0, epoch));
   known = order;
+  if (!is_behind) return order;
+  kept->push_back(order);
+  for (kept_examples += examples;
+       kept_examples > kExamplesInKeptOrders || kept->size() > kKeptOrders; kept->pop_front()) {
+    kept_examples -= static_cast<int64_t>(kept->front()->size());
+  }
   return order;
 }
 
