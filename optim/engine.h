@@ -129,6 +129,8 @@ class Engine {
   Algorithm* algorithm() const { return algorithm_.get(); }
   Optimizer* optimizer() const { return optimizer_.get(); }
 
+  RoundConditions* conditions() const { return conditions_.get(); }  // null without any
+
  private:
   explicit Engine(Parts parts);
 

@@ -50,6 +50,11 @@ class RoundConditions {
   const std::vector<int>& Counted(int64_t mixing) { return DrawOf(mixing).counted; }
   bool IsSampled(int64_t mixing, int rank);
 
+  // Workers that are not sampled make no steps, and get a round's result in another way
+  // (server_state.h). Averages then count their messages to these workers, and send none.
+  void LetUnsampledSleep() { unsampled_sleep_ = true; }
+  bool unsampled_sleep() const { return unsampled_sleep_; }
+
   RoundView Restrict(const MixingRound& w, int64_t round);
 
   // Every worker calls this with each bucket that it is about to send under `key`. An attacker that
@@ -71,6 +76,7 @@ class RoundConditions {
   const int id_, rounds_;
   std::vector<int> members_;
   int64_t mixing_ = 0;
+  bool unsampled_sleep_ = false;
   std::array<Draw, 4> draws_;  // by mixing mod 4, since exchanges of several are in flight
   std::vector<int> group_, lost_;
   std::vector<Edge> in_, out_;

@@ -44,6 +44,7 @@ starling_library(
         "//experiments/record:own_models",
         "//experiments/record:run_result",
         "//experiments/record:target",
+        "//optim:round_conditions",
     ],
 )
 

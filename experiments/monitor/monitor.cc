@@ -243,16 +243,37 @@ absl::Status Monitor::Report(int worker, int64_t step, const StepReport& report)
   return status;
 }
 
+void Monitor::ExpectOnlySampledWorkers() {
+  Worker all;
+  all.count = plan_->config.workers();
+  all.seed = plan_->config.seed();
+  const std::lock_guard<std::mutex> lock(mutex_);
+  if (samples_ == nullptr) samples_ = std::make_unique<RoundConditions>(plan_->conditions, all);
+}
+
+std::vector<int> Monitor::Reporters() const {
+  const int64_t step = outcome_.steps();
+  if (samples_ != nullptr) return samples_->Sampled(plan_->mixing_steps.MixingsBefore(step));
+  return ReportersOf(plan_->config.faults(), plan_->eras, step);
+}
+
 bool Monitor::AllReported() const {
-  const std::vector<int> living =
-      ReportersOf(plan_->config.faults(), plan_->eras, outcome_.steps());
-  return !living.empty() && std::none_of(living.begin(), living.end(),
-                                         [this](int worker) { return reported_[worker].empty(); });
+  // Listing all workers at each one's report would take time in the square of their number.
+  const bool may_shrink =
+      plan_->config.has_min_workers() || plan_->config.faults().change_size() > 0;
+  if (!may_shrink && awaited_.step == outcome_.steps() && reported_[awaited_.worker].empty()) {
+    return false;
+  }
+  const std::vector<int> living = Reporters();
+  const auto missing = std::find_if(living.rbegin(), living.rend(),
+                                    [this](int worker) { return reported_[worker].empty(); });
+  if (missing == living.rend()) return !living.empty();
+  awaited_ = {outcome_.steps(), *missing};
+  return false;
 }
 
 absl::Status Monitor::CompleteStep() {
-  const std::vector<int> living =
-      ReportersOf(plan_->config.faults(), plan_->eras, outcome_.steps());
+  const std::vector<int> living = Reporters();
   StepMeans means;
   means.lr = reported_[living[0]].front().lr;
   means.workers = static_cast<double>(living.size());
@@ -263,6 +284,9 @@ absl::Status Monitor::CompleteStep() {
     most_targets = std::max(most_targets, report.targets);
     lap_steps_[worker] = report.steps;
     made += report.steps;
+  }
+  for (int worker = 0; samples_ != nullptr && worker < plan_->config.workers(); ++worker) {
+    if (lap_steps_[worker] == 0) outcome_.AddSleptStep(worker);
   }
   const auto all_steps = static_cast<double>(made);  // of all workers together
   const int64_t before = outcome_.steps();

@@ -39,6 +39,7 @@
 #include "experiments/record/lap_log.h"
 #include "experiments/record/metrics.h"
 #include "experiments/record/run_result.h"
+#include "optim/round_conditions.h"
 
 namespace starling {
 
@@ -112,6 +113,9 @@ class Monitor {
   // other processes travel to the lead together, some milliseconds later.
   virtual absl::Status Report(int worker, int64_t step, const StepReport& report);
 
+  // Says, before the first step, that workers report only the steps for which they are sampled.
+  void ExpectOnlySampledWorkers();
+
   // Sends the reports that have not left yet. Every worker calls this before it waits for anything
   // but the exchanges of a step, because the lead may wait for its reports.
   void SendReports();
@@ -167,6 +171,7 @@ class Monitor {
   void OnMessage(int from, const std::string& bytes);
 
   // All that follows is called with mutex_ held.
+  std::vector<int> Reporters() const;
   bool AllReported() const;     // whether the first step or lap that has not ended is complete
   absl::Status CompleteStep();  // ends that step or lap
   absl::Status RecordSteps();   // that have ended since the last record
@@ -189,6 +194,11 @@ class Monitor {
   mutable std::mutex mutex_;
   std::condition_variable changed_;               // notified when a step ends, or the run fails
   std::vector<std::deque<StepReport>> reported_;  // by worker, of steps that have not ended
+  std::unique_ptr<RoundConditions> samples_;      // null if all workers report
+  mutable struct {
+    int64_t step = -1;
+    int worker = 0;
+  } awaited_;  // a report that was missing at the last look
   Outcome outcome_;
   RecentSteps recent_;
   MethodLog method_log_;

@@ -37,6 +37,7 @@ class Outcome {
   // the means over these workers. The loss is NaN if there was none, because no worker had a
   // target. With train.sync_seconds a whole lap is added so, by which the run gets `steps` further.
   void AddReport(int worker, const StepReport& report);
+  void AddSleptStep(int worker) { times_.AddStep(worker, {}, /*sits_out=*/true); }
   void EndStep(double loss, double seconds, int64_t steps = 1);
 
   // The loss of the last step that had one, or NaN.

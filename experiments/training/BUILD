@@ -145,6 +145,7 @@ starling_library(
     name = "round_statistics",
     deps = [
         ":collectives",
+        "//comm:streams",
         "//core:status",
         "//core/ops",
         "//experiments/plan",
@@ -159,12 +160,28 @@ starling_library(
 )
 
 starling_library(
+    name = "idle_client",
+    deps = [
+        "//comm:colocation",
+        "//comm:communicator",
+        "//comm:compute_slots",
+        "//core:status",
+        "//core/ops",
+        "//experiments/plan",
+        "//optim:engine",
+        "//optim:round_conditions",
+        "//optim:server_state",
+    ],
+)
+
+starling_library(
     name = "trainer",
     deps = [
         ":attendance",
         ":check_layouts",
         ":collectives",
         ":evaluator",
+        ":idle_client",
         ":layer_problems",
         ":round_statistics",
         ":step_source",
@@ -317,6 +334,19 @@ starling_test(
         "//optim/algorithms/dssfn",
         "//third_party/protobuf",
         "//topology/ring",
+    ],
+)
+
+starling_test(
+    name = "idle_client_test",
+    tags = ["torch"],
+    deps = [
+        ":try_training",
+        "//core/random",
+        "//data/datasets/synthetic_classification",
+        "//experiments:smallest_run",
+        "//models/mlp",
+        "//optim/algorithms/diloco",
     ],
 )
 

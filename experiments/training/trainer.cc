@@ -78,6 +78,10 @@ absl::Status Trainer::Build() {
     RETURN_IF_ERROR(
         statistics_->Start(weighs != nullptr ? weighs->buffer_weights() : std::vector<double>()));
   }
+  if (!statistics_->averages() && !model->traits().changes_parameters) {
+    ASSIGN_OR_RETURN(idle_, IdleClient::Create(plan_, comm_, engine_.get(), start_.step()));
+    if (idle_ != nullptr) monitor_->ExpectOnlySampledWorkers();
+  }
   ASSIGN_OR_RETURN(average_, MakeAverage());
   Model* const evaluated = model_.parts.evaluated();
   evaluator_ = std::make_unique<Evaluator>(average_.get(), plan_->dataset.get(), evaluated,
@@ -309,6 +313,7 @@ absl::StatusOr<TrainedState> Trainer::Run() {
   } else if (source_ != nullptr && !source_->failure().ok()) {
     trained = source_->failure();  // all workers have finished the step in which this one failed
   }
+  if (!trained.ok() && idle_ != nullptr) idle_->Abort();
   if (!trained.ok()) trained = WithoutExamples(*plan_->dataset, trained.status());
   monitor_->ReportTotals(*comm_, meter_.Take());
   monitor_->Detach(comm_);
@@ -368,11 +373,38 @@ absl::StatusOr<int64_t> Trainer::Lap(int64_t step) {
       [this](const StepInfo& info) { return Step(info); });
 }
 
+absl::Status Trainer::CatchUp(int64_t steps_done) {
+  return idle_->CatchUp(steps_done, [this](int64_t step) {
+    const absl::Status status =
+        engine_->Step(StepInfoOf(*plan_, step, plan_->steps, engine_->lr()),
+                      [&](HandOverBucket hand_over) { return FeedEngine(step, hand_over); });
+    second_gradient_->Close();
+    logged_.clear();
+    return WithContext(status, absl::StrCat("step ", step));
+  });
+}
+
+absl::StatusOr<int64_t> Trainer::LapOrSleep(int64_t step) {
+  const bool is_sampled = idle_->IsSampled(step);
+  ASSIGN_OR_RETURN(step, is_sampled ? Lap(step) : idle_->Sleep(step));
+  if (is_sampled) RETURN_IF_ERROR(idle_->AfterStep(step));
+  const auto is_due = [step](int64_t every) { return IsDue(every, step - 1, step); };
+  // An evaluation that fails saves a checkpoint too.
+  const bool may_save = is_due(plan_->eval_every_steps) || is_due(checkpointer_->every_steps());
+  if (may_save || is_due(plan_->config.train().consensus_every_steps())) idle_->WakeAll(step);
+  if (may_save) RETURN_IF_ERROR(CatchUp(step));
+  return step;
+}
+
 absl::StatusOr<TrainedState> Trainer::RunSteps() {
   RETURN_IF_ERROR(Build());
   RETURN_IF_ERROR(Join());
   ASSIGN_OR_RETURN(const int64_t step, Steps(start_.step()));
   if (step < 0) return TrainedState();
+  if (idle_ != nullptr) {
+    idle_->WakeAll(step);
+    RETURN_IF_ERROR(CatchUp(step));
+  }
   RETURN_IF_ERROR(attendance_->Dismiss(step));
   return Conclude(step);
 }
@@ -397,9 +429,10 @@ absl::StatusOr<int64_t> Trainer::Steps(int64_t step, int64_t until) {
     }
     if (step >= until) return step;
     if (step == 0) RETURN_IF_ERROR(Examine(0, 0));
-    const int64_t before = step;
-    ASSIGN_OR_RETURN(step, Lap(before));
-    if (step == plan_->steps) continue;  // Conclude follows.
+    int64_t before = step;
+    ASSIGN_OR_RETURN(step, idle_ == nullptr ? Lap(before) : LapOrSleep(before));
+    if (idle_ != nullptr) before = step - 1;  // Nothing was due while it slept.
+    if (step == plan_->steps) continue;       // Conclude follows.
     RETURN_IF_ERROR(Examine(before, step));
     RETURN_IF_ERROR(SaveIfDue(before, step));
     average_->Release();

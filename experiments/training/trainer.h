@@ -26,6 +26,7 @@
 #include "experiments/training/collectives.h"
 #include "experiments/training/evaluator.h"
 #include "experiments/training/gradient/second_gradient.h"
+#include "experiments/training/idle_client.h"
 #include "experiments/training/measure/average_model.h"
 #include "experiments/training/pace/pace.h"
 #include "experiments/training/round_statistics.h"
@@ -87,6 +88,10 @@ class Trainer {
   // Sleeps on the worker's clock before `step`, if the config says that this worker does.
   void Pause(int64_t step);
 
+  // With `idle_`: makes a step if this worker is sampled, and otherwise waits until it is needed.
+  absl::StatusOr<int64_t> LapOrSleep(int64_t step);
+  absl::Status CatchUp(int64_t steps_done);  // IdleClient::CatchUp
+
   absl::Status Step(const StepInfo& info);
   absl::Status FeedEngine(int64_t step, HandOverBucket hand_over);
 
@@ -138,6 +143,7 @@ class Trainer {
   std::unique_ptr<SecondGradient> second_gradient_;
   std::unique_ptr<Engine> engine_;
   std::unique_ptr<RoundStatistics> statistics_;
+  std::unique_ptr<IdleClient> idle_;  // null if every worker makes every step
   std::unique_ptr<AverageModel> average_;
   std::unique_ptr<Evaluator> evaluator_;
   std::unique_ptr<Checkpointer> checkpointer_;

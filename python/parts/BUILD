@@ -30,6 +30,7 @@ starling_library(
         "//optim:exact_average",
         "//optim:gatherer",
         "//optim:mixer",
+        "//optim:server_state",
         "//optim:round_conditions",
         "//third_party/pybind11",
         "//topology",

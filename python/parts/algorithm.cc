@@ -6,11 +6,13 @@
 #include <functional>
 #include <memory>
 #include <numeric>
+#include <optional>
 #include <string>
 #include <tuple>
 #include <utility>
 #include <vector>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "comm/streams.h"
 #include "core/ops/ops.h"
@@ -21,6 +23,7 @@
 #include "optim/gatherer.h"
 #include "optim/mixer.h"
 #include "optim/round_conditions.h"
+#include "optim/server_state.h"
 #include "python/parts/part.h"
 
 namespace starling {
@@ -32,7 +35,7 @@ namespace py = pybind11;
 // draw from them too.
 constexpr int64_t kWatchedSteps = 8;
 
-class PythonAlgorithm final : public AlgorithmBase, public BufferWeights {
+class PythonAlgorithm final : public AlgorithmBase, public BufferWeights, public ServerState {
  public:
   static absl::StatusOr<std::unique_ptr<Algorithm>> Create(const PythonPartConfig& config,
                                                            const Context&) {
@@ -44,6 +47,16 @@ class PythonAlgorithm final : public AlgorithmBase, public BufferWeights {
 
   AlgorithmFacts facts() const override { return facts_; }
   std::vector<double> buffer_weights() const override { return buffer_weights_; }
+
+  Arrays server_state() override {
+    const auto averages = [](const Channel& channel) { return channel.average != nullptr; };
+    if (!per_client_state_ || !absl::c_all_of(channels_, averages)) return {};
+    Arrays shared = {{"w.x", x_}};
+    for (const auto& state : states_) {
+      if (!absl::c_linear_search(*per_client_state_, state.first)) shared.push_back(state);
+    }
+    return shared;
+  }
 
   absl::Status Start(const Worker& worker, Buffer x, Buffer g) override {
     if (x.place != Place::kHost) {
@@ -144,6 +157,7 @@ class PythonAlgorithm final : public AlgorithmBase, public BufferWeights {
       facts_.takes_compressor = facts["takes_compressor"].cast<bool>() && !gathers;
       facts_.keeps_average = facts["keeps_average"].cast<bool>() && !gathers;
       facts_.own_local_rule = facts["own_local_rule"].cast<bool>();
+      per_client_state_ = facts["per_client_state"].cast<decltype(per_client_state_)>();
     });
   }
 
@@ -315,6 +329,7 @@ class PythonAlgorithm final : public AlgorithmBase, public BufferWeights {
   PythonPart part_;  // It owns vectors that the channels use, and so outlives them.
   AlgorithmFacts facts_;
   bool has_begin_ = false;
+  std::optional<std::vector<std::string>> per_client_state_;
   Buffer x_, g_;
   std::vector<std::pair<std::string, Buffer>> states_;
   std::vector<Channel> channels_;

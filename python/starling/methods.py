@@ -44,6 +44,7 @@ class FedAvg(Algorithm):
 
     needs_topology = False
     keeps_average = False
+    per_client_state = ()
 
     def __post_init__(self) -> None:
         _expect(self, "server_lr", 0 < self.server_lr < math.inf, "positive")
@@ -85,6 +86,8 @@ class FedProx(FedAvg):
 
     mu: float = 0.01
 
+    per_client_state = ()
+
     def __post_init__(self) -> None:
         super().__post_init__()
         _expect(self, "mu", 0 <= self.mu < math.inf, "at least 0")
@@ -98,6 +101,7 @@ class Scaffold(FedAvg):
     """FedAvg with control variates against client drift (Karimireddy et al., ICML 2020)."""
 
     vectors = 2
+    per_client_state = ("own_c",)
 
     def start(self, w: Worker) -> None:
         super().start(w)
@@ -138,6 +142,8 @@ class FedAdam(FedAvg):
     beta2: float = 0.99
     tau: float = 1e-3
     bias_correction: bool = False
+
+    per_client_state = ()
 
     def __post_init__(self) -> None:
         super().__post_init__()

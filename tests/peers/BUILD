@@ -17,7 +17,13 @@ py_library(
 py_library(
     name = "many_workers",
     testonly = True,
-    srcs = ["flower_fedavg.py", "many_workers.py", "one_process.py", "tiny_nets.py"],
+    srcs = [
+        "flower_fedavg.py",
+        "many_workers.py",
+        "one_process.py",
+        "sampled_clients.py",
+        "tiny_nets.py",
+    ],
 )
 
 driver_test(

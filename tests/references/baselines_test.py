@@ -169,6 +169,63 @@ class BaselinesTest(unittest.TestCase):
                 optimizer.close()
             self.assert_is_reference(name, rank, workers.flat(model))
 
+    def test_own_loop_averages_batch_norm_as_plain_pytorch_does(self):
+        workers.run(3, self.own_loop_with_batch_norm)
+
+    def own_loop_with_batch_norm(self):
+        rank, counts, sent = dist.get_rank(), baselines_task.EXAMPLES[:3], []
+        config = {"algorithm": methods.FedAvg(examples=counts), "mixing": {"every_steps": 2}}
+        server = baselines_task.normalized()
+        for _ in range(2):
+            plain_round(server, range(3), counts, 2)
+        for shares_buffers in True, False:
+            model = baselines_task.normalized()
+            optimizer = torch.optim.SGD(model.parameters(), lr=LR)
+            wrapper = starling.DataParallel(model, method=config, broadcast_buffers=shares_buffers)
+            for _ in range(4):
+                optimizer.zero_grad()
+                baselines_task.loss(wrapper, *baselines_task.batches[rank : rank + 1]).backward()
+                optimizer.step()
+            error = (model.state_dict()[MEAN] - server.state_dict()[MEAN]).abs().max()
+            self.assertEqual(error < TOLERANCE, shares_buffers)
+            self.assertEqual(model.constant.tolist(), server.constant.tolist())
+            sent.append(wrapper.bytes_sent)
+            wrapper.close()
+        self.assertGreater(*sent)
+
+    def test_clients_that_sleep_resume_to_the_state_of_those_that_make_every_step(self):
+        arms = arms_of(
+            fedprox=methods.FedProx(), scaffold=methods.Scaffold(), fedadam=methods.FedAdam()
+        )
+        changes = {
+            "conditions": {"sampled_workers": 3, "message_loss": 0.25},
+            "mixing.every_steps": 4,
+            "train.consensus_every_steps": 7,
+            "checkpoint.every_steps": 9,
+            "train.max_steps": 19,
+        }
+        awake = train(arms, {**changes, "train.digest_every_steps": 1000})
+        train(arms, {**changes, "train.max_steps": 10}, run_dir="asleep")
+        for name, run in train(arms, changes, run_dir="asleep", resume=True).items():
+            for key in "state_digest", "bytes_sent_per_worker", "eval_loss":
+                self.assertEqual(run.summary[key], awake[name].summary[key], (name, key))
+
+    def test_a_client_state_that_is_declared_as_shared_is_named(self):
+        pathlib.Path("forgetful.py").write_text(
+            "import starling.methods\n"
+            "class Inherits(starling.methods.Scaffold): pass\n"
+            "class Forgetful(starling.methods.Scaffold): per_client_state = ()\n"
+        )
+
+        def run(make):
+            algorithm = {"name": "python", "config": {"file": "forgetful.py", "make": make}}
+            config = {**TASK, "algorithm": algorithm, "conditions": {"sampled_workers": 3}}
+            return starling.train(config, quiet=True)
+
+        self.assertEqual(run("Inherits()").status, "done")
+        with self.assertRaisesRegex(starling.RunError, '"own_c" differs.*per_client_state'):
+            run("Forgetful()")
+
     def test_resume_within_a_round_under_all_conditions_with_a_local_head(self):
         arms = arms_of(
             scaffold=methods.Scaffold(),

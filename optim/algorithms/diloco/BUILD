@@ -45,6 +45,7 @@ plugin_library(
         "//optim:algorithm_base",
         "//optim:exact_average",
         "//optim:mixer",
+        "//optim:server_state",
         "//optim:worker",
     ],
 )

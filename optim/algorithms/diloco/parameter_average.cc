@@ -3,11 +3,12 @@
 #include "core/status.h"
 #include "optim/algorithm_base.h"
 #include "optim/exact_average.h"
+#include "optim/server_state.h"
 
 namespace starling {
 namespace {
 
-class ParameterAverage final : public AlgorithmBase {
+class ParameterAverage final : public AlgorithmBase, public ServerState {
  public:
   explicit ParameterAverage(int64_t local_steps) : local_steps_(local_steps) {}
 
@@ -25,7 +26,12 @@ class ParameterAverage final : public AlgorithmBase {
 
   absl::Status Start(const Worker& worker, Buffer x, Buffer g) override {
     ASSIGN_OR_RETURN(average_, ExactAverage::Create(worker, x.type));
+    x_ = x;
     return AlgorithmBase::Start(worker, x, g);
+  }
+
+  Arrays server_state() override {
+    return local_steps_ > 0 ? Arrays() : Arrays{{"parameters", x_}};
   }
 
   absl::Status OnBucketReady(const StepInfo& info, int b) override {
@@ -50,6 +56,7 @@ class ParameterAverage final : public AlgorithmBase {
   }
 
   const int64_t local_steps_;
+  Buffer x_;
   std::unique_ptr<ExactAverage> average_;
 };
 

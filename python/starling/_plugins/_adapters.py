@@ -64,7 +64,7 @@ class AlgorithmAdapter:
     def __init__(self, algorithm: _parts.Algorithm) -> None:
         self._algorithm = algorithm
 
-    def facts(self) -> dict[str, float]:
+    def facts(self) -> dict[str, Any]:
         algorithm = self._algorithm
         names = "needs_topology needs_symmetric needs_static takes_compressor own_local_rule"
         facts = {name: getattr(algorithm, name) for name in names.split()}
@@ -74,6 +74,10 @@ class AlgorithmAdapter:
         # A class written for a release without these two may use their names for something else.
         facts["gathers"] = algorithm.gathers is True
         facts["keeps_average"] = algorithm.keeps_average is not False
+        # It is not inherited, because a subclass may give its clients more to do or to keep.
+        own = vars(type(algorithm)).get("per_client_state")
+        are_names = isinstance(own, tuple) and all(isinstance(name, str) for name in own)
+        facts["per_client_state"] = own if are_names else None
         vectors = algorithm.vectors
         if not isinstance(vectors, int | float) or not 0 <= vectors < math.inf:
             raise TypeError(f"vectors is {vectors!r}; it must be a number of at least 0")

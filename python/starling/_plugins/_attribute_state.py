@@ -113,7 +113,8 @@ class AttributeState:
         )
         self._step = -1  # the last one that the objects have seen
         self._has_gap = False  # Steps are missing, and nobody has been told yet.
-        self._steps = self._mixings = 0  # that have been watched
+        # Those that have been watched. The baselines need none, and may have many clients.
+        self._steps = self._mixings = _WATCHED * (type(algorithm).__module__ == "starling.methods")
         self._shared_changes: dict[str, int] = {}  # the first step that has changed each path
         self._unsaved_shared: list[str] = []  # the paths that have changed in several steps
         self._has_told_of_resume = False
