@@ -60,6 +60,10 @@ class Work {
 
   // Returns whether gossip was cut off. What it was to receive is then undefined.
   virtual bool lapsed() const { return false; }
+
+  // As Wait, for a sum into `*values`. If the sum arrives in other memory, this may point `values`
+  // there and not copy it. That memory is valid as long as the Work lives.
+  virtual absl::Status WaitForSumAnywhere(Buffer* /*values*/) { return Wait(); }
 };
 
 struct ExchangeOptions {

@@ -20,6 +20,16 @@ class StagedWork final : public AwaitedWork {
   explicit StagedWork(Communicator* comm, bool lends = false) : comm_(comm), lends_(lends) {}
   ~StagedWork() override {
     if (recorded_) comm_->recorder().Ended(*recorded_);
+    comm_->ReturnScratch(std::move(lent_sum_));
+  }
+
+  absl::Status WaitForSumAnywhere(Buffer* values) override {
+    if (Done() || collective_ == nullptr || collective_->gathers || values->place != Place::kHost) {
+      return Wait();
+    }
+    landings_.clear();
+    *values = collective_->result;
+    return Wait();
   }
 
   // Records a sum or a gather, which does not pass Communicator::Exchange.
@@ -96,7 +106,8 @@ class StagedWork final : public AwaitedWork {
     }
     if (collective_ != nullptr) {
       lost_ = collective_->lost;
-      memory_.push_back(std::move(collective_->memory));
+      const bool is_lent = !collective_->gathers && landings_.empty();
+      (is_lent ? lent_sum_ : memory_.emplace_back()) = std::move(collective_->memory);
     }
     for (Arena& memory : memory_) comm_->ReturnScratch(std::move(memory));
     return absl::OkStatus();
@@ -105,6 +116,7 @@ class StagedWork final : public AwaitedWork {
   Communicator* const comm_;
   const bool lends_;  // the input of a collective, in place of a copy
   std::vector<Arena> memory_;
+  Arena lent_sum_;
   std::shared_ptr<Collective> collective_;
   std::vector<std::pair<Buffer, Buffer>> landings_;
   std::vector<Arrival> arrivals_;

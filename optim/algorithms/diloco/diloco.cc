@@ -47,11 +47,12 @@
 #include "optim/algorithms/diloco/parameter_average.h"
 #include "optim/algorithms/diloco/screening.h"
 #include "optim/exact_average.h"
+#include "optim/server_state.h"
 
 namespace starling {
 namespace {
 
-class Diloco final : public AlgorithmBase, private CatchUp {
+class Diloco final : public AlgorithmBase, public ServerState, private CatchUp {
  public:
   static absl::StatusOr<std::unique_ptr<Algorithm>> Create(const DilocoConfig& config,
                                                            const Context&) {
@@ -103,7 +104,7 @@ class Diloco final : public AlgorithmBase, private CatchUp {
       for (TensorInfo& tensor : layout.tensors) tensor.stages.clear();
     }
     fragments_ = CutIntoFragments(layout, config_.fragments(), config_.split_tensors());
-    RETURN_IF_ERROR(outer_.Start(x, worker.mixing));
+    RETURN_IF_ERROR(outer_.Start(x, worker.mixing, /*defers=*/true));
     RETURN_IF_ERROR(MakeRoomForD(worker, g));
     Worker by_fragment = worker;
     by_fragment.layout = &fragments_.layout;
@@ -135,6 +136,8 @@ class Diloco final : public AlgorithmBase, private CatchUp {
   }
 
   absl::Status OnStepEnd(const StepInfo& info) override {
+    // It is allocated in the first step, but after a script's gradients have moved into g.
+    outer_.momentum();
     if (info.step < start_step_) return EndAllReduceStep(info);
     if (info.mixes && in_pieces_) return MixInPieces(info);
     if (info.mixes) {
@@ -145,6 +148,8 @@ class Diloco final : public AlgorithmBase, private CatchUp {
       has_weight_ = true;
     }
     if (info.step != due_) return absl::OkStatus();
+    const bool needs_whole_mean = config_.outer_clip_norm() > 0 || config_.blend() != 0;
+    if (!arrived_ && !needs_whole_mean && x_.place == Place::kHost) return StepOnArrival();
     RETURN_IF_ERROR(Quiesce());
     due_ = -1;
     scale_ = 1;
@@ -156,8 +161,7 @@ class Diloco final : public AlgorithmBase, private CatchUp {
     if (worker().on_outer_step) RETURN_IF_ERROR(worker().on_outer_step());
     for (int part : FragmentOf(round_).buckets) {
       const Range& whole = fragments_.layout.buckets[part];
-      // A piece stays in the CPU's cache through all passes.
-      const int64_t piece = x_.place == Place::kHost ? 1 << 14 : whole.count;
+      const int64_t piece = x_.place == Place::kHost ? ExactAverage::kCachedElements : whole.count;
       for (int64_t at = 0; at < whole.count; at += piece) {
         const Range range{whole.offset + at, std::min(piece, whole.count - at)};
         TakeOuterStep(range);
@@ -199,6 +203,14 @@ class Diloco final : public AlgorithmBase, private CatchUp {
       RETURN_IF_ERROR(gradients_->VisitState(&of_gradients));
     }
     return average_->VisitState(visitor);
+  }
+
+  Arrays server_state() override {
+    const bool ends_at_anchor = config_.fragments() == 1 && config_.blend() == 0;
+    if (!ends_at_anchor || config_.delay() > 0 || start_step_ > 0) return {};
+    Arrays state = {{"parameters", x_}, {"anchor", outer_.anchor({0, x_.count})}};
+    if (outer_.momentum().count > 0) state.emplace_back("outer_momentum", outer_.momentum());
+    return state;
   }
 
   // During all-reduce steps the inner optimizer's state is shared too.
@@ -270,6 +282,22 @@ class Diloco final : public AlgorithmBase, private CatchUp {
       RETURN_IF_ERROR(outer_.Blend(range, config_.blend(), Of(x_, range), d));
     }
     return absl::OkStatus();
+  }
+
+  // Takes the outer step in the pass that makes the mean, which stays in d_ for those who join.
+  absl::Status StepOnArrival() {
+    const std::vector<int>& parts = FragmentOf(round_).buckets;
+    if (empty_sum_ != nullptr) RETURN_IF_ERROR(std::exchange(empty_sum_, nullptr)->Wait());
+    RETURN_IF_ERROR(average_->EndInPieces(parts, [this](int part, const Range& piece) {
+      has_weight_ = average_->counted_any(part);
+      if (!has_weight_) return absl::OkStatus();
+      const Range range{fragments_.layout.buckets[part].offset + piece.offset, piece.count};
+      outer_.Take(range, Of(d_, range));
+      return outer_.Move(outer_.anchor(range), Of(x_, range));
+    }));
+    due_ = -1;
+    scale_ = 1;
+    return has_weight_ && worker().on_outer_step ? worker().on_outer_step() : absl::OkStatus();
   }
 
   absl::Status VisitWhatIsDue(StateVisitor* visitor) {

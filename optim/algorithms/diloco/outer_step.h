@@ -31,12 +31,13 @@ class OuterStep {
       : eta_(config.outer_lr()), mu_(config.outer_momentum()), nesterov_(config.nesterov()) {}
 
   // Begins at the anchor x, with b = 0. Returns RESOURCE_EXHAUSTED if a device has no room for a
-  // and b. Without momentum there is no b.
-  absl::Status Start(Buffer x, const MixingOptions& mixing) {
+  // and b. Without momentum there is no b. With `defers`, b on the host waits for its first use.
+  absl::Status Start(Buffer x, const MixingOptions& mixing, bool defers = false) {
     is_apart_ = mixing.outer_step_on_host && x.place == Place::kDevice;
     place_ = is_apart_ ? Place::kHost : x.place;
     ASSIGN_OR_RETURN(anchor_, MakeArena(x.count, x.type, place_));
-    if (mu_ != 0) {
+    momentum_ = Arena();
+    if (mu_ != 0 && !(defers && place_ == Place::kHost)) {
       ASSIGN_OR_RETURN(momentum_, MakeArena(x.count, x.type, place_));
     }
     return Move(x, anchor_.buffer());
@@ -72,11 +73,17 @@ class OuterStep {
     return anchor_.buffer().Slice(range.offset, range.count);
   }
 
+  // Returns b, which is empty without momentum.
+  Buffer momentum() {
+    if (mu_ != 0 && momentum_.empty()) momentum_ = Arena(anchor_.count(), anchor_.buffer().type);
+    return momentum_.buffer();
+  }
+
   // Takes the step for the elements `range`, whose outer gradient is `d`.
   void Take(const Range& range, Buffer d) {
     const Buffer a = anchor(range);
     if (mu_ == 0) return ops::Axpy(-eta_, d, a);
-    const Buffer b = momentum_.buffer().Slice(range.offset, range.count);
+    const Buffer b = momentum().Slice(range.offset, range.count);
     ops::WeightedSum({{mu_, b}, {1, d}}, b);
     if (!nesterov_) return ops::Axpy(-eta_, b, a);
     ops::WeightedSum({{1, a}, {-eta_, d}, {-eta_ * mu_, b}}, a);
@@ -84,12 +91,12 @@ class OuterStep {
 
   // Sets b to 0.
   void Stop() {
-    if (mu_ != 0) ops::Zero(momentum_.buffer());
+    if (mu_ != 0) ops::Zero(momentum());
   }
 
   absl::Status VisitState(StateVisitor* visitor) {
     RETURN_IF_ERROR(visitor->Visit("anchor", anchor_.buffer()));
-    return mu_ == 0 ? absl::OkStatus() : visitor->Visit("outer_momentum", momentum_.buffer());
+    return mu_ == 0 ? absl::OkStatus() : visitor->Visit("outer_momentum", momentum());
   }
 
  private:
