@@ -132,8 +132,8 @@ std::string CardReason(double card_mb, double all_reduce_mb) {
   } else {
     compared = absl::StrFormat("%.1f times", share);
   }
-  return absl::StrFormat(card_mb < 10 ? "its NIC carries %.2g MB per step, %s All-Reduce's %.4g MB"
-                                      : "its NIC carries %.0f MB per step, %s All-Reduce's %.0f MB",
+  return absl::StrFormat(card_mb < 10 ? "Each NIC sends %.2g MB per step, %s All-Reduce's %.4g MB."
+                                      : "Each NIC sends %.0f MB per step, %s All-Reduce's %.0f MB.",
                          card_mb, compared, all_reduce_mb);
 }
 
@@ -141,27 +141,32 @@ std::string PaceReason(const StepPrediction& step, const StepPrediction& all_red
   if (step.regime == Regime::kCommunicationBound) {
     const bool always = step.communication_ms >= step.compute_ms;
     return absl::StrFormat(
-        "the network sets its pace%s: transfers take %.1f ms per step, computing %.1f ms",
+        "The network is the bottleneck%s. Communication takes %.1f ms per step, and compute takes "
+        "%.1f ms.",
         always ? "" : " in some rounds", step.communication_ms, step.compute_ms);
   }
   if (step.exposed_ms < all_reduce.exposed_ms - 0.1) {
     return absl::StrFormat(
-        "its exchange may last a whole step, and little is waited for: %.1f ms per step, with "
-        "All-Reduce %.1f ms",
+        "Communication overlaps with compute, so workers wait %.1f ms per step, against %.1f ms "
+        "with All-Reduce.",
         std::max(0.0, step.exposed_ms), all_reduce.exposed_ms);
   }
-  return absl::StrFormat("it waits as long as All-Reduce: %.1f ms per step",
+  return absl::StrFormat("Workers wait %.1f ms per step, which is no less than with All-Reduce.",
                          std::max(0.0, step.exposed_ms));
 }
 
-std::string MixingReason(double mixing_steps, bool exact) {
-  if (mixing_steps == 0) return "its workers never differ: no more steps are needed";
+std::string StragglerReason(size_t awaited, int workers) {
   return absl::StrFormat(
-      exact ? "after %.0f step%s everyone has a share of everyone: about %.1f %% "
-              "more steps are needed"
-            : "differences last about %.0f step%s: about %.1f %% more steps are "
-              "needed",
-      mixing_steps, std::round(mixing_steps) == 1 ? "" : "s", 100 * kPenalty * mixing_steps);
+      "A straggler directly delays %d other worker%s, and with All-Reduce it delays all %d.",
+      awaited, awaited == 1 ? "" : "s", workers - 1);
+}
+
+std::string MixingReason(double mixing_steps, bool exact) {
+  if (mixing_steps == 0) return "All workers have the same model, so no extra steps are needed.";
+  return absl::StrFormat("%s %.0f step%s, so training needs about %.1f %% more steps.",
+                         exact ? "Mixing reaches the exact average in" : "The mixing time is about",
+                         mixing_steps, std::round(mixing_steps) == 1 ? "" : "s",
+                         100 * kPenalty * mixing_steps);
 }
 
 Estimate StepsFor(double all_reduce_steps, double mixing_steps) {
@@ -185,16 +190,18 @@ std::string AdviceVerdict(const std::vector<Advice>& advice, bool compressed) {
   const Advice& best = advice.front();
   const Advice& all_reduce = AllReduceOf(advice);
   if (&best == &all_reduce) {
-    return "All-Reduce: on this cluster, nothing is gained by exchanging less.";
+    return "All-Reduce. On this cluster, communicating less saves no time.";
   }
   const double more = 100 * (all_reduce.step.mean_ms / best.step.mean_ms - 1);
   std::string text = absl::StrFormat(
-      "gossip over %s. It wins as long as it needs less than %.0f %% "
-      "more steps than All-Reduce",
+      "gossip over %s. It reaches the target sooner than All-Reduce if it needs less than %.0f %% "
+      "more steps.",
       best.topology, more);
-  if (compressed) return text + "; try whether it does with this compressor.";
-  if (best.hours.high < all_reduce.hours.low) return text + ", which it will.";
-  return text + "; the ranges of both overlap, so try both.";
+  if (compressed) return text + " Test whether that holds with this compressor.";
+  if (best.hours.high < all_reduce.hours.low) {
+    return text + " That holds over the whole estimated range.";
+  }
+  return text + " The two estimated ranges overlap, so try both.";
 }
 
 }  // namespace
@@ -230,7 +237,7 @@ absl::StatusOr<std::vector<Advice>> Advise(const PredictionInput& input, double 
     if (candidate->made == nullptr) {
       a.step = table.all_reduce;  // of whole gradients
       a.reasons.push_back(
-          absl::StrFormat("%.1f ms of each step are waited for", std::max(0.0, a.step.exposed_ms)));
+          absl::StrFormat("Workers wait %.1f ms per step.", std::max(0.0, a.step.exposed_ms)));
       a.reasons.push_back(MixingReason(a.mixing_steps, true));
       a.disagreement_growth = 0;
     } else {
@@ -244,20 +251,18 @@ absl::StatusOr<std::vector<Advice>> Advise(const PredictionInput& input, double 
       const size_t awaited = MostAwaited(rounds);
       if (input.cluster.jitter().relative() > 0 &&
           awaited + 1 < static_cast<size_t>(input.workers)) {
-        a.reasons.push_back(absl::StrCat("a worker that computes longer holds up ", awaited,
-                                         " at first, with All-Reduce all ", input.workers - 1));
+        a.reasons.push_back(StragglerReason(awaited, input.workers));
       }
       a.reasons.push_back(MixingReason(a.mixing_steps, topology.facts().exact_after > 0));
       if (input.compressor != nullptr) {
-        a.reasons.push_back(
-            "its messages are compressed, which costs still more steps: nobody knows how many");
+        a.reasons.push_back("Compression may cost further steps, which this estimate leaves out.");
       }
       ASSIGN_OR_RETURN(a.disagreement_growth, GrowthOver(topology, input));
       if (a.disagreement_growth && *a.disagreement_growth > 0) {
         a.drives_apart = NeverAgree(*a.disagreement_growth, input.config.mixing());
         a.reasons.push_back(absl::StrFormat(
-            "%seach mixing multiplies the differences between workers by %.4f",
-            a.drives_apart ? "it drives them apart: " : "", *a.disagreement_growth));
+            "Each mixing multiplies the consensus distance by %.4f%s.", *a.disagreement_growth,
+            a.drives_apart ? ", so the workers never reach consensus" : ""));
       }
     }
     a.steps = StepsFor(all_reduce_steps, a.mixing_steps);
@@ -292,13 +297,14 @@ std::string AdviceText(const PredictionInput& input, double all_reduce_steps,
   }
   absl::StrAppend(
       &text, "\n", RowText("Take", AdviceVerdict(advice, input.compressor != nullptr), 7), "\n",
-      RowText("steps",
-              absl::StrFormat("to a target that All-Reduce reaches in %.0f: as many, and %.1f %% "
-                              "more (between 0 and %.0f %%) for each step of mixing time. "
-                              "That is a guess, which published runs do not contradict; the "
-                              "range holds it and the doubt about step times.",
+      RowText("",
+              absl::StrFormat("The table assumes that All-Reduce reaches the target in %.0f steps, "
+                              "and that gossip needs %.1f %% more (between 0 and %.0f %%) for each "
+                              "step of mixing time. That is a guess, which published runs do not "
+                              "contradict. The range of hours covers this guess and the "
+                              "uncertainty of the step times.",
                               all_reduce_steps, 100 * kPenalty, 100 * kMostPenalty),
-              7));
+              2));
   return text;
 }
 

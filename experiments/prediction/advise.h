@@ -45,7 +45,7 @@ struct Advice {
   double card_mb = 0;  // what a machine's card sends per step, as a mean over machines and rounds
   Estimate steps;
   Estimate hours;                    // covers what is unsure about steps and about step times
-  std::vector<std::string> reasons;  // clauses for and against it, the most important first
+  std::vector<std::string> reasons;  // sentences for and against it, most important first
 };
 
 // Judges All-Reduce, and gossip over every topology that this number of workers allows. The fastest

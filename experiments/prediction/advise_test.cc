@@ -67,9 +67,9 @@ TEST(AdviseTest, AllReduceWhereNothingIsWaitedFor) {
   const auto advice = AdviceFor(input);
   EXPECT_EQ(advice[0].algorithm, "allreduce");
   EXPECT_EQ(advice[0].steps.high, 10000);
-  EXPECT_THAT(ReasonsFor(advice, "none"), HasSubstr("no more steps are needed"));
+  EXPECT_THAT(ReasonsFor(advice, "none"), HasSubstr("no extra steps are needed"));
   EXPECT_THAT(ReasonsFor(advice, "none"), Not(HasSubstr("nan")));
-  EXPECT_THAT(AdviceText(input, 10000, advice), HasSubstr("Take All-Reduce: on this cluster"));
+  EXPECT_THAT(AdviceText(input, 10000, advice), HasSubstr("Take All-Reduce. On this cluster"));
 }
 
 TEST(AdviseTest, LittleTrafficWhereTheNetworkIsSlow) {
@@ -78,13 +78,13 @@ TEST(AdviseTest, LittleTrafficWhereTheNetworkIsSlow) {
   EXPECT_EQ(advice[0].topology, "alternating_exp_ring");
   // A card of four workers: 4/2 S by one peer, S/2 by AER, and 2 (4-1)/4 S by All-Reduce.
   EXPECT_THAT(ReasonsFor(advice, "alternating_exp_ring"),
-              HasSubstr("its NIC carries 50 MB per step, 33 % of All-Reduce's 150 MB"));
+              HasSubstr("Each NIC sends 50 MB per step, 33 % of All-Reduce's 150 MB."));
   EXPECT_THAT(ReasonsFor(advice, "one_peer_exp"),
-              HasSubstr("its NIC carries 200 MB per step, 1.3 times All-Reduce's 150 MB"));
-  EXPECT_THAT(ReasonsFor(advice, "one_peer_exp"), HasSubstr("the network sets its pace"));
+              HasSubstr("Each NIC sends 200 MB per step, 1.3 times All-Reduce's 150 MB."));
+  EXPECT_THAT(ReasonsFor(advice, "one_peer_exp"), HasSubstr("The network is the bottleneck"));
   EXPECT_GT(PlaceOf(advice, "one_peer_exp"), PlaceOf(advice, "none"));
   EXPECT_THAT(AdviceText(input, 10000, advice),
-              HasSubstr("Take gossip over alternating_exp_ring. It wins as long as"));
+              HasSubstr("Take gossip over alternating_exp_ring. It reaches the target sooner"));
 }
 
 TEST(AdviseTest, FewToWaitForWhereComputingTimesVary) {
@@ -92,10 +92,10 @@ TEST(AdviseTest, FewToWaitForWhereComputingTimesVary) {
   const auto advice = AdviceFor(input);
   EXPECT_LT(PlaceOf(advice, "one_peer_exp"), PlaceOf(advice, "none"));
   EXPECT_THAT(ReasonsFor(advice, "one_peer_exp"),
-              HasSubstr("holds up 1 at first, with All-Reduce all 15"));
-  EXPECT_THAT(ReasonsFor(advice, "one_peer_exp"), HasSubstr("little is waited for"));
+              HasSubstr("delays 1 other worker, and with All-Reduce it delays all 15."));
+  EXPECT_THAT(ReasonsFor(advice, "one_peer_exp"), HasSubstr("overlaps with compute"));
   EXPECT_THAT(ReasonsFor(advice, "one_peer_exp"),
-              HasSubstr("after 4 steps everyone has a share of everyone: about 2.0 % more steps"));
+              HasSubstr("exact average in 4 steps, so training needs about 2.0 % more steps."));
 }
 
 TEST(AdviseTest, MixingTimesMakeSteps) {
@@ -133,8 +133,8 @@ TEST(AdviseTest, WhatDrivesTheConfigsWorkersApartComesLast) {
                                   [](const Advice& a) { return !a.drives_apart; }));
   // A ring of 16 has the eigenvalue -1/3, at which D2 oscillates for ever.
   EXPECT_THAT(ReasonsFor(advice, "ring"),
-              HasSubstr("it drives them apart: each mixing multiplies the differences between "
-                        "workers by 1.0000"));
+              HasSubstr("Each mixing multiplies the consensus distance by 1.0000, so the workers "
+                        "never reach consensus."));
   // D2 does not take weights that change from round to round.
   EXPECT_EQ(advice[PlaceOf(advice, "one_peer_exp")].disagreement_growth, std::nullopt);
 }
@@ -154,8 +154,8 @@ TEST(AdviseTest, SwitchesOfMixing) {
   EXPECT_NEAR(advice[PlaceOf(advice, "complete")].card_mb, 4800 * 0.5 * 2 / 6, 1e-9);
   EXPECT_EQ(advice[PlaceOf(advice, "one_peer_exp")].mixing_steps, 4 / 2 * 6);
   EXPECT_EQ(advice[PlaceOf(advice, "complete")].mixing_steps, 6);
-  EXPECT_THAT(ReasonsFor(advice, "one_peer_exp"), HasSubstr("its messages are compressed"));
-  EXPECT_THAT(AdviceText(input, 10000, advice), HasSubstr("try whether it does"));
+  EXPECT_THAT(ReasonsFor(advice, "one_peer_exp"), HasSubstr("Compression may cost"));
+  EXPECT_THAT(AdviceText(input, 10000, advice), HasSubstr("compressor."));
   // All-Reduce sums whole gradients in every step.
   const Advice& all_reduce = advice[PlaceOf(advice, "none")];
   const auto plain = AdviceFor(Input(5, 0));

@@ -188,17 +188,14 @@ std::string PlacementAdviceText(const PredictionInput& input, const PlacementAdv
   }
   absl::StrAppend(
       &text, "\n", RowText("Take", verdict + ".", 7), "\n",
-      RowText("cost",
-              "the time in which a step's share of the mixing and, as one message from stage to "
-              "stage, its "
-              "activations travel. Placements search by it.",
-              9),
-      RowText(
-          "others",
-          absl::StrFormat("the time of a step in %d micro-batch%s with either schedule, computing "
-                          "included, with the algorithm, mixing and flushes of the config.",
-                          parts, parts == 1 ? "" : "es"),
-          9));
+      RowText("",
+              absl::StrFormat(
+                  "The cost is what placements minimize. It is the transfer time of a step's share "
+                  "of the mixing, and of its activations as one message per stage. The other "
+                  "columns give the step time under each schedule, with %d micro-batch%s and with "
+                  "the algorithm, mixing and flushes of the config.",
+                  parts, parts == 1 ? "" : "es"),
+              2));
   return text;
 }
 
