@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cmath>
+#include <utility>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
@@ -31,12 +32,17 @@ int RepeatsFor(const ModelProfile& model, const LinkMeasurement& row) {
   return repeats;
 }
 
+double LayersMb(const ModelProfile& model) {
+  double mb = 0;
+  for (const LayerProfile& layer : model.layer()) mb += layer.mb() * layer.count();
+  return mb;
+}
+
 // Returns the profile of a row's model for a replica's batch. It is not complete.
 ModelProfile ProfileFor(const LinkFit& fit, const LinkMeasurement& row) {
   ModelProfile model;
   model.set_name(fit.layers.name());
   model.set_forward_share(fit.layers.forward_share());
-  model.set_update_ms(fit.layers.update_ms());
   *model.mutable_layer() = fit.layers.layer();
   model.mutable_layer(RepeatedLayer(model))->set_count(RepeatsFor(fit.layers, row));
   for (LayerProfile& layer : *model.mutable_layer()) {
@@ -45,6 +51,7 @@ ModelProfile ProfileFor(const LinkFit& fit, const LinkMeasurement& row) {
     layer.set_activation_mb(mb * row.micro_batches);
     layer.set_ms(layer.ms() * row.micro_batches * fit.compute_factor);
   }
+  model.set_update_ms(fit.layers.update_ms() + fit.update_ms_per_mb * LayersMb(model));
   return model;
 }
 
@@ -82,34 +89,88 @@ double SumOfProducts(const std::vector<double>& a, const std::vector<double>& b)
   return sum;
 }
 
-// Makes a step of Gauss and Newton in compute_factor and sum_ms_per_mb, in both of which times are
-// piecewise linear. Returns whether either has changed much.
-bool ImproveFit(absl::Span<const LinkMeasurement> rows, LinkFit* fit) {
-  const std::vector<double> errors = RelativeErrors(*fit, rows);
-  const auto slopes = [&](double LinkFit::*figure, double step) {
-    LinkFit changed = *fit;
-    changed.*figure += step;
-    std::vector<double> result = RelativeErrors(changed, rows);
-    for (size_t i = 0; i < result.size(); ++i) result[i] = (result[i] - errors[i]) / step;
-    return result;
-  };
+// A figure that is fitted. Times are piecewise linear in each.
+struct FreeFigure {
+  double LinkFit::*value;
+  double probe;      // the change by which slopes are measured
+  double tolerance;  // the change that counts as none
+  double least;      // after one step
+};
+
+// Returns the figures that the rows may show. Of two that explain the same, the first is fitted.
+std::vector<FreeFigure> FreeFigures(absl::Span<const LinkMeasurement> rows, const LinkFit& fit) {
   const double wire = 8 / rows[0].gbps;  // ms per MB
-  const std::vector<double> c = slopes(&LinkFit::compute_factor, 0.02 * fit->compute_factor);
-  const std::vector<double> s = slopes(&LinkFit::sum_ms_per_mb, 0.02 * wire);
-  const double cc = SumOfProducts(c, c), cs = SumOfProducts(c, s), ss = SumOfProducts(s, s);
-  const double ce = SumOfProducts(c, errors), se = SumOfProducts(s, errors);
-  double sum_step = 0;
-  if (rows[0].stages == 0) {
-    sum_step = -se / ss;
-  } else if (cc * ss - cs * cs > 0.01 * cc * ss) {  // Otherwise the two cannot be told apart.
-    sum_step = (cs * ce - cc * se) / (cc * ss - cs * cs);
+  const FreeFigure sum = {&LinkFit::sum_ms_per_mb, 0.02 * wire, 0.01 * wire, 0};
+  if (rows[0].stages == 0) return {sum};
+  const double factor = fit.compute_factor;
+  std::vector<FreeFigure> figures = {
+      {&LinkFit::compute_factor, 0.02 * factor, 0.002 * factor, 0.1 * factor}, sum};
+  const auto other_batch = [&](const LinkMeasurement& row) {
+    return row.micro_batches != rows[0].micro_batches;
+  };
+  const double mb = LayersMb(ProfileFor(fit, rows[0]));
+  if (fit.layers.update_ms() == 0 && mb > 0 && std::any_of(rows.begin(), rows.end(), other_batch)) {
+    const double step = rows[0].ms / mb;
+    figures.push_back({&LinkFit::update_ms_per_mb, 0.02 * step, 0.002 * step, 0});
   }
-  sum_step = std::max(sum_step, -fit->sum_ms_per_mb);
-  const double compute_step =
-      cc > 0 ? std::max(-(ce + cs * sum_step) / cc, -0.9 * fit->compute_factor) : 0;
-  fit->sum_ms_per_mb += sum_step;
-  fit->compute_factor += compute_step;
-  return std::abs(sum_step) > 0.01 * wire || std::abs(compute_step) > 0.002 * fit->compute_factor;
+  return figures;
+}
+
+// Returns the changes of the figures that minimize |errors + slopes changes|, by Gram and Schmidt.
+// A figure keeps its value if earlier ones explain 99 % of its slopes' sum of squares.
+std::vector<double> LeastSquaresChanges(std::vector<std::vector<double>> slopes,
+                                        const std::vector<double>& errors) {
+  const size_t count = slopes.size();
+  std::vector<std::vector<double>> along(count, std::vector<double>(count));
+  std::vector<double> changes(count), squares(count);  // The square is 0 if a figure is left out.
+  for (size_t k = 0; k < count; ++k) {
+    const double whole = SumOfProducts(slopes[k], slopes[k]);
+    for (size_t j = 0; j < k; ++j) {
+      if (squares[j] == 0) continue;
+      along[j][k] = SumOfProducts(slopes[j], slopes[k]) / squares[j];
+      for (size_t i = 0; i < errors.size(); ++i) slopes[k][i] -= along[j][k] * slopes[j][i];
+    }
+    const double own = SumOfProducts(slopes[k], slopes[k]);
+    if (own > 0.01 * whole) squares[k] = own;
+  }
+  for (size_t k = count; k-- > 0;) {
+    if (squares[k] == 0) continue;
+    changes[k] = -SumOfProducts(slopes[k], errors) / squares[k];
+    for (size_t j = k + 1; j < count; ++j) changes[k] -= along[k][j] * changes[j];
+  }
+  return changes;
+}
+
+// Makes a step of Gauss and Newton. Returns whether a figure has changed much.
+bool ImproveFit(absl::Span<const LinkMeasurement> rows, LinkFit* fit) {
+  const std::vector<FreeFigure> figures = FreeFigures(rows, *fit);
+  std::vector<double> errors = RelativeErrors(*fit, rows);
+  std::vector<std::vector<double>> slopes;
+  for (const FreeFigure& figure : figures) {
+    LinkFit changed = *fit;
+    changed.*figure.value += figure.probe;
+    std::vector<double>& slope = slopes.emplace_back(RelativeErrors(changed, rows));
+    for (size_t i = 0; i < slope.size(); ++i) slope[i] = (slope[i] - errors[i]) / figure.probe;
+  }
+  bool changed_much = false;
+  const auto set = [&](const FreeFigure& figure, double value) {
+    const double before = std::exchange(fit->*figure.value, value);
+    changed_much = changed_much || std::abs(value - before) > figure.tolerance;
+  };
+  // A figure that would pass its bound stops there, and the others are solved for again.
+  std::vector<double> changes = LeastSquaresChanges(slopes, errors);
+  for (size_t k = figures.size(); k-- > 0;) {
+    const double to_bound = figures[k].least - fit->*figures[k].value;
+    if (!(changes[k] < to_bound)) continue;
+    set(figures[k], figures[k].least);
+    for (size_t i = 0; i < errors.size(); ++i) {
+      errors[i] += to_bound * std::exchange(slopes[k][i], 0);
+    }
+    changes = LeastSquaresChanges(slopes, errors);
+    k = figures.size();
+  }
+  for (size_t k = 0; k < figures.size(); ++k) set(figures[k], fit->*figures[k].value + changes[k]);
+  return changed_much;
 }
 
 }  // namespace
@@ -175,6 +236,7 @@ ClusterSpec LinkFit::ClusterFor(const LinkMeasurement& row) const {
   site->set_nodes(row.machines);
   site->set_latency_us(1e3 * row.delay_ms);
   cluster.set_payload_share(payload_share);
+  if (tcp_initial_window_mb > 0) cluster.set_tcp_initial_window_mb(tcp_initial_window_mb);
   if (row.cells.count("library") > 0) cluster.set_library(row.cells.at("library"));
   if (sum_ms_per_mb > 0) cluster.set_sum_gbps(8 / sum_ms_per_mb);
   if (sum_window_mb > 0) cluster.set_sum_window_mb(sum_window_mb);

@@ -4,6 +4,8 @@
 //
 //   the model's times   from pipelines, by one factor for all layers
 //   sum_gbps            from all-reduces, and from pipelines whose rows tell it from computing
+//   update_ms           from pipelines with several numbers of micro-batches, in proportion to the
+//                       parameters' size, unless the model gives it
 //   sum_window_mb       from all-reduces at several delays, if it halves the sum of squares
 //
 // So time that one kind of link leaves unexplained is taken to be the machines' and not the link's.
@@ -25,12 +27,14 @@ struct LinkFit {
   // Given. For pipelines, `layers` has the layers for ONE micro-batch. The entry with the largest
   // count is repeated until a row has its number of layers.
   double payload_share = kTcpPayloadShare;
+  double tcp_initial_window_mb = 0;  // 0 if there is no slow start
   ModelProfile layers;
 
   // Found.
   double compute_factor = 1;
-  double sum_ms_per_mb = 0;  // 8 / sum_gbps
-  double sum_window_mb = 0;  // 0 if there is none
+  double update_ms_per_mb = 0;  // of parameters
+  double sum_ms_per_mb = 0;     // 8 / sum_gbps
+  double sum_window_mb = 0;     // 0 if there is none
 
   // Returns INVALID_ARGUMENT if `layers` cannot be the model of this row. The other functions take
   // only rows that pass.

@@ -58,6 +58,32 @@ class KnownLinksTest(unittest.TestCase):
         advice = answer("advise", "--config=" + config, "--cluster=" + cluster)
         self.assertAlmostEqual(advice[0]["gpipe_ms"], 420, delta=0.1)
 
+    def test_tells_the_update_from_the_passes(self):
+        # A layer takes 30 ms, and its update 50 ms. The first stage ends last.
+        layers = "activation_mb: 1e-6 layer { ms: 1 mb: 100 count: 2 }"
+        table = PIPELINES + "2,1,1,3,8,0,170\n2,1,1,7,8,0,290\n2,1,2,15,8,0,1060\n"
+        flags = ["--model=" + starling.write(layers, "layers.textproto")]
+        found = fit(table, *flags, "--holdout=micro_batches:15")
+        self.assertAlmostEqual(found["fitted"]["links"]["compute_factor"], 30, delta=0.01)
+        self.assertAlmostEqual(found["fitted"]["links"]["update_ms_per_mb"], 0.5, delta=0.001)
+        self.assertAlmostEqual(found["holdout"][0]["predicted_ms"], 1060, delta=0.1)
+        # One batch size does not show it, and it is never negative.
+        self.assertNotIn("update_ms_per_mb",
+                         fit(table, *flags, "--fit_to=micro_batches:3")["fitted"]["links"])
+        steeper = fit(PIPELINES + "2,1,1,3,8,0,100\n2,1,1,7,8,0,250\n", *flags)["fitted"]["links"]
+        self.assertNotIn("update_ms_per_mb", steeper)
+        self.assertAlmostEqual(steeper["compute_factor"], 27.44, delta=0.01)
+        given = "--model=" + starling.write(layers + " update_ms: 20", "given.textproto")
+        self.assertNotIn("update_ms_per_mb", fit(table, given)["fitted"]["links"])
+
+    def test_slow_start_is_given(self):
+        # A message of 30 MB takes 30 + 50 ms, and waits 90 ms after its first 10 MB. Each direction
+        # pauses long enough to start again.
+        model = starling.write("activation_mb: 30 layer { ms: 1 mb: 1 count: 2 }")
+        found = fit(PIPELINES + "2,1,1,1,8,0,2060\n2,1,1,1,8,50,2340\n", "--model=" + model,
+                    "--payload_share=1", "--tcp_initial_window_mb=10", "--fit_to=delay_ms:0")
+        self.assertAlmostEqual(found["holdout"][0]["predicted_ms"], 2340, delta=0.1)
+
     def test_mistakes_are_named(self):
         sums = "machines,mb,gbps,delay_ms,ms\n"
         for table, flags, message in (
@@ -68,6 +94,8 @@ class KnownLinksTest(unittest.TestCase):
                 (sums + "2,5,1,1,9\n", ["--fit_to=machines:4"], "--fit_to=machines:4: no row of"),
                 (sums + "2,5,1,1,9\n", ["--holdout=machines:2"], "no row is left to fit to"),
                 (sums + "2,5,1,1,9\n", ["--payload_share=2"], "at most 1"),
+                (sums + "2,5,1,1,9\n", ["--tcp_initial_window_mb=1"], "this has all-reduces"),
+                (PIPELINES + "2,1,1,3,8,0,120\n", ["--tcp_initial_window_mb=0"], "more than 0"),
                 (PIPELINES + "2,1,1,3,8,0,120\n", [], "pipelines need --model=FILE")):
             result = run("fit", "--measurements=" + starling.write(table, "times.csv"), *flags)
             self.assertEqual(result.code, 2, result.err)

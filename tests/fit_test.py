@@ -95,12 +95,19 @@ class AdviseTest(unittest.TestCase):
         result = run("advise", "--cluster=t4_infiniband", "--workers=32")
         self.assertEqual(result.code, 0, result.err)
         self.assertIn("Take gossip over", result.out)
-        self.assertIn("its NIC carries", result.out)
+        self.assertIn("Each NIC sends", result.out)
         for line in result.out.splitlines():
             self.assertLessEqual(len(line), 80, line)
         result = run("advise", "--cluster=t4_infiniband", "--workers=32", "--json")
         hours = [row["hours"] for row in json.loads(result.out)]
         self.assertEqual(hours, sorted(hours))
+
+    def test_says_when_it_is_outside_what_was_checked(self):
+        flags = ["advise", "--workers=4", "--model_bytes=1e6"]
+        far = "--cluster=" + starling.write('site { name: "a" nodes: 4 latency_us: 90000 }')
+        self.assertIn("one-way delay of 90 ms", run(*flags, far).out)
+        self.assertIn("one-way delay of 90 ms", run(*flags, far, "--json").err)
+        self.assertNotIn("were checked", run(*flags, "--cluster=t4_infiniband").out)
 
     def test_mistakes_are_answered_in_one_sentence(self):
         for flags, message in ((["--cluster=t4"], "t4"),

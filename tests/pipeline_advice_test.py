@@ -162,6 +162,18 @@ class PipelineAdviceTest(unittest.TestCase):
                 train {{ local_batch_size: 1 max_steps: 4 }}""", mode="NUMERIC"))
             self.assertAlmostEqual(predicted / simulated, 1, delta=0.05)
 
+    def test_slow_start_costs_the_same_in_the_simulator(self):
+        def step_ms(window):
+            return self.agrees(config_for(
+                'nic_gbps: 8 site { name: "a" nodes: 2 latency_us: 50000 } ' + window,
+                "fixed_ms: 4000 activation_mb: 100 bucket { mb: 1 }", """
+                workers: 2 workers_per_node: 1 algorithm { name: "allreduce" }
+                pipeline { stages: 2 } train { local_batch_size: 1 max_steps: 3 }"""))
+
+        # In each direction, windows of 10, 20 and 40 MB leave the rest of their 100 ms unused.
+        self.assertAlmostEqual(step_ms("tcp_initial_window_mb: 10") - step_ms(""),
+                               2 * (90 + 80 + 60), delta=1)
+
     def test_what_is_left_aside_is_told(self):
         config = config_for("nic_gbps: 1", "fixed_ms: 5 bucket { mb: 1 }", """
             workers: 4 workers_per_node: 1 algorithm { name: "local_sgd" }

@@ -4,7 +4,7 @@ package(default_visibility = ["//:__subpackages__"])
 
 starling_library(name = "flow_network", srcs = [])
 
-starling_library(name = "channels", deps = [":flow_network"])
+starling_library(name = "channels", deps = [":flow_network", ":slow_start"])
 
 starling_library(
     name = "fair_network",
@@ -24,3 +24,13 @@ starling_test(
 )
 
 starling_library(name = "jobs", deps = [":flow_network", "//cluster", "//cluster:cluster_cc_proto"])
+
+starling_library(
+    name = "slow_start",
+    deps = [":flow_network", "//cluster", "//cluster:cluster_cc_proto"],
+)
+
+starling_test(
+    name = "slow_start_test",
+    deps = [":jobs", ":slow_start", "//cluster", "//core:status", "//core/config:text"],
+)

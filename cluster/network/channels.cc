@@ -46,9 +46,15 @@ void Channels::StartNow(const std::shared_ptr<Transfer>& transfer) {
     channels_[worker].set = transfer->set;
     ++channels_[worker].under_way;
   }
+  Channel& first = channels_[transfer->workers[0]];
+  transfer->job.seconds +=
+      first.connection.StallSeconds(transfer->job, network_->now() - first.free_since);
   auto done = std::move(transfer->job.done);
   transfer->job.done = [this, transfer, distance = transfer->job.distance, done = std::move(done)] {
-    for (const int worker : transfer->workers) --channels_[worker].under_way;
+    for (const int worker : transfer->workers) {
+      --channels_[worker].under_way;
+      channels_[worker].free_since = network_->now();
+    }
     for (const int worker : transfer->workers) StartNext(worker);
     network_->Later(distance, done);
   };

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "cluster/network/flow_network.h"
+#include "cluster/network/slow_start.h"
 
 namespace starling {
 
@@ -22,8 +23,12 @@ struct Transfer {
 
 class Channels {
  public:
-  // `network` is not owned.
-  Channels(int workers, FlowNetwork* network) : network_(network), channels_(workers) {}
+  // `network` is not owned. Each channel gets a copy of `connection`, which may stall only if the
+  // channel carries single messages to one peer.
+  Channels(int workers, FlowNetwork* network, const SlowStart& connection = SlowStart())
+      : network_(network), channels_(workers) {
+    for (Channel& channel : channels_) channel.connection = connection;
+  }
 
   void Add(Transfer transfer);
 
@@ -32,6 +37,8 @@ class Channels {
     std::deque<std::shared_ptr<Transfer>> waiting;
     int under_way = 0;
     int64_t set = 0;  // of the transfers under way
+    SlowStart connection;
+    double free_since = 0;
   };
 
   bool Joins(const Transfer& transfer) const;  // whether its set is under way

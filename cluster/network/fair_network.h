@@ -25,7 +25,7 @@ class FairNetwork final : public FlowNetwork {
   // Lets time pass until nothing is under way.
   void Run();
 
-  double now() const { return now_; }
+  double now() const override { return now_; }
 
  private:
   struct Running;  // a job

@@ -36,6 +36,8 @@ class FlowNetwork {
 
   // Calls `done` after so many seconds, possibly at once if there are none.
   virtual void Later(double seconds, std::function<void()> done) = 0;
+
+  virtual double now() const = 0;  // in seconds
 };
 
 inline double BytesPerSecond(double gbps) { return gbps * 1e9 / 8; }

@@ -69,6 +69,7 @@ starling_library(
         "//cluster/network:channels",
         "//cluster/network:fair_network",
         "//cluster/network:jobs",
+        "//cluster/network:slow_start",
         "//third_party/glog",
         "//topology",
     ],

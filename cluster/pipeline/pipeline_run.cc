@@ -12,6 +12,7 @@
 #include "cluster/network/channels.h"
 #include "cluster/network/fair_network.h"
 #include "cluster/network/jobs.h"
+#include "cluster/network/slow_start.h"
 #include "glog/logging.h"
 
 namespace starling {
@@ -28,8 +29,9 @@ class RunPlayer {
         count_(static_cast<int>(replicas.size() * run.stages.size())),
         noise_(cluster, count_, run.seed),
         network_(cluster, count_),
-        channels_(kMixing + 1, Channels(count_, &network_)),
+        channels_(kMixing, Channels(count_, &network_, SlowStart(cluster))),
         actors_(count_) {
+    channels_.emplace_back(count_, &network_);
     for (int r = 0; r < static_cast<int>(replicas.size()); ++r) {
       for (int s = 0; s < static_cast<int>(run.stages.size()); ++s) {
         Actor& actor = actors_[replicas[r][s]];

@@ -123,6 +123,13 @@ starling_library(
 
 starling_test(name = "predict_text_test", deps = [":predict_text", "//core/files:json"])
 
+starling_library(name = "checked_range", deps = ["//cluster", "//cluster:cluster_cc_proto"])
+
+starling_test(
+    name = "checked_range_test",
+    deps = [":checked_range", "//cluster", "//core:status", "//core/config:text"],
+)
+
 starling_library(
     name = "advise",
     deps = [

@@ -55,6 +55,13 @@ driver_proof(
     deps = [":wide_area"],
 )
 
+driver_proof(
+    name = "slow_start_proof",
+    data = ["slow_start_stage.py"],
+    tags = ["local", "no-sandbox"],
+    deps = [":sites"],
+)
+
 package_test(
     name = "advice_proof",
     size = "large",

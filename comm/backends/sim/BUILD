@@ -36,6 +36,7 @@ starling_library(
         ":sums",
         ":transfers",
         "//cluster/network:channels",
+        "//cluster/network:slow_start",
         "//comm:communicator",
         "//comm:exchanging",
         "//comm:matcher",

@@ -136,6 +136,8 @@ void SimNetwork::EndOfFlow(Passage* passage) {
   if (--job->open == 0) Later(job->seconds, std::move(job->done));
 }
 
+double SimNetwork::now() const { return s4u::Engine::get_clock(); }
+
 void SimNetwork::Later(double seconds, std::function<void()> done) {
   if (seconds <= 0) return done();
   auto timer = std::make_shared<Timer*>(nullptr);

@@ -33,6 +33,7 @@ class SimNetwork final : public FlowNetwork {
 
   void Start(Job job) override;
   void Later(double seconds, std::function<void()> done) override;
+  double now() const override;
 
   // Returns the host on which a worker runs.
   simgrid::s4u::Host* home(int worker) const { return workers_[worker]; }

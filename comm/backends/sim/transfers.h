@@ -22,6 +22,8 @@ class Transfers {
   FlowNetwork::Job Message(int from, int to, double bytes, int64_t step) const;
   FlowNetwork::Job Sum(absl::Span<const int> group, double bytes, int64_t step) const;
 
+  const ClusterSpec& cluster() const { return *cluster_; }
+
  private:
   const ClusterSpec* cluster_;
   const Faults* faults_;

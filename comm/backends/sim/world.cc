@@ -7,6 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "absl/time/time.h"
+#include "cluster/network/slow_start.h"
 #include "comm/backends/sim/sums.h"
 #include "comm/stage_streams.h"
 #include "glog/logging.h"
@@ -30,8 +31,8 @@ World::World(int workers, int workers_per_node, const Transfers* transfers, SimN
     : workers_per_node_(workers_per_node),
       transfers_(transfers),
       exchanges_(workers, network),
-      activations_(workers, network),
-      gradients_(workers, network),
+      activations_(workers, network, SlowStart(transfers->cluster())),
+      gradients_(workers, network, SlowStart(transfers->cluster())),
       clock_(clock),
       bytes_per_byte_(bytes_per_byte),
       matcher_(workers),

@@ -11,6 +11,7 @@ starling_library(
         "//core:status",
         "//experiments/commands",
         "//experiments/prediction:advise",
+        "//experiments/prediction:checked_range",
         "//experiments/prediction:method_advice",
         "//experiments/prediction/placements:placement_advice",
     ],

@@ -10,6 +10,7 @@
 #include "experiments/commands/commands.h"
 #include "experiments/commands/prediction/predict_input.h"
 #include "experiments/prediction/advise.h"
+#include "experiments/prediction/checked_range.h"
 #include "experiments/prediction/method_advice.h"
 #include "experiments/prediction/placements/placement_advice.h"
 
@@ -37,13 +38,16 @@ absl::StatusOr<int> PrintAdvice(const AdviseOptions& options, const Call& call) 
         absl::StrCat("--target_steps=", options.target_steps, ": at least 1"));
   }
   const double steps = static_cast<double>(options.target_steps);
-  ASSIGN_OR_RETURN(const PredictionInput input, ReadPredictionInput(options.input, call.built_in));
+  ASSIGN_OR_RETURN(PredictionInput input, ReadPredictionInput(options.input, call.built_in));
+  const bool is_pipeline = input.config.pipeline().stages() > 1;
+  const auto unchecked = BeyondCheckedRange(input.cluster, input.workers, is_pipeline);
+  input.notes.insert(input.notes.end(), unchecked.begin(), unchecked.end());
   if (options.json) {
-    for (const std::string& note : WhatPredictionsLeaveOut(input.config)) {
-      std::fprintf(stderr, "note: %s\n", note.c_str());
+    for (const auto& notes : {WhatPredictionsLeaveOut(input.config), unchecked}) {
+      for (const std::string& note : notes) std::fprintf(stderr, "note: %s\n", note.c_str());
     }
   }
-  if (input.config.pipeline().stages() > 1) {
+  if (is_pipeline) {
     ASSIGN_OR_RETURN(const PlacementAdvice advice, AdvisePlacements(input));
     std::printf(
         "%s",

@@ -39,7 +39,7 @@ namespace {
 struct FitOptions {
   ModelOptions model;
   std::string measurements, holdout, fit_to, out, backward_shares;
-  std::optional<double> payload_share;
+  std::optional<double> payload_share, tcp_initial_window_mb;
   bool json = false;
 
   bool holds_out() const { return !holdout.empty() || !fit_to.empty(); }
@@ -54,6 +54,8 @@ struct FitOptions {
     flags->Add(
         "payload_share", &payload_share,
         "on known links, the share of gbps that is left after headers; default: TCP's 0.956");
+    flags->Add("tcp_initial_window_mb", &tcp_initial_window_mb,
+               "for pipelines on known links, TCP's window after a pause; default: no slow start");
     flags->Add("out", &out, "output folder for the fitted clusters, as text protos");
     flags->Add("json", &json, "print JSON");
     model.AddTo(flags);
@@ -293,10 +295,19 @@ absl::StatusOr<int> FitKnownLinks(const FitOptions& options, const std::string& 
         "--model_bytes, --buckets_mb and --backward_shares do not apply to a table with gbps; its "
         "rows and the layers of --model give the sizes");
   }
+  if (options.tcp_initial_window_mb && rows[0].stages == 0) {
+    return Wrong("--tcp_initial_window_mb is for a table of pipelines, and this has all-reduces");
+  }
   LinkFit given;
   given.payload_share = options.payload_share.value_or(kTcpPayloadShare);
   if (!(given.payload_share > 0 && given.payload_share <= 1)) {
     return Wrong(absl::StrCat("--payload_share=", given.payload_share, ": above 0, and at most 1"));
+  }
+  if (const auto& window = options.tcp_initial_window_mb) {
+    if (!(*window > 0 && std::isfinite(*window))) {
+      return Wrong(absl::StrCat("--tcp_initial_window_mb=", *window, ": more than 0"));
+    }
+    given.tcp_initial_window_mb = *window;
   }
   if (!options.model.model.empty()) {
     ASSIGN_OR_RETURN(given.layers, LoadModelProfile(UserPath(options.model.model)));
@@ -315,6 +326,9 @@ absl::StatusOr<int> Fit(const FitOptions& options, const Call&) {
   }
   ASSIGN_OR_RETURN(const std::string text, ReadFile(UserPath(options.measurements)));
   if (HasKnownLinks(text)) return FitKnownLinks(options, text);
+  if (options.tcp_initial_window_mb) {
+    return Wrong("--tcp_initial_window_mb is for a table of pipelines, with gbps and delay_ms");
+  }
   if (options.payload_share) {
     return Wrong(
         "--payload_share is for a table with gbps; the rates that are fitted here include it");

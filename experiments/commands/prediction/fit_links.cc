@@ -18,6 +18,7 @@ namespace {
 Json DescribeLinkFit(const LinkFit& fit, bool has_stages, std::string* text) {
   Json figures = {{"payload_share", fit.payload_share}};
   if (has_stages) figures["compute_factor"] = fit.compute_factor;
+  if (fit.update_ms_per_mb > 0) figures["update_ms_per_mb"] = fit.update_ms_per_mb;
   if (fit.sum_ms_per_mb > 0) figures["sum_gbps"] = 8 / fit.sum_ms_per_mb;
   if (fit.sum_window_mb > 0) figures["sum_window_mb"] = fit.sum_window_mb;
   for (const auto& figure : figures.items()) {
