@@ -304,7 +304,7 @@ std::string AdviceText(const PredictionInput& input, double all_reduce_steps,
                               "contradict. The range of hours covers this guess and the "
                               "uncertainty of the step times.",
                               all_reduce_steps, 100 * kPenalty, 100 * kMostPenalty),
-              2));
+              7));
   return text;
 }
 

@@ -195,7 +195,7 @@ std::string PlacementAdviceText(const PredictionInput& input, const PlacementAdv
                   "columns give the step time under each schedule, with %d micro-batch%s and with "
                   "the algorithm, mixing and flushes of the config.",
                   parts, parts == 1 ? "" : "es"),
-              2));
+              7));
   return text;
 }
 
