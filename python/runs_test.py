@@ -106,6 +106,8 @@ class TrainTest(unittest.TestCase):
     def test_mistakes_have_the_engines_sentence(self):
         with self.assertRaisesRegex(starling.ConfigError, '^no topology "rign".*"ring"'):
             starling.train({**BOWL, "topology": "rign"}, quiet=True)
+        with self.assertRaisesRegex(starling.ConfigError, 'did you mean "methods/diloco"'):
+            starling.train("diloco", quiet=True)
         with self.assertRaisesRegex(starling.ConfigError, '^unknown flag --core; .*"cores"'):
             starling.train(BOWL, core=1, quiet=True)
         with self.assertRaisesRegex(starling.RunError, "/nowhere .*does not exist"):

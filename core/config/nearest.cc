@@ -1,7 +1,9 @@
 #include "core/config/nearest.h"
 
 #include <algorithm>
+#include <limits>
 #include <numeric>
+#include <utility>
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
@@ -28,18 +30,27 @@ int EditDistance(absl::string_view a, absl::string_view b) {
   return row.back();
 }
 
+constexpr int kFar = std::numeric_limits<int>::max();
+
+int DistanceIfNear(absl::string_view a, absl::string_view b) {
+  const int distance = EditDistance(absl::AsciiStrToLower(a), absl::AsciiStrToLower(b));
+  return 2 * distance < static_cast<int>(std::max(a.size(), b.size())) ? distance : kFar;
+}
+
 }  // namespace
 
+absl::string_view WithoutFolder(absl::string_view name) { return name.substr(name.rfind('/') + 1); }
+
 std::string Nearest(absl::string_view name, const std::vector<std::string>& candidates) {
-  const std::string wanted = absl::AsciiStrToLower(name);
   std::string best;
-  int best_distance = 0;
+  std::pair<int, int> least(kFar, kFar);
   for (const std::string& candidate : candidates) {
-    const int distance = EditDistance(wanted, absl::AsciiStrToLower(candidate));
-    if (2 * distance >= static_cast<int>(std::max(name.size(), candidate.size()))) continue;
-    if (best.empty() || distance < best_distance) {
+    const int whole = DistanceIfNear(name, candidate);
+    const int last = DistanceIfNear(WithoutFolder(name), WithoutFolder(candidate));
+    const std::pair<int, int> distance(std::min(whole, last), whole);
+    if (distance < least) {
       best = candidate;
-      best_distance = distance;
+      least = distance;
     }
   }
   return best;

@@ -24,6 +24,17 @@ TEST(NearestTest, FindsNothingThatDiffersInHalfOfItsLetters) {
   EXPECT_EQ(Nearest("sgd", {}), "");
 }
 
+TEST(NearestTest, FindsANameWhoseFolderIsMissingOrWrong) {
+  const std::vector<std::string> names = {"methods/eager_diloco", "methods/diloco", "methods/demo",
+                                          "federated/fedavg"};
+  for (const char* name : {"diloco", "DiLoCo", "dilco", "method/diloco", "methods_diloco"}) {
+    EXPECT_EQ(Nearest(name, names), "methods/diloco") << name;
+  }
+  EXPECT_EQ(Nearest("methods/fedavg", names), "federated/fedavg");
+  EXPECT_EQ(Nearest("evl/loss", {"train/loss", "eval/loss"}), "eval/loss");
+  EXPECT_EQ(Nearest("configs/mine.textproto", names), "");
+}
+
 TEST(DidYouMeanTest, EndsASentence) {
   EXPECT_EQ(DidYouMean("rng", {"ring"}), "; did you mean \"ring\"?");
   EXPECT_EQ(DidYouMean("zebra", {"ring"}), ".");
