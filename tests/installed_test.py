@@ -29,6 +29,8 @@ class FirstRunTest(unittest.TestCase):
         )
         self.assertRegex(result.out, r"\ndiloco +done +0\.(8[5-9]|9)")
         self.assertIn("\nWhen diloco finishes", result.out)
+        self.assertIn("\n\nMB per worker", result.out)
+        self.assertIn("links of 100 Mbit/s", " ".join(result.out.split()))
         # All-reduce keeps the workers equal, and they are scored on a sample.
         self.assertRegex(result.out, r"\nallreduce +done +(\S+) +\1 - \1 ")
         recipe = starling.run("describe", "recipe", "quickstart", binary=LIGHT, env=empty)

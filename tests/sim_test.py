@@ -372,10 +372,11 @@ class SimulatedTimeTest(unittest.TestCase):
         for predicted, expected in zip((often, rarely), self.seconds(simulated), strict=True):
             self.assertAlmostEqual(predicted / expected, 1, delta=0.1)
         self.assertRegex(" ".join(out.split()),
-                         f"When rarely finishes, after {rarely:g} s .* often .* needs {often:g} s")
+                         f"When rarely finishes, after {rarely:g} s .* often, needs {often:g} s")
         figure = os.path.join(directory, "loss_over_simulated_time.svg")
         self.assertIn(f"figure: {figure}\n", out)
-        self.assertTrue(os.path.getsize(figure))
+        with open(figure, encoding="utf-8") as file:
+            self.assertIn("simulated seconds, with 100 Mbit/s between machines", file.read())
         with open(figure.replace(".svg", ".csv"), encoding="utf-8") as file:
             last = list(csv.DictReader(file))[-1]
         self.assertAlmostEqual(float(last["x"]) / rarely, 1, delta=0.01)

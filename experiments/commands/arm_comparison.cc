@@ -53,12 +53,12 @@ std::string RemarksText(const std::map<std::string, std::vector<std::string>>& r
 }
 
 // Writes the figure, and returns the lines that point to it.
-std::string DrawLosses(const std::vector<TimedRun>& runs, const std::string& cluster,
+std::string DrawLosses(const std::vector<TimedRun>& runs, const std::string& where,
                        const RunDirectory& root) {
   LineChart chart = LossOverSimulatedTime(runs);
   if (chart.series.empty()) return "";
   absl::Status written = root.Write(kLossFigureNumbers, LineChartCsv(chart));
-  if (!cluster.empty()) absl::StrAppend(&chart.x_label, " on cluster ", cluster);
+  chart.x_label += where;
   written.Update(root.Write(kLossFigure, LineChartSvg(chart)));
   return absl::StrCat("\n",
                       written.ok() ? absl::StrCat("figure: ", root.File(kLossFigure))
@@ -72,12 +72,12 @@ std::string CompareArms(const Jobs& arms, const RunDirectory& root) {
   std::vector<VariantResult> rows;
   std::vector<TimedRun> finished;
   std::map<std::string, std::vector<std::string>> bases, remarks;  // text -> arms
-  std::string metric = "eval_loss", what = "Loss", own, cluster;
+  std::string metric = "eval_loss", what = "loss", own, where;
   for (const Job& job : arms.list) {
     auto summary = ReadRunSummary(root.File(job.name));
     if (!summary.ok() || summary->status.empty()) continue;
     for (const auto& [score, name] :
-         {std::pair("eval_accuracy", "Accuracy"), {"eval_mrr", "MRR"}}) {
+         {std::pair("eval_accuracy", "accuracy"), {"eval_mrr", "MRR"}}) {
       if (summary->numbers.count(score) == 0) continue;
       metric = score;
       what = name;
@@ -91,8 +91,9 @@ std::string CompareArms(const Jobs& arms, const RunDirectory& root) {
       continue;
     }
     rows.back().simulated_seconds = timed->seconds;
-    cluster = timed->cluster;
-    bases["Simulated seconds are from " + timed->basis].push_back(job.name);
+    where = timed->link.empty() ? " on cluster " + timed->cluster
+                                : absl::StrCat(", with ", timed->link, " between machines");
+    bases["The simulated seconds come from " + timed->basis].push_back(job.name);
     for (const std::string& note : timed->notes) remarks["Note: " + note].push_back(job.name);
     if (summary->status == "done") finished.push_back(*std::move(timed));
   }
@@ -103,11 +104,14 @@ std::string CompareArms(const Jobs& arms, const RunDirectory& root) {
   if (arms.config.has_simulated_time()) {  // An earlier figure would contradict these tables.
     for (const char* file : {kLossFigure, kLossFigureNumbers}) std::remove(root.File(file).c_str());
   }
-  return absl::StrCat(ResultTable(metric, rows), TrafficTable(rows), TargetTable(rows), what,
-                      " is the averaged model's. All workers share this machine's cores, so\n"
-                      "seconds say nothing about the speed of a method on a cluster.\n",
-                      RemarksText(bases, rows.size()), RemarksText(remarks, rows.size()),
-                      DrawLosses(finished, bases.size() == 1 ? cluster : "", root));
+  return absl::StrCat(
+      ResultTable(metric, rows), TrafficTable(rows), TargetTable(rows), "\n",
+      AsParagraph(absl::StrCat("The ", what,
+                               " is that of the average of the workers' models. The "
+                               "seconds were measured on this machine, so they do not show a "
+                               "method's speed on a cluster.")),
+      RemarksText(bases, rows.size()), RemarksText(remarks, rows.size()),
+      DrawLosses(finished, bases.size() == 1 ? where : "", root));
 }
 
 std::string SimulatedTimeText(const Job& job, const std::string& directory) {

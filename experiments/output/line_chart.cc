@@ -17,16 +17,31 @@ namespace {
 
 constexpr double kWidth = 420, kHeight = 260, kLeft = 66, kTop = 16, kRight = 16;
 constexpr double kPanelWidth = 160, kPanelHeight = 130, kPanelGap = 52, kTextRow = 16;
-constexpr double kLetterWidth = 6.6;     // at size 11, with room for wide fonts
-constexpr double kLogarithmicFrom = 20;  // ratio of the largest to the smallest mean
+constexpr double kLetterWidth = 6.6;  // at size 11, with room for wide fonts
+constexpr double kShortAxis = 20;     // a logarithmic axis up to this ratio has finer marks
 
 std::string Number(double value) { return absl::StrFormat("%.6g", value); }
+
+// Returns the marks of a short logarithmic axis. The first one is at or below `low`.
+std::vector<double> FineMarks(double low, double high) {
+  std::vector<double> marks;
+  const double first = std::pow(10, std::floor(std::log10(low)));
+  for (const double decade : {first, 10 * first, 100 * first}) {
+    for (const double factor : {1.0, 1.5, 2.0, 3.0, 5.0, 7.0}) {
+      if (decade * factor <= low) marks.clear();
+      if (decade * factor <= high) marks.push_back(decade * factor);
+    }
+  }
+  return marks;
+}
 
 // Maps numbers to places on the paper.
 class AxisScale {
  public:
   AxisScale(double low, double high, bool logarithmic, double from, double to)
       : low_(low), high_(high), logarithmic_(logarithmic), from_(from), to_(to) {
+    if (logarithmic && high / low <= kShortAxis) fine_marks_ = FineMarks(low, high);
+    if (!fine_marks_.empty()) low_ = fine_marks_[0];  // Curves end there, and are read off there.
     if (!IsOneValue(low, high)) return;
     // A single value stands in the middle.
     low_ = logarithmic ? low / 2 : low - 0.5;
@@ -41,6 +56,7 @@ class AxisScale {
 
   std::vector<double> Marks(int count) const {
     if (!logarithmic_) return Ticks(low_, high_, count);
+    if (!fine_marks_.empty()) return fine_marks_;
     const double decades = std::log10(high_) - std::log10(low_);
     const bool many = decades > 3;
     const double stride = std::pow(10, std::max(1.0, std::ceil(decades / (count + 2))));
@@ -61,6 +77,7 @@ class AxisScale {
   double low_, high_;
   bool logarithmic_;
   double from_, to_;
+  std::vector<double> fine_marks_;
 };
 
 struct AxisRange {
@@ -176,7 +193,7 @@ std::string PanelSvg(const LineChart& chart, size_t panel, const PlotArea& area)
       "stroke=\"#9aa0a6\"/>\n",
       area.left, area.top, area.width, area.height);
   if (!(means.low <= means.high)) return frame;
-  const bool logarithmic = means.low > 0 && means.high / means.low > kLogarithmicFrom;
+  const bool logarithmic = means.low > 0 && means.high / means.low > chart.logarithmic_from;
   if (logarithmic) ys.low = std::max(ys.low, means.low / 2);  // a band may reach below zero
   if (IsOneValue(ys.low, ys.high) && std::isfinite(chart.most) && means.low >= chart.least &&
       means.high <= chart.most) {

@@ -39,10 +39,12 @@ struct LineChart {
   std::vector<ChartSeries> series;
   std::vector<std::string> panels = {};       // their titles; empty for a single plot
   double least = -INFINITY, most = INFINITY;  // where bands are cut
+  double logarithmic_from = 20;               // a ratio of the largest to the smallest mean
 };
 
 // Returns the figure. Panels share their y axis if `most` is finite. The y axis of each panel is
-// logarithmic if all means are positive and the largest is more than 20 times the smallest.
+// logarithmic if all means are positive and the largest is more than `logarithmic_from` times
+// the smallest.
 std::string LineChartSvg(const LineChart& chart);
 
 // Returns a table with the columns series,x,mean,low,high and a row for each point. `low` and

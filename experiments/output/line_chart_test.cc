@@ -43,6 +43,18 @@ TEST(LineChartTest, IsLogarithmicWhereMeansDifferALot) {
   EXPECT_THAT(LineChartSvg(chart), HasSubstr("points=\"66.0,16.0 276.0,146.0 486.0,276.0\""));
 }
 
+TEST(LineChartTest, AShortLogarithmicAxisHasMarksAroundItsLowestValue) {
+  LineChart chart{"", "", {{"a", {0, 10, 20}, {1.8, 0.6, 0.23}, {}}}};
+  chart.logarithmic_from = 3;
+  const std::string svg = LineChartSvg(chart);
+  // The axis begins at 0.2, so 0.6 lies half way.
+  EXPECT_THAT(svg, HasSubstr("points=\"66.0,16.0 276.0,146.0 "));
+  for (const char* mark : {">0.2<", ">0.3<", ">0.5<", ">0.7<", ">1<", ">1.5<"}) {
+    EXPECT_THAT(svg, HasSubstr(mark));
+  }
+  EXPECT_THAT(svg, Not(HasSubstr(">0.15<")));
+}
+
 TEST(LineChartTest, LeavesAGapWhereThereIsNoNumber) {
   const LineChart chart{"", "", {{"a", {0, 1, 2, 3}, {2, 1, NAN, 1}, {}}}};
   const std::string svg = LineChartSvg(chart);

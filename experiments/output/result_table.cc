@@ -115,6 +115,7 @@ std::string TrafficTable(const std::vector<VariantResult>& rows) {
     const double total = bytes[0] + bytes[1] + bytes[2] + bytes[3];
     if (std::isnan(total)) continue;
     if (text.empty()) {
+      text = "\n";
       absl::StrAppendFormat(&text, format, "MB per worker", "training", "measuring", "checkpoints",
                             "control", "total");
     }
@@ -133,6 +134,7 @@ std::string TargetTable(const std::vector<VariantResult>& rows) {
     const auto target = row.numbers.lower_bound("target_");  // target_loss, target_accuracy, ...
     if (target == row.numbers.end() || !absl::StartsWith(target->first, "target_")) continue;
     if (text.empty()) {
+      text = "\n";
       absl::StrAppendFormat(&text, format, "arm", "target", "reached", "steps", "seconds",
                             "MB sent");
       absl::StrAppendFormat(&text, format, "", "(validation)", "", "", "", "per worker");

@@ -31,6 +31,8 @@ struct VariantResult {
 // column, and all columns are as wide as their contents.
 std::string ResultTable(const std::string& metric, const std::vector<VariantResult>& rows);
 
+// The next two tables follow that one, so each begins with an empty line.
+
 // Returns a table of the megabytes that a worker has sent for its method, for measuring, for
 // checkpoints and for control. Returns "" if no variant has counted these.
 std::string TrafficTable(const std::vector<VariantResult>& rows);

@@ -126,7 +126,7 @@ TEST(TargetTableTest, SaysWhoHasReachedTheTargetAndWhen) {
   seeds.reached = "2 of 3";
   edges.numbers.insert({{"target_mrr", 0.5}});
   EXPECT_EQ(TargetTable({reached, missed, Row("without"), edges, seeds}),
-            "arm         target             reached     steps     seconds    MB sent\n"
+            "\narm         target             reached     steps     seconds    MB sent\n"
             "            (validation)                                     per worker\n"
             "reached     loss 0.5               yes     12300   12.35 sim        2.5\n"
             "missed      accuracy 0.9125         no         -           -          -\n"
@@ -144,7 +144,7 @@ TEST(TrafficTableTest, AddsUpWhatTheVariantsHaveCounted) {
                      {"control_bytes_per_worker", 1e3}};
   older.numbers = {{"bytes_sent_per_worker", 5e5}};
   EXPECT_EQ(TrafficTable({counted, older}),
-            "MB per worker    training     measuring   checkpoints       control        total\n"
+            "\nMB per worker    training     measuring   checkpoints       control        total\n"
             "diloco                0.5         0.125             2         0.001        2.626\n");
   EXPECT_EQ(TrafficTable({older}), "");
 }

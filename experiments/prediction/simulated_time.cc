@@ -36,6 +36,25 @@ std::map<int64_t, double> CoarseLosses(const std::map<int64_t, double>& losses) 
   return means;
 }
 
+void NoteCluster(const ClusterSpec& cluster, const Experiment& config, double compute_ms,
+                 const std::string& source, TimedRun* run) {
+  run->cluster = cluster.name();
+  const bool one_rate =
+      cluster.site_link().empty() &&
+      std::none_of(cluster.site().begin(), cluster.site().end(),
+                   [](const Site& site) { return site.has_gbps(); }) &&
+      !(cluster.has_communicator_gbps() && cluster.communicator_gbps() < cluster.nic_gbps());
+  if (one_rate && config.workers() > config.workers_per_node()) {
+    run->link = cluster.nic_gbps() < 1 ? absl::StrFormat("%g Mbit/s", cluster.nic_gbps() * 1e3)
+                                       : absl::StrFormat("%g Gbit/s", cluster.nic_gbps());
+  }
+  run->basis = absl::StrFormat(
+      "%s, for %s and %g ms of compute per step", source,
+      run->link.empty() ? "cluster " + run->cluster
+                        : absl::StrCat("links of ", run->link, " (cluster ", run->cluster, ")"),
+      compute_ms);
+}
+
 absl::StatusOr<double> PredictedStepSeconds(const Plan& plan, TimedRun* run) {
   const Experiment& config = plan.config;
   if (config.train().has_sync_seconds()) {
@@ -48,10 +67,7 @@ absl::StatusOr<double> PredictedStepSeconds(const Plan& plan, TimedRun* run) {
   RETURN_IF_ERROR(CheckPlaces(setting.cluster, config.workers(), config.workers_per_node()));
   setting.model.set_fixed_ms(config.simulated_time().compute_ms());
   SetBuckets(BucketsOf(plan), &setting.model, &run->notes);
-  run->cluster = setting.cluster.name();
-  run->basis =
-      absl::StrFormat("the performance model, for cluster %s and %g ms of compute per step",
-                      run->cluster, setting.model.fixed_ms());
+  NoteCluster(setting.cluster, config, setting.model.fixed_ms(), "the performance model", run);
   run->notes = WhatPredictionsLeaveOut(config);
   if (plan.facts.exchange.at_least) {
     run->notes.emplace_back(
@@ -87,10 +103,8 @@ absl::StatusOr<TimedRun> TimeRun(const std::string& name, const Plan& plan,
   if (simulated) {
     ASSIGN_OR_RETURN(const auto facts, SimulationFactsOf(plan.config.backend()));
     if (!facts) return absl::FailedPreconditionError("it was trained on another backend");
-    run.cluster = facts->cluster.name();
-    run.basis = absl::StrFormat("backend %s, for cluster %s and %g ms of compute per step",
-                                plan.config.backend().name(), run.cluster,
-                                ComputeMs(facts->model, plan.config.workers()));
+    NoteCluster(facts->cluster, plan.config, ComputeMs(facts->model, plan.config.workers()),
+                "backend " + plan.config.backend().name(), &run);
   } else {
     ASSIGN_OR_RETURN(step_seconds, PredictedStepSeconds(plan, &run));
   }
@@ -107,6 +121,7 @@ absl::StatusOr<TimedRun> TimeRun(const std::string& name, const Plan& plan,
 
 LineChart LossOverSimulatedTime(const std::vector<TimedRun>& runs) {
   LineChart chart{"simulated seconds", "training loss", {}};
+  chart.logarithmic_from = 3;  // The first steps would leave little height for the rest.
   for (const TimedRun& run : runs) {
     if (run.loss.x.empty()) continue;
     chart.series.push_back(run.loss);
@@ -131,12 +146,12 @@ std::string FastestAgainstSlowest(const std::vector<TimedRun>& runs) {
   }
   const std::optional<double> by_then = LossAtSeconds(slow.loss, fast.seconds);
   return absl::StrFormat(
-      "When %s finishes, after %s at a training loss of %.3g, %s %s; it needs %s, %.1f times as "
-      "long, to finish at %.3g.",
-      fast.loss.label, RoughSeconds(fast.seconds), fast.loss.mean.back(), slow.loss.label,
-      by_then ? absl::StrFormat("is at %.3g", *by_then)
-              : absl::StrFormat("is %.2g %% through", 100 * fast.seconds / slow.seconds),
-      RoughSeconds(slow.seconds), slow.seconds / fast.seconds, slow.loss.mean.back());
+      "When %s finishes, after %s of simulated time, its training loss is %.3g%s. The slowest arm, "
+      "%s, needs %s, which is %.1f times as long, and ends with a loss of %.3g.",
+      fast.loss.label, RoughSeconds(fast.seconds), fast.loss.mean.back(),
+      by_then ? absl::StrFormat(", and that of %s is %.3g", slow.loss.label, *by_then) : "",
+      slow.loss.label, RoughSeconds(slow.seconds), slow.seconds / fast.seconds,
+      slow.loss.mean.back());
 }
 
 }  // namespace starling

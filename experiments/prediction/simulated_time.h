@@ -16,6 +16,7 @@ namespace starling {
 struct TimedRun {
   double seconds = 0;
   std::string cluster;
+  std::string link;                // "100 Mbit/s" if that rate joins all machines of the run
   std::string basis;               // where they come from: "the performance model, for cluster ..."
   std::vector<std::string> notes;  // what that leaves out
   ChartSeries loss;                // the training loss over seconds, with the run's name as label
@@ -29,7 +30,7 @@ absl::StatusOr<TimedRun> TimeRun(const std::string& name, const Plan& plan,
 // Returns the figure of all runs' losses. It has no series if none has logged a loss.
 LineChart LossOverSimulatedTime(const std::vector<TimedRun>& runs);
 
-// Returns a sentence that compares the fastest of `runs` with the slowest, or "" unless two of them
+// Returns sentences that compare the fastest of `runs` with the slowest, or "" unless two of them
 // have a loss.
 std::string FastestAgainstSlowest(const std::vector<TimedRun>& runs);
 
