@@ -3,11 +3,13 @@
 #include <algorithm>
 #include <cstdio>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "absl/status/status.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_format.h"
 #include "core/config/nearest.h"
 #include "core/events.h"
 #include "core/installed.h"
@@ -20,27 +22,45 @@
 namespace starling {
 namespace {
 
+struct VerbGroup {
+  std::string title;
+  std::vector<std::string> verbs;
+};
+
 // Returns all verbs that exist, in the order in which a newcomer needs them. A program may have
 // been built without some of them.
-const std::vector<std::string>& Verbs() {
-  static const auto* const verbs =
-      new std::vector<std::string>{"train",     "fetch",   "sweep", "verify", "predict",  "advise",
-                                   "calibrate", "compare", "fit",   "report", "export",   "replay",
-                                   "sites",     "store",   "check", "list",   "describe", "doctor"};
-  return *verbs;
+std::vector<VerbGroup> VerbGroups() {
+  return {{"Train from a config", {"train", "sweep", "verify", "fetch"}},
+          {"Use the results", {"report", "export", "replay"}},
+          {"Train across sites", {"sites", "status", "store"}},
+          {"Predict speed", {"predict", "advise", "calibrate", "compare", "fit"}},
+          {"Look up and check", {"list", "describe", "check", "doctor"}}};
 }
 
+// The installed command runs these itself (python/starling/_cli/_launcher.py).
+constexpr std::pair<const char*, const char*> kInstalledVerbs[] = {
+    {"examples", "copy the scripts and configs of the manual into a folder"},
+    {"build", "compile optional parts beforehand"}};
+
 int Usage(FILE* out) {
-  std::fprintf(out, "usage: starling COMMAND [flags]\n\n");
-  for (const std::string& name : Verbs()) {
-    const auto found = LinkedCommands().find(name);
-    if (found == LinkedCommands().end()) continue;
-    std::fprintf(out, "  %-10s %s\n", name.c_str(), found->second.verb.summary.c_str());
+  const auto row = [](const std::string& name, const std::string& summary) {
+    return absl::StrFormat("  %-10s %s\n", name, summary);
+  };
+  std::fprintf(out, "usage: starling COMMAND [flags]\n");
+  for (const VerbGroup& group : VerbGroups()) {
+    std::string rows;
+    for (const std::string& name : group.verbs) {
+      const auto found = LinkedCommands().find(name);
+      if (found != LinkedCommands().end()) rows += row(name, found->second.verb.summary);
+    }
+    if (!rows.empty()) std::fprintf(out, "\n%s:\n%s", group.title.c_str(), rows.c_str());
   }
-  // The installed command has this verb itself.
-  if (IsInstalled()) std::fprintf(out, "  %-10s compile optional parts beforehand\n", "build");
+  if (IsInstalled()) {
+    std::fprintf(out, "\nSet up:\n");
+    for (const auto& [name, summary] : kInstalledVerbs) std::fputs(row(name, summary).c_str(), out);
+  }
   std::fprintf(out,
-               "\n`starling COMMAND --help` prints its flags; `starling --version` the build.\n"
+               "\n`starling help COMMAND` prints its flags, and `starling --version` the build.\n"
                "Start with: starling train --config=quickstart_synthetic\n");
   return out == stdout ? 0 : 2;
 }
@@ -54,12 +74,22 @@ int Version() {
 }
 
 absl::Status UnknownVerb(const std::string& name) {
-  const std::vector<std::string>& verbs = Verbs();
+  std::vector<std::string> verbs;
+  for (const VerbGroup& group : VerbGroups()) {
+    verbs.insert(verbs.end(), group.verbs.begin(), group.verbs.end());
+  }
   if (std::find(verbs.begin(), verbs.end(), name) != verbs.end()) {
     return absl::InvalidArgumentError(
         absl::StrCat("this program was built without the command \"", name,
                      "\"; //experiments:starling has all, and `verbs` of a starling_experiment "
                      "says which it has"));
+  }
+  for (const auto& [installed, summary] : kInstalledVerbs) {
+    verbs.emplace_back(installed);
+    if (name != installed) continue;
+    return absl::InvalidArgumentError(
+        absl::StrCat("only an installation by pip has the command \"", name,
+                     "\"; a clone has the examples in docs/, and builds with ./bazelw"));
   }
   return absl::InvalidArgumentError(absl::StrCat(
       "no command \"", name, "\"", DidYouMean(name, verbs), " `starling help` lists them"));
@@ -83,7 +113,11 @@ int RunDriver(char** argv, const BuiltInConfig& built_in) {
     return Usage(name == "--help" || name == "-h" ? stdout : stderr);
   }
   OpenEvents(/*may_be_worker=*/name == "train");
-  if (name == "help") return Usage(stdout);
+  if (name == "help") {
+    name = args.empty() ? "help" : args[0];
+    if (name == "help" || name == "version" || absl::StartsWith(name, "-")) return Usage(stdout);
+    args = {"--help"};
+  }
   const auto found = LinkedCommands().find(name);
   if (found == LinkedCommands().end()) return Complain(UnknownVerb(name));
   const absl::StatusOr<int> code = found->second.run(args, std::move(call));

@@ -75,6 +75,27 @@ TEST(Driver, PrintsTheCommitAndThenTheVersion) {
                             kStarlingVersion + "\n"));
 }
 
+TEST(Driver, HelpOnAVerbIsItsOwnHelp) {
+  const Answer answer = AnswerTo({"help", "train"});
+  EXPECT_EQ(answer.code, 0);
+  EXPECT_THAT(answer.out, HasSubstr("--steps=NUMBER"));
+  EXPECT_EQ(answer.out, AnswerTo({"train", "--help"}).out);
+  EXPECT_THAT(AnswerTo({"help", "trian"}).err, HasSubstr("did you mean \"train\"?"));
+  for (const char* word : {"help", "version", "--help"}) {
+    EXPECT_EQ(AnswerTo({"help", word}).out, AnswerTo({"help"}).out) << word;
+  }
+}
+
+TEST(Driver, HelpHasTheGroupsOfLinkedVerbs) {
+  EXPECT_THAT(AnswerTo({"help"}).out, HasSubstr("\n\nTrain from a config:\n  train "));
+  EXPECT_THAT(AnswerTo({"help"}).out, Not(HasSubstr("Predict speed")));
+}
+
+TEST(Driver, KnowsTheVerbsOfAnInstallation) {
+  EXPECT_THAT(AnswerTo({"examples"}).err, HasSubstr("a clone has the examples in docs/"));
+  EXPECT_THAT(AnswerTo({"example"}).err, HasSubstr("did you mean \"examples\"?"));
+}
+
 TEST(Driver, KnowsVerbsThatAreNotLinked) {
   EXPECT_THAT(AnswerTo({"help"}).out, HasSubstr("train      trains in a test\n"));
   EXPECT_THAT(AnswerTo({"help"}).out, Not(HasSubstr("sweep")));

@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import unittest
 
 from tests import starling
@@ -18,7 +19,7 @@ def light(*args, **kwargs):
 class UsageTest(unittest.TestCase):
 
     def test_help_fits_one_screen(self):
-        for args in (["--help"], ["help"], ["train", "--help"], ["list", "--help"],
+        for args in (["train", "--help"], ["list", "--help"],
                      ["verify", "--help"], ["describe", "--help"], ["doctor", "--help"]):
             result = light(*args)
             self.assertEqual(result.code, 0, args)
@@ -26,6 +27,75 @@ class UsageTest(unittest.TestCase):
             self.assertLess(len(lines), 24, args)
             for line in lines:
                 self.assertLessEqual(len(line), 80, line)
+
+    def test_the_general_help_has_a_line_for_each_command_in_its_group(self):
+        out = light("help").out
+        self.assertEqual(light("--help").out, out)
+        self.assertLessEqual(max(map(len, out.splitlines())), 80)
+        _, *groups, _ = out.split("\n\n")
+        for group in groups:
+            self.assertRegex(group, r"\A[A-Z].*:(\n  \w+ +\w.*)+\Z")
+        self.assertRegex(out, r"across sites:\n  sites .*\n  status .*\n  store ")
+        for verb in re.findall(r"^  (\w+) ", out, re.MULTILINE):
+            self.assertRegex(light("help", verb).out, r"\Ausage: starling %s\b" % verb)
+
+    def test_a_directory_is_positional(self):
+        home = starling.scratch()
+        config = "--config=" + starling.write(starling.QUADRATIC)
+        sweep = "--config=" + starling.write("base {%s}" % starling.QUADRATIC)
+        elastic = ["--np=2", "--set=backend.name=tcp", "--set=min_workers=2"]
+        for words, made in (
+                (["train", "run", config], "run/summary.json"),
+                (["train", config, "--resume", "run"], "run/summary.json"),
+                (["train", "elastic", config, *elastic], "elastic/summary.json"),
+                (["report", "run"], "run/report.html"),
+                (["export", "run", "--out=model.safetensors"], "model.safetensors"),
+                (["sweep", "sweep", sweep], "sweep/runs.csv")):
+            result = light(*words, env={"BUILD_WORKING_DIRECTORY": home})
+            self.assertEqual(result.code, 0, result.err)
+            self.assertTrue(os.path.exists(os.path.join(home, made)), made)
+        self.assertFalse(os.path.exists(os.path.join(home, "runs")))
+        os.remove(os.path.join(home, "sweep/report.html"))
+        self.assertEqual(light("report", os.path.join(home, "sweep")).code, 0)
+        self.assertTrue(os.path.exists(os.path.join(home, "sweep/report.html")))
+        for verb in "status", "store":
+            self.assertEqual(light(verb, home).err, light(verb, "--site=" + home).err)
+        self.assertIn("takes one directory", light("compare", "a", "--run_dir=b").err)
+
+    def test_describe_finds_the_kind_of_a_name(self):
+        for short, whole in (("diloco", "algorithm diloco"), ("aer", "topology aer"),
+                             ("laptop", "cluster laptop"), ("fedavg", "recipe federated/fedavg"),
+                             ("methods/diloco", "recipe methods/diloco"),
+                             ("method diloco", "recipe methods/diloco"),
+                             ("sparseloco", "recipe methods/sparseloco")):
+            result = light("describe", *short.split())
+            self.assertEqual(result.code, 0, result.err)
+            self.assertEqual(result.out, light("describe", *whole.split()).out)
+        self.assertIn("describe recipe methods/diloco", light("describe", "diloco").err)
+        self.assertEqual(light("describe", "topologies").out, light("list", "topology").out)
+
+    def test_list_methods_prints_their_recipes(self):
+        def names(word):
+            return re.findall(r"^  (\S+)", light("list", word).out, re.MULTILINE)
+
+        self.assertIn("methods/diloco", names("methods"))
+        self.assertEqual(names("methods"),
+                         [name for name in names("recipes") if name.startswith("methods/")])
+
+    def test_a_name_that_is_nearly_right_gets_the_right_one(self):
+        sweep = "--config=" + starling.write('base_file: "diloco"')
+        for words, advice in (
+                (["train", "--config=diloco"], 'did you mean "methods/diloco"?'),
+                (["verify", "--config=methods/fedavg"], 'did you mean "federated/fedavg"?'),
+                (["sweep", "--config=diloco"], 'base_file: "methods/diloco"'),
+                (["sweep", sweep, "--dry_run"], 'did you mean "methods/diloco"?'),
+                (["describe", "sparsloco"], 'did you mean "methods/sparseloco"?'),
+                (["describe", "algorithm", "sparseloco"], "describe recipe methods/sparseloco"),
+                (["describe", "python"], "describe algorithm python"),
+                (["list", "metods"], 'did you mean "methods"?')):
+            result = light(*words)
+            self.assertEqual(result.code, 2, words)
+            self.assertIn(advice, result.err)
 
     def test_no_verb_is_wrong_usage(self):
         result = light()

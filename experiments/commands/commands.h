@@ -15,6 +15,7 @@
 #ifndef EXPERIMENTS_COMMANDS_COMMANDS_H_
 #define EXPERIMENTS_COMMANDS_COMMANDS_H_
 
+#include <algorithm>
 #include <functional>
 #include <map>
 #include <string>
@@ -62,6 +63,9 @@ bool RegisterVerb(const Verb& verb, absl::StatusOr<int> (*run)(const Options&, c
     ASSIGN_OR_RETURN(Arguments arguments, flags.Parse(verb, args));
     if (arguments.help) return PrintHelp(verb, flags);
     call.words = std::move(arguments.words);
+    // Launchers append flags to this, which must be able to override a directory.
+    std::copy_n(arguments.spelled_out.rbegin(), std::min(args.size(), call.command_line.size()),
+                call.command_line.rbegin());
     return run(options, call);
   };
   return LinkedCommands().emplace(verb.name, Command{verb, parse_and_run}).second;

@@ -29,7 +29,7 @@ struct ExportOptions {
   int worker = kAverageOfWorkers;
 
   void AddTo(Flags* flags) {
-    flags->Add("run_dir", &run_dir, "the run's directory");
+    flags->Add("run_dir", &run_dir, "the run's directory, in place of RUN_DIR");
     flags->Add("out", &out, "the .safetensors file to write, or the folder");
     flags->Add("format", &format,
                "safetensors: the state_dict() in one file; peft: a folder with the adapter; "
@@ -100,8 +100,8 @@ absl::StatusOr<int> Export(const ExportOptions& options, const Call&) {
 }
 
 const bool registered =
-    RegisterVerb({"export", "export --run_dir=DIR --out=FILE.safetensors [--worker=R] [--format=F]",
-                  "write a run's averaged model for PyTorch", "the run is --run_dir=DIR"},
+    RegisterVerb({"export", "export RUN_DIR --out=FILE.safetensors [--worker=R] [--format=F]",
+                  "write a run's averaged model for PyTorch", "the file to write is --out=FILE"},
                  Export);
 
 }  // namespace

@@ -22,22 +22,24 @@ struct ReportOptions {
   bool pdf = false;
 
   void AddTo(Flags* flags) {
-    flags->Add("run", &run, "the directory of a run, or of a run with arms");
-    flags->Add("sweep", &sweep, "the directory of a sweep");
+    flags->Add("run", &run, "the directory of a run, or of a run with arms, in place of DIR");
+    flags->Add("sweep", &sweep, "the directory of a sweep, in place of DIR");
     flags->Add("pdf", &pdf, "also write each figure as PDF, with matplotlib");
   }
 };
 
-// Writes report.html and figures/ into the directory that --run or --sweep names.
-absl::StatusOr<int> Report(const ReportOptions& options, const Call&) {
-  if (options.run.empty() == options.sweep.empty()) {
-    return absl::InvalidArgumentError(absl::StrCat(
-        options.run.empty() ? "of what? report needs" : "--run and --sweep exclude each other: say",
-        " --run=DIR or --sweep=DIR"));
+// Writes report.html and figures/ into the directory that the word, --run or --sweep names.
+absl::StatusOr<int> Report(const ReportOptions& options, const Call& call) {
+  const std::string word = call.words.empty() ? "" : call.words[0];
+  const int given = !word.empty() + !options.run.empty() + !options.sweep.empty();
+  if (given != 1) {
+    return absl::InvalidArgumentError(
+        given == 0 ? "report needs --run=DIR or --sweep=DIR, or only the directory: report DIR"
+                   : "DIR, --run and --sweep exclude each other: name one directory");
   }
-  const std::string directory = UserPath(options.run.empty() ? options.sweep : options.run);
-  ASSIGN_OR_RETURN(const ReportInput input,
-                   options.run.empty() ? ReadSweep(directory) : ReadRun(directory));
+  const std::string directory = UserPath(absl::StrCat(word, options.run, options.sweep));
+  const bool is_sweep = word.empty() ? options.run.empty() : IsSweepDirectory(directory);
+  ASSIGN_OR_RETURN(const ReportInput input, is_sweep ? ReadSweep(directory) : ReadRun(directory));
   std::vector<std::string> figures;
   RETURN_IF_ERROR(WriteReport(input, directory, &figures));
   if (options.pdf) RETURN_IF_ERROR(WritePdfFigures(figures));
@@ -45,10 +47,10 @@ absl::StatusOr<int> Report(const ReportOptions& options, const Call&) {
   return 0;
 }
 
-const bool registered = RegisterVerb(
-    {"report", "report --run=DIR | --sweep=DIR", "write an HTML report of a run or sweep",
-     "what to show is --run=DIR or --sweep=DIR"},
-    Report);
+const bool registered =
+    RegisterVerb({"report", "report DIR [--pdf]", "write an HTML report of a run or sweep",
+                  "it shows one directory", 1},
+                 Report);
 
 }  // namespace
 }  // namespace starling

@@ -192,11 +192,11 @@ const bool registered =
         {"sites", "sites [--out=DIR] [--store=KIND | --relay=USER@HOST | --add] HOST[:PORT]...",
          "write keys and addresses for training across sites", "", Verb::kAnyNumber},
         WriteSites) &&
-    RegisterVerb({"status", "status --site=FOLDER [--json]",
+    RegisterVerb({"status", "status SITE_DIR [--json]",
                   "show the members, waits and changes of a run across sites",
                   "the folder is --site=FOLDER"},
                  PrintStatus) &&
-    RegisterVerb({"store", "store --site=FOLDER [--replace] [--while_needed] [--give_up]",
+    RegisterVerb({"store", "store SITE_DIR [--replace] [--while_needed] [--give_up]",
                   "run a site's store as a service", "the folder is --site=FOLDER"},
                  RunStoreMember);
 

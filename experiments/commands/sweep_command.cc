@@ -13,6 +13,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "core/config/nearest.h"
 #include "core/config/text.h"
 #include "core/events.h"
 #include "core/files/checksum.h"
@@ -25,6 +26,7 @@
 #include "experiments/launch/interrupt.h"
 #include "experiments/launch/launch.h"
 #include "experiments/launch/options.h"
+#include "experiments/recipes/recipes.h"
 #include "experiments/record/origin/build_stamp.h"
 #include "experiments/record/run_directory.h"
 #include "experiments/report/report.h"
@@ -47,7 +49,7 @@ struct SweepOptions {
   bool retry_failed = false, fail_fast = false, dry_run = false, accept_build = false;
 
   void AddTo(Flags* flags) {
-    config.AddTo(flags);
+    config.AddTo(flags, "the file that defines the sweep");
     flags->Add("sweep_dir", &sweep_dir,
                "sweep directory; default: sweeps/<name>-<hash of the definition>, so a repeated "
                "command continues");
@@ -87,8 +89,15 @@ absl::StatusOr<SweepSource> LoadSource(const ConfigOptions& options,
   }
   const std::string path = UserPath(options.config);
   const auto text = ReadFile(path);
-  if (!text.ok()) return absl::InvalidArgumentError(text.status().message());
-  return SweepSource{*text, path, options.set};
+  if (text.ok()) return SweepSource{*text, path, options.set};
+  std::vector<std::string> names;
+  for (const Recipe& recipe : Recipes()) names.push_back(recipe.name);
+  const std::string recipe = absl::IsNotFound(text.status()) ? Nearest(options.config, names) : "";
+  if (recipe.empty()) return absl::InvalidArgumentError(text.status().message());
+  return absl::InvalidArgumentError(
+      absl::StrCat(text.status().message(), ". To vary the recipe \"", recipe,
+                   "\", write a sweep's file with base_file: \"", recipe,
+                   "\"; `starling describe sweep` prints its other fields"));
 }
 
 // Prints each note on recipes and deprecated fields once. --dry_run shows all other notes.
@@ -222,7 +231,7 @@ absl::StatusOr<int> RunUntilStopped(const SweepOptions& options, const Call& cal
 }
 
 const bool registered = RegisterVerb(
-    {"sweep", "sweep --config=FILE --sweep_dir=DIR [--set PATH=VALUE]... [flags]",
+    {"sweep", "sweep [SWEEP_DIR] --config=FILE [--set PATH=VALUE]... [flags]",
      "run a config over a grid of settings and seeds", "the definition is --config=FILE"},
     RunUntilStopped);
 

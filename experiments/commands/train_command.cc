@@ -533,7 +533,7 @@ absl::StatusOr<int> TrainHereOrAtSite(const TrainOptions& given, const Call& cal
 }
 
 const bool registered =
-    RegisterVerb({"train", "train --config=FILE [--set PATH=VALUE]... [flags]",
+    RegisterVerb({"train", "train [RUN_DIR] --config=FILE [--set PATH=VALUE]... [flags]",
                   "train a config, or compare its arms", "the config is --config=FILE"},
                  TrainHereOrAtSite);
 

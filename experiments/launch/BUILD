@@ -2,7 +2,10 @@ load("//core:library.bzl", "starling_library", "starling_proto", "starling_test"
 
 package(default_visibility = ["//experiments:__subpackages__", "//tests:__subpackages__"])
 
-starling_library(name = "flags", deps = ["//core/config:nearest", "//experiments/output:columns"])
+starling_library(
+    name = "flags",
+    deps = ["//core/config:nearest", "//core/files:file_io", "//experiments/output:columns"],
+)
 
 starling_test(name = "flags_test", deps = [":flags"])
 

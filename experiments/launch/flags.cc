@@ -1,5 +1,7 @@
 #include "experiments/launch/flags.h"
 
+#include <filesystem>
+#include <system_error>
 #include <utility>
 
 #include "absl/strings/match.h"
@@ -9,6 +11,7 @@
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
 #include "core/config/nearest.h"
+#include "core/files/file_io.h"
 #include "experiments/output/columns.h"
 
 namespace starling {
@@ -59,6 +62,16 @@ bool Set(const Flags::Field& field, const std::string& text) {
       field);
 }
 
+// A run would make a directory of any word, also of a config or a value that has lost its flag.
+bool MayBeDirectory(const std::string& word) {
+  if (word.empty() || word == "-") return false;
+  std::error_code error;
+  const auto status = std::filesystem::status(UserPath(word), error);
+  if (std::filesystem::exists(status)) return std::filesystem::is_directory(status);
+  return !absl::StrContains(word, '=') && !absl::EndsWith(word, ".textproto") && word != "true" &&
+         word != "false";
+}
+
 }  // namespace
 
 void Flags::Add(const std::string& name, Field field, const std::string& help,
@@ -70,6 +83,14 @@ void Flags::Add(const std::string& name, Field field, const std::string& help,
 const Flags::Flag* Flags::Find(absl::string_view name) const {
   for (const Flag& flag : flags_) {
     if (flag.name == name) return &flag;
+  }
+  return nullptr;
+}
+
+const Flags::Flag* Flags::DirectoryFlag(const Verb& verb) const {
+  if (verb.words > 0) return nullptr;
+  for (const char* name : {"run_dir", "sweep_dir", "site"}) {
+    if (const Flag* flag = Find(name)) return flag;
   }
   return nullptr;
 }
@@ -86,10 +107,19 @@ absl::Status Flags::UnknownFlag(const Verb& verb, const std::string& name) const
 absl::StatusOr<Arguments> Flags::Parse(const Verb& verb,
                                        const std::vector<std::string>& args) const {
   Arguments result;
+  result.spelled_out = args;
+  const Flag* const directory = DirectoryFlag(verb);
+  std::optional<std::string> directory_word, directory_value;
   for (size_t i = 0; i < args.size(); ++i) {
     absl::string_view arg = args[i];
     if (!absl::StartsWith(arg, "-") || arg == "-") {
-      result.words.emplace_back(arg);
+      if (directory != nullptr && !directory_word && MayBeDirectory(args[i])) {
+        directory_word = args[i];
+        result.spelled_out[i] = absl::StrCat("--", directory->name, "=", arg);
+        Set(directory->field, args[i]);
+      } else {
+        result.words.emplace_back(arg);
+      }
       continue;
     }
     if (!absl::ConsumePrefix(&arg, "--")) absl::ConsumePrefix(&arg, "-");
@@ -116,6 +146,7 @@ absl::StatusOr<Arguments> Flags::Parse(const Verb& verb,
     } else {
       value = args[++i];
     }
+    if (flag == directory) directory_value = value;
     if (!Set(flag->field, value)) {
       return absl::InvalidArgumentError(
           absl::StrCat("--", name, "=", value, ": expected ", TypeName(flag->field)));
@@ -124,6 +155,11 @@ absl::StatusOr<Arguments> Flags::Parse(const Verb& verb,
   if (!result.help && result.words.size() > verb.words) {
     return absl::InvalidArgumentError(
         absl::StrCat(verb.name, " takes no \"", result.words[verb.words], "\"; ", verb.hint));
+  }
+  if (!result.help && directory_word && directory_value) {
+    return absl::InvalidArgumentError(absl::StrCat(verb.name, " takes one directory, but got \"",
+                                                   *directory_word, "\" and --", directory->name,
+                                                   "=", *directory_value));
   }
   return result;
 }

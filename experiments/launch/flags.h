@@ -35,6 +35,8 @@ struct Verb {
 struct Arguments {
   bool help = false;
   std::vector<std::string> words;  // all arguments that are no flags
+  // The arguments, with a directory that was given as a word written as its flag.
+  std::vector<std::string> spelled_out;
 };
 
 class Flags {
@@ -55,6 +57,9 @@ class Flags {
   // or `--name value`, and a boolean also as `--name` or `--noname`. One dash is as good as two,
   // and '-' within a name is as good as '_'. An INVALID_ARGUMENT error names the flag, the value
   // and what would be right.
+  //
+  // A verb that takes no words takes its directory as one: that of --run_dir, --sweep_dir or
+  // --site, whichever it has first in this order.
   absl::StatusOr<Arguments> Parse(const Verb& verb, const std::vector<std::string>& args) const;
 
   // Returns the text for --help: the flags with their types, defaults and meanings. No line is
@@ -69,6 +74,7 @@ class Flags {
   };
 
   const Flag* Find(absl::string_view name) const;
+  const Flag* DirectoryFlag(const Verb& verb) const;
   absl::Status UnknownFlag(const Verb& verb, const std::string& name) const;
 
   std::vector<Flag> flags_;

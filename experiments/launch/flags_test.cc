@@ -1,5 +1,6 @@
 #include "experiments/launch/flags.h"
 
+#include <fstream>
 #include <optional>
 #include <string>
 #include <vector>
@@ -147,6 +148,52 @@ TEST_F(FlagsTest, HelpTextHasEveryFlagAndFitsTheTerminal) {
     EXPECT_THAT(text, HasSubstr(part));
   }
   for (absl::string_view line : absl::StrSplit(text, '\n')) EXPECT_LE(line.size(), 80u) << line;
+}
+
+class DirectoryWordTest : public testing::Test {
+ protected:
+  DirectoryWordTest() {
+    flags_.Add("site", &site_, "another directory");
+    flags_.Add("run_dir", &run_dir_, "the directory");
+    flags_.Add("resume", &resume_, "whether to resume", "auto");
+  }
+
+  std::string Error(const std::vector<std::string>& args) {
+    return std::string(flags_.Parse(verb_, args).status().message());
+  }
+
+  Verb verb_{"make", "make [DIR]", "makes things", "the config is --config=FILE"};
+  std::string site_, run_dir_, resume_;
+  Flags flags_;
+};
+
+TEST_F(DirectoryWordTest, StandsForItsFlag) {
+  const auto parsed = flags_.Parse(verb_, {"--site", "a", "--resume", "runs/b"});
+  ASSERT_TRUE(parsed.ok()) << parsed.status();
+  EXPECT_EQ(run_dir_, "runs/b");
+  EXPECT_EQ(site_, "a");
+  EXPECT_THAT(parsed->words, IsEmpty());
+  EXPECT_THAT(parsed->spelled_out, ElementsAre("--site", "a", "--resume", "--run_dir=runs/b"));
+}
+
+TEST_F(DirectoryWordTest, IsGivenOnce) {
+  EXPECT_EQ(Error({"--run_dir=b", "a"}), "make takes one directory, but got \"a\" and --run_dir=b");
+  EXPECT_THAT(Error({"a", "b"}), HasSubstr("make takes no \"b\""));
+}
+
+TEST_F(DirectoryWordTest, IsNoConfigAndNoStrayValue) {
+  const std::string file = testing::TempDir() + "/config.txt";
+  std::ofstream(file) << "workers: 2";
+  for (const char* word : {file.c_str(), "typo.textproto", "seed=2", "true", "-", ""}) {
+    EXPECT_THAT(Error({word}), HasSubstr("; the config is --config=FILE")) << word;
+  }
+  EXPECT_EQ(run_dir_, "");
+}
+
+TEST_F(DirectoryWordTest, IsAWordForAVerbThatTakesWords) {
+  verb_.words = 1;
+  EXPECT_THAT(flags_.Parse(verb_, {"a", "--run_dir=b"})->words, ElementsAre("a"));
+  EXPECT_EQ(run_dir_, "b");
 }
 
 }  // namespace

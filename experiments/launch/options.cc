@@ -10,8 +10,8 @@
 
 namespace starling {
 
-void ConfigOptions::AddTo(Flags* flags) {
-  flags->Add("config", &config, "config file, or the name of an experiment's recipe");
+void ConfigOptions::AddTo(Flags* flags, const std::string& help) {
+  flags->Add("config", &config, help);
   flags->Add("set", &set, "override a config field; repeatable");
 }
 

@@ -20,7 +20,8 @@ struct ConfigOptions {
   // The directory of the run that is resumed, whose defaults and recipe hold. It is no flag.
   std::string resumed_run;
 
-  void AddTo(Flags* flags);
+  void AddTo(Flags* flags,
+             const std::string& help = "config file, or the name of an experiment's recipe");
 };
 
 // Says how many workers compute at the same time, and whether mpirun starts them as processes.

@@ -90,6 +90,10 @@ absl::Status ReadTrials(const std::string& sweep_dir, ReportInput* input) {
 
 }  // namespace
 
+bool IsSweepDirectory(const std::string& directory) {
+  return ReadFile(absl::StrCat(directory, "/sweep.textproto")).ok();
+}
+
 absl::StatusOr<ReportInput> ReadSweep(const std::string& sweep_dir) {
   RETURN_IF_ERROR(FirstFormatOfSweep(sweep_dir).status());
   ReportInput input;

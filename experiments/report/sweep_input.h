@@ -22,6 +22,9 @@ namespace starling {
 // there.
 absl::StatusOr<ReportInput> ReadSweep(const std::string& sweep_dir);
 
+// Returns whether the directory has the definition of a sweep.
+bool IsSweepDirectory(const std::string& directory);
+
 }  // namespace starling
 
 #endif  // EXPERIMENTS_REPORT_SWEEP_INPUT_H_

@@ -74,19 +74,41 @@ std::vector<std::string> Kinds() {
   return kinds;
 }
 
-// Returns the kind that `word` names, also in the plural, or an empty string.
+// Returns whether `word` is `name`, also in the plural or the singular.
+bool IsWordFor(const std::string& word, const std::string& name) {
+  const std::string stem = name.substr(0, name.size() - 1);
+  return word == name || word == name + "s" || word == stem + "ies" || word + "s" == name;
+}
+
+// Returns the recipes in the folder that `word` names, such as "methods".
+std::vector<const Recipe*> RecipesIn(const std::string& word) {
+  std::vector<const Recipe*> found;
+  for (const Recipe& recipe : Recipes()) {
+    const size_t slash = recipe.name.find('/');
+    if (slash == std::string::npos) continue;
+    if (IsWordFor(std::string(absl::StripSuffix(word, "/")), recipe.name.substr(0, slash))) {
+      found.push_back(&recipe);
+    }
+  }
+  return found;
+}
+
+// Returns the kind that `word` names, or an empty string. A folder of recipes is of their kind.
 std::string KindOf(const std::string& word) {
   for (const std::string& kind : Kinds()) {
-    const std::string stem = kind.substr(0, kind.size() - 1);
-    if (word == kind || word == kind + "s" || word == stem + "ies") return kind;
+    if (IsWordFor(word, kind)) return kind;
   }
-  return "";
+  return RecipesIn(word).empty() ? "" : kRecipe;
 }
 
 std::string KindsText() { return absl::StrJoin(Kinds(), ", "); }
 
 absl::Status NoKind(const std::string& kind) {
-  return absl::InvalidArgumentError(absl::StrCat("no kind \"", kind, "\"; kinds: ", KindsText()));
+  std::vector<std::string> kinds = Kinds();
+  kinds.emplace_back("methods");
+  return absl::InvalidArgumentError(absl::StrCat("no kind \"", kind, "\"", DidYouMean(kind, kinds),
+                                                 " The kinds are ", KindsText(),
+                                                 ", and methods, which are recipes"));
 }
 
 void Row(const std::string& left, const std::string& right, int column) {
@@ -110,10 +132,14 @@ void ListClusters() {
   }
 }
 
-void ListKind(const std::string& kind) {
+// Lists a kind, or a folder of recipes.
+void ListKind(const std::string& word) {
+  const std::string kind = KindOf(word);
   std::printf("%s\n", kind.c_str());
   if (kind == kCluster) return ListClusters();
   if (kind == kRecipe) {
+    for (const Recipe* recipe : RecipesIn(word)) Row(recipe->name, recipe->summary, 28);
+    if (!IsWordFor(word, kRecipe)) return;
     for (const Recipe& recipe : Recipes()) Row(recipe.name, recipe.summary, 28);
     return;
   }
@@ -182,11 +208,15 @@ absl::Status DescribeCluster(const std::string& name) {
   return absl::OkStatus();
 }
 
+bool IsNameOf(const Recipe& recipe, const std::string& name) {
+  return recipe.name == name || WithoutFolder(recipe.name) == name;
+}
+
 // Prints the text of a recipe, which is the beginning of a config of one's own.
 absl::Status PrintRecipe(const std::string& name) {
   std::vector<std::string> names;
   for (const Recipe& recipe : Recipes()) {
-    if (recipe.name == name) {
+    if (IsNameOf(recipe, name)) {
       std::printf("%s", recipe.text.c_str());
       return absl::OkStatus();
     }
@@ -295,10 +325,52 @@ absl::Status DescribeAlgorithm(const PluginInfo& info, const DescribeOptions& op
 
 absl::StatusOr<int> List(const ListOptions&, const Call& call) {
   std::vector<std::string> kinds = Kinds();
-  if (!call.words.empty()) kinds = {KindOf(call.words[0])};
-  if (kinds[0].empty()) return NoKind(call.words[0]);
+  if (!call.words.empty()) kinds = call.words;
+  if (KindOf(kinds[0]).empty()) return NoKind(kinds[0]);
   for (const std::string& kind : kinds) ListKind(kind);
   return 0;
+}
+
+struct Described {
+  std::string kind, name;
+
+  std::string Command() const { return absl::StrCat("`starling describe ", kind, " ", name, "`"); }
+};
+
+// Returns what a name without a kind stands for. A recipe that only lacks its folder yields to a
+// plug-in of that name, and is mentioned.
+absl::StatusOr<Described> FindByName(const std::string& name) {
+  std::vector<Described> found;
+  std::vector<std::string> names = {"experiment", "sweep", "compatibility"};
+  for (const std::string& kind : PluginTable::Global().Kinds()) {
+    if (PluginTable::Global().Find(kind, name) != nullptr) found.push_back({kind, name});
+    for (const PluginInfo* info : PluginTable::Global().List(kind)) {
+      names.push_back(info->facts.name);
+    }
+  }
+  for (const auto& [cluster, text] : ClusterLibrary()) {
+    if (cluster == name) found.push_back({kCluster, name});
+    names.emplace_back(cluster);
+  }
+  for (const Recipe& recipe : Recipes()) {
+    names.push_back(recipe.name);
+    if (!IsNameOf(recipe, name)) continue;
+    const Described one{kRecipe, recipe.name};
+    if (recipe.name == name || found.size() != 1) {
+      found.push_back(one);
+    } else {
+      std::fprintf(stderr, "note: for the recipe, see %s\n", one.Command().c_str());
+    }
+  }
+  if (found.size() == 1) return found[0];
+  if (found.empty()) {
+    return absl::InvalidArgumentError(absl::StrCat("no plug-in, cluster or recipe \"", name, "\"",
+                                                   DidYouMean(name, names),
+                                                   " `starling list` prints them all"));
+  }
+  std::string text = absl::StrCat("\"", name, "\" has several meanings; say which:");
+  for (const Described& one : found) absl::StrAppend(&text, "\n  ", one.Command());
+  return absl::InvalidArgumentError(text);
 }
 
 // Prints the facts and config fields of a plug-in, or the fields that every config has. For a
@@ -314,26 +386,39 @@ absl::StatusOr<int> Describe(const DescribeOptions& options, const Call& call) {
     std::printf("%s", CompatibilityPage().c_str());
     return 0;
   }
-  if (call.words.size() != 2) {
+  if (call.words.empty()) {
     return absl::InvalidArgumentError(absl::StrCat(
-        "usage: starling describe KIND NAME, or describe experiment, or describe sweep, or "
+        "usage: starling describe [KIND] NAME, or describe experiment, or describe sweep, or "
         "describe compatibility; kinds: ",
         KindsText()));
   }
-  const std::string kind = KindOf(call.words[0]);
+  Described described{KindOf(call.words[0]), call.words.back()};
+  if (call.words.size() == 1) {
+    if (!described.kind.empty() && !options.json) return List({}, call);
+    ASSIGN_OR_RETURN(described, FindByName(only));
+  }
+  const auto& [kind, name] = described;
   if (kind.empty()) return NoKind(call.words[0]);
   if (options.json && kind != Topology::kKind) {
     return absl::InvalidArgumentError("--json describes topologies only");
   }
   if (kind == kCluster) {
-    RETURN_IF_ERROR(DescribeCluster(call.words[1]));
+    RETURN_IF_ERROR(DescribeCluster(name));
     return 0;
   }
   if (kind == kRecipe) {
-    RETURN_IF_ERROR(PrintRecipe(call.words[1]));
+    RETURN_IF_ERROR(PrintRecipe(name));
     return 0;
   }
-  ASSIGN_OR_RETURN(const PluginInfo* info, PluginTable::Global().Get(kind, call.words[1]));
+  if (kind == Algorithm::kKind && PluginTable::Global().Find(kind, name) == nullptr) {
+    for (const Recipe& recipe : Recipes()) {
+      if (!IsNameOf(recipe, name)) continue;
+      return absl::InvalidArgumentError(absl::StrCat(
+          "\"", name,
+          "\" is no algorithm, but a recipe: ", Described{kRecipe, recipe.name}.Command()));
+    }
+  }
+  ASSIGN_OR_RETURN(const PluginInfo* info, PluginTable::Global().Get(kind, name));
   if (kind == Topology::kKind) {
     RETURN_IF_ERROR(DescribeTopology(*info, options));
   } else if (kind == Algorithm::kKind) {
@@ -346,13 +431,13 @@ absl::StatusOr<int> Describe(const DescribeOptions& options, const Call& call) {
   return 0;
 }
 
-const bool list_registered =
-    RegisterVerb({"list", "list [KIND]", "print the plug-ins in this binary, by kind",
-                  "it lists one kind, or all", 1},
-                 List);
+const bool list_registered = RegisterVerb(
+    {"list", "list [KIND | methods]", "print the plug-ins, clusters and recipes, by kind",
+     "it lists one kind, or all", 1},
+    List);
 const bool describe_registered =
-    RegisterVerb({"describe", "describe KIND NAME | experiment | sweep | compatibility [flags]",
-                  "print a plug-in's options and capabilities; draw a topology",
+    RegisterVerb({"describe", "describe [KIND] NAME | experiment | sweep | compatibility [flags]",
+                  "print a recipe or a plug-in's options; draw a topology",
                   "it describes one thing at a time", 2},
                  Describe);
 
