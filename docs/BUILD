@@ -35,6 +35,18 @@ filegroup(
     visibility = ["//tests/references:__pkg__"],
 )
 
+# What a wheel carries for `starling examples` (tools/wheel/examples.py).
+filegroup(
+    name = "examples",
+    srcs = glob(["methods/*.py", "own_loop/*.py", "paper/*.py", "python_runs/*", "pytorch/*"]) + [
+        "across_sites.md",
+        "ddp_to_diloco.md",
+        "quickstart.md",
+        "starling.sbatch",
+    ],
+    visibility = ["//tools/wheel:__pkg__"],
+)
+
 # What `./bazelw run //experiments:papers` writes.
 filegroup(
     name = "papers",

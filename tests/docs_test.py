@@ -125,6 +125,11 @@ class DocsTest(unittest.TestCase):
         arms = self.trained_arms("docs/compression.md", "compressed")
         self.assertAlmostEqual(arms["four_bits"][SENT] / arms["dense"][SENT], 0.25, delta=0.02)
 
+    def test_the_config_of_the_sites_guide_learns(self):
+        """tests/sites shows that sites end as threads do."""
+        config = block_starting("docs/across_sites.md", 'name: "sites"')
+        self.assertGreater(starling.trained_summary(config)["eval_accuracy"], 0.8)
+
     def test_links_lead_somewhere(self):
         for page in PAGES + READMES:
             prose = re.sub(r"^    .*$", "", read(page), flags=re.MULTILINE)
@@ -173,7 +178,7 @@ class DocsTest(unittest.TestCase):
     def test_verbs_and_flags_exist(self):
         helps = {}
         for page, verb, arguments in commands(PAGES + READMES):
-            if verb == "build":  # Only an installation has it (tools/wheel/wheel_test.py).
+            if verb in ("build", "examples"):  # Only an installation has them (tools/wheel/wheel_test.py).
                 continue
             with self.subTest(page, verb=verb, arguments=arguments):
                 if verb not in helps:

@@ -4,7 +4,6 @@ import json
 import os
 import pathlib
 import re
-import shutil
 import tempfile
 import unittest
 import warnings
@@ -14,24 +13,9 @@ import forked_job
 import site_jobs
 import torch
 import torch.distributed as dist
+from guide_pages import DOCS, commands, fenced, patched, starling
 
-DOCS = pathlib.Path(__file__).parents[2] / "docs"
-
-
-def fenced(page, language):
-    return re.findall(rf"```{language}\n(.*?)```", (DOCS / page).read_text(), re.DOTALL)
-
-
-def patched(script, diff):
-    """Applies a diff of the manual, whose hunks are separated by blank lines."""
-    for hunk in diff.split("\n\n"):
-        old, new = (
-            "".join(line[1:] + "\n" for line in hunk.splitlines() if line[0] in signs)
-            for signs in ("- ", "+ ")
-        )
-        assert script.count(old) == 1, old
-        script = script.replace(old, new)
-    return script
+GUIDES = "quickstart ddp_to_diloco across_sites frameworks paper_experiments".split()
 
 
 def torchrun(script):
@@ -54,6 +38,25 @@ class GuidesTest(unittest.TestCase):
         self.addCleanup(os.chdir, os.getcwd())
         os.chdir(folder.name)
 
+    def test_the_examples_have_every_file_that_a_guide_names(self):
+        starling("examples")
+        named = set()
+        for guide in GUIDES:
+            self.assertIn(["cd", "examples"], commands(f"{guide}.md", "cd "), guide)
+            text = (DOCS / f"{guide}.md").read_text()
+            named |= set(re.findall(r"[\w.]+\.(?:py|textproto|sbatch)\b", text))
+        self.assertIn("train.sbatch", named)
+        self.assertLessEqual(named, set(os.listdir("examples")))
+
+    def test_the_scripts_of_the_quickstart(self):
+        starling("examples", ".")
+        allreduce, diloco = (
+            numbers(forked_job.run(int(processes[-1]), *script, "--steps=32"))[-2:]
+            for _, processes, *script in commands("quickstart.md", "torchrun ")
+        )
+        self.assertLess(max(allreduce[0], diloco[0]), 5)
+        self.assertAlmostEqual(allreduce[1] / diloco[1], 16, delta=0.2)
+
     def test_the_script_of_the_own_loop(self):
         script = fenced("data_parallel.md", "python")[0]
         accuracy, by_gossip = numbers(torchrun(script))
@@ -75,8 +78,8 @@ class GuidesTest(unittest.TestCase):
         self.assertLess(sent, dense / 8)
 
     def test_from_ddp_to_diloco(self):
-        shutil.copy(DOCS / "own_loop/gpt.py", ".")
-        (script,) = fenced("ddp_to_diloco.md", "python")
+        starling("examples", ".")
+        script = pathlib.Path("train.py").read_text()
         script = patched(script, "-STEPS = 320\n+STEPS = 32")
         results = [numbers(torchrun(script))]
         *methods, time_limit = fenced("ddp_to_diloco.md", "diff")
@@ -118,8 +121,7 @@ class GuidesTest(unittest.TestCase):
             os._exit(1)
 
         with site_jobs.sites(3) as sites:
-            for name in "gpt.py", "sites.py":
-                shutil.copy(DOCS / "own_loop" / name, ".")
+            starling("examples", ".")
             sites.start("a", 1, site(0, lambda _: None))
             sites.start("b", 1, site(1, lambda _: None))
             sites.start("c", 1, site(2, die))

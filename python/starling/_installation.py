@@ -14,6 +14,7 @@ from pathlib import Path
 from starling._errors import Error
 
 NATIVE = Path(__file__).parent / "_native"
+EXAMPLES = NATIVE / "examples"
 _LIBMPI = "libmpi.so.40"  # of Open MPI 3 to 5
 
 

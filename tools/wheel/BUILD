@@ -7,6 +7,7 @@ py_library(
     srcs = [
         "backend.py",
         "contents.py",
+        "examples.py",
         "libraries.py",
         "licences.py",
         "parts.py",
@@ -31,7 +32,7 @@ py_test(
 py_library(
     name = "debian_wheel",
     srcs = ["debian_wheel.py"],
-    data = ["//python:files"] + [
+    data = ["//docs:examples", "//python:files"] + [
         "//python/native:libstarling_%s.so" % name
         for name in ["core", "engine", "program", "python"]
     ],

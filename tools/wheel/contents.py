@@ -3,6 +3,7 @@
 starling/               the package, with an _engine for each version of Python
 starling/_native/       the rest of the base, the libraries that it needs, and the parts' sources
 starling/_native/PART/  an optional part (parts.py)
+starling/_native/examples/  the scripts and configs of the manual (examples.py)
 """
 
 from __future__ import annotations
@@ -14,6 +15,7 @@ import shutil
 import zipfile
 from pathlib import Path
 
+import examples
 from vendor import MPI_STAND_IN, Vendor
 
 _HERE = Path(__file__).resolve().parent
@@ -52,6 +54,7 @@ def lay_out(package: Path, *, sources: Path, built: Path, prefix: Path, vendor: 
             shutil.copy2(file, copy)
     native = package / "_native"
     (native / "bin").mkdir(parents=True)
+    examples.lay_out(_HERE.parents[1] / "docs", native / "examples")
     vendor.copy(built / _CORE, native / _CORE)
     vendor.copy(built / _PROGRAM, native / _PROGRAM, needs=[native / _CORE])
     for name in _PROGRAMS:

@@ -128,6 +128,27 @@ class InstalledCases(Installation):
         )
         self.assertEqual((self.folder / "own/prefix").read_text(), str(self.venv))
 
+    def test_the_examples_are_copied_and_changed_ones_are_kept(self) -> None:
+        self.assertIn("  gpt.py\n", self.call("starling", "examples"))
+        examples = self.folder / "examples"
+        original = (examples / "gpt.py").read_text()
+        (examples / "gpt.py").unlink()
+        (examples / "train.py").write_text("mine")
+        (examples / "sites.py").unlink()
+        (examples / "sites.py").symlink_to("elsewhere")
+        output = self.call("starling", "examples", "examples")
+        self.assertEqual(re.findall(r"Kept examples/(\S+),", output), ["sites.py", "train.py"])
+        self.assertEqual((examples / "train.py").read_text(), "mine")
+        self.assertEqual((examples / "gpt.py").read_text(), original)
+        self.assertFalse((examples / "elsewhere").exists())
+        self.assertIn("not a folder", self.call("starling", "examples", "plain.textproto", code=2))
+
+    def test_help_knows_the_commands_in_python(self) -> None:
+        general = self.call("starling", "help")
+        for verb in ["build", "examples", "fetch"]:
+            self.assertIn(f"\n  {verb} ", general)
+            self.assertIn(f"usage: starling {verb} ", self.call("starling", "help", verb))
+
     def test_doctor_names_this_python(self) -> None:
         self.assertRegex(self.call("starling", "doctor"), rf"python3\s+{self.venv}/bin/python")
 

@@ -11,7 +11,7 @@ import sys
 from typing import NoReturn
 
 from starling import _installation
-from starling._cli import _optional_parts
+from starling._cli import _examples, _optional_parts
 from starling._errors import Error
 
 # What core/python/interpreter.cc sets in an interpreter of its own.
@@ -51,6 +51,8 @@ def main() -> NoReturn:
     signal.signal(signal.SIGPIPE, signal.SIG_DFL)
     signal.signal(signal.SIGXFSZ, signal.SIG_DFL)
     arguments = sys.argv[1:]
+    if arguments[:1] == ["help"] and arguments[1:2] in (["build"], ["doctor"], ["examples"]):
+        arguments = [*arguments[1:], "--help"]  # The program knows nothing of their flags.
     if arguments[:1] == ["fetch"]:  # which needs no torch
         from starling import fetch
 
@@ -62,6 +64,8 @@ def main() -> NoReturn:
             sys.exit(_gpu_doctor.main(arguments[1:]))
         if _installation.is_installed() and arguments[:1] == ["build"]:
             sys.exit(_optional_parts.main(arguments[1:]))
+        if _installation.is_installed() and arguments[:1] == ["examples"]:
+            sys.exit(_examples.main(arguments[1:]))
         if _installation.is_installed():
             _run_installed(arguments)
         command = _installation.command()
