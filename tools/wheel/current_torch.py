@@ -16,6 +16,7 @@ from debian_wheel import DebianWheel
 from environment import clean_variables, run
 
 _TESTS = Path(os.environ["BUILD_WORKSPACE_DIRECTORY"], "python/release_tests")
+_ALL = sorted([*_TESTS.glob("*_test.py"), _TESTS / "cluster_guide.py"])
 _RUNNER = Path(os.environ["BUILD_WORKSPACE_DIRECTORY"], "tools/wheel/forked_tests.py")
 
 
@@ -35,7 +36,7 @@ def _install(scratch: Path) -> Path:
 
 
 def main(names: list[str]) -> int:
-    tests = [_TESTS / name for name in names] or sorted(_TESTS.glob("*_test.py"))
+    tests = [_TESTS / name for name in names] or _ALL
     with tempfile.TemporaryDirectory() as scratch:
         python = _install(Path(scratch))
         # Starling would look for relative paths where `bazel run` was called.
