@@ -63,7 +63,7 @@ class UsageTest(unittest.TestCase):
         self.assertIn("takes one directory", light("compare", "a", "--run_dir=b").err)
 
     def test_describe_finds_the_kind_of_a_name(self):
-        for short, whole in (("diloco", "algorithm diloco"), ("aer", "topology aer"),
+        for short, whole in (("diloco", "algorithm diloco"), ("cycle", "topology ring"),
                              ("laptop", "cluster laptop"), ("fedavg", "recipe federated/fedavg"),
                              ("methods/diloco", "recipe methods/diloco"),
                              ("method diloco", "recipe methods/diloco"),
@@ -83,12 +83,12 @@ class UsageTest(unittest.TestCase):
                          [name for name in names("recipes") if name.startswith("methods/")])
 
     def test_a_name_that_is_nearly_right_gets_the_right_one(self):
-        sweep = "--config=" + starling.write('base_file: "diloco"')
+        sweep = light("sweep", "--dry_run", "--config=" + starling.write('base_file: "diloco"'))
+        self.assertIn('did you mean "methods/diloco"?', sweep.err)
         for words, advice in (
                 (["train", "--config=diloco"], 'did you mean "methods/diloco"?'),
                 (["verify", "--config=methods/fedavg"], 'did you mean "federated/fedavg"?'),
                 (["sweep", "--config=diloco"], 'base_file: "methods/diloco"'),
-                (["sweep", sweep, "--dry_run"], 'did you mean "methods/diloco"?'),
                 (["describe", "sparsloco"], 'did you mean "methods/sparseloco"?'),
                 (["describe", "algorithm", "sparseloco"], "describe recipe methods/sparseloco"),
                 (["describe", "python"], "describe algorithm python"),

@@ -436,7 +436,7 @@ const bool list_registered = RegisterVerb(
      "it lists one kind, or all", 1},
     List);
 const bool describe_registered =
-    RegisterVerb({"describe", "describe [KIND] NAME | experiment | sweep | compatibility [flags]",
+    RegisterVerb({"describe", "describe [KIND] NAME | experiment | sweep | compatibility",
                   "print a recipe or a plug-in's options; draw a topology",
                   "it describes one thing at a time", 2},
                  Describe);
