@@ -80,7 +80,8 @@ class ClusterGuideTest(unittest.TestCase):
         self.assertRegex(result.stdout, r"(?s)JobState=COMPLETED.*Restarts=1 ", log)
         self.assertEqual(len(list(folder.glob("checkpoint?.pt"))), 4)
         self.assertEqual(log.count("validation loss"), 1)
-        resumed, undisturbed = (torch.load(folder / f"{name}.pt") for name in ("model", "undisturbed"))
+        resumed = torch.load(folder / "model.pt")
+        undisturbed = torch.load(folder / "undisturbed.pt")
         torch.testing.assert_close(resumed, undisturbed, rtol=0, atol=0)
 
 
