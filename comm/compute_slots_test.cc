@@ -114,5 +114,22 @@ TEST(ComputeSlots, ParkUntilAllWaitEndsByUnparkOrWhenNobodyHasASlot) {
   EXPECT_EQ(seen, "parks, unparked, all wait");
 }
 
+TEST(ComputeSlots, AWorkerThatWasHandedASlotMayUseAllItsCpus) {
+  cpu_set_t all, own;
+  ASSERT_EQ(sched_getaffinity(0, sizeof(all), &all), 0);
+  ComputeSlots slots(1);
+  bool has_run = false;  // The slot guards it.
+  slots.Acquire();
+  std::thread other([&] {
+    slots.Acquire();
+    has_run = sched_getaffinity(0, sizeof(own), &own) == 0;
+    slots.Release();
+  });
+  while (!has_run) ComputeSlots::LetOthers();
+  slots.Release();
+  other.join();
+  EXPECT_TRUE(CPU_EQUAL(&own, &all));
+}
+
 }  // namespace
 }  // namespace starling

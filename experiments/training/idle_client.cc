@@ -46,11 +46,12 @@ struct IdleClient::Shared {
   }
 
   ComputeSlots* const slots = ComputeSlots::OfThisThread();
-  std::mutex mutex;  // guards the next five
+  std::mutex mutex;  // guards the next six
   std::shared_ptr<const Snapshot> snapshot = std::make_shared<Snapshot>();
   bool is_compared = false;
   std::vector<int64_t> sampled_at;  // by rank, where the last round that has drawn it begins
   int64_t all_at = -1;
+  int64_t recorded_at = -1;  // where worker 0 has last departed
   bool is_aborted = false;
   std::vector<ComputeSlots::Waiter> waiters;
 };
@@ -81,21 +82,27 @@ bool IdleClient::IsSampled(int64_t step) const {
   return conditions_->IsSampled(plan_->mixing_steps.MixingsBefore(step), comm_->rank());
 }
 
-absl::StatusOr<int64_t> IdleClient::Sleep(int64_t step) {
-  const int rank = comm_->rank();
-  comm_->recorder().WaitBegins([] { return "a round in which it is sampled"; });
-  std::unique_lock<std::mutex> lock(shared_->mutex);
-  while (std::max(shared_->sampled_at[rank], shared_->all_at) <= step && !shared_->is_aborted) {
-    lock.unlock();
-    shared_->slots->Park(&shared_->waiters[rank], std::chrono::steady_clock::time_point::max());
-    lock.lock();
+absl::Status IdleClient::Park(const char* why, absl::FunctionRef<bool()> is_called,
+                              std::unique_lock<std::mutex>* lock) {
+  comm_->recorder().WaitBegins([why] { return why; });
+  while (!is_called() && !shared_->is_aborted) {
+    lock->unlock();
+    shared_->slots->Park(&shared_->waiters[comm_->rank()],
+                         std::chrono::steady_clock::time_point::max());
+    lock->lock();
   }
-  const bool is_aborted = shared_->is_aborted;
-  step = shared_->sampled_at[rank] > step ? shared_->sampled_at[rank] : shared_->all_at;
+  comm_->recorder().WaitEnds();
+  return shared_->is_aborted ? absl::AbortedError("another worker has failed") : absl::OkStatus();
+}
+
+absl::StatusOr<int64_t> IdleClient::Sleep(int64_t step) {
+  std::unique_lock<std::mutex> lock(shared_->mutex);
+  const int64_t& sampled_at = shared_->sampled_at[comm_->rank()];
+  const auto is_called = [&] { return std::max(sampled_at, shared_->all_at) > step; };
+  RETURN_IF_ERROR(Park("a round in which it is sampled", is_called, &lock));
+  step = sampled_at > step ? sampled_at : shared_->all_at;
   const std::shared_ptr<const Snapshot> snapshot = shared_->snapshot;
   lock.unlock();
-  comm_->recorder().WaitEnds();
-  if (is_aborted) return absl::AbortedError("another worker has failed");
   if (snapshot->step <= made_) return step;
   for (size_t i = 0; i < state_.size(); ++i) {
     ops::Copy(snapshot->arrays[i].buffer(), state_[i].second);
@@ -147,7 +154,21 @@ absl::Status IdleClient::Compare(const Snapshot& snapshot) const {
   return absl::OkStatus();
 }
 
+absl::Status IdleClient::Depart(int64_t step) {
+  if (step != met_at_) return absl::OkStatus();
+  if (comm_->rank() != 0 && !IsSampled(step)) return absl::OkStatus();
+  std::unique_lock<std::mutex> lock(shared_->mutex);
+  const auto is_called = [&] { return shared_->recorded_at >= step; };
+  if (comm_->rank() != 0) return Park("worker 0", is_called, &lock);
+  shared_->recorded_at = step;
+  for (const int rank : conditions_->Sampled(plan_->mixing_steps.MixingsBefore(step))) {
+    shared_->slots->Unpark(&shared_->waiters[rank]);
+  }
+  return absl::OkStatus();
+}
+
 void IdleClient::WakeAll(int64_t step) {
+  met_at_ = step;
   const std::lock_guard<std::mutex> lock(shared_->mutex);
   if (step <= shared_->all_at) return;
   shared_->all_at = step;

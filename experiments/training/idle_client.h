@@ -8,6 +8,7 @@
 
 #include <cstdint>
 #include <memory>
+#include <mutex>
 #include <utility>
 
 #include "absl/functional/function_ref.h"
@@ -43,6 +44,10 @@ class IdleClient {
   // Wakes all workers. What they do at `step` must make each of them wait for all.
   void WakeAll(int64_t step);
 
+  // Every worker calls this before it makes a step or sleeps. At the start and after WakeAll, the
+  // sample waits here for worker 0, which records measurements and checkpoints as of that step.
+  absl::Status Depart(int64_t step);
+
   // Ends all sleeping, now and later, with ABORTED.
   void Abort();
 
@@ -57,8 +62,12 @@ class IdleClient {
         conditions_(conditions),
         state_(std::move(state)),
         shared_(shared),
-        made_(step) {}
+        made_(step),
+        met_at_(step) {}
 
+  // Returns with the lock once `is_called` holds, which it asks with the lock.
+  absl::Status Park(const char* why, absl::FunctionRef<bool()> is_called,
+                    std::unique_lock<std::mutex>* lock);
   absl::Status Compare(const Snapshot& snapshot) const;
 
   const Plan* const plan_;
@@ -66,7 +75,8 @@ class IdleClient {
   RoundConditions* const conditions_;
   const ServerState::Arrays state_;
   Shared* const shared_;
-  int64_t made_;  // the step to which the engine's state belongs
+  int64_t made_;    // the step to which the engine's state belongs
+  int64_t met_at_;  // the last one at which all workers were awake
 };
 
 }  // namespace starling

@@ -385,6 +385,7 @@ absl::Status Trainer::CatchUp(int64_t steps_done) {
 }
 
 absl::StatusOr<int64_t> Trainer::LapOrSleep(int64_t step) {
+  RETURN_IF_ERROR(idle_->Depart(step));
   const bool is_sampled = idle_->IsSampled(step);
   ASSIGN_OR_RETURN(step, is_sampled ? Lap(step) : idle_->Sleep(step));
   if (is_sampled) RETURN_IF_ERROR(idle_->AfterStep(step));
