@@ -9,6 +9,7 @@ from __future__ import annotations
 import dataclasses
 import math
 from collections.abc import Sequence
+from typing import ClassVar
 
 import torch
 
@@ -44,7 +45,7 @@ class FedAvg(Algorithm):
 
     needs_topology = False
     keeps_average = False
-    per_client_state = ()
+    per_client_state: ClassVar[tuple[str, ...] | None] = ()
 
     def __post_init__(self) -> None:
         _expect(self, "server_lr", 0 < self.server_lr < math.inf, "positive")

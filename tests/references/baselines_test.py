@@ -180,17 +180,17 @@ class BaselinesTest(unittest.TestCase):
             plain_round(server, range(3), counts, 2)
         for shares_buffers in True, False:
             model = baselines_task.normalized()
-            optimizer = torch.optim.SGD(model.parameters(), lr=LR)
-            wrapper = starling.DataParallel(model, method=config, broadcast_buffers=shares_buffers)
+            inner = torch.optim.SGD(model.parameters(), lr=LR)
+            optimizer = starling.Optimizer(model, config, inner, broadcast_buffers=shares_buffers)
             for _ in range(4):
                 optimizer.zero_grad()
-                baselines_task.loss(wrapper, *baselines_task.batches[rank : rank + 1]).backward()
+                baselines_task.loss(model, *baselines_task.batches[rank : rank + 1]).backward()
                 optimizer.step()
             error = (model.state_dict()[MEAN] - server.state_dict()[MEAN]).abs().max()
             self.assertEqual(error < TOLERANCE, shares_buffers)
             self.assertEqual(model.constant.tolist(), server.constant.tolist())
-            sent.append(wrapper.bytes_sent)
-            wrapper.close()
+            sent.append(optimizer.bytes_sent)
+            optimizer.close()
         self.assertGreater(*sent)
 
     def test_clients_that_sleep_resume_to_the_state_of_those_that_make_every_step(self):
@@ -207,7 +207,7 @@ class BaselinesTest(unittest.TestCase):
         awake = train(arms, {**changes, "train.digest_every_steps": 1000})
         train(arms, {**changes, "train.max_steps": 10}, run_dir="asleep")
         for name, run in train(arms, changes, run_dir="asleep", resume=True).items():
-            for key in "state_digest", "bytes_sent_per_worker", "eval_loss":
+            for key in "state_digest", "bytes_sent_per_worker", "eval_loss", "train_loss":
                 self.assertEqual(run.summary[key], awake[name].summary[key], (name, key))
 
     def test_a_client_state_that_is_declared_as_shared_is_named(self):
@@ -223,7 +223,7 @@ class BaselinesTest(unittest.TestCase):
             return starling.train(config, quiet=True)
 
         self.assertEqual(run("Inherits()").status, "done")
-        with self.assertRaisesRegex(starling.RunError, '"own_c" differs.*per_client_state'):
+        with self.assertRaisesRegex(starling.ConfigError, '"own_c" differs.*per_client_state'):
             run("Forgetful()")
 
     def test_resume_within_a_round_under_all_conditions_with_a_local_head(self):

@@ -10,7 +10,7 @@ import os
 import sys
 from collections.abc import Iterable, Mapping, Sequence
 from types import FrameType
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, ClassVar
 
 from starling._errors import ConfigError
 
@@ -89,7 +89,7 @@ class Algorithm(Part):
     """Whether it uses `w.gatherer()`. It then takes neither a compressor nor `mixing.rounds`."""
     keeps_average: bool = True
     """False if mixing is not meant to keep the workers' mean. `gathers` implies that."""
-    per_client_state: tuple[str, ...] | None = None
+    per_client_state: ClassVar[tuple[str, ...] | None] = None
     """The names of the states that differ between workers after a mixing. `w.x` and all other
     states must then be equal, and a worker that is not sampled may skip the round. Only the class
     that sets it has it, not its subclasses."""

@@ -82,7 +82,12 @@ class Buffers:
             return 0
         # In float64, so that a buffer that all workers share stays as it is.
         flat = torch.cat([b.flatten().to(self._device, torch.float64) for b in buffers])
-        mean = wire.average(flat) if weight is None else wire.average(flat.mul_(weight), weight)
+        if weight is None:
+            mean = wire.average(flat)
+        else:
+            mean = wire.average(flat * weight, weight)
+            # Weights round, also in a constant of float64.
+            mean = torch.where(torch.isclose(mean, flat, rtol=1e-14, atol=0), flat, mean)
         parts = mean.split([buffer.numel() for buffer in buffers])
         for buffer, values in zip(buffers, parts, strict=True):
             buffer.copy_(values.view(buffer.shape))
