@@ -116,6 +116,10 @@ int RunDriver(char** argv, const BuiltInConfig& built_in) {
   if (name == "help") {
     name = args.empty() ? "help" : args[0];
     if (name == "help" || name == "version" || absl::StartsWith(name, "-")) return Usage(stdout);
+    if (LinkedCommands().count(name) == 0) {
+      Complain(UnknownVerb(name));
+      return Usage(stdout);  // Any word after `help` gives exit code 0.
+    }
     args = {"--help"};
   }
   const auto found = LinkedCommands().find(name);

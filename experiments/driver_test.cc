@@ -81,6 +81,7 @@ TEST(Driver, HelpOnAVerbIsItsOwnHelp) {
   EXPECT_THAT(answer.out, HasSubstr("--steps=NUMBER"));
   EXPECT_EQ(answer.out, AnswerTo({"train", "--help"}).out);
   EXPECT_THAT(AnswerTo({"help", "trian"}).err, HasSubstr("did you mean \"train\"?"));
+  EXPECT_EQ(AnswerTo({"help", "trian"}).code, 0);
   for (const char* word : {"help", "version", "--help"}) {
     EXPECT_EQ(AnswerTo({"help", word}).out, AnswerTo({"help"}).out) << word;
   }

@@ -374,7 +374,7 @@ std::string ResultsText(const Sweep& sweep, const Expansion& expansion,
   if (sweep.seeds() <= 1) return text;
   const std::vector<AgainstFirst> comparisons = CompareWithinTasks(sweep, expansion, rows, grid);
   if (!comparisons.empty()) {
-    absl::StrAppend(&text, "compared with the first", grid.has_tasks() ? " of its task" : "",
+    absl::StrAppend(&text, "\ncompared with the first", grid.has_tasks() ? " of its task" : "",
                     ", seed by seed, with Holm's correction:\n");
   }
   const auto missed = [&](size_t combination) {

@@ -218,7 +218,7 @@ absl::StatusOr<int> Compare(const CompareOptions& options, const Call& call) {
 }
 
 const bool registered = RegisterVerb(
-    {"compare", "compare --config=FILE [--cluster=NAME_OR_FILE] [flags]",
+    {"compare", "compare [RUN_DIR] --config=FILE [--cluster=NAME_OR_FILE] [flags]",
      "compare predicted with measured step times, per arm", "the config is --config=FILE"},
     Compare);
 
