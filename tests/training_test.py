@@ -93,7 +93,7 @@ class TrainingTest(unittest.TestCase):
         self.assertLess(allreduce["consensus_distance"], 1e-6)
         # AER sends half of the model per machine and step, All-Reduce once: algorithms' own sums.
         self.assertGreater(allreduce["bytes_sent_per_worker"], gossip["bytes_sent_per_worker"])
-        for word in ("gossip", "allreduce", "accuracy", "nothing about the speed"):
+        for word in ("gossip", "allreduce", "accuracy", "speed on a cluster"):
             self.assertIn(word, result.out)
         for line in result.out.splitlines()[:-1]:
             self.assertLessEqual(len(line), 80, line)
