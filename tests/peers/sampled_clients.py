@@ -22,6 +22,7 @@ METHODS = {
 def flags(method):
     settings = [
         METHODS[method],
+        "dataset.config.train=noise(32768)",
         f"conditions.sampled_workers={SAMPLED}",
         f"mixing.every_steps={many_workers.LOCAL_STEPS}",
         f"train.consensus_every_steps={STEPS}",
