@@ -16,7 +16,7 @@ import contents
 import libraries
 import pytorch
 import simgrid
-from environment import BuildError
+from environment import BuildError, prefer_installed_cache
 from vendor import Vendor
 
 NAMES = ["torch", "sim", "cuda"]
@@ -92,6 +92,7 @@ def main() -> int:
         python = libraries.this_python()
         torch = torch_for(options.part, options.torch, python)
         code = 1
+        prefer_installed_cache()
         with libraries.compiler(python) as compiler:
             built = compiler.compile([options.part], torch)
             pack(compiler, options.part, torch, built=built, base=options.base, folder=options.out)

@@ -148,6 +148,23 @@ class SetupTest(unittest.TestCase):
         self.assertRegex(download, f"^-m pip download .* -d {self.prefix}/share/simgrid-source$")
         self.assertRegex(unpack, f"^-m tarfile .* {self.prefix}/share/simgrid-source/simgrid-")
 
+    def test_a_part_is_built_with_pips_toolchain_although_a_job_has_moved_the_cache(self):
+        home, job = self.folder / ".cache/starling-build", self.folder / "job/starling-build"
+
+        def chosen(named=""):
+            variables = {"HOME": str(self.folder), "XDG_CACHE_HOME": str(job.parent)}
+            with mock.patch.dict(os.environ, variables, STARLING_BUILD_CACHE=named):
+                environment.prefer_installed_cache()
+                return environment.cache()
+
+        write(home / "env-of-another-lock/.complete")
+        self.assertEqual(chosen(), job)
+        write(home / environment._locked_name() / ".complete")
+        self.assertEqual(chosen(), home)
+        self.assertEqual(chosen(named=str(self.folder)), self.folder)
+        write(job / environment._locked_name() / ".complete")
+        self.assertEqual(chosen(), job)
+
     def test_named_parts_are_built_or_refused(self):
         torch = self.torch()
         self.assertEqual(self.chosen("none", torch), [])
