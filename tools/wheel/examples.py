@@ -13,6 +13,7 @@ _FILES = [
     "python_runs/*.ipynb",
     "pytorch/bars.*",
     "pytorch/lora.*",
+    "pytorch/writers.*",
     "starling.sbatch",
 ]
 # Files whose only source is a page: the first block after the first mention of the name.
