@@ -5,6 +5,7 @@
 #include <string>
 #include <vector>
 
+#include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "gmock/gmock.h"
 #include "google/protobuf/text_format.h"
@@ -15,6 +16,14 @@ namespace {
 
 using ::testing::ElementsAre;
 using ::testing::HasSubstr;
+
+std::string OneLine(const google::protobuf::Message& message) {
+  google::protobuf::TextFormat::Printer printer;
+  printer.SetSingleLineMode(true);
+  std::string text;
+  printer.PrintToString(message, &text);
+  return std::string(absl::StripAsciiWhitespace(text));
+}
 
 // Change 0 has made sites 0 to 2 the members. The job of site n is "jn".
 class DecisionTest : public testing::Test {
@@ -62,7 +71,7 @@ TEST_F(DecisionTest, TheCutIsTheFewestAveragesAndTheStepTheLatestPromise) {
   Report(0, "is_member: true held: 5 cut: 9 promise: 6 waits: 3");
   Report(1, "is_member: true held: 1 promise: 9");
   Report(2, "is_member: true held: 4 cut: 8 promise: 7");
-  EXPECT_EQ(After(0).value().change().ShortDebugString(),
+  EXPECT_EQ(OneLine(After(0).value().change()),
             "at_step: 7 worker: 0 worker: 2 lost: 1 cut: 8 lapse { worker: 0 shard: 0 after: 3 } "
             "lapse { worker: 2 shard: 0 after: 0 }");
   EXPECT_EQ(After(0).value().held(), 4);
@@ -168,7 +177,7 @@ TEST_F(DecisionTest, WithoutMembersTheRunStartsFromTheLatestState) {
   Report(2, "step: 20 state: 'b'", "k");
   const live::Entry entry = After(0).value();
   EXPECT_TRUE(entry.starts_run());
-  EXPECT_EQ(entry.change().ShortDebugString(),
+  EXPECT_EQ(OneLine(entry.change()),
             "at_step: 20 worker: 0 worker: 1 worker: 2 cut: 20971520 join { worker: 0 donor: 1 }");
 }
 

@@ -10,6 +10,8 @@
 #include <utility>
 #include <vector>
 
+#include "absl/strings/ascii.h"
+#include "absl/strings/match.h"
 #include "core/status.h"
 #include "experiments/sites/site.h"
 #include "google/protobuf/text_format.h"
@@ -23,6 +25,24 @@ namespace starling {
 namespace {
 
 namespace py = pybind11;
+
+std::string OriginText(Roster& roster) {
+  google::protobuf::TextFormat::Printer printer;
+  printer.SetSingleLineMode(true);
+  std::string text;
+  printer.PrintToString(roster.origin(), &text);
+  absl::StripTrailingAsciiWhitespace(&text);
+  return text;
+}
+
+bool SetOriginText(Roster& roster, std::string text) {
+  // A checkpoint may hold protobuf's text for debugging, which begins with a link.
+  if (absl::StartsWith(text, "goo.gle/")) text.erase(0, text.find(' '));
+  live::Origin origin;
+  const bool parses = google::protobuf::TextFormat::ParseFromString(text, &origin);
+  if (parses) roster.SetOrigin(origin);
+  return parses;
+}
 
 // A starling._loop.checkpoints._hand_over.HandOver.
 class PythonHandOver final : public ElasticWorker::Loop {
@@ -191,14 +211,8 @@ STARLING_BINDINGS(module) {
       py::keep_alive<0, 4>());
 
   py::class_<Roster>(module, "Roster")
-      .def("origin", [](Roster& roster) { return roster.origin().ShortDebugString(); })
-      .def("set_origin",
-           [](Roster& roster, const std::string& text) {
-             live::Origin origin;
-             const bool parses = google::protobuf::TextFormat::ParseFromString(text, &origin);
-             if (parses) roster.SetOrigin(origin);
-             return parses;
-           })
+      .def("origin", &OriginText)
+      .def("set_origin", &SetOriginText)
       .def("has_parted",
            [](Roster& roster) { return roster.origin().parting() != live::Origin::WITH_RUN; })
       .def("lanes_of_run", &Roster::lanes_of_run)

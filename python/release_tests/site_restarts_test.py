@@ -210,8 +210,11 @@ class ResumeTest(unittest.TestCase):
             ours = state["optimizer"]["param_groups"][0]["starling"]
             if script.site == 1:
                 del ours["origin"]  # as in a release
+            origin = ours.get("origin", "")
+            if script.site == 2:
+                ours["origin"] = "goo.gle/debugonly  " + origin  # as newer protobufs print it
             dcp.save(state, checkpoint_id=f"dcp{script.site}")
-            return ours.get("origin", ""), EVERY
+            return origin, EVERY
 
         def second(folder):
             script = Script(folder, face="DataParallel")
@@ -221,10 +224,10 @@ class ResumeTest(unittest.TestCase):
             ours = script.loop.optimizer.state_dict()["param_groups"][0]["starling"]
             return ours["origin"], script.first_step()[0]
 
-        with site_jobs.sites(2) as run:
-            saved = at(run, "a", first, range(2))
+        with site_jobs.sites(3) as run:
+            saved = at(run, "a", first, range(3))
             self.assertTrue(saved[0][0])
-            self.assertEqual(at(run, "b", second, range(2)), saved)
+            self.assertEqual(at(run, "b", second, range(3)), saved)
 
 
 class TimeLimitTest(unittest.TestCase):

@@ -49,6 +49,9 @@ class LayeringTest(unittest.TestCase):
     def test_no_branch_on_wording(self):
         self.check(rules.no_branch_on_wording(self.tree))
 
+    def test_no_debug_text_is_stored_or_compared(self):
+        self.check(rules.no_debug_text(self.tree))
+
     def test_the_deployment_is_decided_once(self):
         self.check(rules.deployment_decided_once(self.tree))
 

@@ -190,6 +190,14 @@ def no_branch_on_wording(tree):
             if found.group().partition('"')[2].partition('"')[0] not in _FOREIGN_WORDS]
 
 
+def no_debug_text(tree):
+    """pip's protobuf makes this text unparsable on purpose, and CI has Debian's, which does not."""
+    return ["%s:%d: DebugString differs between versions of protobuf; use TextFormat" % (path, line)
+            for path in tree.sources() for line, text in enumerate(tree.lines(path), 1)
+            if "DebugString(" in text
+            and (not _TEST_CODE.search(path) or re.search(r"\b(EXPECT|ASSERT)_EQ", text))]
+
+
 _DEPLOYMENT = "experiments/fault_tolerance/deployment."
 _TRAIN = "experiments/commands/train_command."
 # What tells a site from a shared directory -> who may name it, besides the deployment.

@@ -114,6 +114,15 @@ class RulesTest(unittest.TestCase):
             },
             "core/a.cc:2: depends on the wording of a message; use a status code or a payload")
 
+    def test_debug_text(self):
+        self.expect(
+            rules.no_debug_text, {
+                "core/a.cc": "return origin.ShortDebugString();",
+                "core/a_test.cc": 'SCOPED_TRACE(a.DebugString());\nEXPECT_EQ(a.DebugString(), "");',
+            },
+            "core/a.cc:1: DebugString differs between versions of protobuf; use TextFormat",
+            "core/a_test.cc:2: DebugString differs between versions of protobuf; use TextFormat")
+
     def test_external_labels(self):
         self.expect(
             rules.external_labels, {
