@@ -64,13 +64,19 @@ int RefuseLaunch() { Refuse("a kernel was launched that aten_on_cpu.py does not 
 // NOLINTBEGIN(readability-identifier-naming, bugprone-reserved-identifier)
 extern "C" {
 
-// Returns where the values of device memory lie once `stream` has come so far, or null if a kernel
-// of NCCL uses them at the same time.
-void* RefereeUse(void* stream, const char* data, size_t bytes, bool writes) {
+// The values of all device memory, where the host can read them.
+void* RefereeValues() { return Gpu::Get().values(); }
+size_t RefereeValueBytes() { return kMemoryBytes; }
+
+// Returns the offset of `data` in these once `stream` has come so far, or -1 if a kernel of NCCL
+// uses it at the same time.
+int64_t RefereeUse(void* stream, const char* data, size_t bytes, bool writes) {
   computes = true;
   vain_polls = 0;
   Reach(stream);
-  return Gpu::Get().Races({data, bytes, writes}) ? nullptr : Gpu::Get().Values(data);
+  Gpu& gpu = Gpu::Get();
+  if (!gpu.Holds(data)) Refuse("a tensor on the GPU lies in host memory");
+  return gpu.Races({data, bytes, writes}) ? -1 : static_cast<int64_t>(gpu.OffsetOf(data));
 }
 int64_t RefereeHostWaits() { return host_waits; }
 int64_t RefereeNcclKernels() { return Gpu::Get().launched(); }

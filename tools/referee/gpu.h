@@ -56,6 +56,7 @@ class Gpu {
   bool Holds(const void* data) const;
   size_t OffsetOf(const void* data) const { return static_cast<const char*>(data) - addresses_; }
   char* Values(const void* data) const;  // Host addresses stay as they are.
+  char* values() const { return values_; }
   const SharedFile& file() const { return file_; }
 
   void Launch(Kernel kernel, const std::vector<void*>& streams);
