@@ -139,7 +139,7 @@ class FromSourceTest(unittest.TestCase):
     def test_uv_into_an_environment_that_is_not_active(self):
         venv = new_venv("uv-git")
         # uv does not see what torch.pth adds, and would install a second torch.
-        run(TOOLS / "uv", "pip", "install", "--native-tls", "--no-deps", "-p", venv, URL)
+        run(TOOLS / "uv", "pip", "install", "--system-certs", "--no-deps", "-p", venv, URL)
         self.assert_has(venv, "torch")
 
 
