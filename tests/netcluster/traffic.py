@@ -39,6 +39,7 @@ def send(size):
             time.sleep(0.01)
     connection.recv(1)
     connection.sendall(bytes(size))
+    connection.recv(1)  # The bytes may only be queued so far. Rank 0 closes when it has them all.
 
 
 def reaches(host):
