@@ -43,7 +43,9 @@ absl::Status ItemStream::VisitBytes(absl::string_view, std::string* state) {
 
 absl::StatusOr<int64_t> ItemWriter::Move(Buffer bytes) {
   if (item_.size() == kItemBytes) {
-    RETURN_IF_ERROR(members_->Give(worker_, std::exchange(item_, {kContinuedItem})));
+    std::string full(1, kContinuedItem);
+    full.swap(item_);  // GCC 12 warns wrongly about bounds when a string of known size is moved.
+    RETURN_IF_ERROR(members_->Give(worker_, std::move(full)));
     item_.reserve(kItemBytes);
   }
   const auto used = static_cast<int64_t>(item_.size());

@@ -223,10 +223,12 @@ class RosterMembers final : public LiveMembers {
 
   absl::StatusOr<std::optional<std::string>> Take() override {
     admission_ = {};
-    ASSIGN_OR_RETURN(std::optional<std::string> item, download_.Take());
-    if (!item || item->size() < sizeof(admission_) || item->front() != '\0') return item;
-    std::memcpy(&admission_, item->data(), sizeof(admission_));
-    if (history_.ParseFromString(item->substr(sizeof(admission_)))) return std::nullopt;
+    absl::StatusOr<std::optional<std::string>> taken = download_.Take();
+    if (!taken.ok() || !taken->has_value()) return taken;
+    const std::string& item = **taken;
+    if (item.size() < sizeof(admission_) || item.front() != '\0') return taken;
+    std::memcpy(&admission_, item.data(), sizeof(admission_));
+    if (history_.ParseFromString(item.substr(sizeof(admission_)))) return std::nullopt;
     return absl::DataLossError("the donor's history is damaged");
   }
 
