@@ -54,10 +54,24 @@ package_test(
     deps = ["//tests/netcluster:lab", "//tests/netcluster:sites"],
 )
 
+py_library(
+    name = "rates",
+    testonly = True,
+    srcs = ["rates.py"],
+    deps = ["//tests:starling", "//tests/netcluster:sites"],
+)
+
 driver_proof(
     name = "relay_rate_proof",
     tags = ["local", "no-sandbox"],
-    deps = ["//tests/netcluster:lab", "//tests/netcluster:sites"],
+    deps = [":rates", "//tests/netcluster:lab", "//tests/netcluster:sites"],
+)
+
+driver_proof(
+    name = "long_link_proof",
+    data = ["bare_streams.py"],
+    tags = ["local", "no-sandbox"],
+    deps = [":rates", "//tests/netcluster:sites"],
 )
 
 # No driver_proof, which would run alone: this one mostly waits, and judges no time.
