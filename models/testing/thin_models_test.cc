@@ -1,5 +1,6 @@
 // Tests models that have only some of their hidden units (TensorInfo::units), as workers have them
 // that train a share of the network each.
+#include <algorithm>
 #include <cstdint>
 #include <map>
 #include <memory>
@@ -78,10 +79,10 @@ int64_t PlaceInWhole(const TensorInfo& thin, const TensorInfo& whole, int64_t i)
 }
 
 const TensorInfo& Find(const Layout& layout, const std::string& name) {
-  for (const TensorInfo& tensor : layout.tensors) {
-    if (tensor.name == name) return tensor;
-  }
-  LOG(FATAL) << "no tensor " << name;
+  const auto found = std::find_if(layout.tensors.begin(), layout.tensors.end(),
+                                  [&](const TensorInfo& tensor) { return tensor.name == name; });
+  CHECK(found != layout.tensors.end()) << "no tensor " << name;
+  return *found;
 }
 
 // Units whose parameters are all 0 contribute nothing, so the model computes as if they were not
