@@ -6,7 +6,7 @@ from pathlib import Path
 from tests.netcluster import sites
 from tests.sites import rates
 
-LINK = sites.Link(delay=0.075, rate=1e9)
+LINK = sites.Link(delay=0.075, rate=1e9, queue=2)  # Nothing is dropped, so the window is the limit.
 MTU = 60000  # With smaller packets, the emulated wire's processor time would be the limit.
 
 
