@@ -133,12 +133,14 @@ class Cluster(unittest.TestCase):
         self.assertGreater(self.mbit_per_second(2, [1], hosts=4, flags=far), 20)
 
     def test_lost_frames_are_sent_again(self):
+        # RetransSegs, within one line, because mpirun interleaves the lines of the two hosts.
+        count = 'echo "resent $(grep "^Tcp: [0-9]" /proc/net/snmp | cut -d" " -f13) frames"'
         result = run("--loss=5%", "--queue=2s", "--congestion=cubic", "--program", "/bin/sh", "--",
-                     "-c", '"$@" && ip route && grep ^Tcp: /proc/net/snmp | cut -d" " -f13', "sh",
+                     "-c", '"$@" && ip route && ' + count, "sh",
                      sys.executable, TRAFFIC, "0.5", "1")
         self.assertEqual(result.returncode, 0, result.stderr)
         self.assertIn("congctl cubic", result.stdout)
-        retransmitted = re.findall(r"RetransSegs\n(\d+)", result.stdout)
+        retransmitted = re.findall(r"resent (\d+) frames", result.stdout)
         self.assertGreater(max(map(int, retransmitted)), 3)
 
     def test_each_host_sees_only_its_own_disk(self):
@@ -155,7 +157,7 @@ class Cluster(unittest.TestCase):
     def test_a_host_is_named_and_knows_the_others(self):
         result = run("--hosts", "2", "--program", "/bin/sh", "--", "-c",
                      "echo $(uname -n) sees $(getent hosts host0 | cut -d' ' -f1)")
-        self.assertEqual(sorted(result.stdout.splitlines()),
+        self.assertEqual(sorted(re.findall(r"host\d sees [0-9.]+", result.stdout)),
                          ["host0 sees 10.0.0.1", "host1 sees 10.0.0.1"])
 
     def test_a_delay_works_or_is_answered(self):
