@@ -4,6 +4,7 @@
 #
 #   --train        also link, test and train in the user's workspace, which recompiles most of
 #                  Starling, because an external repository shares no cache entries with the tree
+#   --bazel_only   leave out the probes that need Debian's g++ and headers
 #   --scratch=DIR  work in DIR and keep it, so that the next check builds incrementally
 set -euo pipefail
 
@@ -13,12 +14,13 @@ releases=(4f9cbba 09275f9) # The later ones have the example of 09275f9.
 example=docs/example/late_gossip # The examples include their message by this path.
 export PYTHONDONTWRITEBYTECODE=1
 
-train='' scratch='' keep=''
+train='' bazel_only='' scratch='' keep=''
 for argument in "$@"; do
   case $argument in
     --train) train=1 ;;
+    --bazel_only) bazel_only=1 ;;
     --scratch=?*) scratch=$(realpath -m -- "${argument#*=}") keep=1 ;;
-    *) echo "usage: $0 [--train] [--scratch=DIR]" >&2 && exit 2 ;;
+    *) echo "usage: $0 [--train] [--bazel_only] [--scratch=DIR]" >&2 && exit 2 ;;
   esac
 done
 scratch=${scratch:-$(mktemp -d)}
@@ -66,6 +68,21 @@ check_syntax() {
     -isystem /usr/include/python3.11 "$1"
 }
 
+check_plain_probes() {
+  check_syntax plain/cuda.cc
+  check_syntax plain/torch.cc
+
+  echo '== the probe must fail without MeetingRules'
+  # The compiler looks for a header in this workspace before it looks in Starling.
+  mkdir -p comm/processes
+  echo '#include "comm/processes/meeting_identities.h"' > comm/processes/meeting_rules.h
+  if check_syntax plain/rules.cc 2> "$scratch/log" ||
+    ! grep -q 'probe.txt:.* error: .*MeetingRules' "$scratch/log"; then
+    cat "$scratch/log" && echo 'The probe did not miss MeetingRules.' && exit 1
+  fi
+  rm -r comm
+}
+
 test_and_train() {
   bazel test "//$1:late_gossip_test"
   rm -rf -- "$scratch/run"
@@ -88,18 +105,7 @@ python3 "$here/use_exports.py"
   bazel build --keep_going --output_groups=compilation_outputs //{first,later}:probe &&
     bazel build --keep_going --nobuild //{first,later}:labels
 } > "$scratch/log" 2>&1 || { grep -v 'deprecated target\|proto is unused' "$scratch/log" && exit 1; }
-check_syntax plain/cuda.cc
-check_syntax plain/torch.cc
-
-echo '== the probe must fail without MeetingRules'
-# The compiler looks for a header in this workspace before it looks in Starling.
-mkdir -p comm/processes
-echo '#include "comm/processes/meeting_identities.h"' > comm/processes/meeting_rules.h
-if check_syntax plain/rules.cc 2> "$scratch/log" ||
-  ! grep -q 'probe.txt:.* error: .*MeetingRules' "$scratch/log"; then
-  cat "$scratch/log" && echo 'The probe did not miss MeetingRules.' && exit 1
-fi
-rm -r comm
+[ -n "$bazel_only" ] || check_plain_probes
 
 for release in "${releases[@]}"; do
   place_example "$release"
