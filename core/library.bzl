@@ -144,14 +144,16 @@ def _test_binary(rule, name, srcs, deps, tags, kwargs, is_shared = False):
     if _clang_compiles([] if is_shared else srcs, kwargs):
         deps = deps + [_ABSL]
         objects = _clang_objects(name, srcs, deps, tags, kwargs)
-        rule(name = name, srcs = objects, tags = tags, deps = from_batches(name, deps, attributes, more_plugins = is_shared), **kwargs)
+        linked = from_batches(name, deps, attributes, more_plugins = is_shared, objects = objects)
+        rule(name = name, srcs = linked, tags = tags, deps = linked, **kwargs)
         return
     header = None if "torch" in tags else "test"
     rule(
         name = name,
         srcs = srcs,
         # The test's own file is not optimized, which takes a third less time.
-        copts = ["-O0"] + _copts(header, tags),
+        # In a unit, GCC takes the tests' files for headers, and warns of their anonymous namespaces.
+        copts = ["-O0"] + (["-Wno-subobject-linkage"] if is_shared else []) + _copts(header, tags),
         tags = tags,
         deps = from_batches(name, deps + _common_deps(header), attributes, more_plugins = is_shared),
         **kwargs

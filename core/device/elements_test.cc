@@ -14,24 +14,6 @@
 // Runs the functors of device kernels on the host, one piece after the other, and expects the bits
 // of core/ops.
 namespace starling::device {
-
-// A rule with a state that is written and one that is only read.
-// In the anonymous namespace, GCC would warn about its linkage when this file is part of a unit.
-template <typename V>
-class TestRule {
- public:
-  static constexpr int kStates = 2, kWritten = 1;
-  explicit TestRule(V lr) : lr_(lr) {}
-  void operator()(V& x, V g, V* state) const {
-    state[0] = state[0] + g * g;
-    x = x - lr_ * g * state[0] * state[1];
-    state[1] = 0;  // is not written back
-  }
-
- private:
-  V lr_;
-};
-
 namespace {
 
 constexpr int64_t kOddCount = 1003;
@@ -166,6 +148,22 @@ TYPED_TEST(ElementsTest, Convert) {
     ExpectEqual(back, host_back);
   }
 }
+
+// A rule with a state that is written and one that is only read.
+template <typename V>
+class TestRule {
+ public:
+  static constexpr int kStates = 2, kWritten = 1;
+  explicit TestRule(V lr) : lr_(lr) {}
+  void operator()(V& x, V g, V* state) const {
+    state[0] = state[0] + g * g;
+    x = x - lr_ * g * state[0] * state[1];
+    state[1] = 0;  // is not written back
+  }
+
+ private:
+  V lr_;
+};
 
 TYPED_TEST(ElementsTest, FusedPassMixesUpdatesAndCopies) {
   using T = TypeParam;

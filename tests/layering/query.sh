@@ -65,7 +65,7 @@ none 'a test that uses LibTorch needs the tag torch, by which sanitizers leave i
 
 # The templates of plug-ins are built by tests/new_plugins.sh.
 built=$(./bazelw query --noshow_progress --ui_event_filters=-info \
-  'filter("_test[.]cc$", kind("source file", deps(tests(//...), 2)))' < /dev/null)
+  'filter("_test[.]cc$", kind("source file", deps(tests(//...), 3)))' < /dev/null)
 for file in $(git ls-files --cached --others --exclude-standard '*_test.cc' ':!tools/new_plugin'); do
   if [ -f "$file" ] && ! grep -qxF "//${file%/*}:${file##*/}" <<< "$built"; then
     echo "layering: $file is in no test program"
