@@ -1,5 +1,6 @@
 """Runs a test in several processes that torch.distributed connects."""
 
+import contextlib
 import datetime
 import functools
 import gc
@@ -21,6 +22,11 @@ _SECONDS = 240
 # After this, a case counts as hung. Bazel allows a test less, so there the report comes earlier.
 _HUNG_SECONDS = _SECONDS if "TEST_TIMEOUT" in os.environ else 900
 _on_gpus = False
+
+# With more ranks than cores, Gloo's receiving thread preempts the thread whose lock it needs, and
+# spins for a whole time slice. Under this policy, which children inherit, waking preempts nobody.
+with contextlib.suppress(OSError):
+    os.sched_setscheduler(0, os.SCHED_BATCH, os.sched_param(0))
 
 
 def use_gpus() -> None:
