@@ -1,5 +1,8 @@
 #include "comm/live/testing/test_sites.h"
 
+#include <pthread.h>
+#include <sched.h>
+
 #include <algorithm>
 #include <atomic>
 #include <chrono>
@@ -17,6 +20,20 @@ namespace starling {
 namespace {
 
 std::string AddressOf(const TestJob& job, int shard) { return absl::StrCat(job.name, ":", shard); }
+
+// A test starts thousands of threads, which wake each other for every message. A sanitizer clears
+// the shadow of each stack, and makes every preemption costly.
+void MakeThreadsCheapForSanitizers() {
+#if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__)
+  pthread_attr_t attributes;
+  pthread_attr_init(&attributes);
+  pthread_attr_setstacksize(&attributes, 2 << 20);
+  pthread_setattr_default_np(&attributes);
+  pthread_attr_destroy(&attributes);
+  const sched_param priority{};
+  pthread_setschedparam(pthread_self(), SCHED_BATCH, &priority);  // New threads inherit it.
+#endif
+}
 
 }  // namespace
 
@@ -269,6 +286,7 @@ int ForEachUntilFalse(const std::function<bool(int)>& run) {
   std::vector<std::thread> threads(4);
   for (std::thread& thread : threads) {
     thread = std::thread([&] {
+      MakeThreadsCheapForSanitizers();
       while (goes_on && !testing::Test::HasFailure()) {
         const int number = next++;
         SCOPED_TRACE(absl::StrCat("run ", number));
