@@ -5,10 +5,14 @@
 
 import hashlib
 import os
+import subprocess
 import sys
 from pathlib import Path
 
 from environment import made_once, run
+
+# A third of the packages' code. Python compiles such a file when a test does import it.
+_UNUSED = r"/tests/|/transformers/models/(?!auto/)\w+/"
 
 
 def installed(pins: Path) -> Path:
@@ -16,7 +20,9 @@ def installed(pins: Path) -> Path:
 
     def make(venv: Path) -> None:
         run(sys.executable, "-m", "venv", venv)
-        run(venv / "bin/pip", "install", "--quiet", "--no-cache-dir", "-r", pins)
+        run(venv / "bin/pip", "install", "--quiet", "--no-cache-dir", "--no-compile", "-r", pins)
+        # Some packages hold sources for other versions of Python, so this may fail.
+        subprocess.call([sys.executable, "-m", "compileall", "-qq", "-x", _UNUSED, venv / "lib"])
 
     cache = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache", "starling-pypi")
     return made_once(cache / hashlib.sha256(pins.read_bytes()).hexdigest()[:12], make)
