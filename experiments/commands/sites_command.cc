@@ -38,7 +38,7 @@ struct SitesOptions {
     flags->Add("relay", &relay,
                "USER@HOST of a machine that all sites reach by SSH; they then need no open port, "
                "and may have any names");
-    flags->Add("add", &add, "write folders for further sites of a loop, beside those in --out");
+    flags->Add("add", &add, "write folders for further sites of a script, beside those in --out");
   }
 };
 
@@ -85,7 +85,7 @@ void PrintPortsToOpen(const SiteFolder& site) {
     end_of_loop = std::min(end_of_loop, other.port);
   }
   const int room = end_of_loop - first_of_loop;
-  std::printf("%s: worker %d, TCP ports %d to %d, and for a loop one per process from %d%s\n",
+  std::printf("%s: worker %d, TCP ports %d to %d, and for a script one per process from %d%s\n",
               site.folder.c_str(), site.worker, own.port, own.port + ports - 1, first_of_loop,
               room < 64 ? absl::StrCat(" (there is room for ", room, ")").c_str() : "");
 }

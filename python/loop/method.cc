@@ -59,7 +59,7 @@ absl::string_view Substitute(absl::string_view field, const MethodRequest& reque
   if (field == "model") return "the model is its first argument";
   if (field == "dataset" || field == "partition") return "your loop reads the data";
   if (field == "metric") return "your loop evaluates the model";
-  if (field == "simulated_time") return "`starling advise` predicts the step times of a loop";
+  if (field == "simulated_time") return "`starling advise` predicts the step times of a script";
   if (field == "checkpoint") return "save optimizer.state_dict()";
   if (field == "name" || field == "metric_sink") return "it writes no run directory";
   if (field == "optimizer" && request.has_inner) return "the torch optimizer updates the model";

@@ -100,7 +100,7 @@ struct DoctorOptions {
                "report to write");
     flags->Add("wait_seconds", &wait_seconds, "with --site: how long to wait for the other sites");
     flags->Add("processes", &processes,
-               "with --site: also check the ports of a loop with so many processes per site");
+               "with --site: also check the ports of a script with so many processes per site");
   }
 };
 
