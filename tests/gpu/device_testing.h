@@ -2,7 +2,9 @@
 #ifndef TESTS_GPU_DEVICE_TESTING_H_
 #define TESTS_GPU_DEVICE_TESTING_H_
 
+#include <cmath>
 #include <cstring>
+#include <map>
 #include <string>
 #include <utility>
 #include <vector>
@@ -58,13 +60,15 @@ struct Twins {
 // of `which` gives other numbers.
 inline Twins RandomTwins(int64_t count, DType type, int which, bool positive = false) {
   Twins twins(count, type);
-  std::vector<double> numbers(static_cast<size_t>(count));
-  Random random(StreamKey(3, Purpose::kTest, which, 0));
-  for (double& number : numbers) {
-    number = random.Normal();
-    if (positive && number < 0) number = -number;
+  // Drawing the numbers takes longer than most kernels, and tests ask for the same ones many times.
+  thread_local std::map<std::pair<int, bool>, std::vector<double>> drawn;
+  std::vector<double>& numbers = drawn[{which, positive}];
+  if (static_cast<int64_t>(numbers.size()) < count) {
+    numbers.resize(static_cast<size_t>(count));
+    Random random(StreamKey(3, Purpose::kTest, which, 0));
+    for (double& number : numbers) number = positive ? std::abs(random.Normal()) : random.Normal();
   }
-  ops::Convert(AsBuffer(absl::MakeSpan(numbers)), twins.host.buffer());
+  ops::Convert(AsBuffer(absl::MakeSpan(numbers.data(), count)), twins.host.buffer());
   twins.Upload();
   return twins;
 }
