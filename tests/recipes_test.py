@@ -2,6 +2,7 @@
 
 import csv
 import glob
+import gzip
 import os
 import unittest
 
@@ -11,6 +12,21 @@ RECIPES = os.path.join(os.environ["TEST_SRCDIR"], os.environ["TEST_WORKSPACE"], 
                        "recipes")
 SWEEPS = glob.glob(RECIPES + "/**/*.sweep.textproto", recursive=True)
 IN_PYTHON = ("federated/", "robust/")
+
+
+def setUpModule():
+    """Unpacks Fashion-MNIST once. The program would do that for every arm."""
+    data, given = starling.scratch(), os.environ.get("STARLING_DATA")
+    for name in os.listdir(given) if given and os.path.isdir(given) else []:
+        os.symlink(os.path.abspath(os.path.join(given, name)), os.path.join(data, name))
+    packed = glob.glob("/usr/share/datasets/fashion-mnist/*.gz")
+    if packed and not glob.glob(data + "/fashion?mnist"):
+        os.mkdir(data + "/fashion_mnist")
+        for path in packed:
+            unpacked = os.path.join(data, "fashion_mnist", os.path.basename(path)[:-len(".gz")])
+            with gzip.open(path) as source, open(unpacked, "wb") as copy:
+                copy.write(source.read())
+        os.environ["STARLING_DATA"] = data
 
 
 def stand_in_for_satimage():
