@@ -1,6 +1,6 @@
 """Writes a release's probe.txt and python.txt from its commit (README.md beside this file).
 
-    /usr/bin/python3 -m tests.releases.programs.make_probe RELEASE
+/usr/bin/python3 -m tests.releases.programs.make_probe RELEASE
 """
 
 import contextlib
