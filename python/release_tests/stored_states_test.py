@@ -4,15 +4,12 @@ Each archive has the script that the release ran, and that script runs here uned
 """
 
 import functools
-import importlib
 import json
 import pathlib
 import re
 import shutil
 import sys
-import tempfile
 import unittest
-from unittest import mock
 
 import site_jobs  # It finds `workers`.
 import torch
@@ -23,41 +20,24 @@ STORED = pathlib.Path(__file__).absolute().parents[2] / "tests/releases/stored"
 sys.path.insert(0, str(STORED))
 
 from loops_test import HAS_FSDP2, LoopsTest  # noqa: E402, F401
-
-RELEASES = ["36e5f7e9"]
-
-
-def assert_near(found, wanted):
-    # The tolerance is for other versions of torch, and other processors.
-    torch.testing.assert_close(found, wanted, rtol=0, atol=5e-6)
+from script_archives import assert_near, each  # noqa: E402
 
 
 class ScriptsTest(unittest.TestCase):
-    def each(self, part):
-        """Yields the folder of each release's archive, and the script in it."""
-        for release in RELEASES:
-            with tempfile.TemporaryDirectory() as scratch:
-                shutil.unpack_archive(STORED / f"{release}.{part}.tar.xz", scratch)
-                folder = pathlib.Path(scratch, f"{release}.{part}")
-                with mock.patch.object(sys, "path", [str(folder), *sys.path]):
-                    yield folder, importlib.import_module(part)
-                for file in folder.glob("*.py"):
-                    del sys.modules[file.stem]
-
     def test_checkpoints_in_all_three_forms_resume(self):
         def resume(folder, script):
             wanted = torch.load(folder / f"ends.{dist.get_rank()}.pt")
             assert_near(script.resume(folder), wanted)
 
-        for folder, script in self.each("checkpoints"):
+        for folder, script in each("checkpoints"):
             ways = {case[2] for case in script.CASES if case[0] == "DataParallel"}
             self.assertEqual(ways, {"rank_0", "each", "distributed"})
             workers.run(2, functools.partial(resume, folder, script))
 
     def test_sites_resume_from_their_folders_store_and_states(self):
-        for folder, script in self.each("loop_sites"):
+        for folder, script in each("loop_sites"):
             for case in script.METHODS:
-                with self.subTest(case), site_jobs.sites(2, "embedded") as sites:
+                with self.subTest(folder.name, store=case), site_jobs.sites(2, "embedded") as sites:
                     self.put_back(folder / case, sites)
                     for site in 0, 1:
                         state = folder / case / f"state.{site}.pt"
@@ -66,6 +46,19 @@ class ScriptsTest(unittest.TestCase):
                     for site in 0, 1:
                         wanted = torch.load(folder / case / f"end.{site}.pt")
                         assert_near(sites.results(str(site)), [wanted])
+
+    def test_a_ddp_site_resumes_with_an_exchange_in_flight_in_its_lanes(self):
+        for folder, script in each("lanes"):
+            for method in script.METHODS:
+                with self.subTest(folder.name, method=method), site_jobs.sites(2) as sites:
+                    self.put_back(folder / method, sites)
+                    for site, processes in enumerate(script.PROCESSES):
+                        state = folder / method / f"state.{site}.pt"
+                        resume = functools.partial(script.train, method, f"site{site}", state)
+                        sites.start(str(site), processes, resume)
+                    for site in 0, 1:
+                        wanted = torch.load(folder / method / f"ends.{site}.pt")
+                        assert_near(sites.results(str(site)), wanted)
 
     @staticmethod
     def put_back(stored, sites):
@@ -85,7 +78,7 @@ class ScriptsTest(unittest.TestCase):
                 wanted = torch.load(folder / case / f"end.{dist.get_rank()}.pt")
                 assert_near(script.replay(case, history), wanted)
 
-        for folder, script in self.each("loop_sites"):
+        for folder, script in each("loop_sites"):
             workers.run(2, functools.partial(replay, folder, script))
 
 

@@ -3,7 +3,14 @@ load("//experiments:experiment.bzl", "DEFAULT_PLUGINS")
 load("//python:testing.bzl", "package_test")
 load("//tests:driver.bzl", "driver_test")
 
-filegroup(name = "archives", srcs = glob(["*.tar.xz"]), visibility = ["//python:__pkg__"])
+filegroup(name = "archives", srcs = glob(["*.tar.xz"]), visibility = ["//python:__subpackages__"])
+
+# What python/release_tests/stored_*_test.py need from this folder.
+filegroup(
+    name = "scripts",
+    srcs = ["loops_test.py", "script_archives.py", "without_fsdp2.py", ":archives"],
+    visibility = ["//python:__subpackages__"],
+)
 
 driver_test(name = "stored_test", size = "large", data = [":archives"])
 
@@ -12,7 +19,7 @@ driver_test(
     name = "sites_test",
     size = "large",
     data = [":archives"],
-    tags = ["local", "no-sandbox"],
+    tags = ["no-sandbox"],
     deps = [":site_disks", "//tests/netcluster:sites"],
 )
 
@@ -21,6 +28,22 @@ py_library(
     testonly = True,
     srcs = ["site_disks.py"],
     deps = ["//tests/netcluster:sites", "//tests/sites:site_run"],
+)
+
+# Makes namespaces too.
+driver_test(
+    name = "relay_test",
+    size = "large",
+    data = ["d77703c9.relay.tar.xz"],
+    tags = ["no-sandbox"],
+    deps = [":relay_disks", ":site_disks", "//tests/netcluster:lab", "//tests/netcluster:sites"],
+)
+
+py_library(
+    name = "relay_disks",
+    testonly = True,
+    srcs = ["relay_disks.py"],
+    deps = [":site_disks", "//tests/netcluster:lab", "//tests/netcluster:sites"],
 )
 
 package_test(

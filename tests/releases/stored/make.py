@@ -1,21 +1,22 @@
 """Makes the archives of a release: what its own program and Python package store.
 
-    git worktree add ../release 0f58983e
+    git worktree add ../release d77703c9
     (cd ../release && ./bazelw build //python:package //tests:starling)
-    for part in runs sites loops; do
-      unshare --uts python3 tests/releases/stored/make.py 0f58983e ../release $part
+    for part in runs relay; do
+      unshare --uts python3 tests/releases/stored/make.py d77703c9 ../release $part
     done
 
 A fourth argument names a virtual environment with a pip installation of the release, which then
-takes the place of the checkout's build; run the script with its Python. The parts `checkpoints` and
-`loop_sites`, which exist since 36e5f7e9, need that.
+takes the place of the checkout's build; run the script with its Python. The parts `checkpoints`,
+`loop_sites`, `lanes` and `frameworks` need that, with python/release_tests/requirements.txt.
 
-`sites` needs root and etcd, and `loops` a Python 3.11 whose torch has FSDP2. The UTS namespace lets
-the script hide the host name, which is in sealed checkpoint manifests. Each archive also has the
-results that the release itself reached when it went on. Archives of past releases are never made
-again.
+`sites` needs root and etcd, `relay` root and sshd, and `loops` a Python 3.11 whose torch has FSDP2.
+The UTS namespace lets the script hide the host name, which is in sealed checkpoint manifests. Each
+archive also has the results that the release itself reached when it went on. Archives of past
+releases are never made again.
 """
 
+import functools
 import json
 import os
 import re
@@ -34,7 +35,8 @@ from typing import Any
 
 HERE = Path(__file__).resolve().parent
 CPU = "--cpu=avx2"
-SEALED = (".pt", ".distcp", ".metadata", "store-data")  # Replacing text would damage them.
+# Replacing text would damage these files.
+SEALED = (".bin", ".ckpt", ".distcp", ".metadata", ".pkl", ".pt", ".pth", "store-data")
 LONGER = "--set=train.max_steps=24"
 
 BOWL = 'model { name: "quadratic" config { tensors: 2 } } dataset { name: "no_data" }\n'
@@ -77,6 +79,11 @@ faults { leave { worker: 1 at_step: 6 return_at_step: 14 } }
 """
 CONDITIONS = """mixing { every_steps: 3 }
 conditions { sampled_workers: 3 message_loss: 0.1 byzantine_workers: 1 attack: NOISE }
+"""
+SAMPLED = "mixing { every_steps: 3 } conditions { sampled_workers: 2 }\n"
+FEDERATED = """model { name: "python" config { file: "normalized.py" net: "net()" } }
+dataset { name: "python" config { file: "net.py" train: "points(80, 0)" test: "points(16, 80)" } }
+algorithm { name: "python" config { make: "FedAvg()" } }
 """
 SIM = 'backend { name: "sim" config { cluster: "laptop" compute_ms: 10 } }\n'
 
@@ -139,7 +146,16 @@ RUNS_OF = {
         "conditions": BOWL + TRAIL + algorithm("local_sgd") + CONDITIONS,
         "attributes": BOWL + train() + ATTRIBUTES,
     },
+    "d77703c9": {
+        "local_sgd": BOWL + TRAIL + algorithm("local_sgd") + "mixing { every_steps: 3 }",
+        "diloco": BOWL + TRAIL + algorithm("diloco", "delay: 2") + "mixing { every_steps: 3 }",
+        # Without a trail of digests, the clients that are not sampled sleep.
+        "sampled": BOWL + train() + algorithm("diloco") + SAMPLED,
+        "federated": FEDERATED + train() + SAMPLED,
+    },
 }
+# A release that keeps the format of the one before it need not repeat all common runs.
+LEFT_OUT = {"d77703c9": {"allreduce", "leave", "osgp", "stale", "tracking"}}
 ARMS = (
     BOWL
     + RING
@@ -187,6 +203,7 @@ SWEEPS_OF = {
         + """ axis { path: "topology" values: ["ring", "complete"] }
         axis { path: "workers" values: ["4", "6"] }""",
     },
+    "d77703c9": {},
 }
 HALF = f"base {{ {PACED}{RING}{train(steps=40)} }} seeds: 3"
 LOST = (
@@ -222,7 +239,7 @@ def npy(code: str, shape: tuple[int, ...], values: Sequence[float]) -> bytes:
 
 
 def write_inputs() -> None:
-    for name in "net.py", "method.py", "remembering.py":
+    for name in "net.py", "method.py", "normalized.py", "remembering.py":
         shutil.copy(HERE / "inputs" / name, ".")
     rows = [(i % 7 - 3, i % 5 - 2, i % 3 - 1) for i in range(80)]
     lines = [f"{a / 4},{b / 4},{c / 4},{int(a + b + c > 0)}\n" for a, b, c in rows]
@@ -354,7 +371,8 @@ def make_runs(release: str, binary: str) -> None:
     maker = Maker(binary)
     write_inputs()
     for name, text in {**RUNS, **RUNS_OF[release], "arms": ARMS}.items():
-        maker.run(name, config(name, text))
+        if name not in LEFT_OUT.get(release, ()):
+            maker.run(name, config(name, text))
     stopped = PACED + RING + train(steps=60) + "checkpoint { every_steps: 10 keep: 1 }"
     maker.stopped_run("stopped", config("stopped", stopped))
     if release != "4f9cbba":
@@ -366,22 +384,23 @@ def make_runs(release: str, binary: str) -> None:
     Path("cases.json").write_text(json.dumps(maker.cases, indent=2) + "\n")
 
 
-def make_sites(checkout: Path, binary: str) -> None:
+def make_sites(checkout: Path, binary: str, script: str) -> None:
     with tempfile.TemporaryDirectory() as scratch:
         # The tests' helpers look for their programs where Bazel would put them.
         bazel = {"TEST_SRCDIR": str(checkout), "TEST_WORKSPACE": "bazel-bin"}
-        env = dict(os.environ, PYTHONPATH=str(checkout), TEST_TMPDIR=scratch, **bazel)
-        subprocess.run([sys.executable, HERE / "site_disks.py", binary], env=env, check=True)
+        warm_start = shutil.copytree(checkout / "tools/warm_start", f"{scratch}/tools/warm_start")
+        for name in "client", "server.so":
+            os.symlink(checkout / "bazel-bin/tools/warm_start" / name, f"{warm_start}/{name}")
+        env = dict(os.environ, PYTHONPATH=f"{scratch}:{checkout}", TEST_TMPDIR=scratch, **bazel)
+        subprocess.run([sys.executable, HERE / script, binary], env=env, check=True)
 
 
-def make_by_script(checkout: Path, call: str, *inputs: str) -> None:
+def make_by_script(python_path: list[Path], call: str, *inputs: str) -> None:
     """The archive keeps the `inputs`, so that the tests run the script that the release ran."""
     for name in inputs:
         shutil.copy(HERE / f"inputs/{name}.py", ".")
     script = f"import {inputs[0]} as script, workers; folder = {os.getcwd()!r}; {call}"
-    # Without a build in the checkout, the package is the installed one.
-    folders = ["bazel-bin/python", "python/loop", "python/release_tests"]
-    env = dict(os.environ, PYTHONPATH=":".join(str(checkout / folder) for folder in folders))
+    env = dict(os.environ, PYTHONPATH=":".join(map(str, python_path)))
     subprocess.run([sys.executable, "-c", script], env=env, check=True)
 
 
@@ -390,20 +409,23 @@ def main(release: str, checkout: Path, part: str, installation: Path | None) -> 
     os.environ["PYTHONDONTWRITEBYTECODE"] = "1"
     built = checkout / "bazel-bin/experiments/starling"
     binary = os.path.realpath(installation / "bin/starling" if installation else built)
+    python_path = [checkout / "python/loop", checkout / "python/release_tests"]
+    if not installation:
+        python_path.insert(0, checkout / "bazel-bin/python")
+    by_script = functools.partial(make_by_script, python_path)
     in_processes = "workers.run({}, lambda: script.store(folder))".format
     name = release if part == "runs" else f"{release}.{part}"
     os.mkdir(name)
     os.chdir(name)
     {
         "runs": lambda: make_runs(release, binary),
-        "sites": lambda: make_sites(checkout, binary),
-        "loops": lambda: make_by_script(checkout, in_processes(4), "loop"),
-        "checkpoints": lambda: make_by_script(
-            checkout, in_processes(2), "checkpoints", "remembering", "small_task"
-        ),
-        "loop_sites": lambda: make_by_script(
-            checkout, "script.store(folder)", "loop_sites", "small_task"
-        ),
+        "sites": lambda: make_sites(checkout, binary, "site_disks.py"),
+        "relay": lambda: make_sites(checkout, binary, "relay_disks.py"),
+        "loops": lambda: by_script(in_processes(4), "loop"),
+        "checkpoints": lambda: by_script(in_processes(2), part, "remembering", "small_task"),
+        "loop_sites": lambda: by_script("script.store(folder)", part, "small_task"),
+        "lanes": lambda: by_script("script.store(folder)", part, "small_task"),
+        "frameworks": lambda: by_script("script.store(folder)", part, "small_task"),
     }[part]()
     anonymize(binary)
     tar = "tar --create --xz --sparse --sort=name --mtime=@0 --owner=0 --group=0 --numeric-owner"

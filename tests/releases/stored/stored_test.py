@@ -12,11 +12,11 @@ from pathlib import Path
 from tests import starling
 
 HERE = Path(__file__).absolute().parent
-RELEASES = {"4f9cbba": 1, "09275f9": 2, "0f58983e": 3, "36e5f7e9": 4}
+RELEASES = {"4f9cbba": 1, "09275f9": 2, "0f58983e": 3, "36e5f7e9": 4, "d77703c9": 4}
 CPU = "--cpu=avx2"
 # These need LibTorch, as do recipes. The others take the binary that starts faster.
 WITH_TORCH = set(
-    """attributes groups images labels_from_1 micro_batches python table stages recipe
+    """attributes federated groups images labels_from_1 micro_batches python table stages recipe
     recipes""".split()
 )
 # Runs whose results a later format has corrected, and words of the correction.
@@ -348,8 +348,13 @@ class StoredTest(unittest.TestCase):
         train = ["train", "--config=local_sgd_default.textproto"]
         result = self.call(*train, "--run_dir=old", "--set=algorithm.config.local_steps=5")
         self.assertIn("local_steps is deprecated and read as mixing.every_steps", result.err)
-        result = self.call("verify", train[1], "--set=algorithm.config.local_steps=5",
-                           "--set=compression.name=none", "--set=topology.name=ring")
+        result = self.call(
+            "verify",
+            train[1],
+            "--set=algorithm.config.local_steps=5",
+            "--set=compression.name=none",
+            "--set=topology.name=ring",
+        )
         self.assertRegex(result.err, r"\Anote: compression is .*\nnote: \S+local_steps is .*\n\Z")
         self.call(*train, "--run_dir=new", "--set=mixing.every_steps=5")
         self.assertEqual(*(Path(run, "config.textproto").read_text() for run in ("old", "new")))
