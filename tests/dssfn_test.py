@@ -21,27 +21,43 @@ checkpoint {{ every_steps: 1 keep: 9 }}
 
 
 class DssfnTest(unittest.TestCase):
-
     def train(self, node_gain, layer_gain, *flags, run=None):
         run = run or os.path.join(starling.scratch(), "run")
-        result = starling.run("train", "--config=" + starling.write(CONFIG), "--run_dir=" + run,
-                              f"--set=algorithm.config.min_node_gain={node_gain}",
-                              f"--set=algorithm.config.min_layer_gain={layer_gain}", *flags)
+        result = starling.run(
+            "train",
+            "--config=" + starling.write(CONFIG),
+            "--run_dir=" + run,
+            f"--set=algorithm.config.min_node_gain={node_gain}",
+            f"--set=algorithm.config.min_layer_gain={layer_gain}",
+            *flags,
+        )
         self.assertEqual(result.code, 0, result.err)
         return run
 
     def widths(self, run, worker=0):
         tensors, _ = safetensors.read(
-            f"{run}/checkpoints/step_{LAYERS + 1:06d}/worker_{worker}.safetensors")
+            f"{run}/checkpoints/step_{LAYERS + 1:06d}/worker_{worker}.safetensors"
+        )
         columns = 2 * CLASSES + NODES
-        return [max(i % columns for i, value in enumerate(tensors[f"parameters/output{layer}"][2])
-                    if value) + 1 - 2 * CLASSES for layer in range(1, LAYERS + 1)]
+        return [
+            max(
+                i % columns
+                for i, value in enumerate(tensors[f"parameters/output{layer}"][2])
+                if value
+            )
+            + 1
+            - 2 * CLASSES
+            for layer in range(1, LAYERS + 1)
+        ]
 
     def decibels(self, run):
         with open(run + "/metrics.jsonl", encoding="utf-8") as file:
             records = [json.loads(line) for line in file]
-        return [10 * math.log10(record["train/loss"]) for record in records
-                if record["worker"] == -1 and "train/loss" in record]
+        return [
+            10 * math.log10(record["train/loss"])
+            for record in records
+            if record["worker"] == -1 and "train/loss" in record
+        ]
 
     def test_layers_stay_while_they_gain_enough(self):
         whole = self.decibels(self.train(0.005, 0))

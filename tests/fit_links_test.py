@@ -24,7 +24,6 @@ def fit(table, *flags):
 
 
 class KnownLinksTest(unittest.TestCase):
-
     def test_finds_what_a_library_adds_to_sums(self):
         table = "library,machines,mb,gbps,delay_ms,ms\n"
         for library, window in ("narrow", 2), ("wide", 1e9):
@@ -44,16 +43,25 @@ class KnownLinksTest(unittest.TestCase):
     def test_tells_computing_from_summing_and_advise_agrees(self):
         # A layer takes 30 ms. Two stages of one layer make 3 + 1 passes, and the first one then
         # sums its 200 MB at 1 ms per MB on the link and 0.5 ms in the library.
-        model = starling.write("activation_mb: 1e-6 layer { ms: 1 mb: 200 } "
-                               "layer { ms: 1 mb: 10 count: 5 }", "layers.textproto")
+        model = starling.write(
+            "activation_mb: 1e-6 layer { ms: 1 mb: 200 } layer { ms: 1 mb: 10 count: 5 }",
+            "layers.textproto",
+        )
         out = os.path.join(starling.scratch(), "clusters")
-        found = fit(PIPELINES + "2,2,1,3,8,0,420\n2,1,1,3,8,0,120\n2,4,1,7,8,0,690\n",
-                    "--model=" + model, "--payload_share=1", "--holdout=replicas:4", "--out=" + out)
+        found = fit(
+            PIPELINES + "2,2,1,3,8,0,420\n2,1,1,3,8,0,120\n2,4,1,7,8,0,690\n",
+            "--model=" + model,
+            "--payload_share=1",
+            "--holdout=replicas:4",
+            "--out=" + out,
+        )
         self.assertAlmostEqual(found["fitted"]["links"]["compute_factor"], 30, delta=0.01)
         self.assertAlmostEqual(found["fitted"]["links"]["sum_gbps"], 16, delta=0.01)
         self.assertAlmostEqual(found["holdout"][0]["predicted_ms"], 690, delta=0.1)
-        config = starling.write('workers: 4 pipeline { stages: 2 } algorithm { name: "allreduce" } '
-                                "train { micro_batches: 3 }")
+        config = starling.write(
+            'workers: 4 pipeline { stages: 2 } algorithm { name: "allreduce" } '
+            "train { micro_batches: 3 }"
+        )
         cluster = os.path.join(out, "links.textproto")
         advice = answer("advise", "--config=" + config, "--cluster=" + cluster)
         self.assertAlmostEqual(advice[0]["gpipe_ms"], 420, delta=0.1)
@@ -68,8 +76,9 @@ class KnownLinksTest(unittest.TestCase):
         self.assertAlmostEqual(found["fitted"]["links"]["update_ms_per_mb"], 0.5, delta=0.001)
         self.assertAlmostEqual(found["holdout"][0]["predicted_ms"], 1060, delta=0.1)
         # One batch size does not show it, and it is never negative.
-        self.assertNotIn("update_ms_per_mb",
-                         fit(table, *flags, "--fit_to=micro_batches:3")["fitted"]["links"])
+        self.assertNotIn(
+            "update_ms_per_mb", fit(table, *flags, "--fit_to=micro_batches:3")["fitted"]["links"]
+        )
         steeper = fit(PIPELINES + "2,1,1,3,8,0,100\n2,1,1,7,8,0,250\n", *flags)["fitted"]["links"]
         self.assertNotIn("update_ms_per_mb", steeper)
         self.assertAlmostEqual(steeper["compute_factor"], 27.44, delta=0.01)
@@ -80,30 +89,35 @@ class KnownLinksTest(unittest.TestCase):
         # A message of 30 MB takes 30 + 50 ms, and waits 90 ms after its first 10 MB. Each direction
         # pauses long enough to start again.
         model = starling.write("activation_mb: 30 layer { ms: 1 mb: 1 count: 2 }")
-        found = fit(PIPELINES + "2,1,1,1,8,0,2060\n2,1,1,1,8,50,2340\n", "--model=" + model,
-                    "--payload_share=1", "--tcp_initial_window_mb=10", "--fit_to=delay_ms:0")
+        found = fit(
+            PIPELINES + "2,1,1,1,8,0,2060\n2,1,1,1,8,50,2340\n",
+            "--model=" + model,
+            "--payload_share=1",
+            "--tcp_initial_window_mb=10",
+            "--fit_to=delay_ms:0",
+        )
         self.assertAlmostEqual(found["holdout"][0]["predicted_ms"], 2340, delta=0.1)
 
     def test_mistakes_are_named(self):
         sums = "machines,mb,gbps,delay_ms,ms\n"
         for table, flags, message in (
-                (sums + "1,5,1,1,9\n", [], ':2: machines is "1"; it must be a whole number from 2'),
-                (sums + "2,5,0,1,9\n", [], ':2: gbps is "0"'),
-                ("machines,mb,gbps,ms\n2,5,1,9\n", [], "there is no column delay_ms"),
-                (sums, [], "no measurements"),
-                (sums + "2,5,1,1,9\n", ["--fit_to=machines:4"], "--fit_to=machines:4: no row of"),
-                (sums + "2,5,1,1,9\n", ["--holdout=machines:2"], "no row is left to fit to"),
-                (sums + "2,5,1,1,9\n", ["--payload_share=2"], "at most 1"),
-                (sums + "2,5,1,1,9\n", ["--tcp_initial_window_mb=1"], "this has all-reduces"),
-                (PIPELINES + "2,1,1,3,8,0,120\n", ["--tcp_initial_window_mb=0"], "more than 0"),
-                (PIPELINES + "2,1,1,3,8,0,120\n", [], "pipelines need --model=FILE")):
+            (sums + "1,5,1,1,9\n", [], ':2: machines is "1"; it must be a whole number from 2'),
+            (sums + "2,5,0,1,9\n", [], ':2: gbps is "0"'),
+            ("machines,mb,gbps,ms\n2,5,1,9\n", [], "there is no column delay_ms"),
+            (sums, [], "no measurements"),
+            (sums + "2,5,1,1,9\n", ["--fit_to=machines:4"], "--fit_to=machines:4: no row of"),
+            (sums + "2,5,1,1,9\n", ["--holdout=machines:2"], "no row is left to fit to"),
+            (sums + "2,5,1,1,9\n", ["--payload_share=2"], "at most 1"),
+            (sums + "2,5,1,1,9\n", ["--tcp_initial_window_mb=1"], "this has all-reduces"),
+            (PIPELINES + "2,1,1,3,8,0,120\n", ["--tcp_initial_window_mb=0"], "more than 0"),
+            (PIPELINES + "2,1,1,3,8,0,120\n", [], "pipelines need --model=FILE"),
+        ):
             result = run("fit", "--measurements=" + starling.write(table, "times.csv"), *flags)
             self.assertEqual(result.code, 2, result.err)
             self.assertIn(message, result.err)
 
 
 class MeasuredComputeTest(unittest.TestCase):
-
     def test_takes_the_place_of_the_formula(self):
         # The time hardly falls from 8 to 16 workers, which the smaller sizes do not show.
         table = "cluster,gpus,workers_per_node,method,ms\n"
@@ -114,7 +128,6 @@ class MeasuredComputeTest(unittest.TestCase):
 
 
 class PublishedTest(unittest.TestCase):
-
     def errors(self, file, *flags):
         path = os.path.join(os.environ.get("STARLING_DATA", ""), "step_times", file)
         if not os.path.exists(path):

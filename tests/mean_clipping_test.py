@@ -61,12 +61,12 @@ TOLERANCE = 2e-6
 
 @unittest.skipUnless(importlib.util.find_spec("torch"), "python3-torch is not installed")
 class MeanClippingTest(unittest.TestCase):
-
     @classmethod
     def setUpClass(cls):
         cls.file = starling.write(SCRIPT, "net.py")
         cls.plain, cls.padded, cls.unclipped = json.loads(
-            subprocess.check_output([sys.executable, cls.file]))
+            subprocess.check_output([sys.executable, cls.file])
+        )
 
     def loss(self, padded, *flags):
         config = CONFIG % {"file": self.file, "data": f"data({padded})"}

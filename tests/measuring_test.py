@@ -78,8 +78,9 @@ class MeasuringTest(unittest.TestCase):
 
     def test_a_run_all_reduces_its_model_once_and_sketches_the_distance(self):
         run = self.train()
-        self.assertRegex(self.said,
-                         r"MB with measuring \(.*\), checkpoints \(0.15\d*\) and control")
+        self.assertRegex(
+            self.said, r"MB with measuring \(.*\), checkpoints \(0.15\d*\) and control"
+        )
         exact = self.train("train.exact_consensus=true", "checkpoint.all_reduce_average=true")
         self.assertEqual(*(starling.summary(r)["state_digest"] for r in (run, exact)))
         self.assertAlmostEqual(sent(run)[1], 5 * 1.5 * 8200, delta=2000)

@@ -23,15 +23,26 @@ checkpoint { keep: 0 }
 def train(parameters, *flags, address_space=None):
     """Returns the exit code, the output, the peak of resident bytes and the run directory."""
     directory = os.path.join(starling.scratch(), "run")
-    command = [starling.LIGHT_BINARY, "train", "--config=" + starling.write(CONFIG % parameters),
-               "--run_dir=" + directory, *flags]
+    command = [
+        starling.LIGHT_BINARY,
+        "train",
+        "--config=" + starling.write(CONFIG % parameters),
+        "--run_dir=" + directory,
+        *flags,
+    ]
 
     def limit():
         if address_space:
             resource.setrlimit(resource.RLIMIT_AS, (address_space, address_space))
 
-    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
-                          preexec_fn=limit, env=dict(os.environ, MALLOC_ARENA_MAX="2")) as process:
+    with subprocess.Popen(
+        command,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        text=True,
+        preexec_fn=limit,
+        env=dict(os.environ, MALLOC_ARENA_MAX="2"),
+    ) as process:
         output = process.stdout.read()
         _, status, usage = os.wait4(process.pid, 0)
         process.returncode = os.waitstatus_to_exitcode(status)
@@ -39,11 +50,12 @@ def train(parameters, *flags, address_space=None):
 
 
 class MemoryCheckTest(unittest.TestCase):
-
     def test_the_estimate_is_within_a_fifth_of_the_peak(self):
-        for settings in ([], ["algorithm.name=allreduce", "train.micro_batches=2",
-                              "train.local_batch_size=2"],
-                         ["algorithm.name=diloco", "mixing.every_steps=2"]):
+        for settings in (
+            [],
+            ["algorithm.name=allreduce", "train.micro_batches=2", "train.local_batch_size=2"],
+            ["algorithm.name=diloco", "mixing.every_steps=2"],
+        ):
             with self.subTest(settings):
                 code, output, peak, _ = train(3000000, *("--set=" + s for s in settings))
                 self.assertEqual(code, 0, output)
@@ -58,11 +70,18 @@ class MemoryCheckTest(unittest.TestCase):
         self.assertAlmostEqual(copies[1] - copies[0], 1, delta=0.11)
 
     def test_verify_refuses_what_no_machine_holds(self):
-        refused = starling.run("verify", "--config=" + starling.write(CONFIG % 16e9),
-                               "--set=workers=64", binary=starling.LIGHT_BINARY)
+        refused = starling.run(
+            "verify",
+            "--config=" + starling.write(CONFIG % 16e9),
+            "--set=workers=64",
+            binary=starling.LIGHT_BINARY,
+        )
         self.assertEqual(refused.code, 1)
-        self.assertRegex(refused.err, r"^starling: the run needs memory of about [\d.]+ TB for 64 "
-                         r"workers, .* has .*--skip_memory_check\n$")
+        self.assertRegex(
+            refused.err,
+            r"^starling: the run needs memory of about [\d.]+ TB for 64 "
+            r"workers, .* has .*--skip_memory_check\n$",
+        )
 
     def test_train_refuses_before_it_makes_a_directory(self):
         code, output, _, directory = train(1e9, address_space=2**31)

@@ -40,7 +40,6 @@ train { local_batch_size: 4 max_steps: 2 }
 
 
 class UsersPythonTest(unittest.TestCase):
-
     @classmethod
     def setUpClass(cls):
         config = CONFIG.replace("FILE", starling.write(FILE, "mine.py"))

@@ -45,13 +45,20 @@ class ClangTidy:
         """Returns every source once, and the headers that have templates or are in no source."""
         sources = sorted(name for name in self._texts if name.endswith(".cc"))
         text = "".join(self._texts[name] for name in sources)
-        found = [[name for name, own in self._texts.items() if name.endswith(".h")
-                  and (f'#include "{name}"' not in text or _TEMPLATE.search(own))]]
+        found = [
+            [
+                name
+                for name, own in self._texts.items()
+                if name.endswith(".h")
+                and (f'#include "{name}"' not in text or _TEMPLATE.search(own))
+            ]
+        ]
         kinds: dict[tuple[object, ...], list[str]] = {}
         for name in sources:
             # clang-tidy borrows the options of a neighbour for a file that the build lacks.
             if name not in self._arguments or any(
-                    pattern.search(self._texts[name]) for pattern in (_ALONE, _PROGRAM)):
+                pattern.search(self._texts[name]) for pattern in (_ALONE, _PROGRAM)
+            ):
                 found.append([name])
                 continue
             standard = [word for word in self._arguments[name] if word.startswith("-std=")]
@@ -62,33 +69,43 @@ class ClangTidy:
             kinds.setdefault(kind, []).append(name)
         for names in kinds.values():
             count = -(-len(names) // _BATCH)
-            found += [names[i * len(names) // count:(i + 1) * len(names) // count]
-                      for i in range(count)]
+            found += [
+                names[i * len(names) // count : (i + 1) * len(names) // count] for i in range(count)
+            ]
         return sorted(filter(None, found), key=len, reverse=True)  # All cores then end together.
 
     def findings(self, batch: list[str]) -> str:
         """Returns what clang-tidy says about the files of a batch, or nothing if they are clean."""
         with tempfile.TemporaryDirectory() as folder:
             command = [*self._command(batch), self._overlay(batch[:-1], Path(folder))]
-            done = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-                                  text=True, env=os.environ | _HUGE_PAGES)
+            done = subprocess.run(
+                command,
+                stdout=subprocess.PIPE,
+                stderr=subprocess.STDOUT,
+                text=True,
+                env=os.environ | _HUGE_PAGES,
+            )
         if done.returncode == 0:
             return ""
         if len(batch) == 1:
             return done.stdout + "lint: clang-tidy-22 failed\n"
-        accused = [name for name in batch
-                   if re.search(rf"(^|/){re.escape(name)}:\d+:\d+: error", done.stdout, re.M)]
+        accused = [
+            name
+            for name in batch
+            if re.search(rf"(^|/){re.escape(name)}:\d+:\d+: error", done.stdout, re.M)
+        ]
         # After an error of the compiler, what it has found in the rest is not complete.
         parts = [[name] for name in accused] + [[name for name in batch if name not in accused]]
         if not accused:
-            parts = [batch[:len(batch) // 2], batch[len(batch) // 2:]]
+            parts = [batch[: len(batch) // 2], batch[len(batch) // 2 :]]
         # Both halves may include the header that is at fault.
         return "".join(dict.fromkeys(self.findings(part) for part in parts if part))
 
     def _is_closed(self, name: str) -> bool:
         """Says whether a source defines nothing for other files."""
         return name.endswith("_test.cc") or bool(
-            _REGISTERS.search(self._texts[name]) and not Path(name).with_suffix(".h").exists())
+            _REGISTERS.search(self._texts[name]) and not Path(name).with_suffix(".h").exists()
+        )
 
     def _overlay(self, sources: list[str], folder: Path) -> str:
         """Returns the option by which clang-tidy sees closed sources in namespaces of their own."""
@@ -98,8 +115,9 @@ class ClangTidy:
             begin = _TESTING if name.endswith("_test.cc") else ""
             text = _NAMESPACE.sub(rf"{begin}\1::file{number} {{", self._texts[name])
             copy.write_text(text, encoding="utf-8")
-            roots.append({"type": "file", "name": os.path.abspath(name),
-                          "external-contents": str(copy)})
+            roots.append(
+                {"type": "file", "name": os.path.abspath(name), "external-contents": str(copy)}
+            )
         overlay = folder / "overlay.json"
         overlay.write_text(json.dumps({"version": 0, "use-external-names": False, "roots": roots}))
         return f"--vfsoverlay={overlay}"
@@ -119,16 +137,27 @@ class ClangTidy:
     def _command(self, batch: list[str]) -> list[str]:
         *others, last = batch
         if last.endswith(".h"):
-            options = self._options_of([name for name, text in self._texts.items()
-                                        if set(batch) & set(_OWN_INCLUDE.findall(text))])
+            options = self._options_of(
+                [
+                    name
+                    for name, text in self._texts.items()
+                    if set(batch) & set(_OWN_INCLUDE.findall(text))
+                ]
+            )
         else:
             options = [*self._options_of(others), ("-fdelayed-template-parsing",)]
             # Headers come first, where they see no source's own names.
-            headers = [header for name in batch if others
-                       for header in _OWN_INCLUDE.findall(self._texts[name])]
+            headers = [
+                header
+                for name in batch
+                if others
+                for header in _OWN_INCLUDE.findall(self._texts[name])
+            ]
             # Those of test support come last: their function Train would hide the message.
-            options += [("-include", header)
-                        for header in sorted(headers, key=lambda header: "testing" in header)]
+            options += [
+                ("-include", header)
+                for header in sorted(headers, key=lambda header: "testing" in header)
+            ]
         options += [("-include", name) for name in others]
         extra = ["--extra-arg=" + word for option in dict.fromkeys(options) for word in option]
         extra += ["--checks=-bugprone-suspicious-include"] if others else []

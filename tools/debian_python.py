@@ -17,5 +17,7 @@ def use_docs_packages() -> None:
     """
     if sys.executable != PYTHON and Path("/etc/debian_version").exists():
         os.execv(PYTHON, [PYTHON, *sys.argv])
-    subprocess.run([ROOT / "third_party/install-packages",
-                    ROOT / "third_party/debian-packages-docs.txt"], check=False)
+    subprocess.run(
+        [ROOT / "third_party/install-packages", ROOT / "third_party/debian-packages-docs.txt"],
+        check=False,
+    )

@@ -26,22 +26,34 @@ class LintTest(unittest.TestCase):
         self.root = Path(self.enterContext(tempfile.TemporaryDirectory()))
         for name in ".clang-tidy", ".shellcheckrc", "mypy.ini", "ruff.toml":
             shutil.copy(STARLING / name, self.root)
-        self.write({
-            "core/old.cc": USE_AFTER_MOVE,
-            "core/old.h": USE_AFTER_MOVE,
-            "old.py": UNUSED_IMPORT + UNTYPED,
-            "old.sh": UNQUOTED,
-            "compile_commands.json": json.dumps([{
-                "directory": str(self.root), "file": "core/old.cc",
-                "arguments": ["gcc", "-std=c++17", "-iquote", ".", "-c", "core/old.cc"]}]),
-        })
+        self.write(
+            {
+                "core/old.cc": USE_AFTER_MOVE,
+                "core/old.h": USE_AFTER_MOVE,
+                "old.py": UNUSED_IMPORT + UNTYPED,
+                "old.sh": UNQUOTED,
+                "compile_commands.json": json.dumps(
+                    [
+                        {
+                            "directory": str(self.root),
+                            "file": "core/old.cc",
+                            "arguments": ["gcc", "-std=c++17", "-iquote", ".", "-c", "core/old.cc"],
+                        }
+                    ]
+                ),
+            }
+        )
         self.git("init")
         self.base = self.commit()
 
     def git(self, *arguments):
         return subprocess.run(
             ["git", "-c", "user.name=test", "-c", "user.email=test@example.org", *arguments],
-            cwd=self.root, check=True, capture_output=True, text=True).stdout.strip()
+            cwd=self.root,
+            check=True,
+            capture_output=True,
+            text=True,
+        ).stdout.strip()
 
     def commit(self):
         self.git("add", "--all")
@@ -56,7 +68,11 @@ class LintTest(unittest.TestCase):
     def lint(self, *arguments):
         done = subprocess.run(
             [STARLING / "tools/lint", "--nobuild", "--base=" + self.base, *arguments],
-            cwd=self.root, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+            cwd=self.root,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+        )
         return done.returncode, done.stdout
 
     def expect_fault(self, files, finding):
@@ -66,40 +82,64 @@ class LintTest(unittest.TestCase):
         self.assertRegex(output, finding)
 
     def test_clean_files_pass_beside_old_faults(self):
-        self.write({
-            "core/new.cc": '#include "core/old.h"\nint Two() { return Size("a"); }\n',
-            "new.py": "import old\n\n\ndef four() -> int:\n    return old.twice(2)\n",
-            "new.sh": '#!/bin/bash\nrm -- "$1"\n',
-        })
+        self.write(
+            {
+                "core/new.cc": '#include "core/old.h"\nint Two() { return Size("a"); }\n',
+                "new.py": "import old\n\n\ndef four() -> int:\n    return old.twice(2)\n",
+                "new.sh": '#!/bin/bash\nrm -- "$1"\n',
+            }
+        )
         self.assertEqual(self.lint(), (0, "lint: 1 C++, 1 Python and 1 shell files: clean\n"))
 
     def test_clang_tidy_reads_tests(self):
         self.expect_fault({"core/new_test.cc": USE_AFTER_MOVE}, "new_test.cc:5.*use-after-move")
 
     def test_clang_tidy_reads_a_header_through_its_source(self):
-        self.expect_fault({"core/new.h": USE_AFTER_MOVE, "core/new.cc": '#include "core/new.h"\n'},
-                          "new.h:5.*use-after-move")
+        self.expect_fault(
+            {"core/new.h": USE_AFTER_MOVE, "core/new.cc": '#include "core/new.h"\n'},
+            "new.h:5.*use-after-move",
+        )
 
     def test_clang_tidy_reads_a_header_alone(self):
         self.expect_fault({"core/new.h": USE_AFTER_MOVE}, "new.h:5.*use-after-move")
 
     def compiled(self, files):
-        self.write({**files, "compile_commands.json": json.dumps([
-            {"directory": str(self.root), "file": name,
-             "arguments": ["gcc", "-std=c++17", "-iquote", ".", "-c", name]} for name in files])})
+        self.write(
+            {
+                **files,
+                "compile_commands.json": json.dumps(
+                    [
+                        {
+                            "directory": str(self.root),
+                            "file": name,
+                            "arguments": ["gcc", "-std=c++17", "-iquote", ".", "-c", name],
+                        }
+                        for name in files
+                    ]
+                ),
+            }
+        )
 
     def test_clang_tidy_reads_every_source_of_a_batch(self):
         for faulty in "ac":
-            self.compiled({f"core/{name}.cc": USE_AFTER_MOVE if name == faulty else
-                           f"int {name.upper()}() {{ return 1; }}\n" for name in "abc"})
+            self.compiled(
+                {
+                    f"core/{name}.cc": USE_AFTER_MOVE
+                    if name == faulty
+                    else f"int {name.upper()}() {{ return 1; }}\n"
+                    for name in "abc"
+                }
+            )
             self.expect_fault({}, faulty + ".cc:5.*use-after-move")
 
     def test_clang_tidy_reads_templates(self):
         template = USE_AFTER_MOVE.replace("inline", "template <class T>")
         self.compiled({"core/a.cc": '#include "core/a.h"\n', "core/b.cc": "int B();\n"})
         self.expect_fault({"core/a.h": template, "core/b.h": ""}, "a.h:5.*use-after-move")
-        self.expect_fault({"core/a.h": "", "core/a.cc": template + 'int a = Size<int>("a");\n'},
-                          "a.cc:5.*use-after-move")
+        self.expect_fault(
+            {"core/a.h": "", "core/a.cc": template + 'int a = Size<int>("a");\n'},
+            "a.cc:5.*use-after-move",
+        )
 
     def test_sources_that_clash_in_a_batch_are_judged_alone(self):
         clash = "enum { kOne };\n"

@@ -12,11 +12,16 @@ from tools.warm_start import warm_start
 
 _DEBIAN = Path("/usr/lib/x86_64-linux-gnu")
 # Debian's LibTorch is linked with these and uses no symbol of them. They bring 186 libraries along.
-_OPENCV = ("calib3d core dnn features2d flann highgui imgcodecs imgproc optflow video videoio "
-           "ximgproc")
+_OPENCV = (
+    "calib3d core dnn features2d flann highgui imgcodecs imgproc optflow video videoio ximgproc"
+)
 _UNUSED = [f"libopencv_{part}.so.406" for part in _OPENCV.split()] + [
-    "libavcodec.so.59", "libavformat.so.59", "libavutil.so.57", "libswresample.so.4",
-    "libswscale.so.6"]
+    "libavcodec.so.59",
+    "libavformat.so.59",
+    "libavutil.so.57",
+    "libswresample.so.4",
+    "libswscale.so.6",
+]
 
 
 def _leave_out_unused_libraries(folder: Path) -> None:
@@ -32,10 +37,15 @@ def _inherit_cpu_level(program: list[str], folder: Path) -> None:
     """Spares the program the second start with which it fixes its level (core/cpu_level.h)."""
     launcher = folder / "launcher.py"
     launcher.write_text(
-        f"#!{sys.executable}\nimport json, os\nprint(json.dumps(dict(os.environ)))\n")
+        f"#!{sys.executable}\nimport json, os\nprint(json.dumps(dict(os.environ)))\n"
+    )
     launcher.chmod(0o755)
-    printed = subprocess.run([*program, "train"], stdin=subprocess.DEVNULL, capture_output=True,
-                             env=os.environ | {"STARLING_LAUNCHER": str(launcher)}).stdout
+    printed = subprocess.run(
+        [*program, "train"],
+        stdin=subprocess.DEVNULL,
+        capture_output=True,
+        env=os.environ | {"STARLING_LAUNCHER": str(launcher)},
+    ).stdout
     if printed:  # Otherwise the level is inherited already.
         os.environ.update(json.loads(printed))
         del os.environ["STARLING_LAUNCHER"]

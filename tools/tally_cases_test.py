@@ -34,8 +34,9 @@ unittest.main()
 
 def output(*command):
     # Without Bazel's variables, which are meant for this test.
-    return subprocess.run(command, env={}, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-                          text=True).stdout
+    return subprocess.run(
+        command, env={}, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
+    ).stdout
 
 
 def gtest(pattern):
@@ -44,8 +45,10 @@ def gtest(pattern):
 
 class TallyCasesTest(unittest.TestCase):
     def test_gtest(self):
-        self.assertEqual(gtest("Planted.*"), Cases(1, 1, [
-            ("Planted.Skips", "in two lines"), ("Planted.DISABLED_Case", "disabled")]))
+        self.assertEqual(
+            gtest("Planted.*"),
+            Cases(1, 1, [("Planted.Skips", "in two lines"), ("Planted.DISABLED_Case", "disabled")]),
+        )
 
     def test_gtest_suite_that_is_disabled(self):
         self.assertEqual([why for _, why in gtest("DISABLED_Suite.*").skipped], ["disabled"])
@@ -59,17 +62,22 @@ class TallyCasesTest(unittest.TestCase):
     def test_unittest(self):
         cases = read(output(sys.executable, "-c", PYTHON, "-v"))
         self.assertEqual(cases.failed, 1)
-        self.assertCountEqual(cases.skipped, [
-            ("Planted.test_skips", "it's in two lines"),
-            ("Planted.test_skips_after_output", "loudly"),
-            ("Planted.test_skips_a_subtest (part=1)", "in part"),
-            ("SkippedClass", "as a whole"),
-            ("(unnamed)", "expected failure")])
+        self.assertCountEqual(
+            cases.skipped,
+            [
+                ("Planted.test_skips", "it's in two lines"),
+                ("Planted.test_skips_after_output", "loudly"),
+                ("Planted.test_skips_a_subtest (part=1)", "in part"),
+                ("SkippedClass", "as a whole"),
+                ("(unnamed)", "expected failure"),
+            ],
+        )
 
     def test_unittest_that_does_not_name_its_skips(self):
         self.assertEqual(
             read(output(sys.executable, "-c", PYTHON, "Planted.test_passes", "Planted.test_skips")),
-            Cases(1, 0, [("(unnamed)", UNSTATED)]))
+            Cases(1, 0, [("(unnamed)", UNSTATED)]),
+        )
 
     def test_script(self):
         self.assertIsNone(read("all is well\n"))

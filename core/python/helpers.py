@@ -50,7 +50,7 @@ def place(path: str) -> str | None:
         return None
     # A guest may be given classes of any file, or of a notebook's cell.
     other = os.path.basename(path) if is_guest and path != "<string>" else None
-    return next((path[len(f) + 1:] for f in folders if path.startswith(f + os.sep)), other)
+    return next((path[len(f) + 1 :] for f in folders if path.startswith(f + os.sep)), other)
 
 
 def line_of(trace: TracebackType | None) -> str:
@@ -59,7 +59,7 @@ def line_of(trace: TracebackType | None) -> str:
     while trace is not None:
         path = trace.tb_frame.f_code.co_filename
         if path.startswith("<expression> "):
-            where = path[len("<expression> "):] + ": "
+            where = path[len("<expression> ") :] + ": "
         elif place(path):
             where = f"{place(path)}:{trace.tb_lineno}: "
         trace = trace.tb_next
@@ -88,8 +88,11 @@ def describe(error: BaseException, trace: TracebackType | None) -> str:
 
 def users_modules() -> dict[str, ModuleType]:
     # Not getattr, with which lazy modules import what they stand for.
-    return {name: module for name, module in list(sys.modules.items())
-            if place(getattr(module, "__dict__", {}).get("__file__") or "")}
+    return {
+        name: module
+        for name, module in list(sys.modules.items())
+        if place(getattr(module, "__dict__", {}).get("__file__") or "")
+    }
 
 
 class Imports:
@@ -169,8 +172,9 @@ def evaluate(path: str, expression: str, seed: int) -> Any:
     module = import_as_guest(path, name) if is_guest else run_file(path, name, seed)
     found = getattr(module, "__file__", None) or "a built-in one"
     if os.path.realpath(found) != path:
-        raise ImportError(f"{path} needs another name, because Python has a module {name} already "
-                          f"({found})")
+        raise ImportError(
+            f"{path} needs another name, because Python has a module {name} already ({found})"
+        )
     return eval(compile(expression, "<expression> " + expression, "eval"), module.__dict__)
 
 
@@ -254,9 +258,14 @@ def in_fork(stream: int, body: Callable[[], None]) -> None:
 
 
 def generators_of_files() -> Any:
-    return generators.Own(*(value for _, module in sorted(imports.current.items())
-                            for name, value in vars(module).items()
-                            if not name.startswith("__") and is_users(value)))
+    return generators.Own(
+        *(
+            value
+            for _, module in sorted(imports.current.items())
+            for name, value in vars(module).items()
+            if not name.startswith("__") and is_users(value)
+        )
+    )
 
 
 def is_users(value: Any) -> bool:
@@ -275,6 +284,7 @@ def in_turn(fork_rng: Callable[..., Any]) -> Callable[..., Any]:
     def forked(*arguments: Any, **options: Any) -> Iterator[None]:
         with turn(), fork_rng(*arguments, **options):
             yield
+
     return forked
 
 

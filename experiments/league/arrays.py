@@ -22,8 +22,11 @@ def find() -> Path:
     """Returns the folder that the dataset fashion_mnist reads."""
     data = os.environ.get("STARLING_DATA")
     cache = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache")
-    places = [*([Path(data, "fashion_mnist"), Path(data, "fashion-mnist")] if data else []),
-              Path("/usr/share/datasets/fashion-mnist"), cache / "starling/datasets/fashion_mnist"]
+    places = [
+        *([Path(data, "fashion_mnist"), Path(data, "fashion-mnist")] if data else []),
+        Path("/usr/share/datasets/fashion-mnist"),
+        cache / "starling/datasets/fashion_mnist",
+    ]
     for place in places:
         if place.is_dir():
             return place
@@ -63,9 +66,11 @@ def write(folder: Path) -> None:
     source = find()
     folder.mkdir(parents=True, exist_ok=True)
     normalized = ((numpy.arange(256) / 255 - MEAN) / DEVIATION).astype(numpy.float32)
-    for split, prefix, part in (("test", "t10k", slice(None)),
-                                ("validation", "train", slice(-VALIDATION, None)),
-                                ("train", "train", slice(-VALIDATION))):
+    for split, prefix, part in (
+        ("test", "t10k", slice(None)),
+        ("validation", "train", slice(-VALIDATION, None)),
+        ("train", "train", slice(-VALIDATION)),
+    ):
         pixels = read(source, prefix + "-images*", 16).reshape(-1, 1, 28, 28)[part]
         labels = read(source, prefix + "-labels*", 8).astype(numpy.int64)[part]
         numpy.save(folder / f"{split}_x.npy", normalized[pixels])

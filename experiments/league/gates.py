@@ -11,24 +11,45 @@ OUTER_STEPS = 128
 STANDARD_ERRORS = 10
 TIME_TOLERANCE = 0.05
 # `make` is the call that builds a method in Python; alpha and beta are outer rate and momentum.
-KNOBS = ("outer_lr", "outer_momentum", "alpha", "beta", "gamma", "order", "memory", "beta1",
-         "momentum", "make")
+KNOBS = (
+    "outer_lr",
+    "outer_momentum",
+    "alpha",
+    "beta",
+    "gamma",
+    "order",
+    "memory",
+    "beta1",
+    "momentum",
+    "make",
+)
 FIXED = ("model.", "dataset.", "partition.", "schedule.", "train.", "faults.", "pipeline.")
 # The first four differ where several batches make one step, and the algorithm decides the others.
-FREE = ("train.local_batch_size", "train.max_steps", "train.micro_batches",
-        "schedule.config.warmup.steps", "train.evaluate_each_worker", "train.sync_seconds")
+FREE = (
+    "train.local_batch_size",
+    "train.max_steps",
+    "train.micro_batches",
+    "schedule.config.warmup.steps",
+    "train.evaluate_each_worker",
+    "train.sync_seconds",
+)
 
 
 def part(config: Config, name: str) -> Config:
     """Returns the optimizer or the topology of a config, without the learning rate."""
-    return {path: value for path, value in config.items()
-            if path.startswith(name + ".") and path != definition.RATE}
+    return {
+        path: value
+        for path, value in config.items()
+        if path.startswith(name + ".") and path != definition.RATE
+    }
 
 
 def is_plain(config: Config) -> bool:
-    return (config["algorithm.name"] in ("allreduce", "gossip", "sgp")
-            and "mixing.compressor.name" not in config
-            and float(config.get("algorithm.config.consensus_power", 0)) == 0)
+    return (
+        config["algorithm.name"] in ("allreduce", "gossip", "sgp")
+        and "mixing.compressor.name" not in config
+        and float(config.get("algorithm.config.consensus_power", 0)) == 0
+    )
 
 
 def _tuning(row: Row) -> Iterator[str]:
@@ -45,10 +66,13 @@ def _terms(config: Config, control: Config) -> Iterator[str]:
     for path in sorted({*config, *control}):
         if path.startswith(FIXED) and path not in FREE and config.get(path) != control.get(path):
             yield f"it changes {path}, which the division fixes"
-    for name, factor in (("examples", "train.max_steps"),
-                         ("examples of warm-up", "schedule.config.warmup.steps")):
-        own, theirs = (int(c.get(factor, 0)) * int(c["train.local_batch_size"])
-                       for c in (config, control))
+    for name, factor in (
+        ("examples", "train.max_steps"),
+        ("examples of warm-up", "schedule.config.warmup.steps"),
+    ):
+        own, theirs = (
+            int(c.get(factor, 0)) * int(c["train.local_batch_size"]) for c in (config, control)
+        )
         if own != theirs:
             yield f"a worker takes {own} {name}, and one of all-reduce {theirs}"
     decay = float(control.get("optimizer.config.weight_decay", 0))
@@ -61,7 +85,8 @@ def _twins(config: Config, control: Config, twins: list[Config]) -> Iterator[str
     if not any(part(other, "optimizer") == part(config, "optimizer") for other in plain):
         yield "it needs a plain twin with its optimizer"
     if part(config, "topology") and not any(
-            part(other, "topology") == part(config, "topology") for other in plain):
+        part(other, "topology") == part(config, "topology") for other in plain
+    ):
         yield "it needs a plain twin with its topology"
 
 
@@ -69,13 +94,20 @@ def _phases(row: Row, config: Config) -> Iterator[str]:
     steps = int(config["train.max_steps"])
     start = int(config.get("algorithm.config.start_step", 0))
     interval = int(config["mixing.every_steps"]) * int(config.get("algorithm.config.fragments", 1))
-    if max(start, int(config.get("algorithm.config.from_step", 0)),
-           int(config.get("schedule.config.warmup.steps", 0))) >= steps:
+    if (
+        max(
+            start,
+            int(config.get("algorithm.config.from_step", 0)),
+            int(config.get("schedule.config.warmup.steps", 0)),
+        )
+        >= steps
+    ):
         yield "one of its phases never begins"
     elif config["algorithm.name"] == "powersgd" and start > steps / 50:
         yield f"its first {start} steps are uncompressed, which is more than 2 %"
-    elif row.name != "no_exchange" and (start + (steps - start) // interval < OUTER_STEPS
-                                        or (steps - start) % interval):
+    elif row.name != "no_exchange" and (
+        start + (steps - start) // interval < OUTER_STEPS or (steps - start) % interval
+    ):
         yield f"{steps} steps with H {interval} do not end with outer step {OUTER_STEPS} or later"
     if "fragments are uneven" in config["notes"]:
         yield "its fragments are empty or uneven"
@@ -90,11 +122,17 @@ def of_entry(division: Division, row: Row, resolve: Callable[..., dict[str, Conf
     configs = resolve(row, *map(division.row, ("allreduce", *row.twins)))
     config, control = configs[row.name], configs["allreduce"]
     twins = [configs[name] for name in row.twins]
-    problems = [*_tuning(row), *_terms(config, control), *_twins(config, control, twins),
-                *_phases(row, config)]
+    problems = [
+        *_tuning(row),
+        *_terms(config, control),
+        *_twins(config, control, twins),
+        *_phases(row, config),
+    ]
     if not definition.checked(row):
-        problems.append(f'{row.path.name} has no line "# Checked: ..." that says against whose '
-                        "code it was checked, or that it was not")
+        problems.append(
+            f'{row.path.name} has no line "# Checked: ..." that says against whose '
+            "code it was checked, or that it was not"
+        )
     if config["algorithm.name"] == "ad_psgd" and not row.rival:
         problems.append("it is asynchronous, and needs a network and a rival")
     return [f"{division.name}, {row.name}: {problem}" for problem in problems]
@@ -105,12 +143,15 @@ def _controls(division: Division, results: dict[str, Any]) -> Iterator[str]:
     if apart is None:
         yield "a control has diverged"
     elif division.task.badness(apart[0]) <= STANDARD_ERRORS * apart[1]:
-        yield (f"no_exchange differs from allreduce by {apart[0]:.4f}, with a standard error of "
-               f"{apart[1]:.4f}; it must be worse by {STANDARD_ERRORS} of them")
+        yield (
+            f"no_exchange differs from allreduce by {apart[0]:.4f}, with a standard error of "
+            f"{apart[1]:.4f}; it must be worse by {STANDARD_ERRORS} of them"
+        )
 
 
-def _row(division: Division, name: str, result: dict[str, Any],
-         control: dict[str, Any]) -> Iterator[str]:
+def _row(
+    division: Division, name: str, result: dict[str, Any], control: dict[str, Any]
+) -> Iterator[str]:
     task = division.task
     for length, target in scores.targets(task, control).items():
         steps = scores.to_target(task, result, target, "steps")

@@ -19,17 +19,34 @@ def result(name, loss, noise=NOISE, curve=(3, 2.5, 2.2, 2), division=TEXT):
     row = division.row(name)
     setting = {knob.path: "0.5" for knob in definition.space(division.task, row)}
     return {
-        "definition": definition.identity(division, row), "software": {"libtorch": "1.13"},
-        "trials": [{"source": "own", "setting": setting, "validation": None, "chosen": False},
-                   {"source": "drawn", "setting": setting, "validation": loss, "chosen": True,
-                    "edge": [definition.RATE]}],
-        "seeds": [{"digest": "00ff", "result": None if off is None else loss + off,
-                   "worst_worker": loss + 1, "bytes": 1e6 * loss, "all_bytes": 2e6 * loss,
-                   "curve": {"steps": STEPS, "values": list(curve), "bytes": [1e6, 2e6, 3e6, 4e6]}}
-                  for off in noise[:division.task.seeds]],
+        "definition": definition.identity(division, row),
+        "software": {"libtorch": "1.13"},
+        "trials": [
+            {"source": "own", "setting": setting, "validation": None, "chosen": False},
+            {
+                "source": "drawn",
+                "setting": setting,
+                "validation": loss,
+                "chosen": True,
+                "edge": [definition.RATE],
+            },
+        ],
+        "seeds": [
+            {
+                "digest": "00ff",
+                "result": None if off is None else loss + off,
+                "worst_worker": loss + 1,
+                "bytes": 1e6 * loss,
+                "all_bytes": 2e6 * loss,
+                "curve": {"steps": STEPS, "values": list(curve), "bytes": [1e6, 2e6, 3e6, 4e6]},
+            }
+            for off in noise[: division.task.seeds]
+        ],
         "targets": {"quarter": [2.4, 2.5, 2.6, 2.3, None], "half": [2.1] * 5},
-        "seconds": {name: [step * (1 + i) for step in STEPS]
-                    for i, name in enumerate(definition.NETWORKS)}}
+        "seconds": {
+            name: [step * (1 + i) for step in STEPS] for i, name in enumerate(definition.NETWORKS)
+        },
+    }
 
 
 def controls():
@@ -37,7 +54,6 @@ def controls():
 
 
 class Case(unittest.TestCase):
-
     def setUp(self):
         self.folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
         self.store = store.Store(self.folder)
@@ -64,14 +80,22 @@ class TreeTest(unittest.TestCase):
 
     def test_generated_files_are_current(self):
         advice = "run: ./bazelw run //experiments:league -- --pages"
-        self.assertEqual((definition.ROOT / "docs/leaderboard.md").read_text(encoding="utf-8"),
-                         page.markdown(divisions.DIVISIONS, self.results), advice)
-        self.assertEqual({path.name: path.read_text(encoding="utf-8")
-                          for path in (definition.HERE / "gpu").iterdir()}, gpu.files(), advice)
+        self.assertEqual(
+            (definition.ROOT / "docs/leaderboard.md").read_text(encoding="utf-8"),
+            page.markdown(divisions.DIVISIONS, self.results),
+            advice,
+        )
+        self.assertEqual(
+            {
+                path.name: path.read_text(encoding="utf-8")
+                for path in (definition.HERE / "gpu").iterdir()
+            },
+            gpu.files(),
+            advice,
+        )
 
 
 class ScoresTest(unittest.TestCase):
-
     def test_differences_are_paired(self):
         centre, half = scores.interval(result("diloco", 2.5, [0] * 5), result("allreduce", 2))
         self.assertAlmostEqual(centre, 0.5)
@@ -93,7 +117,6 @@ class ScoresTest(unittest.TestCase):
 
 
 class GatesTest(Case):
-
     def test_no_page_is_written_for_a_table_that_fails(self):
         late = result("diloco", 2) | {"terms": {"seconds": 100}}
         for seed in late["seeds"]:
@@ -109,21 +132,31 @@ class GatesTest(Case):
             with self.subTest(said), self.assertRaisesRegex(SystemExit, said):
                 page.write([TEXT], self.store, self.folder)
         self.assertFalse((self.folder / "leaderboard.md").exists())
-        self.assertEqual(gates.of_table(
-            TEXT, controls() | {"no_exchange": result("no_exchange", 2.08, [0] * 5)}), [])
+        self.assertEqual(
+            gates.of_table(
+                TEXT, controls() | {"no_exchange": result("no_exchange", 2.08, [0] * 5)}
+            ),
+            [],
+        )
 
 
 class PageTest(Case):
-
     @unittest.skipUnless(figure.AVAILABLE, "python3-matplotlib is not installed")
     def test_ranks_what_is_trained_and_names_the_rest(self):
-        self.keep(controls() | {"diloco": result("diloco", 2.5, [0] * 5, curve=(3, 3, 2.4, 2.4)),
-                                "muloco": result("muloco", 1, (None, *NOISE[1:])),
-                                "alone": result("alone", 1) | {"definition": {}}})
+        self.keep(
+            controls()
+            | {
+                "diloco": result("diloco", 2.5, [0] * 5, curve=(3, 3, 2.4, 2.4)),
+                "muloco": result("muloco", 1, (None, *NOISE[1:])),
+                "alone": result("alone", 1) | {"definition": {}},
+            }
+        )
         page.write([TEXT], self.store, self.folder)
         text = (self.folder / "leaderboard.md").read_text(encoding="utf-8")
-        self.assertEqual(re.findall(r"^\| \[`(\w+)`\]\S*json", text, re.MULTILINE),
-                         ["allreduce", "diloco", "no_exchange", "muloco"])
+        self.assertEqual(
+            re.findall(r"^\| \[`(\w+)`\]\S*json", text, re.MULTILINE),
+            ["allreduce", "diloco", "no_exchange", "muloco"],
+        )
         self.assertIn("**4 of 14 rows are trained**", text)
         self.assertRegex(text, r"not ranked:\*\* `local_sgd`, `sparseloco`, .*`alone`\.")
         self.assertIn("| H 16 | 2.500 | +0.500 ± 0.020 |  | 3.500 | 2.5 | 5 |", text)
@@ -146,24 +179,38 @@ class PageTest(Case):
 
 
 class FinetuneTest(Case):
-
     def test_takes_the_three_best_methods_and_compares_the_orders(self):
         small = {row.name: result(row.name, 2.9) for row in TEXT.rows} | controls()
-        for name, loss in (("allreduce.muon", 1), ("alone", 1), ("gossip.pairs", 1),
-                           ("muloco", 2.1), ("noloco", 2.2), ("diloco", 2.3)):
+        for name, loss in (
+            ("allreduce.muon", 1),
+            ("alone", 1),
+            ("gossip.pairs", 1),
+            ("muloco", 2.1),
+            ("noloco", 2.2),
+            ("diloco", 2.3),
+        ):
             small[name] = result(name, loss)
         self.assertIsNone(finetune.division(TEXT, {**controls(), "muloco": small["muloco"]}))
         tuned = finetune.division(TEXT, small)
-        self.assertEqual([row.name for row in tuned.rows],
-                         ["allreduce", "no_exchange", "muloco", "noloco", "diloco"])
+        self.assertEqual(
+            [row.name for row in tuned.rows],
+            ["allreduce", "no_exchange", "muloco", "noloco", "diloco"],
+        )
         self.assertIn("algorithm.config.outer_momentum=0.5", tuned.row("diloco").set)
         self.keep(small)
         self.assertIn("**Not run yet:** `allreduce`, ", page.markdown([TEXT], self.store))
-        for losses, said in (((1, 5, 2, 3, 4), "order holds."),
-                             ((1, 5, 2, 4, 3), "does not hold: `diloco` beats `noloco`."),
-                             ((1, 5, 2, 3, 3), "do not separate `noloco` and `diloco`.")):
-            self.keep({row.name: result(row.name, loss, division=tuned)
-                       for row, loss in zip(tuned.rows, losses, strict=True)}, tuned)
+        for losses, said in (
+            ((1, 5, 2, 3, 4), "order holds."),
+            ((1, 5, 2, 4, 3), "does not hold: `diloco` beats `noloco`."),
+            ((1, 5, 2, 3, 3), "do not separate `noloco` and `diloco`."),
+        ):
+            self.keep(
+                {
+                    row.name: result(row.name, loss, division=tuned)
+                    for row, loss in zip(tuned.rows, losses, strict=True)
+                },
+                tuned,
+            )
             self.assertIn(said, page.markdown([TEXT], self.store))
         self.assertIn("digests are those of torch 1.13.", page.markdown([TEXT], self.store))
 

@@ -39,8 +39,14 @@ class Program:
     def run(self, *words: str, progress: bool = False) -> subprocess.CompletedProcess[str]:
         # Configs name their files relative to the source tree.
         environment = dict(os.environ, BUILD_WORKING_DIRECTORY=str(ROOT))
-        return subprocess.run([str(self.binary), *words], cwd=ROOT, env=environment, text=True,
-                              stdout=subprocess.PIPE, stderr=None if progress else subprocess.PIPE)
+        return subprocess.run(
+            [str(self.binary), *words],
+            cwd=ROOT,
+            env=environment,
+            text=True,
+            stdout=subprocess.PIPE,
+            stderr=None if progress else subprocess.PIPE,
+        )
 
     def resolve(self, base: str, arms: Mapping[str, Sequence[str]]) -> dict[str, dict[str, str]]:
         """Returns all fields of each arm with their defaults, and Starling's "notes" on it."""
@@ -50,9 +56,11 @@ class Program:
             done = self.run("train", "--dry_run", "--config=" + file.name)
         if done.returncode != 0:
             raise Refused(done.stderr.strip())
-        texts = re.split(r"^# arm .*$", done.stdout, flags=re.MULTILINE)[-len(arms):]
-        return {name: flatten(text) | {"notes": " ".join(re.findall(r"# note: (.*)", text))}
-                for name, text in zip(arms, texts, strict=True)}
+        texts = re.split(r"^# arm .*$", done.stdout, flags=re.MULTILINE)[-len(arms) :]
+        return {
+            name: flatten(text) | {"notes": " ".join(re.findall(r"# note: (.*)", text))}
+            for name, text in zip(arms, texts, strict=True)
+        }
 
     def sweep(self, text: str, directory: Path) -> None:
         """Runs a sweep, or what is left of it. Ends the program if that is stopped or fails."""
@@ -61,11 +69,20 @@ class Program:
         config.write_text(text, encoding="utf-8")
         # Every commit makes another build, also that of a finished row, so builds are accepted.
         # All processors with AVX2 can compute these bits, and newer ones would choose others.
-        done = self.run("sweep", f"--config={config}", f"--sweep_dir={directory}", "--resume",
-                        "--retry_failed", "--accept_build", "--cpu=avx2", *self.sweep_flags,
-                        progress=True)
+        done = self.run(
+            "sweep",
+            f"--config={config}",
+            f"--sweep_dir={directory}",
+            "--resume",
+            "--retry_failed",
+            "--accept_build",
+            "--cpu=avx2",
+            *self.sweep_flags,
+            progress=True,
+        )
         if done.returncode in STOPPED:
             raise KeyboardInterrupt
         if done.returncode != 0:
-            raise SystemExit(f"{done.stdout}The sweep in {directory} is not complete; the reason "
-                             "stands above.")
+            raise SystemExit(
+                f"{done.stdout}The sweep in {directory} is not complete; the reason stands above."
+            )

@@ -23,8 +23,10 @@ def mean(numbers: Sequence[float | None]) -> float | None:
 
 def difference(result: Result, other: Result) -> tuple[float, float] | None:
     """Returns the mean of the differences by seed, and its standard error."""
-    pairs = [None if a is None or b is None else a - b
-             for a, b in zip(values(result), values(other), strict=True)]
+    pairs = [
+        None if a is None or b is None else a - b
+        for a, b in zip(values(result), values(other), strict=True)
+    ]
     centre = mean(pairs)
     if centre is None:
         return None
@@ -39,6 +41,7 @@ def interval(result: Result, other: Result) -> tuple[float, float] | None:
 
 def ranking(task: Task, results: dict[str, Result]) -> list[str]:
     """Returns the best row first. Rows with diverged seeds follow all others."""
+
     def key(name: str) -> tuple[int, float]:
         finite = [value for value in values(results[name]) if value is not None]
         return -len(finite), task.badness(mean(finite)) if finite else 0
@@ -48,8 +51,10 @@ def ranking(task: Task, results: dict[str, Result]) -> list[str]:
 
 def targets(task: Task, control: Result) -> dict[str, float | None]:
     """Returns the medians of all-reduce's shorter runs."""
-    return {name: sorted(reached, key=task.badness)[len(reached) // 2]
-            for name, reached in control["targets"].items()}
+    return {
+        name: sorted(reached, key=task.badness)[len(reached) // 2]
+        for name, reached in control["targets"].items()
+    }
 
 
 def to_target(task: Task, result: Result, target: float | None, cost: str) -> float:
@@ -57,10 +62,16 @@ def to_target(task: Task, result: Result, target: float | None, cost: str) -> fl
 
     A seed that misses the target counts as infinite.
     """
+
     def of(curve: dict[str, Any]) -> float:
         costs = curve.get(cost) or curve.get("seconds") or result.get("seconds", {}).get(cost)
-        return next((costs[i] for i, value in enumerate(curve["values"])
-                     if value is not None and task.badness(value) <= task.badness(target)),
-                    math.inf)
+        return next(
+            (
+                costs[i]
+                for i, value in enumerate(curve["values"])
+                if value is not None and task.badness(value) <= task.badness(target)
+            ),
+            math.inf,
+        )
 
     return statistics.median(of(seed["curve"]) for seed in result["seeds"])

@@ -35,8 +35,10 @@ class Store:
             result = json.loads(path.read_text(encoding="utf-8"))
             then = result["definition"]
         except (ValueError, KeyError, TypeError) as error:
-            raise SystemExit(f"{path} is no result of a row ({error!r}). Restore it, or delete it "
-                             "to train the row again.") from None
+            raise SystemExit(
+                f"{path} is no result of a row ({error!r}). Restore it, or delete it "
+                "to train the row again."
+            ) from None
         return result if then == definition.identity(division, row) else None
 
     def trained(self, division: Division) -> dict[str, dict[str, Any]]:
@@ -44,7 +46,9 @@ class Store:
 
     def write(self, division: Division, row: Row, result: dict[str, Any]) -> None:
         # A list of numbers stands on one line.
-        text = re.sub(r"\[\s+((?:(?:[-+.\de]+|null),?\s+)+)\]",
-                      lambda found: f"[{' '.join(found[1].split())}]",
-                      json.dumps(result, indent=1, allow_nan=False))
+        text = re.sub(
+            r"\[\s+((?:(?:[-+.\de]+|null),?\s+)+)\]",
+            lambda found: f"[{' '.join(found[1].split())}]",
+            json.dumps(result, indent=1, allow_nan=False),
+        )
         replace(self.path(division, row), text + "\n")

@@ -27,15 +27,29 @@ def _words(path: Path) -> list[str]:
 def task_id(root: Path, paper: Paper) -> str:
     """Returns a hash of the paper's sweep, and of the files in the tree that this names."""
     words = _words(root / "experiments" / paper.sweep)
-    files = re.findall(r'experiments/[\w/]+\.txt', " ".join(words))
+    files = re.findall(r"experiments/[\w/]+\.txt", " ".join(words))
     return _hash([words, *(_words(root / file) for file in files)])
 
 
 def criteria_id(paper: Paper) -> str:
     """Returns a hash of all that decides a verdict, given the numbers."""
-    return _hash([paper.metric, paper.ratio, *(
-        (claim.low, claim.high, claim.tested.arms, claim.tested.references,
-         claim.control.arms, claim.control.references) for claim in paper.claims)])
+    return _hash(
+        [
+            paper.metric,
+            paper.ratio,
+            *(
+                (
+                    claim.low,
+                    claim.high,
+                    claim.tested.arms,
+                    claim.tested.references,
+                    claim.control.arms,
+                    claim.control.references,
+                )
+                for claim in paper.claims
+            ),
+        ]
+    )
 
 
 def _table(path: Path) -> list[dict[str, str]]:
@@ -67,9 +81,15 @@ def read_sweep(root: Path, paper: Paper, directory: Path, overrides: Sequence[st
                 arm["gamma"] = float(trial["mixing.gamma"])
             arm["at_edge"] = bool(trial["edge"])
     last = max(manifests, key=lambda manifest: manifest["end_time"])
-    return {"task": task_id(root, paper), "criteria": criteria_id(paper),
-            "overrides": list(overrides), "date": last["end_time"][:10],
-            "machine": last["host"]["cpu_model"], "seeds": sorted(seeds), "arms": arms}
+    return {
+        "task": task_id(root, paper),
+        "criteria": criteria_id(paper),
+        "overrides": list(overrides),
+        "date": last["end_time"][:10],
+        "machine": last["host"]["cpu_model"],
+        "seeds": sorted(seeds),
+        "arms": arms,
+    }
 
 
 def store(root: Path, paper: Paper, result: Result) -> None:

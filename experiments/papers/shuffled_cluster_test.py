@@ -11,7 +11,6 @@ site_link { a: "east" b: "west" gbps: 1 latency_us: 70 }
 
 
 class ShuffledClusterTest(unittest.TestCase):
-
     def test_machines_keep_their_links_and_lose_their_order(self):
         text = shuffled(CLUSTER)
         self.assertIn("\nnic_gbps: 2\n", text)

@@ -12,7 +12,6 @@ def judge(method, control=(2, 4, 8), reference=(1, 2, 4), claim=CLAIM):
 
 
 class VerdictTest(unittest.TestCase):
-
     def test_quantiles_are_those_of_the_tables(self):
         for freedom, quantile in {1: 12.706, 2: 4.303, 3: 3.182, 4: 2.776, 9: 2.262}.items():
             self.assertAlmostEqual(t_quantile(freedom), quantile, places=3)
@@ -55,8 +54,9 @@ class VerdictTest(unittest.TestCase):
     def test_a_diverged_run_is_never_left_out(self):
         self.assertEqual(judge([1, None, 4]), "no")
         self.assertEqual(judge([1, 2, 4], control=[1, None, 4]), "yes")
-        self.assertEqual(judge([1, 2, 4], reference=[1, None, 4]),
-                         "no verdict: a reference diverged")
+        self.assertEqual(
+            judge([1, 2, 4], reference=[1, None, 4]), "no verdict: a reference diverged"
+        )
 
     def test_a_missing_arm_is_named(self):
         with self.assertRaisesRegex(NoNumber, "^the sweep has no arm control$"):

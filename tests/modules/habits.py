@@ -31,8 +31,9 @@ def points(count, seed):
 
 def sentences(count, seed):
     lengths = torch.randint(2, 8, (count,), generator=seeded(seed)).tolist()
-    return [torch.randint(1, WORDS, (n,), generator=seeded(seed + 7 * i))
-            for i, n in enumerate(lengths)]
+    return [
+        torch.randint(1, WORDS, (n,), generator=seeded(seed + 7 * i)) for i, n in enumerate(lengths)
+    ]
 
 
 def padded(count, seed, ignored=-100):
@@ -53,6 +54,7 @@ def cross_entropy(net, *fields):
 
 
 # Losses with denominators of their own.
+
 
 def shifted(net, tokens, labels, **options):
     return F.cross_entropy(net(tokens)[:, :-1].transpose(1, 2), labels[:, 1:], **options)
@@ -103,10 +105,18 @@ def last_ignored(count, seed):
 
 # Batches with a structure.
 
+
 def rows(count, seed):
-    return [{"label": int(row[0]) % 3, "text": "w" * len(row), "segment": [0] * 7,
-             "ids": F.pad(row, (0, 7 - len(row))), "mask": torch.arange(7) < len(row)}
-            for row in sentences(count, seed)]
+    return [
+        {
+            "label": int(row[0]) % 3,
+            "text": "w" * len(row),
+            "segment": [0] * 7,
+            "ids": F.pad(row, (0, 7 - len(row))),
+            "mask": torch.arange(7) < len(row),
+        }
+        for row in sentences(count, seed)
+    ]
 
 
 class Pooling(nn.Module):
@@ -178,6 +188,7 @@ class Packed(Pooling):
 
 # State that is more than parameters and buffers.
 
+
 class Counting(nn.Module):
     """Would show a pass that Starling has made for itself."""
 
@@ -226,8 +237,9 @@ class Centering(nn.Linear):
             self.ones = torch.ones(len(x))
         if self.training:
             self.mean = x.mean(0) if self.mean is None else 0.5 * (self.mean + x.mean(0))
-        return super().forward((x - (0 if self.mean is None else self.mean))
-                               * self.ones[:len(x), None])
+        return super().forward(
+            (x - (0 if self.mean is None else self.mean)) * self.ones[: len(x), None]
+        )
 
 
 class Carrying(nn.Linear):
@@ -399,6 +411,7 @@ class Unrepeatable(nn.Linear):
 
 # Data sets.
 
+
 class Jittered(Dataset):
     def __init__(self):
         self.data, self.rng, self.torch_rng = points(32, 1), random.Random(0), seeded(0)
@@ -443,7 +456,7 @@ def part(which):
 
 def windows():
     text = torch.randint(WORDS, (207,), generator=seeded(1))
-    return [(text[i:i + 7], text[i + 1:i + 8]) for i in range(200)]
+    return [(text[i : i + 7], text[i + 1 : i + 8]) for i in range(200)]
 
 
 def loader(count, seed):
@@ -452,13 +465,18 @@ def loader(count, seed):
 
 # Random combinations of these habits.
 
+
 def choices(seed):
     pick = random.Random(seed).choice
-    return {"form": pick(["tuples", "dicts", "collated", "stream"]),
-            "loss": pick(["mean", "weighted", "sum", "masked", "other_index"]),
-            "mask": pick([torch.bool, torch.uint8, torch.float32]),
-            **{name: pick([False, True])
-               for name in ("frozen", "eval", "wrapped", "rotary", "max_norm", "shared", "tied")}}
+    return {
+        "form": pick(["tuples", "dicts", "collated", "stream"]),
+        "loss": pick(["mean", "weighted", "sum", "masked", "other_index"]),
+        "mask": pick([torch.bool, torch.uint8, torch.float32]),
+        **{
+            name: pick([False, True])
+            for name in ("frozen", "eval", "wrapped", "rotary", "max_norm", "shared", "tied")
+        },
+    }
 
 
 class Composed(nn.Module):
@@ -521,7 +539,11 @@ def composed_loss(net, ids, mask, labels):
     logits, kind = net(ids, mask), net.has["loss"]
     if kind == "masked":
         return (logits.square().mean(2) * mask).sum() / mask.sum()
-    options = {"mean": {}, "weighted": {"weight": torch.arange(1.0, WORDS + 1) / 7},
-               "sum": {"reduction": "sum"}, "other_index": {"ignore_index": -1}}[kind]
+    options = {
+        "mean": {},
+        "weighted": {"weight": torch.arange(1.0, WORDS + 1) / 7},
+        "sum": {"reduction": "sum"},
+        "other_index": {"ignore_index": -1},
+    }[kind]
     loss = F.cross_entropy(logits[:, :-1].transpose(1, 2), labels[:, 1:], **options)
     return loss / 50 if kind == "sum" else loss

@@ -14,8 +14,9 @@ def of_tokens(loss, data="padded(%d, %d)", **options):
 
 LOSSES = {
     "shifted": of_tokens("shifted"),
-    "unreduced": of_tokens("lambda *a: shifted(*a, reduction='none')",
-                           plain="shifted(net, *batch)"),
+    "unreduced": of_tokens(
+        "lambda *a: shifted(*a, reduction='none')", plain="shifted(net, *batch)"
+    ),
     "other_index": of_tokens("lambda *a: shifted(*a, ignore_index=-1)", "padded(%d, %d, -1)"),
     "masked_mean": of_tokens("masked_mean"),
     "normalized": of_tokens("normalized"),
@@ -24,12 +25,12 @@ LOSSES = {
     "selected": of_tokens("selected"),
     "by_sentence": of_tokens("by_sentence"),
     "regularized": of_tokens("regularized"),
-    "no_targets": of_tokens("masked_mean",
-                            "mostly_padding(%d, %d)"),
+    "no_targets": of_tokens("masked_mean", "mostly_padding(%d, %d)"),
     "last_ignored": Habit(data="last_ignored(%d, %d)"),
     "class_weights": Habit(
         loss="nn.CrossEntropyLoss(torch.tensor([0.1, 1, 7]))",
-        plain="F.cross_entropy(net(batch[0]), batch[1], torch.tensor([0.1, 1, 7]))"),
+        plain="F.cross_entropy(net(batch[0]), batch[1], torch.tensor([0.1, 1, 7]))",
+    ),
     "sum": Habit(loss="lambda net, x, y: (net(x) - x[:, :3]).square().sum() / 20"),
     "sum_by_examples": Habit(loss="lambda net, x, y: net(x).square().sum() / len(x)"),
     "sum_of_means": Habit(loss="lambda net, x, y: net(x).square().mean(0).sum()"),
@@ -39,20 +40,28 @@ BATCHES = {
     "keys": Habit("Pooling()", "rows(%d, %d)", plain=BY_NAME),
     "packed": Habit("Packed()", "rows(%d, %d)", plain=BY_NAME),
     "text": Habit("Reading()", "rows(%d, %d)", plain="F.cross_entropy(net(batch), batch['label'])"),
-    "whole_batch": Habit("Pooling()", "rows(%d, %d)", "lambda net, batch: " + BY_NAME,
-                         plain=BY_NAME),
-    "collated": Habit("Causal()", "sentences(%d, %d)", collate="pad_batch",
-                      plain="net(**batch)['loss']"),
+    "whole_batch": Habit(
+        "Pooling()", "rows(%d, %d)", "lambda net, batch: " + BY_NAME, plain=BY_NAME
+    ),
+    "collated": Habit(
+        "Causal()", "sentences(%d, %d)", collate="pad_batch", plain="net(**batch)['loss']"
+    ),
     "loader": Habit("Causal()", "loader(%d, %d)", plain="net(**batch)['loss']"),
-    "bytes": Habit("Wrapping(5, 3)", "pixels(%d, %d)",
-                   plain="F.cross_entropy(net(batch[0]), batch[1].long())"),
-    "doubles": Habit(data="[(x.double().numpy(), y) for x, y in points(%d, %d)]",
-                     plain="cross_entropy(net, batch[0].float(), batch[1])"),
+    "bytes": Habit(
+        "Wrapping(5, 3)", "pixels(%d, %d)", plain="F.cross_entropy(net(batch[0]), batch[1].long())"
+    ),
+    "doubles": Habit(
+        data="[(x.double().numpy(), y) for x, y in points(%d, %d)]",
+        plain="cross_entropy(net, batch[0].float(), batch[1])",
+    ),
 }
 MODULES = {
     "hooked": Habit("hooked()"),
-    "tuple_between": Habit("nn.Sequential(nn.Embedding(WORDS, 4), nn.GRU(4, 4, batch_first=True), "
-                           "Last(), nn.Linear(4, WORDS))", "padded(%d, %d)"),
+    "tuple_between": Habit(
+        "nn.Sequential(nn.Embedding(WORDS, 4), nn.GRU(4, 4, batch_first=True), "
+        "Last(), nn.Linear(4, WORDS))",
+        "padded(%d, %d)",
+    ),
     "complex": Habit("Fourier()"),
     "adapted": Habit("Adapted()"),
     "lazy": Habit("nn.Sequential(nn.Linear(5, 4), nn.LazyLinear(3))"),
@@ -70,10 +79,13 @@ STATEFUL = {
 
 
 def composed(seed):
-    return Habit(f"Composed({seed})", f"composed_data({seed}, %d, %d)", "composed_loss",
-                 f"composed_collate({seed})",
-                 "composed_loss(net, **batch) if isinstance(batch, dict) else "
-                 "composed_loss(net, *batch)")
+    return Habit(
+        f"Composed({seed})",
+        f"composed_data({seed}, %d, %d)",
+        "composed_loss",
+        f"composed_collate({seed})",
+        "composed_loss(net, **batch) if isinstance(batch, dict) else composed_loss(net, *batch)",
+    )
 
 
 class HabitsTest(Case):
@@ -87,16 +99,22 @@ class HabitsTest(Case):
         self.assert_as_in_pytorch({f"seed_{seed}": composed(seed) for seed in range(16)}, ONE, FOUR)
 
     def test_stages(self):
-        habits = {name: Habit("bigrams()", data) for name, data in
-                  [("padded", "padded(%d, %d)"), ("few_targets", "mostly_padding(%d, %d)")]}
+        habits = {
+            name: Habit("bigrams()", data)
+            for name, data in [
+                ("padded", "padded(%d, %d)"),
+                ("few_targets", "mostly_padding(%d, %d)"),
+            ]
+        }
         habits["hooked"] = MODULES["hooked"]
         self.assert_as_in_pytorch(habits, (*FOUR, "pipeline.stages=2"))
         norm = "nn.Sequential(*mlp(), nn.BatchNorm1d(3, affine=False))"
         self.assert_as_in_pytorch({"norm": Habit(norm)}, ("workers=2", "pipeline.stages=2"))
 
     def verify(self, habits):
-        return starling.run("verify", "--against_pytorch",
-                            "--config=" + starling.write(config(habits)))
+        return starling.run(
+            "verify", "--against_pytorch", "--config=" + starling.write(config(habits))
+        )
 
     def test_the_oracle_agrees(self):
         habits = LOSSES | BATCHES | MODULES | STATEFUL
@@ -113,8 +131,9 @@ class HabitsTest(Case):
     def test_the_oracle_names_the_first_tensor_that_differs(self):
         result = self.verify({"odd": Habit("Unrepeatable(5, 3)")})
         self.assertEqual(result.code, 2)
-        self.assertIn('arm odd: --against_pytorch: step 1: the gradient of "bias" differs',
-                      result.err)
+        self.assertIn(
+            'arm odd: --against_pytorch: step 1: the gradient of "bias" differs', result.err
+        )
 
 
 if __name__ == "__main__":

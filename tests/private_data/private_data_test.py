@@ -300,7 +300,7 @@ class TablesTest(Case):
         self.assertRefused(GOSSIP + OWN, "they differ in the columns a..c")
 
 
-PYTHON = '''
+PYTHON = """
 import torch
 
 class Animals(torch.utils.data.Dataset):
@@ -326,7 +326,7 @@ class Fragile(Animals):
 
 def stream(path):
     yield from Animals(path, ["bird", "cat", "dog"])
-'''
+"""
 
 
 class OtherDataTest(Case):

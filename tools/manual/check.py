@@ -24,8 +24,11 @@ class Page(html.parser.HTMLParser):
 
 def problems(site: Path) -> list[str]:
     """Returns the links to missing files or headings, and the assets from other hosts."""
-    pages = {str(path): Page(path.read_text(encoding="utf-8"))
-             for path in sorted(site.rglob("*.html")) if path.name != "404.html"}
+    pages = {
+        str(path): Page(path.read_text(encoding="utf-8"))
+        for path in sorted(site.rglob("*.html"))
+        if path.name != "404.html"
+    }
     found = []
     for path, page in pages.items():
         name = os.path.relpath(path, site)
@@ -35,8 +38,11 @@ def problems(site: Path) -> list[str]:
                 found.append(f"{name} loads {link} from another host")
             if url.scheme or url.netloc:
                 continue
-            target = (os.path.normpath(os.path.join(os.path.dirname(path), url.path))
-                      if url.path else path)
+            target = (
+                os.path.normpath(os.path.join(os.path.dirname(path), url.path))
+                if url.path
+                else path
+            )
             if target not in pages and not os.path.exists(target):
                 found.append(f"{name} links to {link}, which is not in the site")
             elif url.fragment and target in pages and url.fragment not in pages[target].ids:

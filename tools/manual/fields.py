@@ -12,8 +12,9 @@ from tools.manual.pages import ManualError
 def prose(text: str) -> str:
     """Returns help text as one line of Markdown that also fits into a table."""
     pieces = re.sub(r"[ \n]+", " ", text.strip()).split("`")
-    pieces[::2] = [re.sub(r"([*|\[\\])", r"\\\1", piece).replace("<", "&lt;")
-                   for piece in pieces[::2]]
+    pieces[::2] = [
+        re.sub(r"([*|\[\\])", r"\\\1", piece).replace("<", "&lt;") for piece in pieces[::2]
+    ]
     return "`".join(pieces)
 
 
@@ -29,9 +30,20 @@ class Schema:
 
         with tempfile.NamedTemporaryFile() as out:
             protoc = subprocess.run(
-                ["protoc", "-I.", "-I/usr/include", "--include_imports", "--include_source_info",
-                 "--descriptor_set_out=" + out.name, *protos],
-                cwd=root, capture_output=True, text=True, check=False)
+                [
+                    "protoc",
+                    "-I.",
+                    "-I/usr/include",
+                    "--include_imports",
+                    "--include_source_info",
+                    "--descriptor_set_out=" + out.name,
+                    *protos,
+                ],
+                cwd=root,
+                capture_output=True,
+                text=True,
+                check=False,
+            )
             if protoc.returncode:
                 raise ManualError("protoc failed:\n" + protoc.stderr)
             files = descriptor_pb2.FileDescriptorSet.FromString(out.read()).file
@@ -42,9 +54,12 @@ class Schema:
             self._pool.Add(file)
             for message in file.message_type:
                 self._declared.setdefault(message.name, []).append(
-                    (Path(file.name).parent, f"{file.package}.{message.name}"))
-            comments = {tuple(place.path): place.trailing_comments or place.leading_comments
-                        for place in file.source_code_info.location}
+                    (Path(file.name).parent, f"{file.package}.{message.name}")
+                )
+            comments = {
+                tuple(place.path): place.trailing_comments or place.leading_comments
+                for place in file.source_code_info.location
+            }
             self._note(file.package, file.message_type, (4,), comments)
         # Only the options class of this pool knows the extension.
         factory = message_factory.MessageFactory(self._pool)
@@ -52,8 +67,9 @@ class Schema:
         self._options = factory.GetPrototype(self._rules.containing_type)
         factory.GetPrototype(self._rules.message_type)
 
-    def _note(self, scope: str, messages: Any, path: tuple[int, ...],
-              comments: dict[tuple[int, ...], str]) -> None:
+    def _note(
+        self, scope: str, messages: Any, path: tuple[int, ...], comments: dict[tuple[int, ...], str]
+    ) -> None:
         """Keeps the comments of fields. A path consists of field numbers of descriptor.proto."""
         for i, message in enumerate(messages):
             name = f"{scope}.{message.name}"
@@ -69,9 +85,12 @@ class Schema:
         elif field.message_type:
             kind = f"{rules.plugin_kind} plug-in" if rules.plugin_kind else field.message_type.name
         else:
-            kind = {field.CPPTYPE_BOOL: "bool", field.CPPTYPE_STRING: "string",
-                    field.CPPTYPE_DOUBLE: "number", field.CPPTYPE_FLOAT: "number",
-                    }.get(field.cpp_type, "integer")
+            kind = {
+                field.CPPTYPE_BOOL: "bool",
+                field.CPPTYPE_STRING: "string",
+                field.CPPTYPE_DOUBLE: "number",
+                field.CPPTYPE_FLOAT: "number",
+            }.get(field.cpp_type, "integer")
         if field.label == field.LABEL_REPEATED:
             kind = "list of " + kind
         if rules.unit:
@@ -108,15 +127,19 @@ class Schema:
 
         Inner messages are expanded, except plug-ins and those named in `stop`.
         """
-        rows = self._rows(self._pool.FindMessageTypeByName(name), prefix,
-                          (name, "starling.PluginRef", *stop))
+        rows = self._rows(
+            self._pool.FindMessageTypeByName(name), prefix, (name, "starling.PluginRef", *stop)
+        )
         if not rows:
             return "No options.\n"
         return "\n".join(["| field | type | default | meaning |", "|---|---|---|---|", *rows, ""])
 
     def blocks(self, name: str) -> dict[str, str]:
         """Returns {field: message} of the inner messages that are neither lists nor plug-ins."""
-        return {field.name: field.message_type.full_name
-                for field in self._pool.FindMessageTypeByName(name).fields
-                if field.message_type and field.label != field.LABEL_REPEATED
-                and field.message_type.name != "PluginRef"}
+        return {
+            field.name: field.message_type.full_name
+            for field in self._pool.FindMessageTypeByName(name).fields
+            if field.message_type
+            and field.label != field.LABEL_REPEATED
+            and field.message_type.name != "PluginRef"
+        }

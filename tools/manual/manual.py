@@ -56,15 +56,30 @@ def build(root: Path, out: Path) -> int:
         for path, content in files.items():
             (folder / path).parent.mkdir(parents=True, exist_ok=True)
             (folder / path).write_bytes(content)
-        config.write_text((HERE / "mkdocs.yml").read_text(encoding="utf-8")
-                          + f"docs_dir: pages\nnav: {json.dumps(pages.navigation(files))}\n",
-                          encoding="utf-8")
+        config.write_text(
+            (HERE / "mkdocs.yml").read_text(encoding="utf-8")
+            + f"docs_dir: pages\nnav: {json.dumps(pages.navigation(files))}\n",
+            encoding="utf-8",
+        )
         out.mkdir(parents=True, exist_ok=True)
         (out / MARK).touch()
         # Not --quiet, which also hides the warnings from --strict.
-        mkdocs = subprocess.run([sys.executable, "-m", "mkdocs", "build", "--strict",
-                                 "--config-file", config, "--site-dir", out],
-                                capture_output=True, text=True, check=False)
+        mkdocs = subprocess.run(
+            [
+                sys.executable,
+                "-m",
+                "mkdocs",
+                "build",
+                "--strict",
+                "--config-file",
+                config,
+                "--site-dir",
+                out,
+            ],
+            capture_output=True,
+            text=True,
+            check=False,
+        )
     if mkdocs.returncode:
         raise ManualError("MkDocs failed:\n" + mkdocs.stderr + mkdocs.stdout)
     for path, text in redirects.files(root).items():
@@ -84,11 +99,20 @@ def server(site: Path, port: int) -> http.server.ThreadingHTTPServer:
 
 
 def main(arguments: list[str]) -> None:
-    parser = argparse.ArgumentParser(description=__doc__, allow_abbrev=False,
-                                     formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser = argparse.ArgumentParser(
+        description=__doc__,
+        allow_abbrev=False,
+        formatter_class=argparse.RawDescriptionHelpFormatter,
+    )
     parser.add_argument("--out", default=ROOT / "site", help="the site's folder; default: site/")
-    parser.add_argument("--serve", nargs="?", type=int, const=8000, metavar="PORT",
-                        help="serve the site on 127.0.0.1; default port: 8000, 0 takes a free one")
+    parser.add_argument(
+        "--serve",
+        nargs="?",
+        type=int,
+        const=8000,
+        metavar="PORT",
+        help="serve the site on 127.0.0.1; default port: 8000, 0 takes a free one",
+    )
     flags = parser.parse_args(arguments)
     out = Path(os.environ.get("BUILD_WORKING_DIRECTORY", "."), flags.out).resolve()
     if not has_packages():

@@ -20,26 +20,28 @@ except ImportError:
 PROTO = 'syntax = "proto3"; package starling; import "core/config/options.proto";\n'
 TREE = {
     "README.md": "# Tiny\n\n| part of the manual | pages |\n|---|---|\n"
-                 "| Start | [Guide](docs/guide.md), [Flags](docs/cli.md), "
-                 "[Fields](docs/fields.md), [Python](docs/python_reference.md) |\n",
+    "| Start | [Guide](docs/guide.md), [Flags](docs/cli.md), "
+    "[Fields](docs/fields.md), [Python](docs/python_reference.md) |\n",
     "docs/cli.md": "# Flags\n\n" + reference.MARK,
     "docs/fields.md": "# Fields\n\n" + reference.MARK,
     "docs/python_reference.md": "# Python\n\n" + reference.MARK,
     "docs/redirects.txt": "# Moved.\nold.md guide.md\nold.md#options cli.md#flags\n",
     "python/starling/__init__.pyi": "",
     "docs/guide.md": "# Guide\n\n[A recipe](../optim/a.textproto) and `f[i](x)`.\n\n    g[i](x)\n\n"
-                     "## Recovery\n\nIt needs a quorum.\n\n| name | MB |\n|---|---|\n"
-                     "| a | 10 ± 1 |\n| b | – |\n| c | 9 |\n| d | 1,100 |\n",
+    "## Recovery\n\nIt needs a quorum.\n\n| name | MB |\n|---|---|\n"
+    "| a | 10 ± 1 |\n| b | – |\n| c | 9 |\n| d | 1,100 |\n",
     "optim/a.textproto": "workers: 8\n",
     "optim/sgd/README.md": "# Plain SGD\n",
-    "optim/sgd/sgd.cc": 'STARLING_REGISTER_PLUGIN(\n    MetricSink, Sgd, SgdConfig, '
-                        'Wrapped({"sgd", "what"}));',
-    "optim/sgd/sgd.proto": PROTO.replace("starling;", "starling.inner;") + """
+    "optim/sgd/sgd.cc": "STARLING_REGISTER_PLUGIN(\n    MetricSink, Sgd, SgdConfig, "
+    'Wrapped({"sgd", "what"}));',
+    "optim/sgd/sgd.proto": PROTO.replace("starling;", "starling.inner;")
+    + """
         message SgdConfig {
           optional double lr = 1 [(rules) = {default: "1e-3" min: 0 exclusive_min: true
                                              help: "a |step| of <size>"}];
         }""",
-    "experiments/all.proto": PROTO + """
+    "experiments/all.proto": PROTO
+    + """
         message Experiment { Mixing mixing = 1; }
         message Mixing {
           optional int32 every_steps = 1 [(rules) = {default: "1" help: "interval"}];
@@ -62,7 +64,6 @@ esac
 
 
 class TreeTest(unittest.TestCase):
-
     def setUp(self):
         self.root = Path(self.enterContext(tempfile.TemporaryDirectory()))
         options = "core/config/options.proto"
@@ -76,17 +77,18 @@ class TreeTest(unittest.TestCase):
 
 
 class PagesTest(TreeTest):
-
     def test_source_files_become_pages_and_code_stays(self):
         files = pages.collect(self.root)
-        self.assertIn(b"(../optim/a.textproto.md) and `f[i](x)`.\n\n    g[i](x)",
-                      files["docs/guide.md"])
+        self.assertIn(
+            b"(../optim/a.textproto.md) and `f[i](x)`.\n\n    g[i](x)", files["docs/guide.md"]
+        )
         self.assertIn(b"workers: 8", files["optim/a.textproto.md"])
 
     def test_lists_are_indented_by_four_columns(self):
-        self.assertEqual(pages.widen_lists(
-            "* a, ICML\n  2019. b\n  * c\n\n  d\n* e\n```\n* f\n  g\n```"),
-            "* a, ICML\n    2019\\. b\n    * c\n\n    d\n\n* e\n```\n* f\n  g\n```")
+        self.assertEqual(
+            pages.widen_lists("* a, ICML\n  2019. b\n  * c\n\n  d\n* e\n```\n* f\n  g\n```"),
+            "* a, ICML\n    2019\\. b\n    * c\n\n    d\n\n* e\n```\n* f\n  g\n```",
+        )
 
     def test_a_broken_link_is_refused(self):
         self.write("docs/guide.md", "[gone](gone.md)")
@@ -100,24 +102,35 @@ class PagesTest(TreeTest):
 
     def test_missing_headings_and_foreign_assets_are_found(self):
         self.write("out/a.html", '<h2 id="x"></h2><a href="https://example.org">fine</a>')
-        self.write("out/b.html", '<a href="a.html#x"></a><a href="a.html#y"></a><a href="c.html">'
-                                 '</a><script src="//example.org/a.js"></script>')
-        self.assertEqual(check.problems(self.root / "out"), [
-            "b.html loads //example.org/a.js from another host",
-            "b.html links to a.html#y, but there is no such heading",
-            "b.html links to c.html, which is not in the site"])
+        self.write(
+            "out/b.html",
+            '<a href="a.html#x"></a><a href="a.html#y"></a><a href="c.html">'
+            '</a><script src="//example.org/a.js"></script>',
+        )
+        self.assertEqual(
+            check.problems(self.root / "out"),
+            [
+                "b.html loads //example.org/a.js from another host",
+                "b.html links to a.html#y, but there is no such heading",
+                "b.html links to c.html, which is not in the site",
+            ],
+        )
 
     def test_a_redirect_to_a_missing_heading_is_found(self):
         self.write("out/docs/old.html", redirects.files(self.root)["docs/old.html"])
         self.write("out/docs/guide.html", "")
         self.write("out/docs/cli.html", "")
-        self.assertEqual(check.problems(self.root / "out"),
-                         ["docs/old.html links to cli.html#flags, but there is no such heading"])
+        self.assertEqual(
+            check.problems(self.root / "out"),
+            ["docs/old.html links to cli.html#flags, but there is no such heading"],
+        )
 
     def test_wrong_redirects_are_refused(self):
-        for line, message in (("old.md", "expected an old address and a new one"),
-                              ("guide.md cli.md", "docs/guide.md still exists"),
-                              ("old.md#a cli.md", "the line for the whole of old.md must come")):
+        for line, message in (
+            ("old.md", "expected an old address and a new one"),
+            ("guide.md cli.md", "docs/guide.md still exists"),
+            ("old.md#a cli.md", "the line for the whole of old.md must come"),
+        ):
             self.write("docs/redirects.txt", line)
             with self.assertRaisesRegex(ManualError, "^docs/redirects.txt:1: " + message):
                 redirects.files(self.root)
@@ -130,23 +143,30 @@ class PagesTest(TreeTest):
 
 @unittest.skipUnless(manual.has_packages(), "needs third_party/debian-packages-docs.txt")
 class SiteTest(TreeTest):
-
     def rewrite(self):
         """Returns the pages that have changed and are still there, with their text."""
         program = functools.partial(write_reference.output, self.root / "starling")
-        return {page: (self.root / page).read_text(encoding="utf-8")
-                for page in reference.rewrite(self.root, program) if (self.root / page).exists()}
+        return {
+            page: (self.root / page).read_text(encoding="utf-8")
+            for page in reference.rewrite(self.root, program)
+            if (self.root / page).exists()
+        }
 
     def test_references_have_what_the_program_and_the_protos_say(self):
         generated = self.rewrite()
-        self.assertIn("| `--set PATH=VALUE` | one field |\n"
-                      "| `--workers_per_node=NUMBER` | so many |",
-                      generated["docs/cli.md"])
-        for row in ("| `mixing.every_steps` | integer | `1` | interval |",
-                    "| `mixing.pause[i].seconds` | number (s), ≤\u00a05 |  | from a comment |"):
+        self.assertIn(
+            "| `--set PATH=VALUE` | one field |\n| `--workers_per_node=NUMBER` | so many |",
+            generated["docs/cli.md"],
+        )
+        for row in (
+            "| `mixing.every_steps` | integer | `1` | interval |",
+            "| `mixing.pause[i].seconds` | number (s), ≤\u00a05 |  | from a comment |",
+        ):
             self.assertIn(row, generated["docs/fields.md"])
-        for text in ("plain descent",
-                     "| `lr` | number, >\u00a00 | `1e-3` | a \\|step\\| of &lt;size> |"):
+        for text in (
+            "plain descent",
+            "| `lr` | number, >\u00a00 | `1e-3` | a \\|step\\| of &lt;size> |",
+        ):
             self.assertIn(text, generated["docs/fields/metric_sink.md"])
 
     def test_only_what_is_generated_and_out_of_date_is_rewritten(self):
@@ -156,17 +176,23 @@ class SiteTest(TreeTest):
         self.write("docs/fields/gone.md", reference.MARK)
         self.write("docs/fields/mine.md", "# Mine\n")
         self.assertEqual(list(self.rewrite()), ["docs/fields/metric_sink.md"])
-        self.assertEqual(sorted(path.name for path in self.root.glob("docs/fields/*")),
-                         ["metric_sink.md", "mine.md"])
+        self.assertEqual(
+            sorted(path.name for path in self.root.glob("docs/fields/*")),
+            ["metric_sink.md", "mine.md"],
+        )
         self.write("docs/cli.md", "# By hand\n")
         with self.assertRaisesRegex(ManualError, "^docs/cli.md lacks the line <!--"):
             self.rewrite()
 
     def test_a_build_with_cuda_gives_the_same_pages(self):
-        self.write("comm/nccl/nccl.cc",
-                   'STARLING_REGISTER_PLUGIN(Backend, Nccl, SgdConfig, Facts{"nccl", "on GPUs"});')
-        self.write("comm/tcp/tcp.cc",
-                   'STARLING_REGISTER_PLUGIN(Backend, Tcp, SgdConfig, Facts{"tcp", "sockets"});')
+        self.write(
+            "comm/nccl/nccl.cc",
+            'STARLING_REGISTER_PLUGIN(Backend, Nccl, SgdConfig, Facts{"nccl", "on GPUs"});',
+        )
+        self.write(
+            "comm/tcp/tcp.cc",
+            'STARLING_REGISTER_PLUGIN(Backend, Tcp, SgdConfig, Facts{"tcp", "sockets"});',
+        )
         script = TREE["starling"].replace("recipe", "backend\\n  tcp  sockets\\nrecipe")
         self.write("starling", script)
         self.assertIn("## nccl\n\non GPUs", self.rewrite()["docs/fields/backend.md"])
@@ -178,8 +204,9 @@ class SiteTest(TreeTest):
         with self.assertRaisesRegex(ManualError, "guide.html#gone, but there is no such heading"):
             manual.build(self.root, self.root / "site")
 
-    @unittest.skipUnless(webdriver and shutil.which("chromedriver"),
-                         "needs chromium-driver and python3-selenium")
+    @unittest.skipUnless(
+        webdriver and shutil.which("chromedriver"), "needs chromium-driver and python3-selenium"
+    )
     def test_redirects_search_and_sorting_work_in_a_browser(self):
         self.rewrite()
         manual.build(self.root, self.root / "site")
@@ -187,15 +214,24 @@ class SiteTest(TreeTest):
         threading.Thread(target=server.serve_forever, daemon=True).start()
         self.addCleanup(server.shutdown)
         options = webdriver.ChromeOptions()
-        for flag in ("--headless=new", "--no-sandbox", "--disable-gpu", "--no-proxy-server",
-                     "--disable-dev-shm-usage", f"--user-data-dir={self.root}/profile",
-                     "--window-size=1400,900"):
+        for flag in (
+            "--headless=new",
+            "--no-sandbox",
+            "--disable-gpu",
+            "--no-proxy-server",
+            "--disable-dev-shm-usage",
+            f"--user-data-dir={self.root}/profile",
+            "--window-size=1400,900",
+        ):
             options.add_argument(flag)
         service = webdriver.chrome.service.Service(shutil.which("chromedriver"))
         browser = self.enterContext(webdriver.Chrome(service=service, options=options))
         docs = f"http://127.0.0.1:{server.server_port}/docs/"
-        for old, new in (("old.html", "guide.html"), ("old.html#recovery", "guide.html#recovery"),
-                         ("old.html#options", "cli.html#flags")):
+        for old, new in (
+            ("old.html", "guide.html"),
+            ("old.html#recovery", "guide.html#recovery"),
+            ("old.html#options", "cli.html#flags"),
+        ):
             browser.get(docs + old)
             WebDriverWait(browser, 60).until(lambda _, new=new: browser.current_url == docs + new)
         browser.get(docs + "guide.html")
@@ -205,13 +241,20 @@ class SiteTest(TreeTest):
             cells = browser.find_elements(By.CSS_SELECTOR, "td:first-child")
             self.assertEqual("".join(cell.text for cell in cells), order)
 
-        for query, page in (("quorum", "guide.html"), ("mixing.every_steps", "fields.html"),
-                            ("--set", "cli.html"), ("tiny", "index.html")):
+        for query, page in (
+            ("quorum", "guide.html"),
+            ("mixing.every_steps", "fields.html"),
+            ("--set", "cli.html"),
+            ("tiny", "index.html"),
+        ):
             box = browser.find_element(By.NAME, "query")
             box.clear()
             box.send_keys(query)
-            WebDriverWait(browser, 60).until(lambda _, page=page: browser.find_elements(
-                By.CSS_SELECTOR, f".md-search-result__link[href*='{page}']"))
+            WebDriverWait(browser, 60).until(
+                lambda _, page=page: browser.find_elements(
+                    By.CSS_SELECTOR, f".md-search-result__link[href*='{page}']"
+                )
+            )
 
 
 if __name__ == "__main__":

@@ -9,13 +9,22 @@ from pathlib import Path
 Nav = list[str | dict[str, "str | Nav"]]
 
 # The READMEs below these folders form the part "Components".
-PACKAGES = {"topology": "Topologies", "optim": "Algorithms and optimizers", "models": "Models",
-            "data": "Data", "comm": "Communication", "cluster": "Clusters",
-            "experiments": "Experiments", "tests": "Tests"}
+PACKAGES = {
+    "topology": "Topologies",
+    "optim": "Algorithms and optimizers",
+    "models": "Models",
+    "data": "Data",
+    "comm": "Communication",
+    "cluster": "Clusters",
+    "experiments": "Experiments",
+    "tests": "Tests",
+}
 IMAGES = (".svg", ".png", ".jpg")
 # Code comes first, so that `a[i](x)` is not taken for a link.
-CODE_OR_LINK = re.compile(r"^```.*?^```|(?<=\n\n)(?:    [^\n]*\n)+|`[^`]*`|\]\((?P<to>[^)\s]+)\)",
-                          re.MULTILINE | re.DOTALL)
+CODE_OR_LINK = re.compile(
+    r"^```.*?^```|(?<=\n\n)(?:    [^\n]*\n)+|`[^`]*`|\]\((?P<to>[^)\s]+)\)",
+    re.MULTILINE | re.DOTALL,
+)
 
 
 class ManualError(Exception):
@@ -33,6 +42,7 @@ def source_page(root: Path, path: str) -> str:
 
 def widen_lists(text: str) -> str:
     """Rewrites lists as GitHub reads them for Python-Markdown, which nests by four columns."""
+
     def widen(item: re.Match[str]) -> str:
         if item["marker"] is None:
             return item[0]
@@ -40,8 +50,9 @@ def widen_lists(text: str) -> str:
         # A year that begins a line is no item, and an item of several blocks ends in a blank line.
         return re.sub(r"(\n +\d{4})\. ", r"\1\\. ", body) + "\n" * ("\n\n" in body)
 
-    return re.sub(r"^```(?s:.*?)^```|^(?P<marker>[*-] |\d\. ).*(?:\n+  .*)*", widen, text,
-                  flags=re.MULTILINE)
+    return re.sub(
+        r"^```(?s:.*?)^```|^(?P<marker>[*-] |\d\. ).*(?:\n+  .*)*", widen, text, flags=re.MULTILINE
+    )
 
 
 def collect(root: Path) -> dict[str, bytes]:
@@ -94,8 +105,9 @@ def navigation(files: dict[str, bytes]) -> Nav:
 
     The pages in a folder `docs/NAME` come below `docs/NAME.md`.
     """
-    table = re.search(r"^\| part of the manual .*\n.*\n((?:\|.*\n)+)",
-                      files["README.md"].decode(), re.MULTILINE)
+    table = re.search(
+        r"^\| part of the manual .*\n.*\n((?:\|.*\n)+)", files["README.md"].decode(), re.MULTILINE
+    )
     if table is None:
         raise ManualError('README.md has no table headed "part of the manual"')
     pages = sorted(path for path in files if path.endswith(".md"))
@@ -104,8 +116,11 @@ def navigation(files: dict[str, bytes]) -> Nav:
     for part, links in re.findall(r"^\| (.*?) \|(.*)", table[1], re.MULTILINE):
         entries: Nav = []
         for title, page in re.findall(r"\[([^]]+)\]\(([^)#]+)\)", links):
-            below = [other for other in pages if other.startswith(page.removesuffix(".md") + "/")
-                     and other.count(".") == 1]
+            below = [
+                other
+                for other in pages
+                if other.startswith(page.removesuffix(".md") + "/") and other.count(".") == 1
+            ]
             entries.append({title: [page, *below] if below else page})
             listed.add(page)
         nav.append({part: entries})

@@ -46,7 +46,9 @@ def files(root: Path) -> dict[str, str]:
     """Returns the redirecting pages by their path in the site."""
     found = {}
     for page, moved in _read(root).items():
-        links = "".join(f'<li><a href="{to}">{to}</a></li>'
-                        for to in map(html.escape, dict.fromkeys(moved.values())))
+        links = "".join(
+            f'<li><a href="{to}">{to}</a></li>'
+            for to in map(html.escape, dict.fromkeys(moved.values()))
+        )
         found[f"docs/{Path(page).stem}.html"] = PAGE.format(moved=json.dumps(moved), links=links)
     return found

@@ -11,8 +11,11 @@ from tools.manual.pages import PACKAGES, ManualError
 COMMAND = "./bazelw run //docs:reference"
 # What a page has above this line is written by hand.
 MARK = f"<!-- The rest of this page is generated: {COMMAND} -->\n"
-REGISTRATION = re.compile(r'^STARLING_REGISTER_PLUGIN\(\s*(\w+),\s*\w+,\s*([\w:]+),[^";]*"(\w+)"'
-                          r'(?:,\s*"([^"]*)")?', re.MULTILINE)
+REGISTRATION = re.compile(
+    r'^STARLING_REGISTER_PLUGIN\(\s*(\w+),\s*\w+,\s*([\w:]+),[^";]*"(\w+)"'
+    r'(?:,\s*"([^"]*)")?',
+    re.MULTILINE,
+)
 # Not every build lists these, so their summaries come from the source.
 OPTIONAL = {("backend", "nccl")}
 
@@ -31,18 +34,27 @@ def command_line(starling: Program) -> str:
     for verb in rows(starling("--help")):
         text = starling(verb, "--help")
         usage, summary = text.split("\n\n")[:2]
-        parts.append(f"## starling {verb}\n\n    {usage.removeprefix('usage: ')}\n\n"
-                     f"{prose(summary[0].upper() + summary[1:])}\n")
+        parts.append(
+            f"## starling {verb}\n\n    {usage.removeprefix('usage: ')}\n\n"
+            f"{prose(summary[0].upper() + summary[1:])}\n"
+        )
         flags = rows(text, r"--\S+(?: [A-Z]+=[A-Z]+)?")
         if flags:
-            parts.append("| flag | effect |\n|---|---|\n" + "".join(
-                f"| `{flag}` | {prose(effect)} |\n" for flag, effect in flags.items()))
+            parts.append(
+                "| flag | effect |\n|---|---|\n"
+                + "".join(f"| `{flag}` | {prose(effect)} |\n" for flag, effect in flags.items())
+            )
     return "\n".join(parts)
 
 
 def sources(root: Path, pattern: str) -> list[Path]:
-    return [path for package in ("core", "python", *PACKAGES) if package != "tests"
-            for path in sorted((root / package).rglob(pattern)) if "test" not in path.name]
+    return [
+        path
+        for package in ("core", "python", *PACKAGES)
+        if package != "tests"
+        for path in sorted((root / package).rglob(pattern))
+        if "test" not in path.name
+    ]
 
 
 def registrations(root: Path) -> dict[tuple[str, str], tuple[str, Path, str]]:
@@ -68,23 +80,32 @@ def config(root: Path, starling: Program) -> dict[str, str]:
     index = ["## Experiment\n", schema.table("starling.Experiment", stop=tuple(blocks.values()))]
     for field, message in blocks.items():
         index += [f"## {field}\n", schema.table(message, field + ".")]
-    index += ["## Sweep\n", schema.table("starling.Sweep", stop=("starling.Experiment",)),
-              "## Cluster\n", schema.table("starling.ClusterSpec"),
-              "## Plug-ins\n", "| kind | names |\n|---|---|"]
+    index += [
+        "## Sweep\n",
+        schema.table("starling.Sweep", stop=("starling.Experiment",)),
+        "## Cluster\n",
+        schema.table("starling.ClusterSpec"),
+        "## Plug-ins\n",
+        "| kind | names |\n|---|---|",
+    ]
     pages = {}
     registered = registrations(root)
     for kind, text in re.findall(r"^(\w+)\n((?:  .*\n)+)", starling("list"), re.MULTILINE):
         if kind in ("cluster", "recipe"):  # files, which have no options
             continue
         parts, links = [f"# Options: {kind}\n"], []
-        summaries = rows(text) | {name: registered[of, name][2]
-                                  for of, name in OPTIONAL & registered.keys() if of == kind}
+        summaries = rows(text) | {
+            name: registered[of, name][2] for of, name in OPTIONAL & registered.keys() if of == kind
+        }
         for name, summary in sorted(summaries.items()):
             if (kind, name) not in registered:
                 raise ManualError(f"found no STARLING_REGISTER_PLUGIN of {kind} {name}")
             message, folder, _ = registered[kind, name]
-            parts += [f"## {name}\n", f"{prose(summary)} ([details](../../{folder}))\n",
-                      schema.table(schema.full_name(message, folder))]
+            parts += [
+                f"## {name}\n",
+                f"{prose(summary)} ([details](../../{folder}))\n",
+                schema.table(schema.full_name(message, folder)),
+            ]
             links.append(f"[`{name}`](fields/{kind}.md#{name})")
         pages[f"docs/fields/{kind}.md"] = "\n".join(parts)
         index.append(f"| {kind} | {', '.join(links)} |")
@@ -93,11 +114,16 @@ def config(root: Path, starling: Program) -> dict[str, str]:
 
 def changes(root: Path, starling: Program) -> dict[str, str | None]:
     """Returns the pages that are out of date by path, with their new text, or None to delete."""
-    generated = {"docs/cli.md": command_line(starling), **config(root, starling),
-                 "docs/python_reference.md": python_api.reference(root)}
+    generated = {
+        "docs/cli.md": command_line(starling),
+        **config(root, starling),
+        "docs/python_reference.md": python_api.reference(root),
+    }
     found: dict[str, str | None] = {
-        str(path.relative_to(root)): None for path in sorted(root.glob("docs/fields/*.md"))
-        if path.read_text(encoding="utf-8").startswith(MARK)}
+        str(path.relative_to(root)): None
+        for path in sorted(root.glob("docs/fields/*.md"))
+        if path.read_text(encoding="utf-8").startswith(MARK)
+    }
     for page, text in generated.items():
         old = (root / page).read_text(encoding="utf-8") if (root / page).exists() else MARK
         head, mark, _ = old.partition(MARK)

@@ -1,6 +1,6 @@
 """Installs a list of packages once, in ~/.cache/starling-pypi. Those of the tests take 6 GB.
 
-    pinned_packages.py REQUIREMENTS
+pinned_packages.py REQUIREMENTS
 """
 
 import hashlib

@@ -208,7 +208,5 @@ def verdict(rows):
     """Prints (name, value, limit) for each row, and exits with 0 if all hold."""
     print()
     for name, value, target in rows:
-        print(
-            f"{'ok  ' if value <= target else 'MISS'} {name}: {value:.2f} (at most {target})"
-        )
+        print(f"{'ok  ' if value <= target else 'MISS'} {name}: {value:.2f} (at most {target})")
     sys.exit(0 if all(value <= target for _, value, target in rows) else 1)
