@@ -6,7 +6,7 @@ namespace starling {
 
 // tools/wheel/contents.py reads this line. Raise it for every release, and enter it in the table of
 // formats in docs/upgrade.md.
-inline constexpr char kStarlingVersion[] = "0.4.0";
+inline constexpr char kStarlingVersion[] = "0.5.0";
 
 }  // namespace starling
 

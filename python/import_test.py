@@ -15,7 +15,7 @@ class ImportTest(unittest.TestCase):
         self.assertNotIn("libtorch", pathlib.Path("/proc/self/maps").read_text())
 
     def test_the_version_sorts_above_that_of_earlier_wheels(self):
-        self.assertGreater(tuple(map(int, starling.__version__.split("."))), (0, 3, 0))
+        self.assertGreater(tuple(map(int, starling.__version__.split("."))), (0, 4, 0))
 
     def test_type_checkers_know_every_public_name(self):
         stub = pathlib.Path(starling.__file__).with_suffix(".pyi").read_text()
