@@ -1,9 +1,10 @@
 # The Python package. In a checkout:  ./bazelw build //python:package; export PYTHONPATH=$PWD/bazel-bin/python
 load("//comm:plugins.bzl", "COMPRESSOR_PLUGINS")
-load("//core:library.bzl", "embedded_texts", "starling_library")
+load("//core:library.bzl", "starling_library")
 load("//optim:plugins.bzl", "ALGORITHM_PLUGINS", "OPTIMIZER_PLUGINS", "SCHEDULE_PLUGINS")
 load("//third_party/pybind11:python_only.bzl", "PYTHON_ONLY")
 load("//topology:plugins.bzl", "TOPOLOGY_PLUGINS")
+load(":embedded.bzl", "embedded_package")
 load(":package_files.bzl", "package_files")
 load(":shared_library.bzl", "starling_shared_library")
 load(":testing.bzl", "package_test")
@@ -22,17 +23,8 @@ starling_shared_library(
            TOPOLOGY_PLUGINS + ["//python/engine"],
 )
 
-embedded_texts(
-    name = "sources",
-    srcs = glob(["starling/**/*.py"]),
-    below = "starling",
-    function = "PackageInPython",
-    header = "python/embedded.h",
-)
-
 starling_library(
     name = "embedded",
-    srcs = ["embedded.cc", "sources.cc"],
     target_compatible_with = PYTHON_ONLY,
     deps = [
         "//core/python:interpreter",
@@ -44,29 +36,55 @@ starling_library(
 )
 
 # What a program needs to run algorithms, topologies and compressors in Python.
-alias(
+embedded_package(
     name = "parts",
-    actual = select({
-        "//third_party/pybind11:is_there": ":embedded",
-        "//conditions:default": "//python/parts:absent",
-    }),
-    tags = ["manual"],  # `test //...` would compile the library outside its unity batch.
+    srcs = glob(["starling/**/*.py"]),
     visibility = ["//visibility:public"],
 )
 
+# The same with only the modules that C++ and such plug-ins import. The tests' programs link it, so
+# that their results survive an edit of any other module.
+embedded_package(
+    name = "parts_for_tests",
+    srcs = glob([
+        "starling/__init__.py",
+        "starling/_config.py",
+        "starling/_errors.py",
+        "starling/_gpu/*.py",
+        "starling/_moved.py",
+        "starling/_plugins/*.py",
+        "starling/_torch_internals.py",
+        "starling/_warnings.py",
+        "starling/methods.py",
+        "starling/topologies.py",
+    ]),
+)
+
+# An installed program runs inside Python, and imports the installed package.
+embedded_package(name = "parts_for_wheel", srcs = [])
+
+ADAPTERS = [
+    "starling/accelerate.py",
+    "starling/fabric.py",
+    "starling/hf.py",
+    "starling/lightning.py",
+]
+
 package_files(
     name = "files",
-    srcs = glob(["starling/**/*.py", "starling/**/*.pyi"]) + ["starling/py.typed"],
+    srcs = glob(["starling/**/*.py", "starling/**/*.pyi"], exclude = ADAPTERS) + ["starling/py.typed"],
     engine = ":libstarling_core.so",
     tags = ["torch"],
 )
 
-# The package without the program, which only runs need.
+package_files(name = "adapters", srcs = ADAPTERS)
+
+# The package without the program, which only runs need, and without the frameworks' adapters.
 py_library(name = "library", data = [":files"], imports = ["."], tags = ["torch"])
 
 py_library(
     name = "package",
-    data = ["//experiments:starling"],
+    data = [":adapters", "//experiments:starling"],
     tags = ["torch"],
     visibility = ["//visibility:public"],
     deps = [":library"],

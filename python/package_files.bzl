@@ -2,7 +2,7 @@
 
 def _package_files_impl(ctx):
     files = []
-    for source in ctx.files.srcs + [ctx.file.engine]:
+    for source in ctx.files.srcs + ctx.files.engine:
         path = source.short_path[len(ctx.label.package) + 1:] if source.is_source else "starling/_engine.so"
         link = ctx.actions.declare_file(path)
         ctx.actions.symlink(output = link, target_file = source)
@@ -12,7 +12,7 @@ def _package_files_impl(ctx):
 package_files = rule(
     implementation = _package_files_impl,
     attrs = {
-        "engine": attr.label(allow_single_file = True, mandatory = True),
+        "engine": attr.label(allow_single_file = True),
         "srcs": attr.label_list(allow_files = True),
     },
 )

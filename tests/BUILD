@@ -1,6 +1,6 @@
 load("//core:library.bzl", "starling_library")
-load("//experiments:experiment.bzl", "DEFAULT_PLUGINS", "starling_experiment")
-load("//tests:driver.bzl", "driver_proof", "driver_test", "light_driver")
+load("//experiments:experiment.bzl", "starling_experiment")
+load("//tests:driver.bzl", "TEST_PLUGINS", "driver_proof", "driver_test", "light_driver")
 load("//third_party/unity:test_list.bzl", "CC_TESTS")
 
 # The beginnings of the labels that //tests:quick leaves out.
@@ -50,7 +50,7 @@ py_library(
     name = "starling",
     testonly = True,
     srcs = ["starling.py"],
-    data = [":starling_without_torch", "//experiments:starling"],
+    data = [":starling_without_torch", "//tests/programs:starling"],
     visibility = ["//tests:__subpackages__"],
     deps = ["//tools:quick_start", "//tools/packages:needs", "//tools/warm_start"],
 )
@@ -79,10 +79,11 @@ driver_test(name = "measuring_test", deps = [":safetensors"])
 
 driver_test(name = "mistakes_test", size = "small")
 
-# Reads the whole tree, so it runs outside the sandbox and is never cached.
+# It reads the whole tree, whose digest is therefore its input.
 driver_test(
     name = "docs_test",
-    tags = ["external", "local", "no-sandbox"],
+    env_inherit = ["STARLING_SOURCE_DIGEST"],
+    tags = ["no-sandbox"],
     deps = ["//tools/manual:library"],
 )
 
@@ -93,7 +94,7 @@ driver_test(name = "dssfn_test", deps = [":safetensors"])
 driver_test(
     name = "papers_test",
     data = ["//experiments/recipes:files"],
-    deps = ["//experiments/papers"],
+    deps = ["//experiments/papers:library"],
 )
 
 driver_test(
@@ -152,11 +153,12 @@ driver_test(
     deps = [":safetensors"],
 )
 
-# Reads the whole tree, so it runs outside the sandbox and is never cached.
+# It reads the whole tree, whose digest is therefore its input.
 driver_test(
     name = "plugins_test",
     size = "small",
-    tags = ["external", "local", "no-sandbox"],
+    env_inherit = ["STARLING_SOURCE_DIGEST"],
+    tags = ["no-sandbox"],
     deps = ["//tools:update_plugins"],
 )
 
@@ -214,7 +216,7 @@ starling_experiment(
     name = "starling_on_pretend_device",
     visibility = ["//tests:__subpackages__"],
     testonly = True,
-    plugins = DEFAULT_PLUGINS + [
+    plugins = TEST_PLUGINS + [
         ":pretend_passes",
         "//core/device:pretend_device",
         "//models/torch:pretend_torch_device",

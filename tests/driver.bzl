@@ -11,7 +11,11 @@ the tests have the tag "torch".
 """
 
 load("//experiments:experiment.bzl", "DEFAULT_PLUGINS", "starling_experiment")
+load("//python:embedded.bzl", "with_embedded_package")
 load("//tools/packages:needs.bzl", "python_test")
+
+# All plug-ins, for a test's program. It embeds only a part of the Python package.
+TEST_PLUGINS = with_embedded_package(DEFAULT_PLUGINS, "//python:parts_for_tests")
 
 def driver_test(name, size = "medium", srcs = None, binary = None, alone = False, mpirun = False, tags = [], deps = [], **kwargs):
     """Declares a py_test from <name>.py.
@@ -55,6 +59,6 @@ def light_driver(name, plugins, **kwargs):
     starling_experiment(
         name = name,
         testonly = True,
-        plugins = [plugin for plugin in DEFAULT_PLUGINS if "//models/" not in plugin] + plugins,
+        plugins = [plugin for plugin in TEST_PLUGINS if "//models/" not in plugin] + plugins,
         **kwargs
     )

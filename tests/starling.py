@@ -12,7 +12,7 @@ from tools.packages import needs
 from tools.warm_start import warm_start
 
 _RUNFILES = os.path.join(os.environ["TEST_SRCDIR"], os.environ["TEST_WORKSPACE"])
-BINARY = os.path.join(_RUNFILES, "experiments", "starling")
+BINARY = os.path.join(_RUNFILES, "tests", "programs", "starling")
 # The same without models that need LibTorch.
 LIGHT_BINARY = os.path.join(_RUNFILES, "tests", "starling_without_torch")
 

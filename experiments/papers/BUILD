@@ -7,12 +7,20 @@ py_library(
     deps = [":verdict", "//experiments/output:figure"],
 )
 
+py_library(
+    name = "library",
+    srcs = ["papers.py", "results.py"],
+    data = glob(["results/*.json"]),
+    visibility = ["//tests:__pkg__"],
+    deps = [":page", ":verdict", "//tools:debian_python"],
+)
+
 py_binary(
     name = "papers",
-    srcs = ["papers.py", "results.py"],
-    data = ["//experiments:starling"] + glob(["results/*.json"]),
+    srcs = ["papers.py"],
+    data = ["//experiments:starling"],
     visibility = ["//experiments:__pkg__", "//tests:__pkg__"],
-    deps = [":page", ":verdict", "//tools:debian_python"],
+    deps = [":library"],
 )
 
 py_binary(name = "shuffled_cluster", srcs = ["shuffled_cluster.py"])

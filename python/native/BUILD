@@ -1,6 +1,7 @@
 # The shared libraries of a pip installation (libraries.bzl), which tools/wheel packs.
 load("//core:library.bzl", "starling_library", "starling_test")
 load("//experiments:experiment.bzl", "DEFAULT_PLUGINS", "VERBS")
+load("//python:embedded.bzl", "with_embedded_package")
 load("//third_party/pybind11:python_only.bzl", "PYTHON_ONLY")
 load(":libraries.bzl", "native_library", "plugin_declarations")
 
@@ -24,7 +25,7 @@ starling_test(
     deps = [":declare_plugin", "//core:part_loader", "//core/config:test_config_cc_proto"],
 )
 
-cc_library(name = "plugins", tags = ["manual"], deps = DEFAULT_PLUGINS)
+cc_library(name = "plugins", tags = ["manual"], deps = with_embedded_package(DEFAULT_PLUGINS, "//python:parts_for_wheel"))
 
 plugin_declarations(
     name = "declared",

@@ -1,5 +1,6 @@
 load("//core:library.bzl", "starling_library", "starling_test")
-load("//experiments:experiment.bzl", "DEFAULT_PLUGINS", "starling_experiment")
+load("//experiments:experiment.bzl", "starling_experiment")
+load("//tests:driver.bzl", "TEST_PLUGINS")
 load("//third_party/cuda:cuda_library.bzl", "CUDA_ONLY", "WITHOUT_CUDA", "cuda_ptx")
 load("//tools/packages:needs.bzl", "python_test")
 
@@ -401,7 +402,7 @@ starling_experiment(
     testonly = True,
     plugins = [
         plugin
-        for plugin in DEFAULT_PLUGINS
+        for plugin in TEST_PLUGINS
         if not plugin.endswith("//comm/backends/nccl")
     ] + [
         ":card",

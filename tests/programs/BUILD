@@ -1,5 +1,7 @@
 # The programs that hold the C++ tests of each top-level directory (third_party/unity/test_programs.bzl).
 load("//core:library.bzl", "starling_library", "starling_test_program")
+load("//experiments:experiment.bzl", "starling_experiment")
+load("//tests:driver.bzl", "TEST_PLUGINS")
 
 package(default_testonly = True, default_visibility = ["//:__subpackages__"])
 
@@ -26,4 +28,13 @@ py_test(
     args = PROGRAMS + ["torch_models"],
     data = PROGRAMS + ["torch_models"],
     tags = ["torch"],
+)
+
+# //experiments:starling as most tests start it, with fewer embedded Python modules.
+starling_experiment(
+    name = "starling",
+    testonly = True,
+    # starling::WarmUpPython(), for tools/warm_start.
+    linkopts = ["-Wl,--export-dynamic-symbol=_ZN8starling12WarmUpPythonEv"],
+    plugins = TEST_PLUGINS,
 )
