@@ -54,6 +54,13 @@ filegroup(
     visibility = ["//experiments/papers:__pkg__"],
 )
 
+# What `./bazelw run //experiments:league` writes.
+filegroup(
+    name = "leaderboard",
+    srcs = ["leaderboard.md"],
+    visibility = ["//experiments/league:__pkg__"],
+)
+
 # The manual as a website:  ./bazelw run //docs:site
 alias(name = "site", actual = "//tools/manual")
 

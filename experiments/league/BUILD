@@ -27,12 +27,18 @@ py_binary(
     deps = [":pages", "//tools:debian_python"],
 )
 
-# These read recipes, results and pages of the tree, so they run outside the sandbox.
+# What the leaderboard is defined by. The code finds these files in the source tree.
+filegroup(
+    name = "definitions",
+    srcs = glob(["gpu/*", "results/**", "tasks/*"]) + ["page.md", "//experiments/recipes:files"],
+)
+
 py_test(
     name = "page_test",
     size = "small",
     srcs = ["page_test.py"],
-    tags = ["external", "local", "no-sandbox"],
+    data = [":definitions", "//docs:leaderboard"],
+    tags = ["no-sandbox"],
     deps = [":pages"],
 )
 
@@ -40,8 +46,8 @@ py_test(
     name = "league_test",
     size = "medium",
     srcs = ["league_test.py", "league.py"],
-    args = ["$(location //experiments:starling)"],
-    data = ["//experiments:starling"],
-    tags = ["external", "local", "no-sandbox", "torch"],
+    args = ["$(location //tests/programs:starling)"],
+    data = [":definitions", "//:LICENSE", "//tests/programs:starling"],
+    tags = ["no-sandbox", "torch"],
     deps = [":pages", "//tools:debian_python", "//tools:quick_start", "//tools/packages:needs"],
 )

@@ -21,7 +21,7 @@ RECIPES = [
 filegroup(
     name = "files",
     srcs = glob(["**/*.textproto", "**/*.txt"]),
-    visibility = ["//python:__subpackages__", "//tests:__subpackages__"],
+    visibility = ["//experiments/league:__pkg__", "//python:__subpackages__", "//tests:__subpackages__"],
 )
 
 # An installed program has no experiments/configs, so the quickstart is a recipe too.

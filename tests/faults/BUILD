@@ -50,7 +50,7 @@ driver_proof(
     args = ["cluster"],
     data = ["//tests/netcluster"],
     mpirun = True,
-    tags = ["local", "no-sandbox"],
+    tags = ["no-sandbox"],
     deps = ["//tests:kills"],
 )
 
@@ -60,7 +60,7 @@ driver_proof(
     args = ["machines"],
     data = ["//tests/netcluster"],
     mpirun = True,
-    tags = ["local", "no-sandbox"],
+    tags = ["no-sandbox"],
     deps = ["//tests:kills"],
 )
 

@@ -27,11 +27,12 @@ py_test(
     deps = [":python_package", ":rules"],
 )
 
-# Reads files that it does not declare, so it runs outside the sandbox and is never cached.
+# It reads the whole tree, whose digest is therefore its input.
 py_test(
     name = "layering_test",
     size = "small",
     srcs = ["layering_test.py"],
-    tags = ["external", "local", "no-sandbox"],
+    env_inherit = ["STARLING_SOURCE_DIGEST"],
+    tags = ["no-sandbox"],
     deps = [":engine", ":public", ":python_package", ":rules", ":type_names"],
 )

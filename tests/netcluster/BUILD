@@ -8,7 +8,7 @@ filegroup(
     visibility = ["//tests:__subpackages__"],
 )
 
-# Emulated sites, which a test drives itself. It needs the tags "local" and "no-sandbox".
+# Emulated sites, which a test drives itself. It needs the tag "no-sandbox".
 py_library(
     name = "sites",
     testonly = True,
@@ -31,7 +31,7 @@ py_test(
     size = "medium",
     srcs = ["netcluster_test.py"],
     data = ["traffic.py", ":netcluster"],
-    tags = ["exclusive", "local", "mpi", "no-sandbox"],
+    tags = ["exclusive", "mpi", "no-sandbox"],
 )
 
 py_library(
@@ -44,21 +44,21 @@ py_library(
 driver_test(
     name = "links_test",
     size = "large",
-    tags = ["local", "no-sandbox"],
+    tags = ["no-sandbox"],
     deps = [":wide_area"],
 )
 
 # Takes 80 minutes, so give it --test_timeout=7200.
 driver_proof(
     name = "links_proof",
-    tags = ["local", "no-sandbox"],
+    tags = ["no-sandbox"],
     deps = [":wide_area"],
 )
 
 driver_proof(
     name = "slow_start_proof",
     data = ["slow_start_stage.py"],
-    tags = ["local", "no-sandbox"],
+    tags = ["no-sandbox"],
     deps = [":sites"],
 )
 
@@ -66,7 +66,7 @@ package_test(
     name = "advice_proof",
     size = "large",
     data = ["advice_worker.py", ":netcluster"],
-    tags = ["exclusive", "local", "manual", "mpi", "no-sandbox", "proof"],
+    tags = ["exclusive", "manual", "mpi", "no-sandbox", "proof"],
 )
 
 # Predictions held against measurements: 30 of gossip and All-Reduce, and 5 of pipelines.
@@ -74,5 +74,5 @@ package_test(
     name = proof,
     data = [":netcluster"],
     mpirun = True,
-    tags = ["local", "no-sandbox"],
+    tags = ["no-sandbox"],
 ) for proof in ["compare_proof", "placement_proof"]]

@@ -5,6 +5,6 @@ driver_test(name = "private_data_test", mpirun = True, needs = ["python3-numpy"]
 # It makes namespaces, so no sandbox.
 driver_proof(
     name = "at_sites_proof",
-    tags = ["local", "no-sandbox"],
+    tags = ["no-sandbox"],
     deps = ["//tests/netcluster:sites", "//tests/sites:site_run"],
 )

@@ -14,20 +14,20 @@ py_library(
 driver_test(
     name = "sites_test",
     size = "large",
-    tags = ["local", "no-sandbox"],
+    tags = ["no-sandbox"],
     deps = [":site_run", "//tests/netcluster:sites"],
 )
 
 driver_test(
     name = "stores_test",
-    tags = ["local", "no-sandbox"],
+    tags = ["no-sandbox"],
     deps = [":site_run", "//tests/netcluster:sites"],
 )
 
 driver_test(
     name = "histories_test",
     size = "large",
-    tags = ["local", "no-sandbox"],
+    tags = ["no-sandbox"],
     deps = [":site_run", "//tests/netcluster:sites"],
 )
 
@@ -35,14 +35,14 @@ driver_test(
     name = "situations_test",
     size = "large",
     mpirun = True,
-    tags = ["local", "no-sandbox"],
+    tags = ["no-sandbox"],
     deps = [":site_run", "//tests:kills", "//tests/netcluster:sites"],
 )
 
 driver_test(
     name = "relay_test",
     size = "large",
-    tags = ["local", "no-sandbox"],
+    tags = ["no-sandbox"],
     deps = [":site_run", "//tests/netcluster:lab", "//tests/netcluster:sites"],
 )
 
@@ -50,7 +50,7 @@ package_test(
     name = "relay_loop_test",
     size = "large",
     data = ["relay_loop.py"],
-    tags = ["local", "no-sandbox"],
+    tags = ["no-sandbox"],
     deps = ["//tests/netcluster:lab", "//tests/netcluster:sites"],
 )
 
@@ -63,14 +63,14 @@ py_library(
 
 driver_proof(
     name = "relay_rate_proof",
-    tags = ["local", "no-sandbox"],
+    tags = ["no-sandbox"],
     deps = [":rates", "//tests/netcluster:lab", "//tests/netcluster:sites"],
 )
 
 driver_proof(
     name = "long_link_proof",
     data = ["bare_streams.py"],
-    tags = ["local", "no-sandbox"],
+    tags = ["no-sandbox"],
     deps = [":rates", "//tests/netcluster:sites"],
 )
 
@@ -80,7 +80,7 @@ driver_test(
     size = "enormous",
     srcs = ["proofs.py"],
     args = ["failures"],
-    tags = ["local", "manual", "no-sandbox", "proof"],
+    tags = ["manual", "no-sandbox", "proof"],
     deps = [":site_run", "//tests/netcluster:sites"],
 )
 
@@ -88,12 +88,12 @@ driver_test(
     name = proof,
     srcs = ["proofs.py"],
     args = [proof.split("_")[0]],
-    tags = ["local", "no-sandbox"],
+    tags = ["no-sandbox"],
     deps = [":site_run", "//tests/netcluster:sites"],
 ) for proof in ["bytes_proof", "cost_proof"]]
 
 driver_proof(
     name = "situations_proof",
-    tags = ["local", "no-sandbox"],
+    tags = ["no-sandbox"],
     deps = [":site_run", "//tests/netcluster:sites"],
 )

@@ -4,5 +4,5 @@ load("//tests:driver.bzl", "driver_test")
 driver_test(
     name = "slurm_test",
     data = ["//docs:clusters.md", "//docs:starling.sbatch", "with_slurm"],
-    tags = ["local", "no-sandbox"],
+    tags = ["no-sandbox"],
 )

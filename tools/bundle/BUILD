@@ -17,5 +17,5 @@ py_test(
     name = "bundle_test",
     srcs = ["bundle_test.py"],
     data = ["//:LICENSE", "//experiments:starling", "bundle.py"],
-    tags = ["local", "no-sandbox", "torch"],
+    tags = ["no-sandbox", "torch"],
 )

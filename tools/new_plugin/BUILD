@@ -7,11 +7,12 @@ py_binary(
     deps = ["//tools:update_plugins"],
 )
 
-# Reads the whole tree, so it runs outside the sandbox and is never cached.
+# It reads the whole tree, whose digest is therefore its input.
 py_test(
     name = "new_plugin_test",
     size = "small",
     srcs = ["new_plugin_test.py"],
-    tags = ["external", "local", "no-sandbox"],
+    env_inherit = ["STARLING_SOURCE_DIGEST"],
+    tags = ["no-sandbox"],
     deps = [":new_plugin"],
 )

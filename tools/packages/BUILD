@@ -15,5 +15,5 @@ py_test(
     size = "small",
     srcs = ["bazelw_test.py"],
     data = ["report_missing.py", "//:bazelw", "//third_party:installer"],
-    deps = [":needs"],
+    deps = [":needs", "//tools/checks"],
 )

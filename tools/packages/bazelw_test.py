@@ -12,12 +12,16 @@ from pathlib import Path
 
 COPIED = """bazelw third_party/install-packages third_party/disabled_services/update-rc.d
     third_party/disabled_services/deb-systemd-helper tools/packages/needs.py
-    tools/packages/report_missing.py""".split()
+    tools/packages/report_missing.py tools/checks/bazel_inputs.py tools/checks/digests.py
+    tools/checks/result_cache.py""".split()
 REAL = "chmod dirname env ls mkdir readlink rm sed sort test true".split()
 FAKE = {
     "id": 'echo "${USER_ID:-0}"',
     "grep": f'case "$*" in */etc/os-release) ;; *) exec {shutil.which("grep")} "$@" ;; esac',
-    "dpkg-query": 'for name in $(ls "$HOME/installed"); do printf "%s=installed " "$name"; done',
+    "dpkg-query": r"""
+        line='%s=installed '
+        case "$*" in *Version*) line="%s\t${VERSION:-1}\tinstalled\t\t\t\t\n" ;; esac
+        for name in $(ls "$HOME/installed"); do printf "$line" "$name"; done""",
     "apt-get": """
         echo "$*" >> "$HOME/apt.log"
         case "$*" in *--assume-no*) echo 'Need to get 1 MB'; exit 1 ;; esac
@@ -241,6 +245,38 @@ class InstallTest(Machine):
         self.assertEqual(call("dbus", *asks), "--quiet was-enabled x.service")
         self.assertEqual(call("munge", "update-rc.d", "x", "defaults"), "x defaults-disabled")
         self.assertEqual(call("dbus", "update-rc.d", "x", "defaults"), "x defaults")
+
+
+class ReuseTest(Machine):
+    def seen(self, variable, *flags, **variables):
+        write(self.home / "bin/bazel-4", f'#!/bin/sh\nprintf %s "${variable}"')
+        return self.bazelw("test", *flags, **variables).stdout
+
+    def test_tests_see_a_digest_of_their_packages(self):
+        first = self.seen("STARLING_PACKAGES_DIGEST")
+        write(self.home / "installed/pkg-unrelated", "")
+        self.assertEqual(self.seen("STARLING_PACKAGES_DIGEST"), first)
+        self.assertNotEqual(self.seen("STARLING_PACKAGES_DIGEST", VERSION="2"), first)
+
+    def test_without_git_no_test_of_the_whole_tree_is_reused(self):
+        first = self.seen("STARLING_SOURCE_DIGEST")
+        self.assertNotEqual(self.seen("STARLING_SOURCE_DIGEST"), first)
+
+    def test_the_path_of_the_data_follows_their_contents(self):
+        paths = []
+        for copy, text in ("a", "old"), ("b", "old"), ("b", "new"):
+            write(self.home / copy / "set/input.txt", text)
+            path = self.seen("STARLING_DATA", "--config=ci", STARLING_DATA=str(self.home / copy))
+            self.assertEqual(Path(path).resolve(), self.home / copy)
+            paths.append(path)
+        self.assertEqual(paths[0], paths[1])
+        self.assertNotEqual(paths[1], paths[2])
+
+    def test_reuse_can_be_turned_off_in_any_workspace(self):
+        write(self.root / "mine/WORKSPACE", "")
+        for folder in self.root, self.root / "mine":
+            ended = self.bazelw("test", "//a", cwd=folder, STARLING_NO_REUSE="1")
+            self.assertIn(" --nocache_test_results //a", ended.stdout)
 
 
 class NeedsTest(Machine):

@@ -15,6 +15,10 @@ from pathlib import Path
 
 import needs
 
+sys.path.append(str(Path(__file__).resolve().parents[2]))
+
+from tools.checks import bazel_inputs  # noqa: E402
+
 _STOPS = {signal.SIGHUP, signal.SIGINT, signal.SIGQUIT, signal.SIGTERM}
 # Python ignores these, which a program that it starts would inherit.
 _IGNORED = [signal.SIGPIPE, signal.SIGXFSZ]
@@ -74,6 +78,7 @@ def main(command: list[str]) -> None:
     missing = find_missing(locked_prefix)
     names = " ".join(package.name for package in missing)
     os.environ["STARLING_MISSING_PACKAGES"] = names or "none"
+    os.environ.update(bazel_inputs.variables(command))
     if not missing:
         for number in _IGNORED:
             signal.signal(number, signal.SIG_DFL)

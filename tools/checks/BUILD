@@ -1,0 +1,8 @@
+# What lets .ci/run reuse a result, and choose the tests of a change.
+py_library(
+    name = "checks",
+    srcs = ["bazel_inputs.py", "cached.py", "changed.py", "digests.py", "result_cache.py"],
+    visibility = ["//tools:__subpackages__"],
+)
+
+py_test(name = "checks_test", size = "small", srcs = ["checks_test.py"], deps = [":checks"])
