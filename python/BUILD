@@ -12,7 +12,10 @@ load(":testing.bzl", "package_test")
 package(default_visibility = ["//:__subpackages__"])
 
 # The program carries their text.
-exports_files(["starling/_experiments/_drawing.py", "starling/fetch.py"])
+exports_files([
+    "starling/_experiments/_drawing.py",
+    "starling/fetch.py",
+])
 
 # The module starling._engine, which needs no LibTorch.
 starling_shared_library(
@@ -46,22 +49,26 @@ embedded_package(
 # that their results survive an edit of any other module.
 embedded_package(
     name = "parts_for_tests",
-    srcs = glob([
+    srcs = [
         "starling/__init__.py",
         "starling/_config.py",
         "starling/_errors.py",
-        "starling/_gpu/*.py",
         "starling/_moved.py",
-        "starling/_plugins/*.py",
         "starling/_torch_internals.py",
         "starling/_warnings.py",
         "starling/methods.py",
         "starling/topologies.py",
+    ] + glob([
+        "starling/_gpu/*.py",
+        "starling/_plugins/*.py",
     ]),
 )
 
 # An installed program runs inside Python, and imports the installed package.
-embedded_package(name = "parts_for_wheel", srcs = [])
+embedded_package(
+    name = "parts_for_wheel",
+    srcs = [],
+)
 
 ADAPTERS = [
     "starling/accelerate.py",
@@ -72,45 +79,86 @@ ADAPTERS = [
 
 package_files(
     name = "files",
-    srcs = glob(["starling/**/*.py", "starling/**/*.pyi"], exclude = ADAPTERS) + ["starling/py.typed"],
+    srcs = glob(
+        [
+            "starling/**/*.py",
+            "starling/**/*.pyi",
+        ],
+        exclude = ADAPTERS,
+    ) + ["starling/py.typed"],
     engine = ":libstarling_core.so",
     tags = ["torch"],
 )
 
-package_files(name = "adapters", srcs = ADAPTERS)
+package_files(
+    name = "adapters",
+    srcs = ADAPTERS,
+)
 
 # The package without the program, which only runs need, and without the frameworks' adapters.
-py_library(name = "library", data = [":files"], imports = ["."], tags = ["torch"])
+py_library(
+    name = "library",
+    data = [":files"],
+    imports = ["."],
+    tags = ["torch"],
+)
 
 py_library(
     name = "package",
-    data = [":adapters", "//experiments:starling"],
+    data = [
+        ":adapters",
+        "//experiments:starling",
+    ],
     tags = ["torch"],
     visibility = ["//visibility:public"],
     deps = [":library"],
 )
 
-package_test(name = "import_test", program = False, needs = [])
+package_test(
+    name = "import_test",
+    needs = [],
+    program = False,
+)
 
-package_test(name = "config_test", program = False, needs = ["python3-numpy"])
+package_test(
+    name = "config_test",
+    needs = ["python3-numpy"],
+    program = False,
+)
 
-package_test(name = "peer_state_test", program = False)
+package_test(
+    name = "peer_state_test",
+    program = False,
+)
 
-package_test(name = "fetch_test", needs = [])
+package_test(
+    name = "fetch_test",
+    needs = [],
+)
 
-package_test(name = "jupyter_test", size = "medium")
+package_test(
+    name = "jupyter_test",
+    size = "medium",
+)
 
 package_test(
     name = "notebook_test",
     size = "medium",
     data = ["//docs:python_runs"],
-    needs = ["python3-ipykernel", "python3-pandas", "python3-torch"],
+    needs = [
+        "python3-ipykernel",
+        "python3-pandas",
+        "python3-torch",
+    ],
 )
 
 package_test(
     name = "runs_test",
     size = "medium",
     data = ["//tests/releases/stored:archives"],
-    needs = ["python3-pandas", "python3-torch"],
+    needs = [
+        "python3-pandas",
+        "python3-torch",
+    ],
     deps = ["//tools:quick_start"],
 )

@@ -2,13 +2,26 @@ load("//core:library.bzl", "starling_library", "starling_test")
 
 package(default_visibility = ["//:__subpackages__"])
 
-starling_library(name = "flow_network", srcs = [])
+starling_library(
+    name = "flow_network",
+    srcs = [],
+)
 
-starling_library(name = "channels", deps = [":flow_network", ":slow_start"])
+starling_library(
+    name = "channels",
+    deps = [
+        ":flow_network",
+        ":slow_start",
+    ],
+)
 
 starling_library(
     name = "fair_network",
-    deps = [":flow_network", "//cluster", "//cluster:cluster_cc_proto"],
+    deps = [
+        ":flow_network",
+        "//cluster",
+        "//cluster:cluster_cc_proto",
+    ],
 )
 
 starling_test(
@@ -23,14 +36,31 @@ starling_test(
     ],
 )
 
-starling_library(name = "jobs", deps = [":flow_network", "//cluster", "//cluster:cluster_cc_proto"])
+starling_library(
+    name = "jobs",
+    deps = [
+        ":flow_network",
+        "//cluster",
+        "//cluster:cluster_cc_proto",
+    ],
+)
 
 starling_library(
     name = "slow_start",
-    deps = [":flow_network", "//cluster", "//cluster:cluster_cc_proto"],
+    deps = [
+        ":flow_network",
+        "//cluster",
+        "//cluster:cluster_cc_proto",
+    ],
 )
 
 starling_test(
     name = "slow_start_test",
-    deps = [":jobs", ":slow_start", "//cluster", "//core:status", "//core/config:text"],
+    deps = [
+        ":jobs",
+        ":slow_start",
+        "//cluster",
+        "//core:status",
+        "//core/config:text",
+    ],
 )

@@ -3,13 +3,21 @@ load("//core:library.bzl", "starling_library", "starling_proto", "starling_test"
 
 package(default_visibility = ["//:__subpackages__"])
 
-starling_proto(name = "notes", deps = ["//comm:faults_proto"])
+starling_proto(
+    name = "notes",
+    deps = ["//comm:faults_proto"],
+)
 
 starling_library(name = "once_store")
 
 starling_library(
     name = "once_directory",
-    deps = [":once_store", "//comm/processes:names", "//core:status", "//core/files:file_io"],
+    deps = [
+        ":once_store",
+        "//comm/processes:names",
+        "//core:status",
+        "//core/files:file_io",
+    ],
 )
 
 starling_library(
@@ -26,29 +34,73 @@ starling_library(
     ],
 )
 
-starling_library(name = "ledger", deps = [":notes_cc_proto"])
+starling_library(
+    name = "ledger",
+    deps = [":notes_cc_proto"],
+)
 
-starling_library(name = "rules", deps = [":ledger", ":notes_cc_proto", "//comm/processes:network"])
+starling_library(
+    name = "rules",
+    deps = [
+        ":ledger",
+        ":notes_cc_proto",
+        "//comm/processes:network",
+    ],
+)
 
-starling_library(name = "reporter", deps = [":ledger", ":notes_cc_proto", ":rules"])
+starling_library(
+    name = "reporter",
+    deps = [
+        ":ledger",
+        ":notes_cc_proto",
+        ":rules",
+    ],
+)
 
-starling_library(name = "change_text", deps = [":notes_cc_proto"])
+starling_library(
+    name = "change_text",
+    deps = [":notes_cc_proto"],
+)
 
 starling_library(
     name = "decision",
-    deps = [":change_text", ":ledger", ":members", ":notes_cc_proto", ":reporter", ":rules"],
+    deps = [
+        ":change_text",
+        ":ledger",
+        ":members",
+        ":notes_cc_proto",
+        ":reporter",
+        ":rules",
+    ],
 )
 
 starling_library(
     name = "observer",
-    deps = [":ledger", ":notes_cc_proto", ":once_store", "//comm/processes:names", "//core:status"],
+    deps = [
+        ":ledger",
+        ":notes_cc_proto",
+        ":once_store",
+        "//comm/processes:names",
+        "//core:status",
+    ],
 )
 
-starling_test(name = "decision_test", deps = [":decision", "//third_party/protobuf"])
+starling_test(
+    name = "decision_test",
+    deps = [
+        ":decision",
+        "//third_party/protobuf",
+    ],
+)
 
 starling_library(
     name = "link",
-    deps = ["//comm:communicator", "//comm:exchanging", "//comm:mailbox", "//core:clock"],
+    deps = [
+        "//comm:communicator",
+        "//comm:exchanging",
+        "//comm:mailbox",
+        "//core:clock",
+    ],
 )
 
 starling_library(
@@ -94,7 +146,11 @@ starling_library(
 
 starling_library(
     name = "roster",
-    srcs = ["roster.cc", "roster_turns.cc", "roster_waits.cc"],
+    srcs = [
+        "roster.cc",
+        "roster_turns.cc",
+        "roster_waits.cc",
+    ],
     deps = [
         ":change_text",
         ":decision",
@@ -123,9 +179,23 @@ starling_library(
     ],
 )
 
-starling_library(name = "excuses", deps = [":link", "//comm:streams"])
+starling_library(
+    name = "excuses",
+    deps = [
+        ":link",
+        "//comm:streams",
+    ],
+)
 
-starling_library(name = "feeds", deps = [":link", ":roster", "//comm:streams", "//core:status"])
+starling_library(
+    name = "feeds",
+    deps = [
+        ":link",
+        ":roster",
+        "//comm:streams",
+        "//core:status",
+    ],
+)
 
 starling_library(
     name = "live_members",
@@ -179,16 +249,29 @@ starling_library(
     name = "store_testing",
     testonly = True,
     srcs = [],
-    deps = [":once_store", "//third_party/gtest"],
+    deps = [
+        ":once_store",
+        "//third_party/gtest",
+    ],
 )
 
 starling_test(
     name = "once_directory_test",
-    deps = [":once_directory", ":store_testing", "//core/files:file_io", "//core/files:test_files"],
+    deps = [
+        ":once_directory",
+        ":store_testing",
+        "//core/files:file_io",
+        "//core/files:test_files",
+    ],
 )
 
 starling_test(
     name = "embedded_store_test",
     tags = ["zeromq"],
-    deps = [":embedded_store", ":store_testing", "//core/files:file_io", "//core/files:test_files"],
+    deps = [
+        ":embedded_store",
+        ":store_testing",
+        "//core/files:file_io",
+        "//core/files:test_files",
+    ],
 )

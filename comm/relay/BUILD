@@ -5,12 +5,23 @@ package(default_visibility = ["//:__subpackages__"])
 
 starling_library(
     name = "ssh_login",
-    deps = ["//core:status", "//core:subprocess", "//core/files:file_io"],
+    deps = [
+        "//core:status",
+        "//core:subprocess",
+        "//core/files:file_io",
+    ],
 )
 
 starling_library(
     name = "tunnel",
-    deps = [":ssh_login", "//core:status", "//third_party/openssl"],
+    deps = [
+        ":ssh_login",
+        "//core:status",
+        "//third_party/openssl",
+    ],
 )
 
-starling_library(name = "loss_inquiry", deps = [":tunnel"])
+starling_library(
+    name = "loss_inquiry",
+    deps = [":tunnel"],
+)

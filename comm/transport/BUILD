@@ -2,9 +2,18 @@ load("//core:library.bzl", "starling_library", "starling_test")
 
 # Messages over ZeroMQ, for backend tcp and for live members.
 
-starling_library(name = "flow_control", deps = ["//comm:communicator", "//comm:exchanging"])
+starling_library(
+    name = "flow_control",
+    deps = [
+        "//comm:communicator",
+        "//comm:exchanging",
+    ],
+)
 
-starling_test(name = "flow_control_test", deps = [":flow_control"])
+starling_test(
+    name = "flow_control_test",
+    deps = [":flow_control"],
+)
 
 starling_library(
     name = "transport",

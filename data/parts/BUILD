@@ -6,7 +6,13 @@ starling_proto(name = "parts")
 
 starling_library(
     name = "description",
-    deps = [":parts_cc_proto", "//core:buffer", "//core:state", "//core:status", "//data:dataset"],
+    deps = [
+        ":parts_cc_proto",
+        "//core:buffer",
+        "//core:state",
+        "//core:status",
+        "//data:dataset",
+    ],
 )
 
 starling_library(

@@ -2,14 +2,17 @@
 
 load("//core:library.bzl", "starling_library", "starling_proto", "starling_test")
 
-package(default_visibility = ["//experiments:__subpackages__", "//tests:__subpackages__"])
+package(default_visibility = [
+    "//experiments:__subpackages__",
+    "//tests:__subpackages__",
+])
 
 starling_proto(
     name = "run_notes",
     deps = [
         "//comm:faults_proto",
-        "//experiments/monitor:run_message_proto",
         "//experiments/launch/disks:disk_message_proto",
+        "//experiments/monitor:run_message_proto",
     ],
 )
 
@@ -60,8 +63,8 @@ starling_library(
         "//core/config:text",
         "//core/files:file_io",
         "//experiments/plan/faults",
-        "//experiments/record/checkpoints:checkpoint_directory",
         "//experiments/record:era_log",
+        "//experiments/record/checkpoints:checkpoint_directory",
         "//experiments/training/history:elastic_trainer",
         "//experiments/training/run:resume",
         "//third_party/protobuf",

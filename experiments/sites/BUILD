@@ -1,12 +1,20 @@
 load("//core:library.bzl", "starling_library", "starling_proto", "starling_test")
 
-package(default_visibility = ["//experiments:__subpackages__", "//tests:__subpackages__"])
+package(default_visibility = [
+    "//experiments:__subpackages__",
+    "//tests:__subpackages__",
+])
 
+# buildifier: disable=duplicated-name (starling_proto adds suffixes to its name.)
 starling_proto(name = "site")
 
 starling_library(
     name = "site",
-    visibility = ["//experiments:__subpackages__", "//python:__subpackages__", "//tests:__subpackages__"],
+    visibility = [
+        "//experiments:__subpackages__",
+        "//python:__subpackages__",
+        "//tests:__subpackages__",
+    ],
     deps = [
         ":site_cc_proto",
         "//comm/processes:network",
@@ -29,7 +37,10 @@ starling_library(
     ],
 )
 
-starling_library(name = "repeater", srcs = [])
+starling_library(
+    name = "repeater",
+    srcs = [],
+)
 
 starling_library(
     name = "member_starter",
@@ -57,12 +68,21 @@ starling_library(
 
 starling_library(
     name = "embedded_process",
-    deps = [":site", ":store_access", "//core:status", "//core/files:file_lock"],
+    deps = [
+        ":site",
+        ":store_access",
+        "//core:status",
+        "//core/files:file_lock",
+    ],
 )
 
 starling_library(
     name = "once_stores",
-    visibility = ["//experiments:__subpackages__", "//python:__subpackages__", "//tests:__subpackages__"],
+    visibility = [
+        "//experiments:__subpackages__",
+        "//python:__subpackages__",
+        "//tests:__subpackages__",
+    ],
     deps = [
         ":member_starter",
         ":site",
@@ -94,7 +114,12 @@ starling_test(
 
 starling_test(
     name = "site_folders_test",
-    deps = [":site", ":site_folders", "//core/files:file_io", "//core/files:test_files"],
+    deps = [
+        ":site",
+        ":site_folders",
+        "//core/files:file_io",
+        "//core/files:test_files",
+    ],
 )
 
 starling_library(

@@ -6,7 +6,10 @@ package(default_visibility = ["//:__subpackages__"])
 starling_library(
     name = "bindings",
     target_compatible_with = PYTHON_ONLY,
-    deps = ["//core:version", "//third_party/pybind11"],
+    deps = [
+        "//core:version",
+        "//third_party/pybind11",
+    ],
     alwayslink = True,
 )
 

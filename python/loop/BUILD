@@ -46,7 +46,13 @@ starling_library(
 
 starling_library(
     name = "loop_optimizer",
-    deps = [":loop_plan", "//core:buffer", "//core:status", "//core/ops", "//optim:optimizer"],
+    deps = [
+        ":loop_plan",
+        "//core:buffer",
+        "//core:status",
+        "//core/ops",
+        "//optim:optimizer",
+    ],
 )
 
 starling_library(
@@ -63,7 +69,11 @@ starling_library(
 
 starling_library(
     name = "share_communicator",
-    deps = ["//comm:communicator", "//comm/live:members", "//core:status"],
+    deps = [
+        "//comm:communicator",
+        "//comm/live:members",
+        "//core:status",
+    ],
 )
 
 starling_library(
@@ -185,19 +195,51 @@ py_library(
     ],
 )
 
-package_test(name = "optimizer_test", size = "medium", program = False, deps = [":workers"])
+package_test(
+    name = "optimizer_test",
+    size = "medium",
+    program = False,
+    deps = [":workers"],
+)
 
-package_test(name = "failure_test", size = "medium", program = False, deps = [":workers"])
+package_test(
+    name = "failure_test",
+    size = "medium",
+    program = False,
+    deps = [":workers"],
+)
 
-package_test(name = "profile_test", size = "medium", deps = [":workers", "//tools:quick_start"])
+package_test(
+    name = "profile_test",
+    size = "medium",
+    deps = [
+        ":workers",
+        "//tools:quick_start",
+    ],
+)
 
-package_test(name = "copies_test", size = "medium", deps = [":workers"])
+package_test(
+    name = "copies_test",
+    size = "medium",
+    deps = [":workers"],
+)
 
 package_test(
     name = "recipes_test",
     size = "medium",
-    data = ["recipes_net.py", "//experiments/recipes:files"],
-    deps = [":workers", "//tools:quick_start"],
+    data = [
+        "recipes_net.py",
+        "//experiments/recipes:files",
+    ],
+    deps = [
+        ":workers",
+        "//tools:quick_start",
+    ],
 )
 
-package_test(name = "example_test", size = "medium", data = ["//docs:own_loop"], program = False)
+package_test(
+    name = "example_test",
+    size = "medium",
+    data = ["//docs:own_loop"],
+    program = False,
+)

@@ -22,22 +22,36 @@ starling_library(
 
 starling_test(
     name = "declare_plugin_test",
-    deps = [":declare_plugin", "//core:part_loader", "//core/config:test_config_cc_proto"],
+    deps = [
+        ":declare_plugin",
+        "//core:part_loader",
+        "//core/config:test_config_cc_proto",
+    ],
 )
 
-cc_library(name = "plugins", tags = ["manual"], deps = with_embedded_package(DEFAULT_PLUGINS, "//python:parts_for_wheel"))
+cc_library(
+    name = "plugins",
+    tags = ["manual"],
+    deps = with_embedded_package(DEFAULT_PLUGINS, "//python:parts_for_wheel"),
+)
 
 plugin_declarations(
     name = "declared",
     cuda_srcs = ["//comm/backends/nccl:nccl.cc"],
-    interfaces = ["comm/backend.h", "models/model.h"],
+    interfaces = [
+        "comm/backend.h",
+        "models/model.h",
+    ],
     program = ":plugins",
     tags = ["manual"],
 )
 
 starling_library(
     name = "installation",
-    srcs = ["installation.cc", ":declared"],
+    srcs = [
+        "installation.cc",
+        ":declared",
+    ],
     hdrs = [],
     tags = ["manual"],
     deps = [
@@ -70,6 +84,17 @@ cc_library(
     place = place,
     program = ":everything",
     stamp = 1 if place == "program" else 0,
-    tags = ["manual", "torch"],
+    tags = [
+        "manual",
+        "torch",
+    ],
     target_compatible_with = PYTHON_ONLY,
-) for place in ["core", "engine", "program", "python", "torch", "sim", "cuda"]]
+) for place in [
+    "core",
+    "engine",
+    "program",
+    "python",
+    "torch",
+    "sim",
+    "cuda",
+]]

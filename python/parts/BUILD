@@ -5,11 +5,22 @@ load("//third_party/pybind11:python_only.bzl", "PYTHON_ONLY")
 
 package(default_visibility = ["//python:__subpackages__"])
 
-starling_proto(name = "part", deps = ["//core/config:options_proto", "//core/config:path_proto"])
+starling_proto(
+    name = "part",
+    deps = [
+        "//core/config:options_proto",
+        "//core/config:path_proto",
+    ],
+)
 
 starling_library(
     name = "parts",
-    srcs = ["algorithm.cc", "compressor.cc", "part.cc", "topology.cc"],
+    srcs = [
+        "algorithm.cc",
+        "compressor.cc",
+        "part.cc",
+        "topology.cc",
+    ],
     hdrs = ["part.h"],
     target_compatible_with = PYTHON_ONLY,
     deps = [
@@ -30,8 +41,8 @@ starling_library(
         "//optim:exact_average",
         "//optim:gatherer",
         "//optim:mixer",
-        "//optim:server_state",
         "//optim:round_conditions",
+        "//optim:server_state",
         "//third_party/pybind11",
         "//topology",
         "//topology:world",
@@ -44,11 +55,22 @@ starling_library(
     name = "partition",
     hdrs = [],
     target_compatible_with = PYTHON_ONLY,
-    deps = [":parts", "//core:registry", "//core:status", "//core/random", "//data:partition"],
+    deps = [
+        ":parts",
+        "//core:registry",
+        "//core:status",
+        "//core/random",
+        "//data:partition",
+    ],
     alwayslink = True,
 )
 
-starling_library(name = "absent", hdrs = [], deps = ["//core:plugin_table"], alwayslink = True)
+starling_library(
+    name = "absent",
+    hdrs = [],
+    deps = ["//core:plugin_table"],
+    alwayslink = True,
+)
 
 starling_library(
     name = "metric",

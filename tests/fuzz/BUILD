@@ -1,7 +1,15 @@
 # libFuzzer on our own parsers, five minutes each:  ./bazelw test //tests/fuzz
 load("//core:library.bzl", "starling_library")
 
-FUZZERS = ["config", "table", "topology", "libsvm", "npy", "safetensors", "manifest"]
+FUZZERS = [
+    "config",
+    "table",
+    "topology",
+    "libsvm",
+    "npy",
+    "safetensors",
+    "manifest",
+]
 
 test_suite(
     name = "fuzz",
@@ -17,13 +25,21 @@ test_suite(
         srcs = ["fuzz.py"],
         args = [name],
         main = "fuzz.py",
-        tags = ["external", "local", "manual", "proof"],
+        tags = [
+            "external",
+            "local",
+            "manual",
+            "proof",
+        ],
     )
     for name in FUZZERS
 ]
 
 # Every build compiles the fuzzers, so that they keep up with the parsers.
-starling_library(name = "fuzzer", testonly = True)
+starling_library(
+    name = "fuzzer",
+    testonly = True,
+)
 
 starling_library(
     name = "config_fuzzer",

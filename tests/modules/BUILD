@@ -9,19 +9,39 @@ py_library(
     deps = ["//tests:starling"],
 )
 
-driver_test(name = "habits_test", deps = [":plain_loop"], needs = ["python3-torch"])
+driver_test(
+    name = "habits_test",
+    needs = ["python3-torch"],
+    deps = [":plain_loop"],
+)
 
-driver_test(name = "state_test", deps = [":plain_loop"], needs = ["python3-torch"])
+driver_test(
+    name = "state_test",
+    needs = ["python3-torch"],
+    deps = [":plain_loop"],
+)
 
-driver_test(name = "data_test", mpirun = True, deps = [":plain_loop"], needs = ["python3-torch"])
+driver_test(
+    name = "data_test",
+    mpirun = True,
+    needs = ["python3-torch"],
+    deps = [":plain_loop"],
+)
 
 driver_test(name = "local_norms_test")
 
-driver_test(name = "cores_test", deps = [":plain_loop"], needs = ["python3-torch"])
+driver_test(
+    name = "cores_test",
+    needs = ["python3-torch"],
+    deps = [":plain_loop"],
+)
 
 driver_test(
     name = "stacked_test",
-    data = ["stackable.py", "//tests:starling_on_pretend_device"],
+    data = [
+        "stackable.py",
+        "//tests:starling_on_pretend_device",
+    ],
     needs = ["python3-torch"],
     deps = [":plain_loop"],
 )

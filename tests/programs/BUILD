@@ -3,23 +3,54 @@ load("//core:library.bzl", "starling_library", "starling_test_program")
 load("//experiments:experiment.bzl", "starling_experiment")
 load("//tests:driver.bzl", "TEST_PLUGINS")
 
-package(default_testonly = True, default_visibility = ["//:__subpackages__"])
+package(
+    default_testonly = True,
+    default_visibility = ["//:__subpackages__"],
+)
 
-starling_library(name = "chosen_cases", copts = ["-O0"], deps = ["//third_party/gtest"])
+starling_library(
+    name = "chosen_cases",
+    copts = ["-O0"],
+    deps = ["//third_party/gtest"],
+)
 
-starling_library(name = "main", hdrs = [], deps = [":chosen_cases"])
+starling_library(
+    name = "main",
+    hdrs = [],
+    deps = [":chosen_cases"],
+)
 
 starling_library(
     name = "torch_main",
     hdrs = [],
-    deps = [":chosen_cases", "//core:cpu_level", "//core:status"],
+    deps = [
+        ":chosen_cases",
+        "//core:cpu_level",
+        "//core:status",
+    ],
 )
 
-PROGRAMS = ["cluster", "comm", "core", "data", "experiments", "models", "optim", "topology"]
+PROGRAMS = [
+    "cluster",
+    "comm",
+    "core",
+    "data",
+    "experiments",
+    "models",
+    "optim",
+    "topology",
+]
 
-[starling_test_program(name = name, main = ":main") for name in PROGRAMS]
+[starling_test_program(
+    name = name,
+    main = ":main",
+) for name in PROGRAMS]
 
-starling_test_program(name = "torch_models", main = ":torch_main", tags = ["torch"])
+starling_test_program(
+    name = "torch_models",
+    main = ":torch_main",
+    tags = ["torch"],
+)
 
 py_test(
     name = "programs_test",

@@ -3,19 +3,49 @@ load("//python:testing.bzl", "package_test")
 py_library(
     name = "support",
     testonly = True,
-    srcs = ["samples.py", "seeing.py", "stateful.py", "support.py"],
+    srcs = [
+        "samples.py",
+        "seeing.py",
+        "stateful.py",
+        "support.py",
+    ],
     data = ["//docs:methods/tracking.py"],
     imports = ["."],
     tags = ["torch"],
 )
 
-package_test(name = "attributes_test", size = "medium", program = False, deps = [":support"])
+package_test(
+    name = "attributes_test",
+    size = "medium",
+    program = False,
+    deps = [":support"],
+)
 
-package_test(name = "in_process_test", size = "medium", program = False, deps = [":support"])
+package_test(
+    name = "in_process_test",
+    size = "medium",
+    program = False,
+    deps = [":support"],
+)
 
-package_test(name = "in_runs_test", size = "large", tags = ["mpi"], deps = [":support", "//tools:quick_start"])
+package_test(
+    name = "in_runs_test",
+    size = "large",
+    tags = ["mpi"],
+    deps = [
+        ":support",
+        "//tools:quick_start",
+    ],
+)
 
-package_test(name = "seeing_test", size = "medium", deps = [":support", "//tools:quick_start"])
+package_test(
+    name = "seeing_test",
+    size = "medium",
+    deps = [
+        ":support",
+        "//tools:quick_start",
+    ],
+)
 
 package_test(
     name = "partition_test",
@@ -30,6 +60,9 @@ package_test(
     size = "medium",
     data = ["scoring.py"],
     imports = ["."],
-    needs = ["python3-pandas", "python3-torch"],
+    needs = [
+        "python3-pandas",
+        "python3-torch",
+    ],
     deps = ["//tools:quick_start"],
 )

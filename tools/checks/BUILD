@@ -1,8 +1,19 @@
 # What lets .ci/run reuse a result, and choose the tests of a change.
 py_library(
     name = "checks",
-    srcs = ["bazel_inputs.py", "cached.py", "changed.py", "digests.py", "result_cache.py"],
+    srcs = [
+        "bazel_inputs.py",
+        "cached.py",
+        "changed.py",
+        "digests.py",
+        "result_cache.py",
+    ],
     visibility = ["//tools:__subpackages__"],
 )
 
-py_test(name = "checks_test", size = "small", srcs = ["checks_test.py"], deps = [":checks"])
+py_test(
+    name = "checks_test",
+    size = "small",
+    srcs = ["checks_test.py"],
+    deps = [":checks"],
+)

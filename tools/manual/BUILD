@@ -1,6 +1,13 @@
 py_library(
     name = "library",
-    srcs = ["check.py", "fields.py", "pages.py", "python_api.py", "redirects.py", "reference.py"],
+    srcs = [
+        "check.py",
+        "fields.py",
+        "pages.py",
+        "python_api.py",
+        "redirects.py",
+        "reference.py",
+    ],
     visibility = ["//tests:__pkg__"],
 )
 
@@ -9,7 +16,10 @@ py_binary(
     name = "manual",
     srcs = ["manual.py"],
     visibility = ["//docs:__pkg__"],
-    deps = [":library", "//tools:debian_python"],
+    deps = [
+        ":library",
+        "//tools:debian_python",
+    ],
 )
 
 # Rewrites the generated pages in the source tree. //tests:docs_test checks that they are current.
@@ -19,15 +29,28 @@ py_binary(
     args = ["$(location //experiments:starling)"],
     data = ["//experiments:starling"],
     visibility = ["//docs:__pkg__"],
-    deps = [":library", "//tools:debian_python"],
+    deps = [
+        ":library",
+        "//tools:debian_python",
+    ],
 )
 
 py_test(
     name = "manual_test",
     size = "medium",
-    srcs = ["manual.py", "manual_test.py", "write_reference.py"],
-    data = glob(["theme/**"]) + ["mkdocs.yml", "//core/config:options.proto"],
-    deps = [":library", "//tools:debian_python"],
+    srcs = [
+        "manual.py",
+        "manual_test.py",
+        "write_reference.py",
+    ],
+    data = glob(["theme/**"]) + [
+        "mkdocs.yml",
+        "//core/config:options.proto",
+    ],
+    deps = [
+        ":library",
+        "//tools:debian_python",
+    ],
 )
 
 py_test(

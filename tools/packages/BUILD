@@ -14,6 +14,13 @@ py_test(
     name = "bazelw_test",
     size = "small",
     srcs = ["bazelw_test.py"],
-    data = ["report_missing.py", "//:bazelw", "//third_party:installer"],
-    deps = [":needs", "//tools/checks"],
+    data = [
+        "report_missing.py",
+        "//:bazelw",
+        "//third_party:installer",
+    ],
+    deps = [
+        ":needs",
+        "//tools/checks",
+    ],
 )

@@ -7,18 +7,19 @@ def python_test(name, srcs, needs = [], args = [], deps = [], **kwargs):
 
     Args:
       name: of the target.
-      srcs: as for py_test. The first is the test's main.
+      srcs: as for py_test. The test's main is <name>.py, or else the first.
       needs: packages of third_party/debian-packages-test.txt. Without one of them the test does not
         start, and says that it is skipped.
       args: as for py_test.
       deps: as for py_test.
       **kwargs: passed on to py_test.
     """
+    main = name + ".py" if name + ".py" in srcs else srcs[0]
     native.py_test(
         name = name,
         srcs = srcs + ([_LAUNCHER] if needs else []),
-        main = _LAUNCHER if needs else srcs[0],
-        args = ([",".join(needs), "$(rootpath %s)" % srcs[0]] if needs else []) + args,
+        main = _LAUNCHER if needs else main,
+        args = ([",".join(needs), "$(rootpath %s)" % main] if needs else []) + args,
         deps = deps + (["//tools/packages:needs"] if needs else []),
         **kwargs
     )

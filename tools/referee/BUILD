@@ -6,5 +6,9 @@ cc_library(
     testonly = True,
     srcs = glob(["*.cc"]),
     hdrs = glob(["*.h"]),
-    copts = ["-Wall", "-Wextra", "-Werror"],
+    copts = [
+        "-Wall",
+        "-Wextra",
+        "-Werror",
+    ],
 )

@@ -3,14 +3,33 @@
 py_library(
     name = "warm_start",
     testonly = True,
-    srcs = ["broker.py", "interpreter.py", "warm_start.py"],
-    data = [":client", ":server.so"],
-    visibility = ["//tests:__subpackages__", "//tools:__pkg__"],
+    srcs = [
+        "broker.py",
+        "interpreter.py",
+        "warm_start.py",
+    ],
+    data = [
+        ":client",
+        ":server.so",
+    ],
+    visibility = [
+        "//tests:__subpackages__",
+        "//tools:__pkg__",
+    ],
 )
 
-cc_library(name = "request", testonly = True, hdrs = ["request.h"])
+cc_library(
+    name = "request",
+    testonly = True,
+    hdrs = ["request.h"],
+)
 
-cc_binary(name = "client", testonly = True, srcs = ["client.cc"], deps = [":request"])
+cc_binary(
+    name = "client",
+    testonly = True,
+    srcs = ["client.cc"],
+    deps = [":request"],
+)
 
 cc_binary(
     name = "server.so",

@@ -16,7 +16,12 @@ py_library(
         "users_torch.py",
         "vendor.py",
     ],
-    data = ["no_mpi.c", "//:LICENSE", "//:README.md", "//core:version.h"],
+    data = [
+        "no_mpi.c",
+        "//:LICENSE",
+        "//:README.md",
+        "//core:version.h",
+    ],
     imports = ["."],
     deps = ["//third_party/conda"],
 )
@@ -32,9 +37,17 @@ py_test(
 py_library(
     name = "debian_wheel",
     srcs = ["debian_wheel.py"],
-    data = ["//docs:examples", "//python:files"] + [
+    data = [
+        "//docs:examples",
+        "//python:files",
+    ] + [
         "//python/native:libstarling_%s.so" % name
-        for name in ["core", "engine", "program", "python"]
+        for name in [
+            "core",
+            "engine",
+            "program",
+            "python",
+        ]
     ],
     tags = ["torch"],
     target_compatible_with = PYTHON_ONLY,
@@ -43,10 +56,20 @@ py_library(
 
 python_test(
     name = "wheel_test",
-    srcs = ["wheel_test.py", "installed_cases.py"],
-    data = ["//python/native:libstarling_sim.so", "//python/native:libstarling_torch.so"],
+    srcs = [
+        "installed_cases.py",
+        "wheel_test.py",
+    ],
+    data = [
+        "//python/native:libstarling_sim.so",
+        "//python/native:libstarling_torch.so",
+    ],
     legacy_create_init = False,
-    needs = ["patchelf", "python3-pip", "python3-torch"],
+    needs = [
+        "patchelf",
+        "python3-pip",
+        "python3-torch",
+    ],
     tags = ["torch"],
     target_compatible_with = PYTHON_ONLY,
     deps = [":debian_wheel"],
@@ -54,7 +77,10 @@ python_test(
 
 py_binary(
     name = "current_torch",
-    srcs = ["current_torch.py", "pinned_packages.py"],
+    srcs = [
+        "current_torch.py",
+        "pinned_packages.py",
+    ],
     legacy_create_init = False,
     tags = ["torch"],
     deps = [":debian_wheel"],
@@ -63,6 +89,10 @@ py_binary(
 # For .ci/release.
 py_library(
     name = "release",
-    srcs = ["clean_root.py", "installed_cases.py", "release_test.py"],
+    srcs = [
+        "clean_root.py",
+        "installed_cases.py",
+        "release_test.py",
+    ],
     deps = [":backend"],
 )

@@ -6,11 +6,24 @@ package(
     default_visibility = ["//:__subpackages__"],
 )
 
-starling_library(name = "courier", deps = ["//core/random"])
+starling_library(
+    name = "courier",
+    deps = ["//core/random"],
+)
 
-starling_library(name = "life", srcs = [])
+starling_library(
+    name = "life",
+    srcs = [],
+)
 
-starling_library(name = "memory_store", deps = [":courier", ":life", "//comm/live:once_store"])
+starling_library(
+    name = "memory_store",
+    deps = [
+        ":courier",
+        ":life",
+        "//comm/live:once_store",
+    ],
+)
 
 starling_library(
     name = "memory_links",

@@ -1,10 +1,16 @@
 load("//core:library.bzl", "starling_library", "starling_proto", "starling_test")
 
-package(default_visibility = ["//experiments:__subpackages__", "//tests:__subpackages__"])
+package(default_visibility = [
+    "//experiments:__subpackages__",
+    "//tests:__subpackages__",
+])
 
 starling_proto(name = "disk_message")
 
-starling_library(name = "disk_place", srcs = [])
+starling_library(
+    name = "disk_place",
+    srcs = [],
+)
 
 starling_library(
     name = "disk_files",
@@ -23,7 +29,11 @@ starling_library(
 
 starling_test(
     name = "disk_files_test",
-    deps = [":disk_files", "//core/files:file_io", "//core/files:test_files"],
+    deps = [
+        ":disk_files",
+        "//core/files:file_io",
+        "//core/files:test_files",
+    ],
 )
 
 starling_library(

@@ -1,6 +1,10 @@
 load("//core:library.bzl", "starling_library")
 
-package(default_visibility = ["//experiments:__subpackages__", "//python:__subpackages__", "//tests:__subpackages__"])
+package(default_visibility = [
+    "//experiments:__subpackages__",
+    "//python:__subpackages__",
+    "//tests:__subpackages__",
+])
 
 starling_library(
     name = "features",

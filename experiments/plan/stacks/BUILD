@@ -1,6 +1,9 @@
 load("//core:library.bzl", "starling_library", "starling_test")
 
-package(default_visibility = ["//experiments:__subpackages__", "//tests:__subpackages__"])
+package(default_visibility = [
+    "//experiments:__subpackages__",
+    "//tests:__subpackages__",
+])
 
 starling_library(
     name = "worker_stack",
@@ -31,5 +34,10 @@ starling_library(
 
 starling_test(
     name = "worker_stack_test",
-    deps = [":worker_stack", "//comm:compute_pool", "//comm:compute_slots", "//models:model"],
+    deps = [
+        ":worker_stack",
+        "//comm:compute_pool",
+        "//comm:compute_slots",
+        "//models:model",
+    ],
 )

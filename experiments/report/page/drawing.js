@@ -224,7 +224,7 @@ class CurveChart extends Chart {
 
 // Shows {axis, unit, labels, parts: [{label, colour, values}]}, with a bar for each label.
 class BarChart extends Chart {
-  distance(stop, x, y) {
+  distance(stop, _x, y) {
     return Math.abs(stop.y - y);
   }
 

@@ -1,9 +1,18 @@
 # The sites' etcd: its members, their certificates, and its clients.
 load("//core:library.bzl", "starling_library", "starling_test")
 
-package(default_visibility = ["//experiments:__subpackages__", "//tests:__subpackages__"])
+package(default_visibility = [
+    "//experiments:__subpackages__",
+    "//tests:__subpackages__",
+])
 
-starling_library(name = "certificates", deps = ["//core:status", "//third_party/openssl"])
+starling_library(
+    name = "certificates",
+    deps = [
+        "//core:status",
+        "//third_party/openssl",
+    ],
+)
 
 starling_library(
     name = "https",
@@ -52,9 +61,15 @@ starling_library(
     ],
 )
 
-starling_library(name = "etcd_program", deps = ["//core:subprocess"])
+starling_library(
+    name = "etcd_program",
+    deps = ["//core:subprocess"],
+)
 
-starling_test(name = "etcd_program_test", deps = [":etcd_program"])
+starling_test(
+    name = "etcd_program_test",
+    deps = [":etcd_program"],
+)
 
 starling_library(
     name = "founding",
@@ -81,7 +96,10 @@ starling_library(
     ],
 )
 
-starling_test(name = "presence_test", deps = [":presence"])
+starling_test(
+    name = "presence_test",
+    deps = [":presence"],
+)
 
 starling_library(
     name = "member_process",

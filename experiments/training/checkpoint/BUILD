@@ -1,6 +1,9 @@
 load("//core:library.bzl", "starling_library", "starling_proto", "starling_test")
 
-package(default_visibility = ["//experiments:__subpackages__", "//tests:__subpackages__"])
+package(default_visibility = [
+    "//experiments:__subpackages__",
+    "//tests:__subpackages__",
+])
 
 starling_library(
     name = "checkpoint",

@@ -2,7 +2,10 @@
 
 load("//core:library.bzl", "starling_library")
 
-package(default_visibility = ["//experiments:__subpackages__", "//tests:__subpackages__"])
+package(default_visibility = [
+    "//experiments:__subpackages__",
+    "//tests:__subpackages__",
+])
 
 starling_library(
     name = "elastic_trainer",

@@ -1,11 +1,18 @@
 load("//core:library.bzl", "starling_library", "starling_test")
 
-package(default_visibility = ["//experiments:__subpackages__", "//tests:__subpackages__"])
+package(default_visibility = [
+    "//experiments:__subpackages__",
+    "//tests:__subpackages__",
+])
 
 starling_library(
     name = "average_model",
     srcs = [],
-    deps = [":average_parameters", ":mean_statistics", "//models:model"],
+    deps = [
+        ":average_parameters",
+        ":mean_statistics",
+        "//models:model",
+    ],
 )
 
 starling_library(
@@ -26,24 +33,48 @@ starling_library(
 
 starling_library(
     name = "consensus_sketch",
-    deps = [":on_host", "//core:buffer", "//core:layout", "//core:status", "//core/random"],
+    deps = [
+        ":on_host",
+        "//core:buffer",
+        "//core:layout",
+        "//core:status",
+        "//core/random",
+    ],
 )
 
 starling_test(
     name = "consensus_sketch_test",
-    deps = [":consensus_sketch", "//core:buffer", "//core:layout", "//core/random"],
+    deps = [
+        ":consensus_sketch",
+        "//core:buffer",
+        "//core:layout",
+        "//core/random",
+    ],
 )
 
 starling_library(
     name = "evaluation_batches",
-    deps = ["//core:buffer", "//core/random", "//data:dataset"],
+    deps = [
+        "//core:buffer",
+        "//core/random",
+        "//data:dataset",
+    ],
 )
 
-starling_test(name = "evaluation_batches_test", deps = [":evaluation_batches", "//data:dataset"])
+starling_test(
+    name = "evaluation_batches_test",
+    deps = [
+        ":evaluation_batches",
+        "//data:dataset",
+    ],
+)
 
 starling_library(
     name = "evaluation_plan",
-    deps = ["//experiments/plan", "//experiments/training:evaluator"],
+    deps = [
+        "//experiments/plan",
+        "//experiments/training:evaluator",
+    ],
 )
 
 starling_library(

@@ -17,7 +17,7 @@ function compare(x, y) {
 function sort(table, column) {
   const heads = [...table.tHead.rows[0].cells];
   const down = heads[column].getAttribute('aria-sort') === 'ascending';
-  heads.forEach((head) => head.removeAttribute('aria-sort'));
+  for (const head of heads) head.removeAttribute('aria-sort');
   heads[column].setAttribute('aria-sort', down ? 'descending' : 'ascending');
   const rows = [...table.tBodies[0].rows];
   rows.sort((a, b) => {
@@ -28,7 +28,7 @@ function sort(table, column) {
   table.tBodies[0].append(...rows);
 }
 
-document.querySelectorAll('article table').forEach((table) =>
+for (const table of document.querySelectorAll('article table')) {
   [...table.tHead.rows[0].cells].forEach((head, column) => {
     if (!head.textContent.trim()) return;
     const button = document.createElement('button');
@@ -36,4 +36,5 @@ document.querySelectorAll('article table').forEach((table) =>
     button.append(...head.childNodes);
     button.addEventListener('click', () => sort(table, column));
     head.append(button);
-  }));
+  });
+}
