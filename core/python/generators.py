@@ -48,7 +48,7 @@ def _twisters_in_place() -> Callable[[], Any] | None:
     first = words.from_address(id(of_python) + object.__basicsize__)  # the index leads
     second = words.from_address(bits.ctypes.state_address)
     _, keys, used, *_ = of_numpy.get_state()
-    if (*first[1:], first[0]) != of_python.getstate()[1] or second[:] != [*keys.tolist(), used]:
+    if (*first[1:], first[0]) != of_python.getstate()[1] or second[:] != [*keys, used]:
         return None
     return lambda: of_numpy._bit_generator is bits and (*first[:4], *second[:3], second[624])
 

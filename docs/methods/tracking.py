@@ -64,7 +64,7 @@ TASK = {
 if __name__ == "__main__":
     for part in Tracking(), Hops(), ScaledSign():
         starling.check(part)
-    arms = {
+    arms: dict[str, dict] = {
         "tracking": {"algorithm": Tracking(beta=0.5), "topology": Hops()},
         "signs": {"algorithm": "allreduce", "mixing.compressor": ScaledSign()},
     }

@@ -227,7 +227,9 @@ class ExtraState:
 
     def get(self) -> list[tuple[str, Any]]:
         """Returns the parts by name, each as bytes or as a copy of its tensor on the host."""
-        parts = [(self.GENERATORS, _pickled(self.own.states()))] if self.own else []
+        parts: list[tuple[str, Any]] = []
+        if self.own:
+            parts.append((self.GENERATORS, _pickled(self.own.states())))
         for name, module in self.owners.items():
             value = module.get_extra_state()
             if torch.is_tensor(value) and value.dtype in self.TYPES:

@@ -142,8 +142,9 @@ class Cuts:
         inputs = [tensor.clone() for tensor in inputs]
         values: dict[Node, Any] = {}
         versions, state = [], generator_states(device)
-        runner = torch.fx.Interpreter(self.graph.module(net))
-        for node, copy in zip(self.nodes, runner.module.graph.nodes, strict=True):
+        module = self.graph.module(net)
+        runner = torch.fx.Interpreter(module)
+        for node, copy in zip(self.nodes, module.graph.nodes, strict=True):
             values[node] = inputs if node.op == "placeholder" else runner.run_node(copy)
             runner.env[copy] = values[node]
             versions += [(node, tensor, tensor._version) for tensor in _tensors_in(values[node])]

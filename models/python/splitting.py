@@ -25,7 +25,8 @@ class _Rewritten:
 
     def __init__(self, cuts: Cuts) -> None:
         self.cuts, self.graph = cuts, torch.fx.Graph()
-        self.examples, self.rows = self.graph.placeholder("examples"), None
+        self.examples = self.graph.placeholder("examples")
+        self.rows: Node | None = None
         self.copies: dict[Node, Node] = {}
         self.parts: dict[Node, int] = {}
 
@@ -76,7 +77,7 @@ class Stage:
             rewritten.add(2, last, None)
         whole = cuts.graph.module(net, rewritten.graph)
         split = split_module(whole, whole, rewritten.parts.__getitem__)
-        self.module = split.submod_1
+        self.module = split.get_submodule("submod_1")
         (call,) = (node for node in split.graph.nodes if node.target == "submod_1")
         self.arguments = [(node.op, node.target) for node in call.args]
 

@@ -16,7 +16,7 @@ from . import calls
 try:
     from torch.func import vmap
 except ImportError:  # torch 1.13
-    from functorch import vmap
+    from functorch import vmap  # type: ignore[no-redef]
 
 # vmap computes such an operator worker by worker, which is slower, but right.
 warnings.filterwarnings("ignore", "There is a performance drop")

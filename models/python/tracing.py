@@ -192,7 +192,7 @@ def _attempt(tracer: Any, flat: _Flat, few: Tensors, more: Tensors) -> Graph:
 
     def generators() -> Any:
         _, keys, used, *_ = numpy.random.get_state()
-        return random.getstate(), keys.tobytes(), used, generator_states(device)
+        return random.getstate(), numpy.asarray(keys).tobytes(), used, generator_states(device)
 
     undo, drawn = attributes.remember(net), generators()
     try:

@@ -40,7 +40,7 @@ def unwrapped(name: str, data: Any) -> tuple[Any, Any]:
             "makes the batches; write .dataset behind it"
         )
     collate = None if data.collate_fn is kinds.default_collate else data.collate_fn
-    if subset:
+    if isinstance(data.sampler, kinds.SubsetRandomSampler):
         return kinds.Subset(data.dataset, [int(i) for i in data.sampler.indices]), collate
     return data.dataset, collate
 
