@@ -30,6 +30,27 @@ _TESTING = "namespace testing {} namespace starling::testing { using namespace :
 _TEMPLATE = re.compile(r"\btemplate\s*<")
 _OWN_INCLUDE = re.compile(r'^#include "(.+)"', re.M)
 _SEARCH_PATH = ("-I", "-iquote", "-isystem")
+_INCLUDE = re.compile(r'^\s*#\s*include\s*[<"]([^>"]+)[>"]', re.M)
+# The beginning of a path that differs between checkouts.
+_OUTPUT_BASE = re.compile(r"/.*?/(?=bazel-out/|external/)")
+
+
+def _with_includes(files: list[Path], folders: set[Path]) -> dict[Path, str]:
+    """Returns the texts of the files and of all that they may include from these folders."""
+    texts: dict[Path, str] = {}
+    searched = set()
+    waiting = list(files)
+    while waiting:
+        file = Path(os.path.normpath(waiting.pop()))
+        if file in texts or not file.is_file():
+            continue
+        texts[file] = file.read_text(encoding="utf-8")
+        for name in _INCLUDE.findall(texts[file]):
+            waiting.append(file.parent / name)
+            if name not in searched:
+                searched.add(name)
+                waiting += [folder / name for folder in folders]
+    return texts
 
 
 class ClangTidy:
@@ -73,6 +94,27 @@ class ClangTidy:
                 names[i * len(names) // count : (i + 1) * len(names) // count] for i in range(count)
             ]
         return sorted(filter(None, found), key=len, reverse=True)  # All cores then end together.
+
+    def inputs(self, batch: list[str]) -> list[str]:
+        """Returns all that a batch's findings depend on, apart from Debian's packages."""
+        # A file that the build lacks may borrow the options of any other.
+        is_built = all(name in self._arguments for name in batch)
+        sources = batch if is_built else list(self._arguments)
+        words = [word for name in sources for word in self._arguments[name] if word != name]
+        options = [_OUTPUT_BASE.sub("", word) for word in (words if is_built else set(words))]
+        folders = {
+            Path(option[-1].removeprefix("-I"))
+            for option in set(self._options_of(sources))
+            if option[0].startswith(_SEARCH_PATH) and not re.search("external/|/usr/", option[-1])
+        }
+        settings = {parent / ".clang-tidy" for name in batch for parent in Path(name).parents}
+        texts = _with_includes([*map(Path, batch), *filter(Path.exists, settings)], folders)
+        # Findings count only in the files that are checked.
+        files = {
+            f"{_OUTPUT_BASE.sub('', str(file))} {str(file) in self._texts} {text}"
+            for file, text in texts.items()
+        }
+        return [*batch, *(options if is_built else sorted(options)), *sorted(files)]
 
     def findings(self, batch: list[str]) -> str:
         """Returns what clang-tidy says about the files of a batch, or nothing if they are clean."""

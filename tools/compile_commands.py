@@ -1,7 +1,7 @@
 """Writes compile_commands.json at the top of the workspace, for clangd and other editors.
 
 Run it as `./bazelw run //tools:compile_commands`, again after adding files. Headers that Bazel
-generates (*.pb.h) exist once their targets are built.
+generates (*.pb.h) exist once their targets are built. Arguments are passed on to Bazel.
 """
 
 import json
@@ -58,7 +58,7 @@ def main():
         sys.exit("run it as: ./bazelw run //tools:compile_commands")
 
     def bazel(*arguments):
-        command = [os.path.join(workspace, "bazelw"), *arguments]
+        command = [os.path.join(workspace, "bazelw"), *arguments, *sys.argv[1:]]
         done = subprocess.run(command, cwd=workspace, stdout=subprocess.PIPE, check=False)
         if done.returncode:
             sys.exit("failed: " + " ".join(command))

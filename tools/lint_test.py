@@ -1,13 +1,17 @@
 """tools/lint on a small repository with planted faults. It installs tools, so .ci/run calls it."""
 
 import json
+import os
 import shutil
 import subprocess
 import tempfile
 import unittest
 from pathlib import Path
+from unittest import mock
 
 STARLING = Path(__file__).resolve().parent.parent
+SETTINGS = """.buildifier.json .clang-format .clang-tidy .gitignore .shellcheckrc biome.jsonc
+    mypy.ini ruff.toml"""
 
 USE_AFTER_MOVE = """#include <string>
 #include <utility>
@@ -24,7 +28,8 @@ UNQUOTED = "#!/bin/bash\nrm $1\n"
 class LintTest(unittest.TestCase):
     def setUp(self):
         self.root = Path(self.enterContext(tempfile.TemporaryDirectory()))
-        for name in ".clang-tidy", ".shellcheckrc", "mypy.ini", "ruff.toml":
+        self.enterContext(mock.patch.dict(os.environ, STARLING_NO_REUSE="1"))
+        for name in SETTINGS.split():
             shutil.copy(STARLING / name, self.root)
         self.write(
             {
@@ -89,7 +94,7 @@ class LintTest(unittest.TestCase):
                 "new.sh": '#!/bin/bash\nrm -- "$1"\n',
             }
         )
-        self.assertEqual(self.lint(), (0, "lint: 1 C++, 1 Python and 1 shell files: clean\n"))
+        self.assertEqual(self.lint(), (0, "lint: 1 C++, 1 Python, 1 shell files: clean\n"))
 
     def test_clang_tidy_reads_tests(self):
         self.expect_fault({"core/new_test.cc": USE_AFTER_MOVE}, "new_test.cc:5.*use-after-move")
@@ -144,13 +149,13 @@ class LintTest(unittest.TestCase):
     def test_sources_that_clash_in_a_batch_are_judged_alone(self):
         clash = "enum { kOne };\n"
         self.compiled({"core/a.cc": clash, "core/b.cc": clash, "core/c.cc": "int C();\n"})
-        self.assertEqual(self.lint(), (0, "lint: 3 C++, 0 Python and 0 shell files: clean\n"))
+        self.assertEqual(self.lint(), (0, "lint: 3 C++ files: clean\n"))
         self.expect_fault({"core/c.cc": USE_AFTER_MOVE}, "c.cc:5.*use-after-move")
 
     def test_tests_with_the_same_names_share_a_batch_and_are_all_read(self):
         text = "namespace starling {\nint One() { return 1; }\n}\n"
         self.compiled({f"core/{name}_test.cc": text for name in "abc"})
-        self.assertEqual(self.lint(), (0, "lint: 3 C++, 0 Python and 0 shell files: clean\n"))
+        self.assertEqual(self.lint(), (0, "lint: 3 C++ files: clean\n"))
         self.expect_fault({"core/a_test.cc": USE_AFTER_MOVE + text}, "a_test.cc:5.*use-after-move")
 
     def test_ruff_reads_tests(self):
@@ -162,9 +167,60 @@ class LintTest(unittest.TestCase):
     def test_mypy_checks_types(self):
         self.expect_fault({"new.py": "count: int = 'one'\n"}, r"new.py:1.*\[assignment\]")
 
+    def test_mypy_checks_across_the_modules_of_the_package(self):
+        files = {
+            "starling": "",  # The tree has a script of this name.
+            "python/starling/__init__.py": "",
+            "python/starling/_session.py": "class Session:\n    pass\n",
+            "python/starling/_user.py": "from starling._session import Session\n\n"
+            "Session().no_such_method()\n",
+        }
+        self.expect_fault(files, '_user.py:3.*"Session" has no attribute "no_such_method"')
+
+    def test_mypy_knows_the_types_of_torch(self):
+        # The tree's own cache has read torch already, which takes most of a minute.
+        if (STARLING / ".cache/mypy").exists():
+            shutil.copytree(STARLING / ".cache/mypy", self.root / ".cache/mypy")
+        source = "import torch\n\ntorch.ones(1).no_such_method()\n"
+        self.expect_fault({"new.py": source}, '"Tensor" has no attribute "no_such_method"')
+
+    def test_mypy_refuses_an_import_that_it_cannot_find(self):
+        self.expect_fault({"new.py": "import absent\n\nprint(absent)\n"}, "import-not-found")
+
+    def test_the_other_languages_and_the_formats_are_checked(self):
+        for name, text, finding in (
+            ("new_test.py", "one = ( 1 )\n", "would be reformatted"),
+            ("new.cu", "__global__   void Kernel() {}\n", "clang-format-violations"),
+            ("new.js", "const one = 1;\none = 2;\n", "noConstAssign"),
+            ("core/BUILD", 'filegroup(name="a")\n', "BUILD # reformat"),
+            ("new.bzl", '"""Rules."""\n\nload(":a.bzl", "a")\n', '"a" is unused'),
+            (".github/workflows/new.yml", "on: push\n", '"jobs" section is missing'),
+        ):
+            with self.subTest(name):
+                self.expect_fault({name: text}, finding)
+            (self.root / name).unlink()
+
+    def test_format_rewrites_new_files_only(self):
+        self.write({"a_test.py": "a=1", "a.cu": "int  a;\n", "BUILD": 'filegroup(name="a")'})
+        clean = "lint: 1 CUDA, 1 Python, 1 Starlark files: clean\n"
+        self.assertEqual(self.lint("--format"), (0, clean))
+        self.assertEqual(self.git("diff"), "")
+
+    def test_a_clean_batch_is_checked_again_when_a_header_or_an_option_changes(self):
+        del os.environ["STARLING_NO_REUSE"]
+        self.compiled({"core/a.cc": f'#include "core/a.h"\n#ifdef FAULT\n{USE_AFTER_MOVE}#endif\n'})
+        commands = (self.root / "compile_commands.json").read_text()
+        for change in (
+            {"core/old.h": "#define FAULT\n"},
+            {"compile_commands.json": commands.replace('"-c"', '"-DFAULT", "-c"')},
+        ):
+            self.write({"core/a.h": '#include "core/old.h"\n', "core/old.h": ""})
+            self.assertEqual(self.lint(), (0, "lint: 2 C++ files: clean\n"))
+            self.expect_fault(change, "a.cc:7.*use-after-move")
+
     def test_tests_need_no_annotations(self):
         self.write({"new_test.py": UNTYPED, "tests/helper.py": UNTYPED})
-        self.assertEqual(self.lint(), (0, "lint: 0 C++, 2 Python and 0 shell files: clean\n"))
+        self.assertEqual(self.lint(), (0, "lint: 2 Python files: clean\n"))
 
     def test_shellcheck_reads_scripts_without_suffix(self):
         self.expect_fault({".ci/script": UNQUOTED}, "SC2086")

@@ -5,9 +5,10 @@ package(default_visibility = [
     "//tests:__subpackages__",
 ])
 
-# buildifier: disable=duplicated-name (starling_proto adds suffixes to its name.)
 starling_proto(name = "site")
 
+# starling_proto adds suffixes to its name.
+# buildifier: disable=duplicated-name
 starling_library(
     name = "site",
     visibility = [

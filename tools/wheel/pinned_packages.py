@@ -1,6 +1,6 @@
 """Installs a list of packages once, in ~/.cache/starling-pypi. Those of the tests take 6 GB.
 
-pinned_packages.py REQUIREMENTS
+./bazelw run //tools/wheel:pinned_packages [-- REQUIREMENTS]
 """
 
 import hashlib
@@ -11,11 +11,17 @@ from pathlib import Path
 
 from environment import made_once, run
 
+_OF_TESTS = Path(__file__).resolve().parents[2] / "python/release_tests/requirements.txt"
 # A third of the packages' code. Python compiles such a file when a test does import it.
 _UNUSED = r"/tests/|/transformers/models/(?!auto/)\w+/"
 
 
-def installed(pins: Path) -> Path:
+def folder(pins: Path = _OF_TESTS) -> Path:
+    cache = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache", "starling-pypi")
+    return cache / hashlib.sha256(pins.read_bytes()).hexdigest()[:12]
+
+
+def installed(pins: Path = _OF_TESTS) -> Path:
     """Returns a virtual environment with the packages. It waits for a process that makes it."""
 
     def make(venv: Path) -> None:
@@ -24,9 +30,8 @@ def installed(pins: Path) -> Path:
         # Some packages hold sources for other versions of Python, so this may fail.
         subprocess.call([sys.executable, "-m", "compileall", "-qq", "-x", _UNUSED, venv / "lib"])
 
-    cache = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache", "starling-pypi")
-    return made_once(cache / hashlib.sha256(pins.read_bytes()).hexdigest()[:12], make)
+    return made_once(folder(pins), make)
 
 
 if __name__ == "__main__":
-    installed(Path(sys.argv[1]))
+    installed(*map(Path, sys.argv[1:]))
