@@ -44,7 +44,20 @@ filegroup(
         "quickstart.md",
         "starling.sbatch",
     ],
-    visibility = ["//tools/wheel:__pkg__"],
+    visibility = ["//python/release_tests:__pkg__", "//tools/wheel:__pkg__"],
+)
+
+filegroup(
+    name = "scripts",
+    srcs = glob(["own_loop/*.py"]),
+    visibility = ["//python/release_tests:__pkg__"],
+)
+
+# The pages whose scripts and commands are run, besides those of :examples.
+filegroup(
+    name = "guides",
+    srcs = ["compression.md", "data_parallel.md", "frameworks.md", "local_sgd.md", "paper_experiments.md"],
+    visibility = ["//python/release_tests:__pkg__"],
 )
 
 # What `./bazelw run //experiments:papers` writes.

@@ -14,9 +14,15 @@ starling_library(
     deps = ["//core:plugin_table", "//core/config:plugin_ref_cc_proto", "//core/config:resolve"],
 )
 
+filegroup(
+    name = "modules",
+    srcs = ["generators.py", "helpers.py", "libraries.py", "probe.py", "trust.py"],
+    visibility = ["//python/release_tests:__pkg__"],
+)
+
 embedded_texts(
     name = "sources",
-    srcs = ["generators.py", "helpers.py", "libraries.py", "probe.py", "trust.py"],
+    srcs = [":modules"],
     below = "python",
     function = "InterpreterInPython",
     header = "core/python/sources.h",

@@ -2,8 +2,8 @@ load("//core:library.bzl", "embedded_texts", "starling_library")
 load("//core:plugin.bzl", "plugin_library")
 load("//third_party/pybind11:python_only.bzl", "with_python")
 
-embedded_texts(
-    name = "sources",
+filegroup(
+    name = "modules",
     srcs = [
         "attributes.py",
         "calls.py",
@@ -16,6 +16,12 @@ embedded_texts(
         "stages.py",
         "tracing.py",
     ],
+    visibility = ["//python/release_tests:__pkg__"],
+)
+
+embedded_texts(
+    name = "sources",
+    srcs = [":modules"],
     below = "python",
     function = "ModelInPython",
     header = "models/python/sources.h",

@@ -243,3 +243,12 @@ package_test(
     data = ["//docs:own_loop"],
     program = False,
 )
+
+# //python/release_tests runs these on PyPI's torch too.
+exports_files(
+    [
+        "failure_test.py",
+        "optimizer_test.py",
+    ],
+    visibility = ["//python/release_tests:__pkg__"],
+)

@@ -12,3 +12,13 @@ cc_library(
         "-Werror",
     ],
 )
+
+filegroup(
+    name = "files",
+    srcs = glob([
+        "*.cc",
+        "*.h",
+        "*.py",
+    ]),
+    visibility = ["//python/release_tests:__pkg__"],
+)

@@ -2,6 +2,13 @@
 load("//third_party/pybind11:python_only.bzl", "PYTHON_ONLY")
 load("//tools/packages:needs.bzl", "python_test")
 
+# A test's wheel has these only if the test declares them (debian_wheel.py).
+WHOLE_WHEEL = [
+    "//:README.md",
+    "//docs:examples",
+    "//python:adapters",
+]
+
 py_library(
     name = "backend",
     srcs = [
@@ -19,7 +26,6 @@ py_library(
     data = [
         "no_mpi.c",
         "//:LICENSE",
-        "//:README.md",
         "//core:version.h",
     ],
     imports = ["."],
@@ -38,7 +44,6 @@ py_library(
     name = "debian_wheel",
     srcs = ["debian_wheel.py"],
     data = [
-        "//docs:examples",
         "//python:files",
     ] + [
         "//python/native:libstarling_%s.so" % name
@@ -60,7 +65,7 @@ python_test(
         "installed_cases.py",
         "wheel_test.py",
     ],
-    data = [
+    data = WHOLE_WHEEL + [
         "//python/native:libstarling_sim.so",
         "//python/native:libstarling_torch.so",
     ],
@@ -75,16 +80,40 @@ python_test(
     deps = [":debian_wheel"],
 )
 
+exports_files(
+    ["current_torch.py"],
+    visibility = ["//python/release_tests:__pkg__"],
+)
+
 py_binary(
-    name = "current_torch",
+    name = "pinned_packages",
+    srcs = ["pinned_packages.py"],
+    deps = ["//third_party/conda"],
+)
+
+py_library(
+    name = "pinned_tests",
     srcs = [
-        "current_torch.py",
+        "forked_tests.py",
         "pinned_packages.py",
+        "pinned_tests.py",
     ],
-    legacy_create_init = False,
     tags = ["torch"],
+    visibility = ["//python/release_tests:__pkg__"],
     deps = [":debian_wheel"],
 )
+
+[py_binary(
+    name = name,
+    srcs = [name + ".py"],
+    data = WHOLE_WHEEL,
+    legacy_create_init = False,
+    tags = ["torch"],
+    deps = [":pinned_tests"],
+) for name in [
+    "current_torch",
+    "last_release",
+]]
 
 # For .ci/release.
 py_library(

@@ -1,9 +1,6 @@
 """Runs files of tests as forks of one interpreter, which has imported torch.
 
-    forked_tests.py [--referee] FILE...
-
-The imports take longer than many of the files. --referee is for those that use tools/referee, which
-must be loaded before torch.
+The imports take longer than many of the files.
 """
 
 import argparse
@@ -15,6 +12,7 @@ import runpy
 import sys
 import tempfile
 import traceback
+import unittest
 from pathlib import Path
 from typing import IO, NoReturn
 
@@ -24,10 +22,10 @@ _PRELOADED = """
 """.split()
 
 
-def _preload(with_referee: bool) -> None:
+def _preload(referee: str | None) -> None:
     gc.disable()
-    if with_referee:
-        sys.path.append(str(Path(__file__).resolve().parents[1] / "referee"))
+    if referee:
+        sys.path.append(referee)
         importlib.import_module("referee")
     for name in _PRELOADED:
         importlib.import_module(name)
@@ -42,13 +40,25 @@ def _exit(passed: bool) -> NoReturn:
     os._exit(0 if passed else 1)
 
 
-def _start(test: Path, log: IO[bytes]) -> int:
+def _hide_cases(test: Path, without: list[str]) -> None:
+    """Keeps unittest.main from finding the cases of this file that are in `without`."""
+    loader = unittest.defaultTestLoader
+    all_names = loader.getTestCaseNames
+
+    def kept_names(case: type[unittest.TestCase]) -> list[str]:
+        return [name for name in all_names(case) if f"{test.name}:{name}" not in without]
+
+    loader.getTestCaseNames = kept_names  # type: ignore[method-assign, assignment]
+
+
+def _start(test: Path, without: list[str], log: IO[bytes]) -> int:
     """Returns the id of a process that runs the file as `python FILE --verbose` does."""
     if process := os.fork():
         return process
     for stream in sys.stdout, sys.stderr:
         os.dup2(log.fileno(), stream.fileno())
     sys.argv, sys.path[0] = [str(test), "--verbose"], str(test.parent)
+    _hide_cases(test, without)
     passed = False
     try:
         runpy.run_path(str(test), run_name="__main__")
@@ -60,15 +70,15 @@ def _start(test: Path, log: IO[bytes]) -> int:
     _exit(passed)
 
 
-def _run_all(tests: list[Path]) -> bool:
-    """Runs one file per core at a time, and prints what each has said when it ends."""
+def _run_all(tests: list[Path], without: list[str], jobs: int) -> bool:
+    """Runs `jobs` files at a time, and prints what each has said when it ends."""
     waiting, passed = list(tests), True
     running: dict[int, tuple[Path, IO[bytes]]] = {}  # by process id
     while waiting or running:
-        while waiting and len(running) < (os.cpu_count() or 1):
+        while waiting and len(running) < jobs:
             test = waiting.pop(0)
             log: IO[bytes] = tempfile.TemporaryFile()
-            running[_start(test, log)] = test, log
+            running[_start(test, without, log)] = test, log
         process, status = os.wait()
         test, log = running.pop(process)
         with log:
@@ -80,11 +90,13 @@ def _run_all(tests: list[Path]) -> bool:
 
 def main() -> NoReturn:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--referee", action="store_true")
+    parser.add_argument("--referee", metavar="FOLDER", help="loads the GPU emulator before torch")
+    parser.add_argument("--jobs", type=int, default=os.cpu_count() or 1)
+    parser.add_argument("--without", action="append", default=[], metavar="FILE:CASE")
     parser.add_argument("tests", nargs="+", type=Path)
     options = parser.parse_args()
     _preload(options.referee)
-    _exit(_run_all(options.tests))
+    _exit(_run_all(options.tests, options.without, options.jobs))
 
 
 if __name__ == "__main__":

@@ -1,0 +1,133 @@
+# The tests on PyPI's torch and frameworks:
+#
+#   ./bazelw run //tools/wheel:pinned_packages
+#   ./bazelw test //python/release_tests
+load(":release_test.bzl", "release_test")
+
+package(default_testonly = True)
+
+test_suite(
+    name = "release_tests",
+    tags = ["manual"],
+    tests = [
+        ":checkpoints",
+        ":framework_sites",
+        ":frameworks",
+        ":gpus",
+        ":guides",
+        ":loop",
+        ":sites",
+    ],
+)
+
+CHECKPOINTS = [
+    "checkpoints_test.py",
+    "stored_states_test.py",
+]
+
+FRAMEWORKS = [
+    "frameworks_test.py",
+    "hf_trainer_test.py",
+    "stages_test.py",
+    "stored_frameworks_test.py",
+    "torch_internals_test.py",
+]
+
+FRAMEWORK_SITES = ["framework_sites_test.py"]
+
+GPUS = [
+    "advice_test.py",
+    "referee_test.py",
+] + glob(["gpu_*_test.py"])
+
+GUIDES = [
+    "cluster_guide.py",
+    "guides_test.py",
+]
+
+SITES = [
+    "lanes_test.py",
+    "pace_test.py",
+    "site_restarts_test.py",
+    "sites_test.py",
+]
+
+# It takes every file that no other test has.
+release_test(
+    name = "loop",
+    srcs = glob(
+        ["*_test.py"],
+        exclude = CHECKPOINTS + FRAMEWORKS + FRAMEWORK_SITES + GPUS + GUIDES + SITES,
+    ),
+    data = [
+        "//python/loop:failure_test.py",
+        "//python/loop:optimizer_test.py",
+    ],
+)
+
+release_test(
+    name = "checkpoints",
+    srcs = CHECKPOINTS,
+    data = ["//tests/releases/stored:scripts"],
+)
+
+release_test(
+    name = "sites",
+    srcs = SITES,
+)
+
+release_test(
+    name = "gpus",
+    srcs = GPUS,
+    data = [
+        "gpus.py",
+        "//docs:scripts",
+        "//tools/referee:files",
+    ],
+)
+
+release_test(
+    name = "frameworks",
+    srcs = FRAMEWORKS,
+    data = [
+        "//core/python:modules",
+        "//docs:scripts",
+        "//models/python:modules",
+        "//python:adapters",
+        "//tests/releases/stored:scripts",
+    ],
+)
+
+release_test(
+    name = "framework_sites",
+    srcs = FRAMEWORK_SITES,
+    data = [
+        "framework_jobs.py",
+        "//docs:scripts",
+        "//python:adapters",
+    ],
+)
+
+release_test(
+    name = "guides",
+    srcs = GUIDES,
+    data = [
+        "guide_pages.py",
+        "//docs:examples",
+        "//docs:guides",
+        "//tests/slurm:with_slurm",
+    ],
+)
+
+filegroup(
+    name = "support",
+    srcs = [
+        "faces.py",
+        "forked_job.py",
+        "requirements.txt",
+        "site_jobs.py",
+        "site_story.py",
+        "unequal_sites.py",
+        "//python/loop:workers",
+    ],
+)

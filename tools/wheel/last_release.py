@@ -1,0 +1,50 @@
+"""Runs the last release's own python/release_tests, taken from Git, on a wheel of this build.
+
+    ./bazelw run //tools/wheel:last_release [-- NAME_test.py...]
+
+They notice a change of behaviour, which the probes of names and signatures cannot.
+"""
+
+import os
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+import pinned_packages
+import pinned_tests
+
+RELEASE = "d77703c9"
+# These read private names, which any version may change, so they are left out.
+PRIVATE_FILES = [
+    "gpu_budgets_test.py",
+    "gpu_compressors_test.py",
+    "gpu_memory_test.py",
+    "torch_internals_test.py",
+]
+PRIVATE_CASES = [
+    "assumptions_test.py:test_an_optimizer_of_a_part_leaves_no_second_copy",
+    "data_parallel_test.py:test_each_argument_of_ddp_is_honoured_harmless_or_refused",
+    "gpu_failures_test.py:test_an_exchange_may_be_under_way_for_longer_than_the_timeout",
+    "out_of_step_test.py:test_waiting_for_a_slow_worker_or_in_a_subgroup_is_no_error",
+    "out_of_step_test.py:test_two_that_wait_in_one_step_for_a_third_are_not_out_of_step",
+    "stop_test.py:test_a_slow_worker_needs_no_store_once_a_fast_one_has_left",
+]
+
+
+def main(names: list[str]) -> bool:
+    workspace = os.environ["BUILD_WORKSPACE_DIRECTORY"]
+    archive = subprocess.run(["git", "archive", RELEASE], cwd=workspace, stdout=subprocess.PIPE)
+    if archive.returncode != 0:
+        sys.exit(f"this checkout lacks commit {RELEASE}; run: git fetch --unshallow")
+    with tempfile.TemporaryDirectory() as scratch:
+        subprocess.run(["tar", "--extract"], cwd=scratch, input=archive.stdout, check=True)
+        tree = Path(scratch)
+        pinned = pinned_packages.installed(tree / pinned_tests.FOLDER / "requirements.txt")
+        public = [name for name in pinned_tests.all_files(tree) if name not in PRIVATE_FILES]
+        flags = [f"--without={case}" for case in PRIVATE_CASES]
+        return pinned_tests.run_files(tree, names or public, pinned, flags)
+
+
+if __name__ == "__main__":
+    sys.exit(0 if main(sys.argv[1:]) else 1)
