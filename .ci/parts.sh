@@ -19,15 +19,33 @@ fi
 scratch=$(mktemp -d)
 trap 'rm -rf -- "$scratch"' EXIT
 flags=(--noshow_progress --keep_going --color=no --curses=no)
-# For `run` as for `test`, because Bazel analyses everything again when this flag changes.
-flags+=(--run_under=//tools:processor_time)
+# With this, the parts after a failure do not run.
+stops_at_failure=false
 
 # Only these parts run, if there are any.
 chosen=()
 is_chosen() { [ ${#chosen[@]} -eq 0 ] || [[ " ${chosen[*]} " == *" $1 "* ]]; }
 
+# Says whether the part `$1` is to run, and notes it otherwise.
+left_out=()
+is_due() {
+  if is_chosen "$1" && ! has_stopped; then
+    return 0
+  fi
+  left_out+=("$1")
+  return 1
+}
+has_stopped() { "$stops_at_failure" && grep -qsvx 0 "$scratch"/*.check "$scratch"/*.exit; }
+
 section() { printf '\n=== %s\n' "$*"; }
 tally() { /usr/bin/python3 -m tools.tally "$@"; }
+# cached [--names] [PATHSPEC...] -- COMMAND... reuses the command's result while these files stay.
+cached() { /usr/bin/python3 -m tools.checks.cached "$@"; }
+
+# Lint and the last release's tests need old commits.
+fetch_history() {
+  [ "$(git rev-parse --is-shallow-repository)" != true ] || git fetch --quiet --unshallow
+}
 
 # Prints the seconds and the processor seconds so far. Bazel's server is no child of this script, so
 # the latter are those of the whole container, or else of the machine.
@@ -65,7 +83,7 @@ install_packages() {
 # run_tests NAME ARGUMENT... runs `bazelw test`.
 run_tests() {
   local name=$1 start && shift
-  is_chosen "$name" || return 0
+  is_due "$name" || return 0
   start=$(now)
   section "$name: ./bazelw test $*"
   ./bazelw test "${flags[@]}" --build_event_json_file="$scratch/$name.json" "$@"
@@ -77,7 +95,7 @@ run_tests() {
 # run_check NAME COMMAND... runs a command, whose output is read for cases like a test's log.
 run_check() {
   local name=$1 start && shift
-  is_chosen "$name" || return 0
+  is_due "$name" || return 0
   start=$(now)
   section "$name: $*"
   "$@" 2>&1 | tee "$scratch/$name.log"
@@ -94,5 +112,6 @@ finish() {
   /usr/bin/python3 -m tools.slowest "$scratch"/*.logs
   section result
   cat "$scratch/times"
+  [ ${#left_out[@]} -eq 0 ] || echo "These parts were left out: ${left_out[*]}"
   tally count "$scratch" .ci/allowed-skips.txt
 }

@@ -9,7 +9,7 @@ py_test(
 )
 
 # Counts test results for .ci/run.
-py_library(name = "tally", srcs = ["tally.py", "tally_cases.py"])
+py_library(name = "tally", srcs = ["tally.py", "tally_cases.py"], deps = ["//tools/checks"])
 
 py_test(name = "tally_test", size = "small", srcs = ["tally_test.py"], deps = [":tally"])
 

@@ -1,8 +1,9 @@
 """Counts the test cases that .ci/run ran, and judges those that were skipped.
 
   tally.py keep DIR NAME        copies the logs of a `bazel test` to DIR, before another replaces them
-  tally.py count DIR ALLOWED    prints what was skipped and what failed, then `N passed, N failed`
+  tally.py count DIR ALLOWED    prints what was skipped, failed and was reused, then `N passed, N failed`
   tally.py accuracy FILE MIN    fails unless a run's summary.json reports at least that accuracy
+  tally.py commit FILE COMMIT   fails unless a run's manifest.json records that commit
 
 DIR holds NAME.json (build events) and NAME.exit (exit status) per `bazel test`, and NAME.log (output)
 and NAME.check (exit status) per other command. A skip that the file ALLOWED does not list has failed.
@@ -17,6 +18,7 @@ import sys
 import urllib.parse
 
 from tools import tally_cases
+from tools.checks import cached
 
 BAZEL_TESTS_FAILED = 3  # Bazel's exit status when everything built and some tests failed.
 
@@ -27,14 +29,16 @@ def read_text(path):
 
 
 def read_events(path):
-    """Returns {target: "passed" | "failed" | "skipped"} and {target: paths of its logs}."""
+    """Returns {target: "passed" | "failed" | "skipped"}, {target: paths of its logs}, and the
+    targets whose results came from a cache."""
     results = {}
     logs = collections.defaultdict(list)
     tests = set()
+    executed = set()
     try:
         events = [json.loads(line) for line in read_text(path).splitlines() if line.strip()]
     except (OSError, ValueError):
-        return results, logs  # Bazel did not come that far; its exit status says so.
+        return results, logs, set()  # Bazel did not come that far; its exit status says so.
     for event in events:
         name, identity = next(iter(event["id"].items()))
         label = identity.get("label") if isinstance(identity, dict) else None
@@ -47,17 +51,21 @@ def read_events(path):
             elif not event.get("completed", {}).get("success"):
                 results[label] = "failed"
         elif name == "testResult":
-            for output in event.get("testResult", {}).get("testActionOutput", []):
+            result = event.get("testResult", {})
+            from_disk = result.get("executionInfo", {}).get("cachedRemotely")
+            if not result.get("cachedLocally") and not from_disk:
+                executed.add(label)
+            for output in result.get("testActionOutput", []):
                 if output["name"] == "test.log":
                     logs[label].append(urllib.parse.unquote(output["uri"].removeprefix("file://")))
         elif name == "testSummary" and "testSummary" in event:
             passed = event["testSummary"]["overallStatus"] == "PASSED"
             results[label] = "passed" if passed else "failed"
-    return results, logs
+    return results, logs, set(logs) - executed
 
 
 def keep(folder, name):
-    _, logs = read_events(os.path.join(folder, name + ".json"))
+    _, logs, _ = read_events(os.path.join(folder, name + ".json"))
     texts = {label: "\n".join(map(read_text, paths)) for label, paths in logs.items()}
     with open(os.path.join(folder, name + ".logs"), "w", encoding="utf-8") as file:
         json.dump(texts, file)
@@ -82,6 +90,8 @@ class Tally:
         self.allowed = allowed
         self.passed = 0
         self.failed = 0
+        self.results = 0  # of test targets and other checks
+        self.reused = 0
         self.excused = collections.Counter()  # by line of the list
         self.complaints = []
 
@@ -107,9 +117,17 @@ class Tally:
         for case, reason in cases.skipped:
             self.skip("%s %s" % (program, case), reason)
 
+    def add_check(self, stem, status):
+        log = read_text(stem + ".log")
+        self.results += 1
+        self.reused += log.endswith(cached.REUSED + "\n")
+        self.add(os.path.basename(stem), "", status == 0, log)
+
     def add_bazel(self, stem, status):
         name = os.path.basename(stem)
-        results, _ = read_events(stem + ".json")
+        results, _, reused = read_events(stem + ".json")
+        self.results += len(results)
+        self.reused += len(reused)
         logs = json.loads(read_text(stem + ".logs")) if os.path.exists(stem + ".logs") else {}
         for label, outcome in sorted(results.items()):
             if outcome == "skipped":
@@ -133,12 +151,13 @@ def count(folder, allowed):
         if kind == ".exit":
             tally.add_bazel(stem, int(read_text(path)))
         elif kind == ".check":
-            tally.add(os.path.basename(stem), "", int(read_text(path)) == 0,
-                      read_text(stem + ".log"))
+            tally.add_check(stem, int(read_text(path)))
     lines = ["%5d skipped: %s | %s" % (n, *entry) for entry, n in sorted(tally.excused.items())]
     if lines:
         lines.append("%5d skipped in all, as %s allows" % (tally.excused.total(), allowed))
-    lines += tally.complaints + ["%d passed, %d failed" % (tally.passed, tally.failed)]
+    lines += tally.complaints
+    lines.append("%d of %d results were reused" % (tally.reused, tally.results))
+    lines.append("%d passed, %d failed" % (tally.passed, tally.failed))
     return lines, tally.failed == 0 and tally.passed > 0
 
 
@@ -151,7 +170,15 @@ def accuracy(path, minimum):
     return good
 
 
+def records_commit(path: str, expected: str) -> bool:
+    recorded = json.loads(read_text(path))["starling"]["commit"]
+    print("the run records commit %s, and %s is checked out" % (recorded, expected))
+    return recorded == expected
+
+
 def main(arguments):
+    if arguments[0] == "commit":
+        return records_commit(arguments[1], arguments[2])
     if arguments[0] == "accuracy":
         return accuracy(arguments[1], float(arguments[2]))
     if arguments[0] == "keep":

@@ -4,6 +4,7 @@ import tempfile
 import unittest
 
 from tools import tally
+from tools.checks import cached
 
 
 def configured(label, kind="cc_test rule"):
@@ -41,11 +42,11 @@ class TallyTest(unittest.TestCase):
             file.write(text)
         return path
 
-    def ran(self, label, status="PASSED", log=""):
+    def ran(self, label, status="PASSED", log="", **details):
         """Returns the events of a test that was built and run."""
         output = {"name": "test.log", "uri": "file://" + self.write(label[-1] + ".txt", log)}
         result = {"id": {"testResult": {"label": label}},
-                  "testResult": {"testActionOutput": [output]}}
+                  "testResult": {"testActionOutput": [output], **details}}
         return [configured(label), completed(label), result, summary(label, status)]
 
     def bazel(self, name, status, *events):
@@ -58,7 +59,23 @@ class TallyTest(unittest.TestCase):
         self.write(name + ".log", log)
 
     def count(self, allowed=""):
-        return tally.count(self.folder, self.write("allowed", allowed))
+        lines, good = tally.count(self.folder, self.write("allowed", allowed))
+        self.reuse = lines.pop(-2)
+        return lines, good
+
+    def test_reused_results_are_counted_with_their_cases(self):
+        log = "Ran 5 tests in 1s\n\nOK\n"
+        self.bazel("tests", 0, *self.ran("//a:a"), *self.ran("//a:b", cachedLocally=True),
+                   *self.ran("//a:c", log=log, executionInfo={"cachedRemotely": True}))
+        self.check("quickstart", 0)
+        self.check("lint-test", 0, log + cached.REUSED + "\n")
+        self.assertEqual(self.count(), (["13 passed, 0 failed"], True))
+        self.assertEqual(self.reuse, "3 of 5 results were reused")
+
+    def test_commit(self):
+        for recorded in "abc", "def", None:
+            path = self.write("manifest.json", json.dumps({"starling": {"commit": recorded}}))
+            self.assertEqual(tally.records_commit(path, "abc"), recorded == "abc")
 
     def test_counts_what_passed_in_all_runs_and_checks(self):
         self.bazel("tests", 0, *self.ran("//a:t", log="Ran 5 tests in 1s\n\nOK\n"))

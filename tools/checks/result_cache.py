@@ -1,4 +1,4 @@
-"""Stores the output of the checks outside Bazel that have passed, under a digest of their inputs."""
+"""Stores the output of checks outside Bazel that have passed, under a digest of their inputs."""
 
 from __future__ import annotations
 
