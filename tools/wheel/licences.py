@@ -1,4 +1,4 @@
-"""Collects the licences of all that is in the wheel, and says where its source is."""
+"""Collects the licences of the third-party code in the wheel, and says where its source is."""
 
 from __future__ import annotations
 
@@ -9,7 +9,6 @@ from pathlib import Path
 import simgrid
 from environment import BuildError
 
-_ROOT = Path(__file__).resolve().parents[2]
 # Packages that are compiled in from their headers.
 _HEADERS_ONLY = ["cppzmq", "libboost-headers", "nlohmann_json", "pybind11-global", "python"]
 
@@ -34,8 +33,7 @@ def collect(
     folder: Path, vendored: set[Path], prefix: Path, of_simgrid: Path | None, torch: Path | None
 ) -> None:
     """Fills `folder` with PACKAGES and a folder for each. A file without a licence is an error."""
-    (folder / "starling").mkdir(parents=True)
-    shutil.copy(_ROOT / "LICENSE", folder / "starling")
+    folder.mkdir(exist_ok=True)
     lines = []
     if of_simgrid:
         shutil.copytree(of_simgrid, folder / "simgrid", ignore=shutil.ignore_patterns(".*"))

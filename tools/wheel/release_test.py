@@ -102,6 +102,7 @@ class WheelTest(installed_cases.InstalledCases):
 
     def test_it_carries_licences_and_no_gpl_library(self):
         (packages,) = self.venv.glob("lib/*/site-packages/starling_train-*/licenses/PACKAGES")
+        self.assertIn("Apache License", (packages.parent / "LICENSE").read_text())
         for name in ["libcurl", "libprotobuf", "zeromq"]:
             self.assertTrue(os.listdir(packages.parent / name))
         self.assertNotRegex(packages.read_text(), r"(?<!L)GPL(?![\w.-]* WITH GCC-exception)")

@@ -8,7 +8,7 @@ import subprocess
 import tarfile
 from pathlib import Path
 
-import contents
+import metadata
 from environment import BuildError
 
 # Bazel reads the BUILD files of the whole program, even to compile a part of it.
@@ -49,7 +49,7 @@ def pack_sdist(root: Path, folder: Path) -> str:
     """Packs the files that git tracks, and returns the archive's name."""
     if not (root / ".git").exists():
         raise BuildError(f"an sdist is made from a clone, and {root} is none")
-    name = f"{contents.NAME}-{contents.VERSION}"
+    name = metadata.file_stem()
     listed = subprocess.check_output(["git", "ls-files", "-z"], cwd=root, text=True)
     # So that runs of an installation from the sdist record the commit.
     status = subprocess.check_output([root / "third_party/bazel/workspace_status.sh"], cwd=root)
@@ -57,6 +57,6 @@ def pack_sdist(root: Path, folder: Path) -> str:
         for path in listed.split("\0"):
             if (root / path).is_file():
                 _add_file(archive, f"{name}/{path}", root / path)
-        _add(archive, f"{name}/PKG-INFO", contents.metadata().encode())
+        _add(archive, f"{name}/PKG-INFO", metadata.core_metadata().encode())
         _add(archive, f"{name}/SOURCE-STATUS", status)
     return f"{name}.tar.gz"
