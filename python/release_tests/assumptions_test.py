@@ -14,7 +14,7 @@ import torch.distributed as dist
 from faces import EVERY, FACES, METHODS, Sharing, adamw, started, told, wrap
 from starling._loop import _training
 from torch import nn
-from workers import assert_same, flat, loss, net, on, train
+from workers import assert_same, flat, loss, mean, net, on, train
 
 NEVER_AVERAGED = "a different model in each worker"
 COLLECTIVE = "a collective of torch.distributed in most steps"
@@ -91,14 +91,32 @@ class EqualWorkersTest(unittest.TestCase):
                 loop.face.average()
 
     @on(2)
-    def test_an_average_over_different_steps_is_refused_and_loses_nothing(self):
+    def test_an_average_after_different_local_steps_is_the_mean_with_a_warning(self):
+        methods = ["diloco", "eager_diloco", "sparseloco", "gossip"]
+        for face, method in itertools.product(FACES, methods):
+            loop = started(face, method, set={"mixing.every_steps": EVERY})
+            train(*loop[:2], range(EVERY + 1 + dist.get_rank()))
+            if dist.get_rank() == 0:
+                loss(loop.model, 0)  # The other worker must not begin its next step, which mixes.
+            wanted = mean(flat(loop.model))
+            with told("4 steps and others 5"), loop.face.averaged():
+                assert_same(loop.model, wanted)
+            with told("4 steps and others 5"):
+                loop.face.average()
+            assert_same(loop.model, wanted)
+            loop.face.close()
+
+    @on(2)
+    def test_an_average_behind_an_unmatched_exchange_is_refused_and_loses_nothing(self):
+        delayed = {"mixing.every_steps": 5, "algorithm.config.delay": 2}
+        early = 4 + dist.get_rank()
         for face in FACES:
-            wanted = train(*started(face, "diloco")[:2], range(2 * EVERY))
-            loop, early = started(face, "diloco"), EVERY + 1 + dist.get_rank()
+            wanted = train(*started(face, "diloco", set=delayed)[:2], range(8))
+            loop = started(face, "diloco", set=delayed)
             train(*loop[:2], range(early))
             with self.assertRaisesRegex(starling.RunError, "4 steps and others 5.*should_stop"):
                 loop.face.average()
-            assert_same(train(*loop[:2], range(early, 2 * EVERY)), wanted, 0)
+            assert_same(train(*loop[:2], range(early, 8)), wanted, 0)
 
 
 class CollectivesTest(unittest.TestCase):

@@ -27,6 +27,11 @@ class Lane(abc.ABC):
         return False
 
     @property
+    def has_pending(self) -> bool:
+        """Whether an exchange was posted for which nobody has waited yet."""
+        return False
+
+    @property
     def may_post_early(self) -> bool:
         """False if the messages of several methods could get into different orders."""
         return True

@@ -123,6 +123,10 @@ class Wire(Lane):
         _watchdog.watch(self.progress)
 
     @property
+    def has_pending(self) -> bool:
+        return bool(self._pending)
+
+    @property
     def may_post_early(self) -> bool:
         return self._lease.steps_alone
 

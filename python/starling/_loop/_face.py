@@ -167,8 +167,8 @@ class Face:
     def averaged(self) -> Iterator[torch.nn.Module]:
         """Inside, the model is the average of all workers' parameters and floating-point buffers.
 
-        All processes must enter, after the same step. Afterwards each has its own model again, bit
-        for bit.
+        All processes must enter, after the same mixing, and sites after the same step. Afterwards
+        each has its own model again, bit for bit.
         """
         with contextlib.ExitStack() as stack:
             for training in self._own.running():

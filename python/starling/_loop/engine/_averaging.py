@@ -7,7 +7,6 @@ from typing import NamedTuple
 import torch
 
 from starling import _warnings
-from starling._comm import _wire
 from starling._errors import RunError
 from starling._gpu._pieces import on_host, pieces
 from starling._loop.engine import _engine_state
@@ -27,7 +26,7 @@ class OwnModel(NamedTuple):
 def _meet(stepper: Stepper, renewal: Renewal) -> None:
     stepper.session.check_usable()
     renewal.catch_up()
-    stepper.meet(_wire.AVERAGED, in_same_step=not stepper.session.options.legacy)
+    stepper.meet_for_average()
 
 
 def _has_model_of_run(stepper: Stepper) -> bool:

@@ -3,9 +3,10 @@
 import contextlib
 import enum
 from collections.abc import Iterator
+from typing import NamedTuple
 
 from starling import _warnings
-from starling._comm import _timeline
+from starling._comm import _timeline, _wire
 from starling._errors import RunError
 from starling._gpu._pieces import on_host
 from starling._loop.engine import _engine_state, _loop_plan
@@ -30,6 +31,14 @@ _FOLLOWING = {
     Phase.REDUCED: {Phase.IDLE, Phase.AVERAGED},
     Phase.AVERAGED: {Phase.IDLE, Phase.BEGUN, Phase.REDUCED},
 }
+
+
+class _Arrival(NamedTuple):
+    """What a worker reports at the start of a collective call."""
+
+    has_begun: bool  # its next step
+    steps: int
+    numbers: list[int]
 
 
 class Stepper:
@@ -157,24 +166,60 @@ class Stepper:
                 f"one that mixes: where (step + 1) % {self.session.facts.every_steps} == 0"
             )
 
-    def meet(self, call: int, *numbers: int, in_same_step: bool = False) -> list[list[int]]:
+    def meet(self, call: int, *numbers: int) -> list[list[int]]:
         """Begins a call that all workers make together, and waits for the exchanges in flight."""
+        arrivals = self._gather(call, *numbers)
+        self._complete_exchanges(arrivals)
+        return [one.numbers for one in arrivals]
+
+    def meet_for_average(self) -> None:
+        """As `meet`. Workers may differ by steps that needed no peer."""
+        session = self.session
+        # A process without a lane has posted nothing, and must decide as its siblings do.
+        is_in_flight = session.facts.stays_in_flight or session.wire.has_pending
+        arrivals = self._gather(_wire.AVERAGED, is_in_flight)
+        if not session.options.legacy:
+            self._compare_steps(arrivals)
+        self._complete_exchanges(arrivals)
+
+    def _gather(self, call: int, *numbers: int) -> list[_Arrival]:
         self.session.check_usable()
         self.check_common_step()
         with self.session.failing():
             rows = self.session.wire.meet(call, self.phase is Phase.BEGUN, self.steps, *numbers)
-        if in_same_step and len(steps := sorted({row[1] for row in rows})) > 1:
-            raise RunError(
-                f"the workers are out of step: some have made {steps[0]} steps and others "
-                f"{steps[-1]}, so their average is the model of no step. To stop at a signal or "
-                "early, leave the loop where should_stop() says so. If their numbers of batches "
-                "differ, train inside join()"
-            )
+        return [_Arrival(bool(has_begun), steps, rest) for has_begun, steps, *rest in rows]
+
+    def _complete_exchanges(self, arrivals: list[_Arrival]) -> None:
         # A forward pass of one worker alone has started an exchange that the others must join.
-        if any(begun for begun, *_ in rows) and self.phase is Phase.IDLE:
+        has_begun = any(one.has_begun and one.steps == self.steps for one in arrivals)
+        if has_begun and self.phase is Phase.IDLE:
             self.begin()
         self.quiesce()
-        return [row[2:] for row in rows]
+
+    def _compare_steps(self, arrivals: list[_Arrival]) -> None:
+        """Each arrival's number says whether that worker may have an exchange in flight."""
+        session = self.session
+        fewest = min(one.steps for one in arrivals)
+        most = max(one.steps for one in arrivals)
+        if fewest == most:
+            return
+        difference = f"some have made {fewest} steps and others {most}"
+        advice = (
+            "To stop at a signal or early, leave the loop where should_stop() says so. If their "
+            "numbers of batches differ, train inside join()"
+        )
+        posted = max((one.steps + one.has_begun for one in arrivals if one.numbers[0]), default=0)
+        is_unmatched = any(map(session.plan.of_engine.mixes_in, range(fewest, posted)))
+        if is_unmatched or session.facts.workers_are_equal:
+            raise RunError(
+                f"the workers are out of step: {difference}, so not all have taken part in the "
+                f"last exchange. {advice}"
+            )
+        if session.team.is_first:
+            _warnings.warn(
+                f"the workers average after different steps: {difference}. They get the mean of "
+                f"their models, but an exact resume needs states of one step. {advice}"
+            )
 
     def change_lanes(self, count: int, are_of_state: bool) -> None:
         """Keeps the state. All processes call it."""
