@@ -3,6 +3,8 @@
 import contextlib
 import datetime
 import pickle
+import threading
+import time
 from typing import Any
 
 import torch
@@ -18,6 +20,52 @@ from starling._gpu._pieces import pieces
 _NO_LIMIT = datetime.timedelta(seconds=2e6)
 _FAREWELL = datetime.timedelta(seconds=10)
 _HOST = torch.device("cpu")
+_CONNECT_SECONDS = 30.0  # A firewall may drop packets without an answer.
+_POLL_SECONDS = 0.2
+
+
+def _why_no_interface() -> str:
+    try:
+        dist.ProcessGroupGloo(dist.HashStore(), 0, 1, _NO_LIMIT)
+    except (RuntimeError, AttributeError) as error:  # the second if torch was built without gloo
+        return str(error)
+    return ""
+
+
+def why_no_gloo(team: Team) -> str:
+    """Returns why gloo cannot connect some worker's processes, or an empty text if it can.
+
+    All processes of the team call it, and get the same answer.
+    """
+    if len(team.own_ranks) == 1:
+        return ""
+    # A process without an interface publishes no address, and a wait for that locks the store.
+    if failure := max(team.gather(_why_no_interface)):
+        return failure
+    store = dist.PrefixStore(team.new_name(), _torch_internals.default_store())
+    groups = []  # It stays open until all have answered.
+    failures = []
+
+    def connect() -> None:
+        try:
+            group = dist.ProcessGroupGloo(store, team.position, len(team.own_ranks), _NO_LIMIT)
+            groups.append(group)
+            group.barrier().wait()  # gloo may connect lazily.
+        except RuntimeError as error:
+            failures.append(str(error))
+
+    # Only one end of a connection sees it fail. Nothing interrupts the other, so it is left behind.
+    thread = threading.Thread(target=connect, name="starling-gloo-probe", daemon=True)
+    thread.start()
+    deadline = time.monotonic() + _CONNECT_SECONDS
+    while True:
+        thread.join(_POLL_SECONDS)
+        if thread.is_alive() and time.monotonic() > deadline:
+            failures.append(f"no connection within {_CONNECT_SECONDS:g} s")
+        answers = team.gather(lambda: (thread.is_alive(), max(failures, default="")))
+        failure = max(text for _, text in answers)
+        if failure or not any(is_waiting for is_waiting, _ in answers):
+            return failure
 
 
 class Siblings:

@@ -22,8 +22,10 @@ _POLL_SECONDS = 0.1
 class Flight:
     """Making one is a collective call of the worker's processes."""
 
-    def __init__(self, team: Team, device: torch.device) -> None:
-        self._siblings, self._device, self._hand = Siblings.on_host(team), device, Hand()
+    def __init__(self, team: Team, siblings: Siblings, device: torch.device) -> None:
+        self._siblings = siblings
+        self._device = device
+        self._hand = Hand()
         self._name, self._store = team.new_name(), _torch_internals.default_store()
         self._stream = _device.stream(device, is_new=True)
         self._number, self._wake = 0, threading.Event()

@@ -13,6 +13,7 @@ import torch
 
 from starling import _engine
 from starling._comm._siblings import Siblings
+from starling._comm._store_siblings import StoreSiblings
 from starling._comm._team import Team
 from starling._gpu import _device
 from starling._loop.engine import _engine_state
@@ -90,14 +91,17 @@ class OwnLane:
 class Lanes:
     """All of a worker's processes make each call, but for `land`, and `seed` under DDP."""
 
-    def __init__(self, team: Team, plan: Plan, sharing: Sharing) -> None:
+    def __init__(self, team: Team, plan: Plan, sharing: Sharing, has_gloo: bool) -> None:
+        def on_host() -> Siblings:
+            return Siblings.on_host(team) if has_gloo else StoreSiblings(team, plan.facts.timeout)
+
         self._parameters, self._holding, self._all = plan.parameters, sharing.holding, sharing.lanes
         device, count = plan.parameters.device, len(self._all)
         self.own = [OwnLane(one, count, plan) for one in self._all if one.owner == team.position]
         self.leave_some_idle = count < sharing.holding.processes
-        self.crew = Crew(Siblings.on_host(team), len(self.own), device)
+        self.crew = Crew(on_host(), len(self.own), device)
         self._siblings = Siblings.of_script(sharing.holding.group, device)
-        self._flight = Flight(team, device) if plan.facts.stays_in_flight else None
+        self._flight = Flight(team, on_host(), device) if plan.facts.stays_in_flight else None
         self._tokens = 0.0
 
     def connect(self, peers: list[Any]) -> None:

@@ -1,13 +1,15 @@
 """The lifetime of one process's engine: its plan, its connections, its restarts and its end."""
 
 import contextlib
+import functools
 from collections.abc import Callable, Collection, Iterator
 from typing import Any, cast
 
 import torch
 
-from starling import _engine, _torch_internals
+from starling import _engine, _torch_internals, _warnings
 from starling._comm._lane import Lane
+from starling._comm._siblings import why_no_gloo
 from starling._comm._team import Team
 from starling._comm._wire import Wire
 from starling._errors import RunError
@@ -102,6 +104,10 @@ class Session:
         if self.plan.inner is None:
             for group, lr in zip(self.groups(), self.facts.lrs, strict=True):
                 group.setdefault("lr", lr)
+        # Sites must keep the lanes of their run, which other sites may have chosen.
+        if self.sharing.lanes and self.membership is None and self.options.lanes is None:
+            if not self._has_gloo:
+                self._use(self.plan, WHOLE)
         self._open()
         with self.failing():
             self.plan.allocate()
@@ -109,9 +115,24 @@ class Session:
         self.buffers = Buffers(self.model, self.parameters.device)
         self._hooks = hook()
 
+    @functools.cached_property
+    def _has_gloo(self) -> bool:
+        """Whether gloo connects the processes of each worker. The first use is collective."""
+        with self.failing():
+            failure = why_no_gloo(self.team)
+        if failure and self.team.is_first:
+            _warnings.warn(
+                "gloo cannot connect the processes of a worker, so outer steps are slower: each "
+                'process sends the whole model, as with lanes="whole", or where the lanes are '
+                "fixed, as at a site, the processes coordinate through torch.distributed's store. "
+                f"Name their network interface in GLOO_SOCKET_IFNAME. The cause: {failure}"
+            )
+        return not failure
+
     def _open(self) -> None:
         with self.failing():
-            self._lanes = Lanes(self.team, self.plan, self.sharing) if self.sharing.lanes else None
+            if self.sharing.lanes:
+                self._lanes = Lanes(self.team, self.plan, self.sharing, self._has_gloo)
             if self.membership is not None:
                 self.membership.open(self.sharing, self._lanes)
             elif self._lanes is not None:

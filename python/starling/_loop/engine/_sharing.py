@@ -112,7 +112,8 @@ class Sharing:
         """Returns with how many lanes a state resumes, and whether those are its own."""
         if saved == WHOLE and self.holding.replicas is None:
             saved = self.holding.processes
-        follows = self._options.lanes is None and (saved == WHOLE or self.is_flexible)
+        is_possible = saved in (WHOLE, self.holding.processes) or self.is_flexible
+        follows = self._options.lanes is None and is_possible
         count = saved if follows else self.count
 
         def parts(lanes: int) -> int:
