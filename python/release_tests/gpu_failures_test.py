@@ -1,5 +1,6 @@
 """Over NCCL, scripts start as they do with DDP, and a lost peer ends in an exception."""
 
+import datetime
 import os
 import signal
 import time
@@ -12,8 +13,11 @@ import starling
 import torch
 import torch.distributed as dist
 from faces import FACES, adamw, started, wrap
+from starling import _torch_internals
 from starling._comm import _watchdog, _wire
-from workers import assert_same, flat, loss, net, on, run, train
+from torch.distributed.device_mesh import DeviceMesh
+from torch.distributed.fsdp import fully_shard
+from workers import assert_same, flat, loss, mean, net, on, run, train
 
 _watchdog._TICK_SECONDS = 0.1
 if torch.__version__ < "2.8":  # as docs/data_parallel_gpus.md advises
@@ -160,6 +164,83 @@ class FailureTest(unittest.TestCase):
             train(*loop[:2], range(0 if dist.get_rank() == 1 else 4))
             with loop.face.averaged():
                 pass
+
+
+class GroupTimeoutTest(unittest.TestCase):
+    """Two workers have two processes each, whose group has a shorter timeout than Starling."""
+
+    GROUP_SECONDS = 3
+
+    def started(self, method, settings, is_sharded=False):
+        """Returns a loop that has made two steps."""
+        pair, _ = dist.new_subgroups(2)
+        model = net()
+        if is_sharded:
+            fully_shard(model, mesh=DeviceMesh.from_group(pair, "cuda"))
+        loop = wrap("DataParallel", model, adamw(model), method, group=pair, set=settings)
+        train(*loop[:2], range(2))
+        dist.barrier()
+        limit = datetime.timedelta(seconds=self.GROUP_SECONDS)
+        dist.distributed_c10d._set_pg_timeout(limit, pair)
+        return loop
+
+    def arrive(self, late):
+        """The ranks `late` let the group's timeout pass after all others have arrived."""
+        store().set(f"arrived {dist.get_rank()}", "")
+        store().wait([f"arrived {rank}" for rank in range(4)])
+        if dist.get_rank() in late:
+            time.sleep(self.GROUP_SECONDS + 2)
+
+    def train_with_late_worker(self, *arguments, **options):
+        loop = self.started(*arguments, **options)
+        self.arrive(late=[2, 3])
+        train(*loop[:2], range(2, 5))
+        loop.optimizer.state_dict()
+        self.assert_no_timeout()
+
+    def assert_no_timeout(self):
+        """The watchdog takes seconds to end a process after it has found one."""
+        for group in _torch_internals.process_groups():
+            self.assertFalse(_torch_internals.has_failed(group, torch.device("cuda")))
+
+    @on(4)
+    def test_a_worker_is_late_for_an_outer_step(self):
+        self.train_with_late_worker("diloco", {"mixing.every_steps": 3})
+
+    @on(4)
+    def test_shards_are_late_for_a_delayed_outer_step(self):
+        settings = {"mixing.every_steps": 3, "algorithm.config.delay": 1}
+        self.train_with_late_worker("diloco", settings, is_sharded=True)
+
+    @on(4)
+    def test_one_process_is_late_for_the_average(self):
+        loop = self.started("diloco", {})
+        wanted = mean(flat(loop.model))
+        self.arrive(late=[2])
+        loop.face.average()
+        assert_same(loop.model, wanted)
+        self.assert_no_timeout()
+
+    def lose(self, ranks, call, delay=0):
+        def work():
+            settings = {"mixing.every_steps": 3, "mixing.timeout_seconds": 5}
+            loop = self.started("diloco", {**settings, "algorithm.config.delay": delay})
+            self.arrive(late=[])
+            if dist.get_rank() in ranks:
+                os._exit(1)
+            with self.assertRaisesRegex(starling.RunError, "waited for 5 s.*worker 1 .* is dead"):
+                call(loop)
+
+        run(4, work, lost=ranks)
+
+    def test_a_dead_worker_raises_in_the_outer_step(self):
+        self.lose([2, 3], lambda loop: train(*loop[:2], [2]))
+
+    def test_a_dead_worker_raises_when_ddp_stalls_behind_a_delayed_exchange(self):
+        self.lose([2, 3], lambda loop: train(*loop[:2], range(2, 5)), delay=2)
+
+    def test_a_dead_process_raises_in_the_average_of_all_others(self):
+        self.lose([2], lambda loop: loop.face.average())
 
 
 if __name__ == "__main__":

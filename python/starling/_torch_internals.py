@@ -6,6 +6,7 @@ python/release_tests/torch_internals_test.py shows that they still do what we us
 
 import collections
 import contextlib
+import datetime
 import functools
 import inspect
 import io
@@ -68,7 +69,10 @@ _NEEDS = [
     ("torch.optim:Optimizer.register_step_post_hook", "_optimizer_step_post_hooks", "hooks repeat"),
 ]
 if dist.is_available() and dist.is_nccl_available():
-    _NEEDS += [("torch.distributed:ProcessGroupNCCL", "get_error", "NCCL's errors are timeouts")]
+    _NEEDS += [
+        ("torch.distributed:ProcessGroupNCCL", "get_error", "NCCL's errors are timeouts"),
+        ("torch.distributed:ProcessGroupNCCL", "_add_ephemeral_timeout", "stragglers may be fatal"),
+    ]
 
 
 def _has(owner: Any, name: str) -> bool:
@@ -301,6 +305,12 @@ def hear_collectives(listener: Callable[[Any], None], listens: bool) -> None:
 def has_failed(group: Any, device: torch.device) -> bool:
     backend = group._get_backend(device)
     return hasattr(backend, "get_error") and int(backend.get_error()) != 0
+
+
+def extend_timeout(group: Any, device: torch.device, extension: datetime.timedelta) -> None:
+    """Gives a group's coming NCCL collectives more time, until the first of them has ended."""
+    with contextlib.suppress(AttributeError, RuntimeError):  # It may have another backend.
+        group._get_backend(device)._add_ephemeral_timeout(extension)
 
 
 # With these, an error of NCCL neither ends the process nor holds up the group for a dump, and a

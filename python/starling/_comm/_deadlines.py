@@ -32,6 +32,13 @@ class _Entry(NamedTuple):
     since: float
 
 
+class InFlight(NamedTuple):
+    """The oldest piece of an exchange that was posted and has not ended."""
+
+    piece: int  # differs from that of the next one
+    wait: Wait
+
+
 class Deadlines:
     """`explain` takes the wait that has failed and its seconds, and returns the message."""
 
@@ -49,6 +56,8 @@ class Deadlines:
         self.has_left_garbage = False  # which the stream has gone on to compute with
         self._entries: collections.deque[_Entry] = collections.deque()
         self._blocked: _Entry | None = None
+        self._watched: tuple[Any, Callable[[], InFlight | None]] | None = None
+        self._marker: tuple[int, _Entry] | None = None  # in the watched stream, with its piece
         self._key_of_garbage = progress.key(f"garbage/{progress.team.worker}")
         self._last_end = 0.0
         self._failure = ""
@@ -72,6 +81,13 @@ class Deadlines:
         # The work would count as complete once it has failed, while the stream is still held up.
         event = self._runtime.current_stream(self._device).record_event()
         self._entries.append(_Entry(event, wait, time.monotonic()))
+
+    def watch_stream(self, in_flight: Callable[[], InFlight | None]) -> None:
+        """Keeps the deadline also if the current stream stalls behind what nobody waits for yet.
+
+        A GPU may run the collectives of DDP or FSDP2 only after an earlier exchange has ended.
+        """
+        self._watched = self._runtime.current_stream(self._device), in_flight
 
     def block(self, wait: Wait, has_ended: Callable[[], bool]) -> None:
         """Makes the host wait, under the same deadline."""
@@ -128,8 +144,9 @@ class Deadlines:
         self._thread.join()
         self._entries.clear()
         self._groups = []
+        self._watched = None
 
-    def _backend_has_failed(self) -> bool:
+    def backend_has_failed(self) -> bool:
         return any(
             group in aborted or _torch_internals.has_failed(group, self._device)
             for group in self._groups
@@ -140,22 +157,38 @@ class Deadlines:
         with self._lock:
             entries = self._entries
             while entries and not self.has_aborted and entries[0].event.query():
-                if self._backend_has_failed():  # It may have freed the stream by itself.
+                if self.backend_has_failed():  # It may have freed the stream by itself.
                     break
                 entries.popleft()
                 self._last_end = time.monotonic()
             return entries[0] if entries else None
 
+    def _stalled(self) -> _Entry | None:
+        """Returns a wait if neither the watched stream nor its exchange has moved in time."""
+        if self._watched is None:
+            return None
+        stream, in_flight = self._watched
+        oldest = in_flight()
+        if oldest is None:
+            self._marker = None
+            return None
+        if self._marker is not None:
+            piece, entry = self._marker
+            if piece == oldest.piece and not entry.event.query():
+                return entry if time.monotonic() - entry.since > self._timeout else None
+        self._marker = oldest.piece, _Entry(stream.record_event(), oldest.wait, time.monotonic())
+        return None
+
     def _run(self) -> None:
         self._runtime.set_device(self._device)
         while not (self._stop.wait(_TICK_SECONDS) or self.has_aborted):
-            entry = self._oldest() or self._blocked
+            entry = self._oldest() or self._blocked or self._stalled()
             self._progress.set_wait(entry and entry.wait)
             if entry is None:
                 continue
             # The stream begins a wait when it has ended the one before.
             waited = time.monotonic() - max(entry.since, self._last_end)
-            if waited > self._timeout or self._progress.verdict or self._backend_has_failed():
+            if waited > self._timeout or self._progress.verdict or self.backend_has_failed():
                 self.abort()
                 self._progress.set_wait(None)
                 self._failure = self._explain(entry.wait, waited)

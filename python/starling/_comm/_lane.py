@@ -40,6 +40,10 @@ class Lane(abc.ABC):
         """Makes the connections that all-reduces of `size` bytes and messages to `peers` need."""
         return None
 
+    def await_siblings(self) -> None:
+        """Waits for the worker's other processes, each of which may have a late peer."""
+        return None
+
     def check_siblings(self) -> None:
         """Follows `settle` where the worker's other processes hand on what they receive."""
         return None

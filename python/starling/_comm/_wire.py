@@ -15,10 +15,11 @@ import torch
 import torch.distributed as dist
 
 from starling._comm import _roll_call, _timeline, _watchdog
-from starling._comm._deadlines import Deadlines
+from starling._comm._deadlines import Deadlines, InFlight
 from starling._comm._group_pool import Lease
 from starling._comm._lane import Lane
 from starling._comm._team import Team
+from starling._comm._worker_groups import WorkerGroups
 from starling._errors import RunError
 from starling._gpu import _device
 from starling._gpu._pieces import pieces
@@ -88,8 +89,12 @@ class Wire(Lane):
         self._deadlines: Deadlines | None = None
         if not self._is_gloo and default != "mpi":
             self._deadlines = Deadlines(self.progress, device, timeout, self._explain)
+        with_margin = _duration(timeout + _BACKEND_MARGIN_SECONDS)
+        self._worker_groups: WorkerGroups | None = None
+        if len(team.own_ranks) > 1 and team.workers > 1:
+            self._worker_groups = WorkerGroups(self.progress, device, with_margin)
         # NCCL's watchdog counts from the posting of an exchange, also if nobody waits for it yet.
-        limit = _duration(math.inf if self._deadlines else timeout + _BACKEND_MARGIN_SECONDS)
+        limit = _duration(math.inf) if self._deadlines else with_margin
 
         def connect(members: Sequence[int]) -> Any:
             with without_nccl_watchdog() if self._deadlines else contextlib.nullcontext():
@@ -140,6 +145,10 @@ class Wire(Lane):
             self.wait(self._collective(group.allreduce, values, others))
         own, *theirs = values[: len(peers) + 1].split(1)
         self.wait(self._exchange([(to, own) for to in peers], [*zip(peers, theirs, strict=True)]))
+
+    def await_siblings(self) -> None:
+        if self._worker_groups is not None:
+            self._worker_groups.barrier()
 
     def check_siblings(self) -> None:
         if self._deadlines is not None:
@@ -267,8 +276,10 @@ class Wire(Lane):
             except RuntimeError as error:
                 self._fail(awaited, error, time.monotonic() - start)
             del exchange.works[0]  # gloo would wait for a second message.
+        # The host is about to read the values, or to post a collective that torch's watchdog times.
+        if exchange.landings or self._worker_groups is not None:
+            self.settle()
         for values, moved in exchange.landings:
-            self.settle()  # The host is about to read them.
             values.copy_(moved)
 
     def _wait_for(self, work: Any, wait: _watchdog.Wait, end: float) -> None:
@@ -432,9 +443,22 @@ class Wire(Lane):
         return self._ticket(exchange)
 
     def _ticket(self, exchange: _Exchange) -> int:
+        if self._worker_groups is not None and self._deadlines is not None:
+            self._worker_groups.extend_timeouts()
+            self._deadlines.watch_stream(self._in_flight)
         ticket = next(self._tickets)
         self._pending[ticket] = exchange
         return ticket
+
+    def _in_flight(self) -> InFlight | None:
+        """Another thread calls it, so it reads copies."""
+        # A work that has failed counts as complete, while its kernel may still run.
+        has_failed = self._deadlines is not None and self._deadlines.backend_has_failed()
+        for exchange in list(self._pending.values()):
+            for work, awaited in list(exchange.works):
+                if has_failed or not work.is_completed():
+                    return InFlight(id(work), self.progress.wait_for(awaited))
+        return None
 
     def _fail(self, awaited: Sequence[int], error: Exception, waited: float = 0) -> NoReturn:
         if self._deadlines is not None:
@@ -443,8 +467,12 @@ class Wire(Lane):
         raise RunError(self._explain(self.progress.wait_for(awaited), waited)) from error
 
     def _explain(self, wait: _watchdog.Wait, waited: float) -> str:
-        if verdict := _watchdog.verdict(self.progress, wait):
-            return verdict
+        text = _watchdog.verdict(self.progress, wait) or self._blame(wait, waited)
+        if self._worker_groups is not None:
+            self._worker_groups.report_failure(text)
+        return text
+
+    def _blame(self, wait: _watchdog.Wait, waited: float) -> str:
         what = "lost a connection"
         if waited >= 0.99 * self._timeout:
             what = f"has waited for {self._timeout:g} s (mixing.timeout_seconds)"

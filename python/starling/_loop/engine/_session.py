@@ -181,6 +181,7 @@ class Session:
         else:
             shares = self.parameters.x.tensor_split(replicas.count)
             self.wire.average(shares[replicas.position], weight)
+            self.wire.await_siblings()
             for source, share in enumerate(shares):
                 replicas.broadcast(share, source)
         self.parameters.write()
