@@ -1,6 +1,7 @@
 """train.sync_seconds in the own loop. Its clock advances only by the steps that a test makes."""
 
 import functools
+import itertools
 import types
 import unittest
 
@@ -11,6 +12,7 @@ import torch
 import torch.distributed as dist
 from starling._loop.stepping import _pace
 from torch.distributed.fsdp import fully_shard
+from torch.optim import lr_scheduler
 from workers import assert_same, flat, loss, net, on
 
 EVERY, DECAY, TOTAL = 6, 0.9, 22
@@ -108,6 +110,110 @@ class PaceTest(unittest.TestCase):
         _optimizers = [torch.optim.SGD([parameter], 0.1) for parameter in model.parameters()]
         with self.assertRaisesRegex(starling.ConfigError, "one optimizer must train"):
             model.steps(1)
+
+
+class OwnCounter(lr_scheduler.LRScheduler):
+    count = -1
+
+    def step(self):
+        self.count += 1
+        self.optimizer.param_groups[0]["lr"] = 0.02 / (1 + self.count)
+
+
+def exponential(optimizer):
+    return lr_scheduler.ExponentialLR(optimizer, DECAY)
+
+
+def warm_up_and_decay(optimizer):
+    return [lr_scheduler.LinearLR(optimizer), exponential(optimizer)]
+
+
+SCHEDULERS = [
+    exponential,
+    OwnCounter,
+    lambda optimizer: lr_scheduler.CosineAnnealingWarmRestarts(optimizer, 7),
+    lambda optimizer: lr_scheduler.ChainedScheduler(warm_up_and_decay(optimizer)),
+    lambda optimizer: lr_scheduler.SequentialLR(optimizer, warm_up_and_decay(optimizer), [2]),
+]
+
+
+def each_step(step):
+    return 1
+
+
+def epoch_end(step):
+    return (step + 1) % EVERY == 0
+
+
+def epoch_start(step):
+    return step % EVERY == 0
+
+
+class SchedulersTest(unittest.TestCase):
+    def wrong_steps(self, schedule, is_named=False, without_update=()):
+        """Returns the steps whose rate differs from that of a loop which skips none.
+
+        `schedule` maps what makes a scheduler to how often the script steps it after a step.
+        """
+
+        def rates(optimizer, steps, update):
+            schedulers = [make(optimizer) for make in schedule]
+            found = {}
+            for step in steps(schedulers if is_named else []):
+                found[step] = optimizer.param_groups[0]["lr"]
+                update(step)
+                for scheduler, calls in zip(schedulers, schedule.values(), strict=True):
+                    for _ in range(0 if step in without_update else calls(step)):
+                        scheduler.step()
+            return found
+
+        plain = faces.adamw(net())
+        wanted = rates(plain, lambda _: range(TOTAL), lambda _: plain.step())
+        always_up = {**SETTINGS, "train.sync_seconds": 1e-9}
+        own = faces.started("Optimizer", "diloco", set=always_up).face
+        found = rates(
+            own,
+            lambda share: own.steps(TOTAL, share=share),
+            lambda step: own.skip_step() if step in without_update else own.step(),
+        )
+        own.close()
+        self.assertEqual(list(found), [0, 5, 6, 11, 12, 17, 18, 21])
+        return [step for step, rate in found.items() if rate != wanted[step]]
+
+    @on(1)
+    def test_those_of_every_step_are_advanced(self):
+        with faces.told(None):
+            for make, is_named in itertools.product(SCHEDULERS, [False, True]):
+                self.assertEqual(self.wrong_steps({make: each_step}, is_named), [])
+            self.assertEqual(self.wrong_steps({exponential: each_step}, False, [0, 5, 12]), [])
+
+    @on(1)
+    def test_those_of_epochs_are_left_alone(self):
+        with faces.told(None):
+            for make, is_named in itertools.product(SCHEDULERS, [False, True]):
+                self.assertEqual(self.wrong_steps({make: epoch_end}, is_named), [])
+            both = {lr_scheduler.LinearLR: each_step, exponential: epoch_end}
+            self.assertEqual(self.wrong_steps(both), [])
+
+    @on(1)
+    def test_one_that_steps_once_per_process_keeps_that_stride(self):
+        self.assertEqual(self.wrong_steps({exponential: lambda _: 2}), [])
+
+    @on(1)
+    def test_a_misleading_first_iteration_is_corrected_with_a_warning(self):
+        for make in SCHEDULERS:
+            with faces.told("was ahead"):
+                self.assertEqual(self.wrong_steps({make: epoch_start}), [5])
+        both = {lr_scheduler.LinearLR: each_step, exponential: epoch_start}
+        with faces.told("was ahead"):
+            self.assertEqual(self.wrong_steps(both, is_named=True), [5])
+        with faces.told("was behind"):
+            self.assertEqual(self.wrong_steps({exponential: lambda step: step > 0}), [5, 6])
+
+    @on(1)
+    def test_a_schedule_of_few_epochs_is_not_run_past_its_end(self):
+        table = functools.partial(lr_scheduler.LambdaLR, lr_lambda=lambda k: [5, 4, 3, 2, 1][k])
+        self.assertEqual(self.wrong_steps({table: epoch_start}), [])
 
 
 if __name__ == "__main__":

@@ -19,7 +19,7 @@ import types
 import warnings
 import zipfile
 from collections.abc import Callable, Iterator
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import torch
 import torch.distributed as dist
@@ -67,6 +67,7 @@ _NEEDS = [
     (f"{_DDP}.__init__", IGNORED_BY_DDP, "tensors that DDP ignores may be synchronized"),
     ("torch.optim:Optimizer.register_step_pre_hook", "_optimizer_step_pre_hooks", "hooks repeat"),
     ("torch.optim:Optimizer.register_step_post_hook", "_optimizer_step_post_hooks", "hooks repeat"),
+    ("torch.optim.lr_scheduler:LRScheduler.step", "_step_count", "a straggler's schedule may lag"),
 ]
 if dist.is_available() and dist.is_nccl_available():
     _NEEDS += [
@@ -181,8 +182,15 @@ def running_node() -> Any:
 # GradScaler then calls step() after an overflow too, and leaves unscaling to it.
 UNSCALES = {"_step_supports_amp_scaling": True}
 Unscaling: Any = type("Unscaling", (torch.optim.Optimizer,), UNSCALES)
-Scheduler: Any = vars(torch.optim.lr_scheduler).get("LRScheduler")
-Scheduler = Scheduler or torch.optim.lr_scheduler._LRScheduler
+if TYPE_CHECKING or hasattr(torch.optim.lr_scheduler, "LRScheduler"):
+    Scheduler = torch.optim.lr_scheduler.LRScheduler
+else:
+    Scheduler = torch.optim.lr_scheduler._LRScheduler
+
+
+def scheduler_calls(scheduler: Scheduler) -> int:
+    """Returns how often its step() was called, or a constant if it does not count that."""
+    return getattr(scheduler, "_step_count", 0)
 
 
 def has_step_hooks(optimizer: torch.optim.Optimizer) -> bool:

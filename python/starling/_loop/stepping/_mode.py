@@ -26,6 +26,7 @@ class Mode:
         self._session, self._stepper = stepper.session, stepper
         self._renewal, self._guards = renewal, guards
         self.profiler: Profiler | None = None  # while profile() records
+        self.dropped_gradients = 0  # steps so far with an overflow, or made by `skip`
         self._syncs = True  # False in no_sync()
         self._sends_in_backward = False
         self.join(None)
@@ -211,6 +212,7 @@ class Mode:
         parameters = self._session.parameters
         if found_inf is not None and found_inf:
             parameters.g.zero_()  # The others wait for this worker, so it cannot skip the step.
+            self.dropped_gradients += 1
             return False
         if scale is not None:
             parameters.g.div_(scale.to(parameters.device))
@@ -237,6 +239,7 @@ class Mode:
         """Takes part in a step without a gradient of its own."""
         self._session.check_usable()
         self._session.parameters.drop_gradients()
+        self.dropped_gradients += 1
         with torch.no_grad():
             self.step()
 

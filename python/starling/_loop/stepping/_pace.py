@@ -2,16 +2,15 @@
 
 import math
 import time
-import warnings
 from collections.abc import Sequence
 from typing import Any
 
 import torch
-from torch.optim import lr_scheduler
 
-from starling import _torch_internals, _warnings
+from starling import _warnings
 from starling._loop.engine._stepper import Stepper
 from starling._loop.model._shards import SumOverShards
+from starling._loop.stepping._scheduler_skips import SchedulerSkips
 
 
 class Pace:
@@ -20,19 +19,14 @@ class Pace:
     def __init__(self, stepper: Stepper, total: int, share: Sequence[Any]) -> None:
         self._stepper, self._total, session = stepper, total, stepper.session
         self._seconds, self._every = session.facts.sync_seconds, session.facts.every_steps
-        self._schedulers = [
-            one
-            for one in share
-            if isinstance(one, _torch_internals.Scheduler)
-            if not isinstance(one, lr_scheduler.ReduceLROnPlateau)
-        ]
         self._began, self._made = 0.0, 0
         self._sum = None
         if self._seconds is None:
             return
         if len(session.team.lanes) > 1:
             self._sum = SumOverShards(session.options.group, session.parameters, takes_norms=False)
-        if not self._schedulers and any("initial_lr" in group for group in session.groups()):
+        self._skips = SchedulerSkips(share)
+        if not self._skips.schedulers and any("initial_lr" in group for group in session.groups()):
             _warnings.warn(
                 "with train.sync_seconds a slow worker skips steps; put the learning rate's "
                 "scheduler into share=, so that it skips them too"
@@ -45,23 +39,20 @@ class Pace:
         """Returns whether all workers make this step."""
         if self._seconds is None:
             return True
+        self._skips.before()
         if step % self._every == 0 or self._made == 0:
             self._began, self._made = time.monotonic(), 0
         return self._made == 0 or step == self._last_of_interval(step)
 
-    def after(self, step: int) -> None:
+    def after(self, step: int, has_updated: bool) -> None:
         """Skips to the interval's last step, if the time is up when one more has ended."""
         if self._seconds is None:
             return
         self._made += 1
         count = self._last_of_interval(step) - step - 1
-        if count <= 0 or not self._is_time_up(self._seconds):
-            return
-        self._stepper.skip_ahead(count)
-        with warnings.catch_warnings():
-            warnings.simplefilter("ignore")  # Schedulers expect an update between their steps.
-            for scheduler in self._schedulers * count:
-                scheduler.step()
+        skipped = count if count > 0 and self._is_time_up(self._seconds) else 0
+        self._stepper.skip_ahead(skipped)
+        self._skips.after(step, has_updated, skipped)
 
     def _is_time_up(self, seconds: float) -> bool:
         device = self._stepper.session.parameters.device

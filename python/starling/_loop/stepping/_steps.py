@@ -74,12 +74,13 @@ def steps(
     pace = Pace(stepper, total, objects)
 
     def iteration(step: int) -> Iterator[int]:
+        dropped = mode.dropped_gradients
         with stepper.iteration(is_common=pace.before(step)):
             yield step
         with session.failing():
             if session.engine.steps() == step:
                 mode.after_idle_iteration(step)
-            pace.after(step)
+            pace.after(step, has_updated=mode.dropped_gradients == dropped)
 
     def count() -> Iterator[int]:
         while (step := session.engine.steps()) < total:

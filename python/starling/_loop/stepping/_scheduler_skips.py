@@ -1,0 +1,237 @@
+"""Advances over skipped steps those schedulers that the script steps in every iteration.
+
+Nothing but the script's calls tells them from schedulers that step by epoch, and it takes two
+adjacent iterations to be sure. A worker may skip after its first one. It then assumes that a
+scheduler which has stepped will go on so, and takes that back if the script shows otherwise.
+"""
+
+import dataclasses
+import enum
+import inspect
+import numbers
+import reprlib
+import warnings
+import weakref
+from collections.abc import Iterator, Sequence
+from typing import Any, NamedTuple
+
+import torch
+from torch.optim import lr_scheduler
+
+from starling import _torch_internals, _warnings
+from starling._torch_internals import Scheduler
+
+# Some optimizers keep their own state in a parameter group, beside these.
+_SCHEDULED = {"betas", "lr", "momentum", "weight_decay"}
+_COUNTER_TYPES = numbers.Number, dict, torch.Tensor
+
+
+def _needs_arguments(scheduler: Scheduler) -> bool:
+    """Only the script can step such a one, as ReduceLROnPlateau with its metric."""
+    try:
+        inspect.signature(scheduler.step).bind()
+    except TypeError:
+        return True
+    return isinstance(scheduler, lr_scheduler.ReduceLROnPlateau)
+
+
+def _with_nested(scheduler: Scheduler) -> list[Scheduler]:
+    """Returns it and those that it holds, as SequentialLR and ChainedScheduler do."""
+    found = [scheduler]
+    for holder in found:
+        for value in vars(holder).values():
+            items = value if isinstance(value, list | tuple) else [value]
+            if items and isinstance(items[0], Scheduler):  # A table of rates may be long.
+                found += [one for one in items if isinstance(one, Scheduler) and one not in found]
+    return found
+
+
+class _Position(NamedTuple):
+    epoch: int
+    calls: int
+    counters: list[str]  # A step() of the script's own may count in any attribute.
+
+
+def _positions(scheduler: Scheduler) -> Iterator[_Position]:
+    for one in _with_nested(scheduler):
+        is_torchs = type(one).step.__module__.startswith("torch.")
+        values = [] if is_torchs else vars(one).values()
+        counters = [reprlib.repr(value) for value in values if isinstance(value, _COUNTER_TYPES)]
+        epoch = int(getattr(one, "last_epoch", None) or 0)
+        yield _Position(epoch, _torch_internals.scheduler_calls(one), counters)
+
+
+def _steps_between(before: list[_Position], after: list[_Position]) -> int:
+    """A call of step(epoch) may move any distance or none, so calls and epochs bound each other."""
+    steps = 0
+    for old, new in zip(before, after, strict=False):
+        if old.epoch != new.epoch or old.counters != new.counters:
+            steps = max(steps, 1, min(new.epoch - old.epoch, new.calls - old.calls))
+    return steps
+
+
+def _advance(calls: list[Scheduler]) -> None:
+    with warnings.catch_warnings():
+        warnings.simplefilter("ignore")  # Schedulers expect an update between their steps.
+        for scheduler in calls:
+            scheduler.step()
+
+
+class _Kind(enum.Enum):
+    UNSEEN = "no iteration has told anything yet"
+    ASSUMED = "it has stepped in each iteration so far, but none of these were adjacent"
+    PER_STEP = "it has stepped in two adjacent iterations, and in all since"
+    OTHER = "it has left out an iteration"
+
+
+@dataclasses.dataclass
+class _Cadence:
+    """How the script has stepped one scheduler."""
+
+    kind: _Kind = _Kind.UNSEEN
+    stride: int = 1  # Accelerate steps it once for each process.
+    last_step: int | None = None  # the latest iteration, if it has stepped in that
+    is_idle: bool = False  # It has left out more than a single iteration.
+    missed: int = 0  # skipped steps that it has to make up if it proves to be PER_STEP
+
+    def observe(self, step: int, calls: int) -> None:
+        if not calls:
+            self.is_idle = self.kind is _Kind.OTHER
+            self.kind = _Kind.OTHER
+            self.last_step = None
+            self.missed = 0
+            return
+        # A script that resumes may fast-forward a new scheduler in its first iteration.
+        is_catching_up = self.kind is _Kind.UNSEEN and calls in (step, step + 1)
+        self.stride = 1 if is_catching_up else calls
+        if self.last_step == step - 1:
+            self.kind = _Kind.PER_STEP
+        elif self.kind is _Kind.UNSEEN:
+            self.kind = _Kind.ASSUMED
+        self.last_step = step
+        self.is_idle = False
+
+
+# By the scheduler's id, because a script may call steps() anew for each epoch.
+_cadences: dict[int, _Cadence] = {}
+
+
+def _cadence(scheduler: Scheduler) -> _Cadence:
+    if id(scheduler) not in _cadences:
+        _cadences[id(scheduler)] = _Cadence()
+        weakref.finalize(scheduler, _cadences.pop, id(scheduler))
+    return _cadences[id(scheduler)]
+
+
+def _is_assumed(scheduler: Scheduler) -> bool:
+    return _cadence(scheduler).kind in (_Kind.UNSEEN, _Kind.ASSUMED)
+
+
+class _UndoLog:
+    """A snapshot of the schedulers and their parameter groups, and the calls of step() since."""
+
+    def __init__(self, schedulers: list[Scheduler]) -> None:
+        every = [one for scheduler in schedulers for one in _with_nested(scheduler)]
+        optimizers = [one.optimizer for one in every if hasattr(one, "optimizer")]
+        groups = [group for optimizer in optimizers for group in optimizer.param_groups]
+        self._dicts = [(vars(one), dict(vars(one))) for one in every]
+        self._dicts += [(one, {key: one[key] for key in _SCHEDULED & set(one)}) for one in groups]
+        rates = [group.get("lr") for group in groups]
+        self._tensors = [(one, one.clone()) for one in rates if isinstance(one, torch.Tensor)]
+        self._calls: list[tuple[Scheduler, bool]] = []
+
+    def add(self, calls: list[Scheduler], are_skips: bool) -> None:
+        self._calls += [(scheduler, are_skips) for scheduler in calls]
+
+    def undo_skips(self, scheduler: Scheduler) -> int:
+        """Repeats all other calls from the snapshot, and returns how many it has left out."""
+        kept = [(one, skip) for one, skip in self._calls if not (skip and one is scheduler)]
+        undone = len(self._calls) - len(kept)
+        self._calls = kept
+        for target, values in self._dicts:
+            target.update(values)
+        for rate, value in self._tensors:
+            rate.copy_(value)
+        _advance([one for one, _ in kept])
+        return undone
+
+
+class SchedulerSkips:
+    """Watches the schedulers in `share`. Each iteration lies between `before` and `after`."""
+
+    def __init__(self, share: Sequence[Any]) -> None:
+        self.schedulers: list[Scheduler] = []
+        for shared in share:
+            # Accelerate's wrapper is no scheduler itself.
+            one = shared if isinstance(shared, Scheduler) else getattr(shared, "scheduler", None)
+            if isinstance(one, Scheduler) and not _needs_arguments(one):
+                if one not in self.schedulers:
+                    self.schedulers.append(one)
+        self._log: _UndoLog | None = None  # while skips rest on an assumption
+        self._positions = self._read()
+
+    def _read(self) -> list[list[_Position]]:
+        return [list(_positions(scheduler)) for scheduler in self.schedulers]
+
+    def before(self) -> None:
+        positions = self._read()
+        if positions != self._positions:  # This site has taken over a peer's schedulers.
+            self._log = None
+            for scheduler in self.schedulers:
+                _cadence(scheduler).missed = 0
+        self._positions = positions
+
+    def after(self, step: int, has_updated: bool, skipped: int) -> None:
+        """`skipped` steps follow. Without an update a script may leave out any scheduler's step."""
+        counts = map(_steps_between, self._positions, self._read())
+        made = list(zip(self.schedulers, counts, strict=True))
+        if self._log is not None:
+            self._log.add([one for one, calls in made for _ in range(calls)], are_skips=False)
+        for scheduler, calls in made:
+            if calls or has_updated:
+                self._observe(scheduler, step, calls)
+        if not any(map(_is_assumed, self.schedulers)):
+            self._log = None
+        elif skipped and self._log is None:
+            self._log = _UndoLog(self.schedulers)
+        for scheduler in self.schedulers * skipped:
+            self._skip(scheduler)
+        self._positions = self._read()
+
+    def _observe(self, scheduler: Scheduler, step: int, calls: int) -> None:
+        cadence = _cadence(scheduler)
+        was_assumed = _is_assumed(scheduler)
+        cadence.observe(step, calls)
+        if was_assumed and not calls and self._log is not None:
+            cadence.missed = self._log.undo_skips(scheduler) // cadence.stride
+            _warn_of_correction(scheduler, step, "ahead, as it does not step in every iteration")
+        elif cadence.kind is _Kind.PER_STEP and cadence.missed:
+            for _ in range(cadence.missed):
+                self._skip(scheduler)
+            cadence.missed = 0
+            _warn_of_correction(scheduler, step, "behind, as it had left out an iteration")
+
+    def _skip(self, scheduler: Scheduler) -> None:
+        cadence = _cadence(scheduler)
+        if cadence.kind is _Kind.OTHER:
+            cadence.missed += not cadence.is_idle
+            return
+        calls = [scheduler] * cadence.stride
+        if self._log is not None:
+            self._log.add(calls, are_skips=True)
+        try:
+            _advance(calls)
+        except (ValueError, LookupError, ArithmeticError):
+            if self._log is None or not _is_assumed(scheduler):
+                raise
+            # A schedule that ends within the skipped steps does not count in steps.
+            self._log.undo_skips(scheduler)
+            _cadences[id(scheduler)] = _Cadence(_Kind.OTHER, is_idle=True)
+
+
+def _warn_of_correction(scheduler: Scheduler, step: int, where: str) -> None:
+    _warnings.warn(
+        f"after steps that train.sync_seconds has skipped, the {type(scheduler).__name__} was "
+        f"{where}. The learning rate is corrected after step {step}. To avoid this, step a "
+        "scheduler in every iteration, or at the end of each epoch"
+    )
