@@ -19,7 +19,7 @@ import types
 import warnings
 import zipfile
 from collections.abc import Callable, Iterator
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
 
 import torch
 import torch.distributed as dist
@@ -152,8 +152,9 @@ def _hidden(hooks: Any, handle: Any) -> Any:
 
 def before_forward(module: torch.nn.Module, hook: Callable[..., None]) -> Any:
     handle = module.register_forward_pre_hook(hook)
-    module._forward_pre_hooks.move_to_end(handle.id, last=False)  # before FSDP2 gathers the shards
-    return _hidden(module._forward_pre_hooks, handle)
+    hooks = cast(collections.OrderedDict[int, Callable[..., Any]], module._forward_pre_hooks)
+    hooks.move_to_end(handle.id, last=False)  # before FSDP2 gathers the shards
+    return _hidden(hooks, handle)
 
 
 def before_save(module: torch.nn.Module, hook: Callable[..., None]) -> Any:
@@ -202,7 +203,9 @@ def is_stand_in(optimizer: torch.optim.Optimizer) -> bool:
 
 
 class _Probe(torch.optim.Optimizer):
-    def step(self) -> Any:
+    starling_stand_in: bool
+
+    def step(self, closure: Callable[[], float] | None = None) -> Any:
         return self
 
 
@@ -253,6 +256,11 @@ def moved_as_by_ddp(inputs: Any, options: Any, device: torch.device) -> tuple[An
     return inputs, options
 
 
+def default_group() -> "dist.ProcessGroup":
+    """It is None before init_process_group(), which `Team` reports to the script."""
+    return cast(dist.ProcessGroup, dist.group.WORLD)
+
+
 def default_store() -> Any:
     return dist.distributed_c10d._get_default_store()
 
@@ -267,19 +275,24 @@ def new_group_among(ranks: list[int], name: str, timeout: Any, backend: str | No
     """Makes a process group that only its members ask for. `name` is new, and the same in all."""
     # torch would name it by a count that all processes must share, and would split NCCL's
     # communicator off the default group's, which needs all processes too.
-    c10d, default = dist.distributed_c10d, dist.group.WORLD
-    before = c10d._process_group_name, default.bound_device_id
-    c10d._process_group_name, default.bound_device_id = lambda *_, **__: name, None
+    c10d = dist.distributed_c10d
+    default = default_group()
+    make_name = c10d._process_group_name
+    device = default.bound_device_id
+    c10d._process_group_name = lambda *_, **__: name  # type: ignore[assignment]
+    default.bound_device_id = None
     try:
         return dist.new_group(ranks, timeout, backend, use_local_synchronization=True)
     finally:
-        c10d._process_group_name, default.bound_device_id = before
+        c10d._process_group_name = make_name
+        default.bound_device_id = device
 
 
 def collectives(group: Any = None) -> int:
     """Returns how many collectives a process group has started, by default that of all."""
+    group = group or default_group()
     try:
-        return int((group or dist.group.WORLD)._get_sequence_number_for_group())
+        return int(group._get_sequence_number_for_group())
     except (AttributeError, RuntimeError):
         return 0
 

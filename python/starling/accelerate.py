@@ -39,11 +39,12 @@ def _in_place_of_ddp(made: list[DataParallel], **options: Any) -> Iterator[None]
         def __instancecheck__(cls, instance: Any) -> bool:
             return isinstance(instance, DistributedDataParallel)
 
-    torch.nn.parallel.DistributedDataParallel = Substitute("DistributedDataParallel", (), {})
+    substitute = Substitute("DistributedDataParallel", (), {})
+    torch.nn.parallel.DistributedDataParallel = substitute  # type: ignore[assignment, misc]
     try:
         yield
     finally:
-        torch.nn.parallel.DistributedDataParallel = DistributedDataParallel
+        torch.nn.parallel.DistributedDataParallel = DistributedDataParallel  # type: ignore[misc]
 
 
 @contextlib.contextmanager

@@ -6,7 +6,7 @@ import copy
 import functools
 import types
 from collections.abc import Iterator
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import torch
 
@@ -19,7 +19,8 @@ from starling._sites._site import Site
 try:
     from lightning.fabric.strategies import DDPStrategy
 except ImportError:
-    from lightning_fabric.strategies import DDPStrategy
+    if not TYPE_CHECKING:  # It is the same code under another name.
+        from lightning_fabric.strategies import DDPStrategy
 
 _TESTED = "lightning 2.6"
 _DDP = f"{DDPStrategy.__module__}:DDPStrategy"

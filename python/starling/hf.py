@@ -5,7 +5,7 @@ import functools
 import math
 import os
 from collections.abc import Iterator
-from typing import Any, TypeVar
+from typing import Any, TypeVar, cast
 
 import torch
 import transformers
@@ -200,6 +200,7 @@ class Trainer(transformers.Trainer):
             training has begun.
     """
 
+    model: torch.nn.Module
     optimizer: Any
     starling: Optimizer | DataParallel | None = None
     _at_site: _AtSite | None = None
@@ -339,6 +340,7 @@ class Trainer(transformers.Trainer):
         return os.path.join(folder, f"starling_{self.args.process_index}.pt")
 
     def _save_optimizer_and_scheduler(self, output_dir: str) -> None:
+        assert self.lr_scheduler is not None
         os.makedirs(output_dir, exist_ok=True)
         state = {
             "optimizer": self._optimizer().state_dict(),
@@ -369,6 +371,7 @@ class Trainer(transformers.Trainer):
         else:
             _warnings.warn(f"{progress} is missing, so the save may not have finished")
         self._optimizer().load_state_dict(state["optimizer"])
+        assert self.lr_scheduler is not None
         self.lr_scheduler.load_state_dict(state["scheduler"])
 
 
@@ -391,6 +394,7 @@ def attach(trainer: _T, method: _config.Config, **options: Any) -> _T:
     # Starling's methods come first, and call those of the subclass.
     bases = (Trainer,) if kind is transformers.Trainer else (Trainer, kind)
     trainer.__class__ = type(kind.__name__, bases, {"__module__": kind.__module__})
-    trainer._use(method, options)
-    trainer._leave_out_ddp()
+    attached = cast(Trainer, trainer)
+    attached._use(method, options)
+    attached._leave_out_ddp()
     return trainer

@@ -6,7 +6,7 @@ import re
 import signal
 from collections.abc import Iterator
 from inspect import signature
-from typing import Any
+from typing import TYPE_CHECKING, Any, cast
 
 import torch
 
@@ -16,10 +16,14 @@ from starling._sites import _loaders
 from starling._sites._course import Course, refuse
 from starling._sites._site import Site
 
+if TYPE_CHECKING:
+    from lightning.pytorch import LightningModule
+
 try:
     from lightning.pytorch.strategies import DDPStrategy
 except ImportError:
-    from pytorch_lightning.strategies import DDPStrategy
+    if not TYPE_CHECKING:  # It is the same code under another name.
+        from pytorch_lightning.strategies import DDPStrategy
 
 _TESTED = "lightning 2.6"
 _TRAINER = DDPStrategy.__module__.partition(".strategies")[0]
@@ -236,17 +240,23 @@ class Strategy(DDPStrategy):
         self._in_validation = contextlib.ExitStack()
         self._signals: _Signals | None = None
 
+    @property
+    def _connected_module(self) -> "LightningModule":
+        assert self.lightning_module is not None
+        return self.lightning_module
+
     def setup_environment(self) -> None:
         super().setup_environment()
         # Not in setup(), before which the script's own may ask for the number of batches.
-        if self._site and (trainer := self.lightning_module.trainer).state.fn == "fit":
+        if self._site and (trainer := self._connected_module.trainer).state.fn == "fit":
             self._at_site = _AtSite(trainer, self._site)
 
     def setup(self, trainer: Any) -> None:
         super().setup(trainer)
         if self._site and self._at_site:
-            self._site.attach(self.model)
-            self._signals = _Signals(trainer, self.model)
+            model = cast(DataParallel, self.model)
+            self._site.attach(model)
+            self._signals = _Signals(trainer, model)
             self._at_site.take_over(self._signals)
         # Where a name is missing, a warning has said so, and Lightning's handlers stay as they are.
         elif isinstance(self.model, DataParallel) and self.world_size > 1:
@@ -260,15 +270,16 @@ class Strategy(DDPStrategy):
         pass  # That of DDPStrategy prepares DDP's reducer.
 
     def process_dataloader(self, dataloader: Any) -> Any:
-        if self._at_site and self.lightning_module.trainer.training:
+        if self._at_site and self._connected_module.trainer.training:
             return self._at_site.batches_of(dataloader)
         return dataloader
 
     def _averaged(self, evaluates: bool = False) -> contextlib.AbstractContextManager[Any]:
         if self._at_site:
             return self._at_site.averaged(evaluates)
-        is_fitting = isinstance(self.model, DataParallel)
-        return self.model.averaged() if is_fitting else contextlib.nullcontext()
+        if isinstance(self.model, DataParallel):  # Only fit() wraps the model.
+            return self.model.averaged()
+        return contextlib.nullcontext()
 
     def on_validation_start(self) -> None:
         self._in_validation.enter_context(self._averaged(evaluates=True))
@@ -280,7 +291,7 @@ class Strategy(DDPStrategy):
         if self._at_site and self._at_site.course:
             self._at_site.course.finish()
         else:
-            self.model.average()
+            cast(DataParallel, self.model).average()
 
     def teardown(self) -> None:
         self._in_validation.close()

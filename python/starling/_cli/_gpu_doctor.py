@@ -223,9 +223,13 @@ def main(arguments: list[str]) -> int:
     warnings.simplefilter(
         "ignore"
     )  # They are about convergence, on a model that is not the user's.
-    alone = {} if "RANK" in os.environ else {"store": dist.HashStore(), "rank": 0, "world_size": 1}
+    alone = "RANK" not in os.environ
     try:
-        dist.init_process_group(dist.Backend.default_device_backend_map[device.type], **alone)
+        backend = dist.Backend.default_device_backend_map[device.type]
+        if alone:
+            dist.init_process_group(backend, store=dist.HashStore(), rank=0, world_size=1)
+        else:
+            dist.init_process_group(backend)
         _examine(report, options.method or recipes, device, say)
     except Exception:  # The processes may be out of step, so the rest cannot be tried.
         report["error"] = traceback.format_exc()

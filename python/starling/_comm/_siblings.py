@@ -50,7 +50,7 @@ def why_no_gloo(team: Team) -> str:
         try:
             group = dist.ProcessGroupGloo(store, team.position, len(team.own_ranks), _NO_LIMIT)
             groups.append(group)
-            group.barrier().wait()  # gloo may connect lazily.
+            Siblings(group).any(False)  # gloo may connect lazily.
         except RuntimeError as error:
             failures.append(str(error))
 

@@ -1,13 +1,13 @@
 """starling.DataParallel: the module that takes the place of DistributedDataParallel."""
 
+import builtins
 import contextlib
 import dataclasses
 import os
 from collections.abc import Iterator
-from typing import Any, NoReturn
+from typing import Any, NoReturn, cast
 
 import torch
-import torch.distributed as dist
 from torch.nn.parallel import DistributedDataParallel
 
 from starling import _config, _torch_internals
@@ -110,13 +110,13 @@ class DataParallel(Face, _torch_internals.DdpInName):
         self.module = module
         self.device_ids, self.output_device = given.get("device_ids"), given.get("output_device")
         among = _ddp_arguments.mixing_group(given, group, site)
-        self.process_group = among or dist.group.WORLD
+        self.process_group = among or _torch_internals.default_group()
         megabytes = (set or {}).get("train.bucket_mb", _DDP_BUCKET_MB)
         self.broadcast_buffers = given.get("broadcast_buffers", True)
         self.find_unused_parameters = given.get("find_unused_parameters", False)
         self.require_backward_grad_sync = self.require_forward_param_sync = True
         self.static_graph = False
-        self.parameters_to_ignore: list[str] = []
+        self.parameters_to_ignore = builtins.set()
         self.device = next((p.device for p in module.parameters()), torch.device("cpu"))
         self._input_device = _ddp_arguments.input_device(module, self.device_ids)
         sharded = any(map(is_sharded, module.parameters()))
@@ -167,7 +167,8 @@ class DataParallel(Face, _torch_internals.DdpInName):
         if not self._is_hooked:
             self._before_forward()
         if self._in_group is not self.module:
-            self._in_group.require_backward_grad_sync = self.require_backward_grad_sync
+            ddp = cast(DistributedDataParallel, self._in_group)
+            ddp.require_backward_grad_sync = self.require_backward_grad_sync
         elif self._input_device is not None and (inputs or options):
             inputs, options = _torch_internals.moved_as_by_ddp(inputs, options, self._input_device)
         with self.compiled_by_bucket() if self._overlaps else contextlib.nullcontext():

@@ -383,13 +383,14 @@ class CompressorAdapter:
     def _encode(self, values: torch.Tensor, random: Generators) -> list[torch.Tensor]:
         with torch.no_grad():
             result = self._compressor.encode(values, random)
-        parts = list(result) if isinstance(result, tuple | list) else [result]
-        for part in parts:
+        parts = []
+        for part in result if isinstance(result, tuple | list) else [result]:
             if not isinstance(part, torch.Tensor) or part.layout != torch.strided:
                 _refuse(
                     self._compressor.encode,
                     f"it must return dense tensors, not a {type(part).__name__}",
                 )
+            parts.append(part)
         return parts
 
     def _decode(
@@ -424,7 +425,7 @@ _KEEPS_NO_STATE = (
 
 
 def _digest(*tensors: torch.Tensor) -> bytes:
-    return hashlib.sha256(_packed(list(tensors)).numpy()).digest()
+    return hashlib.sha256(_packed(list(tensors)).numpy().data).digest()
 
 
 def _form_of(parts: list[torch.Tensor]) -> list[tuple[torch.dtype, list[int], int]]:

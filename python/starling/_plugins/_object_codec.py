@@ -159,7 +159,7 @@ class Encoder:
         if not _contents.is_dense(tensor):
             raise UnsavableError(tensor)
         storage, unit = Storage(tensor), tensor.element_size()
-        place = self._place(storage, storage.address + tensor.storage_offset() * unit, unit)
+        place = self._place(storage, storage.address + int(tensor.storage_offset()) * unit, unit)
         return [str(tensor.dtype), *place, list(tensor.shape), list(tensor.stride())]
 
     def _array(self, values: Any) -> list[Any]:

@@ -3,8 +3,8 @@
 import copy
 import itertools
 import math
-from collections.abc import Iterator
-from typing import Any
+from collections.abc import Iterator, Sized
+from typing import Any, cast
 
 import torch
 import torch.distributed as dist
@@ -58,7 +58,7 @@ def _pass_for(loader: Any, site: Site, seed: int) -> Pass | None:
         return None
     sampler: Any = batches.sampler
     name, examples = type(sampler).__name__, len(loader.dataset)
-    if type(sampler) is data.DistributedSampler and len(sampler.dataset) == examples:
+    if type(sampler) is data.DistributedSampler and len(cast(Sized, sampler.dataset)) == examples:
         parts, seed, shuffle = parts * sampler.num_replicas, sampler.seed, sampler.shuffle
     elif name in ("RandomSampler", "SeedableRandomSampler", "SequentialSampler"):
         if len(sampler) != examples or getattr(sampler, "replacement", False):

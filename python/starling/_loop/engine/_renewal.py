@@ -272,7 +272,9 @@ class Renewal:
         fresh: dict[str, Any] = self._stepper.entries()
         for entry in kept:
             parts = dict(zip(new.names, new.cut(fresh[entry]), strict=True))
-            for name, values in zip(old.names, old.cut(entries[entry]), strict=True):
+            vector = entries[entry]
+            assert isinstance(vector, torch.Tensor)
+            for name, values in zip(old.names, old.cut(vector), strict=True):
                 if name in parts:
                     parts[name].copy_(values)
         counters = {name: entries[name] for name in _engine_state.COUNTERS}

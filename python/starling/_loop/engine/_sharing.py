@@ -95,7 +95,8 @@ class Sharing:
             self.lanes = lanes
 
     def _lane(self, number: int) -> LanePlan:
-        tensors, params = [], []
+        tensors = []
+        params: list[torch.Tensor] = []
         for parameter, (name, _) in self._plan.parameters.of_worker.items():
             if rows := rows_of(parameter, number, self.count):
                 rest = [*parameter.shape[1:]]

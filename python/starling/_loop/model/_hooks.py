@@ -46,7 +46,10 @@ def after_gradient(parameter: torch.Tensor, hook: Callable[..., None]) -> Any:
         handle = parameter.register_post_accumulate_grad_hook(hook)
     else:
         with torch.enable_grad():
-            node = parameter.view_as(parameter).grad_fn.next_functions[0][0]
+            of_view = parameter.view_as(parameter).grad_fn
+        assert of_view is not None
+        node = of_view.next_functions[0][0]
+        assert node is not None
         handle = node.register_hook(hook)
         vars(handle)["node"] = node  # Nothing else keeps it alive.
     parameter.requires_grad_(trains)

@@ -84,9 +84,13 @@ class InPlaceWithGradients(InPlace):
             if is_sharded(one):
                 from torch.distributed.tensor import DTensor
 
-                place = one.device_mesh, one.placements
-                form = {"shape": one.shape, "stride": one.stride()}
-                self._gs[index] = DTensor.from_local(self._gs[index], *place, **form)
+                self._gs[index] = DTensor.from_local(
+                    self._gs[index],
+                    one.device_mesh,
+                    one.placements,
+                    shape=one.shape,
+                    stride=one.stride(),
+                )
 
     def take(self, index: int) -> None:
         if self.params[index].grad is not None:

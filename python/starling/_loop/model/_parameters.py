@@ -6,7 +6,7 @@ import contextlib
 import itertools
 import sys
 from collections.abc import Collection, Iterator, Sequence
-from typing import Any
+from typing import TYPE_CHECKING, Any, TypeGuard
 
 import torch
 from torch.nn.parallel import DistributedDataParallel
@@ -19,14 +19,17 @@ from starling._gpu._pieces import pieces, zeros
 from starling._loop.model import _homes
 from starling._torch_internals import IGNORED_BY_DDP, buffers_of, is_fsdp1, uncompiled, version
 
+if TYPE_CHECKING:
+    from torch.distributed.tensor import DTensor
+
 Groups = list[dict[str, Any]]
 
 _HALF = (torch.bfloat16, torch.float16)
 _HOST_ENTRIES = 1 << 17  # of a checksum's pieces on the host, where larger ones cost page faults
 
 
-def is_sharded(tensor: torch.Tensor) -> bool:
-    return hasattr(tensor, "to_local")  # a DTensor
+def is_sharded(tensor: torch.Tensor) -> TypeGuard["DTensor"]:
+    return hasattr(tensor, "to_local")
 
 
 def local(tensor: torch.Tensor) -> torch.Tensor:
@@ -441,8 +444,9 @@ class Parameters:
         self.missing.discard(index)
         if parameter.grad.is_sparse:
             parameter.grad = parameter.grad.to_dense()
-        elif is_sharded(parameter) and parameter.grad.placements != parameter.placements:
-            parameter.grad = parameter.grad.redistribute(placements=parameter.placements)
+        elif is_sharded(parameter) and is_sharded(gradient := parameter.grad):
+            if gradient.placements != parameter.placements:
+                parameter.grad = gradient.redistribute(placements=parameter.placements)
         return parameter.grad
 
     def collect(self, index: int) -> None:
@@ -471,7 +475,9 @@ class Parameters:
     def _give(self, index: int, values: torch.Tensor) -> None:
         """Makes `values` a parameter's gradient."""
         if index in self._apart:
-            self.params[index].grad.data.copy_(values)
+            gradient = self.params[index].grad
+            assert gradient is not None
+            gradient.data.copy_(values)
         else:
             self.params[index].grad = values
 

@@ -39,7 +39,7 @@ class Mode:
         self._guards.start()
         roots = list(model) if type(model) is torch.nn.ModuleList else [model]
         wrappers = [one for one in model.modules() if isinstance(one, DistributedDataParallel)]
-        self._switches = roots + wrappers
+        self._switches = [*roots, *wrappers]
         hooks = _hooks.before_load(model, self._renewal.before_load)
         for module in roots if session.wire.orders_streams else ():
             hooks.append(_torch_internals.before_save(module, session.before_save))
