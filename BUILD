@@ -1,5 +1,5 @@
 # The packages live in the folders; here stands only what a user names.
-exports_files(["LICENSE", "README.md", "bazelw"])
+exports_files(["CITATION.cff", "LICENSE", "README.md", "bazelw", "pyproject.toml"])
 
 # One archive that runs on any x86-64 Linux:  ./bazelw run //:bundle
 alias(

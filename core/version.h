@@ -4,8 +4,8 @@
 
 namespace starling {
 
-// tools/wheel/contents.py reads this line. Raise it for every release, and enter it in the table of
-// formats in docs/upgrade.md.
+// tools/wheel/metadata.py reads this line. Raise it for every release, and enter it in CITATION.cff
+// and in the table of formats in docs/upgrade.md.
 inline constexpr char kStarlingVersion[] = "0.5.0";
 
 }  // namespace starling

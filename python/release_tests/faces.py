@@ -108,6 +108,9 @@ class Centred(nn.Module):
 
     centre: torch.Tensor
 
+    centre: torch.Tensor
+    drift: torch.Tensor
+
     def __init__(self) -> None:
         super().__init__()
         self.net, self.norm = net(), nn.BatchNorm1d(5).double()

@@ -5,7 +5,7 @@ import itertools
 import logging
 import os
 from collections.abc import Callable
-from typing import Any
+from typing import Any, cast
 
 import accelerate
 import lightning
@@ -21,6 +21,10 @@ from torch.utils.data import DataLoader
 X = torch.randn(36, 4, generator=torch.Generator().manual_seed(0))
 BATCH, PER_STEP, EVERY, EVALUATES = 2, 2, 3, 4
 LR, DECAY = 0.1, 0.99
+
+
+def _numbers(count: int) -> torch.utils.data.Dataset[int]:
+    return cast(torch.utils.data.Dataset[int], range(count))
 
 
 def as_under_torchrun() -> None:
@@ -69,7 +73,7 @@ class Job:
         self.seen: dict[str, Any] = {"batches": self.batches, "rates": {}, "evaluated": {}}
         self.step: Callable[[], int] = int  # as the framework counts
         self.model = Model(self._see)
-        self.loader = DataLoader(range(self.examples), BATCH, self.shuffle)
+        self.loader = DataLoader(_numbers(self.examples), BATCH, self.shuffle)
         self.options["method"] = {"algorithm": "diloco", "mixing": {"every_steps": EVERY}}
         outer = {"algorithm.config.outer_lr": 1, "algorithm.config.outer_momentum": 0}
         self.options["set"] = outer | self.options.get("set", {})
@@ -88,7 +92,10 @@ class Job:
         def on_step_end(*_: Any, **__: Any) -> None:
             self.after_step(self, trainer.starling)
 
-        settings = {"max_steps": self.total, "eval_strategy": "steps"} | self.settings
+        settings: dict[str, Any] = {
+            "max_steps": self.total,
+            "eval_strategy": "steps",
+        } | self.settings
         arguments = transformers.TrainingArguments(
             self.disk,
             per_device_train_batch_size=BATCH,
@@ -111,7 +118,7 @@ class Job:
         )
         trainer.remove_callback(transformers.PrinterCallback)
         trainer.add_callback(callback := transformers.TrainerCallback())
-        callback.on_step_end = on_step_end
+        callback.on_step_end = on_step_end  # type: ignore[method-assign]
         self.step = lambda: trainer.state.global_step
         trainer.train(os.path.exists(self.disk) and bool(os.listdir(self.disk)))
         self.seen["logs"] = trainer.state.log_history
@@ -141,7 +148,7 @@ class Job:
         )
         self.step, file = lambda: trainer.global_step, f"{self.disk}/last.ckpt"
         checkpoint = file if os.path.exists(file) else None
-        trainer.fit(self.model, self.loader, DataLoader(range(2)), ckpt_path=checkpoint)
+        trainer.fit(self.model, self.loader, DataLoader(_numbers(2)), ckpt_path=checkpoint)
 
     def _loop(self, face: Any, loader: Any, train: Any, save: Callable[[], Any]) -> None:
         batches = itertools.chain.from_iterable(itertools.repeat(loader))
@@ -200,7 +207,7 @@ class Job:
     def _in_torch(self) -> None:
         model = starling.DataParallel(self.model, **self.options)
         sampler = starling.Sampler(model, X, BATCH, batches_per_step=PER_STEP)
-        loader = DataLoader(range(len(X)), batch_sampler=sampler, num_workers=1)
+        loader = DataLoader(_numbers(len(X)), batch_sampler=sampler, num_workers=1)
 
         def train(batches: Any) -> None:
             for batch in itertools.islice(batches, PER_STEP):

@@ -13,10 +13,12 @@ py_library(
     name = "backend",
     srcs = [
         "backend.py",
+        "check_tag.py",
         "contents.py",
         "examples.py",
         "libraries.py",
         "licences.py",
+        "metadata.py",
         "parts.py",
         "sources.py",
         "symbol_versions.py",
@@ -26,6 +28,7 @@ py_library(
     data = [
         "no_mpi.c",
         "//:LICENSE",
+        "//:pyproject.toml",
         "//core:version.h",
     ],
     imports = ["."],
@@ -36,7 +39,11 @@ py_test(
     name = "setup_test",
     size = "small",
     srcs = ["setup_test.py"],
-    data = ["//:bazelw"],
+    data = [
+        "//:CITATION.cff",
+        "//:README.md",
+        "//:bazelw",
+    ],
     deps = [":backend"],
 )
 

@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 import contents
+import examples
 import libraries
 import licences
 import parts
@@ -112,6 +113,7 @@ def _fill(
     contents.lay_out(
         package, sources=package_sources, built=built, prefix=compiler.prefix, vendor=vendor
     )
+    examples.lay_out(ROOT / "docs", package / "_native/examples")
     contents.add_python(package, pythons[0], built=built, vendor=vendor)
     vendored = set()
     for part in chosen:

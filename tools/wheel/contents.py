@@ -15,7 +15,6 @@ import shutil
 import zipfile
 from pathlib import Path
 
-import examples
 import metadata
 from vendor import MPI_STAND_IN, Vendor
 
@@ -52,7 +51,6 @@ def lay_out(package: Path, *, sources: Path, built: Path, prefix: Path, vendor: 
             shutil.copy2(file, copy)
     native = package / "_native"
     (native / "bin").mkdir(parents=True)
-    examples.lay_out(_HERE.parents[1] / "docs", native / "examples")
     vendor.copy(built / _CORE, native / _CORE)
     vendor.copy(built / _PROGRAM, native / _PROGRAM, needs=[native / _CORE])
     for name in _PROGRAMS:
@@ -74,11 +72,11 @@ def _abis(python_versions: list[str]) -> list[str]:
     return sorted("cp" + version.replace(".", "") for version in python_versions)
 
 
-def write_metadata(tree: Path, python_versions: list[str]) -> Path:
+def write_metadata(tree: Path, python_versions: list[str], with_readme: bool = True) -> Path:
     """Makes the folder .dist-info in `tree`, and returns it."""
     info = tree / f"{metadata.file_stem()}.dist-info"
     info.mkdir()
-    (info / "METADATA").write_text(metadata.core_metadata(), encoding="utf-8")
+    (info / "METADATA").write_text(metadata.core_metadata(with_readme), encoding="utf-8")
     tags = "".join(
         f"Tag: {abi.rstrip('td')}-{abi}-manylinux_2_28_x86_64\n" for abi in _abis(python_versions)
     )

@@ -1,6 +1,7 @@
 """Packs the libraries of a Bazel build on Debian into a wheel, which compiles nothing.
 
-The wheel is for tests: it needs this machine's Debian packages, and cannot build a part.
+The wheel is for tests: it needs this machine's Debian packages, and cannot build a part. It has
+the examples and the README only if the runfiles do, so that other tests do not depend on them.
 """
 
 import re
@@ -10,6 +11,7 @@ import sysconfig
 from pathlib import Path
 
 import contents
+import examples
 import parts
 from vendor import Vendor
 
@@ -37,9 +39,11 @@ class DebianWheel:
         package, vendor = self.native.parent, Vendor(self._prefix, [], self.native)
         sources = Path("python/starling")
         contents.lay_out(package, sources=sources, built=_BUILT, prefix=self._prefix, vendor=vendor)
+        if Path("docs/quickstart.md").exists():
+            examples.lay_out(Path("docs"), self.native / "examples")
         contents.add_python(package, self._python, built=_BUILT, vendor=vendor)
         (self.native / "sources.id").write_text("debian")
-        contents.write_metadata(self._tree, [self._python])
+        contents.write_metadata(self._tree, [self._python], with_readme=Path("README.md").exists())
 
     def lay_out_part(self, part: str, folder: Path, torch: str) -> None:
         vendor = Vendor(self._prefix, [], folder, self.native)

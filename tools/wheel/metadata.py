@@ -57,7 +57,7 @@ def _for_extra(requirement: str, extra: str) -> str:
     return f'{package}; {condition}extra == "{extra}"'
 
 
-def core_metadata() -> str:
+def core_metadata(with_readme: bool = True) -> str:
     """Returns the text of the wheel's METADATA, which is also the sdist's PKG-INFO."""
     project = _project()
     fields = [
@@ -75,5 +75,5 @@ def core_metadata() -> str:
     for extra, requirements in project["optional-dependencies"].items():
         fields.append(f"Provides-Extra: {extra}")
         fields += [f"Requires-Dist: {_for_extra(one, extra)}" for one in requirements]
-    readme = (ROOT / project["readme"]["file"]).read_text(encoding="utf-8")
+    readme = (ROOT / project["readme"]["file"]).read_text(encoding="utf-8") if with_readme else ""
     return "\n".join(fields) + "\n\n" + readme

@@ -1,7 +1,6 @@
 load("//core:library.bzl", "starling_library")
-load("//experiments:experiment.bzl", "DEFAULT_PLUGINS")
 load("//python:testing.bzl", "package_test")
-load("//tests:driver.bzl", "driver_test")
+load("//tests:driver.bzl", "TEST_PLUGINS", "driver_test")
 load("//third_party/unity:link.bzl", "from_batches")
 load("//tools/packages:needs.bzl", "python_test")
 
@@ -25,7 +24,11 @@ cc_binary(
     name = "print_config_names",
     testonly = True,
     tags = ["torch"],
-    deps = from_batches("print_config_names", [":config_names"] + DEFAULT_PLUGINS, {"testonly": True}),
+    deps = from_batches(
+        "print_config_names",
+        [":config_names"] + TEST_PLUGINS,
+        {"testonly": True},
+    ),
 )
 
 driver_test(
@@ -34,16 +37,31 @@ driver_test(
     data = ["interface.txt"],
 )
 
-package_test(name = "python_interface_test", data = glob(["*/python.txt"]), program = False)
+package_test(
+    name = "python_interface_test",
+    data = glob(["*/python.txt"]) + ["//python:adapters"],
+    program = False,
+)
 
-py_library(name = "use_exports", srcs = ["use_exports.py"], data = glob(["**/*.txt"]))
+py_library(
+    name = "use_exports",
+    srcs = ["use_exports.py"],
+    data = glob(["**/*.txt"]),
+)
 
-py_library(name = "declarations", srcs = ["declarations.py"], deps = [":use_exports"])
+py_library(
+    name = "declarations",
+    srcs = ["declarations.py"],
+    deps = [":use_exports"],
+)
 
 python_test(
     name = "declarations_test",
     size = "small",
     srcs = ["declarations_test.py"],
     needs = ["python3-clang-14"],
-    deps = [":declarations", ":use_exports"],
+    deps = [
+        ":declarations",
+        ":use_exports",
+    ],
 )

@@ -1,18 +1,30 @@
 load("//core:library.bzl", "starling_test")
-load("//experiments:experiment.bzl", "DEFAULT_PLUGINS")
 load("//python:testing.bzl", "package_test")
-load("//tests:driver.bzl", "driver_test")
+load("//tests:driver.bzl", "TEST_PLUGINS", "driver_test")
 
-filegroup(name = "archives", srcs = glob(["*.tar.xz"]), visibility = ["//python:__subpackages__"])
+filegroup(
+    name = "archives",
+    srcs = glob(["*.tar.xz"]),
+    visibility = ["//python:__subpackages__"],
+)
 
 # What python/release_tests/stored_*_test.py need from this folder.
 filegroup(
     name = "scripts",
-    srcs = ["loops_test.py", "script_archives.py", "without_fsdp2.py", ":archives"],
+    srcs = [
+        "loops_test.py",
+        "script_archives.py",
+        "without_fsdp2.py",
+        ":archives",
+    ],
     visibility = ["//python:__subpackages__"],
 )
 
-driver_test(name = "stored_test", size = "large", data = [":archives"])
+driver_test(
+    name = "stored_test",
+    size = "large",
+    data = [":archives"],
+)
 
 # Makes namespaces, so no sandbox.
 driver_test(
@@ -20,14 +32,20 @@ driver_test(
     size = "large",
     data = [":archives"],
     tags = ["no-sandbox"],
-    deps = [":site_disks", "//tests/netcluster:sites"],
+    deps = [
+        ":site_disks",
+        "//tests/netcluster:sites",
+    ],
 )
 
 py_library(
     name = "site_disks",
     testonly = True,
     srcs = ["site_disks.py"],
-    deps = ["//tests/netcluster:sites", "//tests/sites:site_run"],
+    deps = [
+        "//tests/netcluster:sites",
+        "//tests/sites:site_run",
+    ],
 )
 
 # Makes namespaces too.
@@ -36,14 +54,23 @@ driver_test(
     size = "large",
     data = ["d77703c9.relay.tar.xz"],
     tags = ["no-sandbox"],
-    deps = [":relay_disks", ":site_disks", "//tests/netcluster:lab", "//tests/netcluster:sites"],
+    deps = [
+        ":relay_disks",
+        ":site_disks",
+        "//tests/netcluster:lab",
+        "//tests/netcluster:sites",
+    ],
 )
 
 py_library(
     name = "relay_disks",
     testonly = True,
     srcs = ["relay_disks.py"],
-    deps = [":site_disks", "//tests/netcluster:lab", "//tests/netcluster:sites"],
+    deps = [
+        ":site_disks",
+        "//tests/netcluster:lab",
+        "//tests/netcluster:sites",
+    ],
 )
 
 package_test(
@@ -51,16 +78,24 @@ package_test(
     size = "medium",
     data = [":archives"],
     program = False,
-    deps = [":without_fsdp2", "//python/loop:workers"],
+    deps = [
+        ":without_fsdp2",
+        "//python/loop:workers",
+    ],
 )
 
-py_library(name = "without_fsdp2", testonly = True, srcs = ["without_fsdp2.py"], imports = ["."])
+py_library(
+    name = "without_fsdp2",
+    testonly = True,
+    srcs = ["without_fsdp2.py"],
+    imports = ["."],
+)
 
 starling_test(
     name = "fields_test",
     data = glob(["*.fields.txt"]),
     tags = ["torch"],
-    deps = DEFAULT_PLUGINS + [
+    deps = TEST_PLUGINS + [
         "//core:plugin_table",
         "//core/config:fields",
         "//core/config:text",
