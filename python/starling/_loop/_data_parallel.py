@@ -1,6 +1,5 @@
 """starling.DataParallel: the module that takes the place of DistributedDataParallel."""
 
-import builtins
 import contextlib
 import dataclasses
 import os
@@ -116,7 +115,7 @@ class DataParallel(Face, _torch_internals.DdpInName):
         self.find_unused_parameters = given.get("find_unused_parameters", False)
         self.require_backward_grad_sync = self.require_forward_param_sync = True
         self.static_graph = False
-        self.parameters_to_ignore = builtins.set()
+        self.parameters_to_ignore: list[str] = []  # type: ignore[assignment]  # DDP's is a set.
         self.device = next((p.device for p in module.parameters()), torch.device("cpu"))
         self._input_device = _ddp_arguments.input_device(module, self.device_ids)
         sharded = any(map(is_sharded, module.parameters()))
