@@ -107,8 +107,6 @@ class Centred(nn.Module):
     """Subtracts running means that are buffers: one is replaced, and one is not persistent."""
 
     centre: torch.Tensor
-
-    centre: torch.Tensor
     drift: torch.Tensor
 
     def __init__(self) -> None:
