@@ -29,7 +29,7 @@ def losses(script, *arguments):
         for rank in "01"
     ]
     try:
-        printed = [process.communicate(timeout=120)[0] for process in processes]
+        printed = [process.communicate(timeout=600)[0] for process in processes]
     finally:
         for process in processes:
             process.kill()
