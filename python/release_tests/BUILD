@@ -13,6 +13,7 @@ test_suite(
         ":checkpoints",
         ":framework_sites",
         ":frameworks",
+        ":gpu_methods",
         ":gpus",
         ":guides",
         ":loop",
@@ -35,10 +36,15 @@ FRAMEWORKS = [
 
 FRAMEWORK_SITES = ["framework_sites_test.py"]
 
+GPU_METHODS = ["gpu_methods_test.py"]
+
 GPUS = [
     "advice_test.py",
     "referee_test.py",
-] + glob(["gpu_*_test.py"])
+] + glob(
+    ["gpu_*_test.py"],
+    exclude = GPU_METHODS,
+)
 
 GUIDES = [
     "cluster_guide.py",
@@ -57,7 +63,7 @@ release_test(
     name = "loop",
     srcs = glob(
         ["*_test.py"],
-        exclude = CHECKPOINTS + FRAMEWORKS + FRAMEWORK_SITES + GPUS + GUIDES + SITES,
+        exclude = CHECKPOINTS + FRAMEWORKS + FRAMEWORK_SITES + GPU_METHODS + GPUS + GUIDES + SITES,
     ),
     data = [
         "//python/loop:failure_test.py",
@@ -81,7 +87,17 @@ release_test(
     srcs = GPUS,
     data = [
         "gpus.py",
+        "//tools/referee:files",
+    ],
+)
+
+release_test(
+    name = "gpu_methods",
+    srcs = GPU_METHODS,
+    data = [
+        "gpus.py",
         "//docs:scripts",
+        "//python:adapters",
         "//tools/referee:files",
     ],
 )
