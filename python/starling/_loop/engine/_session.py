@@ -1,7 +1,6 @@
 """The lifetime of one process's engine: its plan, its connections, its restarts and its end."""
 
 import contextlib
-import functools
 from collections.abc import Callable, Collection, Iterator
 from typing import Any, cast
 
@@ -53,6 +52,7 @@ class Session:
         self._earlier_bytes = 0  # sent by other engines than the present one
         self._hooks: list[Any] = []
         self._lanes: Lanes | None = None
+        self._gloo_failure: str | None = None  # until it is probed
 
         def plan() -> dict[str, Any]:
             self.model, self.optimizer = prepare()
@@ -106,7 +106,7 @@ class Session:
                 group.setdefault("lr", lr)
         # Sites must keep the lanes of their run, which other sites may have chosen.
         if self.sharing.lanes and self.membership is None and self.options.lanes is None:
-            if not self._has_gloo:
+            if not self._has_gloo():
                 self._use(self.plan, WHOLE)
         self._open()
         with self.failing():
@@ -115,9 +115,13 @@ class Session:
         self.buffers = Buffers(self.model, self.parameters.device)
         self._hooks = hook()
 
-    @functools.cached_property
     def _has_gloo(self) -> bool:
-        """Whether gloo connects the processes of each worker. The first use is collective."""
+        """Whether gloo connects the processes of each worker. The first call is collective."""
+        if self._gloo_failure is None:
+            self._gloo_failure = self._probe_gloo()
+        return not self._gloo_failure
+
+    def _probe_gloo(self) -> str:
         with self.failing():
             failure = why_no_gloo(self.team)
         if failure and self.team.is_first:
@@ -127,12 +131,12 @@ class Session:
                 "fixed, as at a site, the processes coordinate through torch.distributed's store. "
                 f"Name their network interface in GLOO_SOCKET_IFNAME. The cause: {failure}"
             )
-        return not failure
+        return failure
 
     def _open(self) -> None:
         with self.failing():
             if self.sharing.lanes:
-                self._lanes = Lanes(self.team, self.plan, self.sharing, self._has_gloo)
+                self._lanes = Lanes(self.team, self.plan, self.sharing, self._has_gloo())
             if self.membership is not None:
                 self.membership.open(self.sharing, self._lanes)
             elif self._lanes is not None:

@@ -173,7 +173,7 @@ class Stepper:
         return [one.numbers for one in arrivals]
 
     def meet_for_average(self) -> None:
-        """As `meet`. Workers may differ by steps that needed no peer."""
+        """Like `meet`, but the workers may differ by local steps, which need no peer."""
         session = self.session
         # A process without a lane has posted nothing, and must decide as its siblings do.
         is_in_flight = session.facts.stays_in_flight or session.wire.has_pending
