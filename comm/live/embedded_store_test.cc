@@ -46,6 +46,15 @@ class EmbeddedStoreTest : public ::testing::Test {
     }
   }
 
+  // The server may answer a client before it reports the count that includes this client.
+  int AwaitClients(int count) const {
+    const auto deadline = std::chrono::steady_clock::now() + std::chrono::seconds(30);
+    while (clients_ < count && std::chrono::steady_clock::now() < deadline) {
+      std::this_thread::yield();
+    }
+    return clients_;
+  }
+
   std::unique_ptr<OnceStore> Client() const { return OpenEmbeddedStore(address_, secret_); }
 
   // Leaves a file with one record for each key, and no client that knows them.
@@ -81,7 +90,7 @@ TEST_F(EmbeddedStoreTest, TheFirstWriteStandsAndALateClientGetsAllAtOnce) {
   Start();
   HeardStore a(Client()), b(Client());
   ExpectThatTheFirstWriteStands(&a, &b);
-  EXPECT_EQ(clients_, 2);
+  EXPECT_EQ(AwaitClients(2), 2);
   EXPECT_EQ(HeardStore(Client()).AwaitFirst(), a.keys());
   EXPECT_THAT(TryToServe().ToString(), HasSubstr("another program or run has the port"));
 }
@@ -101,7 +110,7 @@ TEST_F(EmbeddedStoreTest, AConnectionCountsFromTheMomentThePortOpens) {
     }
     HeardStore late(Client());
     late.AwaitFirst();
-    EXPECT_EQ(clients_, 2);
+    EXPECT_EQ(AwaitClients(2), 2);
     close(early);
     Stop();
   }
