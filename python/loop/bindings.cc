@@ -164,7 +164,7 @@ py::dict FactsOf(const LoopPlan& plan) {
 Replicas ReplicasOf(const LoopPlan& plan, py::handle siblings) {
   Replicas replicas;
   if (siblings.is_none()) return replicas;
-  replicas.position = siblings.attr("position").cast<int>();
+  replicas.position = siblings.attr("rank").cast<int>();
   replicas.count = siblings.attr("count").cast<int>();
   replicas.broadcast = [siblings](Buffer values, int source) {
     return InPython(

@@ -53,7 +53,7 @@ GUIDES = [
 
 SITES = [
     "lanes_test.py",
-    "pace_test.py",
+    "sync_seconds_test.py",
     "site_restarts_test.py",
     "sites_test.py",
 ]
@@ -138,7 +138,7 @@ release_test(
 filegroup(
     name = "support",
     srcs = [
-        "faces.py",
+        "apis.py",
         "forked_job.py",
         "requirements.txt",
         "site_jobs.py",

@@ -12,7 +12,7 @@ import gpus  # noqa: F401
 import starling
 import torch
 import torch.distributed as dist
-from faces import started, told
+from apis import started, told
 from workers import assert_same, loss, net, on, train
 
 
@@ -22,7 +22,7 @@ class AdviceTest(unittest.TestCase):
         methods = ["methods/allreduce", "methods/gossip", "methods/qsgd"]
         for method in "allreduce", "diloco", "gossip":
             loop = started("DataParallel", method)
-            loop.face.profile(method, steps=2, methods=methods)
+            loop.api.profile(method, steps=2, methods=methods)
             train(*loop[:2], range(7))
             assert_same(loop.model, train(*started("DataParallel", method)[:2], range(7)), 0)
         if dist.get_rank() == 0:

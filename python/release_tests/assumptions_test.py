@@ -11,7 +11,7 @@ import warnings
 import starling
 import torch
 import torch.distributed as dist
-from faces import EVERY, FACES, METHODS, Sharing, adamw, started, told, wrap
+from apis import APIS, EVERY, METHODS, Sharing, adamw, started, told, wrap
 from starling._loop import _training
 from torch import nn
 from workers import assert_same, flat, loss, mean, net, on, train
@@ -37,15 +37,15 @@ def told_once(words, code):
 class EqualWorkersTest(unittest.TestCase):
     @on(3)
     def test_a_run_that_ends_with_different_models_is_told(self):
-        for face, (method, steps) in itertools.product(FACES, [("diloco", 4), ("gossip", 3)]):
-            loop = started(face, method)
+        for api, (method, steps) in itertools.product(APIS, [("diloco", 4), ("gossip", 3)]):
+            loop = started(api, method)
             train(*loop[:2], range(steps))
             if dist.get_rank() == 0:
                 loop.optimizer.state_dict()
-            with told_once(NEVER_AVERAGED, "loop.face.close()"):
-                loop.face.close()
+            with told_once(NEVER_AVERAGED, "loop.api.close()"):
+                loop.api.close()
         loop = started("DataParallel", "diloco")
-        with loop.face.averaged():
+        with loop.api.averaged():
             pass
         train(*loop[:2], range(2))
         loop.optimizer.state_dict()  # Only rank 0 may write it.
@@ -53,7 +53,7 @@ class EqualWorkersTest(unittest.TestCase):
             _training.close_all()
         loop = started("DataParallel", "diloco")
         train(*loop[:2], range(2))
-        self.assertTrue(loop.face.should_stop(requested=True))
+        self.assertTrue(loop.api.should_stop(requested=True))
         loop.optimizer.state_dict()
         with told(None):
             _training.close_all()
@@ -61,61 +61,61 @@ class EqualWorkersTest(unittest.TestCase):
     @on(2)
     def test_a_run_that_has_a_result_or_a_whole_checkpoint_is_not(self):
         def evaluate(loop):
-            with loop.face.averaged():
+            with loop.api.averaged():
                 pass
 
         ends = [
             ("allreduce", 2, lambda _: None),
             ("diloco", EVERY, lambda _: None),
-            ("diloco", 2, lambda loop: loop.face.average()),
+            ("diloco", 2, lambda loop: loop.api.average()),
             ("diloco", 2, lambda loop: loop.optimizer.state_dict()),
             ("gossip", 2, evaluate),
         ]
-        for face, (method, steps, end) in itertools.product(FACES, ends):
+        for api, (method, steps, end) in itertools.product(APIS, ends):
             with told(None):
-                loop = started(face, method)
+                loop = started(api, method)
                 train(*loop[:2], range(steps))
                 end(loop)
-                loop.face.close()
+                loop.api.close()
 
     @on(3)
     def test_learning_rates_that_differ_are_told(self):
-        for face, (method, since) in itertools.product(FACES, [("diloco", 3), ("gossip", 9)]):
-            loop = started(face, method)
+        for api, (method, since) in itertools.product(APIS, [("diloco", 3), ("gossip", 9)]):
+            loop = started(api, method)
             with told_once("learning rates differ", "loop."):
                 train(*loop[:2], range(since))
                 loop.optimizer.param_groups[0]["lr"] /= 1 + (dist.get_rank() == 2)
                 for step in range(since, 11):
                     loss(loop.model, step).backward()
                     loop.optimizer.step()
-                loop.face.average()
+                loop.api.average()
 
     @on(2)
     def test_an_average_after_different_local_steps_is_the_mean_with_a_warning(self):
         methods = ["diloco", "eager_diloco", "sparseloco", "gossip"]
-        for face, method in itertools.product(FACES, methods):
-            loop = started(face, method, set={"mixing.every_steps": EVERY})
+        for api, method in itertools.product(APIS, methods):
+            loop = started(api, method, set={"mixing.every_steps": EVERY})
             train(*loop[:2], range(EVERY + 1 + dist.get_rank()))
             if dist.get_rank() == 0:
                 loss(loop.model, 0)  # The other worker must not begin its next step, which mixes.
             wanted = mean(flat(loop.model))
-            with told("4 steps and others 5"), loop.face.averaged():
+            with told("4 steps and others 5"), loop.api.averaged():
                 assert_same(loop.model, wanted)
             with told("4 steps and others 5"):
-                loop.face.average()
+                loop.api.average()
             assert_same(loop.model, wanted)
-            loop.face.close()
+            loop.api.close()
 
     @on(2)
     def test_an_average_behind_an_unmatched_exchange_is_refused_and_loses_nothing(self):
         delayed = {"mixing.every_steps": 5, "algorithm.config.delay": 2}
         early = 4 + dist.get_rank()
-        for face in FACES:
-            wanted = train(*started(face, "diloco", set=delayed)[:2], range(8))
-            loop = started(face, "diloco", set=delayed)
+        for api in APIS:
+            wanted = train(*started(api, "diloco", set=delayed)[:2], range(8))
+            loop = started(api, "diloco", set=delayed)
             train(*loop[:2], range(early))
             with self.assertRaisesRegex(starling.RunError, "4 steps and others 5.*should_stop"):
-                loop.face.average()
+                loop.api.average()
             assert_same(train(*loop[:2], range(early, 8)), wanted, 0)
 
 
@@ -123,8 +123,8 @@ class CollectivesTest(unittest.TestCase):
     @on(2)
     def test_those_of_most_steps_are_told_with_their_line(self):
         pair = dist.new_group()
-        for face, method, group in zip(FACES, ["diloco", "gossip"], [None, pair], strict=True):
-            loop = started(face, method)
+        for api, method, group in zip(APIS, ["diloco", "gossip"], [None, pair], strict=True):
+            loop = started(api, method)
 
             def log(_, group=group):
                 dist.all_gather([torch.zeros(1), torch.zeros(1)], torch.zeros(1), group)
@@ -152,26 +152,26 @@ class CollectivesTest(unittest.TestCase):
 class ReferencesTest(unittest.TestCase):
     @on(2)
     def test_those_taken_after_wrapping_follow_the_training(self):
-        for face, method in itertools.product(FACES, METHODS):
+        for api, method in itertools.product(APIS, METHODS):
             model = net()
             with told(None):
-                loop = wrap(face, model, adamw(model), method)
+                loop = wrap(api, model, adamw(model), method)
                 taken = [p.detach().view(-1) for p in model.parameters()]
                 train(*loop[:2], range(4))
-                loop = wrap(face, model, adamw(model), method)
+                loop = wrap(api, model, adamw(model), method)
                 train(*loop[:2], range(4))
             assert_same(torch.cat(taken), model, 0)
 
     @on(2)
     def test_those_that_go_stale_are_told(self):
-        for face in FACES:
+        for api in APIS:
             model = net()
             earlier = model[3].weight.detach()
             with told(f"3.weight has {MOVED}"):
-                wrap(face, model, adamw(model), "gossip")
+                wrap(api, model, adamw(model), "gossip")
             model = net()
             model[0].requires_grad_(False)
-            loop = wrap(face, model, adamw(model), "diloco")
+            loop = wrap(api, model, adamw(model), "diloco")
             earlier = model.state_dict()
             model[0].requires_grad_()
             with told(f"0.weight and 5 more parameters have {MOVED}"):
@@ -181,11 +181,11 @@ class ReferencesTest(unittest.TestCase):
     @on(2)
     def test_an_optimizer_of_a_part_leaves_no_second_copy(self):
         model = starling.DataParallel(net(), **METHODS["diloco"])
-        homes = starling._loop.model._homes._homes
-        (whole,) = homes.keys()
+        storages = starling._loop.model._flat_buffers._storages
+        (whole,) = storages.keys()
         with told(None):
             train(model, adamw(model.module[0]), range(2))
-        self.assertNotIn(whole, homes)
+        self.assertNotIn(whole, storages)
 
 
 class Container(torch.optim.Optimizer):
@@ -214,19 +214,19 @@ class OptimizersTest(unittest.TestCase):
         def plain(model):
             return torch.optim.AdamW(model.parameters(), 0.02)
 
-        def start(face, make, method):
+        def start(api, make, method):
             model = net()
-            return wrap(face, model, make(model), method)
+            return wrap(api, model, make(model), method)
 
         makers = [Container, lambda model: Sharing(Sharing(plain(model)))]
         for method in "diloco", "gossip":
             wanted = train(*start("plain", plain, method)[:2])
-            for face, make in itertools.product(FACES, makers):
+            for api, make in itertools.product(APIS, makers):
                 with told(None):
-                    loop = start(face, make, method)
+                    loop = start(api, make, method)
                     train(*loop[:2], range(4))
                     saved = copy.deepcopy([part.state_dict() for part in loop[:2]])
-                    loop, again = start(face, make, method), copy.deepcopy(saved)
+                    loop, again = start(api, make, method), copy.deepcopy(saved)
                     for part, state in zip(loop[:2], saved, strict=True):
                         part.load_state_dict(state)
                     assert_same(train(*loop[:2], range(4, 9)), wanted)
@@ -275,18 +275,18 @@ class OptimizersTest(unittest.TestCase):
 class AllReduceTest(unittest.TestCase):
     @on(2)
     def test_16_bit_gradients_travel_in_16_bits_and_give_the_bits_of_ddp(self):
-        def run(face, dtype, **options):
+        def run(api, dtype, **options):
             model = net(0, dtype)
             loop = wrap(
-                face, model, torch.optim.SGD(model.parameters(), 0.01), "allreduce", **options
+                api, model, torch.optim.SGD(model.parameters(), 0.01), "allreduce", **options
             )
             train(*loop[:2], range(3))
             return loop
 
-        for face, dtype in itertools.product(FACES, [torch.bfloat16, torch.float16]):
-            narrow, wide = run(face, dtype), run(face, dtype, set={"mixing.precision": "F32"})
+        for api, dtype in itertools.product(APIS, [torch.bfloat16, torch.float16]):
+            narrow, wide = run(api, dtype), run(api, dtype, set={"mixing.precision": "F32"})
             assert_same(narrow.model, run("plain", dtype).model, 0)
-            self.assertEqual(2 * narrow.face.bytes_sent, wide.face.bytes_sent)
+            self.assertEqual(2 * narrow.api.bytes_sent, wide.api.bytes_sent)
             narrow.optimizer.load_state_dict(wide.optimizer.state_dict())
         with told("mixing.precision"):
             mixed = nn.Sequential(nn.Linear(256, 256).bfloat16(), nn.LayerNorm(256))
@@ -294,11 +294,11 @@ class AllReduceTest(unittest.TestCase):
 
     @on(2)
     def test_compiled_graphs_are_cut_where_buckets_can_leave(self):
-        def graphs(face, method):
+        def graphs(api, method):
             found = []
             torch.compiler.reset()
             model = nn.Sequential(*(nn.Linear(512, 512) for _ in range(3)))
-            loop = wrap(face, model, adamw(model), method, bucket_cap_mb=1)
+            loop = wrap(api, model, adamw(model), method, bucket_cap_mb=1)
             compiled = torch.compile(loop.model, backend=lambda graph, _: found.append(1) or graph)
             compiled(torch.ones(1, 512)).sum().backward()
             return len(found)
@@ -307,9 +307,9 @@ class AllReduceTest(unittest.TestCase):
 
     @on(2)
     def test_a_backward_pass_in_pieces_is_told_and_the_remedy_works(self):
-        def chunked(face, quiet):
+        def chunked(api, quiet):
             model = net()
-            loop = wrap(face, model, adamw(model), "allreduce")
+            loop = wrap(api, model, adamw(model), "allreduce")
             model.forward = lambda x: model[:3](x)
             hidden = loop.model(torch.ones(4, 5).double() * dist.get_rank())
             cut = hidden.detach().requires_grad_()
@@ -318,13 +318,13 @@ class AllReduceTest(unittest.TestCase):
                 model[3](chunk).sum().backward()
             model.require_backward_grad_sync = True
             hidden.backward(cut.grad)
-            return loop.face.bytes_sent, torch.cat([p.grad.flatten() for p in model.parameters()])
+            return loop.api.bytes_sent, torch.cat([p.grad.flatten() for p in model.parameters()])
 
-        for face in FACES:
+        for api in APIS:
             with told("backward() runs in pieces"):
-                sent, wanted = chunked(face, quiet=False)
+                sent, wanted = chunked(api, quiet=False)
             with told(None):
-                once, gradient = chunked(face, quiet=True)
+                once, gradient = chunked(api, quiet=True)
             self.assertEqual(3 * once, sent)
             assert_same(gradient, wanted)
 

@@ -11,7 +11,7 @@ import starling
 import torch
 import torch.distributed as dist
 import torch.distributed.checkpoint as dcp
-from faces import FACES, Centred, Loop, adamw, told, wrap
+from apis import APIS, Centred, Loop, adamw, told, wrap
 from starling._loop.model import _parameters
 from torch.distributed.checkpoint.default_planner import create_default_local_load_plan
 from torch.distributed.checkpoint.state_dict import (
@@ -32,7 +32,7 @@ def saved(loop, model, file):
     torch.save({"model": model.state_dict(), "optimizer": loop.optimizer.state_dict()}, file)
 
 
-def resumed(face, method, model_file, optimizer_file, order="MOW", make=net):
+def resumed(api, method, model_file, optimizer_file, order="MOW", make=net):
     """Loads the Model and the Optimizer, and Wraps, in this order."""
     model = make()
     model.apply(lambda module: getattr(module, "reset_parameters", int)())
@@ -43,19 +43,19 @@ def resumed(face, method, model_file, optimizer_file, order="MOW", make=net):
         elif action == "O":
             optimizer.load_state_dict(torch.load(optimizer_file)["optimizer"])
         else:
-            loop = wrap(face, model, optimizer, method)
+            loop = wrap(api, model, optimizer, method)
             optimizer = loop.optimizer
     return loop
 
 
-def interrupted(face, method, steps, make=net):
+def interrupted(api, method, steps, make=net):
     """Saves a file in each process after `steps`, and returns the weights after 11."""
     model = make()
-    loop = wrap(face, model, adamw(model), method)
+    loop = wrap(api, model, adamw(model), method)
     train(*loop[:2], range(steps))
     dist.barrier()
     saved(loop, model, f"{dist.get_rank()}.pt")
-    with loop.face.averaged():
+    with loop.api.averaged():
         torch.save({"model": model.state_dict()}, f"average{dist.get_rank()}.pt")
     dist.barrier()
     return flat(train(*loop[:2], range(steps, 11)))
@@ -72,43 +72,43 @@ class FilesTest(unittest.TestCase):
     @on(2)
     def test_a_file_per_process_resumes_exactly_in_any_order(self):
         own = f"{dist.get_rank()}.pt"
-        for face, method in itertools.product(FACES, ["allreduce", "diloco", "gossip"]):
-            wanted = interrupted(face, method, 5)
+        for api, method in itertools.product(APIS, ["allreduce", "diloco", "gossip"]):
+            wanted = interrupted(api, method, 5)
             files = [own, "0.pt", "average0.pt"]
             for order, model_file in zip(ORDERS * 2, files * 2 + files[1:] * 3, strict=True):
                 with told(None):
-                    loop = resumed(face, method, model_file, own, order)
+                    loop = resumed(api, method, model_file, own, order)
                     got = flat(train(*loop[:2], range(5, 11)))
-                self.assertTrue(got.equal(wanted), (face, method, order, model_file))
-                loop.face.close()
+                self.assertTrue(got.equal(wanted), (api, method, order, model_file))
+                loop.api.close()
 
     @on(2)
-    def test_either_face_resumes_the_others_run_with_its_buffers(self):
+    def test_either_api_resumes_the_others_run_with_its_buffers(self):
         class Persistent(Centred):
             def __init__(self):
                 super().__init__()
                 self._non_persistent_buffers_set.clear()
 
-        for writer, reader in itertools.permutations(FACES):
+        for writer, reader in itertools.permutations(APIS):
             wanted = interrupted(writer, "sparseloco", 5, Persistent)
             loop = resumed(reader, "sparseloco", "0.pt", f"{dist.get_rank()}.pt", "WOM", Persistent)
             assert_same(train(*loop[:2], range(5, 11)), wanted, 0)
 
     @on(2)
     def test_the_file_of_rank_0_keeps_what_is_shared_and_says_what_is_lost(self):
-        for face, order in itertools.product(FACES, ["MOW", "WOM"]):
-            wanted = interrupted(face, "allreduce", 6)
+        for api, order in itertools.product(APIS, ["MOW", "WOM"]):
+            wanted = interrupted(api, "allreduce", 6)
             with told(None):
-                loop = resumed(face, "allreduce", "0.pt", "0.pt", order)
+                loop = resumed(api, "allreduce", "0.pt", "0.pt", order)
                 assert_same(train(*loop[:2], range(6, 11)), wanted, 0)
 
-            interrupted(face, "diloco", 6)
-            by_hand = resumed(face, "diloco", "0.pt", f"{dist.get_rank()}.pt")
+            interrupted(api, "diloco", 6)
+            by_hand = resumed(api, "diloco", "0.pt", f"{dist.get_rank()}.pt")
             moments = torch.load("0.pt")["optimizer"]["state"]
             for own, first in zip(by_hand.optimizer.state.values(), moments.values(), strict=True):
                 own.update(first)
             with told("only the state of worker 0"):
-                loop = resumed(face, "diloco", "0.pt", "0.pt", order)
+                loop = resumed(api, "diloco", "0.pt", "0.pt", order)
                 train(*loop[:2], range(6, 11))
             assert_same(loop.model, train(*by_hand[:2], range(6, 11)), 0)
 
@@ -124,10 +124,10 @@ class FilesTest(unittest.TestCase):
 
     @on(2)
     def test_other_weights_become_the_anchor(self):
-        for face in FACES:
-            interrupted(face, "diloco", 2)
+        for api in APIS:
+            interrupted(api, "diloco", 2)
             torch.save({"model": net(seed=9).state_dict()}, other := f"other{dist.get_rank()}.pt")
-            loop = resumed(face, "diloco", other, f"{dist.get_rank()}.pt", "WOM")
+            loop = resumed(api, "diloco", other, f"{dist.get_rank()}.pt", "WOM")
             loop.optimizer.param_groups[0]["lr"] = 0.0
             assert_same(train(*loop[:2], range(2, 9)), net(seed=9))
 
@@ -148,9 +148,9 @@ class FilesTest(unittest.TestCase):
         model = net()
         loop = wrap("plain", model, adamw(model), "allreduce")
         saved(loop, train(*loop[:2]).module, own := f"{dist.get_rank()}.pt")
-        for face in FACES:
+        for api in APIS:
             with told("holds nothing of Starling's"):
-                train(*resumed(face, "diloco", own, own)[:2])
+                train(*resumed(api, "diloco", own, own)[:2])
 
     @on(2)
     def test_a_run_that_has_unfrozen_resumes_in_a_script_that_freezes_first(self):
@@ -159,12 +159,12 @@ class FilesTest(unittest.TestCase):
             model[0].requires_grad_(False)
             return model
 
-        for face in FACES:
+        for api in APIS:
             model = frozen()
-            loop = wrap(face, model, adamw(model), "diloco")
+            loop = wrap(api, model, adamw(model), "diloco")
             train(*loop[:2], range(5), lambda step, m=model: m[0].requires_grad_(step >= 1))
             saved(loop, model, own := f"{dist.get_rank()}.pt")
-            again = resumed(face, "diloco", own, own, "WMO", frozen)
+            again = resumed(api, "diloco", own, own, "WMO", frozen)
             again.model.requires_grad_()
             assert_same(train(*again[:2], range(5, 9)), train(*loop[:2], range(5, 9)), 0)
 
@@ -249,20 +249,20 @@ class DistributedCheckpointTest(unittest.TestCase):
             ("diloco", False, adamw),
             ("allreduce", False, adamw),
         ]
-        for face, (k, (method, shards, make)) in itertools.product(FACES, enumerate(cases)):
+        for api, (k, (method, shards, make)) in itertools.product(APIS, enumerate(cases)):
 
-            def start(seed, face=face, method=method, shards=shards, make=make):
+            def start(seed, api=api, method=method, shards=shards, make=make):
                 model = fully_shard(net(seed), mesh=mesh) if shards else net(seed)
-                return wrap(face, model, make(model), method, group=mesh if shards else None)
+                return wrap(api, model, make(model), method, group=mesh if shards else None)
 
             wanted, first, second = whole(train(*start(0)[:2])), start(0), start(5)
             train(*first[:2], range(4)).zero_grad()
             with told(None):
-                dcp.save(state_of(first), checkpoint_id=f"{face}{k}")
-                load(second, f"{face}{k}")
+                dcp.save(state_of(first), checkpoint_id=f"{api}{k}")
+                load(second, f"{api}{k}")
                 for loop in first, second:
                     got = whole(train(*loop[:2], range(4, 9)))
-                    self.assertTrue(got.equal(wanted), (face, k, loop is first))
+                    self.assertTrue(got.equal(wanted), (api, k, loop is first))
 
     @on(4)
     def test_the_full_state_of_rank_0_says_what_is_lost(self):
@@ -323,9 +323,9 @@ class DistributedCheckpointTest(unittest.TestCase):
             run(3, lambda: resume(folder))
 
     def test_the_number_of_workers_may_change(self):
-        def start(face):
+        def start(api):
             model = net()
-            return wrap(face, model, adamw(model), "diloco")
+            return wrap(api, model, adamw(model), "diloco")
 
         def save(folder):
             loop = start("DataParallel")
@@ -336,12 +336,12 @@ class DistributedCheckpointTest(unittest.TestCase):
                 torch.save(outer_state(loop), f"{folder}/outer.pt")
 
         def resume(folder):
-            for face, distributed in itertools.product(FACES, [False, True]):
+            for api, distributed in itertools.product(APIS, [False, True]):
                 with told(f"had 3 workers and has {dist.get_world_size()}. The outer step's"):
                     if distributed:
-                        load(loop := start(face), f"{folder}/all", partial=face == FACES[0])
+                        load(loop := start(api), f"{folder}/all", partial=api == APIS[0])
                     else:
-                        loop = resumed(face, "diloco", f"{folder}/0.pt", f"{folder}/0.pt")
+                        loop = resumed(api, "diloco", f"{folder}/0.pt", f"{folder}/0.pt")
                     train(*loop[:2], range(6, 8))
                 assert_same(outer_state(loop), torch.load(f"{folder}/outer.pt"), 0)
                 train(*loop[:2], range(8, 9))
@@ -388,11 +388,11 @@ def with_inner(method, seed, **options):
     """Returns a loop that saves its torch optimizer, and steps Starling's."""
     model = net(seed)
     inner = adamw(model)
-    return Loop(model, inner, wrap("Optimizer", model, inner, method, **options).face)
+    return Loop(model, inner, wrap("Optimizer", model, inner, method, **options).api)
 
 
 def assert_same_ends(*loops):
-    assert_same(*(train(loop.model, loop.face, range(4, 8)) for loop in loops), 0)
+    assert_same(*(train(loop.model, loop.api, range(4, 8)) for loop in loops), 0)
 
 
 class PlainCheckpointTest(unittest.TestCase):
@@ -402,7 +402,7 @@ class PlainCheckpointTest(unittest.TestCase):
     def test_allreduce_resumes_exactly_in_every_way(self):
         for (k, way), legacy in itertools.product(enumerate(WAYS), [True, False]):
             first = with_inner("allreduce", 0, legacy=legacy)
-            train(first.model, first.face, range(4)).zero_grad()
+            train(first.model, first.api, range(4)).zero_grad()
             with told(None):
                 way(first, functools.partial(dcp.save, checkpoint_id=f"{k}{legacy}"))
                 second = with_inner("allreduce", 1)
@@ -413,7 +413,7 @@ class PlainCheckpointTest(unittest.TestCase):
     def test_the_full_state_of_rank_0_resumes_allreduce(self):
         for broadcast in False, True:
             first, second = with_inner("allreduce", 0, legacy=True), with_inner("allreduce", 1)
-            train(first.model, first.face, range(4)).zero_grad()
+            train(first.model, first.api, range(4)).zero_grad()
             state = copy.deepcopy(state_of(first, full_state_dict=True))
             model, optimizer = ({}, {}) if broadcast and dist.get_rank() else state.values()
             chosen = StateDictOptions(full_state_dict=True, broadcast_from_rank0=broadcast)
@@ -430,7 +430,7 @@ class PlainCheckpointTest(unittest.TestCase):
         firsts = [with_inner("allreduce", seed, legacy=True) for seed in (0, 1)]
         seconds = [with_inner("allreduce", seed) for seed in (2, 3)]
         for loop in firsts:
-            train(loop.model, loop.face, range(4)).zero_grad()
+            train(loop.model, loop.api, range(4)).zero_grad()
         dcp.save(state_of(together(firsts)), checkpoint_id="both")
         load(together(seconds), "both")
         for pair in zip(firsts, seconds, strict=True):
@@ -440,31 +440,31 @@ class PlainCheckpointTest(unittest.TestCase):
     def test_other_methods_load_it_with_a_warning(self):
         for k, way in enumerate(WAYS):
             first, second = with_inner("diloco", 0, legacy=True), with_inner("diloco", 1)
-            train(first.model, first.face, range(3)).zero_grad()
+            train(first.model, first.api, range(3)).zero_grad()
             way(first, functools.partial(dcp.save, checkpoint_id=str(k)))
             with told("holds nothing of Starling's"):
                 way(second, functools.partial(dcp.load, checkpoint_id=str(k)))
             assert_same(second.model, first.model, 0)
             self.assertEqual({int(one["step"]) for one in second.optimizer.state.values()}, {3})
-            train(second.model, second.face, range(3, 6))
+            train(second.model, second.api, range(3, 6))
 
     @on(2)
     def test_a_record_of_each_process_resumes_exactly(self):
         own = f"rank {dist.get_rank()}"
         for as_object in False, True:
             first, second = with_inner("diloco", 0, legacy=True), with_inner("diloco", 1)
-            train(first.model, first.face, range(4)).zero_grad()
+            train(first.model, first.api, range(4)).zero_grad()
             # That release's starling.Optimizer had only the top-level key, with fewer entries.
-            record = first.face.state_dict()["starling"]
+            record = first.api.state_dict()["starling"]
             del record["loss"], record["sums_before_load"]
             saved = {own: {**first.optimizer.state_dict(), "starling": record}}
             dcp.save(saved, checkpoint_id=str(as_object))
             state_of(second)
             with told(None):
-                state = {own: second.face if as_object else second.face.state_dict()}
+                state = {own: second.api if as_object else second.api.state_dict()}
                 dcp.load(state, checkpoint_id=str(as_object))
                 if not as_object:
-                    second.face.load_state_dict(state[own])
+                    second.api.load_state_dict(state[own])
                 assert_same_ends(first, second)
 
     @on(2)

@@ -1,4 +1,4 @@
-"""starling.DataParallel as a module, and random loops through both faces against plain PyTorch."""
+"""starling.DataParallel as a module, and random loops through both apis against plain PyTorch."""
 
 import contextlib
 import copy
@@ -10,7 +10,7 @@ import unittest
 import starling
 import torch
 import torch.distributed as dist
-from faces import EVERY, FACES, METHODS, Centred, Sharing, adamw, started, told, wrap
+from apis import APIS, EVERY, METHODS, Centred, Sharing, adamw, started, told, wrap
 from starling._loop.model import _hooks
 from torch import nn
 from torch.nn.parallel import DistributedDataParallel
@@ -80,7 +80,7 @@ class ModuleTest(unittest.TestCase):
         harmless = {"static_graph": True, "gradient_as_bucket_view": True, "bucket_cap_mb": 1e-4}
         loop = started("DataParallel", "allreduce", process_group=dist.group.WORLD, **harmless)
         assert_same(train(*loop[:2]), wanted)
-        self.assertGreater(len(loop.face._own.base.session.facts.bucket_ends), 1)
+        self.assertGreater(len(loop.api._trainings.base.session.facts.bucket_ends), 1)
         own = starling.DataParallel(net(dist.get_rank()), init_sync=False, **METHODS["gossip"])
         assert_same(own, net(dist.get_rank()), 0)
         for options, words in [
@@ -95,15 +95,15 @@ class ModuleTest(unittest.TestCase):
 
     @on(2)
     def test_buffers_that_ddp_ignores_stay_local(self):
-        def centres(face):
+        def centres(api):
             model = Centred()
             model.centre += dist.get_rank()
             model._ddp_params_and_buffers_to_ignore = {"centre", "no.such.name"}
-            train(*wrap(face, model, adamw(model), "allreduce")[:2], range(4))
+            train(*wrap(api, model, adamw(model), "allreduce")[:2], range(4))
             return torch.cat([model.centre, flat(model)])
 
-        for face in FACES:
-            assert_same(centres(face), centres("plain"), 1e-10)
+        for api in APIS:
+            assert_same(centres(api), centres("plain"), 1e-10)
         model = net()
         model._ddp_params_and_buffers_to_ignore = ["0.bias"]
         with self.assertRaisesRegex(starling.ConfigError, "0.bias is trained"):
@@ -111,7 +111,7 @@ class ModuleTest(unittest.TestCase):
 
     @on(2)
     def test_allreduce_needs_no_optimizer_and_leaves_the_module_alone(self):
-        models = [started(face, "allreduce").model for face in ("plain", "DataParallel")]
+        models = [started(api, "allreduce").model for api in ("plain", "DataParallel")]
         for model in models:
             loss(model, 0).backward()
             for parameter in model.parameters():
@@ -125,16 +125,16 @@ class ModuleTest(unittest.TestCase):
 
     @on(2)
     def test_a_gan_with_two_wrappers_and_a_loss_with_parameters(self):
-        def gan(face, method):
+        def gan(api, method):
             parts = [net(0), nn.Linear(3, 3).double(), nn.Linear(3, 3).double()]
             together = nn.ModuleList(parts[:2])
             optimizers = [adamw(together), adamw(parts[2])]
-            if face == "DataParallel":
+            if api == "DataParallel":
                 parts = [starling.DataParallel(part, **METHODS[method]) for part in parts]
             else:
-                models = [list(together) if face == "Optimizer" else together, parts[2]]
+                models = [list(together) if api == "Optimizer" else together, parts[2]]
                 optimizers = [
-                    wrap(face, *pair, method)[1] for pair in zip(models, optimizers, strict=True)
+                    wrap(api, *pair, method)[1] for pair in zip(models, optimizers, strict=True)
                 ]
             for step in range(14):
                 turn = step % 2
@@ -147,9 +147,9 @@ class ModuleTest(unittest.TestCase):
 
         for method in "diloco", "gossip":
             wanted = gan("plain", method)
-            for face in FACES:
+            for api in APIS:
                 with told(None):
-                    assert_same(gan(face, method), wanted)
+                    assert_same(gan(api, method), wanted)
 
     @on(2)
     def test_optimizers_that_cannot_be_followed_are_refused(self):
@@ -166,9 +166,9 @@ class ModuleTest(unittest.TestCase):
 
     @on(2)
     def test_an_overflow_of_one_worker_in_the_first_step(self):
-        def scaled(face, method, spoil):
+        def scaled(api, method, spoil):
             model = net(0, torch.float32)
-            loop = wrap(face, model, torch.optim.AdamW(model.parameters(), fused=True), method)
+            loop = wrap(api, model, torch.optim.AdamW(model.parameters(), fused=True), method)
             scaler = torch.amp.GradScaler("cpu", init_scale=64.0)
             for step in range(5):
                 loop.optimizer.zero_grad()
@@ -197,10 +197,10 @@ class ModuleTest(unittest.TestCase):
     def test_average_ends_a_run_and_close_lets_go(self):
         loop = started("DataParallel", "gossip")
         average = mean(flat(train(*loop[:2])))
-        loop.face.average()
-        with loop.face.averaged() if dist.get_rank() == 0 else contextlib.nullcontext():
+        loop.api.average()
+        with loop.api.averaged() if dist.get_rank() == 0 else contextlib.nullcontext():
             assert_same(loop.model, average)
-        loop.face.close()
+        loop.api.close()
         with self.assertRaisesRegex(starling.RunError, "DataParallel is closed"):
             loss(loop.model, 0)
         self.assertNotIn("step", vars(loop.optimizer))
@@ -218,8 +218,8 @@ class Sometimes(Centred):
         return self.rare(y) if x[0, 0] > 1 else y
 
 
-def random_loop(seed, face, method):
-    """Every choice comes from `seed`, so the three faces and all workers make the same loop."""
+def random_loop(seed, api, method):
+    """Every choice comes from `seed`, so the three apis and all workers make the same loop."""
     draw = random.Random(seed)
     rule = draw.choice([torch.optim.AdamW, torch.optim.RMSprop, torch.optim.Adagrad])
     is_early, has_closure = draw.random() < 0.5, draw.random() < 0.3
@@ -231,9 +231,9 @@ def random_loop(seed, face, method):
         model = Sometimes()
         optimizer = rule(model.parameters(), lr=0.02, eps=1e-3, weight_decay=0.1)
         schedule = torch.optim.lr_scheduler.ExponentialLR(optimizer, 0.9) if is_early else None
-        options = {} if face == "plain" else {"set": {**METHODS[method].get("set", {}), **small}}
-        loop = wrap(face, model, optimizer, method, **options)
-        if is_held and face == "DataParallel":
+        options = {} if api == "plain" else {"set": {**METHODS[method].get("set", {}), **small}}
+        loop = wrap(api, model, optimizer, method, **options)
+        if is_held and api == "DataParallel":
             loop = loop._replace(optimizer=Sharing(optimizer))
         schedule = schedule or torch.optim.lr_scheduler.ExponentialLR(loop.optimizer, 0.9)
         for part, saved in zip([model, loop.optimizer, schedule], state or [], strict=False):
@@ -247,16 +247,14 @@ def random_loop(seed, face, method):
 
         def backward(step=step, parts=parts, clips=clips, drops=drops, quiet=quiet, loop=loop):
             for part in range(parts):
-                with (
-                    loop.face.no_sync() if quiet and part < parts - 1 else contextlib.nullcontext()
-                ):
+                with loop.api.no_sync() if quiet and part < parts - 1 else contextlib.nullcontext():
                     loss(loop.model, 10 * step + part).backward()
             if clips:
                 nn.utils.clip_grad_norm_(loop.model.parameters(), 0.5)
             if drops:
                 next(loop.model.parameters()).grad = None
 
-        if has_closure and face != "plain":
+        if has_closure and api != "plain":
             loop.optimizer.step(backward)
         else:
             backward()
@@ -265,23 +263,23 @@ def random_loop(seed, face, method):
         draw.choice([model, loop.optimizer]).zero_grad(set_to_none=draw.random() < 0.7)
         assert torch.equal(taken_once, model.rare.weight)
         habit = draw.choice(["clamp", "load", "evaluate", "resume", "stop", "copy", "nothing"])
-        if habit == "stop" and face != "plain":
-            assert loop.face.should_stop(requested=True)
+        if habit == "stop" and api != "plain":
+            assert loop.api.should_stop(requested=True)
         elif habit == "clamp":
             model.net[0].weight.data.clamp_(-0.3, 0.3)
         elif habit == "load":
             model.net[3].load_state_dict(net(seed=step + 1)[3].state_dict())
         elif habit == "copy":
             loss(copy.deepcopy(model), 0).backward()
-        elif habit == "evaluate" and face != "plain":
-            with loop.face.averaged(), torch.no_grad():
+        elif habit == "evaluate" and api != "plain":
+            with loop.api.averaged(), torch.no_grad():
                 loss(model, 0)
         elif habit == "resume":
             model.zero_grad()
-            if face != "plain":
+            if api != "plain":
                 state = [part.state_dict() for part in (model, loop.optimizer, schedule)]
                 state = copy.deepcopy(state)
-                loop.face.close()
+                loop.api.close()
                 model, loop, schedule, taken_once = start(state)
     return model
 
@@ -292,10 +290,10 @@ class RandomLoopsTest(unittest.TestCase):
         for seed in range(18):
             method = list(METHODS)[seed % 3]
             wanted = flat(random_loop(seed, "plain", method))
-            for face in FACES:
+            for api in APIS:
                 with told(None):
-                    difference = (flat(random_loop(seed, face, method)) - wanted).abs().max()
-                self.assertLess(float(difference), 1e-9, (seed, face, method))
+                    difference = (flat(random_loop(seed, api, method)) - wanted).abs().max()
+                self.assertLess(float(difference), 1e-9, (seed, api, method))
 
 
 if __name__ == "__main__":

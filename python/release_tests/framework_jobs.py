@@ -150,19 +150,19 @@ class Job:
         checkpoint = file if os.path.exists(file) else None
         trainer.fit(self.model, self.loader, DataLoader(_numbers(2)), ckpt_path=checkpoint)
 
-    def _loop(self, face: Any, loader: Any, train: Any, save: Callable[[], Any]) -> None:
+    def _loop(self, api: Any, loader: Any, train: Any, save: Callable[[], Any]) -> None:
         batches = itertools.chain.from_iterable(itertools.repeat(loader))
         self.step = lambda: step
-        for step in face.steps(self.total):  # noqa: B007
+        for step in api.steps(self.total):  # noqa: B007
             train(batches)
             self.model.schedule.step()
-            self.after_step(self, face)
-            if face.should_stop():
+            self.after_step(self, api)
+            if api.should_stop():
                 save()
                 break
         else:
-            face.average()
-        face.close()
+            api.average()
+        api.close()
 
     def _in_accelerate(self) -> None:
         accelerator = accelerate.Accelerator(cpu=True, gradient_accumulation_steps=PER_STEP)

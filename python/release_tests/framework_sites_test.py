@@ -17,7 +17,7 @@ import starling.hf
 import tokenizers
 import torch
 import transformers
-from faces import told
+from apis import told
 from framework_jobs import BATCH, DECAY, EVERY, LR, PER_STEP, Job, Model, X, as_under_torchrun
 from lightning.pytorch.utilities.exceptions import SIGTERMException
 from site_jobs import is_said, say, sites, until
@@ -95,8 +95,8 @@ class FrameworksTest(unittest.TestCase):
     def test_sites_that_stop_together_and_resume_equal_plain_torch(self, framework, run):
         by_epoch = framework == "lightning"
 
-        def stop(job, face):
-            face.should_stop(max(job.batches) == 3, all_sites=True)
+        def stop(job, api):
+            api.should_stop(max(job.batches) == 3, all_sites=True)
 
         def site(number, options):
             job = Job(f"disk{number}", 14, options, stop)
@@ -118,19 +118,19 @@ class FrameworksTest(unittest.TestCase):
 
     @in_each(*FRAMEWORKS, "torch")
     def test_a_site_joins_is_dropped_rejoins_and_stops_alone(self, framework, run):
-        def stays(job, face):
+        def stays(job, api):
             time.sleep(PAUSE)
             if len(job.batches) > 10:  # in the second epoch
                 say("begun")
-            if is_said("stalls") and face.members == [0]:
+            if is_said("stalls") and api.members == [0]:
                 say("dropped")
-            face.should_stop(is_said("end") and face.members == [0])
+            api.should_stop(is_said("end") and api.members == [0])
 
-        def comes(job, face):
+        def comes(job, api):
             if len(job.batches) == 8:  # A joiner is not dropped at first.
                 say("stalls")
                 until(lambda: is_said("dropped"))
-            face.should_stop(len(job.batches) > 20)
+            api.should_stop(len(job.batches) > 20)
 
         def start(site, after_step):
             options = {"site": run.folder(site), "set": {"mixing.grace_seconds": 1}}
@@ -160,7 +160,7 @@ class FrameworksTest(unittest.TestCase):
 
     def leave_at_once(self, framework, run):
         options = {"site": run.folder(1), "set": {"mixing.grace_seconds": 1}}
-        job = Job("disk1", 10_000, options, lambda _, face: face.should_stop(True))
+        job = Job("disk1", 10_000, options, lambda _, api: api.should_stop(True))
         if framework == "lightning":
             job.after_step = lambda *_: os.kill(os.getpid(), signal.SIGTERM)
             self.assertRaises(SIGTERMException, job.run, framework)

@@ -16,7 +16,7 @@ import starling.fabric
 import starling.lightning
 import torch
 import torch.distributed as dist
-from faces import METHODS, adamw, started, told
+from apis import METHODS, adamw, started, told
 from fsspec.implementations.dirfs import DirFileSystem
 from lightning.pytorch.plugins.environments import SLURMEnvironment
 from lightning.pytorch.utilities.exceptions import SIGTERMException

@@ -13,7 +13,7 @@ import gpus
 import starling
 import torch
 import torch.distributed as dist
-from starling._comm import _wire
+from starling._comm import _process_group_communicator
 from starling._gpu import _compressors, _device
 from torch import nn
 from torch.distributed.device_mesh import init_device_mesh
@@ -34,7 +34,7 @@ LAYER = [
 ]
 _device._CHUNK //= SCALE
 _compressors._SLAB //= SCALE
-_wire._PIECE_BYTES //= SCALE
+_process_group_communicator._PIECE_BYTES //= SCALE
 # Those of release 0f58983e: 2,155 operations, and 79 GB of traffic for a model of 4.4 GB.
 RELEASED_GOSSIP = {"operations": 2155, "device_bytes": 18}
 
@@ -89,11 +89,11 @@ class BudgetsTest(unittest.TestCase):
         model = model or Net()
         return counts(model, adamw(model)[0], 2)[-1]
 
-    def method(self, name, steps, face="DataParallel", model=None, **options):
+    def method(self, name, steps, api="DataParallel", model=None, **options):
         model = model or Net()
         optimizer, calls = adamw(model)
         options = {"set": {"train.bucket_mb": 25 / SCALE, **options.pop("set", {})}, **options}
-        if face == "DataParallel":
+        if api == "DataParallel":
             model = closed = starling.DataParallel(model, method=f"methods/{name}", **options)
         else:
             optimizer = closed = starling.Optimizer(model, f"methods/{name}", optimizer, **options)
@@ -106,9 +106,9 @@ class BudgetsTest(unittest.TestCase):
         alone = self.alone()
         ddp = nn.parallel.DistributedDataParallel(Net(), bucket_cap_mb=25 / SCALE)
         (*_, of_ddp) = self.beyond("DDP", counts(ddp, adamw(ddp)[0], 3), alone)
-        for face in "DataParallel", "Optimizer":
+        for api in "DataParallel", "Optimizer":
             # In step 4 the workers compare their weights, and in step 5 they read the answer.
-            for row in self.beyond("allreduce", self.method("allreduce", 5, face), alone)[1:]:
+            for row in self.beyond("allreduce", self.method("allreduce", 5, api), alone)[1:]:
                 self.assertEqual(row["host_waits"], 0)
                 self.assertLess(row["device_bytes"], 1.25 * of_ddp["device_bytes"])
 
@@ -122,7 +122,7 @@ class BudgetsTest(unittest.TestCase):
     def test_a_local_step_is_that_of_the_torch_optimizer(self):
         alone = self.alone()
         self.assert_local_steps_are_free("", alone)
-        self.assert_local_steps_are_free("", alone, face="Optimizer")
+        self.assert_local_steps_are_free("", alone, api="Optimizer")
         half = torch.bfloat16
         self.assert_local_steps_are_free(", bfloat16", self.alone(Net(half)), model=Net(half))
 

@@ -12,9 +12,9 @@ import gpus
 import starling
 import torch
 import torch.distributed as dist
-from faces import FACES, adamw, started, wrap
+from apis import APIS, adamw, started, wrap
 from starling import _torch_internals
-from starling._comm import _watchdog, _wire
+from starling._comm import _process_group_communicator, _watchdog
 from torch.distributed.device_mesh import DeviceMesh
 from torch.distributed.fsdp import fully_shard
 from workers import assert_same, flat, loss, mean, net, on, run, train
@@ -28,24 +28,24 @@ def store():
     return dist.distributed_c10d._get_default_store()
 
 
-def impatient(face, method, seconds):
+def impatient(api, method, seconds):
     model = net()
     settings = {"mixing.timeout_seconds": seconds}
     settings.update({"mixing.every_steps": 3} if method == "diloco" else {})
-    return wrap(face, model, adamw(model), method, set=settings)
+    return wrap(api, model, adamw(model), method, set=settings)
 
 
 class StartTest(unittest.TestCase):
     @on(2)
     def test_no_current_gpu_is_needed_and_none_is_set(self):
         torch.cuda.set_device(0)
-        for face in FACES:
+        for api in APIS:
             for method in "allreduce", "diloco", "gossip":
-                loop = started(face, method)
+                loop = started(api, method)
                 train(*loop[:2], range(4))
-                with loop.face.averaged():
+                with loop.api.averaged():
                     loop.optimizer.state_dict()
-                loop.face.close()
+                loop.api.close()
         self.assertEqual(torch.cuda.current_device(), 0)
 
     @on(3)
@@ -55,12 +55,12 @@ class StartTest(unittest.TestCase):
                 loss(model, 0).item()
             dist.barrier()
 
-        for face in FACES:
+        for api in APIS:
             for method in "gossip", "sgp", "gradient_tracking":
-                loop = started(face, method)
+                loop = started(api, method)
                 look(loop.model)
                 train(*loop[:2], range(4), lambda _, model=loop.model: look(model))
-                assert_same(loop.model, train(*started(face, method)[:2], range(4)), 0)
+                assert_same(loop.model, train(*started(api, method)[:2], range(4)), 0)
 
     @on(3)
     def test_gossip_sends_during_the_backward_pass(self):
@@ -73,9 +73,9 @@ class StartTest(unittest.TestCase):
 
 
 class FailureTest(unittest.TestCase):
-    def lose_worker_2(self, face, method, how, words, steps=3, reported=False):
+    def lose_worker_2(self, api, method, how, words, steps=3, reported=False):
         def work():
-            loop = impatient(face, method, 100 if reported else 2)
+            loop = impatient(api, method, 100 if reported else 2)
             train(*loop[:2], range(steps))
             dist.barrier()
             store().set(f"ready {dist.get_rank()}", "")
@@ -90,7 +90,7 @@ class FailureTest(unittest.TestCase):
             for saved in loop.optimizer, *[loop.model] * (steps > 0):
                 with self.assertRaisesRegex(starling.RunError, "failed earlier.*worker 2"):
                     saved.state_dict()
-            loop.face.close()
+            loop.api.close()
             dist.destroy_process_group()
 
         run(3, work, lost=[2])
@@ -111,10 +111,12 @@ class FailureTest(unittest.TestCase):
         def work():
             loop = impatient("Optimizer", "gossip", 2)
             if dist.get_rank() == 1:
-                _wire.Wire.exchange = lambda *_: os._exit(1)
+                _process_group_communicator.ProcessGroupCommunicator.exchange = lambda *_: os._exit(
+                    1
+                )
             with self.assertRaisesRegex(starling.RunError, "worker 1 is dead"):
                 train(*loop[:2])
-            loop.face.close()
+            loop.api.close()
 
         run(2, work, lost=[1])
 
@@ -128,7 +130,7 @@ class FailureTest(unittest.TestCase):
             train(*loop[:2], range(1))
             with self.assertRaisesRegex(starling.RunError, "worker 1 is dead"):
                 loop.model.state_dict()
-            loop.face.close()
+            loop.api.close()
             self.assertFalse(flat(loop.model).isfinite().all())
             with self.assertRaisesRegex(starling.RunError, "weights are undefined"):
                 loop.model.module.state_dict()
@@ -148,7 +150,7 @@ class FailureTest(unittest.TestCase):
             train(model, optimizer, range(4 - dist.get_rank()))
             time.sleep(pause)
             train(model, optimizer, range(4 - dist.get_rank(), 7))
-            group = optimizer._own.base.session.wire._main._get_backend(torch.device("cuda"))
+            group = optimizer._trainings.base.session.comm._main._get_backend(torch.device("cuda"))
             self.assertGreater(group.options._timeout.days, 20)
             optimizer.close()
             return model
@@ -162,7 +164,7 @@ class FailureTest(unittest.TestCase):
         words = r"out of step: .*worker 1 is in averaged\(\) after 4 steps"
         with self.assertRaisesRegex(starling.RunError, words):
             train(*loop[:2], range(0 if dist.get_rank() == 1 else 4))
-            with loop.face.averaged():
+            with loop.api.averaged():
                 pass
 
 
@@ -217,7 +219,7 @@ class GroupTimeoutTest(unittest.TestCase):
         loop = self.started("diloco", {})
         wanted = mean(flat(loop.model))
         self.arrive(late=[2])
-        loop.face.average()
+        loop.api.average()
         assert_same(loop.model, wanted)
         self.assert_no_timeout()
 
@@ -240,7 +242,7 @@ class GroupTimeoutTest(unittest.TestCase):
         self.lose([2, 3], lambda loop: train(*loop[:2], range(2, 5)), delay=2)
 
     def test_a_dead_process_raises_in_the_average_of_all_others(self):
-        self.lose([2], lambda loop: loop.face.average())
+        self.lose([2], lambda loop: loop.api.average())
 
 
 if __name__ == "__main__":

@@ -22,7 +22,7 @@ import torch.distributed as dist
 import torch.distributed.checkpoint as dcp
 import workers
 from starling import _torch_internals
-from starling._comm import _team, _wire
+from starling._comm import _process_group_communicator, _worker_mesh
 from starling._gpu import _compressors, _device, _peaks, _pieces
 from starling._loop.model._parameters import checksum
 from torch import nn
@@ -35,7 +35,7 @@ from workers import on
 SCALE, COUNT = 1024, 1 << 20
 _device._CHUNK //= SCALE
 _compressors._SLAB //= SCALE
-_wire._PIECE_BYTES //= SCALE
+_process_group_communicator._PIECE_BYTES //= SCALE
 _pieces._ENTRIES = _device._CHUNK
 PIECES = 0.25  # A copy of the largest tensor in bfloat16 would take 0.5.
 TYPES = torch.float32, torch.bfloat16
@@ -165,7 +165,11 @@ class MemoryTest(unittest.TestCase):
     def test_the_first_step_connects_the_neighbours(self):
         for method in "noloco", "sparseloco":
             (run := Run(method)).train(1)
-            with mock.patch.object(_wire.Wire, "_await_contact", side_effect=AssertionError):
+            with mock.patch.object(
+                _process_group_communicator.ProcessGroupCommunicator,
+                "_await_first_use",
+                side_effect=AssertionError,
+            ):
                 run.train(3)
             self.assertGreater(run.model.bytes_sent, 0)
 
@@ -202,22 +206,26 @@ class MemoryTest(unittest.TestCase):
     def test_a_mean_is_taken_in_pieces(self):
         wanted = (torch.arange(COUNT // 4) % 101).view(512, -1).T.to("cuda", torch.bfloat16)
         own = wanted + (2 * dist.get_rank() - 1)
-        wire = _wire.Wire(_team.Team(None, own.device), [], own.device, 60, False, False)
+        comm = _process_group_communicator.ProcessGroupCommunicator(
+            _worker_mesh.WorkerMesh(None, own.device), [], own.device, 60, False, False
+        )
         with self.within("mean"):
-            wire.mean(own)
+            comm.mean(own)
         self.assertTrue(own.equal(wanted))
-        wire.close(wait=True)
+        comm.close(wait=True)
 
     @on(2)
     def test_a_mean_on_the_host_is_taken_only_if_some_piece_differs(self):
         own = torch.ones(COUNT // 4, device="cpu")
-        wire = _wire.Wire(_team.Team(None, own.device), [], own.device, 60, False, False)
-        with mock.patch.object(wire, "_mean", wraps=wire._mean) as whole:
-            wire.mean(own)
+        comm = _process_group_communicator.ProcessGroupCommunicator(
+            _worker_mesh.WorkerMesh(None, own.device), [], own.device, 60, False, False
+        )
+        with mock.patch.object(comm, "_mean", wraps=comm._mean) as whole:
+            comm.mean(own)
             own[-1] += 2 * dist.get_rank()
-            wire.mean(own)
+            comm.mean(own)
         self.assertEqual((whole.call_count, own[-2:].tolist()), (1, [1, 2]))
-        wire.close(wait=True)
+        comm.close(wait=True)
 
     @on(1)
     def test_a_checksum_widens_only_pieces(self):

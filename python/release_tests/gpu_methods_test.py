@@ -17,10 +17,10 @@ import gpus
 import forked_job
 import torch
 import torch.distributed as dist
-from faces import FACES, Centred, adamw, told, wrap
+from apis import APIS, Centred, adamw, told, wrap
 from starling import _engine
 from starling._cli._gpu_doctor import shortened
-from starling._comm import _wire
+from starling._comm import _process_group_communicator
 from starling._gpu import _device
 from torch.distributed.device_mesh import init_device_mesh
 from torch.distributed.fsdp import fully_shard
@@ -30,7 +30,7 @@ NOT_FOR_A_LOOP = {"ad_psgd", "dssfn", "ist", "qsr", "swarm_sgd"}
 WITH_OWN_RULE = {"d2", "qg_dsgdm", "slowmo"}
 
 
-def trained(model, face, name, inner=True, **options):
+def trained(model, api, name, inner=True, **options):
     """Returns the own and the average model, after a resume in mid-run."""
     optimizer = torch.optim.SGD(model.parameters(), 0.02, 0.5) if inner else None
     options["set"] = {
@@ -38,14 +38,14 @@ def trained(model, face, name, inner=True, **options):
         "train.bucket_mb": 5e-4,
         **options.get("set", {}),
     }
-    loop = wrap(face, model, optimizer, name, **options)
+    loop = wrap(api, model, optimizer, name, **options)
     train(*loop[:2], range(4))
     torch.save(loop.optimizer.state_dict(), file := io.BytesIO())
     loop.optimizer.load_state_dict(torch.load(io.BytesIO(file.getvalue()), map_location="cpu"))
     train(*loop[:2], range(4, 7))
-    with loop.face.averaged():
+    with loop.api.averaged():
         average = flat(model)
-    loop.face.close()
+    loop.api.close()
     return torch.cat([flat(model), average]).double()
 
 
@@ -54,21 +54,21 @@ class RecipesTest(unittest.TestCase):
         warnings.simplefilter("ignore")
 
     @on(4)
-    def test_each_gives_the_result_of_the_cpu_through_both_faces(self):
+    def test_each_gives_the_result_of_the_cpu_through_both_apis(self):
         names = {name[8:] for name in _engine.recipes() if name.startswith("methods/")}
         self.assertGreater(len(names), 38)
         os.environ["LOCAL_WORLD_SIZE"] = "2"  # Some topologies need two nodes.
         for name in sorted(names - NOT_FOR_A_LOOP):
             inner = name not in WITH_OWN_RULE
             wanted = trained(net().cpu(), "Optimizer", name, inner)
-            for face in FACES if inner else ["Optimizer"]:
-                got = trained(net(), face, name, inner).cpu()
-                torch.testing.assert_close(got, wanted, rtol=0, atol=1e-10, msg=f"{name}, {face}")
+            for api in APIS if inner else ["Optimizer"]:
+                got = trained(net(), api, name, inner).cpu()
+                torch.testing.assert_close(got, wanted, rtol=0, atol=1e-10, msg=f"{name}, {api}")
                 self.assertEqual(_device._blocks, {})
 
     @on(3)
     def test_options_with_messages_in_pieces(self):
-        _wire._PIECE_BYTES = 1000
+        _process_group_communicator._PIECE_BYTES = 1000
         clip = {"train.grad_clip_norm": 0.5, "train.grad_clip_per": "MEAN"}
         cases = [
             ("allreduce", {"set": clip}),
@@ -112,13 +112,13 @@ class RecipesTest(unittest.TestCase):
 class HabitsTest(unittest.TestCase):
     @on(2)
     def test_buffers_accumulation_a_scaler_a_side_stream_and_an_unused_parameter(self):
-        def result(face, method):
+        def result(api, method):
             model = Centred()
             model.rare = torch.nn.Parameter(torch.ones(2, dtype=torch.float64, device="cuda"))
-            loop, scaler = wrap(face, model, adamw(model), method), torch.amp.GradScaler("cuda")
+            loop, scaler = wrap(api, model, adamw(model), method), torch.amp.GradScaler("cuda")
             for step in range(7):
                 loop.optimizer.zero_grad(set_to_none=step != 4)
-                with loop.face.no_sync():
+                with loop.api.no_sync():
                     scaler.scale(loss(loop.model, 9 + step)).backward()
                 # DDP finds only those parameters used that its forward pass has used.
                 uses = method != "allreduce" and step % 3 == dist.get_rank()
@@ -130,14 +130,14 @@ class HabitsTest(unittest.TestCase):
         with torch.cuda.stream(torch.cuda.Stream()):
             for method in "allreduce", "diloco", "gossip":
                 wanted = result("plain", method)
-                for face in FACES:
-                    assert_same(result(face, method), wanted, 1e-10)
+                for api in APIS:
+                    assert_same(result(api, method), wanted, 1e-10)
 
     @on(3)
     def test_weight_decay_by_hand_before_each_step_of_gossip(self):
-        def result(face):
+        def result(api):
             model = net()
-            loop = wrap(face, model, adamw(model), "gossip")
+            loop = wrap(api, model, adamw(model), "gossip")
             for step in range(6):
                 loop.optimizer.zero_grad()
                 loss(loop.model, step).backward()
@@ -164,9 +164,9 @@ class HabitsTest(unittest.TestCase):
             for model in net(), fully_shard(net(), mesh=mesh):
                 loop = wrap("DataParallel", model, adamw(model), method, group=mesh)
                 train(*loop[:2], range(7))
-                with loop.face.averaged(), torch.no_grad():
+                with loop.api.averaged(), torch.no_grad():
                     losses.append(loss(loop.model, 9))
-                loop.face.close()
+                loop.api.close()
             assert_same(*losses, 1e-10)
 
 

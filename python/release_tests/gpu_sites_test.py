@@ -10,24 +10,24 @@ from unittest import mock
 import gpus  # noqa: F401
 
 # isort: split
-import faces
+import apis
 import starling
 import torch
 import torch.distributed as dist
 import unequal_sites
 import workers
 from site_story import Story, check_survivors
-from starling._comm import _store_siblings, _team
+from starling._comm import _store_group, _worker_mesh
 from starling._gpu import _compressors
 from torch.distributed.device_mesh import init_device_mesh
 
 
 class GpuSitesTest(unittest.TestCase):
     def test_sparseloco_on_shards_survives_and_replays(self):
-        settings = {"mixing.every_steps": faces.EVERY}
+        settings = {"mixing.every_steps": apis.EVERY}
         story = Story("Optimizer", "sparseloco", 2, bfloat16=True, tokens=True, settings=settings)
         live = story.live()
-        check_survivors(live, faces.EVERY)
+        check_survivors(live, apis.EVERY)
         story.check_replay(live)
 
     def test_unequal_sites_equal_plain_pytorch(self):
@@ -40,14 +40,14 @@ class GpuSitesTest(unittest.TestCase):
     def test_one_process_saves_while_the_lanes_of_the_others_are_in_flight(self):
         pair, states = init_device_mesh("cuda", (2, 2), mesh_dim_names=("all", "pair"))["pair"], []
         for lanes in None, "whole":
-            settings = {"mixing.every_steps": faces.EVERY, "algorithm.config.delay": 1}
-            loop = faces.started("DataParallel", "diloco", group=pair, set=settings, lanes=lanes)
+            settings = {"mixing.every_steps": apis.EVERY, "algorithm.config.delay": 1}
+            loop = apis.started("DataParallel", "diloco", group=pair, set=settings, lanes=lanes)
             workers.train(loop.model, loop.optimizer)
             if dist.get_rank() == 0:
                 saved = loop.optimizer.state_dict()["param_groups"][0]["starling"]
                 states.append(saved["shard 0 of 1"]["shared"]["engine"])
             dist.barrier()
-            loop.face.close()
+            loop.api.close()
         if states:
             torch.testing.assert_close(*states, rtol=0, atol=0)
 
@@ -56,7 +56,7 @@ class GpuSitesTest(unittest.TestCase):
         check_survivors(Story("Optimizer", "gossip").live(), None)
 
     def test_sites_that_skip_steps_survive(self):
-        every = 2 * faces.EVERY
+        every = 2 * apis.EVERY
         settings = {"mixing.every_steps": every, "train.sync_seconds": 1e-9}  # always up
         returned, *survivors = Story("DataParallel", "diloco", 2, settings=settings).live()
         for shard, joiner in enumerate(returned):
@@ -72,8 +72,8 @@ class GpuSitesTest(unittest.TestCase):
         for method in "diloco", "sparseloco":
             models = []
             for offload in True, False:
-                settings = {"mixing.every_steps": faces.EVERY}
-                loop = faces.started("Optimizer", method, offload=offload, set=settings)
+                settings = {"mixing.every_steps": apis.EVERY}
+                loop = apis.started("Optimizer", method, offload=offload, set=settings)
                 models.append(workers.train(loop.model, loop.optimizer))
                 state = loop.optimizer.state_dict()["starling"]["engine"]
                 places = {v.device.type for k, v in state.items() if k.startswith("algorithm/")}
@@ -83,10 +83,10 @@ class GpuSitesTest(unittest.TestCase):
     @workers.on(2)
     def test_with_offload_the_gpu_encodes_and_all_workers_decode_the_same_bits(self):
         for deterministic, expected in (False, {"encode"}), (True, set()):
-            options = {"set": {"mixing.every_steps": faces.EVERY}, "deterministic": deterministic}
-            loop = faces.started("Optimizer", "sparseloco", offload=True, **options)
+            options = {"set": {"mixing.every_steps": apis.EVERY}, "deterministic": deterministic}
+            loop = apis.started("Optimizer", "sparseloco", offload=True, **options)
             with mock.patch.object(_compressors, "run", wraps=_compressors.run) as on_gpu:
-                workers.train(loop.model, loop.optimizer, range(2 * faces.EVERY))
+                workers.train(loop.model, loop.optimizer, range(2 * apis.EVERY))
             self.assertEqual({call.args[0] for call in on_gpu.call_args_list}, expected)
             weights = workers.flat(loop.model)
             workers.assert_same(weights, workers.mean(weights), 0)
@@ -113,8 +113,8 @@ def without_route():
 class WithoutGlooTest(unittest.TestCase):
     @staticmethod
     def started(pair, **options):
-        settings = {"mixing.every_steps": faces.EVERY, "algorithm.config.delay": 1}
-        return faces.started("DataParallel", "sparseloco", group=pair, set=settings, **options)
+        settings = {"mixing.every_steps": apis.EVERY, "algorithm.config.delay": 1}
+        return apis.started("DataParallel", "sparseloco", group=pair, set=settings, **options)
 
     @workers.on(4)
     def test_all_workers_send_whole_models_if_one_cannot_connect(self):
@@ -123,11 +123,11 @@ class WithoutGlooTest(unittest.TestCase):
         workers.train(*whole[:2], range(4))
         for fault, ranks in (without_interface, [3]), (without_route, [2, 3]):
             with fault() if dist.get_rank() in ranks else contextlib.nullcontext():
-                with faces.told("GLOO_SOCKET_IFNAME"):
+                with apis.told("GLOO_SOCKET_IFNAME"):
                     loop = self.started(pair)
                     workers.train(*loop[:2], range(4))
             workers.assert_same(loop.model, whole.model, 0)
-            self.assertEqual(loop.face.bytes_sent, whole.face.bytes_sent)
+            self.assertEqual(loop.api.bytes_sent, whole.api.bytes_sent)
 
     @workers.on(4)
     def test_a_state_with_lanes_in_flight_resumes_exactly(self):
@@ -137,7 +137,7 @@ class WithoutGlooTest(unittest.TestCase):
         states = copy.deepcopy([part.state_dict() for part in loop[:2]])
         workers.train(*loop[:2], range(3, 6))
         wanted = loop.optimizer.state_dict()["param_groups"][0]["starling"]["shard 0 of 1"]
-        with without_interface(), faces.told("GLOO_SOCKET_IFNAME"):
+        with without_interface(), apis.told("GLOO_SOCKET_IFNAME"):
             resumed = self.started(pair)
             for part, state in zip(resumed[:2], states, strict=True):
                 part.load_state_dict(state)
@@ -159,9 +159,9 @@ class WithoutGlooTest(unittest.TestCase):
 
     def test_a_wait_in_the_store_ends_when_a_sibling_closes_or_dies(self):
         def work():
-            team = _team.Team(dist.group.WORLD, workers.device())
-            closing = _store_siblings.StoreSiblings(team, timeout=600)
-            dying = _store_siblings.StoreSiblings(team, timeout=0.1)
+            mesh = _worker_mesh.WorkerMesh(dist.group.WORLD, workers.device())
+            closing = _store_group.StoreIntraWorkerGroup(mesh, timeout=600)
+            dying = _store_group.StoreIntraWorkerGroup(mesh, timeout=0.1)
             self.assertEqual(closing.gather(dist.get_rank()), [0, 1])
             if dist.get_rank() == 1:
                 closing.close(wait=False)

@@ -11,7 +11,7 @@ sys.path.insert(0, str(ROOT / "tools/referee"))
 import referee  # noqa: E402
 
 # isort: split
-import faces  # noqa: E402, F401 (It finds `workers`.)
+import apis  # noqa: E402, F401 (It finds `workers`.)
 import workers  # noqa: E402
 
 workers.use_gpus()

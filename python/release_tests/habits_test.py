@@ -1,4 +1,4 @@
-"""What scripts for DDP do besides a tidy loop, through both faces and against plain PyTorch."""
+"""What scripts for DDP do besides a tidy loop, through both apis and against plain PyTorch."""
 
 import copy
 import io
@@ -8,7 +8,7 @@ import unittest
 import starling
 import torch
 import torch.distributed as dist
-from faces import FACES, Centred, adamw, started, told, wrap
+from apis import APIS, Centred, adamw, started, told, wrap
 from torch import nn
 from torch.distributed.device_mesh import init_device_mesh
 from torch.distributed.fsdp import fully_shard
@@ -21,13 +21,13 @@ def assert_as_plain(script, methods=("allreduce", "diloco", "gossip"), tolerance
     """`script` takes a function that wraps, and returns a model or a tensor."""
     for method in methods:
         results = {}
-        for face in ["plain", *FACES]:
+        for api in ["plain", *APIS]:
             with told(None):
-                results[face] = script(lambda m, o, f=face, x=method, **k: wrap(f, m, o, x, **k))
+                results[api] = script(lambda m, o, f=api, x=method, **k: wrap(f, m, o, x, **k))
             try:
-                assert_same(results[face], results["plain"], tolerance)
+                assert_same(results[api], results["plain"], tolerance)
             except AssertionError as error:
-                raise AssertionError(f"{face}, {method}: {error}") from error
+                raise AssertionError(f"{api}, {method}: {error}") from error
 
 
 class Experts(nn.Module):
@@ -64,60 +64,60 @@ class UnsynchronizedTest(unittest.TestCase):
 
     @on(2)
     def test_parameters_that_are_trained_by_hand_are_named(self):
-        for face in FACES:
+        for api in APIS:
             model = net()
-            loop = wrap(face, model, adamw(model[0]), "diloco")
+            loop = wrap(api, model, adamw(model[0]), "diloco")
             with told("each worker trains 3.bias alone"):
                 train(*loop[:2], after=lambda _, b=model[3].bias: b.data.sub_(0.01 * b.grad))
 
     @on(2)
     def test_replicas_that_drift_apart_are_named(self):
-        for face in FACES:
+        for api in APIS:
             model = net()
-            loop = wrap(face, model, adamw(model, 0.01 * (1 + dist.get_rank())), "allreduce")
+            loop = wrap(api, model, adamw(model, 0.01 * (1 + dist.get_rank())), "allreduce")
             with told("although they get the same gradients"):
                 train(*loop[:2])
 
     @on(4)
     def test_a_group_must_synchronize_every_trained_tensor(self):
         mesh = init_device_mesh("cpu", (2, 2), mesh_dim_names=("worker", "shard"))
-        for face in FACES:
+        for api in APIS:
             model = net()
             fully_shard(model[0], mesh=mesh["shard"])
             with self.assertRaisesRegex(starling.ConfigError, "equal in 1.weight"):
-                wrap(face, model, adamw(model), "diloco", group=mesh["shard"])
+                wrap(api, model, adamw(model), "diloco", group=mesh["shard"])
             fully_shard(model, mesh=mesh["shard"])
             with self.assertRaisesRegex(starling.ConfigError, "the same mesh"):
-                wrap(face, model, adamw(model), "diloco", group=mesh["worker"])
+                wrap(api, model, adamw(model), "diloco", group=mesh["worker"])
             model = fully_shard(net(), mesh=mesh)
             with told("no method has anybody to mix with"):
-                wrap(face, model, adamw(model), "diloco", group=mesh)
+                wrap(api, model, adamw(model), "diloco", group=mesh)
 
 
 class NewPhaseTest(unittest.TestCase):
     @on(3)
     def test_wrapping_again_goes_on_from_the_mean(self):
-        for face, closes in itertools.product(FACES, [False, True]):
+        for api, closes in itertools.product(APIS, [False, True]):
             model = Centred()
-            first = wrap(face, model, adamw(model), "diloco")
+            first = wrap(api, model, adamw(model), "diloco")
             train(*first[:2], range(5))
             if closes:
-                first.face.close()
+                first.api.close()
             average, centre = mean(flat(model.net[:3])), mean(model.centre)
             model.net[3] = net(seed=1 + dist.get_rank())[3]
-            wrap(face, model, adamw(model), "gossip")
+            wrap(api, model, adamw(model), "gossip")
             assert_same(model.net[:3], average)
             assert_same(model.centre, centre)
             assert_same(model.net[3], net(seed=1)[3], 0)
 
     @on(2)
     def test_worker_0_may_load_weights_for_all_and_legacy_takes_its_model(self):
-        for face in FACES:
+        for api in APIS:
             model = net()
-            train(*wrap(face, model, adamw(model), "gossip")[:2], range(2))
+            train(*wrap(api, model, adamw(model), "gossip")[:2], range(2))
             if dist.get_rank() == 0:
                 model.load_state_dict(net(seed=4).state_dict())
-            loop = wrap(face, model, adamw(model), "gossip")
+            loop = wrap(api, model, adamw(model), "gossip")
             assert_same(model, net(seed=4), 0)
         first = mean(flat(train(*loop[:2])), [0])
         wrap("Optimizer", model, adamw(model), "gossip", legacy=True)
@@ -151,15 +151,15 @@ class NewPhaseTest(unittest.TestCase):
     @on(2)
     def test_unfreezing_under_allreduce_is_ddp_made_anew(self):
         results = []
-        for face in ["plain", *FACES]:
+        for api in ["plain", *APIS]:
             model = net()
             model[0].requires_grad_(False)
-            loop = wrap(face, model, adamw(model), "allreduce")
+            loop = wrap(api, model, adamw(model), "allreduce")
             train(*loop[:2], range(4))
             model[0].requires_grad_()
-            if face == "plain":
+            if api == "plain":
                 del loop.model.reducer
-                loop = wrap(face, model, loop.optimizer, "allreduce")
+                loop = wrap(api, model, loop.optimizer, "allreduce")
             results.append(train(*loop[:2], range(4, 8)))
             assert_same(results[-1], results[0])
 
@@ -190,8 +190,8 @@ class EditsTest(unittest.TestCase):
 
     @on(2)
     def test_weights_that_one_worker_swaps_out_and_in_change_nothing(self):
-        for face in FACES:
-            wanted, loop = train(*started(face, "diloco")[:2]), started(face, "diloco")
+        for api in APIS:
+            wanted, loop = train(*started(api, "diloco")[:2]), started(api, "diloco")
             model = getattr(loop.model, "module", loop.model)
 
             def evaluate(_, model=model):
@@ -231,8 +231,8 @@ class EditsTest(unittest.TestCase):
 
     @on(2)
     def test_a_first_edit_of_weights_that_were_sent_is_told(self):
-        for face in FACES:
-            loop = started(face, "gossip")
+        for api in APIS:
+            loop = started(api, "gossip")
             train(*loop[:2], range(3))
             loss(loop.model, 3).backward()
             next(loop.model.parameters()).data.add_(1)
@@ -258,10 +258,10 @@ class BuffersAndGradientsTest(unittest.TestCase):
 
     @on(2)
     def test_a_cache_may_grow_in_one_worker(self):
-        for face, grower in itertools.product(FACES, range(2)):
+        for api, grower in itertools.product(APIS, range(2)):
             model = net()
             model.register_buffer("cache", torch.ones(2), persistent=False)
-            loop = wrap(face, model, adamw(model), "allreduce")
+            loop = wrap(api, model, adamw(model), "allreduce")
             size = 5 if dist.get_rank() == grower else 2
             model.cache = torch.ones(size)
             train(*loop[:2], range(2))
@@ -269,9 +269,9 @@ class BuffersAndGradientsTest(unittest.TestCase):
 
     @on(2)
     def test_buffers_are_averaged_at_each_mixing_on_request(self):
-        for face in FACES:
+        for api in APIS:
             model = Centred()
-            loop = wrap(face, model, adamw(model), "diloco", average_buffers=True)
+            loop = wrap(api, model, adamw(model), "diloco", average_buffers=True)
             for step in range(7):
                 train(*loop[:2], [step])
                 self.assertEqual(model.centre.equal(mean(model.centre)), step % 3 == 2)
@@ -367,9 +367,9 @@ class OptimizersTest(unittest.TestCase):
                 return train(*wrap(model, make(model.parameters()))[:2])
 
             assert_as_plain(script, ["allreduce"])
-            for face in FACES:
+            for api in APIS:
                 with self.assertRaisesRegex(starling.ConfigError, words):
-                    script(lambda model, inner, face=face: wrap(face, model, inner, "diloco"))
+                    script(lambda model, inner, api=api: wrap(api, model, inner, "diloco"))
 
     @on(2)
     def test_methods_and_rates_of_its_own_are_kept(self):
@@ -399,21 +399,21 @@ class OptimizersTest(unittest.TestCase):
 class HabitsOfDdpTest(unittest.TestCase):
     @on(2)
     def test_the_switch_on_the_model_saves_traffic(self):
-        for face in FACES:
-            once, loop = started(face, "allreduce"), started(face, "allreduce")
+        for api in APIS:
+            once, loop = started(api, "allreduce"), started(api, "allreduce")
             train(*once[:2], range(1))
             for part in range(3):
                 loop.model.require_backward_grad_sync = part == 2
                 loss(loop.model, part).backward()
             loop.optimizer.step()
-            self.assertEqual(loop.face.bytes_sent, once.face.bytes_sent)
+            self.assertEqual(loop.api.bytes_sent, once.api.bytes_sent)
 
     @on(2)
     def test_a_step_after_no_sync_alone_is_still_synchronized(self):
         wanted = train(*started("plain", "allreduce")[:2], range(1))
-        for face in FACES:
-            loop = started(face, "allreduce")
-            with loop.face.no_sync():
+        for api in APIS:
+            loop = started(api, "allreduce")
+            with loop.api.no_sync():
                 loss(loop.model, 0).backward()
             loop.optimizer.step()
             assert_same(loop.model, wanted)
@@ -432,11 +432,11 @@ class HabitsOfDdpTest(unittest.TestCase):
 
         mesh = init_device_mesh("cpu", (2, 2), mesh_dim_names=("worker", "shard"))["shard"]
         wanted = clipped(*started("plain", "allreduce")[:2]).detach()
-        for face, shards in itertools.product(FACES, [False, True]):
+        for api, shards in itertools.product(APIS, [False, True]):
             model = fully_shard(net(), mesh=mesh) if shards else net()
-            if face == "Optimizer" and not shards:
+            if api == "Optimizer" and not shards:
                 model = DistributedDataParallel(model, process_group=mesh.get_group())
-            loop = wrap(face, model, adamw(model), "allreduce", group=mesh)
+            loop = wrap(api, model, adamw(model), "allreduce", group=mesh)
             assert_same(clipped(*loop[:2]).detach(), wanted, 1e-10)
 
     @on(2)
@@ -449,10 +449,10 @@ class HabitsOfDdpTest(unittest.TestCase):
 
     @on(2)
     def test_a_copy_of_the_module_is_plain(self):
-        for face in FACES:
+        for api in APIS:
             model, calls = net(), []
             handle = model.register_forward_pre_hook(lambda *_, calls=calls: calls.append(1))
-            train(*wrap(face, model, adamw(model), "gossip")[:2], range(2))
+            train(*wrap(api, model, adamw(model), "gossip")[:2], range(2))
             loss(torch.compile(copy.deepcopy(model), backend="eager", fullgraph=True), 0)
             handle.remove()
             file = io.BytesIO()

@@ -25,7 +25,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT / "python/loop"))
 
 import starling.hf  # noqa: E402
-from faces import told  # noqa: E402
+from apis import told  # noqa: E402
 from workers import assert_same, flat, mean, on  # noqa: E402
 
 TOKENS = torch.randint(30, (96, 6), generator=torch.Generator().manual_seed(0))

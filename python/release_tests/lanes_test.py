@@ -9,13 +9,13 @@ import time
 import unittest
 import warnings
 
-import faces
+import apis
 import site_jobs
 import starling
 import torch
 import torch.distributed as dist
 import unequal_sites
-from faces import EVERY, adamw, wrap
+from apis import EVERY, adamw, wrap
 from site_jobs import is_said, say, until
 from site_story import Story, check_survivors
 from starling._cli._gpu_doctor import shortened
@@ -49,7 +49,7 @@ def from_checkpoint(run, last, folder, kind):
         weights, state = torch.load(file, weights_only=False)
         loop.model.load_state_dict(weights)
         loop.optimizer.load_state_dict(state)
-    for step in loop.face.steps(last):
+    for step in loop.api.steps(last):
         run.step(loop, step)
     if kind == "FSDP2" or dist.get_rank() == 0:
         torch.save((loop.model.state_dict(), loop.optimizer.state_dict()), file)
@@ -104,10 +104,10 @@ class UnequalSitesTest(unittest.TestCase):
     def test_a_process_without_a_lane_stops_all_sites(self):
         def site(folder, kind):
             loop = Run([]).start(folder, kind, 0)
-            for step in loop.face.steps(10_000):
+            for step in loop.api.steps(10_000):
                 Run.step(loop, step)
-                if loop.face.should_stop(dist.get_rank() == 1 and step > 3, all_sites=True):
-                    return step, loop.face.members
+                if loop.api.should_stop(dist.get_rank() == 1 and step > 3, all_sites=True):
+                    return step, loop.api.members
 
         with site_jobs.sites(2, "embedded") as sites:
             (first,), others = jobs(sites, "", [ONE, DDP2], site)
@@ -118,14 +118,14 @@ class UnequalSitesTest(unittest.TestCase):
             signals = []
             signal.signal(signal.SIGTERM, lambda *_: signals.append(1))
             loop = Run([], settings={"min_workers": 3}).start(folder, "DDP", 0)
-            for step in loop.face.steps(10_000):
+            for step in loop.api.steps(10_000):
                 if number == 0 and step == EVERY + 1:
                     say("0 dies")
                     until(lambda: False)
                 if step == 2 * EVERY - 1:
                     say(f"{number} waits")
                 Run.step(loop, step)
-                if loop.face.should_stop(bool(signals)):
+                if loop.api.should_stop(bool(signals)):
                     return loop.optimizer.state_dict()["param_groups"][0]["starling"]["steps"]
 
         with site_jobs.sites(3) as sites:
@@ -143,8 +143,8 @@ class UnequalSitesTest(unittest.TestCase):
     def test_a_site_that_is_rejected_and_then_late_gets_the_model_back(self):
         def site(folder, kind):
             loop, seen = Run([], settings={"mixing.grace_seconds": 3}).start(folder, kind, 0), {}
-            is_odd = loop.face.worker == 1
-            for step in loop.face.steps(10_000, share=[seen]):
+            is_odd = loop.api.worker == 1
+            for step in loop.api.steps(10_000, share=[seen]):
                 if is_odd and step == 1:
                     loop.model.module[2].weight.data[-1] = math.nan
                 if is_odd and step == 2 * EVERY:
@@ -152,7 +152,7 @@ class UnequalSitesTest(unittest.TestCase):
                 row = Run.step(loop, step)
                 if step == EVERY - 1:
                     self.assertEqual(row["counted"], [0])
-                if loop.face.members == [0]:
+                if loop.api.members == [0]:
                     say(seen.setdefault("word", "dropped"))
                     time.sleep(0.05)  # It leaves the processors to the other site.
                 elif seen and (step + 1) % EVERY == 0:
@@ -167,7 +167,7 @@ class UnequalSitesTest(unittest.TestCase):
         def site(folder, kind):
             loop = Run([], "allreduce", {"mixing.every_steps": 1}).start(folder, kind, 0)
             try:
-                return len([Run.step(loop, step) for step in loop.face.steps(2)])
+                return len([Run.step(loop, step) for step in loop.api.steps(2)])
             except starling.ConfigError as error:
                 return str(error)
 
@@ -188,7 +188,7 @@ class SharesTest(unittest.TestCase):
         settings = shortened(f"methods/{name}")
         loop = wrap("DataParallel", model, adamw(model), name, group=group, set=settings, **options)
         train(*loop[:2], range(2 * EVERY))
-        sent, files = loop.face.bytes_sent, [io.BytesIO()]
+        sent, files = loop.api.bytes_sent, [io.BytesIO()]
         if group.ndim == 1:
             if group.get_local_rank() == 0:
                 torch.save(loop.optimizer.state_dict(), files[0])
@@ -196,9 +196,9 @@ class SharesTest(unittest.TestCase):
             loop.optimizer.load_state_dict(torch.load(io.BytesIO(files[0].getvalue())))
         train(*loop[:2], range(2 * EVERY, 10))
         own = whole(model)
-        with loop.face.averaged():
+        with loop.api.averaged():
             own = torch.cat([own, whole(model)])
-        loop.face.close()
+        loop.api.close()
         return own, sent
 
     @staticmethod
@@ -250,17 +250,17 @@ class SharesTest(unittest.TestCase):
     def test_a_state_without_lanes_resumes_whole_unless_lanes_are_given(self):
         group, sent = self.pairs(), []
         for lanes in None, 2:
-            loop = faces.started("DataParallel", "diloco", group=group, lanes=lanes)
+            loop = apis.started("DataParallel", "diloco", group=group, lanes=lanes)
             train(*loop[:2], range(EVERY))
-            state, before = loop.optimizer.state_dict(), loop.face.bytes_sent
+            state, before = loop.optimizer.state_dict(), loop.api.bytes_sent
             del state["param_groups"][0]["starling"]["lanes"]
             loop.optimizer.load_state_dict(state)
             train(*loop[:2], range(EVERY))
-            sent.append(total(loop.face.bytes_sent - before) / total(before))
+            sent.append(total(loop.api.bytes_sent - before) / total(before))
         self.assertEqual(sent, [2, 1])
         for lanes, words in (3, "without site="), (0, "positive"), ("all", "positive"):
             with self.assertRaisesRegex(starling.ConfigError, words):
-                faces.started("DataParallel", "diloco", group=group, lanes=lanes)
+                apis.started("DataParallel", "diloco", group=group, lanes=lanes)
 
     def test_replicas_stay_equal_when_gossip_is_cut_off(self):
         story = Story("DataParallel", "gossip", 2, is_sharded=False)

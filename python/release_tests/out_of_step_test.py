@@ -5,7 +5,7 @@ import unittest
 
 import starling
 import torch.distributed as dist
-from faces import FACES, Centred, adamw, started, wrap
+from apis import APIS, Centred, adamw, started, wrap
 from starling._comm import _watchdog
 from workers import assert_same, flat, loss, mean, net, on, run, train
 
@@ -16,8 +16,8 @@ class OutOfStepTest(unittest.TestCase):
     def assert_told(self, method, after_epoch, words, count=2, knowers=None):
         """Worker 1 has four batches less. The timeout is too long to be what ends the wait."""
 
-        def work(face):
-            loop = started(face, method)
+        def work(api):
+            loop = started(api, method)
             train(*loop[:2], range(4))
             if dist.get_rank() not in (knowers or range(count)):
                 return after_epoch(loop)
@@ -25,16 +25,16 @@ class OutOfStepTest(unittest.TestCase):
                 train(*loop[:2], range(0 if dist.get_rank() == 1 else 4))
                 after_epoch(loop)
 
-        for face in FACES:
+        for api in APIS:
             run(
                 count,
-                lambda face=face: work(face),
+                lambda api=api: work(api),
                 lost=set(range(count)) - set(knowers or range(count)),
             )
 
     def test_one_evaluates_the_average_while_the_others_step(self):
         def evaluate(loop):
-            with loop.face.averaged():
+            with loop.api.averaged():
                 pass
 
         words = r"worker 1 is in averaged\(\) after 4 steps"
@@ -47,7 +47,7 @@ class OutOfStepTest(unittest.TestCase):
 
     def test_one_has_ended(self):
         words = "worker 1 has ended its training after 4 steps"
-        self.assert_told("diloco", lambda loop: loop.face.close(), words, knowers=[0])
+        self.assert_told("diloco", lambda loop: loop.api.close(), words, knowers=[0])
 
     @on(2)
     def test_one_has_loaded_weights_alone(self):
@@ -63,7 +63,7 @@ class OutOfStepTest(unittest.TestCase):
         pair = dist.new_group([1, 2])
         loop = started("DataParallel", "allreduce")
         train(*loop[:2], range(2))
-        progress = loop.face._own.base.session.wire.progress
+        progress = loop.api._trainings.base.session.comm.progress
         while (
             dist.get_rank() == 2 and _watchdog.read(progress.store, progress.key("waits/0"))[0] < 8
         ):
@@ -78,7 +78,7 @@ class OutOfStepTest(unittest.TestCase):
     def test_two_that_wait_in_one_step_for_a_third_are_not_out_of_step(self):
         loop = started("DataParallel", "allreduce")
         train(*loop[:2], range(2))
-        progress = loop.face._own.base.session.wire.progress
+        progress = loop.api._trainings.base.session.comm.progress
         while (
             dist.get_rank() == 2 and not _watchdog.read(progress.store, progress.key("verdict"))[0]
         ):
@@ -95,16 +95,16 @@ class OutOfStepTest(unittest.TestCase):
 class RemediesTest(unittest.TestCase):
     @on(3)
     def test_join_is_ddps(self):
-        def epochs(face, **options):
+        def epochs(api, **options):
             model = Centred()
-            loop = wrap(face, model, adamw(model), "allreduce")
-            with loop.face.join(**options):
+            loop = wrap(api, model, adamw(model), "allreduce")
+            with loop.api.join(**options):
                 train(*loop[:2], range([2, 5, 3][dist.get_rank()]))
             return model
 
         wanted = epochs("plain")
-        for face in FACES:
-            assert_same(epochs(face), wanted, 1e-10)
+        for api in APIS:
+            assert_same(epochs(api), wanted, 1e-10)
         active = {"divide_by_initial_world_size": False}
         assert_same(epochs("DataParallel", **active), epochs("plain", **active), 1e-10)
         with self.assertRaisesRegex(starling.RunError, "run out of batches"):
@@ -122,24 +122,24 @@ class RemediesTest(unittest.TestCase):
             return loop.model
 
         rank = dist.get_rank()
-        for face, method in itertools.product(FACES, ["diloco", "gossip"]):
-            loop = started(face, method)
+        for api, method in itertools.product(APIS, ["diloco", "gossip"]):
+            loop = started(api, method)
             for first in 0, 4:
-                with loop.face.join():
+                with loop.api.join():
                     train(*loop[:2], range(first, first + 4 - rank))
             assert_same(loop.model, by_hand(method, lambda step: step % 4 < 4 - rank))
 
-            loop = started(face, method)
+            loop = started(api, method)
             for step in range(8):
                 loop.optimizer.zero_grad()
                 loss(loop.model, step).backward()
-                loop.face.skip_step() if step % 3 == rank else loop.optimizer.step()
+                loop.api.skip_step() if step % 3 == rank else loop.optimizer.step()
             assert_same(loop.model, by_hand(method, lambda step: step % 3 != rank))
 
     @on(2)
     def test_join_leaves_workers_equal_under_compression(self):
         loop = started("DataParallel", "qsgd")
-        with loop.face.join():
+        with loop.api.join():
             train(*loop[:2], range(5 - 3 * dist.get_rank()))
         assert_same(loop.model, mean(flat(loop.model)), 0)
 

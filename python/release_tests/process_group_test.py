@@ -6,7 +6,7 @@ import unittest
 import starling
 import torch
 import torch.distributed as dist
-from faces import EVERY, METHODS, adamw, told, wrap
+from apis import EVERY, METHODS, adamw, told, wrap
 from torch import nn
 from torch.distributed.device_mesh import init_device_mesh
 from torch.distributed.fsdp import fully_shard

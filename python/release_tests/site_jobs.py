@@ -16,7 +16,7 @@ import traceback
 from collections.abc import Callable, Iterator
 from typing import Any
 
-import faces  # noqa: F401 (It finds `workers`.)
+import apis  # noqa: F401 (It finds `workers`.)
 import torch
 import torch.distributed as dist
 import workers

@@ -10,13 +10,13 @@ import time
 import unittest
 import warnings
 
-import faces
+import apis
 import site_jobs
 import starling
 import torch
 import torch.distributed as dist
 import torch.distributed.checkpoint as dcp
-from faces import EVERY
+from apis import EVERY
 from site_jobs import is_said, say, until
 from torch.distributed.checkpoint.state_dict import get_state_dict, set_state_dict
 from workers import assert_same, flat, loss, net
@@ -27,12 +27,12 @@ LONG = 10**6
 class Script:
     """A site's loop, which resumes from its checkpoint if it has one."""
 
-    def __init__(self, folder, method="diloco", face="Optimizer", run_name=None, **settings):
+    def __init__(self, folder, method="diloco", api="Optimizer", run_name=None, **settings):
         self.model = net(0)
-        settings = {**faces.METHODS.get(method, {}).get("set", {}), **settings}
+        settings = {**apis.METHODS.get(method, {}).get("set", {}), **settings}
         options = {"site": folder, "set": settings, "run_name": run_name}
-        self.loop = faces.wrap(face, self.model, faces.adamw(self.model), method, **options)
-        self.face, self.site = self.loop.face, self.loop.face.worker
+        self.loop = apis.wrap(api, self.model, apis.adamw(self.model), method, **options)
+        self.api, self.site = self.loop.api, self.loop.api.worker
         self.file = f"checkpoint.{self.site}.{dist.get_rank()}"
         if os.path.exists(self.file):
             model, optimizer = torch.load(self.file)
@@ -41,7 +41,7 @@ class Script:
 
     def steps(self, total=LONG):
         """Yields how many steps are made."""
-        for step in self.face.steps(total):
+        for step in self.api.steps(total):
             loss(self.loop.model, step, self.site).backward()
             self.loop.optimizer.step()
             self.loop.optimizer.zero_grad()
@@ -52,7 +52,7 @@ class Script:
         return flat(self.model)
 
     def first_step(self):
-        step = next(self.face.steps(LONG))
+        step = next(self.api.steps(LONG))
         return step, flat(self.model)
 
 
@@ -93,12 +93,12 @@ class MistakeTest(unittest.TestCase):
             steps = script.steps(4 * EVERY)
             for made in steps:
                 if (script.site, made) == (0, EVERY + 1):
-                    with self.assertWarnsRegex(UserWarning, "own model"), script.face.averaged():
+                    with self.assertWarnsRegex(UserWarning, "own model"), script.api.averaged():
                         pass
                     with self.assertRaisesRegex(starling.RunError, "site 0 is out of step"):
                         next(steps)
                     return script.save()
-            with script.face.averaged():
+            with script.api.averaged():
                 return flat(script.model)
 
         for method in "diloco", "gossip":
@@ -112,7 +112,7 @@ class MistakeTest(unittest.TestCase):
             for made in script.steps(20):
                 if (script.site, made) == (1, 10):
                     time.sleep(LONG)
-            return script.face.members
+            return script.api.members
 
         with site_jobs.sites(2) as run:
             start(run, "a", site, range(2))
@@ -124,7 +124,7 @@ class MistakeTest(unittest.TestCase):
             *_, made = script.steps(4 * EVERY if script.site else EVERY + 1)
             if script.site == 0:
                 with self.assertRaisesRegex(starling.RunError, "own model.*number of steps"):
-                    script.face.average()
+                    script.api.average()
             return made
 
         with site_jobs.sites(2) as run:
@@ -154,7 +154,7 @@ class ResumeTest(unittest.TestCase):
             script = Script(folder)
             for made in script.steps():
                 if made == 10 * EVERY:
-                    script.face.average()
+                    script.api.average()
                     return script.site == 1 and script.save()
 
         def again(folder):
@@ -204,7 +204,7 @@ class ResumeTest(unittest.TestCase):
             return {"model": model, "optimizer": optimizer}
 
         def first(folder):
-            script = Script(folder, face="DataParallel")
+            script = Script(folder, api="DataParallel")
             list(script.steps(EVERY))
             state = state_of(script)
             ours = state["optimizer"]["param_groups"][0]["starling"]
@@ -217,7 +217,7 @@ class ResumeTest(unittest.TestCase):
             return origin, EVERY
 
         def second(folder):
-            script = Script(folder, face="DataParallel")
+            script = Script(folder, api="DataParallel")
             dcp.load(state := state_of(script), checkpoint_id=f"dcp{script.site}")
             parts = {"model_state_dict": state["model"], "optim_state_dict": state["optimizer"]}
             set_state_dict(script.model, script.loop.optimizer, **parts)
@@ -233,7 +233,7 @@ class ResumeTest(unittest.TestCase):
 class TimeLimitTest(unittest.TestCase):
     def check(self, site, other, words, processes=1):
         """Site 0's first process gets SIGTERM in a wait. Returns the step of the resume."""
-        settings = {"min_workers": 2, "face": "DataParallel"}
+        settings = {"min_workers": 2, "api": "DataParallel"}
 
         def fails(folder):
             for made in Script(folder, **settings).steps():
@@ -271,8 +271,8 @@ class TimeLimitTest(unittest.TestCase):
             signals = []
             signal.signal(signal.SIGTERM, lambda *_: signals.append(1))
             for _ in script.steps():
-                if script.face.should_stop(bool(signals)):
-                    with warnings.catch_warnings(record=True), script.face.averaged():
+                if script.api.should_stop(bool(signals)):
+                    with warnings.catch_warnings(record=True), script.api.averaged():
                         return script.save()
 
         self.assertEqual(self.check(site, lambda: os._exit(1), "more sites", 2), 2 * EVERY + 1)
@@ -281,7 +281,7 @@ class TimeLimitTest(unittest.TestCase):
         def first(folder):
             script = Script(folder)
             for made in script.steps():
-                if script.face.should_stop(script.site == 1, all_sites=True):
+                if script.api.should_stop(script.site == 1, all_sites=True):
                     return made, script.save()
 
         with site_jobs.sites(3) as run:
@@ -310,15 +310,15 @@ class WatchTest(unittest.TestCase):
     def test_metrics_have_the_weights_and_norms_of_plain_pytorch(self):
         def site(folder):
             script = Script(folder)
-            script.face.add_tokens(1 + 2 * script.site)
+            script.api.add_tokens(1 + 2 * script.site)
             list(script.steps(EVERY))
-            return script.face.metrics()
+            return script.api.metrics()
 
         with site_jobs.sites(2) as run:
             metrics, _ = at(run, "a", site, range(2))
         expected = {"members": 2, "is_member": 1, "weight/0": 0.25, "weight/1": 0.75}
         for number in range(2):
-            optimizer = faces.adamw(model := net(0))
+            optimizer = apis.adamw(model := net(0))
             for step in range(EVERY):
                 optimizer.zero_grad()
                 loss(model, step, number).backward()

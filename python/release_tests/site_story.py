@@ -5,7 +5,7 @@ import functools
 import time
 from typing import Any
 
-import faces
+import apis
 import site_jobs
 import torch
 import torch.distributed as dist
@@ -15,12 +15,12 @@ from torch.distributed.device_mesh import init_device_mesh
 from torch.distributed.fsdp import MixedPrecisionPolicy, fully_shard
 
 SITES, DECAY = 3, 0.99
-_DEATH = 2 * faces.EVERY - 1  # a step that mixes
+_DEATH = 2 * apis.EVERY - 1  # a step that mixes
 
 
 @dataclasses.dataclass
 class Story:
-    face: str
+    api: str
     method: str
     shards: int = 1
     is_sharded: bool = True  # Otherwise a site's processes run DDP.
@@ -33,33 +33,33 @@ class Story:
         if self.shards > 1 and self.is_sharded:
             policy = MixedPrecisionPolicy(torch.bfloat16 if self.bfloat16 else None)
             fully_shard(model, mesh=mesh, mp_policy=policy)
-        chosen = faces.METHODS.get(self.method, {}).get("set", {})
+        chosen = apis.METHODS.get(self.method, {}).get("set", {})
         options["set"] = {**chosen, **self.settings, **overrides}
-        loop = faces.wrap(self.face, model, faces.adamw(model), self.method, **options)
+        loop = apis.wrap(self.api, model, apis.adamw(model), self.method, **options)
         scheduler = torch.optim.lr_scheduler.ExponentialLR(loop.optimizer, DECAY)
-        face, shard, log = loop.face, dist.get_rank() % self.shards, {}
+        api, shard, log = loop.api, dist.get_rank() % self.shards, {}
         seen = {"loss": False, "steps since": 0}
-        for step in face.steps(10_000, share=[scheduler, seen]):
+        for step in api.steps(10_000, share=[scheduler, seen]):
             if dies and step == _DEATH:
                 say("first dies")
                 until(lambda: False)
             if self.tokens:
-                face.add_tokens(1 + face.worker + shard)
-            workers.loss(loop.model, step, face.worker * self.shards + shard).backward()
+                api.add_tokens(1 + api.worker + shard)
+            workers.loss(loop.model, step, api.worker * self.shards + shard).backward()
             loop.optimizer.step()
             loop.optimizer.zero_grad()
             scheduler.step()
-            log[step] = {"weights": _local(model), "contributions": face.contributions}
-            is_complete = len(face.members) == SITES
+            log[step] = {"weights": _local(model), "contributions": api.contributions}
+            is_complete = len(api.members) == SITES
             seen["loss"] |= not is_complete
             seen["steps since"] += seen["loss"] and is_complete
             if not is_complete and "site" in options:
                 say("the others go on")
                 time.sleep(0.02)  # It leaves the processors to the site that starts.
-            if seen["steps since"] == 2 * faces.EVERY:
+            if seen["steps since"] == 2 * apis.EVERY:
                 break
-        with face.averaged():
-            return {"log": log, "average": _local(model), "history": face.history}
+        with api.averaged():
+            return {"log": log, "average": _local(model), "history": api.history}
 
     def _site(self, folder: str, seed: int, dies: bool = False) -> Any:
         mesh = init_device_mesh(workers.device().type, (self.shards,))

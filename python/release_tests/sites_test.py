@@ -8,13 +8,13 @@ import sys
 import unittest
 import warnings
 
-import faces
+import apis
 import numpy
 import site_jobs
 import starling
 import torch
 import torch.distributed as dist
-from faces import EVERY
+from apis import EVERY
 from site_jobs import is_said, say, until
 from site_story import DECAY, Story, check_survivors
 from torch.distributed.device_mesh import init_device_mesh
@@ -27,7 +27,7 @@ def diloco(counted, shards, tokens):
     anchor, inner, anchors = net(), {}, {}
     outer = torch.optim.SGD(anchor.parameters(), 0.7, momentum=0.9, nesterov=True)
     for end, sites in counted.items():
-        inner = {site: inner.get(site) or (m := net(), faces.adamw(m)) for site in sites}
+        inner = {site: inner.get(site) or (m := net(), apis.adamw(m)) for site in sites}
         for parameter in anchor.parameters():
             parameter.grad = torch.zeros_like(parameter)
         for site, (model, optimizer) in inner.items():
@@ -54,19 +54,19 @@ def counted_in(log, every):
     return {s: sorted(row["contributions"]) for s, row in log.items() if (s + 1) % every == 0}
 
 
-def started(folder, face="Optimizer", method="diloco", seed=0, **settings):
+def started(folder, api="Optimizer", method="diloco", seed=0, **settings):
     model = net(seed)
-    settings = {**faces.METHODS.get(method, {}).get("set", {}), **settings}
-    return faces.wrap(face, model, faces.adamw(model), method, site=folder, set=settings)
+    settings = {**apis.METHODS.get(method, {}).get("set", {}), **settings}
+    return apis.wrap(api, model, apis.adamw(model), method, site=folder, set=settings)
 
 
 def make_step(loop, step):
     for group in loop.optimizer.param_groups:
         group["lr"] = 0.02 * DECAY**step
-    loss(loop.model, step, loop.face.worker).backward()
+    loss(loop.model, step, loop.api.worker).backward()
     loop.optimizer.step()
     loop.optimizer.zero_grad()
-    return {"weights": flat(loop.model), "contributions": loop.face.contributions}
+    return {"weights": flat(loop.model), "contributions": loop.api.contributions}
 
 
 class StoryTest(unittest.TestCase):
@@ -96,7 +96,7 @@ class StoryTest(unittest.TestCase):
         live = Story("DataParallel", "allreduce", shards=2, is_sharded=False).live()
         check_survivors(live, 1)
         model, log = net(), live[1][0]["log"]
-        optimizer = faces.adamw(model)
+        optimizer = apis.adamw(model)
         for step, sites in counted_in(log, 1).items():
             optimizer.param_groups[0]["lr"] = 0.02 * DECAY**step
             optimizer.zero_grad()
@@ -134,11 +134,11 @@ class OuterStepTest(unittest.TestCase):
             loop, log = started(folder, **{"algorithm.config.reject_above": 10}), {}
             factors = {(1, EVERY): math.nan, (2, 3 * EVERY): 1e4}
             with warnings.catch_warnings(record=True) as caught:
-                for step in loop.face.steps(5 * EVERY):
+                for step in loop.api.steps(5 * EVERY):
                     log[step] = make_step(loop, step)
-                    loop.model[0].weight.data.mul_(factors.get((loop.face.worker, step), 1))
+                    loop.model[0].weight.data.mul_(factors.get((loop.api.worker, step), 1))
             self.assertEqual(
-                sum("got no weight" in str(one) for one in caught), loop.face.worker > 0
+                sum("got no weight" in str(one) for one in caught), loop.api.worker > 0
             )
             return log
 
@@ -152,11 +152,11 @@ class OuterStepTest(unittest.TestCase):
         def site(folder):
             loop = started(folder, min_workers=2, **{"mixing.grace_seconds": 3})
             log, seen = {}, {"loss": False}
-            for step in loop.face.steps(10_000, share=[seen]):
-                if (loop.face.worker, step) == (2, 2 * EVERY - 1):
+            for step in loop.api.steps(10_000, share=[seen]):
+                if (loop.api.worker, step) == (2, 2 * EVERY - 1):
                     until(lambda: is_said("gone on"))
                 log[step] = make_step(loop, step)
-                if len(loop.face.members) < 3:
+                if len(loop.api.members) < 3:
                     seen["loss"] = True
                     say("gone on")
                 elif seen["loss"] and (step + 1) % EVERY == 0:
@@ -177,20 +177,20 @@ class OuterStepTest(unittest.TestCase):
             model = fully_shard(net(), mesh=mesh)
             settings = {f"algorithm.config.{k}": v for k, v in settings.items()}
             settings["mixing.every_steps"] = EVERY
-            loop = faces.wrap(
-                "Optimizer", model, faces.adamw(model), "diloco", group=mesh, set=settings
+            loop = apis.wrap(
+                "Optimizer", model, apis.adamw(model), "diloco", group=mesh, set=settings
             )
-            for step in loop.face.steps(EVERY):
+            for step in loop.api.steps(EVERY):
                 loop.optimizer.param_groups[0]["lr"] = 0.02 * DECAY**step
                 if tokens:
-                    loop.face.add_tokens(1 + dist.get_rank())
+                    loop.api.add_tokens(1 + dist.get_rank())
                 loss(model, step).backward()
                 loop.optimizer.step()
                 loop.optimizer.zero_grad()
             whole = torch.cat([p.full_tensor().flatten() for p in model.parameters()])
             if tokens:
                 assert_same(whole, shard_of(diloco({2: [0, 1]}, 2, tokens)[2], 0, 1))
-                self.assertEqual(loop.face.contributions.keys(), {0, 1})
+                self.assertEqual(loop.api.contributions.keys(), {0, 1})
             else:
                 self.assertAlmostEqual(float((whole - flat(net())).norm()), 0.7 * 1.9 * 0.01)
 
@@ -200,14 +200,14 @@ class StartTest(unittest.TestCase):
         def site(folder, total, name=None):
             loop = started(folder, "DataParallel", "sparseloco", **{"mixing.every_steps": EVERY})
             if name:
-                state = torch.load(f"{name}.{loop.face.worker}")
+                state = torch.load(f"{name}.{loop.api.worker}")
                 loop.model.load_state_dict(state["model"])
                 loop.optimizer.load_state_dict(state["optimizer"])
-            for step in loop.face.steps(total):
-                loop.face.add_tokens(1 + step * loop.face.worker)
+            for step in loop.api.steps(total):
+                loop.api.add_tokens(1 + step * loop.api.worker)
                 make_step(loop, step)
             state = {"model": loop.model.state_dict(), "optimizer": loop.optimizer.state_dict()}
-            torch.save(state, f"{total}.{loop.face.worker}")
+            torch.save(state, f"{total}.{loop.api.worker}")
             return flat(loop.model)
 
         def trained(run, total, name=None):
@@ -241,16 +241,16 @@ class StartTest(unittest.TestCase):
                 refusal(r"faults.change\[0\]", functools.partial(started, None, faults=history))
             loop = started(folder)
             refusal("in `for step in steps", lambda: make_step(loop, 0), starling.RunError)
-            refusal("takes no site=", loop.face.join)
-            refusal("state_dict", lambda: loop.face.steps(1, share=[3]))
-            refusal("cannot be sent", lambda: loop.face.steps(1, share=[{"f": lambda: 0}]))
-            refusal("at least 0", lambda: loop.face.add_tokens(math.nan))
+            refusal("takes no site=", loop.api.join)
+            refusal("state_dict", lambda: loop.api.steps(1, share=[3]))
+            refusal("cannot be sent", lambda: loop.api.steps(1, share=[{"f": lambda: 0}]))
+            refusal("at least 0", lambda: loop.api.add_tokens(math.nan))
             state = loop.optimizer.state_dict()  # It keeps the engine alive, but not the port.
-            loop.face.close()
+            loop.api.close()
             started(folder).optimizer.load_state_dict(state)
 
         def steps(folder, every):
-            return [*started(folder, **{"mixing.every_steps": every}).face.steps(1)]
+            return [*started(folder, **{"mixing.every_steps": every}).api.steps(1)]
 
         def unequal(folder):
             refusal("differ in the method", lambda: steps(folder, 5))
@@ -268,18 +268,18 @@ class StartTest(unittest.TestCase):
 
     @on(2)
     def test_without_a_site_steps_count_on_from_a_loaded_state(self):
-        for face in faces.FACES:
-            loop = faces.started(face, "diloco")
-            for step in loop.face.steps(4):
+        for api in apis.APIS:
+            loop = apis.started(api, "diloco")
+            for step in loop.api.steps(4):
                 make_step(loop, step)
-            again = faces.started(face, "diloco")
+            again = apis.started(api, "diloco")
             again.model.load_state_dict(loop.model.state_dict())
             again.optimizer.load_state_dict(loop.optimizer.state_dict())
-            rows = {step: make_step(again, step) for step in again.face.steps(6)}
-            self.assertEqual((list(rows), again.face.members), ([4, 5], [0, 1]))
+            rows = {step: make_step(again, step) for step in again.api.steps(6)}
+            self.assertEqual((list(rows), again.api.members), ([4, 5], [0, 1]))
             assert_same(rows[5]["weights"], mean(rows[5]["weights"]), 0)
             with self.assertRaisesRegex(starling.ConfigError, "from the first step on"):
-                again.face.add_tokens(1)
+                again.api.add_tokens(1)
 
 
 def told(function):
@@ -292,9 +292,9 @@ def told(function):
 
 
 def train(loop, total=EVERY, share=()):
-    for step in loop.face.steps(total, share=share):
+    for step in loop.api.steps(total, share=share):
         make_step(loop, step)
-    return loop.face.members
+    return loop.api.members
 
 
 def at_sites(*functions):
@@ -343,9 +343,9 @@ class HandOverTest(unittest.TestCase):
             if name == "donor":
                 group["weight_decay"] = numpy.float32(0.1)
                 shared["values"] = [numpy.arange(6).reshape(2, 3).T, numpy.bool_(True)]
-            for step in loop.face.steps(10**6, share=[shared]):
+            for step in loop.api.steps(10**6, share=[shared]):
                 make_step(loop, step)
-                if len(loop.face.members) == 1:
+                if len(loop.api.members) == 1:
                     say("alone")
                     shared["is_back"] = True
                 elif name == "first":
@@ -367,7 +367,7 @@ class HandOverTest(unittest.TestCase):
             torch.manual_seed(os.getpid())
             model = torch.nn.Sequential(torch.nn.Conv2d(256, 512, 3), torch.nn.Conv2d(512, 64, 3))
             model.to(memory_format=torch.channels_last)[0].requires_grad_(False)
-            inner, shared = faces.adamw(model[1]), {"table": torch.randn(50, 70).bfloat16().T}
+            inner, shared = apis.adamw(model[1]), {"table": torch.randn(50, 70).bfloat16().T}
             model(torch.randn(1, 256, 5, 5)).sum().backward()
             inner.step()
             optimizer = starling.Optimizer(model, "methods/allreduce", inner, site=folder)
@@ -382,7 +382,7 @@ class HandOverTest(unittest.TestCase):
         def site(where, name, folder):
             loop, shared = started(folder, method="allreduce"), {}
             with warnings.catch_warnings(record=True) as caught:
-                for step in loop.face.steps(8, share=[shared]):
+                for step in loop.api.steps(8, share=[shared]):
                     make_step(loop, step)
                     if step == 2:
                         where(loop.optimizer, shared)["odd"] = [1, range(3)]
@@ -402,7 +402,7 @@ class HandOverTest(unittest.TestCase):
             def warnings_with(*share):
                 with warnings.catch_warnings(record=True) as caught:
                     warnings.simplefilter("always")
-                    loop.face.steps(1, share=share, find_schedulers=False)
+                    loop.api.steps(1, share=share, find_schedulers=False)
                 return sum("scheduler is not in share=" in str(one) for one in caught)
 
             without = warnings_with()
@@ -415,7 +415,7 @@ class HandOverTest(unittest.TestCase):
         def wrap(folder, width=2, every=EVERY):
             model = torch.nn.Sequential(torch.nn.Linear(2, 2), torch.nn.Linear(2, width, False))
             settings = {"mixing.every_steps": every, "min_workers": 3}
-            inner = faces.adamw(model)
+            inner = apis.adamw(model)
             return starling.Optimizer(model, "methods/diloco", inner, site=folder, set=settings)
 
         def refusal(folder, **unlike):

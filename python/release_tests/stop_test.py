@@ -11,7 +11,7 @@ import unittest
 import site_jobs
 import starling
 import torch.distributed as dist
-from faces import FACES, METHODS, adamw, started, told, wrap
+from apis import APIS, METHODS, adamw, started, told, wrap
 from starling import _torch_internals
 from torch.distributed.device_mesh import init_device_mesh
 from torch.distributed.fsdp import fully_shard
@@ -24,7 +24,7 @@ def until_stop(loop, asks, first=0):
     """Returns how many steps all processes have made. `asks` gets that number so far."""
     for step in itertools.count(first):
         train(*loop[:2], [step])
-        if loop.face.should_stop(asks(step + 1)):
+        if loop.api.should_stop(asks(step + 1)):
             dist.all_gather_object(every := [None] * dist.get_world_size(), step + 1)
             assert len(set(every)) == 1, every
             return step + 1
@@ -38,14 +38,14 @@ class StopTest(unittest.TestCase):
 
         def asks(steps):
             if dist.get_rank() == 0 and steps == 2:
-                store.wait([f"{face}/{rank}" for rank in (1, 2)])
+                store.wait([f"{api}/{rank}" for rank in (1, 2)])
                 os.kill(os.getpid(), signal.SIGTERM)
             return bool(signals)
 
-        for face in FACES:
+        for api in APIS:
             signals.clear()
-            loop = started(face, "diloco", **LONG)
-            passes, key = itertools.count(1), f"{face}/{dist.get_rank()}"
+            loop = started(api, "diloco", **LONG)
+            passes, key = itertools.count(1), f"{api}/{dist.get_rank()}"
             loop.model.register_forward_hook(
                 lambda *_, n=passes, key=key: store.set(key, "in step 8") if next(n) == 8 else None
             )
@@ -53,16 +53,16 @@ class StopTest(unittest.TestCase):
 
     @on(2)
     def test_the_checkpoint_of_a_stop_resumes_exactly_and_a_run_can_stop_again(self):
-        for face, method in itertools.product(FACES, METHODS):
+        for api, method in itertools.product(APIS, METHODS):
             with told(None):
-                loop = started(face, method)
+                loop = started(api, method)
                 first = until_stop(loop, lambda steps: (dist.get_rank(), steps) == (1, 2))
                 started_collectives = _torch_internals.collectives()
-                self.assertTrue(loop.face.should_stop())
+                self.assertTrue(loop.api.should_stop())
                 self.assertEqual(_torch_internals.collectives(), started_collectives)
                 saved = copy.deepcopy([part.state_dict() for part in loop[:2]])
                 last = until_stop(loop, lambda _: dist.get_rank() == 0, first)
-                resumed = started(face, method)
+                resumed = started(api, method)
                 for part, state in zip(resumed[:2], saved, strict=True):
                     part.load_state_dict(state)
                 assert_same(train(*resumed[:2], range(first, last)), loop.model, 0)
@@ -70,12 +70,12 @@ class StopTest(unittest.TestCase):
     @on(2)
     def test_with_sync_seconds_the_interval_ends_first(self):
         loop = started("DataParallel", "diloco", set={**LONG["set"], "train.sync_seconds": 1e-9})
-        for step in loop.face.steps(10**9):
+        for step in loop.api.steps(10**9):
             train(*loop[:2], [step])
-            if loop.face.should_stop(dist.get_rank() == 1):
+            if loop.api.should_stop(dist.get_rank() == 1):
                 break
         self.assertEqual((step + 1) % 8, 0)
-        loop.face.average()
+        loop.api.average()
 
     @on(4)
     def test_shards_stop_together(self):
@@ -91,22 +91,22 @@ class StopTest(unittest.TestCase):
             train(*loop[:2], [step])
             if dist.get_rank() == 0:
                 store.wait(["finished"])
-            self.assertFalse(loop.face.should_stop(dist.get_rank() == 0))
+            self.assertFalse(loop.api.should_stop(dist.get_rank() == 0))
         store.set("finished", "")
-        loop.face.average()
+        loop.api.average()
 
     @on(2)
     def test_workers_with_different_numbers_of_batches_stop_together(self):
         loop, steps = started("DataParallel", "gossip"), 0
         for epoch in itertools.count():
-            with loop.face.join():
+            with loop.api.join():
                 for _ in range(2 + dist.get_rank()):
                     train(*loop[:2], [steps := steps + 1])
-                    if loop.face.should_stop(dist.get_rank() == 0 and epoch > 0):
+                    if loop.api.should_stop(dist.get_rank() == 0 and epoch > 0):
                         break
-            if loop.face.should_stop():
+            if loop.api.should_stop():
                 break
-        loop.face.average()
+        loop.api.average()
 
     @on(2)
     def test_a_slow_worker_needs_no_store_once_a_fast_one_has_left(self):
@@ -116,21 +116,21 @@ class StopTest(unittest.TestCase):
             if (dist.get_rank(), step) == (1, 1):
                 store.set("behind", "")
                 store.wait(["left"])
-                loop.face._own._stop._store = None
+                loop.api._trainings._stop._store = None
             elif (dist.get_rank(), step) == (0, 2):
                 store.wait(["behind"])
-            self.assertEqual(loop.face.should_stop((dist.get_rank(), step) == (0, 2)), step == 2)
+            self.assertEqual(loop.api.should_stop((dist.get_rank(), step) == (0, 2)), step == 2)
         if dist.get_rank() == 0:
-            loop.face._own._stop.close()
+            loop.api._trainings._stop.close()
         store.set("left", "")
-        loop.face._own._stop._store = store
+        loop.api._trainings._stop._store = store
 
     @on(2)
     def test_a_process_that_never_answers_is_named(self):
         loop = started("DataParallel", "diloco", set={"mixing.timeout_seconds": 3})
         if dist.get_rank() == 0:
             with self.assertRaisesRegex(starling.RunError, r"ranks \[1\] have not answered"):
-                loop.face.should_stop(requested=True)
+                loop.api.should_stop(requested=True)
         dist.barrier()
 
 
@@ -138,10 +138,10 @@ class SiteTest(unittest.TestCase):
     def test_one_site_stops_and_saves_and_the_other_goes_on(self):
         def site(number):
             loop = started("DataParallel", "diloco", site=sites.folder(number))
-            for step in loop.face.steps(10**9):
+            for step in loop.api.steps(10**9):
                 train(*loop[:2], [step])
-                is_alone = step > 0 and loop.face.members == [number]
-                if loop.face.should_stop(dist.get_rank() == 1 if number else is_alone):
+                is_alone = step > 0 and loop.api.members == [number]
+                if loop.api.should_stop(dist.get_rank() == 1 if number else is_alone):
                     saved = loop.optimizer.state_dict()["param_groups"][0]["starling"]["steps"]
                     return step + 1, saved, is_alone
 

@@ -5,7 +5,7 @@ import pathlib
 import sys
 import unittest
 
-import faces  # noqa: F401 (It finds `workers`.)
+import apis  # noqa: F401 (It finds `workers`.)
 import torch
 import torch.distributed as dist
 import workers

@@ -11,7 +11,7 @@ import unittest
 import warnings
 from unittest import mock
 
-import faces
+import apis
 import starling.accelerate
 import starling.fabric
 import starling.hf
@@ -58,11 +58,11 @@ class NamesTest(unittest.TestCase):
 
     @on(2)
     def test_a_script_hears_of_a_missing_name(self):
-        with faces.told(None):
-            faces.started("Optimizer", "diloco")
+        with apis.told(None):
+            apis.started("Optimizer", "diloco")
         with mock.patch.object(torch.amp.GradScaler, "step", lambda self, optimizer: None):
-            with faces.told("lacks found_inf, so GradScaler's gradients stay scaled. Starling is"):
-                faces.started("DataParallel", "diloco")
+            with apis.told("lacks found_inf, so GradScaler's gradients stay scaled. Starling is"):
+                apis.started("DataParallel", "diloco")
 
     @unittest.skipUnless(dist.is_nccl_available(), "this torch has no NCCL")
     def test_nccl_reads_our_variables(self):

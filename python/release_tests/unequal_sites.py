@@ -5,12 +5,12 @@ import functools
 import time
 from typing import Any
 
-import faces
+import apis
 import site_jobs
 import torch
 import torch.distributed as dist
 import workers
-from faces import EVERY
+from apis import EVERY
 from site_jobs import is_said, say, until
 from torch import nn
 from torch.distributed.device_mesh import init_device_mesh
@@ -38,7 +38,7 @@ def plain(counted: dict[int, dict[int, int]]) -> dict[int, torch.Tensor]:
     inner: dict[int, Any] = {}
     outer = torch.optim.SGD(anchor.parameters(), 0.7, momentum=0.9, nesterov=True)
     for end, sites in counted.items():
-        inner = {site: inner.get(site) or (m := net(), faces.adamw(m)) for site in sites}
+        inner = {site: inner.get(site) or (m := net(), apis.adamw(m)) for site in sites}
         for parameter in anchor.parameters():
             parameter.grad = torch.zeros_like(parameter)
         for site, (model, optimizer) in inner.items():
@@ -62,33 +62,33 @@ class Run:
     settings: dict[str, Any] = dataclasses.field(default_factory=dict)
     options: dict[str, Any] = dataclasses.field(default_factory=dict)
 
-    def start(self, folder: str, kind: str, seed: int) -> faces.Loop:
+    def start(self, folder: str, kind: str, seed: int) -> apis.Loop:
         model = net(seed)
         if kind == "FSDP2":
             mesh = init_device_mesh(workers.device().type, (dist.get_world_size(),))
             fully_shard(model, mesh=mesh)
         options = {"set": {"mixing.every_steps": EVERY, **self.settings}, **self.options}
-        optimizer = faces.adamw(model)
-        return faces.wrap("DataParallel", model, optimizer, self.method, site=folder, **options)
+        optimizer = apis.adamw(model)
+        return apis.wrap("DataParallel", model, optimizer, self.method, site=folder, **options)
 
     @staticmethod
-    def step(loop: faces.Loop, step: int) -> dict[str, Any]:
-        loop.face.add_tokens(1)
-        workers.loss(loop.model, step, loop.face.worker + dist.get_rank()).backward()
+    def step(loop: apis.Loop, step: int) -> dict[str, Any]:
+        loop.api.add_tokens(1)
+        workers.loss(loop.model, step, loop.api.worker + dist.get_rank()).backward()
         loop.optimizer.step()
         loop.optimizer.zero_grad()
-        counted = sorted(loop.face.contributions)
-        return {"weights": whole(loop.model), "counted": counted, "sent": loop.face.bytes_sent}
+        counted = sorted(loop.api.contributions)
+        return {"weights": whole(loop.model), "counted": counted, "sent": loop.api.bytes_sent}
 
     def _site(self, folder: str, kind: str, seed: int, dies: bool) -> Any:
         loop, log = self.start(folder, kind, seed), {}
         seen = {"loss": False, "steps since": 0}
-        for step in loop.face.steps(10_000, share=[seen]):
+        for step in loop.api.steps(10_000, share=[seen]):
             if dies and step == 3 * EVERY - 1:
                 say("0 dies")
                 until(lambda: False)
             log[step] = self.step(loop, step)
-            is_complete = len(loop.face.members) == len(self.shapes)
+            is_complete = len(loop.api.members) == len(self.shapes)
             seen["loss"] |= not is_complete
             seen["steps since"] += seen["loss"] and is_complete
             if not is_complete:
@@ -96,7 +96,7 @@ class Run:
                 time.sleep(0.05)  # It leaves the processors to the site that starts.
             if seen["steps since"] == 2 * EVERY + 1:
                 break
-        with loop.face.averaged():
+        with loop.api.averaged():
             return {"log": log, "average": whole(loop.model)}
 
     def with_return(self, shape: Shape, store: str = "./store") -> list[list[Any]]:

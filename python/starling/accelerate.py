@@ -11,12 +11,12 @@ import torch
 from torch.nn.parallel import DistributedDataParallel
 
 from starling import _config, _torch_internals, _warnings, _worker_files
-from starling._comm import _team
+from starling._comm import _worker_mesh
 from starling._errors import ConfigError, RunError
 from starling._loop._data_parallel import DataParallel
-from starling._loop._face import Face
-from starling._loop._wrapped import Reducing
-from starling._loop.model import _adoption
+from starling._loop._training_mixin import TrainingMixin
+from starling._loop._wrapped import AllReduceTrainings
+from starling._loop.model import _optimizer_patch
 from starling._sites import _loaders
 from starling._sites._site import Site
 
@@ -48,12 +48,12 @@ def _in_place_of_ddp(made: list[DataParallel], **options: Any) -> Iterator[None]
 
 
 @contextlib.contextmanager
-def _averaged_for(call: str, faces: Iterable[Face]) -> Iterator[None]:
+def _averaged_for(call: str, runs: Iterable[TrainingMixin]) -> Iterator[None]:
     """Names the script's `call` in an error. Under DDP one process may make it alone."""
     with contextlib.ExitStack() as stack:
         try:
-            for face in faces:
-                stack.enter_context(face.averaged())
+            for run in runs:
+                stack.enter_context(run.averaged())
         except RunError as error:
             raise RunError(
                 f"{call} could not average the workers' models. Every process must call it, not "
@@ -62,10 +62,10 @@ def _averaged_for(call: str, faces: Iterable[Face]) -> Iterator[None]:
         yield
 
 
-def _warns_of_dispatch(accelerator: Any, loader: Any, faces: Iterable[Face]) -> bool:
+def _warns_of_dispatch(accelerator: Any, loader: Any, runs: Iterable[TrainingMixin]) -> bool:
     if not any(kind.__name__ == "DataLoaderDispatcher" for kind in type(loader).__mro__):
         return False
-    has_local_steps = any(face._own.base.session.facts.every_steps > 1 for face in faces)
+    has_local_steps = any(run._trainings.base.session.facts.every_steps > 1 for run in runs)
     if has_local_steps and accelerator.is_main_process:
         _warnings.warn(
             "process 0 reads all batches and sends them to the others, so workers communicate in "
@@ -94,7 +94,7 @@ def _watch_loaders(accelerator: Any, wrappers: list[DataParallel]) -> None:
 def _prepare_for_site(accelerator: Any, site: Site) -> None:
     plain_loader, plain_scheduler = accelerator.prepare_data_loader, accelerator.prepare_scheduler
     if (seed := accelerator.dataloader_config.data_seed) is None:
-        seed = _team.gather(torch.initial_seed, accelerator.device)[0]
+        seed = _worker_mesh.gather(torch.initial_seed, accelerator.device)[0]
 
     def prepare_data_loader(*arguments: Any, **options: Any) -> Any:
         loader, state = plain_loader(*arguments, **options), accelerator.gradient_state
@@ -150,7 +150,7 @@ def _load_own_file(accelerator: Any, folder: str) -> None:
         _worker_files.warn_of_steps(file, own, others, "It is ignored")
         states = first  # Workers compare their loads by number, so none may leave one out.
     for optimizer, state in zip(accelerator._optimizers, states, strict=True):
-        _adoption.unwrapped(optimizer).load_state_dict(state)
+        _optimizer_patch.unwrapped(optimizer).load_state_dict(state)
 
 
 def _checkpoint_each_worker(accelerator: Any, wrappers: list[DataParallel]) -> None:
@@ -160,7 +160,11 @@ def _checkpoint_each_worker(accelerator: Any, wrappers: list[DataParallel]) -> N
     saving: contextlib.ExitStack | None = None
 
     def differing() -> list[DataParallel]:
-        return [] if all(isinstance(one._own, Reducing) for one in wrappers) else wrappers
+        return (
+            []
+            if all(isinstance(one._trainings, AllReduceTrainings) for one in wrappers)
+            else wrappers
+        )
 
     def save(_: Any, weights: list[dict[str, Any]], folder: str) -> None:
         if not differing():

@@ -74,7 +74,7 @@ class Strategy(DDPStrategy):
     @property
     def models(self) -> list[DataParallel]:
         """The `starling.DataParallel` of each module that was set up, which Fabric's hides."""
-        return [model for model in self._models if not model._own.base.session.has_ended]
+        return [model for model in self._models if not model._trainings.base.session.has_ended]
 
     @contextlib.contextmanager
     def averaged(self) -> Iterator[None]:

@@ -14,9 +14,9 @@ from starling import _config, _torch_internals, _warnings, _worker_files
 from starling._errors import ConfigError
 from starling._loop._data_parallel import DataParallel
 from starling._loop._optimizer import Optimizer
-from starling._loop.model import _adoption
+from starling._loop.model import _optimizer_patch
 from starling._sites import _loaders
-from starling._sites._course import Course, refuse
+from starling._sites._elastic_loop import ElasticLoop, refuse
 from starling._sites._site import Site
 from starling.accelerate import _averaged_for, _in_place_of_ddp, _warns_of_dispatch
 from starling.accelerate import prepare as prepare
@@ -45,7 +45,7 @@ _NEEDS = [
 ]
 
 
-class _Events(transformers.TrainerCallback):
+class _StarlingCallback(transformers.TrainerCallback):
     """Unlike the Trainer's methods, these calls do not depend on a subclass."""
 
     def __init__(self, trainer: "Trainer") -> None:
@@ -53,7 +53,7 @@ class _Events(transformers.TrainerCallback):
 
     def on_train_begin(self, *_: Any, train_dataloader: Any = None, **__: Any) -> None:
         trainer = self._trainer
-        if trainer._at_site is None:
+        if trainer._site_loop is None:
             _warns_of_dispatch(trainer.accelerator, train_dataloader, [trainer._optimizer()])
         for callback in trainer.callback_handler.callbacks:
             # That of enable_jit_checkpoint saves wherever its own process notices the signal.
@@ -64,7 +64,7 @@ class _Events(transformers.TrainerCallback):
 
     def _save_on_signal(self, manager: Any, args: Any, state: Any, control: Any, **_: Any) -> None:
         trainer = self._trainer
-        stopper = trainer._at_site.course if trainer._at_site else trainer._optimizer()
+        stopper = trainer._site_loop.elastic_loop if trainer._site_loop else trainer._optimizer()
         if not (stopper and stopper.should_stop(lambda: manager.is_checkpoint_requested)):
             return
         control.should_save, control.should_training_stop = False, True
@@ -77,9 +77,11 @@ class _Events(transformers.TrainerCallback):
         manager.is_checkpoint_requested = False
 
     def on_step_end(self, args: Any, state: Any, control: Any, **_: Any) -> None:
-        at_site = self._trainer._at_site
-        if at_site and at_site.course and not args.enable_jit_checkpoint:
-            if at_site.course.should_stop(False):  # A callback or another site may have asked.
+        site_loop = self._trainer._site_loop
+        if site_loop and site_loop.elastic_loop and not args.enable_jit_checkpoint:
+            if site_loop.elastic_loop.should_stop(
+                False
+            ):  # A callback or another site may have asked.
                 control.should_save, control.should_training_stop = args.save_strategy != "no", True
 
     def on_train_end(self, *_: Any, **__: Any) -> None:
@@ -88,16 +90,16 @@ class _Events(transformers.TrainerCallback):
             own.average()
 
 
-class _JumpError(Exception):
+class _StepJumpError(Exception):
     """Leaves the Trainer's epoch, because the site goes on at another step."""
 
 
-class _AtSite:
+class _SiteLoop:
     """Runs the Trainer's epochs from wherever the run is, as if it had resumed there."""
 
     def __init__(self, trainer: "Trainer", site: Site) -> None:
         self._trainer, self.site = trainer, site
-        self.course: Course | None = None
+        self.elastic_loop: ElasticLoop | None = None
         skips, is_legacy = trainer.args.ignore_data_skip, trainer._options.pop("legacy", False)
         refuse({"ignore_data_skip, because batches follow the step": skips, "legacy": is_legacy})
 
@@ -121,7 +123,7 @@ class _AtSite:
         self._batches, self._per_epoch = _loaders.for_trainer(
             loader, self.site, seed, self._per_step, args.max_steps
         )
-        return _loaders.stand_in(self._batches.loader, __len__=lambda _: self._per_epoch)
+        return _loaders.loader_proxy(self._batches.loader, __len__=lambda _: self._per_epoch)
 
     def _evaluations(self) -> tuple[int, float] | None:
         """Returns their interval and their delay, in steps."""
@@ -132,35 +134,37 @@ class _AtSite:
         return (steps, float(args.eval_delay)) if args.eval_strategy == "steps" else None
 
     def averaged(self, evaluates: bool) -> contextlib.AbstractContextManager[None]:
-        if self.course is None:
+        if self.elastic_loop is None:
             return contextlib.nullcontext()
         step, planned = self._trainer.state.global_step, self._evaluations()
         is_due = planned and step % planned[0] == 0 and step >= planned[1]
         is_alone = self._trainer.control.should_training_stop and not is_due
-        return self.course.averaged(evaluates, is_alone)
+        return self.elastic_loop.averaged(evaluates, is_alone)
 
-    def _following(self, course: Course) -> Iterator[Any]:
-        while course.begin_step() == self._trainer.state.global_step:
+    def _following(self, elastic_loop: ElasticLoop) -> Iterator[Any]:
+        while elastic_loop.begin_step() == self._trainer.state.global_step:
             yield next(self._batches.following)
-        raise _JumpError
+        raise _StepJumpError
 
     def run(self, run_epoch: Any, given: dict[str, Any]) -> None:
         trainer, state = self._trainer, self._trainer.state
         refuse({f"a model that Accelerate has not put into DDP: {_START}": not trainer.starling})
         steps = state.global_step, state.max_steps
-        self.course = Course(self.site, *steps, self._evaluations(), [trainer.lr_scheduler])
+        self.elastic_loop = ElasticLoop(
+            self.site, *steps, self._evaluations(), [trainer.lr_scheduler]
+        )
         try:
-            self._run_epochs(self.course, run_epoch, given)
+            self._run_epochs(self.elastic_loop, run_epoch, given)
             trainer.control.should_training_stop = True
-            self.course.finish()
+            self.elastic_loop.finish()
         finally:
             self._batches.close()
-            self.course.leave()
+            self.elastic_loop.leave()
 
-    def _run_epochs(self, course: Course, run_epoch: Any, given: dict[str, Any]) -> None:
+    def _run_epochs(self, elastic_loop: ElasticLoop, run_epoch: Any, given: dict[str, Any]) -> None:
         trainer, state = self._trainer, self._trainer.state
         checkpoint, seeks = given["resume_from_checkpoint"] or _NO_FOLDER, True
-        while (step := course.begin_step()) is not None:
+        while (step := elastic_loop.begin_step()) is not None:
             epoch, batch = _loaders.place_of(step, self._per_step, self._per_epoch)
             if (skipped := step - state.global_step) or seeks:
                 self._batches.seek(epoch * self._per_epoch + batch)
@@ -169,9 +173,9 @@ class _AtSite:
             state.__dict__.update(global_step=step, epoch=epoch + batch / self._per_epoch)
             given.update(epoch=epoch, epochs_trained=epoch, steps_trained_in_current_epoch=batch)
             given.update(resume_from_checkpoint=checkpoint)
-            given.update(train_dataloader=self._following(course))
+            given.update(train_dataloader=self._following(elastic_loop))
             checkpoint, seeks = _NO_FOLDER, False
-            with contextlib.suppress(_JumpError):
+            with contextlib.suppress(_StepJumpError):
                 run_epoch(**given)
                 if trainer.control.should_training_stop:
                     return
@@ -203,7 +207,7 @@ class Trainer(transformers.Trainer):
     model: torch.nn.Module
     optimizer: Any
     starling: Optimizer | DataParallel | None = None
-    _at_site: _AtSite | None = None
+    _site_loop: _SiteLoop | None = None
 
     def __init__(
         self,
@@ -225,9 +229,9 @@ class Trainer(transformers.Trainer):
         self._method, self._options = method, options
         _torch_internals.expect(_NEEDS, _TESTED)
         if site := Site.of(options, has_epochs=True):
-            self._at_site = _AtSite(self, site)
+            self._site_loop = _SiteLoop(self, site)
         self._refuse_unsupported()
-        self.callback_handler.callbacks.insert(0, _Events(self))
+        self.callback_handler.callbacks.insert(0, _StarlingCallback(self))
 
     def _refuse_unsupported(self) -> None:
         unsupported = {
@@ -242,7 +246,7 @@ class Trainer(transformers.Trainer):
             if is_on:
                 raise ConfigError(f"starling.hf.Trainer does not support {what}")
         if self.args.world_size == 1 and not torch.distributed.is_initialized():
-            lack = "a process group" if self._at_site else "several processes"
+            lack = "a process group" if self._site_loop else "several processes"
             raise ConfigError(f"starling.hf.Trainer needs {lack}: {_START}")
 
     def create_accelerator_and_postprocess(self) -> None:
@@ -256,20 +260,20 @@ class Trainer(transformers.Trainer):
         def prepare_model(
             model: Any, device_placement: Any = None, evaluation_mode: bool = False, **_: Any
         ) -> Any:
-            if self._at_site and model is self.model and not evaluation_mode:
-                return self._at_site.wrap(plain)
+            if self._site_loop and model is self.model and not evaluation_mode:
+                return self._site_loop.wrap(plain)
             moves = False if model is self.model else device_placement
             return plain(model, device_placement=moves, evaluation_mode=True)
 
         self.accelerator.prepare_model = prepare_model
         self.accelerator.no_sync = lambda model: (
-            no_sync(model) if self._at_site else self._optimizer().no_sync()
+            no_sync(model) if self._site_loop else self._optimizer().no_sync()
         )
 
     def _optimizer(self) -> Any:
         """Returns Starling's optimizer around whichever one the Trainer has, or at a site that."""
-        own, inner = self.starling, _adoption.unwrapped(self.optimizer)
-        if self._at_site:
+        own, inner = self.starling, _optimizer_patch.unwrapped(self.optimizer)
+        if self._site_loop:
             return inner
         if own is not None and (inner is own or inner is own._inner):
             return own
@@ -281,7 +285,7 @@ class Trainer(transformers.Trainer):
         elif self._options.get("legacy"):  # The torch optimizer's own step() would not mix.
             self.optimizer.optimizer = own
         # Counting the tokens of all workers would make them wait for each other in every step.
-        if not own._own.base.session.facts.workers_are_equal:
+        if not own._trainings.base.session.facts.workers_are_equal:
             self.args.average_tokens_across_devices = False
         return own
 
@@ -294,27 +298,27 @@ class Trainer(transformers.Trainer):
 
     def train(self, *arguments: Any, **options: Any) -> Any:
         again = "a second train(); make a new Trainer, and resume from a checkpoint"
-        refuse({again: self._at_site and self.starling})
+        refuse({again: self._site_loop and self.starling})
         return super().train(*arguments, **options)
 
     def set_initial_training_values(self, args: Any, dataloader: Any, *more: Any) -> Any:
-        loader = self._at_site.batches_of(dataloader) if self._at_site else dataloader
+        loader = self._site_loop.batches_of(dataloader) if self._site_loop else dataloader
         return super().set_initial_training_values(args, loader, *more)
 
     def _run_epoch(self, *arguments: Any, **given: Any) -> Any:
         plain = functools.partial(super()._run_epoch, *arguments)
-        return self._at_site.run(plain, given) if self._at_site else plain(**given)
+        return self._site_loop.run(plain, given) if self._site_loop else plain(**given)
 
     def get_resumed_dataloader(self, dataloader: Any, num_batches: int) -> Any:
         plain = super().get_resumed_dataloader
-        return dataloader if self._at_site else plain(dataloader, num_batches)
+        return dataloader if self._site_loop else plain(dataloader, num_batches)
 
     def _load_rng_state(self, checkpoint: str | None) -> None:
         super()._load_rng_state(None if checkpoint == _NO_FOLDER else checkpoint)
 
     def _averaged(self, call: str) -> contextlib.AbstractContextManager[Any]:
-        if self._at_site:
-            return self._at_site.averaged(evaluates=call != "save_model")
+        if self._site_loop:
+            return self._site_loop.averaged(evaluates=call != "save_model")
         return _averaged_for(f"trainer.{call}()", [] if self.starling is None else [self.starling])
 
     def evaluate(self, *arguments: Any, **options: Any) -> Any:

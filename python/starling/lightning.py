@@ -13,7 +13,7 @@ import torch
 from starling import _config, _torch_internals, _worker_files
 from starling._loop._data_parallel import DataParallel
 from starling._sites import _loaders
-from starling._sites._course import Course, refuse
+from starling._sites._elastic_loop import ElasticLoop, refuse
 from starling._sites._site import Site
 
 if TYPE_CHECKING:
@@ -56,7 +56,7 @@ def _meant(path: Any) -> Any:
     return os.path.join(folder, max(whole, key=versions.__getitem__))
 
 
-class _Signals:
+class _DeferredSignalHandlers:
     """Puts off Lightning's handlers until all workers are after the same step.
 
     It takes the place of Lightning's check for SIGTERM, which is a collective before each batch.
@@ -108,15 +108,15 @@ def _set_counts(tracker: Any, count: int, begun: int = 0) -> None:
         setattr(tracker, name, count + begun * (name in ("ready", "started")))
 
 
-class _AtSite:
+class _SiteLoop:
     """Sets the counters of Lightning's loops to wherever the run is, before each step."""
 
     def __init__(self, trainer: Any, site: Site) -> None:
         self._trainer, self._site, self._per_step = trainer, site, trainer.accumulate_grad_batches
         self._fit, self._loop = trainer.fit_loop, trainer.fit_loop.epoch_loop
-        self._batches: list[_loaders.Batches] = []
+        self._batches: list[_loaders.SeekableBatches] = []
         self._has_sought = False
-        self.course: Course | None = None
+        self.elastic_loop: ElasticLoop | None = None
         module, kinds = trainer.lightning_module, {type(one).__name__ for one in trainer.callbacks}
         unknown = {
             "manual optimization": not module.automatic_optimization,
@@ -127,7 +127,7 @@ class _AtSite:
         refuse({f"{k}, under which a step's batches are unknown": v for k, v in unknown.items()})
         refuse({"a second fit(); make a new Trainer, and resume from a checkpoint": site.model})
 
-    def take_over(self, signals: _Signals) -> None:
+    def take_over(self, signals: _DeferredSignalHandlers) -> None:
         self._signals, self._plain = signals, (self._fit.run, self._loop.advance)
         vars(self._fit).update(run=self._run)
         vars(self._loop).update(advance=self._advance, _broadcast_sigterm_tensor=lambda: None)
@@ -142,7 +142,7 @@ class _AtSite:
             while True:
                 yield next(batches.following)
 
-        return _loaders.stand_in(batches.loader, __len__=lambda _: count, __iter__=following)
+        return _loaders.loader_proxy(batches.loader, __len__=lambda _: count, __iter__=following)
 
     def _events(self) -> tuple[Any, ...]:
         """Returns what decides the steps of validations and of epochs' schedulers."""
@@ -162,7 +162,7 @@ class _AtSite:
         if self._batches:
             steps = trainer.global_step, trainer.estimated_stepping_batches
             share = [one.scheduler for one in trainer.lr_scheduler_configs]
-            self.course = Course(self._site, *steps, self._events(), share)
+            self.elastic_loop = ElasticLoop(self._site, *steps, self._events(), share)
             # A checkpoint counts an epoch that was cut short as complete, so only its step holds.
             fit.on_iteration_done()
             self._loop.restarting = False
@@ -181,9 +181,9 @@ class _AtSite:
 
     def _advance(self, fetcher: Any) -> None:
         trainer, progress = self._trainer, self._loop.batch_progress
-        assert self.course is not None
+        assert self.elastic_loop is not None
         if progress.current.ready % self._per_step == 0:
-            if (step := self.course.begin_step()) is None:
+            if (step := self.elastic_loop.begin_step()) is None:
                 vars(trainer).update(should_stop=True)
                 raise StopIteration
             seeks, self._has_sought = step != trainer.global_step or not self._has_sought, True
@@ -194,27 +194,29 @@ class _AtSite:
             self._plain[1](fetcher)
         except StopIteration:
             refuse({"a hook that ends an epoch early, because epochs follow the step": True})
-        if not self._loop._should_accumulate() and self.course.should_stop(self._signals.has_any):
+        if not self._loop._should_accumulate() and self.elastic_loop.should_stop(
+            self._signals.has_any
+        ):
             if not self._signals.act():
                 vars(trainer).update(should_stop=True)
 
     def averaged(self, evaluates: bool) -> contextlib.AbstractContextManager[None]:
-        if self.course is None:
+        if self.elastic_loop is None:
             return contextlib.nullcontext()
         is_alone = False
         if evaluates and self._trainer.should_stop:  # which makes Lightning validate
             vars(self._trainer).update(should_stop=False)
             is_alone = not self._loop._should_check_val_fx(self._fit._data_fetcher)
             vars(self._trainer).update(should_stop=True)
-        return self.course.averaged(evaluates, is_alone)
+        return self.elastic_loop.averaged(evaluates, is_alone)
 
     def close(self) -> None:
         vars(self._fit).pop("run", None)
         vars(self._loop).pop("advance", None)
         for batches in self._batches:
             batches.close()
-        if self.course is not None:
-            self.course.leave(is_whole=self._trainer.received_sigterm)
+        if self.elastic_loop is not None:
+            self.elastic_loop.leave(is_whole=self._trainer.received_sigterm)
 
 
 class Strategy(DDPStrategy):
@@ -235,10 +237,10 @@ class Strategy(DDPStrategy):
     def __init__(self, method: _config.Config, **options: Any) -> None:
         _torch_internals.expect(_NEEDS, _TESTED)
         self._site = Site.of(options, has_epochs=True)
-        self._at_site: _AtSite | None = None  # during fit()
+        self._site_loop: _SiteLoop | None = None  # during fit()
         super().__init__(method=method, **options)
         self._in_validation = contextlib.ExitStack()
-        self._signals: _Signals | None = None
+        self._signals: _DeferredSignalHandlers | None = None
 
     @property
     def _connected_module(self) -> "LightningModule":
@@ -249,19 +251,19 @@ class Strategy(DDPStrategy):
         super().setup_environment()
         # Not in setup(), before which the script's own may ask for the number of batches.
         if self._site and (trainer := self._connected_module.trainer).state.fn == "fit":
-            self._at_site = _AtSite(trainer, self._site)
+            self._site_loop = _SiteLoop(trainer, self._site)
 
     def setup(self, trainer: Any) -> None:
         super().setup(trainer)
-        if self._site and self._at_site:
+        if self._site and self._site_loop:
             model = cast(DataParallel, self.model)
             self._site.attach(model)
-            self._signals = _Signals(trainer, model)
-            self._at_site.take_over(self._signals)
+            self._signals = _DeferredSignalHandlers(trainer, model)
+            self._site_loop.take_over(self._signals)
         # Where a name is missing, a warning has said so, and Lightning's handlers stay as they are.
         elif isinstance(self.model, DataParallel) and self.world_size > 1:
             with contextlib.suppress(AttributeError):
-                self._signals = _Signals(trainer, self.model)
+                self._signals = _DeferredSignalHandlers(trainer, self.model)
 
     def _setup_model(self, model: torch.nn.Module) -> DataParallel:
         return DataParallel(model, device_ids=self.determine_ddp_device_ids(), **self._ddp_kwargs)
@@ -270,13 +272,13 @@ class Strategy(DDPStrategy):
         pass  # That of DDPStrategy prepares DDP's reducer.
 
     def process_dataloader(self, dataloader: Any) -> Any:
-        if self._at_site and self._connected_module.trainer.training:
-            return self._at_site.batches_of(dataloader)
+        if self._site_loop and self._connected_module.trainer.training:
+            return self._site_loop.batches_of(dataloader)
         return dataloader
 
     def _averaged(self, evaluates: bool = False) -> contextlib.AbstractContextManager[Any]:
-        if self._at_site:
-            return self._at_site.averaged(evaluates)
+        if self._site_loop:
+            return self._site_loop.averaged(evaluates)
         if isinstance(self.model, DataParallel):  # Only fit() wraps the model.
             return self.model.averaged()
         return contextlib.nullcontext()
@@ -288,16 +290,16 @@ class Strategy(DDPStrategy):
         self._in_validation.close()
 
     def on_train_end(self) -> None:
-        if self._at_site and self._at_site.course:
-            self._at_site.course.finish()
+        if self._site_loop and self._site_loop.elastic_loop:
+            self._site_loop.elastic_loop.finish()
         else:
             cast(DataParallel, self.model).average()
 
     def teardown(self) -> None:
         self._in_validation.close()
-        at_site, self._at_site = self._at_site, None
-        if at_site is not None:
-            at_site.close()
+        site_loop, self._site_loop = self._site_loop, None
+        if site_loop is not None:
+            site_loop.close()
         if self._signals is not None:
             self._signals.close()
             self._signals = None

@@ -13,7 +13,8 @@ LAYERS = """
     _errors _warnings _engine _moved __init__ _config _installation _torch_internals fetch
     topologies
     _gpu _comm _plugins methods
-    _loop/model _loop/engine _loop/checkpoints _loop/profiling _loop/stepping _loop
+    _loop/model _loop/plan _loop/lanes _loop/engine _loop/checkpoints _loop/profiling
+    _loop/stepping _loop
     _sites _worker_files accelerate fabric hf lightning _experiments results runs _cli __main__
 """.split()
 INTERNALS = ROOT + "_torch_internals.py"

@@ -13,7 +13,7 @@ from tools.manual.fields import prose
 from tools.manual.pages import ManualError
 
 PACKAGE = "python/starling"
-FACE = "Face"  # the base of Optimizer and DataParallel
+MIXIN = "TrainingMixin"  # the base of Optimizer and DataParallel
 SECTION = re.compile(r"^(Args|Attributes|Raises|Returns|Yields):\n((?:    .*\n?)+)", re.MULTILINE)
 
 
@@ -43,12 +43,12 @@ def signature(name: str, function: ast.FunctionDef) -> str:
 
 
 def methods(node: ast.ClassDef, module: ast.Module) -> dict[str, ast.FunctionDef]:
-    """Returns the methods of a class, with those of its private bases in the module, and Face's."""
+    """Returns the methods of a class, of its private bases in the module, and of the mixin."""
     found = {}
     bases = [ast.unparse(base) for base in node.bases]
     for other in module.body:
         if isinstance(other, ast.ClassDef) and other.name in bases:
-            found.update(methods(other, module) if other.name.startswith(("_", FACE)) else {})
+            found.update(methods(other, module) if other.name.startswith(("_", MIXIN)) else {})
     for member in node.body:
         # A setter has the name of its property, and no docstring.
         if isinstance(member, ast.FunctionDef) and (
@@ -111,7 +111,7 @@ def reference(root: Path) -> str:
             module = parse(f"{source or name}.py")
             own = list(module.body)
             for node in own:  # The base's methods are looked up in the module that imports it.
-                if isinstance(node, ast.ImportFrom) and FACE in [one.name for one in node.names]:
+                if isinstance(node, ast.ImportFrom) and MIXIN in [one.name for one in node.names]:
                     module.body += parse(f"{file_of(node)}.py").body
             for node in own:
                 if not isinstance(node, ast.FunctionDef | ast.ClassDef) or node.name[0] == "_":

@@ -5,33 +5,35 @@ from collections.abc import Callable, Hashable
 from typing import Any
 
 from starling import _torch_internals
-from starling._comm import _deadlines
-from starling._comm._team import Team
-from starling._comm._watchdog import Progress
+from starling._comm import _stream_timeouts
+from starling._comm._watchdog import CommProgress
+from starling._comm._worker_mesh import WorkerMesh
 
 
 @dataclasses.dataclass(eq=False)
 class _Shared:
     group: Any  # None in a process that is not in it
-    users: list[Progress]
+    users: list[CommProgress]
 
 
 _pool: dict[Hashable, _Shared] = {}
 
 
-class Lease:
+class ProcessGroupLease:
     """One wire's groups. Making it is a collective call, if it `shares`."""
 
-    def __init__(self, team: Team, user: Progress, shares: bool) -> None:
-        self._team, self._user = tuple(team.lanes), user
+    def __init__(self, mesh: WorkerMesh, user: CommProgress, shares: bool) -> None:
+        self._mesh, self._user = tuple(mesh.peer_groups), user
         self._pool = _pool if shares else {}
         self._held: dict[Hashable, _Shared] = {}
-        alive = [one for one in _torch_internals.process_groups() if one not in _deadlines.aborted]
+        alive = [
+            one for one in _torch_internals.process_groups() if one not in _stream_timeouts.aborted
+        ]
         own = {key for key, one in self._pool.items() if one.group is None or one.group in alive}
-        self._sound = set.intersection(*team.gather(lambda: own)) if shares else set()
+        self._sound = set.intersection(*mesh.gather(lambda: own)) if shares else set()
 
     def take(self, name: Hashable, connect: Callable[[], Any]) -> Any:
-        key = self._team, name
+        key = self._mesh, name
         if key not in self._sound:
             self._pool[key] = _Shared(connect(), [])
         self._held[key] = shared = self._pool[key]

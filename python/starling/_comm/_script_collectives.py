@@ -8,8 +8,8 @@ import itertools
 from typing import Any
 
 from starling import _torch_internals, _warnings
-from starling._comm import _team
-from starling._comm._team import Team
+from starling._comm import _worker_mesh
+from starling._comm._worker_mesh import WorkerMesh
 
 _WATCHED_STEPS, _RESTING_STEPS, _MOST = 8, 64, 5
 # A script that calls these functions of a framework has asked for the collective itself.
@@ -17,10 +17,10 @@ _ON_REQUEST = {"all_gather", "all_reduce", "barrier", "broadcast", "gather", "ga
 _ON_REQUEST |= {"reduce", "wait_for_everyone"}
 
 
-class ScriptCollectives:
-    def __init__(self, team: Team, every_steps: int) -> None:
-        self._others, self._every = set(team.ranks) - set(team.own_ranks), every_steps
-        self._rest = 0 if team.is_first else -1  # steps until the next look, or never
+class ScriptCollectiveCheck:
+    def __init__(self, mesh: WorkerMesh, every_steps: int) -> None:
+        self._others, self._every = set(mesh.ranks) - set(mesh.own_ranks), every_steps
+        self._rest = 0 if mesh.is_first else -1  # steps until the next look, or never
         self._groups: list[Any] = []
         self._count, self._watched, self._hits = 0, 0, 0
         self._line: _warnings.Line | None = None  # of the script's last collective
@@ -44,8 +44,8 @@ class ScriptCollectives:
         if self._rest:
             self._rest -= 1
         elif not self._groups:
-            groups = _team.groups_of_script()
-            self._groups = [one for one in groups if self._others & set(_team.ranks_of(one))]
+            groups = _worker_mesh.groups_of_script()
+            self._groups = [one for one in groups if self._others & set(_worker_mesh.ranks_of(one))]
             self._count = sum(map(_torch_internals.collectives, self._groups))
             self._rest = 0 if self._groups else _RESTING_STEPS
         else:

@@ -14,7 +14,7 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import Any, NamedTuple
 
 from starling import _torch_internals
-from starling._comm._team import Team, ranks_of
+from starling._comm._worker_mesh import WorkerMesh, ranks_of
 
 _TICK_SECONDS = 1.0
 _STORE_SECONDS = 2.0  # for how long the script itself waits for the store
@@ -25,7 +25,7 @@ _State = dict[str, Any]
 
 
 class Wait(NamedTuple):
-    """A wait for workers, and the `Progress` at its start. On a GPU the host runs ahead of it."""
+    """A wait for workers, and the `CommProgress` at its start. On a GPU the host runs ahead of it."""
 
     workers: Sequence[int]
     steps: int
@@ -34,18 +34,18 @@ class Wait(NamedTuple):
     call: str
 
 
-class Progress:
-    """How far this process has come on one wire. `cut` ends its waits after a verdict."""
+class CommProgress:
+    """How far this process has come on one wire. `interrupt` ends its waits after a verdict."""
 
-    def __init__(self, team: Team, cut: Callable[[], None]) -> None:
-        self.team, self._cut = team, cut
+    def __init__(self, mesh: WorkerMesh, interrupt: Callable[[], None]) -> None:
+        self.mesh, self._interrupt = mesh, interrupt
         self.store = _torch_internals.default_store()
         self.steps = 0  # that the engine has ended
         self._in_step = self.is_ending_step = False
         self.calls = 0  # that have begun
         self._call = ""  # the one whose beginning this process waits for
         self.wait: Wait | None = None
-        self.verdict = ""
+        self.diagnosis = ""
         self.thread = threading.get_ident()  # in which the script's loop runs
 
     def note_thread(self) -> None:
@@ -75,12 +75,12 @@ class Progress:
     def set_wait(self, wait: Wait | None) -> None:
         self.wait = wait
 
-    def end_with(self, verdict: str) -> None:
-        self.verdict = verdict
-        self._cut()
+    def end_with(self, diagnosis: str) -> None:
+        self.diagnosis = diagnosis
+        self._interrupt()
 
     def key(self, what: str) -> str:
-        return f"starling/{self.team.token}/{what}"
+        return f"starling/{self.mesh.token}/{what}"
 
 
 def out_of_step(own: str, other: str) -> str:
@@ -103,53 +103,62 @@ def read(store: Any, key: str) -> tuple[int, str]:
     return writes, store.get(key).decode() if writes else ""
 
 
-def _state_in(wait: Wait, team: Team, counts: dict[str, list[int]]) -> _State:
+def _state_in(wait: Wait, mesh: WorkerMesh, counts: dict[str, list[int]]) -> _State:
     is_step = wait.in_step and not wait.call
     where = f"is in its step {wait.steps + 1}"
     if not is_step:
         where = f"is in {wait.call or 'a call between steps'} after {wait.steps} steps"
     return {
         "where": where,
-        "ranks": [team.lane[worker] for worker in wait.workers],
+        "ranks": [mesh.peer_ranks[worker] for worker in wait.workers],
         # Workers that wait in the same step wait for a third one, or for a slow link.
-        "counts": {**counts, team.token: [wait.steps + is_step, wait.calls]},
-        "wire": team.token,
+        "counts": {**counts, mesh.token: [wait.steps + is_step, wait.calls]},
+        "communicator": mesh.token,
         # A peer must have come this far for the wait to end.
         "needs": [0, wait.calls] if wait.call else [wait.steps + is_step, 0],
     }
 
 
-def _state(wires: list[Progress]) -> _State | None:
+def _state(progresses: list[CommProgress]) -> _State | None:
     """Returns what this process waits for, if anything."""
-    counts = {wire.team.token: [wire.steps, wire.calls] for wire in wires}
-    for wire in wires:
-        if (wait := wire.wait) is not None:
-            return _state_in(wait, wire.team, counts)
-    for call in map(_torch_internals.call_of_thread, sorted({wire.thread for wire in wires})):
+    counts = {progress.mesh.token: [progress.steps, progress.calls] for progress in progresses}
+    for progress in progresses:
+        if (wait := progress.wait) is not None:
+            return _state_in(wait, progress.mesh, counts)
+    for call in map(
+        _torch_internals.call_of_thread, sorted({progress.thread for progress in progresses})
+    ):
         if call is not None and call[0] not in _POINT_TO_POINT:
-            steps = max(wire.steps for wire in wires)
+            steps = max(progress.steps for progress in progresses)
             where = f"is in torch.distributed.{call[0]}() after {steps} steps"
-            return {"where": where, "ranks": ranks_of(call[1]), "counts": counts, "wire": None}
+            return {
+                "where": where,
+                "ranks": ranks_of(call[1]),
+                "counts": counts,
+                "communicator": None,
+            }
     return None
 
 
 def _waits_in_vain(state: _State, rank: int, counts: dict[str, list[int]]) -> bool:
     """Returns whether `state` waits for something that `rank`, with `counts`, has not begun."""
-    if rank not in state["ranks"] or state["wire"] is None:
+    if rank not in state["ranks"] or state["communicator"] is None:
         return rank in state["ranks"]
-    has: Any = counts.get(state["wire"], state["needs"])
+    has: Any = counts.get(state["communicator"], state["needs"])
     return any(needed > count for needed, count in zip(state["needs"], has, strict=True))
 
 
-def _ended(wire: Progress, state: _State, workers: Sequence[int]) -> str:
+def _ended(progress: CommProgress, state: _State, workers: Sequence[int]) -> str:
     """Returns a verdict if one of `workers` has closed the wire before what `state` waits for."""
-    team = wire.team
+    mesh = progress.mesh
     for worker in workers:
-        counts = read(wire.store, wire.key(f"ended/{team.lane[worker]}"))[1]
-        if counts and _waits_in_vain(state, team.lane[worker], {team.token: json.loads(counts)}):
+        counts = read(progress.store, progress.key(f"ended/{mesh.peer_ranks[worker]}"))[1]
+        if counts and _waits_in_vain(
+            state, mesh.peer_ranks[worker], {mesh.token: json.loads(counts)}
+        ):
             return out_of_step(
-                f"{team.name(team.worker)} {state['where']}",
-                f"{team.name(worker)} has ended its training after {json.loads(counts)[0]} steps",
+                f"{mesh.name(mesh.worker)} {state['where']}",
+                f"{mesh.name(worker)} has ended its training after {json.loads(counts)[0]} steps",
             )
     return ""
 
@@ -157,7 +166,7 @@ def _ended(wire: Progress, state: _State, workers: Sequence[int]) -> str:
 class _Watchdog(threading.Thread):
     def __init__(self) -> None:
         super().__init__(name="starling-watchdog", daemon=True)
-        self.wires: list[Progress] = []
+        self.progresses: list[CommProgress] = []
         self.stop = threading.Event()
         self._writes: dict[int, list[int]] = {}  # by rank: the versions of its state in a deadlock
 
@@ -166,50 +175,55 @@ class _Watchdog(threading.Thread):
         while not self.stop.wait(_TICK_SECONDS):
             # The store or the script's groups may be gone.
             with contextlib.suppress(RuntimeError, ValueError, KeyError, AttributeError):
-                wires = list(self.wires)
-                state = _state(wires) if wires else None
+                progresses = list(self.progresses)
+                state = _state(progresses) if progresses else None
                 if state is None or state != last:
                     self._writes.clear()
                 else:
-                    self._look(wires, state, next(ticks))
+                    self._look(progresses, state, next(ticks))
                 last = state
 
-    def _look(self, wires: list[Progress], state: _State, tick: int) -> None:
-        for one in wires:
-            write(one.store, one.key(f"waits/{one.team.rank}"), json.dumps(state))
-        wire = next((wire for wire in wires if wire.team.token == state["wire"]), None)
-        if wire is None or wire.verdict:
+    def _look(self, progresses: list[CommProgress], state: _State, tick: int) -> None:
+        for one in progresses:
+            write(one.store, one.key(f"waits/{one.mesh.rank}"), json.dumps(state))
+        progress = next(
+            (progress for progress in progresses if progress.mesh.token == state["communicator"]),
+            None,
+        )
+        if progress is None or progress.diagnosis:
             return
-        workers = [wire.team.lane.index(rank) for rank in state["ranks"]]
+        workers = [progress.mesh.peer_ranks.index(rank) for rank in state["ranks"]]
         first = tick // 3 * _PEERS_PER_TICK % max(1, len(workers))
         workers = (workers[first:] + workers[:first])[:_PEERS_PER_TICK]
         found = (
-            read(wire.store, wire.key("verdict"))[1]  # Over NCCL, a peer's abort may go unnoticed.
-            or _ended(wire, state, workers)
-            or self._deadlock(wire, state, workers)
+            read(progress.store, progress.key("verdict"))[
+                1
+            ]  # Over NCCL, a peer's abort may go unnoticed.
+            or _ended(progress, state, workers)
+            or self._deadlock(progress, state, workers)
         )
         if found:
-            write(wire.store, wire.key("verdict"), found)
-            wire.end_with(found)
+            write(progress.store, progress.key("verdict"), found)
+            progress.end_with(found)
 
-    def _deadlock(self, wire: Progress, state: _State, workers: list[int]) -> str:
-        team = wire.team
+    def _deadlock(self, progress: CommProgress, state: _State, workers: list[int]) -> str:
+        mesh = progress.mesh
         for worker in workers:
-            rank = team.lane[worker]
-            writes, text = read(wire.store, wire.key(f"waits/{rank}"))
+            rank = mesh.peer_ranks[worker]
+            writes, text = read(progress.store, progress.key(f"waits/{rank}"))
             theirs = json.loads(text) if writes else None
             if not (
                 theirs
                 and _waits_in_vain(state, rank, theirs["counts"])
-                and _waits_in_vain(theirs, team.rank, state["counts"])
+                and _waits_in_vain(theirs, mesh.rank, state["counts"])
             ):
                 self._writes.pop(rank, None)
                 continue
             self._writes.setdefault(rank, []).append(writes)
             if len(set(self._writes[rank])) > 2:  # Otherwise the peer may have gone on since.
                 return out_of_step(
-                    f"{team.name(team.worker)} {state['where']}",
-                    f"{team.name(worker)} {theirs['where']}",
+                    f"{mesh.name(mesh.worker)} {state['where']}",
+                    f"{mesh.name(worker)} {theirs['where']}",
                 )
         return ""
 
@@ -217,15 +231,15 @@ class _Watchdog(threading.Thread):
 _watchdog: _Watchdog | None = None
 
 
-def watch(wire: Progress) -> None:
+def watch(progress: CommProgress) -> None:
     global _watchdog
     if _watchdog is None or not _watchdog.is_alive():  # A forked process has no threads.
         _watchdog = _Watchdog()
         _watchdog.start()
-    _watchdog.wires.append(wire)
+    _watchdog.progresses.append(progress)
 
 
-def with_patience(function: Callable[[], None], seconds: float = _STORE_SECONDS) -> None:
+def with_timeout(function: Callable[[], None], seconds: float = _STORE_SECONDS) -> None:
     """Calls `function` in a thread, because the store may be in a process that hangs."""
 
     def call() -> None:
@@ -237,27 +251,32 @@ def with_patience(function: Callable[[], None], seconds: float = _STORE_SECONDS)
     thread.join(seconds)
 
 
-def forget(wire: Progress, has_ended: bool) -> None:
+def forget(progress: CommProgress, has_ended: bool) -> None:
     """`has_ended` tells the peers that this process has closed the wire in good health."""
     global _watchdog
     if has_ended:
-        counts = json.dumps([wire.steps, wire.calls])
-        with_patience(lambda: write(wire.store, wire.key(f"ended/{wire.team.rank}"), counts))
-    if _watchdog is not None and wire in _watchdog.wires:
-        _watchdog.wires.remove(wire)
-        if not _watchdog.wires:
+        counts = json.dumps([progress.steps, progress.calls])
+        with_timeout(
+            lambda: write(progress.store, progress.key(f"ended/{progress.mesh.rank}"), counts)
+        )
+    if _watchdog is not None and progress in _watchdog.progresses:
+        _watchdog.progresses.remove(progress)
+        if not _watchdog.progresses:
             _watchdog.stop.set()
             _watchdog.join(_STORE_SECONDS)
             _watchdog = None
 
 
-def verdict(wire: Progress, wait: Wait) -> str:
+def diagnosis(progress: CommProgress, wait: Wait) -> str:
     """After `wait` has failed, returns who was out of step, if anybody was."""
-    found, state = [wire.verdict], _state_in(wait, wire.team, {})
+    found, state = [progress.diagnosis], _state_in(wait, progress.mesh, {})
 
     def ask() -> None:
-        found.append(read(wire.store, wire.key("verdict"))[1] or _ended(wire, state, wait.workers))
+        found.append(
+            read(progress.store, progress.key("verdict"))[1]
+            or _ended(progress, state, wait.workers)
+        )
 
-    if not wire.verdict:
-        with_patience(ask)
+    if not progress.diagnosis:
+        with_timeout(ask)
     return found[-1]

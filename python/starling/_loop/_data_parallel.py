@@ -10,35 +10,35 @@ import torch
 from torch.nn.parallel import DistributedDataParallel
 
 from starling import _config, _torch_internals
-from starling._comm._team import ranks_of
+from starling._comm._worker_mesh import ranks_of
 from starling._errors import ConfigError
 from starling._gpu import _device
 from starling._loop import _ddp_arguments
-from starling._loop._adopting import Adopting
-from starling._loop._face import Face
+from starling._loop._per_optimizer import PerOptimizerTrainings
 from starling._loop._training import Training
-from starling._loop._wrapped import Reducing, Wrapped
+from starling._loop._training_mixin import TrainingMixin
+from starling._loop._wrapped import AllReduceTrainings, DataParallelTrainings
 from starling._loop.engine import _membership
-from starling._loop.engine._loop_plan import Options
 from starling._loop.engine._session import Session
 from starling._loop.model._hooks import not_compiled, not_compiled_itself
 from starling._loop.model._parameters import is_sharded
-from starling._loop.stepping._overlap import GradientsOnly
+from starling._loop.plan._loop_plan import Options
+from starling._loop.stepping._overlap import GradientsOnlyMode
 
 _DDP_BUCKET_MB = 25
 
 
 def _wrap(
-    module: torch.nn.Module, model: torch.nn.Module, options: Options, equalizes: bool
-) -> Wrapped:
+    module: torch.nn.Module, model: torch.nn.Module, options: Options, init_sync: bool
+) -> DataParallelTrainings:
     """It is a collective call. `model` is `module`, or the DDP of its group."""
     groups = [{"params": list(model.parameters())}]
     whole = dataclasses.replace(options, gradients_only=True)
     base = Training(Session(whole, _device.of(model), lambda: (model, None), lambda: groups))
-    if equalizes:
-        base.equalize()
-    kind = Reducing if isinstance(base.mode, GradientsOnly) else Adopting
-    return kind(base, module, options, equalizes)
+    if init_sync:
+        base.sync_initial_model()
+    kind = AllReduceTrainings if isinstance(base.mode, GradientsOnlyMode) else PerOptimizerTrainings
+    return kind(base, module, options, init_sync)
 
 
 def _call(module: torch.nn.Module, inputs: Any, options: Any) -> Any:
@@ -46,7 +46,7 @@ def _call(module: torch.nn.Module, inputs: Any, options: Any) -> Any:
     return module(*inputs, **options)
 
 
-class DataParallel(Face, _torch_internals.DdpInName):
+class DataParallel(TrainingMixin, _torch_internals.DdpInName):
     """Trains `module` with one of Starling's methods, in the line that had DistributedDataParallel.
 
         model = starling.DataParallel(model, method="methods/diloco", device_ids=[rank])
@@ -145,7 +145,7 @@ class DataParallel(Face, _torch_internals.DdpInName):
             average_buffers=average_buffers,
             find_unused_parameters=self.find_unused_parameters,
         )
-        self._wrapped: Wrapped | None = _wrap(
+        self._wrapped: DataParallelTrainings | None = _wrap(
             module, in_group, chosen, given.get("init_sync", True)
         )
         self._is_hooked = sharded
@@ -185,7 +185,7 @@ class DataParallel(Face, _torch_internals.DdpInName):
         torch.nn.Module.__setstate__(self, state)
 
     @property
-    def _own(self) -> Wrapped:
+    def _trainings(self) -> DataParallelTrainings:
         if self._wrapped is None:
             raise ConfigError("this is a copy of a starling.DataParallel, which has no workers")
         return self._wrapped
@@ -211,7 +211,7 @@ class DataParallel(Face, _torch_internals.DdpInName):
         """
         if not enable:
             return contextlib.nullcontext()
-        return self._own.join(throw_on_early_termination, not divide_by_initial_world_size)
+        return self._trainings.join(throw_on_early_termination, not divide_by_initial_world_size)
 
     def register_comm_hook(self, state: object, hook: Any) -> NoReturn:
         """Is refused, because the method decides what is sent."""

@@ -9,9 +9,9 @@ import torch.distributed as dist
 from torch.nn.parallel import DistributedDataParallel
 
 from starling import _warnings
-from starling._comm._team import gather, ranks_of
+from starling._comm._worker_mesh import gather, ranks_of
 from starling._errors import ConfigError
-from starling._loop.model import _audits
+from starling._loop.model import _checks
 from starling._loop.model._parameters import ignored
 
 # DDP's arguments that only tune how it reduces, or what it checks.
@@ -102,7 +102,7 @@ def check_replicas(module: torch.nn.Module, group: Any, device: torch.device) ->
     }
 
     def sums() -> list[float]:
-        return [float(_audits.fingerprints([p], by_sample=True)) for p in named.values()]
+        return [float(_checks.fingerprints([p], by_sample=True)) for p in named.values()]
 
     columns = zip(named, *gather(sums, device, group), strict=False)
     differing = [name for name, *values in columns if len(set(values)) > 1]

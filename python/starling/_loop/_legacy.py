@@ -3,11 +3,11 @@
 import torch
 
 from starling._loop._training import Training
-from starling._loop.engine._renewal import Renewal
-from starling._loop.stepping._guards import Guards
+from starling._loop.engine._state_reconciler import StateReconciler
+from starling._loop.stepping._guards import StepGuards
 
 
-class _Guards(Guards):
+class _Guards(StepGuards):
     def start(self) -> None:
         super().start()
         self.trust_weights()
@@ -25,8 +25,8 @@ class _Guards(Guards):
         pass
 
 
-class _Renewal(Renewal):
-    def _renew_anchor(self, changed: list[bool]) -> None:
+class _Reconciler(StateReconciler):
+    def _reset_anchor(self, changed: list[bool]) -> None:
         pass
 
     def _follow_new_weights(self, changed: list[bool]) -> None:
@@ -34,13 +34,13 @@ class _Renewal(Renewal):
 
 
 class LegacyTraining(Training):
-    _Guards, _Renewal = _Guards, _Renewal
+    _Guards, _Reconciler = _Guards, _Reconciler
 
     def _were_trained(self) -> tuple[dict[torch.Tensor, bool], bool]:
         return dict.fromkeys(self.session.model.parameters(), False), False
 
-    def _adopt(self, optimizer: torch.optim.Optimizer) -> None:
+    def _patch_optimizer(self, optimizer: torch.optim.Optimizer) -> None:
         pass
 
-    def _look_for_strays(self) -> None:
+    def _check_unsynced_parameters(self) -> None:
         pass

@@ -11,14 +11,14 @@ import torch
 from starling import _config, _torch_internals
 from starling._errors import ConfigError
 from starling._gpu import _device
-from starling._loop._face import Face, Trainings
 from starling._loop._legacy import LegacyTraining
 from starling._loop._training import Training
+from starling._loop._training_mixin import TrainingMixin, Trainings
 from starling._loop.engine import _membership
-from starling._loop.engine._loop_plan import Options
 from starling._loop.engine._session import Session
-from starling._loop.model import _adoption
+from starling._loop.model import _optimizer_patch
 from starling._loop.model._hooks import not_compiled
+from starling._loop.plan._loop_plan import Options
 from starling._torch_internals import OF_SCALER
 
 
@@ -32,7 +32,7 @@ def _of_inner(name: str) -> Any:
     )
 
 
-class Optimizer(Face, _torch_internals.Unscaling):
+class Optimizer(TrainingMixin, _torch_internals.Unscaling):
     """Trains `model` with one of Starling's methods, in place of DistributedDataParallel.
 
     All processes make it together, after `init_process_group`. Workers start from the model of
@@ -78,7 +78,7 @@ class Optimizer(Face, _torch_internals.Unscaling):
             call may raise this, and so may the model's forward and backward passes.
     """
 
-    _trainings: Trainings
+    _training_set: Trainings
     _inner: torch.optim.Optimizer | None = None
     _proxy: Any = None  # a framework's wrapper of it
     param_groups = _of_inner("param_groups")
@@ -127,21 +127,21 @@ class Optimizer(Face, _torch_internals.Unscaling):
             lambda: self.param_groups,
         )
         self._training = (LegacyTraining if legacy else Training)(session)
-        self._training.equalize()
+        self._training.sync_initial_model()
         plain: Any = super()
         self._training.run(
             types.SimpleNamespace(
                 state_dict=plain.state_dict, load_state_dict=plain.load_state_dict
             )
         )
-        self._trainings = Trainings(self._training, session.model)
+        self._training_set = Trainings(self._training, session.model)
         self._steps_by_proxy = self._proxy is not None and not legacy
         if "lr" in self.param_groups[0]:
             self.defaults.setdefault("lr", self.param_groups[0]["lr"])  # Some schedulers read it.
 
     @property
-    def _own(self) -> Trainings:
-        return self._trainings
+    def _trainings(self) -> Trainings:
+        return self._training_set
 
     def _take(
         self, model: Any, inner: Any, params: Iterable[Any] | None
@@ -150,7 +150,10 @@ class Optimizer(Face, _torch_internals.Unscaling):
             model = torch.nn.ModuleList(model)
         if not isinstance(model, torch.nn.Module):
             raise ConfigError(f"the first argument is the model, not a {type(model).__name__}")
-        proxy, inner = inner if _adoption.is_proxy(inner) else None, _adoption.unwrapped(inner)
+        proxy, inner = (
+            inner if _optimizer_patch.is_proxy(inner) else None,
+            _optimizer_patch.unwrapped(inner),
+        )
         if inner is not None:
             if not isinstance(inner, torch.optim.Optimizer) or isinstance(inner, Optimizer):
                 raise ConfigError(f"inner is a torch optimizer, not {inner.__class__!r}")
@@ -192,7 +195,7 @@ class Optimizer(Face, _torch_internals.Unscaling):
 
         A worker at the end skips steps until all are there. Each step costs a small all-reduce.
         """
-        return self._own.join(throws=False, of_active=False)
+        return self._trainings.join(throws=False, of_active=False)
 
     @contextlib.contextmanager
     def no_sync(self) -> Iterator[None]:
@@ -221,7 +224,7 @@ class Optimizer(Face, _torch_internals.Unscaling):
     def add_param_group(self, param_group: dict[str, Any]) -> None:
         if self._inner is not None:
             return self._inner.add_param_group(param_group)
-        if hasattr(self, "_trainings"):
+        if hasattr(self, "_training_set"):
             raise ConfigError(
                 "parameters cannot be added to Starling's optimizers; give a torch optimizer"
             )

@@ -15,21 +15,21 @@ from typing import Any
 import torch
 
 from starling import _torch_internals, _warnings
-from starling._comm import _wire
-from starling._comm._script_collectives import ScriptCollectives
+from starling._comm import _process_group_communicator
+from starling._comm._script_collectives import ScriptCollectiveCheck
 from starling._errors import ConfigError, Error
 from starling._loop.checkpoints import _resume, _saved_state
 from starling._loop.engine import _averaging
-from starling._loop.engine._renewal import Renewal
 from starling._loop.engine._session import Session
+from starling._loop.engine._state_reconciler import StateReconciler
 from starling._loop.engine._stepper import Phase, Stepper
-from starling._loop.model import _audits
-from starling._loop.model._adoption import Adoption
+from starling._loop.model import _checks
 from starling._loop.model._hooks import not_compiled
+from starling._loop.model._optimizer_patch import OptimizerPatch
 from starling._loop.model._parameters import checksum, ignored, local
 from starling._loop.stepping import _overlap, _steps
-from starling._loop.stepping._guards import Guards
-from starling._loop.stepping._inequality import Inequality
+from starling._loop.stepping._guards import StepGuards
+from starling._loop.stepping._replica_drift import ReplicaDriftCheck
 
 # Those that are not closed, oldest first, with the process that made each. They do not close when
 # they are collected, because workers would do that at different times.
@@ -61,25 +61,25 @@ def has_trained(optimizer: torch.optim.Optimizer) -> bool:
 class Training:
     """Making one is a collective call. It connects the workers, and `run` starts the engine."""
 
-    _Guards, _Renewal = Guards, Renewal
+    _Guards, _Reconciler = StepGuards, StateReconciler
 
     def __init__(self, session: Session) -> None:
         self.session, self.stepper, self.is_running = session, Stepper(session), False
-        self._renewal = self._Renewal(self.stepper)
-        self.mode = _overlap.mode_of(session)(self.stepper, self._renewal, self._Guards(session))
+        self._reconciler = self._Reconciler(self.stepper)
+        self.mode = _overlap.mode_of(session)(self.stepper, self._reconciler, self._Guards(session))
         self._on_close: list[Callable[[], None]] = []
-        self._own_model: _averaging.OwnModel | None = None  # inside averaged()
-        self._strays = _audits.Strays(session.model, synchronized)
+        self._own_model: _averaging.LocalModelBackup | None = None  # inside averaged()
+        self._unsynced_check = _checks.UnsyncedParameterCheck(session.model, synchronized)
         self._belongs_to_module = session.options.is_module and session.optimizer is not None
-        team, facts = session.team, session.facts
-        self._inequality: Inequality | None = None
-        self._collectives: ScriptCollectives | None = None
+        mesh, facts = session.mesh, session.facts
+        self._drift_check: ReplicaDriftCheck | None = None
+        self._collectives: ScriptCollectiveCheck | None = None
         notes = list(facts.notes)
-        if facts.workers == 1 and len(team.lanes) > 1 and not facts.replicated:
+        if facts.workers == 1 and len(mesh.peer_groups) > 1 and not facts.replicated:
             notes.append(
                 "starling: group= holds all processes, so no method has anybody to mix with"
             )
-        for note in notes if team.is_first and not self._belongs_to_module else ():
+        for note in notes if mesh.is_first and not self._belongs_to_module else ():
             _warnings.show(note)  # Scripts filter the engine's notes by their own first words.
         own = {id(parameter) for parameter in session.parameters.params}
         for earlier in list(_open):  # Its hooks would go on exchanging these parameters.
@@ -97,14 +97,14 @@ class Training:
     def on_close(self, notify: Callable[[], None]) -> None:
         self._on_close.append(notify)
 
-    def equalize(self) -> None:
+    def sync_initial_model(self) -> None:
         """Gives all workers worker 0's model, or their mean where they have trained it."""
-        session, wire = self.session, self.session.wire
-        with session.failing():
-            wire.meet(_wire.START)
+        session, comm = self.session, self.session.comm
+        with session.abort_on_error():
+            comm.checked_barrier(_process_group_communicator.START)
             if self._belongs_to_module:  # The module has done the rest.
                 for parameter in session.parameters.params:
-                    wire.mean(local(parameter))
+                    comm.mean(local(parameter))
                 return
             parameters, of_buffers = self._were_trained()
             tensors = [*parameters.items(), *((one, of_buffers) for one in session.model.buffers())]
@@ -112,7 +112,7 @@ class Training:
             for tensor, is_mean in [pair for pair in tensors if id(pair[0]) not in left_out]:
                 if tensor.layout == torch.strided and local(tensor).numel():
                     is_mean &= tensor.is_floating_point()
-                    (wire.mean if is_mean else wire.broadcast)(local(tensor))
+                    (comm.mean if is_mean else comm.broadcast)(local(tensor))
 
     def _were_trained(self) -> tuple[dict[torch.Tensor, bool], bool]:
         """Answers for each parameter that no other training has now, and for the buffers."""
@@ -123,8 +123,8 @@ class Training:
             reference, then = _left.get(id(parameter), (lambda: None, None))
             is_ours = reference() is parameter
             has_replaced = is_ours and checksum(parameter) != then
-            rows.append([is_ours, has_replaced, has_replaced and session.team.worker == 0])
-        counts = session.wire.sum(torch.tensor(rows, device="cpu").view(-1)).view(-1, 3).tolist()
+            rows.append([is_ours, has_replaced, has_replaced and session.mesh.worker == 0])
+        counts = session.comm.sum(torch.tensor(rows, device="cpu").view(-1)).view(-1, 3).tolist()
         # Worker 0 may load weights for all, as it does for DDP.
         found = [count > 0 and not replaced == first == 1 for count, replaced, first in counts[1:]]
         return dict(zip(parameters, found, strict=True)), any(found) or len(found) < len(every)
@@ -136,28 +136,28 @@ class Training:
         self.is_running, self._plain = True, optimizer or plain_methods
         facts = self.session.facts
         if facts.workers > 1 and not facts.workers_are_equal:
-            self._inequality = Inequality(self.stepper)
-            self._collectives = ScriptCollectives(self.session.team, facts.every_steps)
+            self._drift_check = ReplicaDriftCheck(self.stepper)
+            self._collectives = ScriptCollectiveCheck(self.session.mesh, facts.every_steps)
             self.on_close(self._collectives.close)
         if optimizer is None:
             return
-        self._adopt(optimizer)
+        self._patch_optimizer(optimizer)
         # The script has loaded a checkpoint into the torch optimizer already.
         if _saved_state.KEY in optimizer.param_groups[0]:
-            plain, record = _saved_state.take_apart(self._plain.state_dict(), self.session)
+            plain, record = _saved_state.split_state(self._plain.state_dict(), self.session)
             del optimizer.param_groups[0][_saved_state.KEY]
             if record is not None:
-                _resume.load(self.stepper, self._renewal, plain, record, None)
+                _resume.load(self.stepper, self._reconciler, plain, record, None)
         elif has_trained(optimizer):
             self._warn_of_plain_state()
 
-    def _adopt(self, optimizer: torch.optim.Optimizer) -> None:
-        adoption = Adoption(optimizer, self)
-        self._plain = adoption.plain
-        self._on_close.insert(0, adoption.release)
+    def _patch_optimizer(self, optimizer: torch.optim.Optimizer) -> None:
+        patch = OptimizerPatch(optimizer, self)
+        self._plain = patch.plain
+        self._on_close.insert(0, patch.release)
 
     def _warn_of_plain_state(self) -> None:
-        if self.session.team.is_first and not self.session.facts.replicated:
+        if self.session.mesh.is_first and not self.session.facts.replicated:
             _warnings.warn(
                 "the torch optimizer has a state that holds nothing of Starling's, so the method's "
                 "own state, such as an outer momentum, is not restored"
@@ -169,49 +169,49 @@ class Training:
         has_no_rate = not session.groups()[0].get("lr", 1)
         if has_no_rate and _torch_internals.only_makes_state(session.optimizer):
             return session.plan.inner.step() if session.plan.inner else None
-        session.wire.progress.note_thread()
+        session.comm.progress.note_thread()
         if closure is not None:
             with torch.enable_grad():
                 loss = closure()
         with torch.no_grad():
             self.mode.step(scale, found_inf)
-        self._look_for_strays()
-        if self._inequality and self._collectives:
-            self._inequality.after_step()
+        self._check_unsynced_parameters()
+        if self._drift_check and self._collectives:
+            self._drift_check.after_step()
             self._collectives.after_step(self.stepper.steps)
         return loss
 
-    def _look_for_strays(self) -> None:
+    def _check_unsynced_parameters(self) -> None:
         if not self.session.options.is_module:  # which looks in its forward pass
-            self._strays.tick()
+            self._unsynced_check.tick()
 
     def steps(self, total: int, share: Any) -> Iterator[int]:
-        return _steps.steps(self.stepper, self._renewal, self.mode, self._plain, total, share)
+        return _steps.steps(self.stepper, self._reconciler, self.mode, self._plain, total, share)
 
     def add_tokens(self, tokens: Any) -> None:
-        self.stepper.tokens.add(tokens, self._renewal.is_first_step)
+        self.stepper.tokens.add(tokens, self._reconciler.is_first_step)
 
     def take_own_weights(self) -> None:
         """After a resume, when the model is known to be that of the same checkpoint."""
-        self._renewal.reclaim(is_certain=True)
+        self._reconciler.restore_own_weights(is_certain=True)
 
     def after_stop(self) -> None:
-        if self._inequality:
-            self._inequality.after_stop()
+        if self._drift_check:
+            self._drift_check.after_stop()
 
     def average(self) -> None:
-        _averaging.average(self.stepper, self._renewal)
-        if self._inequality:
-            self._inequality.after_average()
+        _averaging.average(self.stepper, self._reconciler)
+        if self._drift_check:
+            self._drift_check.after_average()
 
     @contextlib.contextmanager
     def averaged(self) -> Iterator[None]:
         outer = self._own_model
-        with _averaging.averaged(self.stepper, self._renewal) as own:
+        with _averaging.averaged(self.stepper, self._reconciler) as own:
             self._own_model = own or outer
             try:
-                if self._inequality:
-                    self._inequality.after_average()
+                if self._drift_check:
+                    self._drift_check.after_average()
                 yield
             finally:
                 self._own_model = outer
@@ -219,15 +219,17 @@ class Training:
     def state_dict(self, at_top: bool = False) -> dict[str, Any]:
         self.stepper.check_common_step()
         plain = dict(self._plain.state_dict())
-        if self._inequality:
-            self._inequality.after_save()
-        return _saved_state.state_dict(self.stepper, self._renewal, plain, self._own_model, at_top)
+        if self._drift_check:
+            self._drift_check.after_save()
+        return _saved_state.state_dict(
+            self.stepper, self._reconciler, plain, self._own_model, at_top
+        )
 
     def load_state_dict(self, state_dict: Any, needs_record: bool = False) -> None:
-        plain, record = _saved_state.take_apart(state_dict, self.session)
+        plain, record = _saved_state.split_state(state_dict, self.session)
         load_plain = self._plain.load_state_dict
         if record is not None:
-            return _resume.load(self.stepper, self._renewal, plain, record, load_plain)
+            return _resume.load(self.stepper, self._reconciler, plain, record, load_plain)
         # torch.distributed.checkpoint gives an optimizer whatever the checkpoint has for it.
         if needs_record and not (
             self.session.optimizer and _torch_internals.in_distributed_checkpoint()
@@ -243,11 +245,11 @@ class Training:
         """Without `is_end` another training takes over the model, or the script has crashed."""
         if _open.pop(self, None) is None:
             return
-        session, inequality = self.session, self._inequality if is_end else None
+        session, drift_check = self.session, self._drift_check if is_end else None
         for notify in self._on_close:
             notify()
         if self.is_running and not (at_exit or session.facts.workers_are_equal):
-            pairs = zip(session.parameters.params, self._renewal.changed(), strict=True)
+            pairs = zip(session.parameters.params, self._reconciler.changed(), strict=True)
             for parameter, was_loaded in pairs if self.stepper.steps else ():
                 forget = functools.partial(_left.pop, id(parameter))
                 then = None if was_loaded else checksum(parameter)
@@ -258,7 +260,7 @@ class Training:
                 self.mode.give_up_profile, "training ended before all steps were recorded"
             )
             after.callback(session.close, wait, self.stepper.phase in (Phase.IDLE, Phase.REDUCED))
-            if inequality:
-                inequality.before_end(at_exit)
-        if inequality:
-            inequality.after_end()
+            if drift_check:
+                drift_check.before_end(at_exit)
+        if drift_check:
+            drift_check.after_end()

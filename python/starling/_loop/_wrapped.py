@@ -1,7 +1,7 @@
 """The model in a starling.DataParallel, and how its optimizers are found.
 
 Plain all-reduce averages gradients in backward and leaves the optimizers alone, as DDP does.
-_adopting.py has the other methods.
+_per_optimizer.py has the other methods.
 """
 
 import gc
@@ -13,21 +13,23 @@ import torch
 from starling import _torch_internals, _warnings
 from starling._errors import ConfigError
 from starling._loop import _training
-from starling._loop._face import Face, Trainings
 from starling._loop._training import Training
-from starling._loop.engine._loop_plan import Options
+from starling._loop._training_mixin import TrainingMixin, Trainings
 from starling._loop.engine._stepper import Phase
-from starling._loop.model import _adoption, _audits, _inner
-from starling._loop.model._holders import parameters_of
+from starling._loop.model import _checks, _inner_optimizer, _optimizer_patch
 from starling._loop.model._parameters import local
-from starling._loop.stepping._overlap import GradientsOnly
+from starling._loop.model._wrapper_optimizers import parameters_of
+from starling._loop.plan._loop_plan import Options
+from starling._loop.stepping._overlap import GradientsOnlyMode
 
-_open: list["Wrapped"] = []
-_known: "weakref.WeakKeyDictionary[Any, tuple[Any, list[Wrapped]]]" = weakref.WeakKeyDictionary()
+_open: list["DataParallelTrainings"] = []
+_known: "weakref.WeakKeyDictionary[Any, tuple[Any, list[DataParallelTrainings]]]" = (
+    weakref.WeakKeyDictionary()
+)
 
 
-def owners_of(optimizer: torch.optim.Optimizer) -> list["Wrapped"]:
-    if isinstance(optimizer, Face) or _adoption.is_proxy(optimizer):
+def owners_of(optimizer: torch.optim.Optimizer) -> list["DataParallelTrainings"]:
+    if isinstance(optimizer, TrainingMixin) or _optimizer_patch.is_proxy(optimizer):
         return []
     ids = {id(parameter) for parameter in parameters_of(optimizer)}
     return [one for one in _open if any(id(p) in ids for p in one.model.parameters())]
@@ -41,19 +43,19 @@ def _on_unknown_step(optimizer: torch.optim.Optimizer) -> None:
         owner.before_plain_step(optimizer)
 
 
-class Wrapped(Trainings):
+class DataParallelTrainings(Trainings):
     """The base training has the whole model, and `options` are those for an optimizer's."""
 
     def __init__(
-        self, base: Training, module: torch.nn.Module, options: Options, equalizes: bool
+        self, base: Training, module: torch.nn.Module, options: Options, init_sync: bool
     ) -> None:
         super().__init__(base, module)
-        self.model, self.options, self.equalizes = base.session.model, options, equalizes
+        self.model, self.options, self.init_sync = base.session.model, options, init_sync
         self._optimizers: weakref.WeakSet[torch.optim.Optimizer] = weakref.WeakSet()
-        self._strays = _audits.Strays(self.model, _training.synchronized)
+        self._unsynced_check = _checks.UnsyncedParameterCheck(self.model, _training.synchronized)
         _open.append(self)
         base.on_close(lambda: _open.remove(self))
-        _adoption.watch_steps(_on_unknown_step)
+        _optimizer_patch.watch_steps(_on_unknown_step)
 
     @property
     def is_open(self) -> bool:
@@ -69,10 +71,10 @@ class Wrapped(Trainings):
             if self.model.training:  # Nothing would synchronize.
                 self.base.session.check_usable()
             return
-        self.base.session.wire.progress.note_thread()
+        self.base.session.comm.progress.note_thread()
         for training in self._running_in_forward():
             training.mode.on_forward_of_wrapper(syncs, self.model.training)
-        self._strays.tick()
+        self._unsynced_check.tick()
 
     def _running_in_forward(self) -> list[Training]:
         return self._running
@@ -82,7 +84,7 @@ class Wrapped(Trainings):
         raise NotImplementedError
 
 
-class Reducing(Wrapped):
+class AllReduceTrainings(DataParallelTrainings):
     """The base averages the gradients of all optimizers."""
 
     def __init__(self, *arguments: Any) -> None:
@@ -103,13 +105,13 @@ class Reducing(Wrapped):
         base = self.base
         if base.stepper.phase is Phase.AVERAGED or _torch_internals.only_makes_state(optimizer):
             return
-        assert isinstance(base.mode, GradientsOnly)
+        assert isinstance(base.mode, GradientsOnlyMode)
         base.mode.before_plain_step()
         if optimizer in self._optimizers:
             return
-        _inner.check_dense(optimizer)
+        _inner_optimizer.check_dense(optimizer)
         self._optimizers.add(optimizer)
-        if base.session.wire.orders_streams:
+        if base.session.comm.orders_streams:
             base.on_close(optimizer.register_state_dict_pre_hook(base.session.before_save).remove)
         known = {id(p) for owner in _open for p in owner.model.parameters()}
         if any(id(p) not in known and local(p).numel() for p in parameters_of(optimizer)):

@@ -12,7 +12,7 @@ from torch.utils import data
 
 from starling import _warnings
 from starling._errors import ConfigError, RunError
-from starling._sites._sampler import Pass, Sampler, has_jumped
+from starling._sites._sampler import EpochBatchSampler, Sampler, has_jumped
 from starling._sites._site import Site
 
 _SAME_EXAMPLES = (
@@ -22,7 +22,7 @@ _SAME_EXAMPLES = (
 )
 
 
-class _Skipping:
+class _SkippingBatchSampler:
     """Stands for a batch sampler, and leaves out the first batches without reading them."""
 
     def __init__(self, inner: Any) -> None:
@@ -47,7 +47,7 @@ def _has_indices(loader: Any) -> bool:
     return loader.batch_sampler is not None and not (is_dispatched or has_state)
 
 
-def _pass_for(loader: Any, site: Site, seed: int) -> Pass | None:
+def _epoch_sampler_for(loader: Any, site: Site, seed: int) -> EpochBatchSampler | None:
     """Returns None unless the site's processes divide all examples, in order or at random."""
     if site.own_sampler or not _has_indices(loader):
         return None
@@ -68,11 +68,11 @@ def _pass_for(loader: Any, site: Site, seed: int) -> Pass | None:
         return None
     size = batches.batch_size // (parts if getattr(outer, "split_batches", False) else 1)
     place = site.rank, dist.get_rank(), processes
-    made = Pass(examples, size, *place, seed, shuffle, batches.drop_last)
+    made = EpochBatchSampler(examples, size, *place, seed, shuffle, batches.drop_last)
     return made if parts == processes else None
 
 
-def stand_in(loader: Any, **methods: Any) -> Any:
+def loader_proxy(loader: Any, **methods: Any) -> Any:
     """Returns an object with the loader's fields and class, which frameworks look at."""
     if not isinstance(loader, data.DataLoader):
         return type("Loader", (), methods)()
@@ -81,13 +81,13 @@ def stand_in(loader: Any, **methods: Any) -> Any:
     return made
 
 
-class Batches:
+class SeekableBatches:
     """A loader's passes, one after the other."""
 
-    def __init__(self, loader: Any, order: Pass | None) -> None:
+    def __init__(self, loader: Any, order: EpochBatchSampler | None) -> None:
         self._skipping, self._order, self._generator = None, order, torch.Generator()
         if _has_indices(loader):
-            self._skipping = _Skipping(loader.batch_sampler if order is None else order)
+            self._skipping = _SkippingBatchSampler(loader.batch_sampler if order is None else order)
             if (base := getattr(loader, "base_dataloader", None)) is None:
                 base = loader = copy.copy(loader)  # It may be the script's own.
             vars(base).update(batch_sampler=self._skipping, _iterator=None)
@@ -99,7 +99,7 @@ class Batches:
         except (TypeError, NotImplementedError):
             self.length = None
 
-    def rest_of_pass(self, epoch: int, skipped: int) -> Iterator[Any]:
+    def rest_of_epoch(self, epoch: int, skipped: int) -> Iterator[Any]:
         if order := self._order:
             key = order.seed, order.site, order.process, epoch, skipped
             self._generator.manual_seed(hash(key))
@@ -116,7 +116,7 @@ class Batches:
     def _passes(self, first: int, skipped: int) -> Iterator[Any]:
         for epoch in itertools.count(first):
             is_empty = True
-            for batch in self.rest_of_pass(epoch, skipped if epoch == first else 0):
+            for batch in self.rest_of_epoch(epoch, skipped if epoch == first else 0):
                 is_empty = False
                 yield batch
             if is_empty:
@@ -144,11 +144,11 @@ def place_of(step: int, per_step: int, per_epoch: int) -> tuple[int, int]:
 
 def for_trainer(
     loader: Any, site: Site, seed: int, per_step: int, max_steps: int
-) -> tuple[Batches, int]:
+) -> tuple[SeekableBatches, int]:
     """Returns the batches for a framework's own loop, and how many make an epoch."""
-    if (order := _pass_for(loader, site, seed)) is None and not site.own_sampler:
+    if (order := _epoch_sampler_for(loader, site, seed)) is None and not site.own_sampler:
         raise ConfigError(_SAME_EXAMPLES.format(""))
-    batches = Batches(loader, order)
+    batches = SeekableBatches(loader, order)
     if batches.length == 0:
         raise ConfigError("the training loader has no batch")
     count = (site.steps_per_epoch or 0) * per_step or batches.length or max_steps * per_step
@@ -162,9 +162,9 @@ def for_script(loader: Any, site: Site, seed: int, per_step: int, is_cut: bool) 
 
     `is_cut` says that the end of a pass ends a step.
     """
-    if not (order := _pass_for(loader, site, seed)) or not order.shuffle:
+    if not (order := _epoch_sampler_for(loader, site, seed)) or not order.shuffle:
         return loader
-    batches, length = Batches(loader, order), len(order)
+    batches, length = SeekableBatches(loader, order), len(order)
     before: int | None = None  # the step of the last batch
     epoch = given = 0
 
@@ -176,7 +176,7 @@ def for_script(loader: Any, site: Site, seed: int, per_step: int, is_cut: bool) 
         nonlocal before, epoch, given
         if not (site.is_training and torch.is_grad_enabled()):  # An evaluation needs a whole pass.
             step = site.step
-            for batch in batches.rest_of_pass(place()[0], 0):
+            for batch in batches.rest_of_epoch(place()[0], 0):
                 yield batch
                 if site.step != step and length > per_step:  # The script does train on it.
                     break
@@ -188,7 +188,7 @@ def for_script(loader: Any, site: Site, seed: int, per_step: int, is_cut: bool) 
                 epoch, given = place()
             elif given == length:
                 epoch, given = epoch + 1, 0
-            for batch in batches.rest_of_pass(epoch, given):
+            for batch in batches.rest_of_epoch(epoch, given):
                 before, given = site.step, given + 1
                 yield batch
                 if has_jumped(before, site.step):
@@ -196,13 +196,13 @@ def for_script(loader: Any, site: Site, seed: int, per_step: int, is_cut: bool) 
             else:
                 return
 
-    return stand_in(batches.loader, __iter__=iterate)
+    return loader_proxy(batches.loader, __iter__=iterate)
 
 
 def warn_of_same_examples(site: Site, loaders: list[Any], how: str) -> None:
     """One of `loaders` is being trained on."""
     samplers = [getattr(loader, "batch_sampler", None) for loader in loaders]
     samplers += [getattr(one, "batch_sampler", None) for one in samplers]
-    is_ours = any(isinstance(one, _Skipping | Sampler) for one in samplers)
+    is_ours = any(isinstance(one, _SkippingBatchSampler | Sampler) for one in samplers)
     if loaders and not (is_ours or site.own_sampler) and dist.get_rank() == 0:
         _warnings.warn(_SAME_EXAMPLES.format(how))

@@ -8,7 +8,7 @@ from typing import Any
 import numpy
 
 from starling._errors import ConfigError
-from starling._loop._face import Face
+from starling._loop._training_mixin import TrainingMixin
 
 
 def check_count(name: str, value: Any, least: int = 1) -> None:
@@ -21,7 +21,7 @@ def has_jumped(before: int | None, step: int) -> bool:
 
 
 @dataclasses.dataclass
-class Pass:
+class EpochBatchSampler:
     """A process's batches in its site's pass over all examples. Accelerate reads the fields."""
 
     examples: int
@@ -80,7 +80,7 @@ class Sampler:
 
     def __init__(
         self,
-        run: Face,
+        run: TrainingMixin,
         dataset: Sized,
         batch_size: int,
         *,
@@ -89,7 +89,7 @@ class Sampler:
         drop_last: bool = False,
         batches_per_step: int = 1,
     ) -> None:
-        if not isinstance(run, Face) or not isinstance(dataset, Sized):
+        if not isinstance(run, TrainingMixin) or not isinstance(dataset, Sized):
             raise ConfigError(
                 "Sampler takes a starling.Optimizer or DataParallel and a dataset with a length, "
                 f"not a {type(run).__name__} and a {type(dataset).__name__}"
@@ -97,16 +97,23 @@ class Sampler:
         check_count("batch_size", batch_size)
         check_count("batches_per_step", batches_per_step)
         check_count("seed", seed, least=0)
-        team = run._own.base.session.team
-        place = run.worker, team.position, len(team.own_ranks)
-        self._pass = Pass(len(dataset), batch_size, *place, seed, shuffle, drop_last)
+        mesh = run._trainings.base.session.mesh
+        place = run.worker, mesh.rank_in_worker, len(mesh.own_ranks)
+        self._epoch_sampler = EpochBatchSampler(
+            len(dataset), batch_size, *place, seed, shuffle, drop_last
+        )
         self._run, self._per_step = run, batches_per_step
-        if not len(self._pass):
+        if not len(self._epoch_sampler):
             raise ConfigError(f"{len(dataset)} examples are too few for a batch in each process")
 
     def _from_this_step(self) -> Iterator[list[int]]:
-        first, skip = divmod(self._run._own.first.stepper.steps * self._per_step, len(self._pass))
-        passes = (dataclasses.replace(self._pass, epoch=epoch) for epoch in itertools.count(first))
+        first, skip = divmod(
+            self._run._trainings.first.stepper.steps * self._per_step, len(self._epoch_sampler)
+        )
+        passes = (
+            dataclasses.replace(self._epoch_sampler, epoch=epoch)
+            for epoch in itertools.count(first)
+        )
         return itertools.islice(itertools.chain.from_iterable(passes), skip, None)
 
     def __iter__(self) -> Iterator[list[int]]:
@@ -125,7 +132,7 @@ class Sampler:
     def _restarting(self, start: Any) -> Iterator[Any]:
         before = None
         while True:
-            if has_jumped(before, step := self._run._own.first.stepper.steps):
+            if has_jumped(before, step := self._run._trainings.first.stepper.steps):
                 batches = start()
             before = step
             yield next(batches)

@@ -38,7 +38,7 @@ class Site:
 
     def attach(self, model: DataParallel) -> None:
         self.model = model
-        model._own.options.terms.update(self._terms)
+        model._trainings.options.terms.update(self._terms)
 
     def require_equal(self, what: str, value: Any) -> None:
         """A site with another value is refused when it tries to join, as differing in `what`."""
@@ -48,16 +48,16 @@ class Site:
 
     def after_load(self) -> None:
         if self.model is not None:
-            self.model._own.after_checkpoint()
+            self.model._trainings.after_checkpoint()
 
     @property
     def step(self) -> int:
-        return 0 if self.model is None else self.model._own.first.stepper.steps
+        return 0 if self.model is None else self.model._trainings.first.stepper.steps
 
     @property
     def is_training(self) -> bool:
         """Whether the script is inside steps(), and does not evaluate."""
-        if self.model is None or not (membership := self.model._own.first.session.membership):
+        if self.model is None or not (membership := self.model._trainings.first.session.membership):
             return False
-        is_averaged = self.model._own.first.stepper.phase is Phase.AVERAGED
-        return membership.departure.is_in_loop and self.model.training and not is_averaged
+        is_averaged = self.model._trainings.first.stepper.phase is Phase.AVERAGED
+        return membership.preemption.is_in_loop and self.model.training and not is_averaged

@@ -43,7 +43,7 @@ def separate(state: Any) -> None:
             separate(item)
 
 
-def skip_twins(planner: Any) -> None:
+def skip_duplicates(planner: Any) -> None:
     """Leaves to torch's own entries the moments that _save_planner.py has stored only there."""
     metadata: Any = getattr(planner, "metadata", None)
     listed = getattr(metadata, "planner_data", None) or ()

@@ -15,15 +15,15 @@ from starling import _torch_internals, _warnings
 from starling._errors import ConfigError, RunError
 from starling._loop.checkpoints import _saved_state
 from starling._loop.checkpoints._saved_state import Record
-from starling._loop.engine import _engine_state
-from starling._loop.engine._renewal import Loaded, Renewal
 from starling._loop.engine._session import Session
+from starling._loop.engine._state_reconciler import LoadedWeights, StateReconciler
 from starling._loop.engine._stepper import Phase, Stepper
-from starling._loop.model._holding import bare
 from starling._loop.model._parameters import local
+from starling._loop.model._shard_layout import unwrapped_name
+from starling._loop.plan import _engine_state
 
 # For how long a worker waits to hear what the others have loaded. It goes on without.
-_PATIENCE_SECONDS = 60.0
+_TIMEOUT_SECONDS = 60.0
 
 
 def _name(place: Mapping[str, int]) -> str:
@@ -31,45 +31,45 @@ def _name(place: Mapping[str, int]) -> str:
     return (shard + "worker {worker} of {workers}").format_map(place)
 
 
-class _Notices:
+class _LoadReports:
     """What each worker has loaded, through the store: workers may load one after the other."""
 
     def __init__(self, session: Session, number: int) -> None:
-        self._progress, self._team = session.wire.progress, session.team
+        self._progress, self._mesh = session.comm.progress, session.mesh
         self._number = number
-        self._patience = min(_PATIENCE_SECONDS, session.facts.timeout)
+        self._timeout = min(_TIMEOUT_SECONDS, session.facts.timeout)
 
     def _key(self, worker: int) -> str:
-        return self._progress.key(f"resume/{self._number}/{self._team.lane[worker]}")
+        return self._progress.key(f"resume/{self._number}/{self._mesh.peer_ranks[worker]}")
 
-    def tell(self, notice: dict[str, Any]) -> None:
-        self._progress.store.set(self._key(self._team.worker), json.dumps(notice))
-        self._progress.store.add(self._key(self._team.worker) + "/told", 1)
+    def tell(self, report: dict[str, Any]) -> None:
+        self._progress.store.set(self._key(self._mesh.worker), json.dumps(report))
+        self._progress.store.add(self._key(self._mesh.worker) + "/told", 1)
 
     def of(self, workers: range) -> list[dict[str, Any]]:
-        store, end, found = self._progress.store, time.monotonic() + self._patience, []
+        store, end, found = self._progress.store, time.monotonic() + self._timeout, []
         for key in map(self._key, workers):
             while not (told := store.add(f"{key}/told", 0)) and time.monotonic() < end:
                 time.sleep(0.01)
             found += [json.loads(store.get(key))] if told else []
         return found
 
-    def sums(self) -> list[list[float]]:
-        notices = self.of(range(self._team.workers))
-        return [notice["sums"] for notice in notices if notice.get("sums")]
+    def checksums(self) -> list[list[float]]:
+        reports = self.of(range(self._mesh.workers))
+        return [report["sums"] for report in reports if report.get("sums")]
 
 
-def _check_model(session: Session, renewal: Renewal, record: Record) -> None:
+def _check_model(session: Session, reconciler: StateReconciler, record: Record) -> None:
     parameters = session.parameters
     # The run may have unfrozen parameters that this script will unfreeze later.
     frozen = {_torch_internals.uncompiled(name) for name, _ in session.model.named_parameters()}
     frozen -= set(parameters.names)
     trained = frozen.intersection(line.rpartition(" [")[0] for line in record["tensors"])
     if session.optimizer is not None:
-        renewal.grow(also=trained)
+        reconciler.grow(also=trained)
         parameters = session.parameters
     for theirs, ours in itertools.zip_longest(record["tensors"], parameters.describe()):
-        if bare(str(theirs)) != bare(str(ours)):
+        if unwrapped_name(str(theirs)) != unwrapped_name(str(ours)):
             raise ConfigError(f"the state is that of another model: it has {theirs}, not {ours}")
     if list(record["weight_decays"]) != session.plan.weight_decays:
         raise ConfigError(
@@ -80,16 +80,18 @@ def _check_model(session: Session, renewal: Renewal, record: Record) -> None:
         return
     if not _engine_state.fits(record["parameters"], parameters.x):
         raise ConfigError("the state is damaged: its parameters have another size or type")
-    by_bare_name = {bare(name): buffer for name, buffer in record["buffers"].items()}
+    by_bare_name = {unwrapped_name(name): buffer for name, buffer in record["buffers"].items()}
     saved = record["buffers"] = dict(record["buffers"])
     for name, buffer in parameters.buffers().items():
-        if not _engine_state.fits(saved.setdefault(name, by_bare_name.get(bare(name))), buffer):
+        if not _engine_state.fits(
+            saved.setdefault(name, by_bare_name.get(unwrapped_name(name))), buffer
+        ):
             raise ConfigError(f"the state is that of another model: it has no such buffer {name}")
 
 
-def _check(session: Session, renewal: Renewal, record: Record) -> Loaded | None:
+def _check(session: Session, reconciler: StateReconciler, record: Record) -> LoadedWeights | None:
     """Refuses a record that does not fit this worker, model and method."""
-    notices = _Notices(session, renewal.count_resume())
+    reports = _LoadReports(session, reconciler.count_resume())
     here, loaded = _saved_state.place(session), None
     is_foreign = record.get("worker", here["worker"]) != here["worker"]
     is_foreign &= record["workers"] == here["workers"] and not session.facts.replicated
@@ -103,19 +105,21 @@ def _check(session: Session, renewal: Renewal, record: Record) -> Loaded | None:
         if of_other_shard or (is_foreign and record["worker"] != 0):
             raise refusal
         if "tensors" in record:
-            _check_model(session, renewal, record)
+            _check_model(session, reconciler, record)
         if "parameters" in record:
             # A distributed checkpoint's model has tensors of workers that may be gone.
             is_certain = "moments" in record and record["workers"] != here["workers"]
-            loaded = Loaded(session.parameters, record, None if is_certain else notices.sums)
+            loaded = LoadedWeights(
+                session.parameters, record, None if is_certain else reports.checksums
+            )
     finally:
-        notices.tell({"worker": record.get("worker"), "sums": loaded and loaded.sums})
-    if is_foreign and any(notice["worker"] != 0 for notice in notices.of(range(1))):
+        reports.tell({"worker": record.get("worker"), "sums": loaded and loaded.checksums})
+    if is_foreign and any(report["worker"] != 0 for report in reports.of(range(1))):
         raise refusal
     return loaded
 
 
-def _loss(stepper: Stepper, record: Record) -> str:
+def _inexact_reason(stepper: Stepper, record: Record) -> str:
     """Returns what a resume from `record` loses, in words."""
     session, here = stepper.session, _saved_state.place(stepper.session)
     if session.facts.replicated or record.get("loss"):
@@ -159,7 +163,7 @@ def _load_moments(optimizer: torch.optim.Optimizer, moments: Mapping[str, Any]) 
 
 def load(
     stepper: Stepper,
-    renewal: Renewal,
+    reconciler: StateReconciler,
     plain: Mapping[str, Any],
     record: Record,
     load_plain: Callable[[Any], Any] | None,
@@ -169,18 +173,18 @@ def load(
     session.check_usable()
     if stepper.phase is Phase.AVERAGED:
         raise RunError("load_state_dict() was called inside averaged()")
-    renewal.check_before_joining("load_state_dict()")
+    reconciler.check_before_joining("load_state_dict()")
     if session.membership is not None and not session.facts.has_topology:
         record = {**record, "workers": session.facts.workers}  # It is only an upper bound.
-    loaded = _check(session, renewal, record)
+    loaded = _check(session, reconciler, record)
     if session.roster and not session.roster.set_origin(str(record.get(_saved_state.ORIGIN, ""))):
         raise ConfigError("the state is damaged: its origin cannot be read")
     # A method that starts anew, as on other shards, is bound to no lanes.
     saved_lanes = record.get(_saved_state.LANES) or 0 if "engine" in record else session.next_lanes
     if type(saved_lanes) is not int or saved_lanes < 0:
         raise ConfigError(f"the state is damaged: it has {saved_lanes!r} lanes")
-    lanes, are_its_own = session.sharing.count_for(saved_lanes)
-    loss = _loss(stepper, record)
+    lanes, are_its_own = session.exchange_layout.count_for(saved_lanes)
+    inexact_reason = _inexact_reason(stepper, record)
     if "sum_of_moments" in record and not session.parameters.sharded:
         moments = _saved_state.sum_of_moments(plain)
         if not math.isclose(moments, record["sum_of_moments"], rel_tol=1e-6, abs_tol=1e-9):
@@ -196,15 +200,15 @@ def load(
     session.parameters.read()
     stepper.restart()
     entries = record.get("engine") or {"steps": torch.tensor([record["steps"]], device="cpu")}
-    with session.failing():
-        whole = not loss and loaded is not None
+    with session.abort_on_error():
+        whole = not inexact_reason and loaded is not None
         kept = entries if whole else _engine_state.portable(entries, session.facts)
-        kept = kept if are_its_own else _engine_state.without_flight(kept)
+        kept = kept if are_its_own else _engine_state.without_pending_step(kept)
         _engine_state.restore(session.engine, kept, whole)
     session.resume_in(lanes)
     stepper.resume_at(int(entries["steps"]), record.get("tokens", 0) if whole else 0)
     session.restore_bytes_sent(record.get("bytes_sent", 0))
-    sums = None
+    checksums = None
     with contextlib.suppress(ValueError):
-        sums = ast.literal_eval(record.get("sums_before_load", "None"))
-    renewal.after_resume(loaded, loss, sums)
+        checksums = ast.literal_eval(record.get("sums_before_load", "None"))
+    reconciler.after_resume(loaded, inexact_reason, checksums)

@@ -27,7 +27,7 @@ def _are_equal(own: Any, entry: Any) -> bool:
     return bool(own.is_set_to(entry) or own.equal(entry))  # async_save may have copied each.
 
 
-def _twins(planner: Any) -> Iterator[tuple[str, str]]:
+def _duplicates(planner: Any) -> Iterator[tuple[str, str]]:
     """Yields the flat names of an entry of "state" and of its twin."""
     names, values = {path: name for name, path in planner.mappings.items()}, planner.state_dict
     keys: dict[Any, list[Any]] = {}  # of "state", by the path of an optimizer's first group
@@ -43,17 +43,21 @@ def _twins(planner: Any) -> Iterator[tuple[str, str]]:
                 yield entry, names[path]
 
 
-def mark_twins(planner: Any, plan: Any) -> Any:
+def mark_duplicates(planner: Any, plan: Any) -> Any:
     """Returns a process's plan with a note for the coordinator, which the checkpoint drops."""
     chunks = collections.Counter(item.index.fqn for item in plan.items)
-    if not (twins := {entry: twin for entry, twin in _twins(planner) if chunks[entry] == 1}):
+    if not (
+        duplicates := {
+            entry: duplicate for entry, duplicate in _duplicates(planner) if chunks[entry] == 1
+        }
+    ):
         return plan
     paths = collections.OrderedDict(plan.planner_data)
-    vars(paths)["twins"] = twins
+    vars(paths)["twins"] = duplicates
     return dataclasses.replace(plan, planner_data=paths)
 
 
-def drop_twins(plans: list[Any]) -> list[Any]:
+def drop_duplicates(plans: list[Any]) -> list[Any]:
     """Takes all processes' plans, in which each entry has one writer."""
     written = {
         getattr(plan.planner_data, "twins", {}).get(item.index.fqn)

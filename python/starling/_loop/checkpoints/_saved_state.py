@@ -20,12 +20,12 @@ from starling import _torch_internals, _warnings
 from starling._errors import ConfigError, RunError
 from starling._gpu._pieces import on_host
 from starling._loop.checkpoints import _load_planner, _save_planner
-from starling._loop.engine import _engine_state
-from starling._loop.engine._averaging import OwnModel
-from starling._loop.engine._renewal import Renewal
+from starling._loop.engine._averaging import LocalModelBackup
 from starling._loop.engine._session import Session
+from starling._loop.engine._state_reconciler import StateReconciler
 from starling._loop.engine._stepper import Phase, Stepper
 from starling._loop.model._parameters import checksum, local
+from starling._loop.plan import _engine_state
 
 KEY, LANES, ORIGIN = _load_planner.KEY, _load_planner.LANES, _load_planner.ORIGIN
 Record = dict[str, Any]
@@ -41,16 +41,16 @@ _NEEDED = {
 
 
 def place(session: Session) -> dict[str, int]:
-    team, sharded = session.team, session.parameters.sharded
+    mesh, sharded = session.mesh, session.parameters.sharded
     return {
         "worker": session.plan.worker,
         "workers": session.facts.workers,
-        "shard": team.position if sharded else 0,
-        "shards": len(team.lanes) if sharded else 1,
+        "shard": mesh.rank_in_worker if sharded else 0,
+        "shards": len(mesh.peer_groups) if sharded else 1,
     }
 
 
-def _record(stepper: Stepper, renewal: Renewal, own: OwnModel | None) -> Record:
+def _record(stepper: Stepper, reconciler: StateReconciler, own: LocalModelBackup | None) -> Record:
     session, parameters = stepper.session, stepper.session.parameters
     if (own.phase if own else stepper.phase) is Phase.BEGUN and session.facts.in_python:
         raise RunError(
@@ -59,7 +59,7 @@ def _record(stepper: Stepper, renewal: Renewal, own: OwnModel | None) -> Record:
         )
     stepper.quiesce()
     if own is None:
-        renewal.catch_up()
+        reconciler.apply_script_changes()
     return {
         "format": _FORMAT_OF_RECORD,
         **place(session),
@@ -72,8 +72,8 @@ def _record(stepper: Stepper, renewal: Renewal, own: OwnModel | None) -> Record:
         "engine": stepper.entries(),
         "bytes_sent": session.bytes_sent,
         # What the first step after a resume still has to attend to.
-        "loss": renewal.loss,
-        "sums_before_load": repr(renewal.sums),
+        "loss": reconciler.inexact_reason,
+        "sums_before_load": repr(reconciler.checksums),
         # torch.distributed.checkpoint refuses a checkpoint that lacks a key.
         **({"tokens": stepper.tokens.count} if stepper.tokens.are_weights else {}),
         **({ORIGIN: session.roster.origin()} if session.roster else {}),
@@ -105,7 +105,11 @@ def _allow_plain_state(session: Session) -> None:
 
 
 def state_dict(
-    stepper: Stepper, renewal: Renewal, plain: dict[str, Any], own: OwnModel | None, at_top: bool
+    stepper: Stepper,
+    reconciler: StateReconciler,
+    plain: dict[str, Any],
+    own: LocalModelBackup | None,
+    at_top: bool,
 ) -> dict[str, Any]:
     """Returns the optimizer's `plain` state_dict with Starling's state."""
     session = stepper.session
@@ -115,7 +119,7 @@ def state_dict(
         _allow_plain_state(session)
         return plain
     _torch_internals.before_load_plans(_load_planner.fit)
-    record = _record(stepper, renewal, own)
+    record = _record(stepper, reconciler, own)
     if not {"state", "param_groups"} <= plain.keys():  # The optimizer has a form of its own.
         return {**plain, KEY: record}
     engine, replicated = record["engine"], session.facts.replicated
@@ -137,8 +141,10 @@ def state_dict(
         mine, at_top = _local({**mine, **moments}), False
         if is_for_all or not _torch_internals.before_loads(_load_planner.separate):
             mine = on_host(mine, copy=True)  # A load in place needs keys that share no memory.
-        _torch_internals.before_load_plans(_load_planner.skip_twins, in_overrides=True)
-        _torch_internals.edit_save_plans(_save_planner.mark_twins, _save_planner.drop_twins)
+        _torch_internals.before_load_plans(_load_planner.skip_duplicates, in_overrides=True)
+        _torch_internals.edit_save_plans(
+            _save_planner.mark_duplicates, _save_planner.drop_duplicates
+        )
     elif not replicated:
         mine["sum_of_moments"] = sum_of_moments(plain)
     worker = f"worker {0 if replicated or is_for_all else record['worker']}"
@@ -173,7 +179,7 @@ def _record_in(in_group: Mapping[str, Any], here: Mapping[str, int]) -> Record:
     return {**run, **shared, "buffers": {}, **mine, "engine": engine}
 
 
-def take_apart(state: Any, session: Session) -> tuple[dict[str, Any], Record | None]:
+def split_state(state: Any, session: Session) -> tuple[dict[str, Any], Record | None]:
     """Returns the optimizer's plain state_dict, and Starling's record if there is one."""
     if not isinstance(state, Mapping):
         raise ConfigError(f"this is not the state_dict of an optimizer, but a {type(state)}")

@@ -9,12 +9,12 @@ import torch
 from starling import _warnings
 from starling._errors import RunError
 from starling._gpu._pieces import on_host, pieces
-from starling._loop.engine import _engine_state
-from starling._loop.engine._renewal import Renewal
+from starling._loop.engine._state_reconciler import StateReconciler
 from starling._loop.engine._stepper import Phase, Stepper
+from starling._loop.plan import _engine_state
 
 
-class OwnModel(NamedTuple):
+class LocalModelBackup(NamedTuple):
     """Where a worker's model is kept while the average takes its place."""
 
     x: torch.Tensor
@@ -23,10 +23,10 @@ class OwnModel(NamedTuple):
     in_g: bool  # Then x is overwritten when averaged() ends.
 
 
-def _meet(stepper: Stepper, renewal: Renewal) -> None:
+def _barrier(stepper: Stepper, reconciler: StateReconciler) -> None:
     stepper.session.check_usable()
-    renewal.catch_up()
-    stepper.meet_for_average()
+    reconciler.apply_script_changes()
+    stepper.barrier_for_average()
 
 
 def _has_model_of_run(stepper: Stepper) -> bool:
@@ -47,25 +47,27 @@ def _check_that_others_counted(stepper: Stepper) -> None:
     site = stepper.session.membership
     if site is None or site.roster is None:
         return
-    departure = site.departure
-    departure.raise_interruption()
+    preemption = site.preemption
+    preemption.raise_interruption()
     if not (site.was_alone if site.has_joined else stepper.steps) or _has_model_of_run(stepper):
         return
     why = "it was late or out of reach" if site.has_joined else "it joins them only in steps()"
     text = f"the average is this site's own model, without the other sites: {site.failure or why}"
     # Inside the loop it can join again, and one that stops has to save what it has.
-    if site.has_joined and not (departure.is_in_loop or departure.is_asked or departure.has_left):
+    if site.has_joined and not (
+        preemption.is_in_loop or preemption.is_asked or preemption.has_left
+    ):
         raise RunError(text)
     _warnings.warn(text)
 
 
 def _replace(stepper: Stepper) -> None:
-    session, wire = stepper.session, stepper.session.wire
-    with session.failing():
+    session, comm = stepper.session, stepper.session.comm
+    with session.abort_on_error():
         if not session.facts.workers_are_equal:
             session.average_weights()
-        session.buffers.average(wire)
-        session.settle()
+        session.buffers.average(comm)
+        session.synchronize()
     _check_that_others_counted(stepper)
 
 
@@ -78,20 +80,20 @@ def _is_g_free(stepper: Stepper) -> bool:
     return not (parameters.has_new_gradients and has_values(parameters.g))
 
 
-def average(stepper: Stepper, renewal: Renewal) -> None:
+def average(stepper: Stepper, reconciler: StateReconciler) -> None:
     if not stepper.is_average:
-        _meet(stepper, renewal)
+        _barrier(stepper, reconciler)
         _replace(stepper)
         stepper.set_average(True)
 
 
 @contextlib.contextmanager
-def averaged(stepper: Stepper, renewal: Renewal) -> Iterator[OwnModel | None]:
+def averaged(stepper: Stepper, reconciler: StateReconciler) -> Iterator[LocalModelBackup | None]:
     """Yields None if the model is the average already, which needs no other worker."""
     if stepper.is_average or stepper.phase is Phase.AVERAGED:
         yield None
         return
-    _meet(stepper, renewal)
+    _barrier(stepper, reconciler)
     session, parameters = stepper.session, stepper.session.parameters
     x = kept = parameters.x
     in_g = not session.facts.workers_are_equal and _is_g_free(stepper)
@@ -101,7 +103,7 @@ def averaged(stepper: Stepper, renewal: Renewal) -> Iterator[OwnModel | None]:
     elif not session.facts.workers_are_equal:
         kept = on_host(x, copy=True)
     buffers = on_host(parameters.buffers(), copy=True)
-    own = OwnModel(kept, buffers, stepper.phase, in_g)
+    own = LocalModelBackup(kept, buffers, stepper.phase, in_g)
     stepper.enter(Phase.AVERAGED)
     try:
         _replace(stepper)

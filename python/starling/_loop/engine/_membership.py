@@ -11,16 +11,16 @@ import torch.distributed as dist
 from torch.nn.parallel import DistributedDataParallel
 
 from starling import _engine, _installation
-from starling._comm import _watchdog, _wire
-from starling._comm._lane import Lane
-from starling._comm._team import Team
+from starling._comm import _process_group_communicator, _watchdog
+from starling._comm._communicator import Communicator
+from starling._comm._worker_mesh import WorkerMesh
 from starling._errors import ConfigError, Error, RunError
-from starling._loop.engine._departure import Departure
-from starling._loop.engine._lane_members import LaneMembers
-from starling._loop.engine._lanes import Lanes, OwnLane
-from starling._loop.engine._loop_plan import Options, Plan
-from starling._loop.engine._sharing import LanePlan, Sharing
+from starling._loop.engine._preemption import PreemptionHandler
+from starling._loop.lanes._exchange_layout import ExchangeLayout, LanePlan
+from starling._loop.lanes._lane_members import LaneMembers
+from starling._loop.lanes._lanes import Lanes, LocalLane
 from starling._loop.model._parameters import is_sharded
+from starling._loop.plan._loop_plan import Options, Plan
 
 _HOST = "STARLING_SITE_HOST"
 _open: "weakref.WeakSet[Membership]" = weakref.WeakSet()
@@ -50,46 +50,48 @@ def group_of(model: Any, group: Any, site: Any) -> Any:
     return dist.group.WORLD if is_wrapped or dist.get_world_size() > 1 else None
 
 
-class Membership(Lane):
+class Membership(Communicator):
     """Until a worker has joined, it is alone in all calls. Then they leave out lost members."""
 
-    def __init__(self, team: Team, options: Options, plan: Plan) -> None:
-        self._team, self._options, self._plan = team, options, plan
-        self.progress = _watchdog.Progress(team, lambda: None)
-        self.departure = Departure(self.progress)
+    def __init__(self, mesh: WorkerMesh, options: Options, plan: Plan) -> None:
+        self._mesh, self._options, self._plan = mesh, options, plan
+        self.progress = _watchdog.CommProgress(mesh, lambda: None)
+        self.preemption = PreemptionHandler(self.progress)
         self.roster: _engine.Roster | None = None  # of a site that is open
         self.has_joined = False
         self.was_alone = False  # in the last call, because the others did not count this site
         self._of_engine: _engine.LoopMembers | None = None
-        self._wire: _wire.Wire | None = None  # of a replay
+        self._comm: _process_group_communicator.ProcessGroupCommunicator | None = (
+            None  # of a replay
+        )
         self._at_end: tuple[list[int], list[Any]] = [], []  # members and history
         # These outlast a change of lanes, for which it closes and opens again.
         self._openings, self._total, self._origin = 0, 0, ""
         self._agreement, self._details = plan.agreement(among_sites=True), plan.details()
 
-    def open(self, sharing: Sharing, lanes: Lanes | None) -> None:
+    def open(self, exchange_layout: ExchangeLayout, lanes: Lanes | None) -> None:
         """It is a collective call, and waits for no other site."""
-        team, plan, device = self._team, self._plan, self._plan.parameters.device
-        held = LanePlan(team.position, team.position, plan.of_engine, plan.facts, [])
+        mesh, plan, device = self._mesh, self._plan, self._plan.parameters.device
+        held = LanePlan(mesh.rank_in_worker, mesh.rank_in_worker, plan.of_engine, plan.facts, [])
         own = [lane.plan for lane in lanes.own] if lanes else [held]
         members: list[_engine.LoopMembers] = []
 
         def open_site() -> int:
-            members.extend(self._open_lane(sharing, lane) for lane in own)
+            members.extend(self._open_lane(exchange_layout, lane) for lane in own)
             return plan.worker
 
         self._openings += 1
         try:
             if self._options.site is None:
                 # A worker that is away waits for as long as the others train without it.
-                self._wire = wire = _wire.Wire(
-                    team, [], device, math.inf, deterministic=True, in_pieces=False
+                self._comm = comm = _process_group_communicator.ProcessGroupCommunicator(
+                    mesh, [], device, math.inf, deterministic=True, in_pieces=False
                 )
-                members += [_engine.replay(a.of_engine, plan.worker, a.number, wire) for a in own]
-            elif len(set(team.gather(open_site))) > 1:
+                members += [_engine.replay(a.of_engine, plan.worker, a.number, comm) for a in own]
+            elif len(set(mesh.gather(open_site))) > 1:
                 raise ConfigError("the processes of a job have the folders of different sites")
-            departure = None if self._options.site is None else self.departure
-            made: Any = LaneMembers(lanes, members, departure) if lanes else members[0]
+            preemption = None if self._options.site is None else self.preemption
+            made: Any = LaneMembers(lanes, members, preemption) if lanes else members[0]
         except BaseException:
             for one in members:
                 one.leave(False)
@@ -101,8 +103,8 @@ class Membership(Lane):
         self.set_total(self._total)
         _open.add(self)
 
-    def _open_lane(self, sharing: Sharing, lane: LanePlan) -> _engine.LoopMembers:
-        team, plan, folder = self._team, self._plan, os.fsencode(self._options.site or "")
+    def _open_lane(self, exchange_layout: ExchangeLayout, lane: LanePlan) -> _engine.LoopMembers:
+        mesh, plan, folder = self._mesh, self._plan, os.fsencode(self._options.site or "")
         is_nameless = int(os.environ.get("GROUP_RANK", 0)) > 0 and _HOST not in os.environ
         if is_nameless and not _engine.site_has_relay(folder):
             raise ConfigError(
@@ -112,16 +114,16 @@ class Membership(Lane):
         return _engine.open_site(
             lane.of_engine,
             plan.worker,
-            self.departure,
+            self.preemption,
             folder=folder,
-            job=f"{team.started + self._openings:020}{team.token}",
+            job=f"{mesh.started + self._openings:020}{mesh.token}",
             shard=lane.number,
-            shards=len(sharing.lanes or team.lanes),
+            shards=len(exchange_layout.lanes or mesh.peer_groups),
             host=os.environ.get(_HOST, ""),
             program=[*map(os.fsencode, _installation.command())],
             details=self._details,
             run_name=self._options.run_name or "",
-            **sharing.terms(self._agreement, lane.facts),
+            **exchange_layout.terms(self._agreement, lane.facts),
         )
 
     def set_total(self, total: int) -> None:
@@ -135,18 +137,18 @@ class Membership(Lane):
             raise RunError("this site has left the run")
         return self._of_engine
 
-    def before_step(self, step: int, hand_over: Any) -> int | None:
+    def before_step(self, step: int, transfer: Any) -> int | None:
         """Applies the changes that are due. Returns the step to make, or None after the run."""
         while True:
             try:
-                following = self.of_engine.before_step(step, hand_over)
+                following = self.of_engine.before_step(step, transfer)
                 self.has_joined = True
                 return following
             except Error:
                 lanes = self.roster.lanes_of_run() if self.roster else None
-                if lanes is None or hand_over.is_downloading:
+                if lanes is None or transfer.is_downloading:
                     raise
-            hand_over.change_lanes(lanes)
+            transfer.change_lanes(lanes)
 
     @property
     def members(self) -> list[int]:
@@ -165,10 +167,12 @@ class Membership(Lane):
     def history(self) -> list[Any]:
         return self._of_engine.history() if self._of_engine else self._at_end[1]
 
-    def settle(self) -> None:
+    def synchronize(self) -> None:
         pass  # Values have arrived on the host when a wait ends.
 
-    def _sum(self, values: torch.Tensor, round: int = 0, lane: OwnLane | None = None) -> list[int]:
+    def _sum(
+        self, values: torch.Tensor, round: int = 0, lane: LocalLane | None = None
+    ) -> list[int]:
         """Returns the members that have counted."""
         if not self.has_joined:
             return [self._plan.worker]
@@ -190,14 +194,16 @@ class Membership(Lane):
         assert weight in (None, 1), "push-sum takes no site"
         return values.div_(len(self._sum(values)))
 
-    def average_lane(self, lane: OwnLane) -> None:
+    def average_lane(self, lane: LocalLane) -> None:
         lane.x.div_(len(self._sum(lane.x, lane=lane)))
 
-    def meet(self, call: int, *numbers: int) -> list[list[int]]:
+    def checked_barrier(self, call: int, *numbers: int) -> list[list[int]]:
         rows = torch.zeros(self._plan.facts.workers, 7, dtype=torch.int64, device="cpu")
         rows[self._plan.worker, : len(numbers)] = torch.tensor(numbers, device="cpu")
         # Stepper.meet gives the steps second. Averages after different steps are different calls.
-        counted = self._sum(rows.view(-1), numbers[1] + 1 if call == _wire.AVERAGED else 0)
+        counted = self._sum(
+            rows.view(-1), numbers[1] + 1 if call == _process_group_communicator.AVERAGED else 0
+        )
         return [rows[worker, : len(numbers)].tolist() for worker in counted]
 
     def broadcast(self, tensor: torch.Tensor, worker: int = 0) -> None:
@@ -215,11 +221,11 @@ class Membership(Lane):
     def mean(self, tensor: torch.Tensor) -> None:
         assert not self.has_joined, "shards would make different numbers of calls"
 
-    def hang_up(self) -> None:
+    def abort(self) -> None:
         if self._of_engine is not None:
             self._of_engine.leave(False)
-        if self._wire is not None:
-            self._wire.hang_up()
+        if self._comm is not None:
+            self._comm.abort()
 
     def close(self, wait: bool) -> None:
         try:
@@ -229,6 +235,6 @@ class Membership(Lane):
             _open.discard(self)
             self._at_end, self._of_engine = (self.members, self.history), None
             self._origin, self.roster = self.roster.origin() if self.roster else "", None
-            if self._wire is not None:
-                self._wire.close(wait)
-                self._wire = None
+            if self._comm is not None:
+                self._comm.close(wait)
+                self._comm = None

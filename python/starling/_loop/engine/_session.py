@@ -7,20 +7,20 @@ from typing import Any, cast
 import torch
 
 from starling import _engine, _torch_internals, _warnings
-from starling._comm._lane import Lane
-from starling._comm._siblings import why_no_gloo
-from starling._comm._team import Team
-from starling._comm._wire import Wire
+from starling._comm._communicator import Communicator
+from starling._comm._intra_worker_group import why_no_gloo
+from starling._comm._process_group_communicator import ProcessGroupCommunicator
+from starling._comm._worker_mesh import WorkerMesh
 from starling._errors import RunError
 from starling._gpu import _device
-from starling._loop.engine._lane_engine import LaneEngine
-from starling._loop.engine._lanes import Lanes, OwnLane
-from starling._loop.engine._loop_plan import Options, Plan
 from starling._loop.engine._membership import Membership
-from starling._loop.engine._sharing import WHOLE, Sharing
+from starling._loop.lanes._exchange_layout import WHOLE, ExchangeLayout
+from starling._loop.lanes._lane_engine import LaneEngine
+from starling._loop.lanes._lanes import Lanes, LocalLane
 from starling._loop.model import _hooks
-from starling._loop.model._buffers import Buffers
+from starling._loop.model._buffers import BufferSync
 from starling._loop.model._parameters import Groups, local
+from starling._loop.plan._loop_plan import Options, Plan
 from starling._plugins import _shared_state
 
 _UNDEFINED = (
@@ -45,7 +45,7 @@ class Session:
         _torch_internals.check()
         _shared_state.enter_own_loop()
         self.options, self.groups = options, groups
-        self.team = Team(options.group, device, options.process_group)
+        self.mesh = WorkerMesh(options.group, device, options.process_group)
         self.has_ended = False  # by a failure or by `close`
         self._failure, self._is_closed = "", False
         self._engine: _engine.LoopWorker | None = None
@@ -56,17 +56,17 @@ class Session:
 
         def plan() -> dict[str, Any]:
             self.model, self.optimizer = prepare()
-            self._use(Plan(self.team, options, self.model, self.optimizer, groups()))
+            self._use(Plan(self.mesh, options, self.model, self.optimizer, groups()))
             return self.plan.agreement()
 
-        self.team.agree(plan)
+        self.mesh.agree(plan)
         has_members = self.facts.has_members
-        self.membership = Membership(self.team, options, self.plan) if has_members else None
+        self.membership = Membership(self.mesh, options, self.plan) if has_members else None
 
     def _use(self, plan: Plan, lanes: int | None = None) -> None:
         self.plan, self.parameters, self.facts = plan, plan.parameters, plan.facts
-        self.sharing = Sharing(self.team, self.options, plan, lanes)
-        self.next_lanes = self.sharing.count  # from the next first step on
+        self.exchange_layout = ExchangeLayout(self.mesh, self.options, plan, lanes)
+        self.next_lanes = self.exchange_layout.count  # from the next first step on
 
     def resume_in(self, lanes: int) -> None:
         self.next_lanes = lanes
@@ -74,12 +74,14 @@ class Session:
     @property
     def sends_early(self) -> bool:
         """Replicas that split a message must not meet in the middle of DDP's collectives."""
-        meet = self.sharing.replicas and (self.facts.compresses or not self.facts.overlaps)
-        return self.facts.sends_early and not meet
+        checked_barrier = self.exchange_layout.replicas and (
+            self.facts.compresses or not self.facts.overlaps
+        )
+        return self.facts.sends_early and not checked_barrier
 
     def connect(self) -> None:
-        self.wire: Lane = self.membership or Wire(
-            self.team,
+        self.comm: Communicator = self.membership or ProcessGroupCommunicator(
+            self.mesh,
             self.facts.subgroups,
             self.parameters.device,
             self.facts.timeout,
@@ -90,8 +92,8 @@ class Session:
 
     def warm_up(self, weighs: bool) -> None:
         """Connects in the first step what only later ones would use."""
-        if self.wire.orders_streams and (self.facts.every_steps > 1 or self.facts.has_topology):
-            self.wire.warm_up(self.plan.peers(weighs), 4 * self.facts.bucket_ends[-1])
+        if self.comm.orders_streams and (self.facts.every_steps > 1 or self.facts.has_topology):
+            self.comm.warm_up(self.plan.peers(weighs), 4 * self.facts.bucket_ends[-1])
 
     def start(self, hook: Callable[[], list[Any]], on_stop: Callable[[], None]) -> None:
         """Starts the engine on the plan's parameters.
@@ -105,14 +107,14 @@ class Session:
             for group, lr in zip(self.groups(), self.facts.lrs, strict=True):
                 group.setdefault("lr", lr)
         # Sites must keep the lanes of their run, which other sites may have chosen.
-        if self.sharing.lanes and self.membership is None and self.options.lanes is None:
+        if self.exchange_layout.lanes and self.membership is None and self.options.lanes is None:
             if not self._has_gloo():
                 self._use(self.plan, WHOLE)
         self._open()
-        with self.failing():
+        with self.abort_on_error():
             self.plan.allocate()
             self._start_engine()
-        self.buffers = Buffers(self.model, self.parameters.device)
+        self.buffers = BufferSync(self.model, self.parameters.device)
         self._hooks = hook()
 
     def _has_gloo(self) -> bool:
@@ -122,9 +124,9 @@ class Session:
         return not self._gloo_failure
 
     def _probe_gloo(self) -> str:
-        with self.failing():
-            failure = why_no_gloo(self.team)
-        if failure and self.team.is_first:
+        with self.abort_on_error():
+            failure = why_no_gloo(self.mesh)
+        if failure and self.mesh.is_first:
             _warnings.warn(
                 "gloo cannot connect the processes of a worker, so outer steps are slower: each "
                 'process sends the whole model, as with lanes="whole", or where the lanes are '
@@ -134,13 +136,13 @@ class Session:
         return failure
 
     def _open(self) -> None:
-        with self.failing():
-            if self.sharing.lanes:
-                self._lanes = Lanes(self.team, self.plan, self.sharing, self._has_gloo())
+        with self.abort_on_error():
+            if self.exchange_layout.lanes:
+                self._lanes = Lanes(self.mesh, self.plan, self.exchange_layout, self._has_gloo())
             if self.membership is not None:
-                self.membership.open(self.sharing, self._lanes)
+                self.membership.open(self.exchange_layout, self._lanes)
             elif self._lanes is not None:
-                self._lanes.connect([self.wire] * len(self._lanes.own))
+                self._lanes.connect([self.comm] * len(self._lanes.own))
 
     def _close_lanes(self, wait: bool) -> None:
         lanes, self._lanes = self._lanes, None
@@ -149,8 +151,8 @@ class Session:
 
     def _start_engine(self) -> None:
         x, g = self.parameters.addresses
-        plan, peers = self.plan, self.membership.of_engine if self.membership else self.wire
-        callbacks = plan.inner, plan.sum_over_shards, self.sharing.replicas
+        plan, peers = self.plan, self.membership.of_engine if self.membership else self.comm
+        callbacks = plan.inner, plan.sum_over_shards, self.exchange_layout.replicas
         engine = _engine.LoopWorker(
             plan.of_engine, plan.worker, x, g, None if self._lanes else peers, *callbacks
         )
@@ -163,9 +165,9 @@ class Session:
         """As `restart`, with another number of lanes. All processes call it."""
         self._stop_engine()
         if self.membership is not None:
-            self.team.gather(bool)  # The first process may have to keep the store alive till then.
+            self.mesh.gather(bool)  # The first process may have to keep the store alive till then.
             self.membership.close(wait=self.options.site is None)
-            self.team.gather(bool)  # Another process may get this one's port.
+            self.mesh.gather(bool)  # Another process may get this one's port.
         self._close_lanes(wait=True)
         self._use(self.plan, lanes)
         self._open()
@@ -173,19 +175,19 @@ class Session:
 
     def average_weights(self) -> None:
         """Replaces them by the workers' average, for which each worker sends one model."""
-        weight, replicas = self.engine.estimate_in_place(), self.sharing.replicas
+        weight, replicas = self.engine.estimate_in_place(), self.exchange_layout.replicas
 
-        def of_lane(lane: OwnLane) -> None:
-            self.wire.average(lane.x, weight)
+        def of_lane(lane: LocalLane) -> None:
+            self.comm.average(lane.x, weight)
 
         if self._lanes is not None:
             self._lanes.average(self.membership.average_lane if self.membership else of_lane)
         elif replicas is None:
-            self.wire.average(self.parameters.x, weight)
+            self.comm.average(self.parameters.x, weight)
         else:
             shares = self.parameters.x.tensor_split(replicas.count)
-            self.wire.average(shares[replicas.position], weight)
-            self.wire.await_siblings()
+            self.comm.average(shares[replicas.rank], weight)
+            self.comm.intra_worker_barrier()
             for source, share in enumerate(shares):
                 replicas.broadcast(share, source)
         self.parameters.write()
@@ -194,10 +196,10 @@ class Session:
         """Averages the model's buffers if the method or the script asks for it after `steps`."""
         if not self._buffer_weights:
             if self.options.average_buffers and steps % self.facts.every_steps == 0:
-                self.buffers.average(self.wire)
+                self.buffers.average(self.comm)
         elif self.engine.mixes():
             workers = len(self._buffer_weights)
-            size = self.buffers.average(self.wire, self._buffer_weights[self.plan.worker])
+            size = self.buffers.average(self.comm, self._buffer_weights[self.plan.worker])
             self._earlier_bytes += 2 * (workers - 1) * size // workers
 
     def _stop_engine(self) -> None:
@@ -228,15 +230,15 @@ class Session:
         return self.membership.roster if self.membership else None
 
     def check_usable(self) -> None:
-        if not self.has_ended and self.wire.has_aborted:
-            self.settle()
+        if not self.has_ended and self.comm.has_aborted:
+            self.synchronize()
         if self.has_ended:
-            face = "DataParallel" if self.options.is_module else "Optimizer"
+            run = "DataParallel" if self.options.is_module else "Optimizer"
             what = "is closed" if self._is_closed else self._failure
-            raise RunError(f"this starling.{face} {what}")
+            raise RunError(f"this starling.{run} {what}")
 
     @contextlib.contextmanager
-    def failing(self) -> Iterator[None]:
+    def abort_on_error(self) -> Iterator[None]:
         """An exception inside leaves the worker out of step with the others, so they are told."""
         try:
             yield
@@ -245,9 +247,9 @@ class Session:
                 self._advise_on_memory(error)
                 self._failure = f"has failed earlier: {str(error) or type(error).__name__}"
                 self.has_ended = True
-                self.wire.hang_up()
+                self.comm.abort()
                 if self._lanes is not None:
-                    self._lanes.hang_up()
+                    self._lanes.abort()
             raise
 
     def _advise_on_memory(self, error: BaseException) -> None:
@@ -258,32 +260,32 @@ class Session:
                 advice = "offload=True is in effect, so lower train.bucket_mb or shard the model"
             error.args = (f"{error}\nStarling has run out of GPU memory. {advice}.",)
 
-    def settle(self) -> None:
+    def synchronize(self) -> None:
         """On a GPU, waits until the steps that were made have ended well."""
-        with self.failing():
-            self.wire.settle()
-            if self.sharing.replicas or self._lanes:
-                self.wire.check_siblings()
+        with self.abort_on_error():
+            self.comm.synchronize()
+            if self.exchange_layout.replicas or self._lanes:
+                self.comm.check_worker_processes()
 
     def before_save(self, *_: Any) -> None:
         """Keeps a checkpoint from holding what a failed exchange has left on the GPU."""
         if not self.has_ended:
-            self.settle()
-        elif self.wire.has_left_garbage:
+            self.synchronize()
+        elif self.comm.has_undefined_values:
             raise RunError(_UNDEFINED.format(self._failure))
 
     def quiesce(self) -> None:
         """Waits for the exchanges in flight."""
         engine = self.engine
-        with self.failing():
+        with self.abort_on_error():
             engine.quiesce()
-        self.settle()
+        self.synchronize()
 
     def restart(self) -> None:
         """Replaces the engine, which has nothing in flight, by one that has made no step."""
         self._stop_engine()  # first, so that its memory is free
         self._on_stop()
-        with self.failing():
+        with self.abort_on_error():
             self._start_engine()
 
     def plan_again(self, also: Collection[str]) -> Plan:
@@ -292,10 +294,10 @@ class Session:
 
         def plan() -> dict[str, Any]:
             arguments = self.model, self.optimizer, self.groups(), names
-            plans.append(Plan(self.team, self.options, *arguments))
+            plans.append(Plan(self.mesh, self.options, *arguments))
             return plans[0].agreement()
 
-        self.team.agree(plan)
+        self.mesh.agree(plan)
         return plans[0]
 
     def restart_with(self, plan: Plan) -> None:
@@ -307,7 +309,7 @@ class Session:
         self._use(plan, WHOLE if self.next_lanes == WHOLE else None)
         for name, parameter in zip(self.parameters.names, self.parameters.params, strict=True):
             if name not in old:
-                self.wire.mean(local(parameter))
+                self.comm.mean(local(parameter))
         self.start(self._hook, self._on_stop)
 
     def _unhook(self) -> None:
@@ -315,7 +317,7 @@ class Session:
             hook.remove()
         for address in self.parameters.addresses if self._hooks else ():
             _device.free(address)
-        self.parameters.let_go()
+        self.parameters.release_views()
         self._hooks = []
 
     def close(self, wait: bool, is_between_steps: bool) -> None:
@@ -323,14 +325,14 @@ class Session:
         try:
             # What a forward pass has begun may have no counterpart.
             if wait and not self.has_ended:
-                self.quiesce() if self._engine and is_between_steps else self.settle()
+                self.quiesce() if self._engine and is_between_steps else self.synchronize()
         finally:
-            self.wire.close(wait and not self.has_ended)
+            self.comm.close(wait and not self.has_ended)
             self._stop_engine()
             self._close_lanes(wait and not self.has_ended)
             self.has_ended = self._is_closed = True
             self._unhook()
-            if self.wire.has_left_garbage:
+            if self.comm.has_undefined_values:
                 _hooks.refuse_saving(self.model, _UNDEFINED.format(self._failure or "was closed"))
         if self.membership is not None:
-            self.membership.departure.raise_interruption()
+            self.membership.preemption.raise_interruption()

@@ -6,12 +6,12 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from starling import _warnings
-from starling._comm import _timeline, _wire
+from starling._comm import _process_group_communicator, _timeline
 from starling._errors import RunError
 from starling._gpu._pieces import on_host
-from starling._loop.engine import _engine_state, _loop_plan
 from starling._loop.engine._session import Session
-from starling._loop.engine._tokens import Tokens
+from starling._loop.engine._tokens import TokenCounter
+from starling._loop.plan import _engine_state, _loop_plan
 
 
 class Phase(enum.Enum):
@@ -24,7 +24,7 @@ class Phase(enum.Enum):
 
 
 # Replacing the engine, as a resume does, leads back to IDLE.
-_FOLLOWING = {
+_NEXT_PHASES = {
     Phase.IDLE: {Phase.IDLE, Phase.BEGUN, Phase.AVERAGED},
     Phase.BEGUN: {Phase.IDLE, Phase.REDUCING, Phase.REDUCED, Phase.AVERAGED},
     Phase.REDUCING: {Phase.REDUCED},
@@ -33,7 +33,7 @@ _FOLLOWING = {
 }
 
 
-class _Arrival(NamedTuple):
+class _BarrierReport(NamedTuple):
     """What a worker reports at the start of a collective call."""
 
     has_begun: bool  # its next step
@@ -42,11 +42,11 @@ class _Arrival(NamedTuple):
 
 
 class Stepper:
-    """A step is `begin`, `hand_over` for any first buckets, `end` inside `ending`, and `leave`."""
+    """A step is `begin`, `mark_bucket_ready` for any first buckets, `end` inside `ending`, and `after_script_step`."""
 
     def __init__(self, session: Session) -> None:
         self.session, facts = session, session.facts
-        self.tokens = Tokens(facts.takes_tokens, facts.takes_tokens and facts.has_members)
+        self.tokens = TokenCounter(facts.takes_tokens, facts.takes_tokens and facts.has_members)
         self.steps = 0  # that the engine has behind it, those before a resume included
         self.next_bucket = 0
         self.may_step = not facts.needs_steps
@@ -59,7 +59,7 @@ class Stepper:
         return Phase.ENDED if self.session.has_ended else self._phase
 
     def enter(self, phase: Phase) -> None:
-        assert phase in _FOLLOWING[self._phase], (self._phase, phase)
+        assert phase in _NEXT_PHASES[self._phase], (self._phase, phase)
         self._phase = phase
 
     @contextlib.contextmanager
@@ -82,13 +82,13 @@ class Stepper:
         session = self.session
         self.set_lrs()
         self._set_tokens()
-        session.wire.progress.set_in_step(True)
-        with session.failing(), _timeline.span("begin step"):
+        session.comm.progress.set_in_step(True)
+        with session.abort_on_error(), _timeline.span("begin step"):
             session.engine.begin_step()
         self.enter(Phase.BEGUN)
         self.next_bucket = 0
 
-    def hand_over(self) -> None:
+    def mark_bucket_ready(self) -> None:
         with _timeline.span(f"hand over bucket {self.next_bucket}"):
             self.session.engine.bucket_ready(self.next_bucket)
         self.next_bucket += 1
@@ -96,7 +96,7 @@ class Stepper:
     @contextlib.contextmanager
     def ending(self) -> Iterator[None]:
         """Encloses `end`, and the collectives that belong to the step with it."""
-        with self.session.wire.progress.ending_step():
+        with self.session.comm.progress.ending_step():
             yield
         self.enter(Phase.REDUCED)
         self.session.parameters.mark_gradients()
@@ -106,7 +106,7 @@ class Stepper:
         session = self.session
         self._set_tokens()
         while self.next_bucket < len(session.facts.bucket_ends):
-            self.hand_over()
+            self.mark_bucket_ready()
         with _timeline.span("end step"):
             session.engine.end_step()
         self.steps += 1
@@ -125,14 +125,14 @@ class Stepper:
         session = self.session
         if session.optimizer is not None:
             session.optimizer.state.clear()
-        if session.team.position == 0:
+        if session.mesh.rank_in_worker == 0:
             _warnings.warn(
                 f"worker {session.plan.worker} got no weight in step {self.steps - 1}, because its "
                 "pseudo-gradient was not finite or too large (reject_above). It restarts from the "
                 "others' model, with a fresh inner optimizer"
             )
 
-    def leave(self) -> None:
+    def after_script_step(self) -> None:
         """The script's step() has ended."""
         self.enter(Phase.IDLE)
         self.may_step = not self.session.facts.needs_steps
@@ -166,41 +166,43 @@ class Stepper:
                 f"one that mixes: where (step + 1) % {self.session.facts.every_steps} == 0"
             )
 
-    def meet(self, call: int, *numbers: int) -> list[list[int]]:
+    def checked_barrier(self, call: int, *numbers: int) -> list[list[int]]:
         """Begins a call that all workers make together, and waits for the exchanges in flight."""
-        arrivals = self._gather(call, *numbers)
-        self._complete_exchanges(arrivals)
-        return [one.numbers for one in arrivals]
+        reports = self._gather(call, *numbers)
+        self._complete_exchanges(reports)
+        return [one.numbers for one in reports]
 
-    def meet_for_average(self) -> None:
-        """Like `meet`, but the workers may differ by local steps, which need no peer."""
+    def barrier_for_average(self) -> None:
+        """Like `checked_barrier`, but the workers may differ by local steps, which need no peer."""
         session = self.session
         # A process without a lane has posted nothing, and must decide as its siblings do.
-        is_in_flight = session.facts.stays_in_flight or session.wire.has_pending
-        arrivals = self._gather(_wire.AVERAGED, is_in_flight)
+        is_in_flight = session.facts.stays_in_flight or session.comm.has_pending
+        reports = self._gather(_process_group_communicator.AVERAGED, is_in_flight)
         if not session.options.legacy:
-            self._compare_steps(arrivals)
-        self._complete_exchanges(arrivals)
+            self._compare_steps(reports)
+        self._complete_exchanges(reports)
 
-    def _gather(self, call: int, *numbers: int) -> list[_Arrival]:
+    def _gather(self, call: int, *numbers: int) -> list[_BarrierReport]:
         self.session.check_usable()
         self.check_common_step()
-        with self.session.failing():
-            rows = self.session.wire.meet(call, self.phase is Phase.BEGUN, self.steps, *numbers)
-        return [_Arrival(bool(has_begun), steps, rest) for has_begun, steps, *rest in rows]
+        with self.session.abort_on_error():
+            rows = self.session.comm.checked_barrier(
+                call, self.phase is Phase.BEGUN, self.steps, *numbers
+            )
+        return [_BarrierReport(bool(has_begun), steps, rest) for has_begun, steps, *rest in rows]
 
-    def _complete_exchanges(self, arrivals: list[_Arrival]) -> None:
+    def _complete_exchanges(self, reports: list[_BarrierReport]) -> None:
         # A forward pass of one worker alone has started an exchange that the others must join.
-        has_begun = any(one.has_begun and one.steps == self.steps for one in arrivals)
+        has_begun = any(one.has_begun and one.steps == self.steps for one in reports)
         if has_begun and self.phase is Phase.IDLE:
             self.begin()
         self.quiesce()
 
-    def _compare_steps(self, arrivals: list[_Arrival]) -> None:
+    def _compare_steps(self, reports: list[_BarrierReport]) -> None:
         """Each arrival's number says whether that worker may have an exchange in flight."""
         session = self.session
-        fewest = min(one.steps for one in arrivals)
-        most = max(one.steps for one in arrivals)
+        fewest = min(one.steps for one in reports)
+        most = max(one.steps for one in reports)
         if fewest == most:
             return
         difference = f"some have made {fewest} steps and others {most}"
@@ -208,14 +210,14 @@ class Stepper:
             "To stop at a signal or early, leave the loop where should_stop() says so. If their "
             "numbers of batches differ, train inside join()"
         )
-        posted = max((one.steps + one.has_begun for one in arrivals if one.numbers[0]), default=0)
+        posted = max((one.steps + one.has_begun for one in reports if one.numbers[0]), default=0)
         is_unmatched = any(map(session.plan.of_engine.mixes_in, range(fewest, posted)))
         if is_unmatched or session.facts.workers_are_equal:
             raise RunError(
                 f"the workers are out of step: {difference}, so not all have taken part in the "
                 f"last exchange. {advice}"
             )
-        if session.team.is_first:
+        if session.mesh.is_first:
             _warnings.warn(
                 f"the workers average after different steps: {difference}. They get the mean of "
                 f"their models, but an exact resume needs states of one step. {advice}"
@@ -225,12 +227,12 @@ class Stepper:
         """Keeps the state. All processes call it."""
         session, entries = self.session, on_host(self.entries(), copy=True)
         session.restart_in(count)
-        kept = entries if are_of_state else _engine_state.without_flight(entries)
+        kept = entries if are_of_state else _engine_state.without_pending_step(entries)
         _engine_state.restore(session.engine, kept, whole=True)
 
     def restart(self, plan: _loop_plan.Plan | None = None) -> None:
         """Drops a step that has begun, and replaces the engine by one that has made none."""
         self.quiesce()
         self.enter(Phase.IDLE)
-        self.session.wire.progress.set_in_step(False)
+        self.session.comm.progress.set_in_step(False)
         self.session.restart_with(plan) if plan else self.session.restart()

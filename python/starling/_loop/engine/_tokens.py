@@ -9,7 +9,7 @@ from starling._errors import ConfigError
 
 
 @dataclasses.dataclass
-class Tokens:
+class TokenCounter:
     are_taken: bool  # by the algorithm
     are_weights: bool  # All workers agree on it before their first step.
     are_given: bool = False  # by this process's script

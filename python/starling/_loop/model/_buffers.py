@@ -5,7 +5,7 @@ from typing import Any
 import torch
 
 from starling import _torch_internals
-from starling._comm._lane import Lane
+from starling._comm._communicator import Communicator
 from starling._loop.model._parameters import ignored, local
 
 
@@ -23,7 +23,7 @@ def _form(buffer: torch.Tensor | None) -> Any:
     return (local(buffer).shape, buffer.dtype) if buffer is not None and _is_dense(buffer) else None
 
 
-class Buffers:
+class BufferSync:
     """The buffers that `model` has now, also if it replaces their tensors later."""
 
     def __init__(self, model: torch.nn.Module, device: torch.device) -> None:
@@ -49,7 +49,7 @@ class Buffers:
     def _persistent(self) -> list[torch.Tensor]:
         return [local(held[name]) for held, name in self._states if _is_dense(held.get(name))]
 
-    def broadcast(self, wire: Lane, worker: int) -> None:
+    def broadcast(self, comm: Communicator, worker: int) -> None:
         """Gives all workers the buffers of `worker`, in one message."""
         fits = tuple(_form(held.get(name)) == form for held, name, form in self._caches)
         caches = [
@@ -66,13 +66,13 @@ class Buffers:
         tensors.sort(key=lambda tensor: -tensor.element_size())  # so that each is aligned
         parts = [t.contiguous().view(-1).view(torch.uint8).to(self._device) for t in tensors]
         flat = torch.cat(parts)
-        wire.broadcast(flat, worker)
+        comm.broadcast(flat, worker)
         for tensor, values in zip(tensors, flat.split([*map(len, parts)]), strict=True):
             tensor.copy_(values.view(tensor.dtype).view(tensor.shape))
         for cache, theirs, fit in zip(caches, arrived, theirs_fit, strict=True):
             cache.copy_(torch.where(fit.to(cache.device), theirs, cache))
 
-    def average(self, wire: Lane, weight: float | None = None) -> int:
+    def average(self, comm: Communicator, weight: float | None = None) -> int:
         """Gives all workers the mean of their persistent floating-point buffers.
 
         Returns the bytes of the all-reduced vector.
@@ -83,9 +83,9 @@ class Buffers:
         # In float64, so that a buffer that all workers share stays as it is.
         flat = torch.cat([b.flatten().to(self._device, torch.float64) for b in buffers])
         if weight is None:
-            mean = wire.average(flat)
+            mean = comm.average(flat)
         else:
-            mean = wire.average(flat * weight, weight)
+            mean = comm.average(flat * weight, weight)
             # Weights round, also in a constant of float64.
             mean = torch.where(torch.isclose(mean, flat, rtol=1e-14, atol=0), flat, mean)
         parts = mean.split([buffer.numel() for buffer in buffers])

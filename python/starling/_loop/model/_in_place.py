@@ -8,7 +8,7 @@ import torch
 
 from starling._errors import RunError
 from starling._gpu import _device
-from starling._loop.model._parameters import Copies, Parameters, is_sharded, local
+from starling._loop.model._parameters import CopiedParameters, Parameters, is_sharded, local
 
 
 def _flat(parameter: torch.Tensor) -> torch.Tensor:
@@ -16,7 +16,7 @@ def _flat(parameter: torch.Tensor) -> torch.Tensor:
     return values.as_strided([values.numel()], [1])
 
 
-class InPlace(Copies):
+class InPlaceParameters(CopiedParameters):
     """For methods that write x at most once between two updates, so that no rounding is added.
 
     To the package's own code, x is a copy in host memory that is made when it is asked for.
@@ -70,7 +70,7 @@ class InPlace(Copies):
         yield indices
 
 
-class InPlaceWithGradients(InPlace):
+class InPlaceParametersWithGradients(InPlaceParameters):
     """For plain all-reduce: gradients of one type live in g, as in DDP's buckets."""
 
     @property

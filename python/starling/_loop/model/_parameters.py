@@ -12,11 +12,11 @@ import torch
 from torch.nn.parallel import DistributedDataParallel
 from torch.utils import dlpack
 
-from starling._comm._team import ranks_of
+from starling._comm._worker_mesh import ranks_of
 from starling._errors import ConfigError, RunError
 from starling._gpu import _device
 from starling._gpu._pieces import pieces, zeros
-from starling._loop.model import _homes
+from starling._loop.model import _flat_buffers
 from starling._torch_internals import IGNORED_BY_DDP, buffers_of, is_fsdp1, uncompiled, version
 
 if TYPE_CHECKING:
@@ -99,8 +99,8 @@ def _check_wrappers(model: torch.nn.Module, group: Sequence[int] | None) -> bool
             raise ConfigError(
                 f"DistributedDataParallel runs over the ranks {ranks}, but group has {list(group)}"
             )
-    for mesh in {id(shard.device_mesh): shard.device_mesh for shard in shards}.values():
-        if set(ranks := ranks_of(mesh)) != set(group):
+    for device_mesh in {id(shard.device_mesh): shard.device_mesh for shard in shards}.values():
+        if set(ranks := ranks_of(device_mesh)) != set(group):
             raise ConfigError(
                 f"the model is sharded over the ranks {ranks}, but group has {list(group)}; "
                 "give fully_shard and group= the same mesh"
@@ -125,7 +125,11 @@ def of_model(
     _reshard(model)
     sharded = _check_wrappers(model, group)
     parameters = Parameters(model, groups, also, sharded)
-    return Copies(model, groups, also, sharded) if sharded or parameters.has_half else parameters
+    return (
+        CopiedParameters(model, groups, also, sharded)
+        if sharded or parameters.has_half
+        else parameters
+    )
 
 
 class Parameters:
@@ -285,7 +289,7 @@ class Parameters:
 
     def _allocate_g(self) -> torch.Tensor:
         self._g = zeros(self._size, self._engine_dtype, self.device)
-        self._gs, self._vacated = self.cut(self._g), _homes.Vacated(self._g)
+        self._gs, self._trimmer = self.cut(self._g), _flat_buffers.HeapTrimmer(self._g)
         return self._g
 
     def _allocate_vectors(self, gradients_only: bool) -> None:
@@ -295,7 +299,7 @@ class Parameters:
         else:
             if self.is_copy:
                 self._x = torch.zeros(size, dtype=self.dtype, device=self.device)
-            self.move_in(self._offsets, size)
+            self.flatten(self._offsets, size)
             if not self._is_lazy:
                 self._allocate_g()
         # The addresses of x and g for the engine.
@@ -305,11 +309,11 @@ class Parameters:
         else:
             self.addresses = self.x.data_ptr(), self.g.data_ptr()
 
-    def move_in(self, offsets: Sequence[int], size: int) -> None:
+    def flatten(self, offsets: Sequence[int], size: int) -> None:
         """Makes x hold the parameters. A later plan with the same layout finds them in place."""
         self._offsets = offsets
         if not self.is_copy:
-            self._x = _homes.vector_for(self.params, offsets, size)
+            self._x = _flat_buffers.vector_for(self.params, offsets, size)
         # Each with a storage of its own, or saving one tensor would save all, and safetensors
         # would take them for tied weights.
         self._xs = self._cut(self._x, self.between(0, size), own_storage=True)
@@ -320,13 +324,13 @@ class Parameters:
             else:
                 moving.append((self.names[index], parameter))
         self._in_x = list(zip(self.names, self.params, self._xs, strict=True))
-        move = _homes.Move(moving)
+        move = _flat_buffers.Relocation(moving)
         self.read()
         if moving:
             move.end(self._dense_without(set(map(id, self.params))))
-            _homes.Vacated(self._x).add(self._x)
+            _flat_buffers.HeapTrimmer(self._x).add(self._x)
 
-    def let_go(self) -> None:
+    def release_views(self) -> None:
         """Leaves the parameters' memory to them alone."""
         self._xs, self._in_x, self._x = [], [], self._x.new_empty(0)
 
@@ -470,7 +474,7 @@ class Parameters:
             self._apart.add(index)
         else:
             parameter.grad = own
-            self._vacated.add(own)
+            self._trimmer.add(own)
 
     def _give(self, index: int, values: torch.Tensor) -> None:
         """Makes `values` a parameter's gradient."""
@@ -552,7 +556,7 @@ class Parameters:
                     self.params[i].grad = None if i in self.missing else self._gs[i]
 
 
-class Copies(Parameters):
+class CopiedParameters(Parameters):
     """Parameters that cannot live in x, so values are copied in and out.
 
     FSDP2 owns the memory of its shards, and 16-bit weights are mixed in float32.

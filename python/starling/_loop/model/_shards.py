@@ -6,7 +6,7 @@ from typing import Any
 import torch
 import torch.distributed as dist
 
-from starling._comm._team import ranks_of
+from starling._comm._worker_mesh import ranks_of
 from starling._errors import ConfigError
 from starling._loop.model._parameters import Parameters, is_sharded
 

@@ -7,8 +7,8 @@ from typing import Any
 
 import torch
 
-from starling._comm._team import Team
-from starling._comm._wire import Wire
+from starling._comm._process_group_communicator import ProcessGroupCommunicator
+from starling._comm._worker_mesh import WorkerMesh
 from starling._gpu import _device
 
 _MOST_MESSAGES = 16
@@ -45,8 +45,14 @@ def lost_seconds(post: Callable[[], Any], seconds: float) -> float:
 class _Probe:
     """Posts as many messages at once as the model has buckets, because the loop does."""
 
-    def __init__(self, team: Team, wire: Wire, device: torch.device, buckets: list[int]) -> None:
-        self._team, self._wire, self._device = team, wire, device
+    def __init__(
+        self,
+        mesh: WorkerMesh,
+        comm: ProcessGroupCommunicator,
+        device: torch.device,
+        buckets: list[int],
+    ) -> None:
+        self._mesh, self._comm, self._device = mesh, comm, device
         self.messages = min(len(buckets), _MOST_MESSAGES)
         self._most = min(max(sum(buckets), _FEWEST_BYTES), _MOST_BYTES) // 4 // self.messages
         self._half = self._most * self.messages
@@ -54,19 +60,19 @@ class _Probe:
         self.address = _device.address_of(self._values)
 
     def all_reduce(self, first: int, count: int) -> int:
-        return self._wire.start_sum(self._values[first : first + count])
+        return self._comm.start_sum(self._values[first : first + count])
 
     def ring(self, members: range) -> _Start:
         """Each of `members` sends to the next."""
 
         def start(first: int, count: int) -> int | None:
-            if self._team.worker not in members:
+            if self._mesh.worker not in members:
                 return None
-            at = members.index(self._team.worker)
+            at = members.index(self._mesh.worker)
             sent, received = (
                 (self.address + 4 * offset, count, "F32") for offset in (first, self._half + first)
             )
-            return self._wire.exchange(
+            return self._comm.exchange(
                 [(members[(at + 1) % len(members)], sent)], [(members[at - 1], received)]
             )
 
@@ -78,17 +84,17 @@ class _Probe:
 
     def _seconds(self, start: _Start, count: int, repeats: int) -> float:
         """Returns the median of the slowest worker's times, which all get alike."""
-        wire = self._wire
-        times = torch.zeros(self._team.workers, repeats, dtype=torch.float64, device="cpu")
+        comm = self._comm
+        times = torch.zeros(self._mesh.workers, repeats, dtype=torch.float64, device="cpu")
         for repeat in range(repeats):
-            wire.sum(torch.zeros(1, device="cpu"))  # All begin together.
+            comm.sum(torch.zeros(1, device="cpu"))  # All begin together.
             begin = time.perf_counter()
             for ticket in self._post(start, count):
-                wire.wait(ticket)
-            wire.settle()
+                comm.wait(ticket)
+            comm.synchronize()
             _device.synchronize(self._device)
-            times[self._team.worker, repeat] = time.perf_counter() - begin
-        wire.sum(times.view(-1))
+            times[self._mesh.worker, repeat] = time.perf_counter() - begin
+        comm.sum(times.view(-1))
         return float(statistics.median(times.max(0).values.tolist()))
 
     def measure(self, start: _Start) -> tuple[float, float]:
@@ -106,28 +112,32 @@ class _Probe:
         """Returns what the messages that were measured last take from computing beside them."""
         if _device.is_gpu(self._device):
             return None
-        wire, (start, count, full), tickets = self._wire, self._last, list[int]()
+        comm, (start, count, full), tickets = self._comm, self._last, list[int]()
         seconds, lost = _SLOWER_BESIDE_WORK * full, []
         for _ in range(_CPU_REPEATS):
             anyway = lost_seconds(lambda: None, seconds)
-            wire.sum(torch.zeros(1, device="cpu"))
+            comm.sum(torch.zeros(1, device="cpu"))
             beside = lost_seconds(lambda: tickets.extend(self._post(start, count)), seconds)
             lost.append(beside - anyway)
             while tickets:
-                wire.wait(tickets.pop(0))
+                comm.wait(tickets.pop(0))
         own = torch.tensor([statistics.median(lost)], dtype=torch.float64, device="cpu")
-        return max(1e3 * float(wire.average(own)), 0) / (4e-6 * count * self.messages)
+        return max(1e3 * float(comm.average(own)), 0) / (4e-6 * count * self.messages)
 
 
 def measure(
-    team: Team, wire: Wire, device: torch.device, buckets: list[int], per_node: int
+    mesh: WorkerMesh,
+    comm: ProcessGroupCommunicator,
+    device: torch.device,
+    buckets: list[int],
+    per_node: int,
 ) -> dict[str, Any]:
     """Returns fields of a ClusterSpec. All workers call it, with no exchange in flight."""
-    probe, workers = _Probe(team, wire, device, buckets), team.workers
-    place, rates = team.worker % per_node, {}
+    probe, workers = _Probe(mesh, comm, device, buckets), mesh.workers
+    place, rates = mesh.worker % per_node, {}
     try:
         if per_node > 1:
-            own = range(team.worker - place, team.worker - place + per_node)
+            own = range(mesh.worker - place, mesh.worker - place + per_node)
             message_us, rates["node_gbps"] = probe.measure(probe.ring(own))
         if per_node < workers:
             message_us, pair = probe.measure(probe.ring(range(place, workers, per_node)))
@@ -151,7 +161,7 @@ def measure(
         # A single machine says nothing of the links to others. 0 allows any number.
         "nodes": int(per_node == workers),
         "workers_per_node": per_node,
-        "library": wire.library,
+        "library": comm.library,
         "collective": "RING",
         **rates,
     }
@@ -162,7 +172,7 @@ def measure(
         fields["node_gbps"] = ring  # Inside a machine, predictions know one rate for both.
     elif ring < (1 - _NOISE) * slowest:
         fields["sum_gbps"] = 1 / (1 / ring - 1 / slowest)
-    if wire.library == "gloo":  # With nominal rates in the file, --link_gbps is nominal too.
+    if comm.library == "gloo":  # With nominal rates in the file, --link_gbps is nominal too.
         fields["payload_share"] = _TCP_PAYLOAD
         fields.update({name: rates[name] / _TCP_PAYLOAD for name in rates if name != "node_gbps"})
     # A message takes collective + hop, and a ring's sum collective + 2 (workers - 1) hops.

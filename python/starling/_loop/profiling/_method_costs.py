@@ -15,8 +15,8 @@ import torch
 from starling import _config, _engine
 from starling._errors import ConfigError, Error
 from starling._gpu import _device
-from starling._loop.engine._loop_plan import Options, Plan
 from starling._loop.engine._session import Session
+from starling._loop.plan._loop_plan import Options, Plan
 
 _MOST_ELEMENTS = 1 << 25  # Of a larger model a sample of the tensors is measured.
 _LONGEST_INTERVAL = 10_000
@@ -27,11 +27,11 @@ _Messages = list[tuple[int, _device.Buffer]]
 
 def plan_of(session: Session, method: _config.Config, shapes: Sequence[Sequence[int]]) -> Plan:
     """Returns the plan of `method` for a torch optimizer and new tensors."""
-    team, like = session.team.for_trial(), session.parameters
+    mesh, like = session.mesh.for_trial(), session.parameters
     tensors = [torch.zeros(tuple(shape), dtype=like.dtype, device=like.device) for shape in shapes]
     model = torch.nn.ParameterList(map(torch.nn.Parameter, reversed(tensors)))
     options = Options(method, deterministic=session.options.deterministic, gradients_only=True)
-    plan = Plan(team, options, model, None, [{"params": list(model), "lr": 1e-3}])
+    plan = Plan(mesh, options, model, None, [{"params": list(model), "lr": 1e-3}])
     if 'name: "python"' in plan.facts.method:
         raise ConfigError("its parts in Python could keep state that training shares")
     if plan.facts.needs_steps:
@@ -39,7 +39,7 @@ def plan_of(session: Session, method: _config.Config, shapes: Sequence[Sequence[
     return plan
 
 
-class _Surroundings:
+class _MockPeers:
     """Stands for the other workers and for the optimizer, and adds up the time that this takes."""
 
     def __init__(self, device: torch.device) -> None:
@@ -78,7 +78,7 @@ class _Surroundings:
 
 def _ms_per_step(plan: Plan) -> float | None:
     facts, parameters = plan.facts, plan.parameters
-    every, ends, around = facts.every_steps, facts.bucket_ends, _Surroundings(parameters.device)
+    every, ends, around = facts.every_steps, facts.bucket_ends, _MockPeers(parameters.device)
     if every > _LONGEST_INTERVAL:
         return None
     parameters.allocate(facts.offsets, ends, gradients_only=False, lazy=False)

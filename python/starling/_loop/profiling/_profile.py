@@ -15,7 +15,7 @@ from typing import Any
 import torch
 
 from starling import _config, _warnings
-from starling._comm import _team, _timeline, _wire
+from starling._comm import _process_group_communicator, _timeline, _worker_mesh
 from starling._comm._timeline import Event
 from starling._errors import ConfigError
 from starling._loop.engine._session import Session
@@ -138,13 +138,13 @@ class Profiler:
     ) -> None:
         session = stepper.session
         session.check_usable()
-        self._steps, self._count, self._speaks = steps, 0, session.team.rank == 0
+        self._steps, self._count, self._speaks = steps, 0, session.mesh.rank == 0
         # Messages slow down the passes beside them, which methods that send less would not see. So
         # under plain all-reduce the later half of the steps sends after the backward pass.
         self.holds_buckets_back = False
         self._plan: object = None  # under which the steps so far were made
         self._recording: _timeline.Recording | None = None
-        answers = _team.gather(
+        answers = _worker_mesh.gather(
             lambda: (self._check(stepper, is_busy, folder, methods), socket.gethostname()),
             session.parameters.device,
             session.options.process_group,
@@ -153,8 +153,8 @@ class Profiler:
             raise ConfigError("all workers must call profile() in the same step, and alike")
         # Only torchrun says how many processes a machine has.
         neighbours = sum(host == answers[0][1] for _, host in answers)
-        self._per_node = min(session.team.workers_per_node, neighbours)
-        if session.team.workers % self._per_node:
+        self._per_node = min(session.mesh.workers_per_node, neighbours)
+        if session.mesh.workers % self._per_node:
             raise ConfigError("profile() needs the same number of workers on each machine")
 
     def _check(self, stepper: Stepper, is_busy: bool, folder: Any, methods: Methods | None) -> Any:
@@ -165,7 +165,7 @@ class Profiler:
                 "profile() needs workers that make the same steps over a process group, which "
                 "site=, a history and train.sync_seconds rule out; profile without them"
             )
-        if not session.team.is_whole_job or session.options.group is not None:
+        if not session.mesh.is_whole_job or session.options.group is not None:
             raise ConfigError(
                 "profile() takes no group= and no process_group=, because predictions know nothing "
                 "of the traffic inside a worker; profile with one process per worker"
@@ -180,7 +180,7 @@ class Profiler:
         self._described = [_described(name, method) for name, method in self._methods.items()]
         self._folder = Path(folder).absolute()
         try:
-            if session.team.rank == 0:
+            if session.mesh.rank == 0:
                 self._folder.mkdir(parents=True, exist_ok=True)
                 tempfile.TemporaryFile(dir=self._folder).close()
         except OSError as error:
@@ -235,20 +235,24 @@ class Profiler:
 
     def _finish(self, stepper: Stepper) -> None:
         session = stepper.session
-        recording, wire, team = self._recording, session.wire, session.team
-        assert recording is not None and isinstance(wire, _wire.Wire)
+        recording, comm, mesh = self._recording, session.comm, session.mesh
+        assert recording is not None and isinstance(
+            comm, _process_group_communicator.ProcessGroupCommunicator
+        )
         self._stop()
-        stepper.meet(_wire.PROFILE)
-        wire.meet(_wire.PROFILE)  # Nothing holds this one up, so all leave it together.
+        stepper.checked_barrier(_process_group_communicator.PROFILE)
+        comm.checked_barrier(
+            _process_group_communicator.PROFILE
+        )  # Nothing holds this one up, so all leave it together.
         events = recording.events()
         buckets, sizes = _buckets(session)
         device, links = session.parameters.device, None
-        if team.workers > 1:
-            links = _link_rates.measure(team, wire, device, sizes, self._per_node)
+        if mesh.workers > 1:
+            links = _link_rates.measure(mesh, comm, device, sizes, self._per_node)
         # All measure at once, and disturb each other as they would in training.
         costs = [_method_costs.measure(session, method) for method in self._methods.values()]
-        records = _gather(wire, team.worker, [events, costs])
-        if team.rank != 0:
+        records = _gather(comm, mesh.worker, [events, costs])
+        if mesh.rank != 0:
             return
         timelines = [events for events, _ in records]
         # Starling's optimizers update inside the method's calls.
@@ -259,7 +263,7 @@ class Profiler:
             return self.give_up("no recorded step had a backward pass")
         # No method outruns the slowest worker.
         slowest = max(computes, key=lambda one: one.passes + one.rest)
-        source = f"{last} steps, {team.workers} workers, torch {torch.__version__}, {device.type}"
+        source = f"{last} steps, {mesh.workers} workers, torch {torch.__version__}, {device.type}"
         model = self._model(session, source, slowest, sizes, [costs for _, costs in records])
         files = {
             "model.textproto": _text(model),
@@ -297,7 +301,7 @@ class Profiler:
                 for size, ms in zip(sizes, compute.backward, strict=True)
             ],
             "loop": {
-                "workers": session.team.workers,
+                "workers": session.mesh.workers,
                 "on_gpu": session.plan.on_gpu,
                 "float64": session.parameters.dtype == torch.float64,
                 "method": methods,
@@ -329,11 +333,15 @@ def _buckets(session: Session) -> tuple[list[range], list[int]]:
     return [parameters.between(*pair) for pair in pairs], [size * (b - a) for a, b in pairs]
 
 
-def _gather(wire: _wire.Wire, worker: int, own: Any) -> list[Any]:
+def _gather(
+    comm: _process_group_communicator.ProcessGroupCommunicator, worker: int, own: Any
+) -> list[Any]:
     """Returns what each worker has. The wire, unlike torch's gather, names a peer that is lost."""
     data, results = bytearray(json.dumps(own).encode()), []
-    for sender, (size,) in enumerate(wire.meet(_wire.PROFILE, len(data))):
+    for sender, (size,) in enumerate(
+        comm.checked_barrier(_process_group_communicator.PROFILE, len(data))
+    ):
         text = data if sender == worker else bytearray(size)
-        wire.broadcast(torch.frombuffer(text, dtype=torch.uint8), sender)
+        comm.broadcast(torch.frombuffer(text, dtype=torch.uint8), sender)
         results.append(json.loads(text) if worker == 0 else None)
     return results

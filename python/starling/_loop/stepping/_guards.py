@@ -4,10 +4,10 @@ import torch
 
 from starling import _warnings
 from starling._loop.engine._session import Session
-from starling._loop.model import _audits
+from starling._loop.model import _checks
 
 
-class Guards:
+class StepGuards:
     """`active` is always None outside join(), and inside it the workers that make the step."""
 
     def __init__(self, session: Session) -> None:
@@ -18,9 +18,9 @@ class Guards:
 
     def start(self) -> None:
         """Turns to the parameters of the session's plan."""
-        wire, parameters = self._session.wire, self._session.parameters
-        self._edits = _audits.Edits(wire, parameters)
-        self._replicas = _audits.Replicas(wire, parameters, self._session.team.has_gpus)
+        comm, parameters = self._session.comm, self._session.parameters
+        self._edits = _checks.WeightEditCheck(comm, parameters)
+        self._replicas = _checks.ReplicaEqualityCheck(comm, parameters, self._session.mesh.has_gpus)
 
     def count_from(self, step: int) -> None:
         """Forgets what a site that has just joined would not know."""
@@ -52,7 +52,7 @@ class Guards:
         users = torch.ones_like(parameters.starts, dtype=torch.int32)
         if missing := parameters.missing:
             users[[*missing]] = 0
-        self._session.wire.sum(users)
+        self._session.comm.sum(users)
         totals = users.tolist() if missing else []  # On a GPU, reading them stops the host.
         return {i for i in missing if totals[i] == 0}
 
@@ -62,7 +62,7 @@ class Guards:
         if session.membership is not None and session.parameters.sharded:
             asks = session.options.find_unused_parameters
         else:  # On a GPU, looking at the mean would stop the host.
-            asks = session.membership is None and session.team.has_gpus
+            asks = session.membership is None and session.mesh.has_gpus
             asks = asks or bool(session.parameters.zero_gradients())
         return self._unused_everywhere() if asks else set()
 
@@ -88,7 +88,7 @@ class Guards:
         if 2 * len(parameters.missing) < len(parameters.params) or self._has_warned_of_pieces:
             return
         self._has_warned_of_pieces = True
-        if session.team.is_first:
+        if session.mesh.is_first:
             _warnings.warn(
                 "backward() runs in pieces, as with a chunked loss, and each piece all-reduces the "
                 "whole model. Set require_backward_grad_sync = False on the module that you gave "
@@ -98,7 +98,7 @@ class Guards:
     def broadcast_buffers(self, active: list[int] | None) -> None:
         session = self._session
         if session.options.broadcast_buffers and session.buffers:
-            session.buffers.broadcast(session.wire, max(active or [0]))
+            session.buffers.broadcast(session.comm, max(active or [0]))
 
     def keep_equal(self) -> None:
         """Ends a step of a method whose workers are equal."""

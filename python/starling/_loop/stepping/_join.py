@@ -3,18 +3,18 @@
 import contextlib
 from collections.abc import Callable, Iterator
 
-from starling._comm import _wire
+from starling._comm import _process_group_communicator
 from starling._errors import ConfigError, RunError
 from starling._loop.engine._session import Session
 from starling._loop.model._parameters import local
-from starling._loop.stepping._mode import Mode
+from starling._loop.stepping._mode import StepMode
 
 
 class Join:
     """`modes` returns those that train one model, in the same order in all workers."""
 
     def __init__(
-        self, base: Session, modes: Callable[[], list[Mode]], throws: bool, of_active: bool
+        self, base: Session, modes: Callable[[], list[StepMode]], throws: bool, of_active: bool
     ) -> None:
         if base.membership is not None:
             raise ConfigError("join() takes no site=; a site without batches calls skip_step()")
@@ -22,15 +22,17 @@ class Join:
             raise ConfigError("join() takes no train.sync_seconds; call skip_step() instead")
         self._base, self._modes = base, modes
         self._throws, self._of_active = throws, of_active
-        self._active = list(range(base.team.workers))  # in the last step
+        self._active = list(range(base.mesh.workers))  # in the last step
 
-    def include(self, mode: Mode) -> None:
+    def include(self, mode: StepMode) -> None:
         mode.join(lambda: self._announce(mode), self._of_active)
 
-    def _meet(self, own: int) -> int:
+    def _barrier(self, own: int) -> int:
         """Takes and returns the number of the mode that steps, from 1 on, or 0 for none."""
-        with self._base.failing():
-            rows = self._base.wire.meet(_wire.JOIN, own, len(self._modes()))
+        with self._base.abort_on_error():
+            rows = self._base.comm.checked_barrier(
+                _process_group_communicator.JOIN, own, len(self._modes())
+            )
             numbers = {number for number, _ in rows} - {0}
             if len(numbers) > 1 or len({count for _, count in rows}) > 1:
                 raise RunError(
@@ -44,19 +46,19 @@ class Join:
             raise RunError("a worker has run out of batches, and throw_on_early_termination is set")
         return numbers.pop()
 
-    def _announce(self, mode: Mode) -> list[int]:
-        self._meet(self._modes().index(mode) + 1)
+    def _announce(self, mode: StepMode) -> list[int]:
+        self._barrier(self._modes().index(mode) + 1)
         return self._active
 
     def _shadow(self) -> None:
         for mode in self._modes():
             mode.join(lambda: self._active, self._of_active)
-        while number := self._meet(0):
-            self._modes()[number - 1].stand_in()
+        while number := self._barrier(0):
+            self._modes()[number - 1].shadow_step()
         if self._base.facts.workers_are_equal:  # Those that waited have missed updates.
             for parameter in self._base.model.parameters():
                 if parameter.requires_grad and local(parameter).numel():
-                    self._base.wire.broadcast(local(parameter), max(self._active))
+                    self._base.comm.broadcast(local(parameter), max(self._active))
             for mode in self._modes():
                 mode.broadcast_buffers()
 

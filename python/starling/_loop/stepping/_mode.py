@@ -10,21 +10,21 @@ from torch.nn.parallel import DistributedDataParallel
 from starling import _torch_internals
 from starling._comm import _timeline
 from starling._errors import RunError
-from starling._loop.engine._renewal import Renewal
+from starling._loop.engine._state_reconciler import StateReconciler
 from starling._loop.engine._stepper import Phase, Stepper
 from starling._loop.model import _hooks
 from starling._loop.profiling._profile import Profiler
-from starling._loop.stepping._guards import Guards
+from starling._loop.stepping._guards import StepGuards
 
 
-class Mode:
+class StepMode:
     """The usual mode, in which step() makes the engine's step. _overlap.py has the others."""
 
     _FORWARD_IS_OPTIONAL = False  # torch.compile may then leave out the hook.
 
-    def __init__(self, stepper: Stepper, renewal: Renewal, guards: Guards) -> None:
+    def __init__(self, stepper: Stepper, reconciler: StateReconciler, guards: StepGuards) -> None:
         self._session, self._stepper = stepper.session, stepper
-        self._renewal, self._guards = renewal, guards
+        self._reconciler, self._guards = reconciler, guards
         self.profiler: Profiler | None = None  # while profile() records
         self.dropped_gradients = 0  # steps so far with an overflow, or made by `skip`
         self._syncs = True  # False in no_sync()
@@ -40,8 +40,8 @@ class Mode:
         roots = list(model) if type(model) is torch.nn.ModuleList else [model]
         wrappers = [one for one in model.modules() if isinstance(one, DistributedDataParallel)]
         self._switches = [*roots, *wrappers]
-        hooks = _hooks.before_load(model, self._renewal.before_load)
-        for module in roots if session.wire.orders_streams else ():
+        hooks = _hooks.before_load(model, self._reconciler.before_load)
+        for module in roots if session.comm.orders_streams else ():
             hooks.append(_torch_internals.before_save(module, session.before_save))
         for module in () if session.options.is_module else roots:
             hook = _hooks.BeforeForward(self._on_forward_of_model, self._FORWARD_IS_OPTIONAL)
@@ -104,9 +104,9 @@ class Mode:
                 "with one step in each iteration: a worker may have to resume at a later step"
             )
         session.parameters.read_for_step()
-        with session.failing():
+        with session.abort_on_error():
             self._active = self._announce() if self._announce else None
-            self._renewal.before_step()
+            self._reconciler.before_step()
             if self._broadcasts_at_begin():
                 self.broadcast_buffers()
         stepper.begin()
@@ -138,24 +138,26 @@ class Mode:
             self.profiler.add(_timeline.FORWARD)
         if self._stepper.phase is not Phase.IDLE:
             return
-        self._renew_before_forward()
+        self._reconcile_before_forward()
         if self._broadcasts_at_begin():
             self._begin()
         # A forward pass may be one worker's alone, so it does nothing for which all must meet. An
         # exchange over NCCL would hold up every later collective of that worker, and one that
         # replicas split needs them all to end.
         session = self._session
-        if session.sends_early and (session.wire.orders_streams or session.sharing.replicas):
+        if session.sends_early and (
+            session.comm.orders_streams or session.exchange_layout.replicas
+        ):
             self._sends_in_backward = True
         elif session.sends_early:
             self._send_early()
 
-    def _renew_before_forward(self) -> None:
-        self._renewal.reclaim()
+    def _reconcile_before_forward(self) -> None:
+        self._reconciler.restore_own_weights()
 
     def _send_early(self) -> None:
-        if self._stepper.may_step and self._session.wire.may_post_early:
-            if self._guards.may_send_early and not self._renewal.is_due():
+        if self._stepper.may_step and self._session.comm.may_post_early:
+            if self._guards.may_send_early and not self._reconciler.is_due():
                 self._begin()
             self._guards.mark_weights()
 
@@ -180,20 +182,20 @@ class Mode:
         if stepper.phase is Phase.AVERAGED:
             raise RunError("step() was called inside averaged(), where the model is the average")
         session.check_usable()
-        self._renew_before_step()
+        self._reconcile_before_step()
         session.plan.check_optimizer(session.groups())
         stepper.set_lrs()
         if stepper.phase is not Phase.IDLE:
             session.parameters.read_for_step()
         self._begin()
-        with session.failing():
+        with session.abort_on_error():
             self._update(scale, found_inf)
             session.parameters.write()
-        stepper.leave()
+        stepper.after_script_step()
         self._sends_in_backward = False
 
-    def _renew_before_step(self) -> None:
-        self._renewal.grow()
+    def _reconcile_before_step(self) -> None:
+        self._reconciler.grow()
 
     def _update(self, scale: torch.Tensor | None, found_inf: torch.Tensor | None) -> None:
         self._guards.check_weights()
@@ -243,7 +245,7 @@ class Mode:
         with torch.no_grad():
             self.step()
 
-    def stand_in(self) -> None:
+    def shadow_step(self) -> None:
         """Takes part in the backward pass and the step of the others, inside join()."""
         self.skip()
 

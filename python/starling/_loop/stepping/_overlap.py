@@ -9,19 +9,19 @@ from starling import _torch_internals
 from starling._errors import RunError
 from starling._loop.engine._session import Session
 from starling._loop.engine._stepper import Phase
-from starling._loop.stepping._mode import Mode
+from starling._loop.stepping._mode import StepMode
 
 
-def mode_of(session: Session) -> type[Mode]:
+def mode_of(session: Session) -> type[StepMode]:
     if not session.facts.defers_update:
-        return InBackward if session.options.in_backward else Mode
+        return InBackwardMode if session.options.in_backward else StepMode
     if not session.options.gradients_only:
-        return Deferred
+        return DeferredUpdateMode
     # A site that joins needs the optimizer's state, so each optimizer gets a training of its own.
-    return Mode if session.facts.has_members else GradientsOnly
+    return StepMode if session.facts.has_members else GradientsOnlyMode
 
 
-class _ByBucket(Mode):
+class _BucketedMode(StepMode):
     """Hands over each bucket when its gradients are complete."""
 
     def __init__(self, *arguments: Any) -> None:
@@ -29,9 +29,9 @@ class _ByBucket(Mode):
         self._seen: set[int] = set()  # the parameters that this backward pass has completed
         self._is_unreduced = False  # The model has gradients that no step has taken.
 
-    def _renew_before_forward(self) -> None:
-        super()._renew_before_forward()
-        self._renewal.grow()
+    def _reconcile_before_forward(self) -> None:
+        super()._reconcile_before_forward()
+        self._reconciler.grow()
 
     def _take_gradient(self, index: int, phase: Phase) -> None:
         session, stepper = self._session, self._stepper
@@ -49,7 +49,7 @@ class _ByBucket(Mode):
             self._lacking = [*map(len, session.parameters.buckets)]
             self._call_after_backward()
         if index in self._seen:
-            with session.failing():
+            with session.abort_on_error():
                 raise RunError(
                     f"{session.parameters.names[index]} got a second gradient before its backward "
                     "pass had ended; if it is checkpointed, pass use_reentrant=False. DDP allows "
@@ -62,9 +62,9 @@ class _ByBucket(Mode):
         if self.profiler is not None and self.profiler.holds_buckets_back:
             return  # They leave when the backward pass has ended.
         if bucket == stepper.next_bucket and lacking[bucket] == 0:
-            with session.failing():
+            with session.abort_on_error():
                 while stepper.next_bucket < len(lacking) and lacking[stepper.next_bucket] == 0:
-                    stepper.hand_over()
+                    stepper.mark_bucket_ready()
 
     def _reduce_again(self) -> None:
         self._stepper.enter(Phase.IDLE)  # Averaging the mean once more leaves it as it is.
@@ -86,7 +86,7 @@ class _ByBucket(Mode):
             self._guards.check_second_reduction()
             self._stepper.enter(Phase.IDLE)
         self._begin()
-        with self._session.failing(), torch.no_grad():
+        with self._session.abort_on_error(), torch.no_grad():
             self._collect(self._stepper.next_bucket)
             self._end()
 
@@ -96,7 +96,7 @@ class _ByBucket(Mode):
         self._is_unreduced = False
 
 
-class InBackward(_ByBucket):
+class InBackwardMode(_BucketedMode):
     """in_backward=True: the backward pass also makes the update, and step() has nothing left."""
 
     def _reduce_again(self) -> None:
@@ -104,9 +104,9 @@ class InBackward(_ByBucket):
             "with in_backward, a step's backward passes but the last belong in no_sync()"
         )
 
-    def _renew_before_step(self) -> None:
+    def _reconcile_before_step(self) -> None:
         if self._stepper.phase is not Phase.REDUCED:
-            super()._renew_before_step()
+            super()._reconcile_before_step()
 
     def _update(self, scale: torch.Tensor | None, found_inf: torch.Tensor | None) -> None:
         is_reduced = self._stepper.phase is Phase.REDUCED
@@ -126,7 +126,7 @@ class InBackward(_ByBucket):
         super().skip()
 
 
-class Deferred(_ByBucket):
+class DeferredUpdateMode(_BucketedMode):
     """Plain all-reduce: backward leaves the mean gradient, as with DDP, and step() updates."""
 
     _FORWARD_IS_OPTIONAL = True
@@ -149,7 +149,7 @@ class Deferred(_ByBucket):
         super()._end_in_engine()
         session = self._session
         if self._active and self._mean_of_active:
-            session.parameters.g.mul_(session.team.workers / len(self._active))
+            session.parameters.g.mul_(session.mesh.workers / len(self._active))
         session.parameters.give_back(self._guards.unused_in_mean())
 
     def _update(self, scale: torch.Tensor | None, found_inf: torch.Tensor | None) -> None:
@@ -167,7 +167,7 @@ class Deferred(_ByBucket):
         if self._stepper.phase is Phase.REDUCED:
             self._stepper.enter(Phase.IDLE)
 
-    def stand_in(self) -> None:
+    def shadow_step(self) -> None:
         self.skip()
         self._reduce()
         self.skip()
@@ -176,7 +176,7 @@ class Deferred(_ByBucket):
         self._session.engine.skip_steps(1)  # Only updates count themselves.
 
 
-class GradientsOnly(Deferred):
+class GradientsOnlyMode(DeferredUpdateMode):
     """Plain all-reduce in starling.DataParallel, whose optimizers step by themselves."""
 
     def start(self) -> None:
@@ -188,7 +188,7 @@ class GradientsOnly(Deferred):
         if phase is Phase.REDUCED:
             self._stepper.enter(Phase.IDLE)
         elif phase is not Phase.AVERAGED and self._syncs and is_training and not self._announce:
-            with self._session.failing():  # DDP does so between two forward passes too.
+            with self._session.abort_on_error():  # DDP does so between two forward passes too.
                 self.broadcast_buffers()
         super().on_forward_of_wrapper(syncs, is_training=True)
 

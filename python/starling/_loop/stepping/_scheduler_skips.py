@@ -46,22 +46,22 @@ def _with_nested(scheduler: Scheduler) -> list[Scheduler]:
     return found
 
 
-class _Position(NamedTuple):
+class _SchedulerCounters(NamedTuple):
     epoch: int
     calls: int
     counters: list[str]  # A step() of the script's own may count in any attribute.
 
 
-def _positions(scheduler: Scheduler) -> Iterator[_Position]:
+def _positions(scheduler: Scheduler) -> Iterator[_SchedulerCounters]:
     for one in _with_nested(scheduler):
         is_torchs = type(one).step.__module__.startswith("torch.")
         values = [] if is_torchs else vars(one).values()
         counters = [reprlib.repr(value) for value in values if isinstance(value, _COUNTER_TYPES)]
         epoch = int(getattr(one, "last_epoch", None) or 0)
-        yield _Position(epoch, _torch_internals.scheduler_calls(one), counters)
+        yield _SchedulerCounters(epoch, _torch_internals.scheduler_calls(one), counters)
 
 
-def _steps_between(before: list[_Position], after: list[_Position]) -> int:
+def _steps_between(before: list[_SchedulerCounters], after: list[_SchedulerCounters]) -> int:
     """A call of step(epoch) may move any distance or none, so calls and epochs bound each other."""
     steps = 0
     for old, new in zip(before, after, strict=False):
@@ -77,7 +77,7 @@ def _advance(calls: list[Scheduler]) -> None:
             scheduler.step()
 
 
-class _Kind(enum.Enum):
+class _StepPattern(enum.Enum):
     UNSEEN = "no iteration has told anything yet"
     ASSUMED = "it has stepped in each iteration so far, but none of these were adjacent"
     PER_STEP = "it has stepped in two adjacent iterations, and in all since"
@@ -85,10 +85,10 @@ class _Kind(enum.Enum):
 
 
 @dataclasses.dataclass
-class _Cadence:
+class _StepHistory:
     """How the script has stepped one scheduler."""
 
-    kind: _Kind = _Kind.UNSEEN
+    pattern: _StepPattern = _StepPattern.UNSEEN
     stride: int = 1  # Accelerate steps it once for each process.
     last_step: int | None = None  # the latest iteration, if it has stepped in that
     is_idle: bool = False  # It has left out more than a single iteration.
@@ -96,35 +96,35 @@ class _Cadence:
 
     def observe(self, step: int, calls: int) -> None:
         if not calls:
-            self.is_idle = self.kind is _Kind.OTHER
-            self.kind = _Kind.OTHER
+            self.is_idle = self.pattern is _StepPattern.OTHER
+            self.pattern = _StepPattern.OTHER
             self.last_step = None
             self.missed = 0
             return
         # A script that resumes may fast-forward a new scheduler in its first iteration.
-        is_catching_up = self.kind is _Kind.UNSEEN and calls in (step, step + 1)
+        is_catching_up = self.pattern is _StepPattern.UNSEEN and calls in (step, step + 1)
         self.stride = 1 if is_catching_up else calls
         if self.last_step == step - 1:
-            self.kind = _Kind.PER_STEP
-        elif self.kind is _Kind.UNSEEN:
-            self.kind = _Kind.ASSUMED
+            self.pattern = _StepPattern.PER_STEP
+        elif self.pattern is _StepPattern.UNSEEN:
+            self.pattern = _StepPattern.ASSUMED
         self.last_step = step
         self.is_idle = False
 
 
 # By the scheduler's id, because a script may call steps() anew for each epoch.
-_cadences: dict[int, _Cadence] = {}
+_histories: dict[int, _StepHistory] = {}
 
 
-def _cadence(scheduler: Scheduler) -> _Cadence:
-    if id(scheduler) not in _cadences:
-        _cadences[id(scheduler)] = _Cadence()
-        weakref.finalize(scheduler, _cadences.pop, id(scheduler))
-    return _cadences[id(scheduler)]
+def _history(scheduler: Scheduler) -> _StepHistory:
+    if id(scheduler) not in _histories:
+        _histories[id(scheduler)] = _StepHistory()
+        weakref.finalize(scheduler, _histories.pop, id(scheduler))
+    return _histories[id(scheduler)]
 
 
 def _is_assumed(scheduler: Scheduler) -> bool:
-    return _cadence(scheduler).kind in (_Kind.UNSEEN, _Kind.ASSUMED)
+    return _history(scheduler).pattern in (_StepPattern.UNSEEN, _StepPattern.ASSUMED)
 
 
 class _UndoLog:
@@ -170,7 +170,7 @@ class SchedulerSkips:
         self._log: _UndoLog | None = None  # while skips rest on an assumption
         self._positions = self._read()
 
-    def _read(self) -> list[list[_Position]]:
+    def _read(self) -> list[list[_SchedulerCounters]]:
         return [list(_positions(scheduler)) for scheduler in self.schedulers]
 
     def before(self) -> None:
@@ -178,7 +178,7 @@ class SchedulerSkips:
         if positions != self._positions:  # This site has taken over a peer's schedulers.
             self._log = None
             for scheduler in self.schedulers:
-                _cadence(scheduler).missed = 0
+                _history(scheduler).missed = 0
         self._positions = positions
 
     def after(self, step: int, has_updated: bool, skipped: int) -> None:
@@ -199,24 +199,24 @@ class SchedulerSkips:
         self._positions = self._read()
 
     def _observe(self, scheduler: Scheduler, step: int, calls: int) -> None:
-        cadence = _cadence(scheduler)
+        history = _history(scheduler)
         was_assumed = _is_assumed(scheduler)
-        cadence.observe(step, calls)
+        history.observe(step, calls)
         if was_assumed and not calls and self._log is not None:
-            cadence.missed = self._log.undo_skips(scheduler) // cadence.stride
+            history.missed = self._log.undo_skips(scheduler) // history.stride
             _warn_of_correction(scheduler, step, "ahead, as it does not step in every iteration")
-        elif cadence.kind is _Kind.PER_STEP and cadence.missed:
-            for _ in range(cadence.missed):
+        elif history.pattern is _StepPattern.PER_STEP and history.missed:
+            for _ in range(history.missed):
                 self._skip(scheduler)
-            cadence.missed = 0
+            history.missed = 0
             _warn_of_correction(scheduler, step, "behind, as it had left out an iteration")
 
     def _skip(self, scheduler: Scheduler) -> None:
-        cadence = _cadence(scheduler)
-        if cadence.kind is _Kind.OTHER:
-            cadence.missed += not cadence.is_idle
+        history = _history(scheduler)
+        if history.pattern is _StepPattern.OTHER:
+            history.missed += not history.is_idle
             return
-        calls = [scheduler] * cadence.stride
+        calls = [scheduler] * history.stride
         if self._log is not None:
             self._log.add(calls, are_skips=True)
         try:
@@ -226,7 +226,7 @@ class SchedulerSkips:
                 raise
             # A schedule that ends within the skipped steps does not count in steps.
             self._log.undo_skips(scheduler)
-            _cadences[id(scheduler)] = _Cadence(_Kind.OTHER, is_idle=True)
+            _histories[id(scheduler)] = _StepHistory(_StepPattern.OTHER, is_idle=True)
 
 
 def _warn_of_correction(scheduler: Scheduler, step: int, where: str) -> None:

@@ -8,14 +8,14 @@ import torch
 
 from starling import _warnings
 from starling._errors import ConfigError, Error, RunError
-from starling._loop.checkpoints._hand_over import HandOver, check_share
+from starling._loop.checkpoints._state_transfer import StateTransfer, check_share
 from starling._loop.engine._membership import Membership
-from starling._loop.engine._renewal import Renewal
 from starling._loop.engine._session import Session
+from starling._loop.engine._state_reconciler import StateReconciler
 from starling._loop.engine._stepper import Stepper
 from starling._loop.stepping import _schedulers
-from starling._loop.stepping._mode import Mode
-from starling._loop.stepping._pace import Pace
+from starling._loop.stepping._mode import StepMode
+from starling._loop.stepping._timed_interval import TimedInterval
 
 
 def _may_schedule(one: Any) -> bool:
@@ -31,23 +31,23 @@ def with_schedulers(session: Session, share: Any) -> list[Any]:
     return objects
 
 
-def _next_step(session: Session, membership: Membership, hand_over: HandOver) -> int | None:
+def _next_step(session: Session, membership: Membership, transfer: StateTransfer) -> int | None:
     """A site that is out of the run can still save, unless it was in the middle of a download."""
     step: int | None = session.engine.steps()
-    failure, departure = None, membership.departure
-    with session.failing(), torch.no_grad():
+    failure, preemption = None, membership.preemption
+    with session.abort_on_error(), torch.no_grad():
         try:
-            step = membership.before_step(session.engine.steps(), hand_over)
+            step = membership.before_step(session.engine.steps(), transfer)
         except Error as error:
-            if hand_over.is_downloading or not membership.failure:
-                departure.raise_interruption()
+            if transfer.is_downloading or not membership.failure:
+                preemption.raise_interruption()
                 raise
             failure = error
-        hand_over.end()
+        transfer.end()
     if failure is not None:
-        membership.hang_up()
-        departure.raise_interruption()
-        if not (membership.has_joined and departure.allows_step_alone()):
+        membership.abort()
+        preemption.raise_interruption()
+        if not (membership.has_joined and preemption.allows_step_alone()):
             raise failure
     return step
 
@@ -63,7 +63,12 @@ def _check_end(membership: Membership) -> None:
 
 
 def steps(
-    stepper: Stepper, renewal: Renewal, mode: Mode, plain: Any, total: int, share: Any
+    stepper: Stepper,
+    reconciler: StateReconciler,
+    mode: StepMode,
+    plain: Any,
+    total: int,
+    share: Any,
 ) -> Iterator[int]:
     """`plain` saves and loads the optimizer's state without Starling's."""
     session = stepper.session
@@ -71,37 +76,37 @@ def steps(
     if isinstance(total, bool) or not isinstance(total, int | float) or not 0 <= total <= math.inf:
         raise ConfigError(f"steps() takes the number of steps of the whole run, not {total!r}")
     objects = check_share(share, travels=session.membership is not None)
-    pace = Pace(stepper, total, objects)
+    interval = TimedInterval(stepper, total, objects)
 
     def iteration(step: int) -> Iterator[int]:
         dropped = mode.dropped_gradients
-        with stepper.iteration(is_common=pace.before(step)):
+        with stepper.iteration(is_common=interval.before(step)):
             yield step
-        with session.failing():
+        with session.abort_on_error():
             if session.engine.steps() == step:
                 mode.after_idle_iteration(step)
-            pace.after(step, has_updated=mode.dropped_gradients == dropped)
+            interval.after(step, has_updated=mode.dropped_gradients == dropped)
 
     def count() -> Iterator[int]:
         while (step := session.engine.steps()) < total:
             yield from iteration(step)
 
-    def among_members(membership: Membership, hand_over: HandOver) -> Iterator[int]:
+    def among_members(membership: Membership, transfer: StateTransfer) -> Iterator[int]:
         if not membership.has_joined:
-            with session.failing(), torch.no_grad():
+            with session.abort_on_error(), torch.no_grad():
                 session.parameters.read()
-                renewal.before_step()
+                reconciler.before_step()
         membership.set_total(math.ceil(total) if total < 2**62 else 0)
         is_past = session.engine.steps() > total  # as when a script that resumes skips an epoch
-        with membership.departure.in_loop():
+        with membership.preemption.in_loop():
             while session.engine.steps() < total:
-                step = _next_step(session, membership, hand_over)
+                step = _next_step(session, membership, transfer)
                 if step is None or step >= total:
                     return
                 mode.forget_until(step)
                 yield from iteration(step)
-                hand_over.after_step()
-                membership.departure.after_iteration()
+                transfer.after_step()
+                membership.preemption.after_iteration()
         if not is_past:
             _check_end(membership)
 
@@ -113,4 +118,4 @@ def steps(
             "the learning rate's scheduler is not in share=, so at a site that joins or returns it "
             "would begin anew; write steps(total, share=[scheduler])"
         )
-    return among_members(session.membership, HandOver(stepper, plain, objects))
+    return among_members(session.membership, StateTransfer(stepper, plain, objects))

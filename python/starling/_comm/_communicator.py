@@ -1,0 +1,84 @@
+"""What the workers do together outside the engine's messages."""
+
+import abc
+
+import torch
+
+from starling._comm._watchdog import CommProgress
+
+
+class Communicator(abc.ABC):
+    """Connects this process to those at the same position in the other workers."""
+
+    progress: CommProgress
+
+    @property
+    def orders_streams(self) -> bool:
+        """Whether waiting holds up the GPU's stream in place of the host, as NCCL's does."""
+        return False
+
+    @property
+    def has_aborted(self) -> bool:
+        return False
+
+    @property
+    def has_undefined_values(self) -> bool:
+        """Whether the GPU has computed with values that never arrived."""
+        return False
+
+    @property
+    def has_pending(self) -> bool:
+        """Whether an exchange was posted for which nobody has waited yet."""
+        return False
+
+    @property
+    def may_post_early(self) -> bool:
+        """False if the messages of several methods could get into different orders."""
+        return True
+
+    def warm_up(self, peers: list[int], size: int) -> None:
+        """Makes the connections that all-reduces of `size` bytes and messages to `peers` need."""
+        return None
+
+    def intra_worker_barrier(self) -> None:
+        """Waits for the worker's other processes, each of which may have a late peer."""
+        return None
+
+    def check_worker_processes(self) -> None:
+        """Follows `synchronize` where the worker's other processes hand on what they receive."""
+        return None
+
+    @abc.abstractmethod
+    def synchronize(self) -> None:
+        """Raises unless all values that were waited for have arrived."""
+
+    @abc.abstractmethod
+    def checked_barrier(self, call: int, *numbers: int) -> list[list[int]]:
+        """Begins one of the calls between steps, and returns each worker's numbers, at most seven.
+
+        Every call begins so, because collectives of different sizes would crash the backend.
+        """
+
+    @abc.abstractmethod
+    def sum(self, values: torch.Tensor) -> torch.Tensor:
+        """Replaces a flat tensor by its sum over the workers."""
+
+    @abc.abstractmethod
+    def average(self, values: torch.Tensor, weight: float | None = None) -> torch.Tensor:
+        """Divides that sum by the sum of the workers' `weight`, or else by their number."""
+
+    @abc.abstractmethod
+    def broadcast(self, tensor: torch.Tensor, worker: int = 0) -> None:
+        """Replaces a tensor of any type by that of `worker`."""
+
+    @abc.abstractmethod
+    def mean(self, tensor: torch.Tensor) -> None:
+        """Replaces a floating-point tensor by its mean. Values that all share keep their bits."""
+
+    @abc.abstractmethod
+    def abort(self) -> None:
+        """Ends what is in flight, so that peers know at once and no buffer is written later."""
+
+    @abc.abstractmethod
+    def close(self, wait: bool) -> None:
+        """Frees the connections. With `wait`, the peers get time to finish."""

@@ -1,0 +1,142 @@
+"""Collectives among the processes of one worker."""
+
+import contextlib
+import datetime
+import pickle
+import threading
+import time
+from typing import Any
+
+import torch
+import torch.distributed as dist
+
+from starling import _torch_internals
+from starling._comm._worker_mesh import WorkerMesh
+from starling._errors import RunError
+from starling._gpu import _device
+from starling._gpu._pieces import pieces
+
+# A site may wait for the others without a limit. gloo counts milliseconds in 32 bits.
+_NO_LIMIT = datetime.timedelta(seconds=2e6)
+_CLOSE_TIMEOUT = datetime.timedelta(seconds=10)
+_HOST = torch.device("cpu")
+_CONNECT_SECONDS = 30.0  # A firewall may drop packets without an answer.
+_POLL_SECONDS = 0.2
+
+
+def _why_no_interface() -> str:
+    try:
+        dist.ProcessGroupGloo(dist.HashStore(), 0, 1, _NO_LIMIT)
+    except (RuntimeError, AttributeError) as error:  # the second if torch was built without gloo
+        return str(error)
+    return ""
+
+
+def why_no_gloo(mesh: WorkerMesh) -> str:
+    """Returns why gloo cannot connect some worker's processes, or an empty text if it can.
+
+    All processes of the team call it, and get the same answer.
+    """
+    if len(mesh.own_ranks) == 1:
+        return ""
+    # A process without an interface publishes no address, and a wait for that locks the store.
+    if failure := max(mesh.gather(_why_no_interface)):
+        return failure
+    store = dist.PrefixStore(mesh.new_name(), _torch_internals.default_store())
+    groups = []  # It stays open until all have answered.
+    failures = []
+
+    def connect() -> None:
+        try:
+            group = dist.ProcessGroupGloo(
+                store, mesh.rank_in_worker, len(mesh.own_ranks), _NO_LIMIT
+            )
+            groups.append(group)
+            IntraWorkerGroup(group).any(False)  # gloo may connect lazily.
+        except RuntimeError as error:
+            failures.append(str(error))
+
+    # Only one end of a connection sees it fail. Nothing interrupts the other, so it is left behind.
+    thread = threading.Thread(target=connect, name="starling-gloo-probe", daemon=True)
+    thread.start()
+    deadline = time.monotonic() + _CONNECT_SECONDS
+    while True:
+        thread.join(_POLL_SECONDS)
+        if thread.is_alive() and time.monotonic() > deadline:
+            failures.append(f"no connection within {_CONNECT_SECONDS:g} s")
+        answers = mesh.gather(lambda: (thread.is_alive(), max(failures, default="")))
+        failure = max(text for _, text in answers)
+        if failure or not any(is_waiting for is_waiting, _ in answers):
+            return failure
+
+
+class IntraWorkerGroup:
+    """`group` sends from `device`, and is None for a single process."""
+
+    def __init__(self, group: Any, device: torch.device = _HOST) -> None:
+        self._group, self.device = group, device
+        self.rank: int = 0 if group is None else group.rank()
+        self.count: int = 1 if group is None else group.size()
+
+    @classmethod
+    def of_script(cls, group: Any, device: torch.device) -> "IntraWorkerGroup":
+        """Uses the group of DDP or FSDP2, so its calls belong where the script makes none."""
+        return cls(group, _HOST if group is None or dist.get_backend(group) == "gloo" else device)
+
+    @classmethod
+    def on_host(cls, mesh: WorkerMesh) -> "IntraWorkerGroup":
+        """Connects anew over gloo, which any thread may use and which can wait for days."""
+        if len(mesh.own_ranks) == 1:
+            return cls(None)
+        store = dist.PrefixStore(mesh.new_name(), _torch_internals.default_store())
+        try:
+            return cls(
+                dist.ProcessGroupGloo(store, mesh.rank_in_worker, len(mesh.own_ranks), _NO_LIMIT)
+            )
+        except RuntimeError as error:
+            raise RunError(
+                "the processes of this worker could not connect over gloo; name their network "
+                f"interface in GLOO_SOCKET_IFNAME: {error}"
+            ) from error
+
+    def _call(self, name: str, *arguments: Any) -> None:
+        try:
+            getattr(self._group, name)(*arguments).wait()
+        except (RuntimeError, AttributeError) as error:  # the second after `close`
+            raise RunError(f"another process of this worker has failed: {error}") from error
+
+    def broadcast(self, tensor: torch.Tensor, source: int) -> None:
+        options = dist.BroadcastOptions()
+        options.rootRank = source
+        for piece in pieces(tensor, _device.chunk()) if self.count > 1 and tensor.numel() else ():
+            staged = piece.to(self.device).contiguous()
+            self._call("broadcast", [staged.view(-1).view(torch.uint8)], options)
+            if staged is not piece and self.rank != source:
+                piece.copy_(staged)
+
+    def _all_gather(self, own: torch.Tensor) -> list[torch.Tensor]:
+        parts = [torch.empty_like(own) for _ in range(self.count)]
+        self._call("allgather", [parts], [own])
+        return parts
+
+    def any(self, flag: bool) -> bool:
+        own = torch.tensor([int(flag)], device=self.device)
+        return flag if self.count == 1 else bool(torch.cat(self._all_gather(own)).any())
+
+    def gather(self, value: Any) -> list[Any]:
+        """Returns each process's `value`. It needs a group `on_host`."""
+        if self.count == 1:
+            return [value]
+        own = bytearray(pickle.dumps(value))
+        size = int(max(self._all_gather(torch.tensor([len(own)], device=_HOST))))
+        parts = self._all_gather(torch.frombuffer(own.ljust(size), dtype=torch.uint8))
+        return [pickle.loads(part.numpy().tobytes()) for part in parts]
+
+    def close(self, wait: bool) -> None:
+        """Ends the others' waits on a group `on_host`. With `wait` they receive all first."""
+        group, self._group = self._group, None
+        if wait and group is not None:
+            options = dist.BarrierOptions()
+            options.timeout = _CLOSE_TIMEOUT
+            with contextlib.suppress(RuntimeError):
+                group.barrier(options).wait()

@@ -1,0 +1,491 @@
+"""The engine's messages over torch.distributed (python/loop/wire_communicator.h)."""
+
+import collections
+import contextlib
+import dataclasses
+import datetime
+import functools
+import itertools
+import math
+import time
+from collections.abc import Iterable, Sequence
+from typing import Any, NoReturn
+
+import torch
+import torch.distributed as dist
+
+from starling._comm import _failure_attribution, _timeline, _watchdog
+from starling._comm._communicator import Communicator
+from starling._comm._group_pool import ProcessGroupLease
+from starling._comm._script_group_timeouts import ScriptGroupTimeouts
+from starling._comm._stream_timeouts import InFlight, StreamTimeoutMonitor
+from starling._comm._worker_mesh import WorkerMesh
+from starling._errors import RunError
+from starling._gpu import _device
+from starling._gpu._pieces import pieces
+from starling._torch_internals import without_nccl_watchdog
+
+# Tags of gloo's messages beside the engine's, which have tag 0.
+_CLOSE_TAG, _UNUSED_TAG = 1, 2
+_CLOSE_SECONDS = 10.0
+_BACKEND_MARGIN_SECONDS = 30.0  # Our own timeout must come first.
+# A GPU hands over the whole model at once. It travels in pieces, each with a timeout of its own.
+_PIECE_BYTES = 32 << 20
+# What all workers do together between steps, as messages name it.
+_CALLS = (
+    "the start of training",
+    "its first step after a start or a resume",
+    "its first step after load_state_dict() of the model",
+    "its first step with more parameters",
+    "averaged()",
+    "join()",
+    "the end of profile()",
+)
+START, FIRST_STEP, NEW_WEIGHTS, NEW_PARAMETERS, AVERAGED, JOIN, PROFILE = range(len(_CALLS))
+
+
+def _duration(seconds: float) -> datetime.timedelta:
+    # For torch 0 means no limit, and gloo counts milliseconds in 32 bits.
+    return datetime.timedelta(seconds=min(max(seconds, 1e-3), 2e6))
+
+
+@dataclasses.dataclass
+class _Exchange:
+    works: list[tuple[Any, Sequence[int]]]  # each with the workers that it waits for
+    tensors: list[torch.Tensor]  # in use until then
+    staged_receives: list[
+        tuple[torch.Tensor, torch.Tensor]
+    ]  # where values belong, and where they arrive
+
+
+class ProcessGroupCommunicator(Communicator):
+    """This process's connection to its lane. All processes of the team make theirs together."""
+
+    def __init__(
+        self,
+        mesh: WorkerMesh,
+        subgroups: Iterable[Sequence[int]],
+        device: torch.device,
+        timeout: float,
+        deterministic: bool,
+        in_pieces: bool,
+        stays_in_flight: bool = False,
+    ) -> None:
+        self._stays_in_flight = stays_in_flight
+        self._mesh, self._timeout, self._deterministic = mesh, timeout, deterministic
+        default = str(dist.get_backend())
+        self._is_gloo = default != "mpi" and (
+            default == "gloo" or device.type == "cpu" or f"{device.type}:gloo" in default
+        )
+        backend = "gloo" if self._is_gloo else None
+        self.library = backend or ("nccl" if "nccl" in default else default)
+        # Values that lie elsewhere are copied: gloo sends from CPU memory only, NCCL from a GPU's.
+        self._device = torch.device("cpu") if self._is_gloo else device
+        self._others = [worker for worker in range(mesh.workers) if worker != mesh.worker]
+        self._piece_bytes = _PIECE_BYTES if in_pieces else 1 << 62
+        self._pending: dict[int, _Exchange] = {}
+        self._handles = itertools.count()
+        self._peers: set[int] = set()  # with whom anything was exchanged
+        self._connected_links: set[tuple[int, int]] = set()  # that NCCL has connected
+        self.progress = _watchdog.CommProgress(mesh, self._close_connections)
+        self._timeouts: StreamTimeoutMonitor | None = None
+        if not self._is_gloo and default != "mpi":
+            self._timeouts = StreamTimeoutMonitor(self.progress, device, timeout, self._explain)
+        with_margin = _duration(timeout + _BACKEND_MARGIN_SECONDS)
+        self._script_groups: ScriptGroupTimeouts | None = None
+        if len(mesh.own_ranks) > 1 and mesh.workers > 1:
+            self._script_groups = ScriptGroupTimeouts(self.progress, device, with_margin)
+        # NCCL's watchdog counts from the posting of an exchange, also if nobody waits for it yet.
+        limit = _duration(math.inf) if self._timeouts else with_margin
+
+        def connect(members: Sequence[int]) -> Any:
+            with without_nccl_watchdog() if self._timeouts else contextlib.nullcontext():
+                group = mesh.new_group(members, limit, backend)
+            if mesh.worker not in members:
+                return None
+            if self._timeouts:
+                # NCCL wants all members in a group's first call, and cannot abort that.
+                self._timeouts.include(group)
+                others = [worker for worker in members if worker != mesh.worker]
+                self.wait(self._collective(group.allreduce, torch.zeros(1, device=device), others))
+            return group
+
+        # Groups of our own keep the user's collectives out of the order of our messages.
+        everyone = tuple(range(mesh.workers))
+        self._groups: dict[tuple[int, ...], Any] = {}
+        self._lease = lease = ProcessGroupLease(
+            mesh, self.progress, shares=self._timeouts is not None
+        )
+        try:
+            with _device.current(self._device):
+                self._side = lease.take("between steps", lambda: connect(everyone))
+                for members in [everyone, *map(tuple, subgroups)]:
+                    group = lease.take(members, functools.partial(connect, members))
+                    if group is not None:
+                        self._groups[members] = group
+            self._main = self._groups[everyone]
+        except RuntimeError as error:
+            raise RunError(f"the workers could not connect: {error}") from error
+        if self._timeouts:
+            for _, group in self._all_groups():
+                self._timeouts.include(group)
+        _watchdog.watch(self.progress)
+
+    @property
+    def has_pending(self) -> bool:
+        return bool(self._pending)
+
+    @property
+    def may_post_early(self) -> bool:
+        return self._lease.steps_alone
+
+    def warm_up(self, peers: list[int], size: int) -> None:
+        # NCCL allocates outside torch's cache, which may have taken all memory by the first mixing.
+        if self._timeouts is None or not self._others:
+            return
+        values = torch.zeros(max(min(size, _PIECE_BYTES) // 4, len(peers) + 1), device=self._device)
+        for members, group in self._all_groups():
+            others = [worker for worker in members if worker != self._mesh.worker]
+            self.wait(self._collective(group.allreduce, values, others))
+        own, *theirs = values[: len(peers) + 1].split(1)
+        self.wait(self._exchange([(to, own) for to in peers], [*zip(peers, theirs, strict=True)]))
+
+    def intra_worker_barrier(self) -> None:
+        if self._script_groups is not None:
+            self._script_groups.barrier()
+
+    def check_worker_processes(self) -> None:
+        if self._timeouts is not None:
+            self._timeouts.check_worker_processes()
+
+    @property
+    def orders_streams(self) -> bool:
+        return self._timeouts is not None
+
+    @property
+    def has_aborted(self) -> bool:
+        return self._timeouts is not None and self._timeouts.has_aborted
+
+    @property
+    def has_undefined_values(self) -> bool:
+        return self._timeouts is not None and self._timeouts.has_undefined_values
+
+    def synchronize(self) -> None:
+        if self._timeouts is not None:
+            self._timeouts.synchronize()
+
+    def _start(self, workers: Sequence[int], start: Any, *arguments: Any) -> Any:
+        if self._timeouts is not None:
+            self._timeouts.before_post()
+        try:
+            return start(*arguments)
+        except RuntimeError as error:
+            self._fail(workers, error)
+
+    def _await_first_use(self, timeouts: StreamTimeoutMonitor, links: set[tuple[int, int]]) -> None:
+        """Returns when both ends of each way, from one worker to another, are about to use it.
+
+        NCCL's first use of a way blocks until then too, but where no abort reaches it.
+        """
+        store, mesh = self.progress.store, self._mesh
+        keys = {
+            link: self.progress.key(f"way/{mesh.rank_in_worker}/{link[0]}/{link[1]}")
+            for link in links
+        }
+
+        def has_both_ends(key: str) -> bool:
+            return bool(store.add(key, 0) == 2)
+
+        for key in keys.values():
+            store.add(key, 1)
+        for link, key in keys.items():
+            wait = self.progress.wait_for([sum(link) - mesh.worker])
+            timeouts.block(wait, functools.partial(has_both_ends, key))
+        self._connected_links |= links
+
+    def exchange(
+        self,
+        sends: list[tuple[int, _device.Buffer]],
+        receives: list[tuple[int, _device.Buffer]],
+    ) -> int:
+        """Starts to send and receive, and returns a ticket for `wait`."""
+        both = ([(w, _device.view(buffer)) for w, buffer in some] for some in (sends, receives))
+        return self._exchange(*both)
+
+    def _exchange(
+        self, sends: list[tuple[int, torch.Tensor]], receives: list[tuple[int, torch.Tensor]]
+    ) -> int:
+        exchange = _Exchange([], [], [])
+        batches: dict[int, list[tuple[int, Any]]] = collections.defaultdict(list)
+        for function, messages in (dist.irecv, receives), (dist.isend, sends):
+            offsets: collections.Counter[int] = collections.Counter()  # by worker
+            for worker, message in messages:
+                values = message.view(torch.uint8)
+                moved = self._staged(values, exchange, is_received=function is dist.irecv)
+                for piece in self._pieces(moved):
+                    operation = dist.P2POp(
+                        function, piece, self._mesh.peer_ranks[worker], self._main
+                    )
+                    batches[offsets[worker] // self._piece_bytes].append((worker, operation))
+                    offsets[worker] += len(piece)
+        if self._timeouts is not None:
+            own = self._mesh.worker
+            links = {(own, to) for to, _ in sends} | {(sender, own) for sender, _ in receives}
+            if links := links - self._connected_links:
+                peers = [worker for worker, _ in receives + sends]
+                self._start(peers, self._await_first_use, self._timeouts, links)
+        for _, batch in sorted(batches.items()):
+            peers, operations = map(list, zip(*batch, strict=True))
+            self._peers.update(peers)
+            awaited = sorted(set(peers))
+            works = self._start(awaited, dist.batch_isend_irecv, operations)
+            one_each = len(works) == len(peers)
+            exchange.works += [
+                (w, [peers[i]] if one_each else awaited) for i, w in enumerate(works)
+            ]
+        if _timeline.recording is not None:
+            sent = sum(tensor.numel() for tensor in exchange.tensors[len(receives) :])
+            peers_of = {"to": [to for to, _ in sends], "from": [sender for sender, _ in receives]}
+            detail = id(exchange), "send and receive", {"bytes": sent, **peers_of}
+            _timeline.recording.add(_timeline.POSTED, detail)
+        return self._register(exchange)
+
+    def _pieces(self, values: torch.Tensor) -> Sequence[torch.Tensor]:
+        count = self._piece_bytes // values.element_size()
+        return values.split(count) if len(values) > count else [values]
+
+    def all_reduce(self, members: list[int], buffer: _device.Buffer) -> int | None:
+        """Starts a sum and returns a ticket for `wait`, or None to leave it to the engine."""
+        group = self._groups.get(tuple(members))
+        if group is None or (self._deterministic and len(members) > 2):
+            return None
+        if buffer[2] == "BF16" and self._is_gloo and torch.__version__ < "2.1":
+            return None
+        others = [worker for worker in members if worker != self._mesh.worker]
+        values = _device.view(buffer)
+        return self._collective(group.allreduce, values, others, may_wait=not self._stays_in_flight)
+
+    def start_sum(self, values: torch.Tensor) -> int:
+        """Starts a sum over all workers, and returns a ticket for `wait`."""
+        return self._collective(self._group().allreduce, values, self._others)
+
+    def wait(self, handle: int) -> None:
+        exchange = self._pending[handle]
+        with _timeline.span(_timeline.WAIT):
+            self._complete(exchange)
+        if _timeline.recording is not None:
+            _timeline.recording.add(_timeline.ARRIVED, id(exchange))
+        del self._pending[handle]
+
+    def _complete(self, exchange: _Exchange) -> None:
+        while exchange.works:
+            (work, awaited), start = exchange.works[0], time.monotonic()
+            try:
+                self._wait_for(work, self.progress.wait_for(awaited), start + self._timeout)
+            except RuntimeError as error:
+                self._fail(awaited, error, time.monotonic() - start)
+            del exchange.works[0]  # gloo would wait for a second message.
+        # The host is about to read the values, or to post a collective that torch's watchdog times.
+        if exchange.staged_receives or self._script_groups is not None:
+            self.synchronize()
+        for values, moved in exchange.staged_receives:
+            values.copy_(moved)
+
+    def _wait_for(self, work: Any, wait: _watchdog.Wait, end: float) -> None:
+        if self._timeouts is not None:
+            return self._timeouts.follow(work, wait)
+        self.progress.set_wait(wait)
+        try:
+            work.wait(_duration(end - time.monotonic()))
+        finally:
+            self.progress.set_wait(None)
+
+    def checked_barrier(self, call: int, *numbers: int) -> list[list[int]]:
+        mark = int(self._mesh.token[:8], 16) * len(_CALLS) + call  # Wires may share a group.
+        rows = torch.zeros(self._mesh.workers, 8, dtype=torch.int64, device="cpu")
+        rows[self._mesh.worker, : 1 + len(numbers)] = torch.tensor([mark, *numbers], device="cpu")
+        with self.progress.calling(_CALLS[call]):
+            answers = self.sum(rows.view(-1)).view(-1, 8).tolist()
+        for worker, (theirs, *_) in enumerate(answers):
+            if theirs != mark:
+                where = _CALLS[theirs % len(_CALLS)]
+                where += " of another model or optimizer" * (where == _CALLS[call])
+                own, other = (self._mesh.name(one) for one in (self._mesh.worker, worker))
+                raise RunError(
+                    _watchdog.out_of_step(f"{own} is in {_CALLS[call]}", f"{other} is in {where}")
+                )
+        return [row[1 : 1 + len(numbers)] for row in answers]
+
+    def _group(self) -> Any:
+        # What belongs to a step must not meet a call that another worker makes in its place.
+        return self._main if self.progress.is_ending_step else self._side
+
+    def sum(self, values: torch.Tensor) -> torch.Tensor:
+        self.wait(self.start_sum(values))
+        return values
+
+    def average(self, values: torch.Tensor, weight: float | None = None) -> torch.Tensor:
+        if weight is None:
+            return self.sum(values.div_(self._mesh.workers))
+        total = self.sum(torch.tensor([weight], dtype=torch.float64, device="cpu"))
+        return self.sum(values).div_(total.item())
+
+    def broadcast(self, tensor: torch.Tensor, worker: int = 0) -> None:
+        options = dist.BroadcastOptions()
+        options.rootRank = sorted(self._mesh.peer_ranks).index(self._mesh.peer_ranks[worker])
+        flat = tensor.reshape(-1).contiguous()
+        self.wait(
+            self._collective(
+                lambda tensors: self._group().broadcast(tensors, options),
+                flat.view(torch.uint8),
+                self._others,
+                "broadcast",
+            )
+        )
+        # An expanded tensor cannot be written to, and is a constant that all have.
+        if flat.data_ptr() != tensor.data_ptr() and not torch.equal(flat, tensor.reshape(-1)):
+            tensor.copy_(flat.view(tensor.shape))
+
+    def mean(self, tensor: torch.Tensor) -> None:
+        # On the host the tensor stays whole, because its length decides the order of the sum.
+        on_gpu, parts = _device.is_gpu(self._device), pieces(tensor, _PIECE_BYTES // 4)
+        if on_gpu or len(parts) == 1 or any(map(self._differs, pieces(tensor))):
+            for piece in parts if on_gpu else [tensor]:
+                self._mean(piece)
+
+    def _differs(self, piece: torch.Tensor) -> bool:
+        """Workers mostly start with equal weights, and finding that needs no large temporary."""
+        self.broadcast(first := piece.clone(memory_format=torch.contiguous_format))
+        return bool(self.sum(torch.tensor([int(not first.equal(piece))], device="cpu")))
+
+    def _mean(self, tensor: torch.Tensor) -> None:
+        wide = torch.promote_types(tensor.dtype, torch.float32)
+        own = tensor.to(self._device).reshape(-1).to(wide)
+        first = own.clone()
+        self.broadcast(first)
+        change = self.sum((own - first).masked_fill_(own == first, 0))
+        if change.any():
+            tensor.copy_(first.add_(change.div_(self._mesh.workers)).view(tensor.shape))
+
+    def _close_connections(self) -> None:
+        # gloo has no call for this, but closes a group's connections when a receive times out.
+        # `StreamTimeoutMonitor` acts on a verdict by itself.
+        for members, group in self._all_groups() if self._is_gloo else ():
+            own = sorted(self._mesh.peer_ranks[worker] for worker in members).index(self._mesh.rank)
+            for peer in set(range(len(members))) - {own}:
+                with contextlib.suppress(RuntimeError):
+                    group.recv([self._byte()], peer, _UNUSED_TAG).wait(_duration(0))
+
+    def abort(self) -> None:
+        if self._timeouts is not None:
+            self._timeouts.abort()
+        if not self._is_gloo:
+            return
+        self._close_connections()
+        for exchange in self._pending.values():
+            for work, _ in exchange.works:
+                with contextlib.suppress(RuntimeError):
+                    work.wait(_duration(1))
+        self._pending.clear()
+
+    def close(self, wait: bool) -> None:
+        _watchdog.forget(self.progress, has_ended=wait)
+        if wait and self._is_gloo:
+            self._exchange_close_messages()
+        if self._pending or (self.orders_streams and not wait):
+            self.abort()
+        if self._timeouts is not None:
+            self._timeouts.close()
+        for group in self._lease.end():
+            # The user may have destroyed all groups.
+            with contextlib.suppress(RuntimeError, ValueError, AssertionError):
+                dist.destroy_process_group(group)
+        self._groups, self._main, self._side = {}, None, None
+
+    def _exchange_close_messages(self) -> None:
+        # gloo resets a connection when it closes it, which loses what the peer has not received.
+        ranks = sorted(self._mesh.peer_ranks)
+        works = []
+        for worker, post in itertools.product(self._peers, (self._main.recv, self._main.send)):
+            with contextlib.suppress(RuntimeError):
+                works.append(
+                    post([self._byte()], ranks.index(self._mesh.peer_ranks[worker]), _CLOSE_TAG)
+                )
+        end = time.monotonic() + _CLOSE_SECONDS
+        for work in works:
+            with contextlib.suppress(RuntimeError):
+                work.wait(_duration(end - time.monotonic()))
+
+    def _all_groups(self) -> list[tuple[Sequence[int], Any]]:
+        return [*self._groups.items(), (range(self._mesh.workers), self._side)]
+
+    @staticmethod
+    def _byte() -> torch.Tensor:
+        return torch.zeros(1, dtype=torch.uint8, device="cpu")
+
+    def _staged(self, values: torch.Tensor, exchange: _Exchange, is_received: bool) -> torch.Tensor:
+        moved = values.to(self._device)
+        exchange.tensors.append(moved)
+        if is_received and moved is not values:
+            exchange.staged_receives.append((values, moved))
+        return moved
+
+    def _collective(
+        self,
+        start: Any,
+        values: torch.Tensor,
+        others: Sequence[int],
+        name: str = "all-reduce",
+        may_wait: bool = True,
+    ) -> int:
+        if may_wait and self.orders_streams and not _device.is_gpu(values.device):
+            *first, values = self._pieces(values)  # The GPU holds one of them at a time.
+            for piece in first:
+                self.wait(self._collective(start, piece, others, name))
+        exchange = _Exchange([], [], [])
+        moved = self._staged(values, exchange, is_received=True)
+        self._peers.update(others)
+        exchange.works = [
+            (self._start(others, start, [one]), others) for one in self._pieces(moved)
+        ]
+        if _timeline.recording is not None:
+            arguments = {"bytes": moved.numel() * moved.element_size(), "with": list(others)}
+            _timeline.recording.add(_timeline.POSTED, (id(exchange), name, arguments))
+        return self._register(exchange)
+
+    def _register(self, exchange: _Exchange) -> int:
+        if self._script_groups is not None and self._timeouts is not None:
+            self._script_groups.extend_timeouts()
+            self._timeouts.watch_stream(self._in_flight)
+        handle = next(self._handles)
+        self._pending[handle] = exchange
+        return handle
+
+    def _in_flight(self) -> InFlight | None:
+        """Another thread calls it, so it reads copies."""
+        # A work that has failed counts as complete, while its kernel may still run.
+        has_failed = self._timeouts is not None and self._timeouts.backend_has_failed()
+        for exchange in list(self._pending.values()):
+            for work, awaited in list(exchange.works):
+                if has_failed or not work.is_completed():
+                    return InFlight(id(work), self.progress.wait_for(awaited))
+        return None
+
+    def _fail(self, awaited: Sequence[int], error: Exception, waited: float = 0) -> NoReturn:
+        if self._timeouts is not None:
+            self._timeouts.check()  # Its abort may have caused this error.
+        self.abort()
+        raise RunError(self._explain(self.progress.wait_for(awaited), waited)) from error
+
+    def _explain(self, wait: _watchdog.Wait, waited: float) -> str:
+        text = _watchdog.diagnosis(self.progress, wait) or self._describe_failure(wait, waited)
+        if self._script_groups is not None:
+            self._script_groups.report_failure(text)
+        return text
+
+    def _describe_failure(self, wait: _watchdog.Wait, waited: float) -> str:
+        what = "lost a connection"
+        if waited >= 0.99 * self._timeout:
+            what = f"has waited for {self._timeout:g} s (mixing.timeout_seconds)"
+        own = self._mesh.name(self._mesh.worker)
+        return f"{own} {what}: {_failure_attribution.describe_failed_workers(self._mesh, wait.workers)}"

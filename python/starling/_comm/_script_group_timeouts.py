@@ -1,0 +1,73 @@
+"""Keeps a late peer from timing out the script's process groups inside a worker.
+
+torch counts a collective's time from its posting, and NCCL's watchdog then ends the process. How
+late a peer may be is for mixing.timeout_seconds to say.
+"""
+
+import datetime
+import itertools
+import time
+import weakref
+
+import torch
+import torch.distributed as dist
+
+from starling import _torch_internals
+from starling._comm._watchdog import CommProgress, read, with_timeout, write
+from starling._comm._worker_mesh import groups_of_script, ranks_of
+from starling._errors import RunError
+
+_POLL_SECONDS = 0.01
+
+
+class ScriptGroupTimeouts:
+    """The groups of a worker's DDP or FSDP2. `limit` exceeds that of a wait for a peer."""
+
+    def __init__(
+        self, progress: CommProgress, device: torch.device, limit: datetime.timedelta
+    ) -> None:
+        self._progress = progress
+        self._device = device
+        self._limit = limit
+        self._barriers = itertools.count()
+        own = set(progress.mesh.own_ranks)
+        # Each group's number of collectives at its last extension.
+        self._extended_at: weakref.WeakKeyDictionary[dist.ProcessGroup, int]
+        self._extended_at = weakref.WeakKeyDictionary(
+            {group: -1 for group in groups_of_script() if own.issuperset(ranks_of(group))}
+        )
+
+    def extend_timeouts(self) -> None:
+        """Follows a posting, because the GPU may run their next collectives only behind it."""
+        for group, before in list(self._extended_at.items()):
+            count = _torch_internals.collectives(group)
+            if count != before:  # Unused extensions would add up.
+                self._extended_at[group] = count
+                _torch_internals.extend_timeout(group, self._device, self._limit)
+
+    def report_failure(self, text: str) -> None:
+        """Ends the `barrier` of all workers."""
+        with_timeout(lambda: write(self._progress.store, self._progress.key("failure"), text))
+
+    def barrier(self) -> None:
+        """Waits on the host for the worker's other processes.
+
+        After `limit` a sibling no longer waits for a peer, and is left to the group's own timeout.
+        """
+        progress = self._progress
+        key = progress.key(f"barrier/{progress.mesh.worker}/{next(self._barriers)}")
+        deadline = time.monotonic() + self._limit.total_seconds()
+        failure = ""
+
+        def poll() -> None:
+            nonlocal failure
+            progress.store.add(key, 1)
+            while progress.store.add(key, 0) < len(progress.mesh.own_ranks):
+                _, failure = read(progress.store, progress.key("failure"))
+                if failure or time.monotonic() > deadline:
+                    return
+                time.sleep(_POLL_SECONDS)
+
+        with_timeout(poll, self._limit.total_seconds())
+        if failure:
+            raise RunError(failure)

@@ -1,0 +1,118 @@
+"""Collectives among a worker's processes through torch.distributed's store.
+
+It is slower than gloo, but every process of a job reaches it.
+"""
+
+import contextlib
+import itertools
+import threading
+import time
+
+import torch
+import torch.distributed as dist
+
+from starling import _torch_internals
+from starling._comm._intra_worker_group import IntraWorkerGroup
+from starling._comm._watchdog import with_timeout
+from starling._comm._worker_mesh import WorkerMesh
+from starling._errors import RunError
+from starling._gpu._pieces import pieces
+
+_PIECE_BYTES = 4 << 20  # TCPStore refuses values above 8 MiB.
+_FIRST_POLL_SECONDS = 0.0005
+_LONGEST_POLL_SECONDS = 0.05
+_HEARTBEAT_SECONDS = 1.0
+_CLOSE_SECONDS = 10.0
+
+
+class StoreIntraWorkerGroup(IntraWorkerGroup):
+    """Replaces `IntraWorkerGroup.on_host`. A process without a heartbeat for `timeout` counts as dead."""
+
+    def __init__(self, mesh: WorkerMesh, timeout: float) -> None:
+        super().__init__(None)
+        self.rank = mesh.rank_in_worker
+        self.count = len(mesh.own_ranks)
+        self._store = dist.PrefixStore(mesh.new_name(), _torch_internals.default_store())
+        self._timeout = timeout + _HEARTBEAT_SECONDS
+        self._calls = itertools.count()
+        self._closed = threading.Event()
+        threading.Thread(target=self._beat, name="starling-heartbeat", daemon=True).start()
+
+    def _beat(self) -> None:
+        with contextlib.suppress(RuntimeError):  # The store may be gone.
+            while not self._closed.wait(_HEARTBEAT_SECONDS):
+                self._store.add(f"beats/{self.rank}", 1)
+
+    def _await_all(self, key: str) -> None:
+        """Polls, because a blocking call would lock the store for this process's other threads."""
+        pause = _FIRST_POLL_SECONDS
+        beats = [0] * self.count
+        deadline = time.monotonic() + self._timeout
+        while True:
+            is_closed = self._store.add("closed", 0)  # A process may arrive, and then close.
+            if self._store.add(key, 0) == self.count:
+                return
+            if is_closed:
+                raise RuntimeError("it has closed its connection")
+            latest = [self._store.add(f"beats/{rank}", 0) for rank in range(self.count)]
+            if all(new > old for new, old in zip(latest, beats, strict=True)):
+                beats = latest
+                deadline = time.monotonic() + self._timeout
+            elif time.monotonic() > deadline:
+                raise RuntimeError("it has sent no heartbeat within mixing.timeout_seconds")
+            time.sleep(pause)
+            pause = min(2 * pause, _LONGEST_POLL_SECONDS)
+
+    def _exchange(self, own: bytes) -> list[bytes]:
+        """Returns each process's bytes. The last reader deletes them from the store."""
+        call = str(next(self._calls))
+        store = dist.PrefixStore(call, self._store)
+        keys = [str(rank) for rank in range(self.count)]
+        try:
+            store.set(keys[self.rank], own)  # type: ignore[arg-type]  # It takes bytes too.
+            store.add("written", 1)
+            self._await_all(f"{call}/written")
+            values = [store.get(key) for key in keys]
+            if store.add("read", 1) == self.count:
+                for key in *keys, "written", "read":
+                    store.delete_key(key)
+        except RuntimeError as error:
+            raise RunError(f"another process of this worker has failed: {error}") from error
+        return values
+
+    def broadcast(self, tensor: torch.Tensor, source: int) -> None:
+        if not tensor.numel():
+            return
+        for piece in pieces(tensor, _PIECE_BYTES // tensor.element_size()):
+            if self.rank == source:
+                self._exchange(_to_bytes(piece))
+            else:
+                piece.copy_(_from_bytes(self._exchange(b"")[source], piece))
+
+    def _all_gather(self, own: torch.Tensor) -> list[torch.Tensor]:
+        return [_from_bytes(values, own) for values in self._exchange(_to_bytes(own))]
+
+    def close(self, wait: bool) -> None:
+        if self._closed.is_set():
+            return
+        self._closed.set()
+
+        def leave() -> None:
+            self._store.add("closed", 1)
+            # The store may end with this process, and the others must have read all by then.
+            deadline = time.monotonic() + _CLOSE_SECONDS
+            while wait and self._store.add("closed", 0) < self.count:
+                if time.monotonic() > deadline:
+                    return
+                time.sleep(_LONGEST_POLL_SECONDS)
+
+        with_timeout(leave, _CLOSE_SECONDS + 1)
+
+
+def _to_bytes(tensor: torch.Tensor) -> bytes:
+    dense = torch.empty(tensor.shape, dtype=tensor.dtype, device="cpu").copy_(tensor.detach())
+    return dense.view(-1).view(torch.uint8).numpy().tobytes()
+
+
+def _from_bytes(values: bytes, like: torch.Tensor) -> torch.Tensor:
+    return torch.frombuffer(bytearray(values), dtype=like.dtype).view(like.shape)

@@ -1,0 +1,197 @@
+"""Keeps mixing.timeout_seconds where only a GPU's stream waits for the peers, as under NCCL.
+
+The host runs ahead of such a wait, so a thread follows it. When it takes too long or the backend
+fails, the thread aborts the process groups. That frees the stream, and leaves garbage where values
+were to arrive.
+"""
+
+import collections
+import sys
+import threading
+import time
+import weakref
+from collections.abc import Callable
+from typing import Any, NamedTuple
+
+import torch
+
+from starling import _torch_internals
+from starling._comm._watchdog import CommProgress, Wait, with_timeout
+from starling._errors import RunError
+
+_TICK_SECONDS = 0.05
+_POLL_SECONDS = 0.0005  # while the host itself waits
+_UNHEARD_SECONDS = 10.0
+
+aborted: "weakref.WeakSet[Any]" = weakref.WeakSet()  # process groups, which wires may share
+
+
+class _Entry(NamedTuple):
+    event: Any  # in the stream behind the wait; None in a wait of the host
+    wait: Wait
+    since: float
+
+
+class InFlight(NamedTuple):
+    """The oldest piece of an exchange that was posted and has not ended."""
+
+    piece: int  # differs from that of the next one
+    wait: Wait
+
+
+class StreamTimeoutMonitor:
+    """`explain` takes the wait that has failed and its seconds, and returns the message."""
+
+    def __init__(
+        self,
+        progress: CommProgress,
+        device: torch.device,
+        timeout: float,
+        explain: Callable[[Wait, float], str],
+    ) -> None:
+        self._progress, self._device, self._timeout = progress, device, timeout
+        self._explain, self._runtime = explain, getattr(torch, device.type)
+        self._groups: list[Any] = []
+        self.has_aborted = False
+        self.has_undefined_values = False  # which the stream has gone on to compute with
+        self._entries: collections.deque[_Entry] = collections.deque()
+        self._blocked: _Entry | None = None
+        self._watched: tuple[Any, Callable[[], InFlight | None]] | None = None
+        self._marker: tuple[int, _Entry] | None = None  # in the watched stream, with its piece
+        self._undefined_values_key = progress.key(f"garbage/{progress.mesh.worker}")
+        self._last_end = 0.0
+        self._failure = ""
+        self._lock = threading.Lock()  # for taking entries out; the training thread only appends
+        self._stop = threading.Event()
+        self._thread = threading.Thread(target=self._run, name="starling-deadlines", daemon=True)
+        self._thread.start()
+
+    def include(self, group: Any) -> None:
+        if group not in self._groups:
+            self._groups.append(group)
+
+    def before_post(self) -> None:
+        if aborted and any(group in aborted for group in self._groups):
+            self.abort()
+        self.check()
+
+    def follow(self, work: Any, wait: Wait) -> None:
+        """Makes the current stream wait for `work`."""
+        work.wait()  # With a timeout it would poll.
+        # The work would count as complete once it has failed, while the stream is still held up.
+        event = self._runtime.current_stream(self._device).record_event()
+        self._entries.append(_Entry(event, wait, time.monotonic()))
+
+    def watch_stream(self, in_flight: Callable[[], InFlight | None]) -> None:
+        """Keeps the deadline also if the current stream stalls behind what nobody waits for yet.
+
+        A GPU may run the collectives of DDP or FSDP2 only after an earlier exchange has ended.
+        """
+        self._watched = self._runtime.current_stream(self._device), in_flight
+
+    def block(self, wait: Wait, has_ended: Callable[[], bool]) -> None:
+        """Makes the host wait, under the same deadline."""
+        self._blocked = _Entry(None, wait, time.monotonic())
+        try:
+            pause = _POLL_SECONDS
+            while not (self.has_aborted or has_ended()):
+                time.sleep(pause := min(2 * pause, _TICK_SECONDS))
+        finally:
+            self._blocked = None
+        self.check()
+
+    def check(self) -> None:
+        if self.has_aborted:
+            self._stop.set()
+            self._thread.join()
+            raise RunError(self._failure or "the exchanges were aborted")
+
+    def synchronize(self) -> None:
+        """Waits until the stream has passed its waits. Without an error, their values are good."""
+        while not self.has_aborted and self._oldest() is not None:
+            time.sleep(_POLL_SECONDS)
+        self.check()
+
+    def check_worker_processes(self) -> None:
+        """Raises if another process of this worker may have handed on what never arrived."""
+        self._runtime.current_stream(self._device).synchronize()
+        counts: list[int] = []
+        with_timeout(lambda: counts.append(self._progress.store.add(self._undefined_values_key, 0)))
+        if any(counts):
+            self.abort()
+            self.has_undefined_values = True
+            raise RunError("an exchange of another process of this worker has failed")
+
+    def abort(self) -> None:
+        is_waiting = self._oldest() is not None
+        with self._lock:
+            if self.has_aborted:
+                return
+            self.has_aborted, self.has_undefined_values = True, is_waiting
+        groups = [group for group in self._groups if group not in aborted]
+        aborted.update(groups)
+        if is_waiting and self._progress.mesh.peer_groups[1:]:
+            with_timeout(lambda: self._progress.store.add(self._undefined_values_key, 1))
+        # At the same time, because NCCL's abort of one communicator may wait for another's kernel.
+        threads = [threading.Thread(target=group.abort, daemon=True) for group in groups]
+        for thread in threads:
+            thread.start()
+        for thread in threads:
+            thread.join()
+
+    def close(self) -> None:
+        self._stop.set()
+        self._thread.join()
+        self._entries.clear()
+        self._groups = []
+        self._watched = None
+
+    def backend_has_failed(self) -> bool:
+        return any(
+            group in aborted or _torch_internals.has_failed(group, self._device)
+            for group in self._groups
+        )
+
+    def _oldest(self) -> _Entry | None:
+        """Returns the first wait of the stream that has not ended well."""
+        with self._lock:
+            entries = self._entries
+            while entries and not self.has_aborted and entries[0].event.query():
+                if self.backend_has_failed():  # It may have freed the stream by itself.
+                    break
+                entries.popleft()
+                self._last_end = time.monotonic()
+            return entries[0] if entries else None
+
+    def _stalled(self) -> _Entry | None:
+        """Returns a wait if neither the watched stream nor its exchange has moved in time."""
+        if self._watched is None:
+            return None
+        stream, in_flight = self._watched
+        oldest = in_flight()
+        if oldest is None:
+            self._marker = None
+            return None
+        if self._marker is not None:
+            piece, entry = self._marker
+            if piece == oldest.piece and not entry.event.query():
+                return entry if time.monotonic() - entry.since > self._timeout else None
+        self._marker = oldest.piece, _Entry(stream.record_event(), oldest.wait, time.monotonic())
+        return None
+
+    def _run(self) -> None:
+        self._runtime.set_device(self._device)
+        while not (self._stop.wait(_TICK_SECONDS) or self.has_aborted):
+            entry = self._oldest() or self._blocked or self._stalled()
+            self._progress.set_wait(entry and entry.wait)
+            if entry is None:
+                continue
+            # The stream begins a wait when it has ended the one before.
+            waited = time.monotonic() - max(entry.since, self._last_end)
+            if waited > self._timeout or self._progress.diagnosis or self.backend_has_failed():
+                self.abort()
+                self._progress.set_wait(None)
+                self._failure = self._explain(entry.wait, waited)
+                # The script may be stuck in a collective of its own with the same peer.
+                if not self._stop.wait(_UNHEARD_SECONDS):
+                    print(f"starling: {self._failure}", file=sys.stderr, flush=True)

@@ -1,0 +1,237 @@
+"""Starts the method for each optimizer of a model in starling.DataParallel.
+
+That happens at an optimizer's first step, which all workers reach together.
+"""
+
+import gc
+from typing import Any
+
+import torch
+
+from starling import _torch_internals
+from starling._errors import ConfigError
+from starling._loop._training import Training
+from starling._loop._wrapped import DataParallelTrainings, owners_of
+from starling._loop.checkpoints import _saved_state
+from starling._loop.engine._session import Session
+from starling._loop.model import _wrapper_optimizers
+from starling._loop.model._optimizer_patch import OptimizerPatch
+from starling._loop.model._parameters import checksum
+from starling._loop.model._wrapper_optimizers import parameters_of
+from starling._loop.profiling import _profile
+
+_ONE_OPTIMIZER = (
+    "with site=, a history or train.sync_seconds, one optimizer must train the whole model"
+)
+_FROZEN_BY_PYTHON = 1000  # objects, at most; some versions begin with a few
+
+
+class _PendingTraining:
+    """Stands for an optimizer's Training until that starts."""
+
+    def __init__(self, optimizer: torch.optim.Optimizer, was_displaced: bool = False) -> None:
+        self._optimizer, self._was_displaced = optimizer, was_displaced
+        self._plain = OptimizerPatch(optimizer, self).plain
+
+    def state_dict(self) -> Any:
+        if not _torch_internals.in_distributed_checkpoint():  # Worker 0 may save alone.
+            return self._plain.state_dict()
+        return self.start().state_dict()
+
+    def load_state_dict(self, state_dict: dict[str, Any]) -> None:
+        if _saved_state.KEY in state_dict:  # of a starling.Optimizer, which torch would drop
+            return self.start().load_state_dict(state_dict)
+        self._plain.load_state_dict(state_dict)
+
+    def step(self, closure: Any, *of_scaler: Any) -> Any:
+        return self.start().step(closure, *of_scaler)
+
+    def start(self) -> Training:
+        optimizer, owners = self._optimizer, owners_of(self._optimizer)
+        base = owners[0].base.session
+
+        def prepare() -> tuple[torch.nn.Module, torch.optim.Optimizer]:
+            if len({owner.base.session.facts.method for owner in owners}) > 1:
+                raise ConfigError("an optimizer trains modules that have different methods")
+            if len({tuple(owner.base.session.mesh.peer_groups) for owner in owners}) > 1:
+                raise ConfigError(
+                    "an optimizer trains modules that mix among different processes; give each "
+                    "process_group= or group= an optimizer of its own"
+                )
+            if base.facts.needs_steps and any(owner.first.is_running for owner in owners):
+                raise ConfigError(_ONE_OPTIMIZER)
+            if self._was_displaced:
+                raise ConfigError(
+                    "several optimizers take turns on the same parameters, which fits only plain "
+                    "allreduce; give each parameter to one optimizer"
+                )
+            models = [owner.model for owner in owners]
+            return models[0] if len(models) == 1 else torch.nn.ModuleList(models), optimizer
+
+        owners.sort(key=lambda owner: -len(owner.base.session.mesh.ranks))  # All hear a refusal.
+        options, device = owners[0].options, base.parameters.device
+        training = Training(Session(options, device, prepare, lambda: optimizer.param_groups))
+        if owners[0].init_sync:
+            training.sync_initial_model()
+        training.run()
+        for owner in owners:
+            assert isinstance(owner, PerOptimizerTrainings)  # They have the same method.
+            owner.add(training)
+        return training
+
+
+class PerOptimizerTrainings(DataParallelTrainings):
+    """Each optimizer gets a training, and the base never runs."""
+
+    def __init__(self, *arguments: Any) -> None:
+        super().__init__(*arguments)
+        self._running: list[Training] = []
+        self._has_searched, self._closed_bytes = False, 0
+        # The tokens of the latest step, which an optimizer that starts in it gets too, and how
+        # many steps each training had made when they were added.
+        self._tokens: list[Any] = []
+        self._steps_at_tokens: dict[Training, int] = {}
+        self._sums_of_checkpoint: list[float] | None = None
+        self.base.on_close(self._close)
+        parameters, facts = self.base.session.parameters, self.base.session.facts
+        if not parameters.is_copy:  # An optimizer of all of them will find them in place.
+            parameters.flatten(facts.offsets, facts.bucket_ends[-1])
+            parameters.release_views()
+        self._search()
+
+    def _search(self) -> None:
+        """Adopts optimizers before their first step, which GradScaler might leave out."""
+        for optimizer in self._find_optimizers():
+            self.before_plain_step(optimizer)
+
+    def _find_frozen_optimizers(self) -> list[torch.optim.Optimizer]:
+        """After gc.freeze(), the collector lists no object that is older."""
+        gc.collect()  # Garbage would be frozen too.
+        gc.unfreeze()
+        try:
+            return self._find_optimizers()
+        finally:
+            gc.freeze()
+
+    def _search_thoroughly(self) -> None:
+        self._search()
+        known = {id(p) for optimizer in self._optimizers for p in parameters_of(optimizer)}
+        if any(id(p) not in known for p in self.base.session.parameters.params):
+            if gc.get_freeze_count() > _FROZEN_BY_PYTHON:
+                for optimizer in self._find_frozen_optimizers():
+                    self.before_plain_step(optimizer)
+
+    def before_plain_step(self, optimizer: torch.optim.Optimizer) -> None:
+        if held := _wrapper_optimizers.inner_optimizers(optimizer):
+            for inner in held:
+                if self in owners_of(inner):
+                    self.before_plain_step(inner)
+            if OptimizerPatch.of(optimizer) is None:
+                self.base.on_close(
+                    _wrapper_optimizers.WrapperOptimizerPatch(optimizer, _saved_state.KEY).release
+                )
+            return
+        self._optimizers.add(optimizer)
+        if OptimizerPatch.of(optimizer) is None:
+            _PendingTraining(optimizer)
+
+    def _waiting(self) -> list[tuple[torch.optim.Optimizer, _PendingTraining]]:
+        """Returns the optimizers that have not started, in an order that all workers share."""
+        patches = [OptimizerPatch.of(optimizer) for optimizer in self._optimizers]
+        found = [
+            (a.optimizer, a.owner) for a in patches if a and isinstance(a.owner, _PendingTraining)
+        ]
+        if len(found) > 1:
+            order = {id(p): k for k, p in enumerate(self.model.parameters())}
+            found.sort(key=lambda one: [order.get(id(p), -1) for p in parameters_of(one[0])])
+        return found
+
+    def running(self) -> list[Training]:
+        if not self._has_searched:
+            self._search_thoroughly()
+        for optimizer, waiting in self._waiting():
+            if _saved_state.KEY in optimizer.param_groups[0]:
+                waiting.start()
+        return self._running
+
+    def _running_in_forward(self) -> list[Training]:
+        if len(self._optimizers) > len(self._running) or not self._has_searched:
+            self.running()
+            self._has_searched = True
+        return self._running
+
+    def after_checkpoint(self) -> None:
+        # A site lacks the other workers' checksums, by which a resume knows their average.
+        self._sums_of_checkpoint = [*map(checksum, self.model.parameters())]
+        for training in self._running:
+            training.take_own_weights()
+
+    def add(self, training: Training) -> None:
+        def remove() -> None:
+            session = training.session
+            self._running.remove(training)
+            self._closed_bytes += session.bytes_sent
+            if self._has_spent_tokens(training):
+                self._tokens = []
+            if self.is_open and session.optimizer is not None:
+                # An optimizer that is displaced after a single step shares its parameters.
+                _PendingTraining(session.optimizer, was_displaced=session.comm.progress.steps == 1)
+
+        training.on_close(remove)
+        sums, self._sums_of_checkpoint = self._sums_of_checkpoint, None
+        if sums and sums == [*map(checksum, self.model.parameters())]:
+            training.take_own_weights()
+        if self._running:
+            self._running[0].mode.give_up_profile(_profile.ONE_OPTIMIZER)
+        else:
+            training.mode.set_profiler(self.base.mode.set_profiler(None))
+        self._running.append(training)
+        self.first = self._running[0]
+        for tokens in self._tokens:
+            training.add_tokens(tokens)
+        if self._join is not None:
+            self._join.include(training.mode)
+
+    def _has_spent_tokens(self, training: Training) -> bool:
+        return training.session.comm.progress.steps > self._steps_at_tokens.get(training, 0)
+
+    def add_tokens(self, tokens: Any) -> None:
+        super().add_tokens(tokens)
+        if any(map(self._has_spent_tokens, self._running)):
+            self._tokens = []
+        self._tokens.append(tokens)
+        self._steps_at_tokens = {one: one.session.comm.progress.steps for one in self._running}
+
+    def start_for_steps(self) -> Training:
+        self.base.session.check_usable()
+        self._search_thoroughly()
+        waiting = self._waiting()
+        if not (waiting or self._running):
+            raise ConfigError("make the model's optimizer before calling steps()")
+        if self.base.session.facts.needs_steps and len(waiting) + len(self._running) > 1:
+            raise ConfigError(_ONE_OPTIMIZER)
+        for _, one in waiting:
+            one.start()
+        return self.first
+
+    def skip_step(self) -> None:
+        for _, waiting in [] if self._running else self._waiting():
+            waiting.start()
+        super().skip_step()
+
+    def profile(self, folder: Any, steps: int, methods: _profile.Methods | None) -> None:
+        if len(self._running) + len(self._waiting()) > 1:
+            raise ConfigError(_profile.ONE_OPTIMIZER)
+        super().profile(folder, steps, methods)
+
+    @property
+    def bytes_sent(self) -> int:
+        return self._closed_bytes + super().bytes_sent
+
+    def _close(self) -> None:
+        for training in list(self._running):
+            training.close()
+        for optimizer, _ in self._waiting():
+            patch = OptimizerPatch.of(optimizer)
+            if patch is not None and not owners_of(optimizer):
+                patch.release()

@@ -1,0 +1,375 @@
+"""What a site gives to one that joins, beside the engine's state (optim/elastic_worker.h)."""
+
+import ctypes
+import functools
+import hashlib
+import io
+import pickle
+import threading
+from collections.abc import Callable, Iterable, Mapping, MutableMapping, Sequence
+from typing import Any
+
+import numpy
+import torch
+
+from starling import _engine, _warnings
+from starling._comm._intra_worker_group import IntraWorkerGroup
+from starling._errors import ConfigError
+from starling._gpu import _device
+from starling._gpu._pieces import pieces
+from starling._loop.engine._stepper import Phase, Stepper
+from starling._loop.lanes._lanes import LocalLane
+from starling._loop.model._parameters import ignored, is_sharded, local
+from starling._loop.plan import _engine_state
+from starling._torch_internals import load_from_peer
+
+_SHARD, _NUMPY = "starling shard", "starling numpy"
+_NUMPY_TYPES = numpy.generic, numpy.ndarray
+_PLAIN = "tensors, NumPy's numbers and arrays, numbers, strings, lists and dicts"
+_SHARDS_IN_SHARE = (
+    "share holds sharded tensors, so every site needs FSDP2 with as many processes as the run has "
+    "lanes"
+)
+_STREAMED = 1 << 10  # A tensor of more elements travels after the state that holds it.
+
+# Sends or fills so many bytes at an address, and returns False if the download was cut short.
+_Move = Callable[[int, int], bool]
+
+
+def _stream(tensors: Iterable[torch.Tensor], move: _Move, receives: bool) -> bool:
+    for piece in (piece for tensor in tensors for piece in pieces(tensor)):
+        values = piece.cpu().contiguous()
+        if not move(values.data_ptr(), values.numel() * values.element_size()):
+            return False
+        if receives and values is not piece:
+            piece.copy_(values)
+    return True
+
+
+def _digest(tensors: Iterable[torch.Tensor]) -> str:
+    digest = hashlib.sha256()
+
+    def add(address: int, size: int) -> bool:
+        digest.update((ctypes.c_char * size).from_address(address) if size else b"")
+        return True
+
+    _stream(tensors, add, receives=False)
+    return digest.hexdigest()
+
+
+def _mapped(value: Any, convert: Any) -> Any:
+    """Returns a copy of nested containers in which `convert` has replaced tensors and arrays."""
+    is_packed = type(value) is dict and (_SHARD in value or _NUMPY in value)
+    if is_packed or isinstance(value, (torch.Tensor, *_NUMPY_TYPES)):
+        return convert(value)
+    if isinstance(value, dict):
+        copy = value.copy()  # of its own type, with a state_dict's metadata left behind
+        for key, item in value.items():
+            copy[key] = _mapped(item, convert)
+        return copy
+    if type(value) in (list, tuple):
+        return type(value)(_mapped(item, convert) for item in value)
+    return value
+
+
+def _pack_numpy(value: Any) -> Any:
+    """Keeps the type, on which the bits of later arithmetic depend."""
+    if isinstance(value, str):
+        return str(value)
+    is_array = isinstance(value, numpy.ndarray)
+    if value.dtype.kind not in "biufc" or (is_array and type(value) is not numpy.ndarray):
+        return value
+    shape = list(value.shape) if is_array else None
+    return {_NUMPY: value.tobytes().hex(), "type": value.dtype.str, "shape": shape}
+
+
+def _unpack_numpy(packed: Mapping[str, Any]) -> Any:
+    values = numpy.frombuffer(bytearray.fromhex(packed[_NUMPY]), packed["type"])
+    return values[0] if packed["shape"] is None else values.reshape(packed["shape"])
+
+
+def _pack(streamed: list[torch.Tensor], tensor: Any) -> Any:
+    """Large tensors go into `streamed`, and leave an empty one of their type."""
+    if isinstance(tensor, _NUMPY_TYPES):
+        return _pack_numpy(tensor)
+    own = local(tensor)
+    dims = [getattr(one, "dim", None) for one in tensor.placements] if is_sharded(tensor) else []
+    packed = {"dims": dims, "shape": list(tensor.shape), "on_host": own.device.type == "cpu"}
+    is_dense = type(own) is torch.Tensor and own.layout == torch.strided and not own.is_quantized
+    if not is_dense or own.numel() <= _STREAMED or own.is_complex():
+        return {**packed, _SHARD: own.to("cpu", copy=True)}
+    streamed.append(own)
+    form = [list(own.shape), list(torch.empty_like(own, device="meta").stride())]
+    return {**packed, _SHARD: own.new_empty(0, device="cpu"), "form": form}
+
+
+def _to_bytes(state: Any, streamed: list[torch.Tensor]) -> bytes:
+    file = io.BytesIO()
+    torch.save(_mapped(state, functools.partial(_pack, streamed)), file)
+    return file.getvalue()
+
+
+def _unless_plain_tensor(value: Any) -> Any:
+    """Those always travel, and may be large."""
+    is_plain = type(value) in (torch.Tensor, torch.nn.Parameter) or is_sharded(value)
+    return None if is_plain else value
+
+
+def _obstacle(state: Any, path: str) -> str:
+    """Names the first part of `state` that a joiner could not read, or returns an empty text."""
+    try:
+        load_from_peer(_to_bytes(_mapped(state, _unless_plain_tensor), []))
+    except Exception:  # Pickling runs the code of any class.
+        parts: Iterable[tuple[Any, Any]] = ()
+        if isinstance(state, dict | list | tuple):
+            parts = state.items() if isinstance(state, dict) else enumerate(state)
+        inner = (_obstacle(item, f"{path}[{key!r}]") for key, item in parts)
+        return next(filter(None, inner), f"{path}, of type {type(state).__name__}")
+    return ""
+
+
+def _state_of(one: Any) -> Any:
+    return dict(one) if isinstance(one, MutableMapping) else one.state_dict()
+
+
+def check_share(share: Any, travels: bool) -> list[Any]:
+    if isinstance(share, Mapping) or not isinstance(share, Iterable):
+        raise ConfigError(f"share is a list, such as [scheduler], not a {type(share).__name__}")
+    objects = list(share)
+    for one in objects:
+        name = type(one).__name__
+        if isinstance(one, torch.optim.Optimizer):
+            raise ConfigError("share takes no optimizer; Starling hands over what a joiner needs")
+        if not (isinstance(one, MutableMapping) or hasattr(one, "load_state_dict")):
+            raise ConfigError(f"share takes dicts and objects with a state_dict(), not a {name}")
+        # Releases sent any object with an older torch, so there StateTransfer only warns.
+        refuses = travels and torch.__version__ >= "2.4"
+        if refuses and (obstacle := _obstacle(_state_of(one), "state")):
+            raise ConfigError(
+                f"the state of the {name} in share cannot be sent because of {obstacle}; it may "
+                f"hold only {_PLAIN}"
+            )
+    return objects
+
+
+class StateTransfer:
+    """The engine calls it between two steps, when the members change."""
+
+    def __init__(self, stepper: Stepper, plain: Any, share: Sequence[Any]) -> None:
+        self._stepper, self._session = stepper, stepper.session
+        self._plain, self._share, self._has_read = plain, share, False
+        self._steps, self._has_warned = 0, False
+        self.is_downloading = False  # The state is partly this site's, and partly its donor's.
+        self._lock = threading.Lock()  # Lanes call from threads of their own.
+        self._check_for_lanes()
+
+    def after_step(self) -> None:
+        """Warns, after ever rarer steps, of a state that no joiner could take."""
+        self._steps += 1
+        if self._steps & (self._steps - 1):
+            return
+        # The optimizer's state_dict() would run the script's hooks.
+        optimizer = self._session.optimizer
+        groups = [{**group, "params": None} for group in self._session.groups()]
+        states = {"the optimizer's param_groups": groups}
+        if self._session.facts.replicated:  # No other method hands it over.
+            states["the optimizer's state"] = list(getattr(optimizer, "state", {}).values())
+        states |= {f"share[{i}]": _state_of(one) for i, one in enumerate(self._share)}
+        for path, state in states.items():
+            if not self._has_warned and (obstacle := _obstacle(state, path)):
+                self._has_warned = True
+                _warnings.warn(
+                    f"no site can join or return, because of {obstacle}. A state that is sent to "
+                    f"a site may hold only {_PLAIN}"
+                )
+
+    def engine(self, anew: bool) -> _engine.LoopWorker:
+        stepper, session = self._stepper, self._session
+        if not self._has_read:  # Later on, x may hold a download.
+            self._has_read = True
+            session.parameters.read()
+            stepper.enter(Phase.IDLE)
+        if anew:
+            stepper.restart()
+        return session.engine
+
+    def begin_download(self) -> None:
+        self.is_downloading = True
+
+    def end(self) -> None:
+        """Gives the model what was downloaded."""
+        if self._has_read:
+            self._has_read = self.is_downloading = False
+            self._session.parameters.write()
+
+    def _frozen(self) -> list[torch.Tensor]:
+        return [*map(local, self._session.parameters.frozen())]
+
+    def _buffers(self) -> dict[str, torch.Tensor]:
+        model = self._session.model
+        own = ignored(model)
+        stay = {local(b).data_ptr() for b in model.buffers() if id(b) in own}
+        buffers = self._session.parameters.buffers().items()
+        return {name: b for name, b in buffers if b.data_ptr() not in stay and 0 not in b.stride()}
+
+    def of_lane(self, lane: LocalLane) -> "_LaneStateTransfer":
+        return _LaneStateTransfer(self, lane)
+
+    def change_lanes(self, count: int) -> None:
+        self._stepper.change_lanes(count, are_of_state=False)
+        self._check_for_lanes()
+
+    def _check_for_lanes(self) -> None:
+        def check(value: Any) -> None:
+            if is_sharded(value):
+                raise ConfigError(_SHARDS_IN_SHARE)
+
+        for one in self._share if self._session.exchange_layout.lanes else ():
+            _mapped(_state_of(one), check)
+
+    def broadcast_in_worker(self, intra_group: IntraWorkerGroup) -> None:
+        """Gives the site's other processes what the first one has got beside the engine's state."""
+
+        def move(address: int, size: int) -> bool:
+            intra_group.broadcast(_device.view((address, size, "U8")), 0)
+            return True
+
+        (self.load if intra_group.rank else self.save)(move, False, with_optimizer=True)
+
+    def digest_of_state(self, lane: LocalLane | None = None) -> str:
+        session = self._session
+        entries = _engine_state.entries(lane.engine) if lane else self._stepper.entries()
+        names = sorted(_engine_state.shared(entries, session.facts) - _engine_state.COUNTERS)
+        tensors = [entry for name in names if isinstance(entry := entries[name], torch.Tensor)]
+        if self._stepper.steps == 0 or session.facts.workers_are_equal:
+            tensors = [(lane or session.parameters).x, *self._buffers().values()]
+        return _digest(tensors)
+
+    def digest_of_frozen(self) -> str:
+        return _digest(self._frozen())
+
+    def save(self, move: _Move, frozen: bool, with_optimizer: bool) -> None:
+        if frozen:
+            _stream(self._frozen(), move, receives=False)
+            return
+        with self._lock:
+            self._send(move, with_optimizer)
+
+    def _send(self, move: _Move, with_optimizer: bool) -> None:
+        entries, plain = _engine_state.entries(self._session.engine), dict(self._plain.state_dict())
+        state = {
+            "counters": {name: entries[name] for name in _engine_state.COUNTERS},
+            "buffers": [*self._buffers().values()],
+            "optimizer": plain if with_optimizer else {**plain, "state": {}},
+            "share": [*map(_state_of, self._share)],
+        }
+        streamed: list[torch.Tensor] = []
+        saved = torch.frombuffer(bytearray(_to_bytes(state, streamed)), dtype=torch.uint8)
+        _stream([torch.tensor([len(saved)], device="cpu"), saved, *streamed], move, receives=False)
+
+    def _unpack(self, streamed: list[torch.Tensor], packed: Any) -> Any:
+        if not isinstance(packed, dict):
+            return packed
+        if _NUMPY in packed:
+            return _unpack_numpy(packed)
+        parameters = self._session.parameters
+        values = packed[_SHARD].to("cpu" if packed["on_host"] else parameters.device)
+        if "form" in packed:
+            streamed.append(values := values.new_empty_strided(*packed["form"]))
+        if not packed["dims"]:
+            return values
+        if self._session.exchange_layout.lanes or not parameters.sharded:
+            raise ConfigError(_SHARDS_IN_SHARE)
+        from torch.distributed.tensor import DTensor, Replicate, Shard
+
+        device_mesh = next(p.device_mesh for p in parameters.params if is_sharded(p))
+        placements = [Replicate() if dim is None else Shard(dim) for dim in packed["dims"]]
+        whole = torch.empty(packed["shape"], device="meta")
+        return DTensor.from_local(
+            values, device_mesh, placements, shape=whole.shape, stride=whole.stride()
+        )
+
+    def _receive(self, move: _Move) -> Any:
+        """Returns what `save` has sent, or None if the download was cut short."""
+        size = torch.zeros(1, dtype=torch.int64, device="cpu")
+        if not _stream([size], move, receives=True):
+            return None
+        saved = bytearray(int(size))
+        if not _stream([torch.frombuffer(saved, dtype=torch.uint8)], move, receives=True):
+            return None
+        try:
+            packed = load_from_peer(bytes(saved))
+        except pickle.UnpicklingError as error:
+            raise ConfigError(
+                f"the state of the site that gives this one its model holds more than {_PLAIN}, "
+                "in its optimizer or in share"
+            ) from error
+        streamed: list[torch.Tensor] = []
+        state = _mapped(packed, functools.partial(self._unpack, streamed))
+        return state if _stream(streamed, move, receives=True) else None
+
+    def load(self, move: _Move, frozen: bool, with_optimizer: bool) -> None:
+        session = self._session
+        if frozen:
+            _stream(self._frozen(), move, receives=True)
+            return
+        if with_optimizer and session.optimizer is not None and not session.exchange_layout.lanes:
+            session.optimizer.state.clear()  # It makes room for the donor's.
+        if (state := self._receive(move)) is not None:
+            with self._lock:
+                self._take(state)
+
+    def _take(self, state: Any) -> None:
+        session = self._session
+        if len(state["share"]) != len(self._share):
+            raise ConfigError(
+                f"share has {len(self._share)} objects here, and {len(state['share'])} at the "
+                "site that gives this one its model"
+            )
+        _engine_state.restore(session.engine, state["counters"], whole=False)
+        self._stepper.resume_at(session.engine.steps(), tokens=0)
+        for buffer, theirs in zip(self._buffers().values(), state["buffers"], strict=True):
+            buffer.copy_(theirs)
+        self._plain.load_state_dict(state["optimizer"])
+        for one, theirs in zip(self._share, state["share"], strict=True):
+            if isinstance(one, MutableMapping):
+                one.clear()
+                one.update(theirs)
+            else:
+                one.load_state_dict(theirs)
+
+
+class _LaneStateTransfer:
+    """Takes the place of a StateTransfer for one lane, before one step."""
+
+    def __init__(self, whole: StateTransfer, lane: LocalLane) -> None:
+        self._whole, self._lane = whole, lane
+        self.has_state = self.has_frozen = False  # that it has downloaded
+
+    def engine(self, anew: bool) -> _engine.LoopWorker:
+        if anew:
+            self._lane.restart()
+        return self._lane.engine
+
+    def begin_download(self) -> None:
+        self.has_state = True
+        self._whole.begin_download()
+
+    def digest_of_state(self) -> str:
+        return self._whole.digest_of_state(self._lane)
+
+    def digest_of_frozen(self) -> str:
+        return _digest(self._lane.frozen.values())
+
+    def save(self, move: _Move, frozen: bool, with_optimizer: bool) -> None:
+        if frozen:
+            _stream(self._lane.frozen.values(), move, receives=False)
+        else:
+            self._whole.save(move, frozen, with_optimizer)
+
+    def load(self, move: _Move, frozen: bool, with_optimizer: bool) -> None:
+        if frozen:
+            self.has_frozen = True
+            _stream(self._lane.frozen.values(), move, receives=True)
+        else:
+            self._whole.load(move, frozen, with_optimizer)

@@ -1,0 +1,293 @@
+"""Keeps the method's state right when a script resumes, loads weights or trains more parameters."""
+
+import math
+from collections.abc import Callable, Collection, Mapping
+from typing import Any
+
+import torch
+
+from starling import _warnings
+from starling._comm import _process_group_communicator
+from starling._errors import ConfigError, RunError
+from starling._gpu._pieces import on_host, pieces
+from starling._loop.engine._stepper import Phase, Stepper
+from starling._loop.model._parameters import Parameters, checksum
+from starling._loop.plan import _engine_state
+
+
+class LoadedWeights:
+    """A worker's saved weights, which the model of the same checkpoint may yet overwrite."""
+
+    def __init__(
+        self,
+        parameters: Parameters,
+        record: Mapping[str, Any],
+        checksums_of_workers: Callable[[], list[list[float]]] | None,
+    ) -> None:
+        """Without `checksums_of_workers`, any model that is loaded counts as that checkpoint's."""
+        # The record may share memory with the model.
+        self._x = record["parameters"].to("cpu", copy=True)
+        self._buffers = {k: v.to("cpu", copy=True) for k, v in record["buffers"].items()}
+        self._checksums_of_workers = checksums_of_workers
+        self.checksums = [checksum(part) for part in parameters.cut(self._x)]
+
+    def is_of_model(self, checksums: list[float]) -> bool:
+        """Returns whether each tensor of a model is some worker's, or the mean of all."""
+        if self._checksums_of_workers is None or checksums == self.checksums:
+            return True
+        for own, *theirs in zip(checksums, *self._checksums_of_workers(), strict=True):
+            candidates = [*theirs, sum(theirs) / len(theirs)]
+            if not any(math.isclose(own, one, rel_tol=1e-5, abs_tol=1e-5) for one in candidates):
+                return False
+        return True
+
+    def copy_to(self, parameters: Parameters) -> None:
+        parameters.read()
+        parameters.x.copy_(self._x)
+        parameters.write()
+        for name, buffer in parameters.buffers().items():
+            buffer.copy_(self._buffers[name])
+
+
+class StateReconciler:
+    """Collects what has happened to a session's model, and acts on it before the next step."""
+
+    def __init__(self, stepper: Stepper) -> None:
+        self._stepper, self._session = stepper, stepper.session
+        self.is_first_step = True  # since the start or a resume
+        self.inexact_reason = (
+            ""  # in words, what a resume from less than this process's own state has lost
+        )
+        self.checksums: list[float] | None = None  # of the parameters, before weights were loaded
+        self._stored_checksums: set[float] = set()  # those that came from a checkpoint
+        self._has_weights = True  # False if the checkpoint had none for this worker
+        self._loaded: LoadedWeights | None = None  # until the model is used
+        self._resumes = 0
+
+    def count_resume(self) -> int:
+        self._resumes += 1
+        return self._resumes
+
+    def after_resume(
+        self, loaded: LoadedWeights | None, inexact_reason: str, checksums: list[float] | None
+    ) -> None:
+        """`checksums` are those that were still to be attended to when the state was saved."""
+        session = self._session
+        self.is_first_step, self.inexact_reason, self._has_weights = (
+            True,
+            inexact_reason,
+            loaded is not None,
+        )
+        self._loaded, self.checksums = None if session.facts.replicated else loaded, None
+        if loaded is None:  # The anchor must be the model's weights, whenever they are loaded.
+            self.checksums = [math.nan] * len(session.parameters.params)
+        elif session.options.is_module:
+            self.checksums = loaded.checksums  # As with DDP, the script loads the model by itself.
+        else:
+            loaded.copy_to(session.parameters)
+        if checksums:
+            self.restore_own_weights()
+            self.checksums, self._stored_checksums = checksums, set(checksums)
+
+    def _checksums(self) -> list[float]:
+        return [checksum(parameter) for parameter in self._session.parameters.params]
+
+    def before_load(self, *_: Any) -> None:
+        if self.checksums is None and self._stepper.phase is not Phase.AVERAGED:
+            self.checksums = self._checksums()
+
+    def changed(self) -> list[bool]:
+        """Returns for each parameter whether load_state_dict() has changed it."""
+        if self.checksums is None:
+            return [False] * len(self._session.parameters.params)
+        pairs = zip(self._session.parameters.params, self.checksums, strict=True)
+        return [not self._has_checksum(parameter, then) for parameter, then in pairs]
+
+    def _has_checksum(self, parameter: torch.Tensor, then: float) -> bool:
+        now = checksum(parameter)
+        may_be_released = then in self._stored_checksums and math.isclose(then, now, abs_tol=1e-6)
+        return then == now or (may_be_released and then == checksum(parameter, at_once=True))
+
+    def is_due(self) -> bool:
+        """Returns whether the workers have to meet before the next step."""
+        return self.is_first_step or self.checksums is not None or self._has_grown()
+
+    def _has_grown(self) -> bool:
+        session = self._session
+        can_grow = session.optimizer is not None or session.options.gradients_only
+        return can_grow and session.parameters.have_grown(session.groups())
+
+    def restore_own_weights(self, is_certain: bool = False) -> None:
+        """Gives a resumed worker its own weights again, if the checkpoint's model replaced them."""
+        loaded, self._loaded = self._loaded, None
+        if loaded is None or self.checksums is None:
+            return
+        self.checksums = loaded.checksums
+        if is_certain or loaded.is_of_model(self._checksums()):
+            loaded.copy_to(self._session.parameters)
+            self.checksums = None
+
+    def apply_script_changes(self) -> None:
+        """Takes over what the script has done to the model, before that is saved or averaged."""
+        self.restore_own_weights()
+        self._session.parameters.read()
+        self._start_from_model()
+
+    def _start_from_model(self) -> None:
+        """Weights loaded before the first step are the starting point, of DiLoCo's anchor too."""
+        stepper = self._stepper
+        if (
+            stepper.steps == 0
+            and stepper.phase is Phase.IDLE
+            and not self._session.facts.defers_update
+        ):
+            stepper.restart()
+            self.checksums = None
+
+    def before_step(self) -> None:
+        """The engine's step is about to begin."""
+        if self.is_first_step:
+            self.restore_own_weights()
+            self._agree_on_start()
+        if self.checksums is not None:
+            self._follow_load(any(self.changed()))
+
+    def _agree_on_start(self) -> None:
+        stepper, session = self._stepper, self._session
+        lanes = session.next_lanes
+        if session.membership is not None and session.mesh.peer_groups[1:]:
+            lanes = session.mesh.gather(lambda: session.next_lanes)[0]
+        if lanes != session.exchange_layout.count:
+            stepper.change_lanes(lanes, are_of_state=lanes == session.next_lanes)
+        own = stepper.steps, not self.inexact_reason, self._has_weights, any(self.changed())
+        rows = stepper.checked_barrier(
+            _process_group_communicator.FIRST_STEP, *own, stepper.tokens.are_given
+        )
+        steps, exact, have, loaded, weigh = zip(*rows, strict=True)
+        stepper.tokens.agree(any(weigh))
+        for worker, theirs in enumerate(steps):
+            if theirs != steps[0]:
+                raise RunError(
+                    f"worker {worker} starts at step {theirs} and worker 0 at step {steps[0]}; "
+                    "all workers load a state of the same step"
+                )
+        session.warm_up(stepper.tokens.are_weights)
+        if any(have) and not all(have):
+            x = session.parameters.x
+            # The shards of a site must make equally many calls.
+            for piece in [x] if session.membership else pieces(x):
+                weights = piece.to("cpu", copy=True) if self._has_weights else piece
+                session.comm.broadcast(weights, have.index(1))
+            if not self._has_weights:
+                session.parameters.write()
+                self.checksums = None
+        if stepper.steps == 0:
+            self._start_from_model()
+            self._reset_anchor([True] * len(session.parameters.params))
+        else:
+            if not all(exact):
+                if session.mesh.worker == exact.index(0):
+                    _warnings.warn(f"the resume is not exact: {self.inexact_reason}")
+                self._restart()
+            pairs = zip(loaded, have, strict=True)
+            self._follow_load(not any(have) or any(is_new and has for is_new, has in pairs))
+        self.is_first_step, self.inexact_reason, self._has_weights = False, "", True
+
+    def _anchor(self) -> torch.Tensor | None:
+        """Returns the weights from which all workers have set out, if the method keeps them."""
+        entries = self._stepper.entries()
+        anchor = entries.get(_engine_state.ANCHOR)
+        is_shared = _engine_state.ANCHOR in _engine_state.shared(entries, self._session.facts)
+        return anchor if is_shared and isinstance(anchor, torch.Tensor) else None
+
+    def _reset_anchor(self, changed: list[bool]) -> None:
+        parameters, anchor = self._session.parameters, self._anchor()
+        if anchor is None:
+            return
+        parts = zip(parameters.cut(anchor), parameters.cut(parameters.x), changed, strict=True)
+        for start, weights, is_changed in parts:
+            if is_changed:
+                self._session.comm.mean(start.copy_(weights))
+
+    def _restart(self) -> None:
+        """Starts anew what each worker knows of the others, and keeps the rest."""
+        stepper, session = self._stepper, self._session
+        entries = stepper.entries()
+        kept = on_host(_engine_state.portable(entries, session.facts), copy=True)
+        if _engine_state.ANCHOR not in kept and _engine_state.others(entries, kept):
+            session.comm.mean(session.parameters.x)  # Such state begins with equal workers.
+            session.parameters.write()
+        del entries  # They would keep the old engine's memory beside the new one's.
+        stepper.restart()
+        _engine_state.restore(session.engine, kept, whole=False)
+
+    def _follow_load(self, has_changed: bool) -> None:
+        changed, self.checksums, facts = self.changed(), None, self._session.facts
+        if has_changed and not (facts.workers_are_equal or facts.in_python):
+            self._follow_new_weights(changed)
+
+    def _follow_new_weights(self, changed: list[bool]) -> None:
+        stepper, session = self._stepper, self._session
+        if not _engine_state.others(stepper.entries(), ()):
+            return
+        self.check_before_joining("the model's load_state_dict()")
+        stepper.checked_barrier(_process_group_communicator.NEW_WEIGHTS)
+        if self._anchor() is None:
+            return self._restart()
+        counts = session.comm.sum(torch.tensor(changed, dtype=torch.int32, device="cpu"))
+        self._reset_anchor(counts.bool().tolist())
+
+    def check_before_joining(self, call: str) -> None:
+        if self._session.membership is not None and self._session.membership.has_joined:
+            raise RunError(f"with site= or a history, {call} belongs before steps()")
+
+    def grow(self, also: Collection[str] = ()) -> None:
+        """Takes in the parameters that are trained by now, and those named in `also`."""
+        if not (also or self._has_grown()):
+            return
+        stepper, session, old = self._stepper, self._session, self._session.parameters
+        if session.membership is not None:
+            raise ConfigError(
+                "with site= or a history, the trained parameters stay the same; unfreeze and add "
+                "them before Starling gets the model"
+            )
+        stepper.checked_barrier(_process_group_communicator.NEW_PARAMETERS)
+        session.parameters.read()
+        entries = on_host(stepper.entries(), copy=True)  # A view keeps the whole engine alive.
+        with session.abort_on_error():
+            plan = session.plan_again(also)
+            kept = self._kept_in_growth(entries)
+            stepper.restart(plan)
+            self._carry_over(old, entries, kept)
+        if self.checksums is not None:
+            checksums, new = dict(zip(old.names, self.checksums, strict=True)), session.parameters
+            self.checksums = [
+                checksums.get(n, now) for n, now in zip(new.names, self._checksums(), strict=True)
+            ]
+
+    def _kept_in_growth(self, entries: _engine_state.Entries) -> list[str]:
+        """Returns the vectors that go on. If others cannot, the workers start from their mean."""
+        stepper, session, vectors = self._stepper, self._session, _engine_state.BY_TENSOR
+        if not (lost := _engine_state.others(entries, vectors)):
+            return [name for name in vectors if name in entries]
+        session.comm.mean(session.parameters.x)
+        session.parameters.write()
+        if session.mesh.worker == 0 and stepper.steps > 0 and not self.is_first_step:
+            _warnings.warn(
+                "more parameters are trained now, so the workers restart from their mean, and this "
+                f"state of the method starts anew: {', '.join(lost)}"
+            )
+        return [name for name in vectors if name in entries and name != _engine_state.ANCHOR]
+
+    def _carry_over(self, old: Parameters, entries: _engine_state.Entries, kept: list[str]) -> None:
+        session, new = self._session, self._session.parameters
+        fresh: dict[str, Any] = self._stepper.entries()
+        for entry in kept:
+            parts = dict(zip(new.names, new.cut(fresh[entry]), strict=True))
+            vector = entries[entry]
+            assert isinstance(vector, torch.Tensor)
+            for name, values in zip(old.names, old.cut(vector), strict=True):
+                if name in parts:
+                    parts[name].copy_(values)
+        counters = {name: entries[name] for name in _engine_state.COUNTERS}
+        _engine_state.restore(session.engine, counters, whole=False)

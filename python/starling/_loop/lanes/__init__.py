@@ -1,0 +1,1 @@
+"""Runs the outer step in lanes."""

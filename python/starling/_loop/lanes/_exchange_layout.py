@@ -1,0 +1,140 @@
+"""Decides how the processes of a worker divide its exchange, so that it sends one model.
+
+There are three ways.
+* Each process exchanges what it holds. That suits one process, and shards that are the run's lanes.
+* Replicas run the same engine, and split each message (python/loop/share_communicator.h).
+* The outer step runs in lanes, which need not match the processes (_lanes.py). That serves sites,
+  which may differ, and exchanges that outlast their step.
+"""
+
+from typing import Any, NamedTuple
+
+import torch
+
+from starling import _engine
+from starling._comm._intra_worker_group import IntraWorkerGroup
+from starling._comm._worker_mesh import WorkerMesh
+from starling._errors import ConfigError
+from starling._loop.model._parameters import is_channels_last, local
+from starling._loop.model._shard_layout import ShardLayout, rows_of
+from starling._loop.plan._loop_plan import BUCKETS, Facts, Options, Plan, digest
+
+WHOLE = 0  # as a number of lanes: each process sends all that it holds
+
+
+class LanePlan(NamedTuple):
+    number: int
+    owner: int  # a position in the worker
+    of_engine: _engine.LoopPlan
+    facts: Facts
+    params: list[torch.Tensor]  # of which it has rows
+
+
+class ExchangeLayout:
+    """Making one checks `lanes=` and sends nothing. `count` overrides that option."""
+
+    def __init__(
+        self, mesh: WorkerMesh, options: Options, plan: Plan, count: int | None = None
+    ) -> None:
+        self._options, self._plan, facts = options, plan, plan.facts
+        self.shard_layout = shard_layout = ShardLayout(mesh, plan.parameters)
+        self._why_no_resharding = self._find_resharding_obstacle()
+        self.lanes: list[LanePlan] = []  # of all processes, if the outer step runs in lanes
+        self.replicas: IntraWorkerGroup | None = None  # if those split each message
+        count = self._asked() if count is None else count
+        self.count = shard_layout.processes if count is None else count
+        if self.count == WHOLE or facts.workers == 1:
+            return
+        if not self._why_no_resharding and (facts.has_members or facts.stays_in_flight):
+            try:
+                self._cut()
+            except ConfigError:
+                if count is not None:
+                    raise
+                self.count = 1  # The model is too small, or the compressor needs other shapes.
+                self._cut()
+        elif shard_layout.replicas is not None and facts.takes_shards:
+            if not (facts.in_python or facts.stays_in_flight or options.legacy):
+                self.replicas = IntraWorkerGroup.of_script(
+                    shard_layout.replicas, plan.parameters.device
+                )
+
+    def _find_resharding_obstacle(self) -> str:
+        """Names what keeps the outer step from running in lanes, if anything."""
+        facts, options, shard_layout = self._plan.facts, self._options, self.shard_layout
+        transfers_optimizer = facts.has_members and not facts.takes_tokens
+        obstacles = {
+            f'algorithm "{facts.algorithm}" as configured': not facts.has_outer_step,
+            "a model that is neither whole nor sharded by plain FSDP2": not shard_layout.is_regular,
+            "train.grad_clip_norm": facts.clip_norm > 0,
+            "in_backward or legacy": options.in_backward or options.legacy,
+            "a compressor in Python": 'name: "python"' in facts.method,
+            "eager updates on shards or without a torch optimizer": transfers_optimizer
+            and (self._plan.parameters.sharded or not self._plan.has_inner),
+        }
+        return next((what for what, holds in obstacles.items() if holds), "")
+
+    def _asked(self) -> int | None:
+        lanes, processes = self._options.lanes, self.shard_layout.processes
+        if lanes is None or lanes == "whole":
+            return None if lanes is None else WHOLE
+        if type(lanes) is not int or lanes < 1:
+            raise ConfigError(f'lanes is a positive number or "whole", not {lanes!r}')
+        if lanes != processes and not self.can_reshard:
+            why = f"with {self._why_no_resharding}" if self._options.site else "without site="
+            raise ConfigError(f"{why}, lanes is the worker's number of processes, {processes}")
+        return lanes
+
+    @property
+    def can_reshard(self) -> bool:
+        return self._options.site is not None and not self._why_no_resharding
+
+    def _cut(self) -> None:
+        shard_layout, plan = self.shard_layout, self._plan
+        is_held = shard_layout.shards == shard_layout.processes == self.count
+        if is_held and (self.count > 1 or not (plan.parameters.sharded and self.can_reshard)):
+            return
+        lanes = [self._lane(number) for number in range(self.count)]
+        if not is_held or lanes[0].facts.bucket_ends != plan.facts.bucket_ends:
+            self.lanes = lanes
+
+    def _lane(self, number: int) -> LanePlan:
+        tensors = []
+        params: list[torch.Tensor] = []
+        for parameter, (name, _) in self._plan.parameters.of_worker.items():
+            if rows := rows_of(parameter, number, self.count):
+                rest = [*parameter.shape[1:]]
+                rest = rest[1:] + rest[:1] if is_channels_last(local(parameter)) else rest
+                tensors.append((name, (len(rows), *rest) if parameter.dim() else (), 0))
+                params.append(parameter)
+        if not tensors:
+            raise ConfigError(f"no trained tensor has rows enough for {self.count} lanes")
+        plan = self._plan.of_lane(tensors, is_shard=self.count > 1)
+        owner = number * self.shard_layout.processes // self.count
+        return LanePlan(number, owner, plan, Facts.of(plan), params)
+
+    def count_for(self, saved: int) -> tuple[int, bool]:
+        """Returns with how many lanes a state resumes, and whether those are its own."""
+        if saved == WHOLE and self.shard_layout.replicas is None:
+            saved = self.shard_layout.processes
+        is_possible = saved in (WHOLE, self.shard_layout.processes) or self.can_reshard
+        follows = self._options.lanes is None and is_possible
+        count = saved if follows else self.count
+
+        def parts(lanes: int) -> int:
+            return lanes if lanes and not self._why_no_resharding else self.shard_layout.shards
+
+        return count, parts(count) == parts(saved)
+
+    def terms(self, agreement: dict[str, Any], facts: Facts) -> dict[str, Any]:
+        """Returns what a lane with these facts must agree on with that of other sites."""
+        agreement = {**agreement, BUCKETS: None}
+        why = self._why_no_resharding or 'lanes="whole"'
+        key = f"the number of processes or their sharding, which must be equal with {why}"
+        form = {key: digest(self.shard_layout.form)}
+        settings = digest([sorted(agreement.items()), self._why_no_resharding and form])
+        if self._why_no_resharding or self.count == WHOLE:
+            agreement |= form
+        agreement[BUCKETS] = digest(list(facts.bucket_ends))
+        texts = {what: str(value) for what, value in agreement.items()}
+        return {"agreement": texts, "settings": settings, "lanes": self.count}

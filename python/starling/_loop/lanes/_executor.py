@@ -1,0 +1,145 @@
+"""Runs a process's lanes side by side, and lets them meet those of the worker's other processes."""
+
+import queue
+import threading
+from collections.abc import Callable, Sequence
+from concurrent import futures
+from typing import Any, NamedTuple
+
+import torch
+
+from starling._comm._intra_worker_group import IntraWorkerGroup
+from starling._errors import ConfigError, RunError
+from starling._gpu import _device
+
+THREAD_NAME = "starling-lane"
+
+
+class DaemonExecutor:
+    """A thread that takes jobs. Python's executors take none at exit, when a training closes."""
+
+    def __init__(self) -> None:
+        self._jobs: queue.SimpleQueue[Any] = queue.SimpleQueue()
+        threading.Thread(target=self._work, name=THREAD_NAME, daemon=True).start()
+
+    def _work(self) -> None:
+        for future, job, arguments in iter(self._jobs.get, None):
+            try:
+                with torch.no_grad():
+                    future.set_result(job(*arguments))
+            except BaseException as error:
+                future.set_exception(error)
+
+    def submit(self, job: Callable[..., Any], *arguments: Any) -> "futures.Future[Any]":
+        future: futures.Future[Any] = futures.Future()
+        self._jobs.put((future, job, arguments))
+        return future
+
+    def close(self) -> None:
+        self._jobs.put(None)
+
+
+class _LaneMessage(NamedTuple):
+    """What a process says in a meeting: its lanes' terms of a sum, or how they have ended."""
+
+    terms: Sequence[float] = ()
+    results: Sequence[Any] = ()
+    error: Exception | None = None
+    status: Any = None
+
+
+class LaneObserver:
+    """Follows a crew's runs. This one does nothing."""
+
+    def abandon(self, why: str) -> None:
+        """Ends the waits of this process's lanes, from any thread."""
+
+    def status_to_send(self) -> Any:
+        """Returns what all processes are to `receive_status` after a run."""
+
+    def receive_status(self, statuses: list[Any]) -> None:
+        pass
+
+
+class LaneExecutor:
+    """A site's lanes commit each average together, so none can wait until another has ended."""
+
+    def __init__(self, intra_group: IntraWorkerGroup, lanes: int, device: torch.device) -> None:
+        self.intra_group, self._device, self._observer = intra_group, device, LaneObserver()
+        self._threads = [DaemonExecutor() for _ in range(lanes - 1)]
+        self._terms, self._total = [0.0] * lanes, 0.0
+        self._barrier = threading.Barrier(max(lanes, 1), self._add)
+        self.lock = threading.Lock()  # of the lanes' engines
+
+    def observe(self, observer: LaneObserver) -> None:
+        self._observer = observer
+
+    def _add(self) -> None:
+        messages = self.intra_group.gather(_LaneMessage(terms=self._terms))
+        if error := next((message.error for message in messages if message.error), None):
+            raise error
+        # As SumOverShards adds, because all sites must clip by the same bits.
+        rows = [[term, 0] for message in messages for term in message.terms]
+        self._total = torch.tensor(rows, dtype=torch.float64, device="cpu").sum(0)[0].item()
+
+    def sum(self, index: int, term: float) -> float:
+        """Returns the sum over the worker's lanes. Each calls it, in a run that `gathers`."""
+        self._terms[index] = term
+        self._barrier.wait()
+        return self._total
+
+    def _run_own(self, job: Callable[[int], Any]) -> tuple[list[Any], list[BaseException]]:
+        results: list[Any] = [None] * len(self._terms)
+        errors: list[BaseException] = []
+        stream = _device.stream(self._device)
+
+        def fail(error: BaseException) -> None:
+            errors.append(error)
+            self._barrier.abort()
+            self._observer.abandon(str(error) or type(error).__name__)
+
+        def run(index: int) -> None:
+            try:
+                with _device.on_stream(stream):
+                    results[index] = job(index)
+            except BaseException as error:
+                fail(error)
+
+        self._barrier.reset()
+        others = [thread.submit(run, index) for index, thread in enumerate(self._threads, 1)]
+        if results:
+            run(0)  # Only this thread hears signals.
+        while not all(one.done() for one in others):
+            try:
+                futures.wait(others)
+            except BaseException as error:
+                fail(error)
+        errors.sort(key=lambda error: isinstance(error, threading.BrokenBarrierError))
+        return results, errors
+
+    def run(self, job: Callable[[int], Any], gathers: bool) -> list[Any]:
+        """Calls `job` with the index of each own lane, and returns the results.
+
+        If it `gathers`, these are the results of all processes, and an error in one is raised in all.
+        """
+        with self.lock:
+            results, errors = self._run_own(job)
+        if gathers:
+            kind = ConfigError if errors and isinstance(errors[0], ConfigError) else RunError
+            told = kind(str(errors[0]) or type(errors[0]).__name__) if errors else None
+            own = _LaneMessage((), results, told, self._observer.status_to_send())
+            messages = self.intra_group.gather(own)
+            while any(message.terms for message in messages):
+                messages = self.intra_group.gather(own)
+            self._observer.receive_status([message.status for message in messages])
+            results = [result for message in messages for result in message.results]
+            errors += [message.error for message in messages if message.error]
+        if errors:
+            self._observer.abandon(str(errors[0]))
+            raise errors[0]
+        return results
+
+    def close(self) -> None:
+        for thread in self._threads:
+            thread.close()
+        self._threads, self._observer = [], LaneObserver()

@@ -1,0 +1,105 @@
+"""Stands for _engine.LoopWorker where the outer step runs in lanes (_lanes.py)."""
+
+from typing import Any, NamedTuple
+
+from starling import _engine
+from starling._loop.lanes._lanes import Lanes, LocalLane
+from starling._loop.plan._loop_plan import Plan
+
+
+class _OuterStepResult(NamedTuple):
+    shares: list[float]
+    norms: list[float]
+    do_anchors_differ: bool
+    was_rejected: bool
+
+
+class LaneEngine:
+    """What it does not define is the home's."""
+
+    def __init__(self, local_engine: _engine.LoopWorker, lanes: Lanes, plan: Plan) -> None:
+        self._local_engine, self._lanes, self._plan = local_engine, lanes, plan
+        self._tokens: float | None = None
+        self._outcomes = [_OuterStepResult([], [], False, False)]  # by lane
+        self._mixes, self._rejections, self._earlier_bytes = False, 0, self._bytes_of_lanes()
+        self._may_be_edited = True  # the home's state
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._local_engine, name)
+
+    def set_tokens(self, tokens: float) -> None:
+        self._tokens = tokens
+
+    def begin_step(self) -> None:
+        self._mixes = self._plan.of_engine.mixes_in(self._local_engine.steps())
+
+    def bucket_ready(self, bucket: int) -> None:
+        pass
+
+    def end_step(self) -> None:
+        local_engine, plan, step = self._local_engine, self._plan, self._local_engine.steps()
+        # Members seed their lanes when they apply, and nothing is loaded after that.
+        if self._may_be_edited and not plan.facts.has_members:
+            self._lanes.push_state(local_engine)
+        self._may_be_edited = False
+        local_engine.local_step()
+        if self._mixes or plan.of_engine.mixes_in(step - plan.facts.delay):
+            self._step_in_lanes(step)
+
+    def _step_in_lanes(self, step: int) -> None:
+        lanes, facts = self._lanes, self._plan.facts
+        self._plan.parameters.write()
+        lanes.begin_outer_step(self._tokens or 0)
+        lanes.push_weights()
+        self._outcomes = lanes.run(lambda lane: self._step(lane, step))
+        if was_rejected := any(one.was_rejected for one in self._outcomes):
+            self._rejections += 1
+            self._local_engine.restart_optimizer()
+        if was_rejected or not (self._mixes and facts.delay):
+            lanes.pull_weights()
+        if self._mixes and facts.stays_in_flight:
+            lanes.leave_in_flight(self._local_engine)
+        else:
+            lanes.pull_state(self._local_engine)
+
+    def _step(self, lane: LocalLane, step: int) -> _OuterStepResult:
+        engine, before = lane.engine, lane.engine.rejections()
+        engine.skip_steps(step - engine.steps())
+        if self._tokens is not None:
+            engine.set_tokens(self._tokens)
+        engine.begin_step()
+        for bucket in range(len(lane.plan.facts.bucket_ends)):
+            engine.bucket_ready(bucket)
+        engine.end_step()
+        was_rejected = engine.rejections() > before
+        return _OuterStepResult(
+            engine.shares(), engine.norms(), engine.do_anchors_differ(), was_rejected
+        )
+
+    def quiesce(self) -> None:
+        self._lanes.drain()
+
+    def visit_state(self, visit: Any) -> None:
+        self._may_be_edited = True
+        self._local_engine.visit_state(visit)
+
+    def mixes(self) -> bool:
+        return self._mixes
+
+    def shares(self) -> list[float]:
+        return self._outcomes[0].shares
+
+    def norms(self) -> list[float]:
+        return self._outcomes[0].norms
+
+    def do_anchors_differ(self) -> bool:
+        return any(one.do_anchors_differ for one in self._outcomes)
+
+    def rejections(self) -> int:
+        return self._rejections
+
+    def _bytes_of_lanes(self) -> int:
+        return sum(lane.bytes_sent for lane in self._lanes.own)
+
+    def bytes_sent(self) -> int:
+        return self._bytes_of_lanes() - self._earlier_bytes

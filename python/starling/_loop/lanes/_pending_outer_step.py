@@ -1,0 +1,83 @@
+"""Lets one process save its state while the lanes of the others have an exchange in flight.
+
+Those processes may stand in a barrier of the script by then, so a thread answers for each.
+"""
+
+import threading
+from collections.abc import Callable
+from concurrent.futures import Future
+from typing import Any
+
+import torch
+
+from starling import _torch_internals
+from starling._comm._intra_worker_group import IntraWorkerGroup
+from starling._comm._worker_mesh import WorkerMesh
+from starling._gpu import _device
+from starling._loop.lanes._executor import DaemonExecutor
+
+_POLL_SECONDS = 0.1
+
+
+class PendingOuterStep:
+    """Making one is a collective call of the worker's processes."""
+
+    def __init__(
+        self, mesh: WorkerMesh, intra_group: IntraWorkerGroup, device: torch.device
+    ) -> None:
+        self._intra_group = intra_group
+        self._device = device
+        self._thread = DaemonExecutor()
+        self._name, self._store = mesh.new_name(), _torch_internals.default_store()
+        self._stream = _device.stream(device, is_new=True)
+        self._number, self._wake = 0, threading.Event()
+        self._draining: Future[Any] | None = None
+
+    def __bool__(self) -> bool:
+        return self._draining is not None
+
+    def _requests(self, more: int = 0) -> int:
+        return int(self._store.add(f"{self._name}/{self._number}", more))
+
+    def begin(self, drain: Callable[[IntraWorkerGroup], None]) -> None:
+        """All processes call `drain` if any of them asks for it before `end`."""
+        self._number += 1
+        self._wake.clear()
+        if self._stream is not None:
+            self._stream.wait_stream(_device.stream(self._device))
+        self._draining = self._thread.submit(self._watch, drain)
+
+    def _watch(self, drain: Callable[[IntraWorkerGroup], None]) -> None:
+        try:
+            is_last_look = False
+            while not self._requests():
+                if is_last_look:
+                    return
+                is_last_look = self._wake.wait(_POLL_SECONDS)
+            with _device.on_stream(self._stream):  # The script's may be held up by its barrier.
+                drain(self._intra_group)
+            if self._stream is not None:
+                self._stream.synchronize()
+        except BaseException:
+            self._intra_group.close(wait=False)
+            raise
+
+    def drain(self) -> None:
+        if self._draining is not None:
+            if not self._draining.done():
+                self._requests(1)
+            self._wake.set()
+            self._draining.result()
+
+    def end(self) -> None:
+        """The processes have just met, so none of them is asking."""
+        draining, self._draining = self._draining, None
+        self._wake.set()
+        if draining is not None:
+            draining.result()
+
+    def close(self, wait: bool) -> None:
+        self._draining = None
+        self._wake.set()
+        self._thread.close()
+        self._intra_group.close(wait)

@@ -1,0 +1,151 @@
+"""Checks what the own loop assumes of a script. Each costs little, or runs ever more rarely."""
+
+from collections.abc import Callable, Sequence
+from typing import Any
+
+import torch
+
+from starling import _torch_internals, _warnings
+from starling._comm._communicator import Communicator
+from starling._loop.model._parameters import Parameters, checksum, is_sharded, local
+
+_SAMPLES_PER_TENSOR = 8
+
+
+def _is_due(count: int) -> bool:
+    return count & (count - 1) == 0 or count % 1024 == 0
+
+
+class _AsyncHostFlags:
+    """Brings flags to the host. One that runs ahead of its GPU reads them in a later step."""
+
+    def __init__(self, count: int, comm: Communicator) -> None:
+        self._is_late = comm.orders_streams
+        self._values = torch.zeros(count, dtype=torch.bool, device="cpu", pin_memory=self._is_late)
+        self._copied: Any = None  # an event
+
+    def send(self, flags: torch.Tensor) -> torch.Tensor | None:
+        """Returns them if that stops nothing."""
+        self._values.copy_(flags, non_blocking=self._is_late)
+        if not self._is_late:
+            return self._values
+        self._copied = getattr(torch, flags.device.type).current_stream(flags.device).record_event()
+        return None
+
+    def receive(self, waits: bool) -> torch.Tensor | None:
+        """Returns once what `send` has not returned."""
+        if self._copied is None:
+            return None
+        if not self._copied.query():
+            if not waits:
+                return None
+            self._copied.synchronize()
+        self._copied = None
+        return self._values
+
+
+class WeightEditCheck:
+    """Tells whether the script has changed the weights since `mark`."""
+
+    def __init__(self, comm: Communicator, parameters: Parameters) -> None:
+        self._parameters, self._flags = parameters, _AsyncHostFlags(1, comm)
+        self._marked: tuple[int, torch.Tensor] | None = None
+
+    def _now(self) -> tuple[int, torch.Tensor]:
+        versions = sum(map(_torch_internals.version, self._parameters.params))
+        # Edits through `data` leave no version.
+        return versions, self._parameters.samples(_SAMPLES_PER_TENSOR).view(torch.int32)
+
+    def mark(self) -> None:
+        self._marked = self._marked or self._now()
+
+    def forget(self) -> None:
+        self._marked = None
+
+    def found(self) -> bool | None:
+        """Returns None if that is not known. It removes the mark."""
+        marked, self._marked = self._marked, None
+        if marked is None:
+            return None
+        versions, values = self._now()
+        if versions != marked[0]:
+            return True
+        # Exactly one step later, so that all workers go on to send at the same moment of a step.
+        earlier = self._flags.receive(waits=True)
+        found = None if earlier is None else bool(earlier)
+        now = self._flags.send((values != marked[1]).any().view(1))
+        return found if now is None else bool(now)
+
+
+class UnsyncedParameterCheck:
+    """Warns of parameters that are trained, and that nothing synchronizes."""
+
+    def __init__(self, model: torch.nn.Module, synchronized: Callable[[], set[int]]) -> None:
+        self._model, self._synchronized = model, synchronized
+        # Until a backward pass, FSDP2 may show whole parameters in place of the shards.
+        self._is_sharded = any(map(is_sharded, model.parameters()))
+        self._count = 0
+        self._sums: dict[str, float] | None = {}  # None after the warning
+
+    def tick(self) -> None:
+        self._count += 1
+        if self._sums is None or not _is_due(self._count):
+            return
+        known, earlier = self._synchronized(), self._sums
+        self._sums = {
+            name: checksum(parameter)
+            for name, parameter in self._model.named_parameters()
+            if parameter.requires_grad and id(parameter) not in known
+            if is_sharded(parameter) == self._is_sharded
+        }
+        if changed := [name for name, now in self._sums.items() if earlier.get(name, now) != now]:
+            self._sums = None
+            others = f" and {len(changed) - 1} more parameters" * (len(changed) > 1)
+            _warnings.warn(
+                f"each worker trains {changed[0]}{others} alone. Only what a torch optimizer "
+                "trains through Starling is synchronized"
+            )
+
+
+def fingerprints(params: Sequence[torch.Tensor], by_sample: bool) -> torch.Tensor:
+    """Returns a number for each parameter. Samples take a GPU a few operations in all."""
+    if not by_sample:
+        return torch.tensor([*map(checksum, params)], dtype=torch.float64, device="cpu")
+    count = _SAMPLES_PER_TENSOR**2
+    tensors = map(local, params)
+    samples = torch.stack([one.as_strided([count], [one.numel() // count]) for one in tensors])
+    return samples.sum(1, dtype=torch.float32).nan_to_num_()
+
+
+class ReplicaEqualityCheck:
+    """Warns if workers have drifted apart under a method that should keep them equal."""
+
+    def __init__(self, comm: Communicator, parameters: Parameters, by_sample: bool) -> None:
+        self._comm, self._parameters, self._by_sample = comm, parameters, by_sample
+        self._count, self._warned = 0, False
+        self._flags = _AsyncHostFlags(len(parameters.params), comm)
+
+    def count_from(self, step: int) -> None:
+        self._count = step
+
+    def tick(self) -> None:
+        """All workers call it in the same step."""
+        self._count += 1
+        self._look(self._flags.receive(waits=False))
+        if self._count < 4 or not _is_due(self._count):
+            return
+        own = fingerprints(self._parameters.params, self._by_sample)
+        first = own.clone()
+        self._comm.broadcast(first)
+        differs = self._comm.sum((~torch.isclose(own, first, rtol=1e-5, atol=1e-6)).int())
+        self._look(self._flags.send(differs.bool()))
+
+    def _look(self, differs: torch.Tensor | None) -> None:
+        if differs is None or self._warned or self._comm.has_aborted or not differs.any():
+            return
+        self._warned = True
+        _warnings.warn(
+            f"the workers' {self._parameters.names[differs.tolist().index(True)]} differ, although "
+            "they get the same gradients. Each must make the same updates: none may skip a step, "
+            "edit weights or set a learning rate by itself"
+        )

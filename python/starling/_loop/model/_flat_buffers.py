@@ -1,0 +1,103 @@
+"""Moves parameters into a flat vector, as seldom as possible, and never in silence.
+
+A tensor from state_dict() or detach() keeps a parameter's memory, and goes stale when that moves.
+"""
+
+import ctypes
+import gc
+import time
+import weakref
+from collections.abc import Iterable, Sequence
+from typing import Any
+
+import torch
+from torch.multiprocessing.reductions import StorageWeakRef
+
+from starling import _torch_internals, _warnings
+
+_ATTEMPTS, _POLL_SECONDS = 100, 0.01
+_TRIM_BYTES = 4 << 20
+
+# The vectors' storages by address, for as long as any tensor lives in them.
+_storages: "weakref.WeakValueDictionary[int, Any]" = weakref.WeakValueDictionary()
+
+
+def _storage(tensor: torch.Tensor) -> Any:
+    return tensor.untyped_storage() if hasattr(tensor, "untyped_storage") else tensor.storage()
+
+
+def vector_for(params: Sequence[torch.Tensor], offsets: Sequence[int], size: int) -> torch.Tensor:
+    """Returns the vector in which `params` lie at these offsets already, or else a new one."""
+    first, width = params[0].data, params[0].element_size()
+    storage = _storages.get(start := first.data_ptr())
+    places = zip(params, offsets, strict=True)
+    if (
+        storage is None
+        or storage.nbytes() != size * width
+        or any(p.data_ptr() != start + at * width for p, at in places)
+    ):
+        vector = first.new_zeros(size)
+        _storages[vector.data_ptr()] = _storage(vector)  # An old torch forgets it at once.
+        return vector
+    vector = first.new_empty(0).set_(storage)
+    for parameter, at, end in zip(params, offsets, [*offsets[1:], size], strict=True):
+        if at + parameter.numel() < end:  # An earlier method may have written to the padding.
+            vector[at + parameter.numel() : end] = 0
+    return vector
+
+
+class HeapTrimmer:
+    """Returns the host memory of tensors that move into `vector` to the system, until it is full.
+
+    glibc keeps freed blocks of up to 32 MB, which no flat vector is small enough to reuse. Later
+    gradients do reuse them, and would pay for fresh pages.
+    """
+
+    def __init__(self, vector: torch.Tensor) -> None:
+        self._to_come = vector.numel() if vector.device.type == "cpu" else 0
+        self._freed_bytes = 0
+
+    def add(self, moved: torch.Tensor) -> None:
+        if self._to_come <= 0:
+            return
+        self._to_come -= moved.numel()
+        self._freed_bytes += moved.numel() * moved.element_size()
+        if self._freed_bytes >= _TRIM_BYTES:
+            self._freed_bytes = 0
+            ctypes.CDLL(None).malloc_trim(0)
+
+
+class Relocation:
+    """Is made before parameters get new memory, and ended after."""
+
+    def __init__(self, moving: Iterable[tuple[str, torch.Tensor]]) -> None:
+        self._left = [(name, StorageWeakRef(_storage(p)), p.data_ptr()) for name, p in moving]
+
+    def end(self, others: Sequence[torch.Tensor]) -> None:
+        """`others` are the model's tensors that have not moved."""
+        # They may share a storage with those that have, as after loading a file.
+        others = [tensor for tensor in others if type(tensor.data) is torch.Tensor]
+        shared = {StorageWeakRef(_storage(tensor)).cdata for tensor in others}
+        held = [(name, old) for name, old, _ in self._left if old.cdata not in shared]
+        for attempt in range(_ATTEMPTS):
+            if all(old.expired() for _, old in held):
+                break
+            # A thread of gloo keeps a tensor for a moment after its collective has ended.
+            gc.collect() if attempt == _ATTEMPTS // 2 else time.sleep(_POLL_SECONDS)
+        if names := [name for name, old in held if not old.expired()]:
+            more = f" and {len(names) - 1} more parameters have" if names[1:] else " has"
+            _warnings.warn(
+                f"{names[-1]}{more} moved to new memory, while another tensor still refers to the "
+                "old one. Such a tensor, from state_dict(), detach() or a view, no longer follows "
+                "the training; take it again after this line"
+            )
+        self._vacate(others)
+
+    def _vacate(self, others: Sequence[torch.Tensor]) -> None:
+        """Frees a vector that only a few parameters would keep alive."""
+        for start, storage in list(_storages.items()):
+            inside = range(start, start + storage.nbytes())
+            if any(address in inside for *_, address in self._left):
+                for tensor in others:
+                    if tensor.data_ptr() in inside and not _torch_internals.is_shared(tensor):
+                        tensor.data = tensor.data.clone()

@@ -1,0 +1,128 @@
+"""A script's torch optimizer, as it makes the engine's updates."""
+
+from collections.abc import Collection, Iterator
+from typing import Any
+
+import torch
+
+from starling._comm import _timeline
+from starling._errors import ConfigError
+from starling._gpu import _device
+from starling._loop.model import _optimizer_patch
+from starling._loop.model._parameters import Parameters, local
+from starling._torch_internals import collectives, has_step_hooks
+
+
+def _tensors_in(value: Any, depth: int = 4) -> Iterator[torch.Tensor]:
+    if isinstance(value, torch.Tensor):
+        yield value
+    elif depth > 0 and isinstance(value, dict | list | tuple | torch.optim.Optimizer):
+        items = vars(value) if isinstance(value, torch.optim.Optimizer) else value
+        for item in items.values() if isinstance(items, dict) else items:
+            yield from _tensors_in(item, depth - 1)
+
+
+def check_dense(optimizer: torch.optim.Optimizer) -> None:
+    if isinstance(optimizer, torch.optim.SparseAdam):
+        raise ConfigError(
+            "SparseAdam is not supported, because Starling makes sparse gradients dense; use Adam, "
+            "and an embedding with sparse=False"
+        )
+
+
+class InnerOptimizer:
+    """The callback by which the engine updates a part of x."""
+
+    def __init__(self, optimizer: torch.optim.Optimizer, parameters: Parameters) -> None:
+        check_dense(optimizer)
+        if isinstance(optimizer, torch.optim.LBFGS):
+            raise ConfigError(
+                f"{type(optimizer).__name__} is not supported: the torch optimizer must make a "
+                "step from one dense gradient"
+            )
+        self._optimizer, self._parameters = optimizer, parameters
+        self._is_torchs = type(optimizer).__module__.startswith("torch.optim")
+        # torch's own optimizers treat each tensor by itself, so one bucket can be updated while the
+        # next is in flight. Others may count steps or sum over tensors, and get one call per step.
+        self.takes_parts = self._is_torchs and not has_step_hooks(optimizer)
+        self.by_bucket = self.takes_parts and not parameters.sharded
+        self._unused: Collection[int] | None = None
+        self._members: dict[range, list[list[torch.Tensor]]] = {}  # by bucket and group
+        self._trials = 0  # updates that are still to be watched
+        self._copied = 0  # updates in a row after which the optimizer had a copy of the weights
+
+    def _unfit(self, what: str, remedy: str) -> ConfigError:
+        return ConfigError(
+            f"{type(self._optimizer).__name__} {what}, which fits only plain allreduce; {remedy}"
+        )
+
+    def _communicates(self) -> ConfigError:
+        return self._unfit(
+            "communicates between the workers in each step",
+            "give each worker a whole optimizer, or shard inside workers with FSDP2 and group=",
+        )
+
+    def keep_local(self) -> None:
+        """Refuses an optimizer that would undo the method, now or in its first steps."""
+        if type(self._optimizer).__module__.startswith("torch.distributed.optim"):
+            raise self._communicates()
+        self._trials = 0 if self._is_torchs else 8
+
+    def check(self, updates_per_step: int) -> None:
+        if updates_per_step > 1 and has_step_hooks(self._optimizer):
+            raise ConfigError(
+                "step hooks of the torch optimizer would run once per bucket; register them before "
+                "Starling starts to train with it"
+            )
+
+    def leave_alone(self, unused: Collection[int] | None) -> None:
+        """Names the parameters that the next update skips, as Parameters.exposing takes them."""
+        self._unused = unused
+
+    def step(self) -> None:
+        _optimizer_patch.update(self._optimizer)
+
+    def _watched_step(self) -> None:
+        values = local(min(self._parameters.params, key=lambda p: (p.grad is None, p.numel() < 16)))
+        before, started = values.clone(), collectives()
+        self.step()
+        if collectives() != started:
+            raise self._communicates()
+        if torch.equal(before, values):  # A schedule may begin at 0.
+            return
+        self._trials -= 1
+        has_copy = any(
+            other.numel() == values.numel()
+            and other.data_ptr() != values.data_ptr()
+            and torch.equal(other.to(values).view(values.shape), values)
+            for other in map(local, _tensors_in(self._optimizer))
+            if other.layout == torch.strided and other.is_contiguous()
+        )
+        # Averages of the weights equal them in a first step, or now and then.
+        self._copied = self._copied + 1 if has_copy else 0
+        if self._copied == 3:
+            raise self._unfit(
+                "keeps its own copy of the weights, and so would undo their mixing",
+                "train float32 weights under torch.autocast, or use an optimizer without one",
+            )
+
+    def __call__(self, offset: int, x: _device.Buffer, g: _device.Buffer) -> None:
+        parameters, groups = self._parameters, self._optimizer.param_groups
+        with (
+            _timeline.span(_timeline.OPTIMIZER),
+            parameters.exposing(offset, x, g, self._unused) as indices,
+        ):
+            if len(indices) == len(parameters.params):
+                return self._watched_step() if self._trials else self.step()
+            if indices not in self._members:
+                self._members[indices] = [[] for _ in groups]
+                for i in indices:
+                    self._members[indices][parameters.group_of[i]].append(parameters.params[i])
+            whole = [group["params"] for group in groups]
+            try:
+                for group, members in zip(groups, self._members[indices], strict=True):
+                    group["params"] = members
+                self.step()
+            finally:
+                for group, members in zip(groups, whole, strict=True):
+                    group["params"] = members

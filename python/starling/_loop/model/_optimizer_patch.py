@@ -1,0 +1,130 @@
+"""Sends the calls of a script's torch optimizer to Starling."""
+
+import functools
+import importlib
+import types
+from collections.abc import Callable
+from typing import Any
+
+import torch
+
+from starling import _torch_internals
+from starling._torch_internals import OF_SCALER
+
+_FRAMEWORKS = ("accelerate.", "lightning.", "lightning_fabric.", "pytorch_lightning.")
+
+_on_unknown_step: set[Callable[[torch.optim.Optimizer], None]] = set()
+# By the ids of optimizers in whose step() the script is: that call, with the script's arguments.
+_own_steps: dict[int, Callable[[], Any]] = {}
+_updating = False  # An optimizer that steps now does so for the engine.
+
+
+def is_proxy(optimizer: object) -> bool:
+    """Returns whether this is a framework's wrapper, which decides when the real one steps."""
+    return any(kind.__module__.startswith(_FRAMEWORKS) for kind in type(optimizer).__mro__)
+
+
+def unwrapped(optimizer: Any) -> Any:
+    while is_proxy(optimizer):
+        optimizer = optimizer.optimizer
+    return optimizer
+
+
+def update(optimizer: torch.optim.Optimizer) -> None:
+    """Calls the torch optimizer itself."""
+    global _updating
+    _updating = True
+    try:
+        _own_steps.get(id(optimizer), optimizer.step)()
+    finally:
+        _updating = False
+
+
+class OptimizerPatch:
+    """Sends an optimizer's step(), state_dict() and load_state_dict() to `owner`'s, until release.
+
+    The owner's step takes a closure and GradScaler's two tensors. `plain` has the other two calls
+    as they were.
+    """
+
+    STEPS_BY_ITSELF = False
+
+    def __init__(self, optimizer: torch.optim.Optimizer, owner: Any) -> None:
+        if (earlier := OptimizerPatch.of(optimizer)) is not None:
+            earlier.release()
+        self.optimizer, self.owner = optimizer, owner
+        self.plain = types.SimpleNamespace(
+            state_dict=optimizer.state_dict, load_state_dict=optimizer.load_state_dict
+        )
+        plain_step = optimizer.step
+
+        # Schedulers look for their marks on it, and for its __func__.
+        @functools.wraps(plain_step)
+        def step(_: Any, *arguments: Any, **options: Any) -> Any:
+            if _updating or OptimizerPatch.of(optimizer) is not self:
+                return plain_step(*arguments, **options)
+            return self.step(plain_step, *arguments, **options)
+
+        # GradScaler asks for the signature, which would lose its first parameter twice.
+        del step.__wrapped__
+        self._patches = {
+            "_starling": self,
+            **_torch_internals.UNSCALES,
+            "load_state_dict": owner.load_state_dict,
+            "state_dict": owner.state_dict,
+            "step": types.MethodType(step, optimizer),
+        }
+        self._replaced = {k: v for k, v in vars(optimizer).items() if k in self._patches}
+        vars(optimizer).update(self._patches)
+        _hook_all_steps()
+
+    @staticmethod
+    def of(optimizer: torch.optim.Optimizer) -> "OptimizerPatch | None":
+        return vars(optimizer).get("_starling")
+
+    def release(self) -> None:
+        attributes = vars(self.optimizer)
+        for name, replacement in (
+            self._patches.items() if OptimizerPatch.of(self.optimizer) is self else ()
+        ):
+            if attributes.get(name) is replacement:  # A scheduler may have wrapped it since.
+                del attributes[name]
+                attributes.update({name: self._replaced[name]} if name in self._replaced else {})
+
+    def step(
+        self, plain: Callable[..., Any], closure: Any = None, *more: Any, **options: Any
+    ) -> Any:
+        attributes, key = vars(self.optimizer), id(self.optimizer)
+        # Fused optimizers would unscale once more.
+        of_scaler = {name: attributes.pop(name) for name in OF_SCALER if name in attributes}
+        _own_steps[key] = functools.partial(plain, *([None, *more] if more else []), **options)
+        try:
+            return self.owner.step(closure, *map(of_scaler.get, OF_SCALER))
+        finally:
+            _own_steps.pop(key, None)
+            attributes.update(of_scaler)
+
+
+def _before_any_step(optimizer: Any, arguments: Any, options: Any) -> Any:
+    """Catches a step() that has gone past its Adoption, such as one that was looked up earlier."""
+    if _updating or _torch_internals.is_stand_in(optimizer):
+        return None
+    for notify in _on_unknown_step if OptimizerPatch.of(optimizer) is None else ():
+        notify(optimizer)
+    if (patch := OptimizerPatch.of(optimizer)) is None or patch.STEPS_BY_ITSELF:
+        return None
+    step = functools.partial(type(optimizer).step, optimizer)
+    return _torch_internals.end_of_step(optimizer, patch.step(step, *arguments[1:], **options))
+
+
+@functools.cache
+def _hook_all_steps() -> None:
+    module = importlib.import_module("torch.optim.optimizer")
+    if hasattr(module, "register_optimizer_step_pre_hook"):
+        module.register_optimizer_step_pre_hook(_before_any_step)
+
+
+def watch_steps(notify: Callable[[torch.optim.Optimizer], None]) -> None:
+    """`notify` gets every optimizer whose step() runs and that nobody has adopted."""
+    _on_unknown_step.add(notify)
+    _hook_all_steps()

@@ -1,0 +1,110 @@
+"""How the processes of a worker hold its model, and how rows of a tensor move between them."""
+
+import math
+import re
+from collections.abc import Sequence
+from typing import Any, NamedTuple
+
+import torch
+from torch.nn.parallel import DistributedDataParallel
+
+from starling._comm._intra_worker_group import IntraWorkerGroup
+from starling._comm._worker_mesh import WorkerMesh, ranks_of
+from starling._gpu import _device
+from starling._loop.model._parameters import Parameters, is_sharded, local
+
+_WRAPPERS = re.compile(r"(?<![^.])(module|_checkpoint_wrapped_module|_orig_mod)\.")
+
+
+def unwrapped_name(name: str) -> str:
+    """Returns a tensor's name without wrappers such as DDP, which only some sites have."""
+    return _WRAPPERS.sub("", name)
+
+
+def rows_of(tensor: torch.Tensor, part: int, parts: int) -> range:
+    """Cuts the first axis as FSDP2 does. A scalar counts as one row."""
+    count = tensor.shape[0] if tensor.dim() else 1
+    size = -(-count // parts)
+    return range(count)[size * part : size * (part + 1)]
+
+
+class Rows(NamedTuple):
+    """Some rows of a tensor. `values` is None where another process has them."""
+
+    numbers: range
+    values: torch.Tensor | None
+
+    def cut(self, numbers: range) -> torch.Tensor:
+        assert self.values is not None
+        first = numbers.start - self.numbers.start
+        return torch.atleast_1d(self.values)[first : first + len(numbers)]
+
+    def take(self, other: "Rows") -> None:
+        """Copies those that both have."""
+        own, theirs = self.numbers, other.numbers
+        if both := range(max(own.start, theirs.start), min(own.stop, theirs.stop)):
+            self.cut(both).copy_(other.cut(both))
+
+
+def broadcast_rows(
+    intra_group: IntraWorkerGroup,
+    source: int,
+    rows: Rows,
+    like: torch.Tensor,
+    targets: Sequence[Rows],
+) -> None:
+    """Fills each process's `targets` from the `rows` of one. `like` has their type and shape."""
+    step = max(1, _device.chunk() // max(1, math.prod(like.shape[1:])))
+    for first in range(0, len(rows.numbers), step):
+        numbers = rows.numbers[first : first + step]
+        if intra_group.rank != source:
+            shape = len(numbers), *like.shape[1:]
+            piece = torch.empty(shape, dtype=like.dtype, device=intra_group.device)
+        else:
+            piece = rows.cut(numbers).to(like.dtype)
+        intra_group.broadcast(piece, source)
+        for target in targets:
+            target.take(Rows(numbers, piece))
+
+
+class ShardLayout:
+    """Each of the worker's processes finds the same."""
+
+    def __init__(self, mesh: WorkerMesh, parameters: Parameters) -> None:
+        self.processes, self.rank = len(mesh.own_ranks), mesh.rank_in_worker
+        self.shards = self.processes if parameters.sharded else 1
+        self.group: Any = None  # of the script, if it has one for all processes in their order
+        self.replicas: Any = None  # the group of those that hold the same as this one
+        tensors = [*parameters.of_worker, *parameters.frozen()]
+        # Whether each process holds the `rows` of every parameter.
+        self.is_regular = not any(map(is_sharded, parameters.model.buffers())) and all(
+            type(local(one)) is torch.Tensor and one.layout == torch.strided for one in tensors
+        )
+        self.form: list[Any] = [self.processes]  # equal at sites that hold the model alike
+        if self.processes == 1:
+            return
+        if parameters.sharded:
+            self._look_at_shards(tensors)
+        else:
+            modules = parameters.model.modules()
+            ddp = next(one for one in modules if isinstance(one, DistributedDataParallel))
+            self.group = self.replicas = ddp.process_group
+        self.is_regular &= self.group is not None and ranks_of(self.group) == [*mesh.own_ranks]
+
+    def _look_at_shards(self, tensors: list[Any]) -> None:
+        kinds = dict.fromkeys(
+            (t.device_mesh, t.placements) if is_sharded(t) and t.placements else None
+            for t in tensors
+        )
+        self.form += [kind and (kind[0].mesh.shape, str(kind[1])) for kind in kinds]
+        kind, *others = kinds
+        if others or kind is None:
+            return
+        device_mesh, (first, *more) = kind
+        if first.is_replicate() and device_mesh.size(0) > 1:  # as under HSDP
+            self.replicas = device_mesh.get_group(0)
+        elif first.is_shard(0) and not more and device_mesh.get_local_rank() == self.rank:
+            self.group = device_mesh.get_group()
+
+    def rows(self, tensor: torch.Tensor, rank: int) -> range:
+        return rows_of(tensor, rank % self.shards, self.shards)

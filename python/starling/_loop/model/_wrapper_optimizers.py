@@ -1,0 +1,98 @@
+"""Optimizers that hold others, such as Lookahead or a container. The innermost get the method."""
+
+from collections.abc import Callable, Iterator
+from typing import Any
+
+import torch
+
+from starling._loop.model._optimizer_patch import OptimizerPatch
+from starling._torch_internals import OF_SCALER
+
+
+def parameters_of(optimizer: torch.optim.Optimizer) -> list[torch.Tensor]:
+    return [p for group in vars(optimizer).get("param_groups", ()) for p in group["params"]]
+
+
+def _optimizers_in(value: Any, depth: int = 3) -> Iterator[torch.optim.Optimizer]:
+    if isinstance(value, torch.optim.Optimizer):
+        yield value
+    elif depth > 0 and isinstance(value, dict | list | tuple):
+        for item in value.values() if isinstance(value, dict) else value:
+            yield from _optimizers_in(item, depth - 1)
+
+
+def _innermost(optimizer: torch.optim.Optimizer, seen: set[int]) -> list[torch.optim.Optimizer]:
+    seen.add(id(optimizer))
+    own = {k: v for k, v in vars(optimizer).items() if k not in ("state", "param_groups")}
+    inner = [one for one in _optimizers_in(own) if id(one) not in seen]
+    found = [last for one in inner if id(one) not in seen for last in _innermost(one, seen)]
+    covered = {id(p) for one in found for p in parameters_of(one)}
+    trained = {id(p) for p in parameters_of(optimizer) if p.requires_grad}
+    return found if found and trained <= covered else [optimizer]
+
+
+def inner_optimizers(optimizer: torch.optim.Optimizer) -> list[torch.optim.Optimizer]:
+    """Returns the innermost optimizers, if they train all parameters of this one."""
+    return [one for one in _innermost(optimizer, set()) if one is not optimizer]
+
+
+class WrapperOptimizerPatch(OptimizerPatch):
+    """Leaves a holder's step() to it, and sees that those inside make theirs and are saved.
+
+    `key` is that of Starling's state in a parameter group.
+    """
+
+    STEPS_BY_ITSELF = True
+
+    def __init__(self, optimizer: torch.optim.Optimizer, key: str) -> None:
+        self._key = key
+        super().__init__(optimizer, self)
+
+    def step(self, plain: Callable[..., Any], *arguments: Any, **options: Any) -> Any:
+        # After an overflow the others wait for this worker, so GradScaler must not skip the step.
+        attributes: Any = vars(self.optimizer)
+        of_scaler = {name: attributes.pop(name) for name in OF_SCALER if name in attributes}
+        scale, found_inf = map(of_scaler.get, OF_SCALER)
+        for parameter in parameters_of(self.optimizer) if of_scaler else ():
+            if parameter.grad is not None and found_inf:
+                parameter.grad.zero_()
+            elif parameter.grad is not None and scale is not None:
+                parameter.grad.div_(scale.to(parameter.device))
+        try:
+            return plain(*arguments, **options)
+        finally:
+            attributes.update(of_scaler)
+
+    def _has_record(self, value: Any, depth: int = 6) -> bool:
+        if not (depth and isinstance(value, dict | list | tuple)):
+            return False
+        items = value.values() if isinstance(value, dict) else value
+        has_key = isinstance(value, dict) and self._key in value
+        return has_key or any(self._has_record(item, depth - 1) for item in items)
+
+    def _with_record(self, state: dict[str, Any], record: Any) -> dict[str, Any]:
+        first, *others = state["param_groups"]
+        return {**state, "param_groups": [{**first, self._key: record}, *others]}
+
+    def state_dict(self) -> Any:
+        """A holder that leaves saving to torch never asks the inner one for Starling's state."""
+        state, held = self.plain.state_dict(), inner_optimizers(self.optimizer)
+        if len(held) != 1 or "param_groups" not in state or self._has_record(state):
+            return state
+        record = held[0].state_dict()["param_groups"][0].get(self._key)
+        return self._with_record(state, record) if record else state
+
+    def load_state_dict(self, *arguments: Any, **options: Any) -> Any:
+        result, held = (
+            self.plain.load_state_dict(*arguments, **options),
+            inner_optimizers(self.optimizer),
+        )
+        patch = OptimizerPatch.of(held[0]) if len(held) == 1 else None
+        if patch and (record := self.optimizer.param_groups[0].pop(self._key, None)):
+            inner = patch.optimizer
+            shared = inner.param_groups, inner.state  # torch would replace them by copies.
+            inner.load_state_dict(self._with_record(patch.plain.state_dict(), record))
+            if left := inner.param_groups[0].get(self._key):  # The method has not started yet.
+                shared[0][0][self._key] = left
+            vars(inner).update(param_groups=shared[0], state=shared[1])
+        return result

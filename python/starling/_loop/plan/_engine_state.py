@@ -1,0 +1,98 @@
+"""The engine's state as named tensors, and which of them all workers share."""
+
+from collections.abc import Mapping
+from typing import Any
+
+import torch
+
+from starling import _engine
+from starling._errors import ConfigError
+from starling._gpu import _device
+from starling._loop.plan._loop_plan import Facts
+
+Entries = dict[str, torch.Tensor | str]
+
+ANCHOR = "algorithm/anchor"
+# Vectors that are laid out as the parameters are, and mean something for each tensor by itself.
+BY_TENSOR = (ANCHOR, "algorithm/outer_momentum", "algorithm/left_out")
+_OF_OUTER_STEP = {
+    f"algorithm/{name}"
+    for name in "anchor due_step outer_momentum slow_momentum under_way under_way_round".split()
+}
+COUNTERS = {"steps", "lr_max"}
+_ATTRIBUTES = "algorithm/python_attributes"  # absent if the algorithm has none to save
+
+
+def entries(engine: _engine.LoopWorker) -> Entries:
+    """Returns tensors that share the engine's memory, and texts."""
+    found: Entries = {}
+
+    def visit(name: str, state: _device.Buffer | bytes) -> bytes | None:
+        if isinstance(state, bytes):
+            if state or name != _ATTRIBUTES:
+                found[name] = state.hex()  # which torch.load takes with weights_only
+            return state
+        found[name] = _device.view(state, owner=engine)
+        return None
+
+    engine.visit_state(visit)
+    return found
+
+
+def fits(saved: Any, tensor: torch.Tensor) -> bool:
+    return (
+        isinstance(saved, torch.Tensor)
+        and saved.shape == tensor.shape
+        and saved.dtype == tensor.dtype
+    )
+
+
+def restore(engine: _engine.LoopWorker, saved: Mapping[str, Any], whole: bool) -> None:
+    """Loads `saved`. Unless that is the `whole` state, the other entries stay as they are."""
+    left = dict(saved)
+
+    def visit(name: str, state: _device.Buffer | bytes) -> bytes | None:
+        if name not in left and (not whole or name == _ATTRIBUTES):
+            return state if isinstance(state, bytes) else None
+        entry = left.pop(name, None)
+        if isinstance(state, bytes):
+            if isinstance(entry, str):
+                return bytes.fromhex(entry)
+        elif fits(entry, own := _device.view(state)):
+            own.copy_(entry)
+            return None
+        raise ConfigError(f"the state is damaged, or of another optimizer: {name} does not fit")
+
+    engine.visit_state(visit)
+    if left:
+        raise ConfigError(f"the state is of another optimizer: it has {', '.join(left)}")
+
+
+def shared(names: Mapping[str, Any], facts: Facts) -> set[str]:
+    """Returns those of an engine's entries that are equal in all workers."""
+    # With eager updates each worker has an anchor of its own.
+    is_shared = facts.state_is_shared and "algorithm/own_share" not in names
+    return names.keys() & (COUNTERS | (_OF_OUTER_STEP if is_shared else set()))
+
+
+def portable(saved: Mapping[str, Any], facts: Facts) -> Entries:
+    """Returns the entries that do not depend on the other workers' state."""
+    common = shared(saved, facts)
+    return {k: v for k, v in saved.items() if k in common or k.startswith("optimizer/")}
+
+
+def without_pending_step(saved: Mapping[str, Any]) -> Entries:
+    """Drops a delayed outer step, whose fragment has other elements in other lanes.
+
+    The workers keep their progress in that fragment, and exchange it in its next turn.
+    """
+    return {k: torch.full_like(v, -1) if k == "algorithm/due_step" else v for k, v in saved.items()}
+
+
+def others(saved: Mapping[str, Any], kept: Mapping[str, Any] | tuple[str, ...]) -> list[str]:
+    """Returns the names of the algorithm's tensors that are not `kept`."""
+    return [
+        name
+        for name, entry in saved.items()
+        if name.startswith("algorithm/") and name not in kept and not isinstance(entry, str)
+    ]

@@ -1,0 +1,365 @@
+"""What a script asks of the own loop, checked and turned into the engine's plan."""
+
+import dataclasses
+import hashlib
+import os
+import re
+from collections.abc import Collection
+from typing import Any
+
+import torch
+
+from starling import _config, _engine
+from starling._comm._worker_mesh import WorkerMesh
+from starling._errors import ConfigError
+from starling._gpu import _device
+from starling._loop.model import _parameters
+from starling._loop.model._in_place import InPlaceParameters, InPlaceParametersWithGradients
+from starling._loop.model._inner_optimizer import InnerOptimizer
+from starling._loop.model._shard_layout import unwrapped_name
+from starling._loop.model._shards import SumOverShards
+
+# Entries of a parameter group that are no setting of the update rule. Schedulers add most of them.
+_NOT_OF_THE_RULE = {"params", "param_names", "name", "initial_lr", "max_lr", "min_lr", "swa_lr"}
+_PRECISION = re.compile(r"\bprecision: (\w+)")  # in a resolved config
+_NARROW = {torch.bfloat16: "BF16", torch.float16: "F16"}
+_LARGE = 1 << 16  # values
+BUCKETS = "the buckets (train.bucket_mb)"
+
+
+@dataclasses.dataclass(frozen=True)
+class Options:
+    """The arguments of starling.Optimizer, and how starling.DataParallel differs from it."""
+
+    method: _config.Config
+    overrides: _config.Overrides | None = None
+    group: Any = None
+    process_group: Any = None  # None stands for all processes.
+    in_backward: bool = False
+    deterministic: bool = False
+    broadcast_buffers: bool = True
+    average_buffers: bool = False
+    find_unused_parameters: bool = False
+    legacy: bool = False
+    site: str | os.PathLike[str] | None = None
+    run_name: str | None = None
+    offload: bool | None = None
+    lanes: int | str | None = None
+    is_module: bool = False  # A DataParallel tells of forward passes, and the model holds weights.
+    gradients_only: bool = False  # The script's optimizers step by themselves, as with DDP.
+    # What else the sites must agree on. A framework's adapter adds to it until the method starts.
+    terms: dict[str, Any] = dataclasses.field(default_factory=dict)
+
+
+@dataclasses.dataclass(frozen=True)
+class Facts:
+    """What the engine has made of the method and the tensors (FactsOf in loop/bindings.cc)."""
+
+    method: str  # its resolved config
+    notes: tuple[str, ...]  # warnings
+    workers: int
+    offsets: tuple[int, ...]  # of the tensors in a vector
+    bucket_ends: tuple[int, ...]
+    lrs: tuple[float, ...]  # by parameter group
+    subgroups: tuple[list[int], ...]  # the workers that all-reduce among themselves
+    timeout: float
+    clip_norm: float
+    every_steps: int
+    sync_seconds: float | None
+    replicated: bool  # The method is all-reduce without compression.
+    defers_update: bool  # Its update can wait for the script's step().
+    workers_are_equal: bool
+    sends_early: bool  # It can send weights before it has a gradient.
+    state_is_shared: bool
+    in_python: bool
+    has_topology: bool
+    has_members: bool  # They may change, with site= or a history.
+    offloads: bool
+    takes_tokens: bool
+    takes_norms: bool
+    algorithm: str
+    compresses: bool
+    overlaps: bool
+    takes_shards: bool
+    has_outer_step: bool  # These two are as in python/loop/loop_plan.h.
+    stays_in_flight: bool
+    delay: int  # steps from a mixing to its outer step
+
+    @classmethod
+    def of(cls, plan: _engine.LoopPlan) -> "Facts":
+        facts: dict[str, Any] = plan.facts()
+        facts.update({name: tuple(one) for name, one in facts.items() if isinstance(one, list)})
+        return cls(**facts)
+
+    @property
+    def needs_steps(self) -> bool:
+        """Whether the loop steps once in each iteration of steps(), and nowhere else."""
+        return self.has_members or self.sync_seconds is not None
+
+
+def _fields(config: str) -> list[str]:
+    """Returns lines such as "mixing.every_steps: 5" for a config as the engine prints it."""
+    path: list[str] = []
+    fields = []
+    for line in map(str.strip, config.splitlines()):
+        if line.endswith("{"):
+            path.append("" if line.startswith("[") else line.removesuffix("{").strip() + ".")
+        elif line == "}":
+            path.pop()
+        elif line:
+            fields.append("".join(path) + line)
+    return fields
+
+
+def digest(value: object) -> str:
+    return hashlib.sha256(repr(value).encode()).hexdigest()
+
+
+def _weight_decays(groups: _parameters.Groups) -> list[float | None]:
+    """Returns what groups for Starling's optimizers set beside the learning rate."""
+    for k, group in enumerate(groups):
+        if others := group.keys() - _NOT_OF_THE_RULE - {"lr", "weight_decay"}:
+            raise ConfigError(
+                f"parameter group {k} sets {', '.join(sorted(others))}; with Starling's optimizers "
+                "a group has only lr and weight_decay: set the rest in the method, or give a torch "
+                "optimizer"
+            )
+    return [float(group["weight_decay"]) if "weight_decay" in group else None for group in groups]
+
+
+def learning_rate(group: dict[str, Any]) -> float:
+    """A torch optimizer may choose its rates itself, and the engine does not use them."""
+    return 1.0 if group.get("lr") is None else float(group["lr"])
+
+
+def _place(mesh: WorkerMesh, options: Options) -> tuple[int, int]:
+    """Returns this worker's rank, and how many sites its folder lists."""
+    if not isinstance(options.run_name, str | None):
+        raise ConfigError(f"run_name is a text, not {options.run_name!r}")
+    if options.site is None:
+        return mesh.worker, 0
+    if not isinstance(options.site, str | os.PathLike):
+        raise ConfigError(f"site is a folder that `starling sites` wrote, not {options.site!r}")
+    if mesh.workers > 1:
+        raise ConfigError("with site= the whole job is one worker; leave out group=")
+    if options.legacy:
+        raise ConfigError("legacy=True takes no site=")
+    return _engine.read_site(os.fsencode(options.site))
+
+
+class Plan:
+    """Making one checks everything and changes nothing. `also` names frozen parameters to mix."""
+
+    def __init__(
+        self,
+        mesh: WorkerMesh,
+        options: Options,
+        model: torch.nn.Module,
+        optimizer: torch.optim.Optimizer | None,
+        groups: _parameters.Groups,
+        also: Collection[str] = (),
+    ) -> None:
+        self._options = options
+        self.worker, sites = _place(mesh, options)
+        two_levels = options.group is not None
+        self.has_inner = has_inner = optimizer is not None or options.gradients_only
+        self.parameters = parameters = _parameters.of_model(
+            model, groups, mesh.own_ranks if two_levels else None, also
+        )
+        if parameters.has_half and not has_inner:
+            raise ConfigError(
+                "Starling's optimizers train no 16-bit weights: give a torch optimizer, or use "
+                "model.float() and torch.autocast"
+            )
+        self.inner = None if optimizer is None else InnerOptimizer(optimizer, parameters)
+        one_update = self.inner is not None and not self.inner.by_bucket
+        if options.in_backward and (two_levels or one_update):
+            raise ConfigError(
+                "in_backward updates bucket by bucket, which neither group= allows, nor a torch "
+                "optimizer that has step hooks or is not one of torch.optim's"
+            )
+        self.weight_decays = [None] * len(groups) if has_inner else _weight_decays(groups)
+        self.on_gpu = _device.is_gpu(parameters.device)
+        if self.on_gpu:
+            _device.use(parameters.device, options.deterministic or mesh.has_cpus)
+        # A GPU gains nothing from small pieces, unless they overlap with the backward pass.
+        self.is_whole = not (mesh.has_cpus or options.in_backward)
+        saves_memory = self.is_whole and not (options.deterministic or options.legacy)
+        source = _config.source(options.method)
+        self._request: dict[str, Any] = dict(
+            text=source.text,
+            file_or_recipe=source.file_or_recipe or "",
+            set=_config.assignments(options.overrides),
+            workers=mesh.workers,
+            workers_per_node=mesh.workers_per_node,
+            sites=sites,
+            offload=options.offload,
+            deterministic=options.deterministic,
+            float64=parameters.dtype == torch.float64,
+            on_gpu=self.on_gpu,
+            has_inner=has_inner,
+            sharded=parameters.sharded,
+            one_update=one_update or self.is_whole,
+            may_send_x=not (options.legacy or options.deterministic or parameters.is_copy),
+            may_defer=not (options.in_backward or (two_levels and options.legacy)),
+            saves_gpu_memory=saves_memory,
+            narrow_vectors=False,
+            rehearse=mesh.is_first,
+            tensors=parameters.for_engine(),
+            groups=[
+                (learning_rate(group) if has_inner or "lr" in group else None, decay)
+                for group, decay in zip(groups, self.weight_decays, strict=True)
+            ],
+        )
+        self._ask_engine()
+        if self.facts.replicated and parameters.has_half and not options.legacy:
+            self._send_as_ddp_does()
+        if saves_memory and has_inner and (kind := self._way_without_copies()):
+            self.parameters = parameters = kind(model, groups, also, parameters.sharded)
+            self.inner = None if optimizer is None else InnerOptimizer(optimizer, parameters)
+        if options.process_group is not None:
+            self._check_with_process_group()
+        if self.inner and self.facts.workers > 1 and not (self.facts.replicated or options.legacy):
+            self.inner.keep_local()
+        self.sum_over_shards = None
+        if len(mesh.peer_groups) > 1 and self.facts.takes_tokens:
+            takes_norms = self.facts.takes_norms
+            self.sum_over_shards = SumOverShards(options.group, parameters, takes_norms)
+
+    def _ask_engine(self, **changes: Any) -> None:
+        self._request.update(changes)
+        self.of_engine = _engine.LoopPlan(**self._request)
+        self.facts = Facts.of(self.of_engine)
+
+    def _way_without_copies(self) -> type[InPlaceParameters] | None:
+        facts, parameters = self.facts, self.parameters
+        if not (parameters.is_copy and parameters.are_dense):
+            return None
+        if facts.has_outer_step or (facts.algorithm == "gossip" and not facts.compresses):
+            return InPlaceParameters
+        dtype, *others = parameters.sizes_by_type()
+        if others or not facts.defers_update:
+            return None
+        if parameters.has_half:
+            if _NARROW[dtype] not in _PRECISION.findall(facts.method):
+                return None
+            self._ask_engine(narrow_vectors=True)
+        return InPlaceParametersWithGradients
+
+    def _note(self, text: str) -> None:
+        notes = (*self.facts.notes, f"starling: {text}")
+        self.facts = dataclasses.replace(self.facts, notes=notes)
+
+    def _send_as_ddp_does(self) -> None:
+        """16-bit gradients travel in their own type, unless the method names another."""
+        if set(_PRECISION.findall(self.facts.method)) - {"SAME"}:
+            return
+        sizes = self.parameters.sizes_by_type()
+        if len(sizes) == 1:
+            precision = f"mixing.precision={_NARROW[next(iter(sizes))]}"
+            self._ask_engine(set=[*self._request["set"], precision])
+        elif sum(sizes.get(dtype, 0) for dtype in _NARROW) >= _LARGE:
+            self._note(
+                "the trained parameters have several types, so all gradients travel in float32, "
+                'where DDP sends each in its own; choose with set={"mixing.precision": "BF16"} or '
+                '"F32"'
+            )
+
+    def _check_with_process_group(self) -> None:
+        if self.facts.sync_seconds is not None:
+            raise ConfigError(
+                "train.sync_seconds takes no process_group=, because the processes that hold the "
+                "parts of one model would make different numbers of steps"
+            )
+        if self.facts.takes_norms:
+            self._note(
+                "with process_group=, the outer step takes the norms of this process's part of "
+                "the model. Parameters that several parts hold will drift apart; if there are any, "
+                "leave out outer_clip_norm, norm_penalty and reject_above"
+            )
+
+    def check_same_method(self, saved: str) -> None:
+        if self.facts.replicated:  # Its state does not depend on how gradients have travelled.
+            own = _PRECISION.search(self.facts.method)
+            saved = _PRECISION.sub(own[0] if own else "", saved)
+        self.of_engine.check_same_method(saved)
+
+    def allocate(self) -> None:
+        facts, options = self.facts, self._options
+        lazy = self.is_whole and self.inner is not None
+        lazy &= not (facts.workers_are_equal or options.legacy)
+        self.parameters.allocate(facts.offsets, facts.bucket_ends, options.gradients_only, lazy)
+
+    def peers(self, weighs: bool) -> list[int]:
+        """Returns the workers to whom later steps may send messages, beside all-reduces."""
+        facts = self.facts
+        if facts.has_topology:
+            return self.of_engine.neighbours(self.worker)
+        gathers = facts.compresses or facts.takes_norms or weighs
+        return [other for other in range(facts.workers) if gathers and other != self.worker]
+
+    def check_optimizer(self, groups: _parameters.Groups) -> None:
+        """Refuses what the script has changed since, and a step cannot follow."""
+        if self.inner is not None:
+            return self.inner.check(1 if self.facts.defers_update else len(self.facts.bucket_ends))
+        self.parameters.check_trained()
+        if _weight_decays(groups) != self.weight_decays:
+            raise ConfigError(
+                "a group's weight_decay has changed; Starling's optimizers follow only lr, so "
+                "give a torch optimizer"
+            )
+
+    def facts_of_all_reduce(self) -> Facts:
+        """Returns the facts of plain all-reduce for the same tensors."""
+        method: dict[str, Any] = {"text": None, "file_or_recipe": "methods/allreduce", "set": []}
+        others = {"may_defer": True, "rehearse": False}
+        return Facts.of(_engine.LoopPlan(**{**self._request, **method, **others}))
+
+    def of_lane(self, tensors: list[Any], is_shard: bool) -> _engine.LoopPlan:
+        """Returns the outer step's plan, with the buckets of a process that holds `tensors`."""
+        one_update = self.inner is not None and (is_shard or not self.inner.takes_parts)
+        own = {"tensors": tensors, "groups": [(1.0, None)], "has_inner": True, "rehearse": False}
+        own["set"] = [one for one in self._request["set"] if not one.startswith("optimizer")]
+        own["one_update"] = one_update or self.is_whole
+        return _engine.LoopPlan(**{**self._request, **own})
+
+    def _whole_tensors(self) -> tuple[list[str], list[str]]:
+        """Describes the trained tensors and the others, however the processes hold them."""
+        trained, model = self.parameters.of_worker, self.parameters.model
+        left_out = {*map(id, trained), *_parameters.ignored(model)}
+
+        def line(name: str, tensor: torch.Tensor) -> str:
+            return f"{unwrapped_name(name)} {list(tensor.shape)} of {tensor.dtype}"
+
+        def order(tensor: torch.Tensor) -> str:
+            return " channels_last" * _parameters.is_channels_last(_parameters.local(tensor))
+
+        named = [*model.named_parameters(), *model.named_buffers()]
+        return (
+            [f"{line(name, p)}{order(p)} in group {group}" for p, (name, group) in trained.items()],
+            [line(name, tensor) for name, tensor in named if id(tensor) not in left_out],
+        )
+
+    def agreement(self, among_sites: bool = False) -> dict[str, Any]:
+        """Returns what all workers must agree on. Sites need not hold the model alike."""
+        parameters, facts, options = self.parameters, self.facts, self._options
+        held = parameters.describe(), [(one.shape, one.dtype) for one in parameters.others()]
+        trained, others = self._whole_tensors() if among_sites else held
+        switches = {name: bool(on) for name, on in vars(options).items() if isinstance(on, int)}
+        return {
+            "the trained parameters (names, shapes, types or groups)": digest(trained),
+            "the model's frozen parameters or buffers": digest(others),
+            "the method": digest((facts.method, facts.clip_norm)),
+            BUCKETS: digest(list(facts.bucket_ends)),
+            **switches,
+            "lanes": None if among_sites else options.lanes,
+            "offload": facts.offloads,
+            "train.sync_seconds": facts.sync_seconds,
+            **options.terms,
+        }
+
+    def details(self) -> list[str]:
+        """Returns the fields and tensors behind `agreement`, so that a refusal can name one."""
+        trained, others = self._whole_tensors()
+        clipping = f"train.grad_clip_norm: {self.facts.clip_norm}"
+        return [*_fields(self.facts.method), clipping, *trained, *others]

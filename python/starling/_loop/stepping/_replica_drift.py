@@ -1,0 +1,120 @@
+"""Warns of a script that goes on as if its workers were equal, under a method where they are not.
+
+The workers compare through torch.distributed's store, so no local step waits for another worker.
+"""
+
+import json
+import time
+
+from starling import _warnings
+from starling._comm import _watchdog
+from starling._loop.engine._stepper import Stepper
+from starling._loop.model import _checks
+from starling._loop.plan._loop_plan import learning_rate
+
+_RATES_EVERY = 256
+_TIMEOUT_SECONDS = 2.0  # for the other workers' last words
+_POLL_SECONDS = 0.01
+
+
+class ReplicaDriftCheck:
+    def __init__(self, stepper: Stepper) -> None:
+        self._stepper, self._session = stepper, stepper.session
+        self._line = _warnings.script_line()  # At exit no script is running.
+        self._rates: list[float] = []
+        self._has_told_rates = False
+        # The steps at which each was last done.
+        self._stepped = self._averaged = self._saved = self._stopped = -1
+        self._ends: list[str] = []
+
+    def after_step(self) -> None:
+        self._stepped, self._averaged, self._saved = self._stepper.steps, -1, -1
+        self._rates = [*map(learning_rate, self._session.groups())]
+        if self._stepped & (self._stepped - 1) == 0 or self._stepped % _RATES_EVERY == 0:
+            self._compare_rates(None)
+
+    def after_average(self) -> None:
+        if self._averaged != self._stepper.steps:
+            self._averaged = self._stepper.steps
+            self._compare_rates(None)
+
+    def after_save(self) -> None:
+        self._saved = self._stepper.steps
+
+    def after_stop(self) -> None:
+        self._stopped = self._stepper.steps
+
+    def _key(self, what: str) -> str:
+        return self._session.comm.progress.key(f"{self._session.mesh.rank_in_worker}/{what}")
+
+    def _compare_rates(self, line: _warnings.Line | None) -> None:
+        """The first worker at a step leaves its rates for the others."""
+        session, found = self._session, []
+        if self._has_told_rates or not self._rates or session.mesh.workers == 1:
+            return
+        progress, rates = session.comm.progress, [f"{rate:.6g}" for rate in self._rates]
+        key = self._key(f"rates/{progress.calls}/{self._stepped}")
+
+        def ask() -> None:
+            own = json.dumps([session.mesh.worker, rates])
+            worker, theirs = json.loads(progress.store.compare_set(key, "", own))
+            pairs = [pair for pair in zip(rates, theirs, strict=False) if len(set(pair)) > 1]
+            self._has_told_rates = bool(pairs)
+            if pairs and progress.store.add(progress.key("rates/told"), 1) == 1:
+                found.append((worker, *pairs[0]))
+
+        _watchdog.with_timeout(ask)
+        for worker, own, theirs in found:
+            _warnings.warn(
+                f"the workers' learning rates differ: in step {self._stepped} worker "
+                f"{session.mesh.worker} has {own} and worker {worker} has {theirs}. Their models "
+                "differ, so give a scheduler such as ReduceLROnPlateau a metric from inside "
+                "averaged(), or one that is all-reduced",
+                line,
+            )
+
+    def before_end(self, at_exit: bool) -> None:
+        """Tells the other workers which model this one ends with, and whether it was saved."""
+        stepper, session = self._stepper, self._session
+        if self._stepped < 0 or self._averaged == stepper.steps or session.has_ended:
+            return
+        self._compare_rates(_warnings.script_line() or self._line)
+        total = _checks.fingerprints(session.parameters.params, by_sample=True).sum()
+        # Many scripts for DDP call state_dict() in every process, and write it in rank 0 alone.
+        is_saved = self._saved == stepper.steps and (self._stopped == stepper.steps or not at_exit)
+        self._ends = [f"model {float(total):.7g}", *["saved"] * is_saved]
+        store = session.comm.progress.store
+
+        def tell() -> None:
+            for what in *self._ends, "all":
+                store.add(self._key(f"end/{what}"), 1)
+
+        _watchdog.with_timeout(tell)
+
+    def _is_a_result(self) -> bool:
+        """Returns whether all workers have the same model, or each has saved its own."""
+        session, end = self._session, time.monotonic() + _TIMEOUT_SECONDS
+        if session.options.site is not None:  # The other sites have other stores.
+            return "saved" in self._ends or self._stepper.steps % session.facts.every_steps == 0
+        answers: list[bool] = []
+
+        def is_true_of_all(what: str) -> bool:
+            count = session.comm.progress.store.add(self._key(f"end/{what}"), 0)
+            return bool(count == session.mesh.workers)
+
+        def ask() -> None:
+            while not is_true_of_all("all") and time.monotonic() < end:
+                time.sleep(_POLL_SECONDS)
+            answers.extend(map(is_true_of_all, self._ends))
+
+        _watchdog.with_timeout(ask, 2 * _TIMEOUT_SECONDS)
+        return any(answers)
+
+    def after_end(self) -> None:
+        if self._ends and self._session.mesh.is_first and not self._is_a_result():
+            _warnings.warn(
+                f"training has ended after {self._stepper.steps} steps with a different model in "
+                "each worker, and the result of a run is their average. What the script has saved "
+                "or evaluated is one worker's model; call average() in all processes before that",
+                _warnings.script_line() or self._line,
+            )

@@ -1,0 +1,62 @@
+"""train.sync_seconds in a loop: a worker whose time is up skips ahead to the next mixing."""
+
+import math
+import time
+from collections.abc import Sequence
+from typing import Any
+
+import torch
+
+from starling import _warnings
+from starling._loop.engine._stepper import Stepper
+from starling._loop.model._shards import SumOverShards
+from starling._loop.stepping._scheduler_skips import SchedulerSkips
+
+
+class TimedInterval:
+    """All workers make the first and the last step of an interval, so members change there."""
+
+    def __init__(self, stepper: Stepper, total: int, share: Sequence[Any]) -> None:
+        self._stepper, self._total, session = stepper, total, stepper.session
+        self._seconds, self._every = session.facts.sync_seconds, session.facts.every_steps
+        self._began, self._made = 0.0, 0
+        self._sum = None
+        if self._seconds is None:
+            return
+        if len(session.mesh.peer_groups) > 1:
+            self._sum = SumOverShards(session.options.group, session.parameters, takes_norms=False)
+        self._skips = SchedulerSkips(share)
+        if not self._skips.schedulers and any("initial_lr" in group for group in session.groups()):
+            _warnings.warn(
+                "with train.sync_seconds a slow worker skips steps; put the learning rate's "
+                "scheduler into share=, so that it skips them too"
+            )
+
+    def _last_of_interval(self, step: int) -> int:
+        return math.ceil(min(self._total, (step // self._every + 1) * self._every)) - 1
+
+    def before(self, step: int) -> bool:
+        """Returns whether all workers make this step."""
+        if self._seconds is None:
+            return True
+        self._skips.before()
+        if step % self._every == 0 or self._made == 0:
+            self._began, self._made = time.monotonic(), 0
+        return self._made == 0 or step == self._last_of_interval(step)
+
+    def after(self, step: int, has_updated: bool) -> None:
+        """Skips to the interval's last step, if the time is up when one more has ended."""
+        if self._seconds is None:
+            return
+        self._made += 1
+        count = self._last_of_interval(step) - step - 1
+        skipped = count if count > 0 and self._is_time_up(self._seconds) else 0
+        self._stepper.skip_ahead(skipped)
+        self._skips.after(step, has_updated, skipped)
+
+    def _is_time_up(self, seconds: float) -> bool:
+        device = self._stepper.session.parameters.device
+        if device.type != "cpu":  # The host runs ahead of it.
+            getattr(torch, device.type).current_stream(device).synchronize()
+        is_up = (time.monotonic() - self._began) * (1 + 1 / self._made) >= seconds
+        return self._sum(0, is_up)[1] > 0 if self._sum else bool(is_up)

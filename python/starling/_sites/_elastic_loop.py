@@ -1,0 +1,140 @@
+"""Takes a framework's own loop through steps(), and decides when its sites average.
+
+A site that averages alone is out of the run. So sites average only for an evaluation and at the
+end, and at most once per step. A checkpoint, which a site may write alone, asks no other site.
+"""
+
+import contextlib
+from collections.abc import Callable, Iterator
+from typing import Any
+
+import torch
+
+from starling import _warnings
+from starling._errors import ConfigError
+from starling._sites._site import Site
+
+_SCHEDULE = (
+    "the number of steps, or those that evaluate or end an epoch (sites that differ in processes, "
+    "batches or data have unequal epochs: count in steps, or give all the same steps_per_epoch=)"
+)
+_left: list[Any] = []  # Wrappers that have left their run, and still hold the site's ports.
+
+
+def refuse(causes: dict[str, object]) -> None:
+    for cause, applies in causes.items():
+        if applies:
+            raise ConfigError(f"site= does not work with {cause}")
+
+
+class ElasticLoop:
+    """`events` says in which steps the framework does what all sites must do together."""
+
+    def __init__(self, site: Site, first: int, total: Any, events: Any, share: list[Any]) -> None:
+        assert site.model is not None
+        self._site, self._model, self._total = site, site.model, total
+        self._begun: int | None = None  # the latest step, while this site is in the run
+        self._average: list[torch.Tensor] = []  # on the host, until the next step
+        self._averaged_after, self._is_inside = -1, False
+        skips = self._model._trainings.base.session.facts.sync_seconds is not None
+        refuse({"train.sync_seconds here, because a site could skip an evaluation": skips})
+        site.require_equal(_SCHEDULE, (total, events))
+        self._steps: Any = None
+        if first >= total:
+            return
+        while _left:
+            _left.pop().close()
+        site.after_load()
+        self._steps = self._model.steps(total, share=share)
+        if site.step != first:
+            raise ConfigError(
+                f"the trainer is at step {first} and the method at step {site.step}. Resume from a "
+                "checkpoint of this site, or load only the weights into the model of a new trainer"
+            )
+
+    def begin_step(self) -> int | None:
+        """Returns the step to make, which stays the same until it is made, or None at the end."""
+        if self._steps is None or self._site.step >= self._total:
+            return None
+        if self._begun != self._site.step:
+            self._average = []
+            step, self._begun = next(self._steps, None), self._site.step
+            return step
+        return self._begun
+
+    def should_stop(self, requested: bool | Callable[[], object]) -> bool:
+        return self._site.step < self._total and self._model.should_stop(requested)
+
+    def _is_end_of_all(self) -> bool:
+        roster = self._model._trainings.first.session.roster
+        return self._site.step >= self._total or bool(roster and roster.do_all_stop())
+
+    def _tensors(self) -> list[torch.Tensor]:
+        trained = [one for one in self._model.parameters() if one.requires_grad]
+        buffers = self._model._trainings.first.session.parameters.buffers().values()
+        return [one.data for one in (*trained, *buffers) if 0 not in one.stride()]
+
+    def _copy(self) -> list[torch.Tensor]:
+        return [one.to("cpu", copy=True) for one in self._tensors()]
+
+    def _put(self, values: list[torch.Tensor]) -> None:
+        for tensor, value in zip(self._tensors(), values, strict=True):
+            if tensor.shape == value.shape:  # A buffer may be a cache that has grown.
+                tensor.copy_(value)
+
+    @contextlib.contextmanager
+    def averaged(self, evaluates: bool = False, is_alone: bool = False) -> Iterator[None]:
+        """`is_alone` says that this site evaluates only because it stops."""
+        if self._begun is None or self._is_inside:
+            yield
+            return
+        if self._averaged_after != self._site.step:
+            self._average = []
+        with contextlib.ExitStack() as stack:
+            if self._average:
+                stack.callback(self._put, self._copy())
+                self._put(self._average)
+            elif (evaluates and not is_alone) or self._is_end_of_all():
+                stack.enter_context(self._model.averaged())
+                self._average, self._averaged_after = self._copy(), self._site.step
+            elif evaluates:
+                self._warn_of_own_model()
+            self._is_inside = True
+            try:
+                yield
+            finally:
+                self._is_inside = False
+
+    def _warn_of_own_model(self) -> None:
+        session = self._model._trainings.first.session
+        if session.mesh.is_first and not session.facts.workers_are_equal:
+            _warnings.warn(
+                f"this site stops alone after {self._site.step} steps, so it has its own model and "
+                "not the average. should_stop(True, all_sites=True) stops all sites together"
+            )
+
+    def finish(self) -> None:
+        """Ends with the average, unless this site stops alone."""
+        if self._begun is None:
+            return
+        with self.averaged(evaluates=True, is_alone=True):
+            pass
+        if self._site.step >= self._total:
+            next(self._steps, None)  # It raises if this site was dropped.
+        if self._average:
+            self._put(self._average)
+        self._model._trainings.first.stepper.set_average(True)  # There is nobody left to ask.
+        self.leave(is_whole=True)
+
+    def leave(self, is_whole: bool = False) -> None:
+        """The others go on at once, and unlike after close() the state can still be saved."""
+        steps, self._steps, self._begun, self._average = self._steps, None, None, []
+        if steps is None:
+            return
+        steps.close()
+        _left.append(self._model)
+        session = self._model._trainings.first.session
+        if session.membership is not None and not session.has_ended:
+            if is_whole:
+                session.quiesce()
+            session.membership.of_engine.leave(is_whole)
