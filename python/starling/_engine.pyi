@@ -1,28 +1,60 @@
-from collections.abc import Callable
-from typing import Any
+"""The types of the C++ engine's bindings (python/engine and python/loop)."""
 
-_Buffer = tuple[int, int, str]
+from collections.abc import Callable, Sequence
+from typing import Any, TypedDict, Unpack
+
+from starling._engine_callbacks import ReplicaGroup, TransferCallbacks, Transport, WaitCallbacks
+
+_Buffer = tuple[int, int, str]  # address, number of elements, and type
 
 VERSION: str
 
+class PlanRequest(TypedDict, total=False):
+    """The arguments of a LoopPlan, which needs all of them (python/loop/loop_plan.h)."""
+
+    text: str | None
+    file_or_recipe: str
+    set: list[str]
+    workers: int
+    workers_per_node: int
+    sites: int
+    offload: bool | None
+    deterministic: bool
+    float64: bool
+    on_gpu: bool
+    has_inner: bool
+    sharded: bool
+    one_update: bool
+    may_send_x: bool
+    may_defer: bool
+    saves_gpu_memory: bool
+    narrow_vectors: bool
+    rehearse: bool
+    tensors: Sequence[tuple[str, tuple[int, ...], int]]  # name, shape and group
+    groups: Sequence[tuple[float | None, float | None]]  # learning rate and weight decay
+
 class LoopPlan:
-    def __init__(self, **request: Any) -> None: ...
+    """A validated method, laid out in buckets for a model's tensors."""
+
+    def __init__(self, **request: Unpack[PlanRequest]) -> None: ...
     def facts(self) -> dict[str, Any]: ...
     def neighbours(self, worker: int) -> list[int]: ...
     def mixes_in(self, step: int) -> bool: ...
     def check_same_method(self, saved: str) -> None: ...
 
 class LoopWorker:
+    """One worker's algorithm and optimizer, which step on the flat vectors x and g."""
+
     def __init__(
         self,
         plan: LoopPlan,
         rank: int,
         x: int,
         g: int,
-        wire: Any,
+        peers: Transport | LoopMembers | None,
         inner_step: Callable[[int, _Buffer, _Buffer], None] | None,
         sum_over_shards: Callable[[float, float | None], tuple[float, float]] | None,
-        replicas: Any,
+        replicas: ReplicaGroup | None,
     ) -> None: ...
     def set_tokens(self, tokens: float) -> None: ...
     def mixes(self) -> bool: ...
@@ -46,7 +78,9 @@ class LoopWorker:
     def estimate_in_place(self) -> float: ...
     def bytes_sent(self) -> int: ...
 
-class Roster:
+class MembershipAgent:
+    """One process's participant in the membership protocol of sites (comm/live)."""
+
     def origin(self) -> str: ...
     def set_origin(self, text: str) -> bool: ...
     def has_parted(self) -> bool: ...
@@ -59,18 +93,36 @@ class Roster:
     def waited(self) -> float: ...
 
 class LoopMembers:
-    def roster(self) -> Roster | None: ...
-    def before_step(self, step: int, hand_over: Any) -> int | None: ...
+    """The changing members of a run, live or replayed, and the collectives among them."""
+
+    def agent(self) -> MembershipAgent | None: ...
+    def before_step(self, step: int, transfer: TransferCallbacks) -> int | None: ...
     def sum(self, address: int, count: int, float64: bool, round: int) -> list[int]: ...
     def living(self) -> list[int]: ...
     def is_member(self) -> bool: ...
-    def history(self) -> list[dict[str, Any]]: ...
+    def history(self) -> list[dict[str, object]]: ...
     def leave(self, waits: bool) -> None: ...
 
 def site_has_relay(folder: bytes) -> bool: ...
 def read_site(folder: bytes) -> tuple[int, int]: ...
-def open_site(plan: LoopPlan, rank: int, departure: Any, **request: Any) -> LoopMembers: ...
-def replay(plan: LoopPlan, rank: int, shard: int, wire: Any) -> LoopMembers: ...
+def open_site(
+    plan: LoopPlan,
+    rank: int,
+    callbacks: WaitCallbacks,
+    *,
+    folder: bytes,
+    job: str,
+    shard: int,
+    shards: int,
+    host: str,
+    program: list[bytes],
+    details: list[str],
+    run_name: str,
+    agreement: dict[str, str],
+    settings: str,
+    lanes: int,
+) -> LoopMembers: ...
+def replay(plan: LoopPlan, rank: int, shard: int, transport: Transport) -> LoopMembers: ...
 def recipes() -> dict[str, str]: ...
 def mixing_matrices(text: str, rounds: int) -> bytearray: ...
 def figures(directory: bytes, is_sweep: bool) -> dict[str, str]: ...

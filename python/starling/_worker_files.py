@@ -11,7 +11,7 @@ from typing import Any
 import torch
 
 from starling import _warnings
-from starling._loop.checkpoints._saved_state import KEY
+from starling._loop._handle import STATE_KEY
 
 _FOLDER = "starling_workers"
 
@@ -19,8 +19,12 @@ _FOLDER = "starling_workers"
 def steps_in(value: Any) -> list[int]:
     """Returns the step of each state of Starling's that `value` holds, at any depth."""
     if isinstance(value, dict):
-        if "params" in value and isinstance(value.get(KEY), dict) and "steps" in value[KEY]:
-            return [value[KEY]["steps"]]
+        if (
+            "params" in value
+            and isinstance(value.get(STATE_KEY), dict)
+            and "steps" in value[STATE_KEY]
+        ):
+            return [value[STATE_KEY]["steps"]]
         value = list(value.values())
     is_sequence = isinstance(value, list | tuple)
     return [step for item in value for step in steps_in(item)] if is_sequence else []

@@ -14,9 +14,8 @@ from starling import _config, _torch_internals, _warnings, _worker_files
 from starling._comm import _worker_mesh
 from starling._errors import ConfigError, RunError
 from starling._loop._data_parallel import DataParallel
+from starling._loop._handle import TrainingHandle, unwrapped_optimizer
 from starling._loop._training_mixin import TrainingMixin
-from starling._loop._wrapped import AllReduceTrainings
-from starling._loop.model import _optimizer_patch
 from starling._sites import _loaders
 from starling._sites._site import Site
 
@@ -65,7 +64,7 @@ def _averaged_for(call: str, runs: Iterable[TrainingMixin]) -> Iterator[None]:
 def _warns_of_dispatch(accelerator: Any, loader: Any, runs: Iterable[TrainingMixin]) -> bool:
     if not any(kind.__name__ == "DataLoaderDispatcher" for kind in type(loader).__mro__):
         return False
-    has_local_steps = any(run._trainings.base.session.facts.every_steps > 1 for run in runs)
+    has_local_steps = any(TrainingHandle(run).facts.every_steps > 1 for run in runs)
     if has_local_steps and accelerator.is_main_process:
         _warnings.warn(
             "process 0 reads all batches and sends them to the others, so workers communicate in "
@@ -150,7 +149,7 @@ def _load_own_file(accelerator: Any, folder: str) -> None:
         _worker_files.warn_of_steps(file, own, others, "It is ignored")
         states = first  # Workers compare their loads by number, so none may leave one out.
     for optimizer, state in zip(accelerator._optimizers, states, strict=True):
-        _optimizer_patch.unwrapped(optimizer).load_state_dict(state)
+        unwrapped_optimizer(optimizer).load_state_dict(state)
 
 
 def _checkpoint_each_worker(accelerator: Any, wrappers: list[DataParallel]) -> None:
@@ -160,11 +159,7 @@ def _checkpoint_each_worker(accelerator: Any, wrappers: list[DataParallel]) -> N
     saving: contextlib.ExitStack | None = None
 
     def differing() -> list[DataParallel]:
-        return (
-            []
-            if all(isinstance(one._trainings, AllReduceTrainings) for one in wrappers)
-            else wrappers
-        )
+        return wrappers if any(TrainingHandle(one).has_worker_state for one in wrappers) else []
 
     def save(_: Any, weights: list[dict[str, Any]], folder: str) -> None:
         if not differing():

@@ -12,6 +12,7 @@ import torch
 
 from starling import _config, _torch_internals, _worker_files
 from starling._loop._data_parallel import DataParallel
+from starling._loop._handle import TrainingHandle
 from starling._sites import _loaders
 from starling._sites._sampler import check_count
 from starling._sites._site import Site
@@ -74,7 +75,7 @@ class Strategy(DDPStrategy):
     @property
     def models(self) -> list[DataParallel]:
         """The `starling.DataParallel` of each module that was set up, which Fabric's hides."""
-        return [model for model in self._models if not model._trainings.base.session.has_ended]
+        return [model for model in self._models if not TrainingHandle(model).has_ended]
 
     @contextlib.contextmanager
     def averaged(self) -> Iterator[None]:

@@ -13,8 +13,8 @@ import transformers
 from starling import _config, _torch_internals, _warnings, _worker_files
 from starling._errors import ConfigError
 from starling._loop._data_parallel import DataParallel
+from starling._loop._handle import TrainingHandle, unwrapped_optimizer
 from starling._loop._optimizer import Optimizer
-from starling._loop.model import _optimizer_patch
 from starling._sites import _loaders
 from starling._sites._elastic_loop import ElasticLoop, refuse
 from starling._sites._site import Site
@@ -272,10 +272,10 @@ class Trainer(transformers.Trainer):
 
     def _optimizer(self) -> Any:
         """Returns Starling's optimizer around whichever one the Trainer has, or at a site that."""
-        own, inner = self.starling, _optimizer_patch.unwrapped(self.optimizer)
+        own, inner = self.starling, unwrapped_optimizer(self.optimizer)
         if self._site_loop:
             return inner
-        if own is not None and (inner is own or inner is own._inner):
+        if own is not None and (inner is own or inner is TrainingHandle(own).inner_optimizer):
             return own
         if own is not None:
             own.close()
@@ -285,7 +285,7 @@ class Trainer(transformers.Trainer):
         elif self._options.get("legacy"):  # The torch optimizer's own step() would not mix.
             self.optimizer.optimizer = own
         # Counting the tokens of all workers would make them wait for each other in every step.
-        if not own._trainings.base.session.facts.workers_are_equal:
+        if not TrainingHandle(own).facts.workers_are_equal:
             self.args.average_tokens_across_devices = False
         return own
 
@@ -338,7 +338,7 @@ class Trainer(transformers.Trainer):
         # All workers have this model now. Push-sum would still average its own numerators.
         if isinstance(self.starling, Optimizer):
             self.starling.close()
-            self.optimizer, self.starling = self.starling._inner, None
+            self.optimizer, self.starling = TrainingHandle(self.starling).inner_optimizer, None
 
     def _own_file(self, folder: str) -> str:
         return os.path.join(folder, f"starling_{self.args.process_index}.pt")

@@ -43,6 +43,9 @@ class LayeringTest(unittest.TestCase):
     def test_private_parts_of_torch_have_one_home(self):
         self.check(python_package.private_parts_of_torch(self.tree))
 
+    def test_adapters_use_only_the_loops_interface(self):
+        self.check(python_package.reaches_past_the_handle(self.tree))
+
     def test_torch_only_in_models(self):
         self.check(rules.torch_only_in_models(self.tree))
 

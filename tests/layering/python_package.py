@@ -6,19 +6,24 @@ Each function takes a Tree and returns problems, as those of rules.py do.
 import ast
 import graphlib
 import posixpath
+import re
 
 ROOT = "python/starling/"
 # Its modules and folders from the ground up. Each may import its own files and those before it.
 LAYERS = """
     _errors _warnings _engine _moved __init__ _config _installation _torch_internals fetch
     topologies
-    _gpu _comm _plugins methods
+    _gpu _engine_callbacks _comm _plugins methods
     _loop/model _loop/plan _loop/lanes _loop/engine _loop/checkpoints _loop/profiling
     _loop/stepping _loop
     _sites _worker_files accelerate fabric hf lightning _experiments results runs _cli __main__
 """.split()
 INTERNALS = ROOT + "_torch_internals.py"
 ADAPTERS = [ROOT + name for name in ("accelerate.py", "fabric.py", "hf.py", "lightning.py")]
+# These layers reach a training only through the modules of LOOP_INTERFACE.
+ABOVE_LOOP = LAYERS[LAYERS.index("_loop") + 1 :]
+LOOP = ROOT + "_loop/"
+LOOP_INTERFACE = ["_data_parallel.py", "_handle.py", "_optimizer.py", "_training_mixin.py"]
 # Of Python itself.
 NOT_OF_TORCH = {"_getframe"}
 # Fields of other libraries' objects that ours have too, and `w.x`, which `-=` changes in place.
@@ -80,6 +85,56 @@ def _attributes(module):
             yield node, ast.unparse(node.value) in ("self", "cls", "super()")
 
 
+def _is_private(name):
+    return name.startswith("_") and not name.startswith("__")
+
+
+def _is_dict_of_other(node):
+    """Whether it is vars(x) or x.__dict__ of another object than `self`."""
+    text = ast.unparse(node)
+    is_dict = isinstance(node, ast.Call) and ast.unparse(node.func) == "vars"
+    return (is_dict or text.endswith(".__dict__")) and text not in ("vars(self)", "self.__dict__")
+
+
+def _indirect_writes(module):
+    """Yields the lines and names of writes through setattr() or an object's dict."""
+    for node in ast.walk(module):
+        keys = []
+        if isinstance(node, ast.Subscript) and not isinstance(node.ctx, ast.Load):
+            if _is_dict_of_other(node.value):
+                keys = [node.slice]
+        elif isinstance(node, ast.Call) and ast.unparse(node.func) == "setattr":
+            keys = node.args[1:2]
+        elif isinstance(node, ast.Call) and getattr(node.func, "attr", None) == "update":
+            if _is_dict_of_other(node.func.value):
+                keys = [ast.Constant(keyword.arg) for keyword in node.keywords if keyword.arg]
+                keys += [key for one in node.args for key in getattr(one, "keys", ())]
+        for key in keys:
+            if isinstance(key, ast.Constant):
+                yield node.lineno, key.value
+
+
+def _words_in_strings(module):
+    """Yields the lines and words of the strings without spaces, which are names or patterns."""
+    # In an f-string, a literal part may be only the end of a name.
+    formatted = [node for node in ast.walk(module) if isinstance(node, ast.JoinedStr)]
+    suffixes = {part for node in formatted for part in node.values[1:]}
+    for node in ast.walk(module):
+        if isinstance(node, ast.Constant) and isinstance(node.value, str):
+            if " " not in node.value and node not in suffixes:
+                for word in re.findall(r"\b_?[a-zA-Z]\w*", node.value):
+                    yield node.lineno, word
+
+
+def _foreign_names(module):
+    """Yields the lines and names of what may be attributes of other objects than `self`."""
+    for node, is_own in _attributes(module):
+        if not is_own:
+            yield node.lineno, node.attr
+    yield from _indirect_writes(module)
+    yield from _words_in_strings(module)
+
+
 def _own_names(modules):
     """Returns the fields and methods of our classes, and the variables of our modules."""
     names = set()
@@ -119,3 +174,22 @@ def private_parts_of_torch(tree):
         if node.attr.startswith("_") and not (is_own or node.attr.startswith("__"))
         if node.attr not in allowed
     ]
+
+
+def reaches_past_the_handle(tree):
+    """Every path from the loop's interface to its inner objects begins with a private attribute."""
+    modules = _modules(tree)
+    interface = {path: one for path, one in modules.items() if path.removeprefix(LOOP) in LOOP_INTERFACE}
+    private = {name for name in _own_names(interface) if _is_private(name)}
+    remedy = f"use or extend {LOOP}_handle.py"
+    problems = []
+    for path, module in modules.items():
+        if _layer(path) not in ABOVE_LOOP:
+            continue
+        for line, imported in _imports(path, module, modules):
+            if imported.startswith(LOOP) and imported not in interface:
+                problems.append(f"{path}:{line}: {imported} is internal to the loop; {remedy}")
+        for line, name in _foreign_names(module):
+            if name in private:
+                problems.append(f"{path}:{line}: {name} is internal to the loop; {remedy}")
+    return problems

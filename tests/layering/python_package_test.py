@@ -56,6 +56,21 @@ class PythonPackageTest(unittest.TestCase):
         for name, is_wrong in ("_gpu/a.py", True), ("_torch_internals.py", False), ("hf.py", False):
             self.assertEqual("is private" in problems(rule, {name: "x._version"}), is_wrong, name)
 
+    def test_adapters_use_only_the_loops_interface(self):
+        loop = {
+            "_loop/_handle.py": "class Handle:\n    _trainings = None",
+            "_loop/engine/_stepper.py": "",
+        }
+        for text, is_wrong in [
+            ("model._trainings.first.stepper.steps", True),
+            ("getattr(model, '_trainings')", True),
+            ("from starling._loop.engine._stepper import Phase", True),
+            ("from starling._loop._handle import Handle\nHandle(model).step", False),
+        ]:
+            for name in "hf.py", "_sites/a.py":
+                found = problems(python_package.reaches_past_the_handle, {**loop, name: text})
+                self.assertEqual("internal to the loop" in found, is_wrong, text)
+
 
 if __name__ == "__main__":
     unittest.main(verbosity=2)

@@ -1,10 +1,23 @@
 """What the workers do together outside the engine's messages."""
 
 import abc
+import enum
 
 import torch
 
 from starling._comm._watchdog import CommProgress
+
+
+class Call(enum.Enum):
+    """A collective call between steps. The value names it in error messages."""
+
+    START = "the start of training"
+    FIRST_STEP = "its first step after a start or a resume"
+    NEW_WEIGHTS = "its first step after load_state_dict() of the model"
+    NEW_PARAMETERS = "its first step with more parameters"
+    AVERAGED = "averaged()"
+    JOIN = "join()"
+    PROFILE = "the end of profile()"
 
 
 class Communicator(abc.ABC):
@@ -53,7 +66,7 @@ class Communicator(abc.ABC):
         """Raises unless all values that were waited for have arrived."""
 
     @abc.abstractmethod
-    def checked_barrier(self, call: int, *numbers: int) -> list[list[int]]:
+    def checked_barrier(self, call: Call, *numbers: int) -> list[list[int]]:
         """Begins one of the calls between steps, and returns each worker's numbers, at most seven.
 
         Every call begins so, because collectives of different sizes would crash the backend.

@@ -15,7 +15,7 @@ import torch
 import torch.distributed as dist
 
 from starling._comm import _failure_attribution, _timeline, _watchdog
-from starling._comm._communicator import Communicator
+from starling._comm._communicator import Call, Communicator
 from starling._comm._group_pool import ProcessGroupLease
 from starling._comm._script_group_timeouts import ScriptGroupTimeouts
 from starling._comm._stream_timeouts import InFlight, StreamTimeoutMonitor
@@ -31,17 +31,6 @@ _CLOSE_SECONDS = 10.0
 _BACKEND_MARGIN_SECONDS = 30.0  # Our own timeout must come first.
 # A GPU hands over the whole model at once. It travels in pieces, each with a timeout of its own.
 _PIECE_BYTES = 32 << 20
-# What all workers do together between steps, as messages name it.
-_CALLS = (
-    "the start of training",
-    "its first step after a start or a resume",
-    "its first step after load_state_dict() of the model",
-    "its first step with more parameters",
-    "averaged()",
-    "join()",
-    "the end of profile()",
-)
-START, FIRST_STEP, NEW_WEIGHTS, NEW_PARAMETERS, AVERAGED, JOIN, PROFILE = range(len(_CALLS))
 
 
 def _duration(seconds: float) -> datetime.timedelta:
@@ -300,20 +289,23 @@ class ProcessGroupCommunicator(Communicator):
         finally:
             self.progress.set_wait(None)
 
-    def checked_barrier(self, call: int, *numbers: int) -> list[list[int]]:
-        mark = int(self._mesh.token[:8], 16) * len(_CALLS) + call  # Wires may share a group.
+    def checked_barrier(self, call: Call, *numbers: int) -> list[list[int]]:
+        calls = list(Call)
+        # The tag names the communicator too, because several may share a process group.
+        tag = int(self._mesh.token[:8], 16) * len(calls) + calls.index(call)
         rows = torch.zeros(self._mesh.workers, 8, dtype=torch.int64, device="cpu")
-        rows[self._mesh.worker, : 1 + len(numbers)] = torch.tensor([mark, *numbers], device="cpu")
-        with self.progress.calling(_CALLS[call]):
+        rows[self._mesh.worker, : 1 + len(numbers)] = torch.tensor([tag, *numbers], device="cpu")
+        with self.progress.calling(call.value):
             answers = self.sum(rows.view(-1)).view(-1, 8).tolist()
-        for worker, (theirs, *_) in enumerate(answers):
-            if theirs != mark:
-                where = _CALLS[theirs % len(_CALLS)]
-                where += " of another model or optimizer" * (where == _CALLS[call])
-                own, other = (self._mesh.name(one) for one in (self._mesh.worker, worker))
-                raise RunError(
-                    _watchdog.out_of_step(f"{own} is in {_CALLS[call]}", f"{other} is in {where}")
-                )
+        for worker, (their_tag, *_) in enumerate(answers):
+            if their_tag == tag:
+                continue
+            their_call = calls[their_tag % len(calls)]
+            own = f"{self._mesh.name(self._mesh.worker)} is in {call.value}"
+            other = f"{self._mesh.name(worker)} is in {their_call.value}"
+            if their_call is call:
+                other += " of another model or optimizer"
+            raise RunError(_watchdog.out_of_step(own, other))
         return [row[1 : 1 + len(numbers)] for row in answers]
 
     def _group(self) -> Any:

@@ -13,7 +13,8 @@ from starling._errors import ConfigError
 from starling._gpu import _device
 from starling._loop._legacy import LegacyTraining
 from starling._loop._training import Training
-from starling._loop._training_mixin import TrainingMixin, Trainings
+from starling._loop._training_mixin import TrainingMixin
+from starling._loop._trainings import Trainings
 from starling._loop.engine import _membership
 from starling._loop.engine._session import Session
 from starling._loop.model import _optimizer_patch

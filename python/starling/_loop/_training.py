@@ -15,7 +15,7 @@ from typing import Any
 import torch
 
 from starling import _torch_internals, _warnings
-from starling._comm import _process_group_communicator
+from starling._comm._communicator import Call
 from starling._comm._script_collectives import ScriptCollectiveCheck
 from starling._errors import ConfigError, Error
 from starling._loop.checkpoints import _resume, _saved_state
@@ -101,7 +101,7 @@ class Training:
         """Gives all workers worker 0's model, or their mean where they have trained it."""
         session, comm = self.session, self.session.comm
         with session.abort_on_error():
-            comm.checked_barrier(_process_group_communicator.START)
+            comm.checked_barrier(Call.START)
             if self._belongs_to_module:  # The module has done the rest.
                 for parameter in session.parameters.params:
                     comm.mean(local(parameter))

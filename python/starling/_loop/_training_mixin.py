@@ -7,108 +7,9 @@ from typing import Any
 
 import torch
 
-from starling._comm._stop_agreement import StopAgreement
-from starling._loop._training import Training
+from starling._loop._trainings import Trainings
 from starling._loop.profiling import _profile
-from starling._loop.stepping._join import Join
 from starling._loop.stepping._steps import with_schedulers
-
-
-class Trainings:
-    """Those of one model: starling.Optimizer has one, and _wrapped.py may add one per optimizer."""
-
-    def __init__(self, base: Training, module: torch.nn.Module) -> None:
-        self.base, self.module = base, module
-        self.first = base  # the oldest one that runs, if any
-        self._running = [base]
-        self._join: Join | None = None
-        self._stop: StopAgreement | None = None
-        self._requests: list[tuple[int, Callable[[], object]]] = []  # of the latest step
-
-    def running(self) -> list[Training]:
-        """It is a collective call, which may resume from loaded checkpoints."""
-        return self._running
-
-    def start_for_steps(self) -> Training:
-        """Returns the training whose steps count. It is a collective call."""
-        return self.base
-
-    def after_checkpoint(self) -> None:
-        """A framework at a site has loaded the model and the optimizer from one checkpoint."""
-
-    def add_tokens(self, tokens: Any) -> None:
-        for training in self._running or [self.base]:
-            training.add_tokens(tokens)
-
-    def skip_step(self) -> None:
-        for training in self._running:
-            training.mode.skip()
-
-    def should_stop(self, requested: object, all_sites: bool) -> bool:
-        self.base.session.check_usable()
-        asks = bool(requested() if callable(requested) else requested)
-        site = self.first.session.membership
-        if site is None or site.roster is None or not site.has_joined:
-            is_due = self._stops_job(asks)
-        elif not (is_due := site.roster.do_all_stop()):
-            site.preemption.on_should_stop(self._with_other_requests(requested))
-            if asks and all_sites:
-                site.roster.stop_all()
-            if is_due := self._stops_job((asks and not all_sites) or site.preemption.has_left):
-                site.preemption.ask()
-        for training in self._running if is_due else ():
-            training.after_stop()
-        return is_due
-
-    def _with_other_requests(self, requested: object) -> object:
-        """A framework and its script may each pass a function, and a wait must ask both."""
-        if not callable(requested):
-            return requested
-        now = self._steps()
-        self._requests = [*(one for one in self._requests if one[0] == now), (now, requested)]
-        return lambda: any(asks() for _, asks in self._requests)
-
-    def _stops_job(self, requested: bool) -> bool:
-        session = self.base.session
-        if self._stop is None:
-            self._stop = StopAgreement(session.mesh, session.facts.timeout)
-            self.base.on_close(self._stop.close)
-        steps = self._steps()
-        is_common = session.facts.sync_seconds is None or steps % session.facts.every_steps == 0
-        return self._stop.is_due(requested, steps, is_common)
-
-    def _steps(self) -> int:
-        return sum(training.stepper.steps for training in self._running)
-
-    def close(self) -> None:
-        with contextlib.ExitStack() as then:
-            for training in self.base, *self._running:
-                then.callback(training.close, is_end=True)
-
-    def profile(self, folder: Any, steps: int, methods: _profile.Methods | None) -> None:
-        training = (self._running or [self.base])[0]
-        is_busy = training.mode.profiler is not None
-        profiler = _profile.Profiler(training.stepper, is_busy, folder, steps, methods)
-        training.mode.set_profiler(profiler)
-
-    @property
-    def bytes_sent(self) -> int:
-        return sum(training.session.bytes_sent for training in self._running)
-
-    def join(self, throws: bool, of_active: bool) -> contextlib.AbstractContextManager[None]:
-        modes = lambda: [training.mode for training in self._running]  # noqa: E731
-        return self._inside(Join(self.base.session, modes, throws, of_active))
-
-    @contextlib.contextmanager
-    def _inside(self, join: Join) -> Iterator[None]:
-        self._join = join
-        try:
-            with join.entered():
-                yield
-        finally:
-            self._join = None
-        if self._stop is not None:
-            self._stop.after_join(self._steps())
 
 
 class TrainingMixin:
@@ -216,14 +117,12 @@ class TrainingMixin:
     @property
     def members(self) -> list[int]:
         """The workers that make this step. With `site` they are known from `steps` on."""
-        membership = self._trainings.first.session.membership
-        return membership.members if membership else list(range(self.workers))
+        return self._trainings.first.session.membership.members
 
     @property
     def history(self) -> dict[str, Any]:
         """The changes of members so far. `set={"faults": history}` replays them."""
-        membership = self._trainings.first.session.membership
-        return {"change": membership.history} if membership else {}
+        return self._trainings.first.session.membership.history
 
     @property
     def contributions(self) -> dict[int, float]:
@@ -238,7 +137,7 @@ class TrainingMixin:
         return (
             {}
             if self._trainings.first.is_waiting
-            else self._trainings.first.session.engine.logged()
+            else self._trainings.first.session.local_engine.logged()
         )
 
     @property
@@ -254,10 +153,8 @@ class TrainingMixin:
         and `norm/N` the norm of its pseudo-gradient, if the outer step has exchanged those.
         """
         first, weights = self._trainings.first, self.contributions
-        values: dict[str, float] = {"members": len(self.members), "bytes_sent": self.bytes_sent}
-        if (site := first.session.membership) and site.roster:
-            values["is_member"] = int(not site.has_been_dropped)
-            values["waiting_seconds"] = site.roster.waited()
+        values = first.session.membership.metrics()
+        values["bytes_sent"] = self.bytes_sent
         norms = [] if first.is_waiting else first.session.engine.norms()
         known = {worker: norm for worker, norm in enumerate(norms) if norm != -1}
         values |= {f"weight/{worker}": weights.get(worker, 0.0) for worker in known | weights}

@@ -4,6 +4,7 @@ Plain all-reduce averages gradients in backward and leaves the optimizers alone,
 _per_optimizer.py has the other methods.
 """
 
+import dataclasses
 import gc
 import weakref
 from typing import Any
@@ -14,7 +15,8 @@ from starling import _torch_internals, _warnings
 from starling._errors import ConfigError
 from starling._loop import _training
 from starling._loop._training import Training
-from starling._loop._training_mixin import TrainingMixin, Trainings
+from starling._loop._training_mixin import TrainingMixin
+from starling._loop._trainings import Trainings
 from starling._loop.engine._stepper import Phase
 from starling._loop.model import _checks, _inner_optimizer, _optimizer_patch
 from starling._loop.model._parameters import local
@@ -60,6 +62,10 @@ class DataParallelTrainings(Trainings):
     @property
     def is_open(self) -> bool:
         return self in _open
+
+    def require_equal(self, term: str, value: object) -> None:
+        terms = {**self.options.terms, term: value}
+        self.options = dataclasses.replace(self.options, terms=terms)
 
     def _find_optimizers(self) -> list[torch.optim.Optimizer]:
         found = (one for one in gc.get_objects() if issubclass(type(one), torch.optim.Optimizer))

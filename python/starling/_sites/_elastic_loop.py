@@ -12,6 +12,7 @@ import torch
 
 from starling import _warnings
 from starling._errors import ConfigError
+from starling._loop._handle import TrainingHandle
 from starling._sites._site import Site
 
 _SCHEDULE = (
@@ -36,7 +37,8 @@ class ElasticLoop:
         self._begun: int | None = None  # the latest step, while this site is in the run
         self._average: list[torch.Tensor] = []  # on the host, until the next step
         self._averaged_after, self._is_inside = -1, False
-        skips = self._model._trainings.base.session.facts.sync_seconds is not None
+        self._handle = TrainingHandle(site.model)
+        skips = self._handle.facts.sync_seconds is not None
         refuse({"train.sync_seconds here, because a site could skip an evaluation": skips})
         site.require_equal(_SCHEDULE, (total, events))
         self._steps: Any = None
@@ -66,12 +68,11 @@ class ElasticLoop:
         return self._site.step < self._total and self._model.should_stop(requested)
 
     def _is_end_of_all(self) -> bool:
-        roster = self._model._trainings.first.session.roster
-        return self._site.step >= self._total or bool(roster and roster.do_all_stop())
+        return self._site.step >= self._total or self._handle.do_all_sites_stop
 
     def _tensors(self) -> list[torch.Tensor]:
         trained = [one for one in self._model.parameters() if one.requires_grad]
-        buffers = self._model._trainings.first.session.parameters.buffers().values()
+        buffers = self._handle.buffers()
         return [one.data for one in (*trained, *buffers) if 0 not in one.stride()]
 
     def _copy(self) -> list[torch.Tensor]:
@@ -106,8 +107,7 @@ class ElasticLoop:
                 self._is_inside = False
 
     def _warn_of_own_model(self) -> None:
-        session = self._model._trainings.first.session
-        if session.mesh.is_first and not session.facts.workers_are_equal:
+        if self._handle.rank_in_worker == 0 and not self._handle.facts.workers_are_equal:
             _warnings.warn(
                 f"this site stops alone after {self._site.step} steps, so it has its own model and "
                 "not the average. should_stop(True, all_sites=True) stops all sites together"
@@ -123,7 +123,7 @@ class ElasticLoop:
             next(self._steps, None)  # It raises if this site was dropped.
         if self._average:
             self._put(self._average)
-        self._model._trainings.first.stepper.set_average(True)  # There is nobody left to ask.
+        self._handle.mark_averaged()  # There is nobody left to ask.
         self.leave(is_whole=True)
 
     def leave(self, is_whole: bool = False) -> None:
@@ -133,8 +133,4 @@ class ElasticLoop:
             return
         steps.close()
         _left.append(self._model)
-        session = self._model._trainings.first.session
-        if session.membership is not None and not session.has_ended:
-            if is_whole:
-                session.quiesce()
-            session.membership.of_engine.leave(is_whole)
+        self._handle.leave(wait=is_whole)

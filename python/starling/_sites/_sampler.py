@@ -8,6 +8,7 @@ from typing import Any
 import numpy
 
 from starling._errors import ConfigError
+from starling._loop._handle import TrainingHandle
 from starling._loop._training_mixin import TrainingMixin
 
 
@@ -97,19 +98,17 @@ class Sampler:
         check_count("batch_size", batch_size)
         check_count("batches_per_step", batches_per_step)
         check_count("seed", seed, least=0)
-        mesh = run._trainings.base.session.mesh
-        place = run.worker, mesh.rank_in_worker, len(mesh.own_ranks)
+        self._handle = TrainingHandle(run)
+        place = run.worker, self._handle.rank_in_worker, self._handle.processes_in_worker
         self._epoch_sampler = EpochBatchSampler(
             len(dataset), batch_size, *place, seed, shuffle, drop_last
         )
-        self._run, self._per_step = run, batches_per_step
+        self._per_step = batches_per_step
         if not len(self._epoch_sampler):
             raise ConfigError(f"{len(dataset)} examples are too few for a batch in each process")
 
     def _from_this_step(self) -> Iterator[list[int]]:
-        first, skip = divmod(
-            self._run._trainings.first.stepper.steps * self._per_step, len(self._epoch_sampler)
-        )
+        first, skip = divmod(self._handle.step * self._per_step, len(self._epoch_sampler))
         passes = (
             dataclasses.replace(self._epoch_sampler, epoch=epoch)
             for epoch in itertools.count(first)
@@ -132,7 +131,7 @@ class Sampler:
     def _restarting(self, start: Any) -> Iterator[Any]:
         before = None
         while True:
-            if has_jumped(before, step := self._run._trainings.first.stepper.steps):
+            if has_jumped(before, step := self._handle.step):
                 batches = start()
             before = step
             yield next(batches)

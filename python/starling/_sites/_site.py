@@ -6,7 +6,7 @@ from typing import Any
 from starling import _engine
 from starling._errors import ConfigError
 from starling._loop._data_parallel import DataParallel
-from starling._loop.engine._stepper import Phase
+from starling._loop._handle import TrainingHandle
 from starling._sites._sampler import check_count
 
 
@@ -38,7 +38,8 @@ class Site:
 
     def attach(self, model: DataParallel) -> None:
         self.model = model
-        model._trainings.options.terms.update(self._terms)
+        for term, value in self._terms.items():
+            TrainingHandle(model).require_equal(term, value)
 
     def require_equal(self, what: str, value: Any) -> None:
         """A site with another value is refused when it tries to join, as differing in `what`."""
@@ -48,16 +49,16 @@ class Site:
 
     def after_load(self) -> None:
         if self.model is not None:
-            self.model._trainings.after_checkpoint()
+            TrainingHandle(self.model).after_checkpoint()
 
     @property
     def step(self) -> int:
-        return 0 if self.model is None else self.model._trainings.first.stepper.steps
+        return 0 if self.model is None else TrainingHandle(self.model).step
 
     @property
     def is_training(self) -> bool:
         """Whether the script is inside steps(), and does not evaluate."""
-        if self.model is None or not (membership := self.model._trainings.first.session.membership):
+        if self.model is None:
             return False
-        is_averaged = self.model._trainings.first.stepper.phase is Phase.AVERAGED
-        return membership.preemption.is_in_loop and self.model.training and not is_averaged
+        handle = TrainingHandle(self.model)
+        return handle.is_in_site_loop and self.model.training and not handle.is_inside_averaged

@@ -174,11 +174,10 @@ def load(
     if stepper.phase is Phase.AVERAGED:
         raise RunError("load_state_dict() was called inside averaged()")
     reconciler.check_before_joining("load_state_dict()")
-    if session.membership is not None and not session.facts.has_topology:
+    if session.facts.has_members and not session.facts.has_topology:
         record = {**record, "workers": session.facts.workers}  # It is only an upper bound.
     loaded = _check(session, reconciler, record)
-    if session.roster and not session.roster.set_origin(str(record.get(_saved_state.ORIGIN, ""))):
-        raise ConfigError("the state is damaged: its origin cannot be read")
+    session.membership.restore_origin(str(record.get(_saved_state.ORIGIN, "")))
     # A method that starts anew, as on other shards, is bound to no lanes.
     saved_lanes = record.get(_saved_state.LANES) or 0 if "engine" in record else session.next_lanes
     if type(saved_lanes) is not int or saved_lanes < 0:

@@ -60,6 +60,7 @@ def _record(stepper: Stepper, reconciler: StateReconciler, own: LocalModelBackup
     stepper.quiesce()
     if own is None:
         reconciler.apply_script_changes()
+    origin = session.membership.origin
     return {
         "format": _FORMAT_OF_RECORD,
         **place(session),
@@ -76,7 +77,7 @@ def _record(stepper: Stepper, reconciler: StateReconciler, own: LocalModelBackup
         "sums_before_load": repr(reconciler.checksums),
         # torch.distributed.checkpoint refuses a checkpoint that lacks a key.
         **({"tokens": stepper.tokens.count} if stepper.tokens.are_weights else {}),
-        **({ORIGIN: session.roster.origin()} if session.roster else {}),
+        **({} if origin is None else {ORIGIN: origin}),
     }
 
 
@@ -131,7 +132,7 @@ def state_dict(
     mine = {k: v for k, v in record.items() if k not in elsewhere}
     mine.update(steps=steps, engine={k: v for k, v in engine.items() if k not in names})
     if _torch_internals.in_distributed_checkpoint():
-        if stepper.tokens.count and session.membership is None:
+        if stepper.tokens.count and not session.facts.has_members:
             _warnings.warn(
                 "torch.distributed.checkpoint will not restore what add_tokens() has counted since "
                 "the last outer step; for an exact resume, save right after one"

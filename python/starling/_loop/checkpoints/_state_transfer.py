@@ -6,7 +6,7 @@ import hashlib
 import io
 import pickle
 import threading
-from collections.abc import Callable, Iterable, Mapping, MutableMapping, Sequence
+from collections.abc import Iterable, Mapping, MutableMapping, Sequence
 from typing import Any
 
 import numpy
@@ -14,6 +14,7 @@ import torch
 
 from starling import _engine, _warnings
 from starling._comm._intra_worker_group import IntraWorkerGroup
+from starling._engine_callbacks import MoveBytes
 from starling._errors import ConfigError
 from starling._gpu import _device
 from starling._gpu._pieces import pieces
@@ -32,11 +33,8 @@ _SHARDS_IN_SHARE = (
 )
 _STREAMED = 1 << 10  # A tensor of more elements travels after the state that holds it.
 
-# Sends or fills so many bytes at an address, and returns False if the download was cut short.
-_Move = Callable[[int, int], bool]
 
-
-def _stream(tensors: Iterable[torch.Tensor], move: _Move, receives: bool) -> bool:
+def _stream(tensors: Iterable[torch.Tensor], move: MoveBytes, receives: bool) -> bool:
     for piece in (piece for tensor in tensors for piece in pieces(tensor)):
         values = piece.cpu().contiguous()
         if not move(values.data_ptr(), values.numel() * values.element_size()):
@@ -191,7 +189,7 @@ class StateTransfer:
             stepper.enter(Phase.IDLE)
         if anew:
             stepper.restart()
-        return session.engine
+        return session.local_engine
 
     def begin_download(self) -> None:
         self.is_downloading = True
@@ -248,14 +246,14 @@ class StateTransfer:
     def digest_of_frozen(self) -> str:
         return _digest(self._frozen())
 
-    def save(self, move: _Move, frozen: bool, with_optimizer: bool) -> None:
+    def save(self, move: MoveBytes, frozen: bool, with_optimizer: bool) -> None:
         if frozen:
             _stream(self._frozen(), move, receives=False)
             return
         with self._lock:
             self._send(move, with_optimizer)
 
-    def _send(self, move: _Move, with_optimizer: bool) -> None:
+    def _send(self, move: MoveBytes, with_optimizer: bool) -> None:
         entries, plain = _engine_state.entries(self._session.engine), dict(self._plain.state_dict())
         state = {
             "counters": {name: entries[name] for name in _engine_state.COUNTERS},
@@ -289,7 +287,7 @@ class StateTransfer:
             values, device_mesh, placements, shape=whole.shape, stride=whole.stride()
         )
 
-    def _receive(self, move: _Move) -> Any:
+    def _receive(self, move: MoveBytes) -> Any:
         """Returns what `save` has sent, or None if the download was cut short."""
         size = torch.zeros(1, dtype=torch.int64, device="cpu")
         if not _stream([size], move, receives=True):
@@ -308,7 +306,7 @@ class StateTransfer:
         state = _mapped(packed, functools.partial(self._unpack, streamed))
         return state if _stream(streamed, move, receives=True) else None
 
-    def load(self, move: _Move, frozen: bool, with_optimizer: bool) -> None:
+    def load(self, move: MoveBytes, frozen: bool, with_optimizer: bool) -> None:
         session = self._session
         if frozen:
             _stream(self._frozen(), move, receives=True)
@@ -327,7 +325,7 @@ class StateTransfer:
                 "site that gives this one its model"
             )
         _engine_state.restore(session.engine, state["counters"], whole=False)
-        self._stepper.resume_at(session.engine.steps(), tokens=0)
+        self._stepper.resume_at(session.local_engine.steps(), tokens=0)
         for buffer, theirs in zip(self._buffers().values(), state["buffers"], strict=True):
             buffer.copy_(theirs)
         self._plain.load_state_dict(state["optimizer"])
@@ -361,13 +359,13 @@ class _LaneStateTransfer:
     def digest_of_frozen(self) -> str:
         return _digest(self._lane.frozen.values())
 
-    def save(self, move: _Move, frozen: bool, with_optimizer: bool) -> None:
+    def save(self, move: MoveBytes, frozen: bool, with_optimizer: bool) -> None:
         if frozen:
             _stream(self._lane.frozen.values(), move, receives=False)
         else:
             self._whole.save(move, frozen, with_optimizer)
 
-    def load(self, move: _Move, frozen: bool, with_optimizer: bool) -> None:
+    def load(self, move: MoveBytes, frozen: bool, with_optimizer: bool) -> None:
         if frozen:
             self.has_frozen = True
             _stream(self._lane.frozen.values(), move, receives=True)

@@ -6,8 +6,6 @@ from typing import NamedTuple
 
 import torch
 
-from starling import _warnings
-from starling._errors import RunError
 from starling._gpu._pieces import on_host, pieces
 from starling._loop.engine._state_reconciler import StateReconciler
 from starling._loop.engine._stepper import Phase, Stepper
@@ -32,7 +30,7 @@ def _barrier(stepper: Stepper, reconciler: StateReconciler) -> None:
 def _has_model_of_run(stepper: Stepper) -> bool:
     """Returns whether the average is known to be this site's own model."""
     session, x = stepper.session, stepper.session.parameters.x
-    if session.roster is not None and session.roster.has_parted():
+    if session.membership.has_parted:
         return False
     if session.facts.workers_are_equal:
         return True
@@ -43,24 +41,6 @@ def _has_model_of_run(stepper: Stepper) -> bool:
     )
 
 
-def _check_that_others_counted(stepper: Stepper) -> None:
-    site = stepper.session.membership
-    if site is None or site.roster is None:
-        return
-    preemption = site.preemption
-    preemption.raise_interruption()
-    if not (site.was_alone if site.has_joined else stepper.steps) or _has_model_of_run(stepper):
-        return
-    why = "it was late or out of reach" if site.has_joined else "it joins them only in steps()"
-    text = f"the average is this site's own model, without the other sites: {site.failure or why}"
-    # Inside the loop it can join again, and one that stops has to save what it has.
-    if site.has_joined and not (
-        preemption.is_in_loop or preemption.is_asked or preemption.has_left
-    ):
-        raise RunError(text)
-    _warnings.warn(text)
-
-
 def _replace(stepper: Stepper) -> None:
     session, comm = stepper.session, stepper.session.comm
     with session.abort_on_error():
@@ -68,7 +48,7 @@ def _replace(stepper: Stepper) -> None:
             session.average_weights()
         session.buffers.average(comm)
         session.synchronize()
-    _check_that_others_counted(stepper)
+    session.membership.check_counted(stepper.steps, lambda: _has_model_of_run(stepper))
 
 
 def _is_g_free(stepper: Stepper) -> bool:

@@ -2,21 +2,21 @@
 
 import contextlib
 from collections.abc import Callable, Collection, Iterator
-from typing import Any, cast
+from typing import Any
 
 import torch
 
 from starling import _engine, _torch_internals, _warnings
-from starling._comm._communicator import Communicator
 from starling._comm._intra_worker_group import why_no_gloo
-from starling._comm._process_group_communicator import ProcessGroupCommunicator
 from starling._comm._worker_mesh import WorkerMesh
 from starling._errors import RunError
 from starling._gpu import _device
-from starling._loop.engine._membership import Membership
+from starling._loop.engine._elastic_membership import ElasticMembership
+from starling._loop.engine._membership import FixedMembership, Membership
 from starling._loop.lanes._exchange_layout import WHOLE, ExchangeLayout
+from starling._loop.lanes._interfaces import StepEngine
 from starling._loop.lanes._lane_engine import LaneEngine
-from starling._loop.lanes._lanes import Lanes, LocalLane
+from starling._loop.lanes._lanes import Lanes
 from starling._loop.model import _hooks
 from starling._loop.model._buffers import BufferSync
 from starling._loop.model._parameters import Groups, local
@@ -48,7 +48,8 @@ class Session:
         self.mesh = WorkerMesh(options.group, device, options.process_group)
         self.has_ended = False  # by a failure or by `close`
         self._failure, self._is_closed = "", False
-        self._engine: _engine.LoopWorker | None = None
+        self._engine: StepEngine | None = None
+        self._local_engine: _engine.LoopWorker | None = None
         self._earlier_bytes = 0  # sent by other engines than the present one
         self._hooks: list[Any] = []
         self._lanes: Lanes | None = None
@@ -60,8 +61,8 @@ class Session:
             return self.plan.agreement()
 
         self.mesh.agree(plan)
-        has_members = self.facts.has_members
-        self.membership = Membership(self.mesh, options, self.plan) if has_members else None
+        kind = ElasticMembership if self.facts.has_members else FixedMembership
+        self.membership: Membership = kind(self.mesh, options, self.plan)
 
     def _use(self, plan: Plan, lanes: int | None = None) -> None:
         self.plan, self.parameters, self.facts = plan, plan.parameters, plan.facts
@@ -80,15 +81,7 @@ class Session:
         return self.facts.sends_early and not checked_barrier
 
     def connect(self) -> None:
-        self.comm: Communicator = self.membership or ProcessGroupCommunicator(
-            self.mesh,
-            self.facts.subgroups,
-            self.parameters.device,
-            self.facts.timeout,
-            self.options.deterministic,
-            in_pieces=self.plan.is_whole and not self.facts.defers_update,
-            stays_in_flight=self.facts.stays_in_flight,
-        )
+        self.comm = self.membership.connect(self.plan)
 
     def warm_up(self, weighs: bool) -> None:
         """Connects in the first step what only later ones would use."""
@@ -107,7 +100,7 @@ class Session:
             for group, lr in zip(self.groups(), self.facts.lrs, strict=True):
                 group.setdefault("lr", lr)
         # Sites must keep the lanes of their run, which other sites may have chosen.
-        if self.exchange_layout.lanes and self.membership is None and self.options.lanes is None:
+        if self.exchange_layout.lanes and not self.facts.has_members and self.options.lanes is None:
             if not self._has_gloo():
                 self._use(self.plan, WHOLE)
         self._open()
@@ -139,10 +132,7 @@ class Session:
         with self.abort_on_error():
             if self.exchange_layout.lanes:
                 self._lanes = Lanes(self.mesh, self.plan, self.exchange_layout, self._has_gloo())
-            if self.membership is not None:
-                self.membership.open(self.exchange_layout, self._lanes)
-            elif self._lanes is not None:
-                self._lanes.connect([self.comm] * len(self._lanes.own))
+            self.membership.open(self.exchange_layout, self._lanes)
 
     def _close_lanes(self, wait: bool) -> None:
         lanes, self._lanes = self._lanes, None
@@ -151,12 +141,19 @@ class Session:
 
     def _start_engine(self) -> None:
         x, g = self.parameters.addresses
-        plan, peers = self.plan, self.membership.of_engine if self.membership else self.comm
-        callbacks = plan.inner, plan.sum_over_shards, self.exchange_layout.replicas
+        plan = self.plan
         engine = _engine.LoopWorker(
-            plan.of_engine, plan.worker, x, g, None if self._lanes else peers, *callbacks
+            plan.of_engine,
+            plan.worker,
+            x,
+            g,
+            None if self._lanes else self.membership.peers,
+            plan.inner,
+            plan.sum_over_shards,
+            self.exchange_layout.replicas,
         )
-        self._engine = cast(Any, LaneEngine(engine, self._lanes, plan)) if self._lanes else engine
+        self._local_engine = engine
+        self._engine = LaneEngine(engine, self._lanes, plan) if self._lanes else engine
         self._rejections = 0
         stay_local = self.options.legacy or not self.options.broadcast_buffers
         self._buffer_weights = [] if stay_local else engine.buffer_weights()
@@ -164,10 +161,7 @@ class Session:
     def restart_in(self, lanes: int) -> None:
         """As `restart`, with another number of lanes. All processes call it."""
         self._stop_engine()
-        if self.membership is not None:
-            self.mesh.gather(bool)  # The first process may have to keep the store alive till then.
-            self.membership.close(wait=self.options.site is None)
-            self.mesh.gather(bool)  # Another process may get this one's port.
+        self.membership.close_for_new_lanes()
         self._close_lanes(wait=True)
         self._use(self.plan, lanes)
         self._open()
@@ -175,13 +169,10 @@ class Session:
 
     def average_weights(self) -> None:
         """Replaces them by the workers' average, for which each worker sends one model."""
-        weight, replicas = self.engine.estimate_in_place(), self.exchange_layout.replicas
-
-        def of_lane(lane: LocalLane) -> None:
-            self.comm.average(lane.x, weight)
+        weight, replicas = self.local_engine.estimate_in_place(), self.exchange_layout.replicas
 
         if self._lanes is not None:
-            self._lanes.average(self.membership.average_lane if self.membership else of_lane)
+            self._lanes.average(lambda lane: self.membership.average_lane(lane, weight))
         elif replicas is None:
             self.comm.average(self.parameters.x, weight)
         else:
@@ -203,10 +194,20 @@ class Session:
             self._earlier_bytes += 2 * (workers - 1) * size // workers
 
     def _stop_engine(self) -> None:
-        self._earlier_bytes, self._engine = self.bytes_sent, None
+        self._earlier_bytes = self.bytes_sent
+        self._engine = None
+        self._local_engine = None
 
     @property
-    def engine(self) -> _engine.LoopWorker:
+    def local_engine(self) -> _engine.LoopWorker:
+        """The engine that holds this process's state. Without lanes it is `engine` itself."""
+        if self.has_ended:
+            self.check_usable()
+        assert self._local_engine is not None
+        return self._local_engine
+
+    @property
+    def engine(self) -> StepEngine:
         if self.has_ended:
             self.check_usable()
         assert self._engine is not None
@@ -223,11 +224,6 @@ class Session:
         """Returns whether an outer step has left this worker out since the last call."""
         before, self._rejections = self._rejections, self.engine.rejections()
         return before != self._rejections
-
-    @property
-    def roster(self) -> _engine.Roster | None:
-        """Is None without site=."""
-        return self.membership.roster if self.membership else None
 
     def check_usable(self) -> None:
         if not self.has_ended and self.comm.has_aborted:
@@ -334,5 +330,4 @@ class Session:
             self._unhook()
             if self.comm.has_undefined_values:
                 _hooks.refuse_saving(self.model, _UNDEFINED.format(self._failure or "was closed"))
-        if self.membership is not None:
-            self.membership.preemption.raise_interruption()
+        self.membership.raise_interruption()

@@ -7,7 +7,7 @@ from typing import Any
 import torch
 
 from starling import _warnings
-from starling._comm import _process_group_communicator
+from starling._comm._communicator import Call
 from starling._errors import ConfigError, RunError
 from starling._gpu._pieces import on_host, pieces
 from starling._loop.engine._stepper import Phase, Stepper
@@ -155,14 +155,12 @@ class StateReconciler:
     def _agree_on_start(self) -> None:
         stepper, session = self._stepper, self._session
         lanes = session.next_lanes
-        if session.membership is not None and session.mesh.peer_groups[1:]:
+        if session.facts.has_members and session.mesh.peer_groups[1:]:
             lanes = session.mesh.gather(lambda: session.next_lanes)[0]
         if lanes != session.exchange_layout.count:
             stepper.change_lanes(lanes, are_of_state=lanes == session.next_lanes)
         own = stepper.steps, not self.inexact_reason, self._has_weights, any(self.changed())
-        rows = stepper.checked_barrier(
-            _process_group_communicator.FIRST_STEP, *own, stepper.tokens.are_given
-        )
+        rows = stepper.checked_barrier(Call.FIRST_STEP, *own, stepper.tokens.are_given)
         steps, exact, have, loaded, weigh = zip(*rows, strict=True)
         stepper.tokens.agree(any(weigh))
         for worker, theirs in enumerate(steps):
@@ -175,7 +173,7 @@ class StateReconciler:
         if any(have) and not all(have):
             x = session.parameters.x
             # The shards of a site must make equally many calls.
-            for piece in [x] if session.membership else pieces(x):
+            for piece in [x] if session.facts.has_members else pieces(x):
                 weights = piece.to("cpu", copy=True) if self._has_weights else piece
                 session.comm.broadcast(weights, have.index(1))
             if not self._has_weights:
@@ -231,14 +229,14 @@ class StateReconciler:
         if not _engine_state.others(stepper.entries(), ()):
             return
         self.check_before_joining("the model's load_state_dict()")
-        stepper.checked_barrier(_process_group_communicator.NEW_WEIGHTS)
+        stepper.checked_barrier(Call.NEW_WEIGHTS)
         if self._anchor() is None:
             return self._restart()
         counts = session.comm.sum(torch.tensor(changed, dtype=torch.int32, device="cpu"))
         self._reset_anchor(counts.bool().tolist())
 
     def check_before_joining(self, call: str) -> None:
-        if self._session.membership is not None and self._session.membership.has_joined:
+        if self._session.membership.has_joined:
             raise RunError(f"with site= or a history, {call} belongs before steps()")
 
     def grow(self, also: Collection[str] = ()) -> None:
@@ -246,12 +244,12 @@ class StateReconciler:
         if not (also or self._has_grown()):
             return
         stepper, session, old = self._stepper, self._session, self._session.parameters
-        if session.membership is not None:
+        if session.facts.has_members:
             raise ConfigError(
                 "with site= or a history, the trained parameters stay the same; unfreeze and add "
                 "them before Starling gets the model"
             )
-        stepper.checked_barrier(_process_group_communicator.NEW_PARAMETERS)
+        stepper.checked_barrier(Call.NEW_PARAMETERS)
         session.parameters.read()
         entries = on_host(stepper.entries(), copy=True)  # A view keeps the whole engine alive.
         with session.abort_on_error():

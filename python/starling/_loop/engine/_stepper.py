@@ -6,7 +6,8 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from starling import _warnings
-from starling._comm import _process_group_communicator, _timeline
+from starling._comm import _timeline
+from starling._comm._communicator import Call
 from starling._errors import RunError
 from starling._gpu._pieces import on_host
 from starling._loop.engine._session import Session
@@ -72,7 +73,7 @@ class Stepper:
             self.may_step = not self.session.facts.needs_steps
 
     def set_lrs(self) -> None:
-        self.session.engine.set_lrs([*map(_loop_plan.learning_rate, self.session.groups())])
+        self.session.local_engine.set_lrs([*map(_loop_plan.learning_rate, self.session.groups())])
 
     def _set_tokens(self) -> None:
         if self.tokens.are_weights:
@@ -139,7 +140,7 @@ class Stepper:
         self.session.parameters.end_step()
 
     def skip_ahead(self, count: int) -> None:
-        self.session.engine.skip_steps(count)
+        self.session.local_engine.skip_steps(count)
         self.steps += count
 
     def resume_at(self, steps: int, tokens: float) -> None:
@@ -166,7 +167,7 @@ class Stepper:
                 f"one that mixes: where (step + 1) % {self.session.facts.every_steps} == 0"
             )
 
-    def checked_barrier(self, call: int, *numbers: int) -> list[list[int]]:
+    def checked_barrier(self, call: Call, *numbers: int) -> list[list[int]]:
         """Begins a call that all workers make together, and waits for the exchanges in flight."""
         reports = self._gather(call, *numbers)
         self._complete_exchanges(reports)
@@ -177,12 +178,12 @@ class Stepper:
         session = self.session
         # A process without a lane has posted nothing, and must decide as its siblings do.
         is_in_flight = session.facts.stays_in_flight or session.comm.has_pending
-        reports = self._gather(_process_group_communicator.AVERAGED, is_in_flight)
+        reports = self._gather(Call.AVERAGED, is_in_flight)
         if not session.options.legacy:
             self._compare_steps(reports)
         self._complete_exchanges(reports)
 
-    def _gather(self, call: int, *numbers: int) -> list[_BarrierReport]:
+    def _gather(self, call: Call, *numbers: int) -> list[_BarrierReport]:
         self.session.check_usable()
         self.check_common_step()
         with self.session.abort_on_error():

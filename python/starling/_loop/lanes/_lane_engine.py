@@ -1,9 +1,10 @@
 """Stands for _engine.LoopWorker where the outer step runs in lanes (_lanes.py)."""
 
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from starling import _engine
 from starling._loop.lanes._lanes import Lanes, LocalLane
+from starling._loop.plan import _engine_state
 from starling._loop.plan._loop_plan import Plan
 
 
@@ -15,7 +16,7 @@ class _OuterStepResult(NamedTuple):
 
 
 class LaneEngine:
-    """What it does not define is the home's."""
+    """A StepEngine that runs local steps on the local engine, and outer steps on one per lane."""
 
     def __init__(self, local_engine: _engine.LoopWorker, lanes: Lanes, plan: Plan) -> None:
         self._local_engine, self._lanes, self._plan = local_engine, lanes, plan
@@ -23,9 +24,6 @@ class LaneEngine:
         self._outcomes = [_OuterStepResult([], [], False, False)]  # by lane
         self._mixes, self._rejections, self._earlier_bytes = False, 0, self._bytes_of_lanes()
         self._may_be_edited = True  # the home's state
-
-    def __getattr__(self, name: str) -> Any:
-        return getattr(self._local_engine, name)
 
     def set_tokens(self, tokens: float) -> None:
         self._tokens = tokens
@@ -79,7 +77,7 @@ class LaneEngine:
     def quiesce(self) -> None:
         self._lanes.drain()
 
-    def visit_state(self, visit: Any) -> None:
+    def visit_state(self, visit: _engine_state.Visitor) -> None:
         self._may_be_edited = True
         self._local_engine.visit_state(visit)
 

@@ -4,19 +4,22 @@ To the other sites each lane is a process. A process without a lane hears of all
 """
 
 import dataclasses
-from typing import Any
+from collections.abc import Callable, Iterable
+from typing import Any, NamedTuple
 
 from starling import _engine
 from starling._gpu import _device
-from starling._loop.engine._preemption import PreemptionHandler
 from starling._loop.lanes._executor import LaneObserver
+from starling._loop.lanes._interfaces import Agent, ProcessTransfer
 from starling._loop.lanes._lanes import Lanes, LocalLane
 
 
 @dataclasses.dataclass
 class _SiteStatus:
+    """A site's membership status, as its first process reports it to those without a lane."""
+
     living: list[int] = dataclasses.field(default_factory=list)
-    history: list[Any] = dataclasses.field(default_factory=list)
+    history: list[dict[str, object]] = dataclasses.field(default_factory=list)
     is_member: bool = False
     origin: str = ""
     has_parted: bool = False
@@ -25,80 +28,131 @@ class _SiteStatus:
     waited: float = 0
 
 
+class _ProcessStatus(NamedTuple):
+    """What each process of a site reports to the others after its lanes have run."""
+
+    site: _SiteStatus
+    stops_all: bool
+    lanes_of_run: int | None
+
+
+def _first_known(counts: Iterable[int | None]) -> int | None:
+    return next((count for count in counts if count is not None), None)
+
+
 class LaneMembers(LaneObserver):
-    """It answers a call for each field of _Status."""
+    """Combines the memberships of a process's lanes into one `Members` and one `Agent`.
+
+    Where the lanes differ, the one in the worst state answers for all.
+    """
 
     def __init__(
-        self, lanes: Lanes, members: list[_engine.LoopMembers], preemption: PreemptionHandler | None
+        self,
+        lanes: Lanes,
+        members: list[_engine.LoopMembers],
+        on_abandon: Callable[[], None] | None,
     ) -> None:
-        """`members` are those of the own lanes. A replay has no `preemption`."""
-        self._lanes, self._members, self._preemption = lanes, members, preemption
-        self._rosters = [roster for one in members if (roster := one.roster())]
-        self._received, self._has_pushed_state, self._stops_all = _SiteStatus(), False, False
+        """`members` are those of this process's lanes. A replay has no `on_abandon`."""
+        self._lanes = lanes
+        self._members = members
+        self._on_abandon = on_abandon
+        self._agents = [agent for one in members if (agent := one.agent())]
+        self._received = _SiteStatus()
+        self._has_pushed_state = False
+        self._stops_all = False
         self._lanes_of_run: int | None = None
         lanes.connect(members)
         lanes.executor.observe(self)
 
-    def __getattr__(self, name: str) -> Any:
-        heard = getattr(self._received, name)
-        if hasattr(_engine.Roster, name):  # The lane that has fared worst speaks for all.
-            own: Any = sorted(
-                self._rosters, key=lambda one: (not one.has_parted(), not one.failure())
+    def _worst_members(self) -> _engine.LoopMembers:
+        return min(self._members, key=lambda one: one.is_member())
+
+    def _worst_agent(self) -> _engine.MembershipAgent:
+        return min(self._agents, key=lambda one: (not one.has_parted(), not one.failure()))
+
+    def living(self) -> list[int]:
+        return self._worst_members().living() if self._members else self._received.living
+
+    def history(self) -> list[dict[str, object]]:
+        return self._worst_members().history() if self._members else self._received.history
+
+    def is_member(self) -> bool:
+        return self._worst_members().is_member() if self._members else self._received.is_member
+
+    def origin(self) -> str:
+        return self._worst_agent().origin() if self._agents else self._received.origin
+
+    def has_parted(self) -> bool:
+        return self._worst_agent().has_parted() if self._agents else self._received.has_parted
+
+    def do_all_stop(self) -> bool:
+        return self._worst_agent().do_all_stop() if self._agents else self._received.do_all_stop
+
+    def failure(self) -> str:
+        return self._worst_agent().failure() if self._agents else self._received.failure
+
+    def waited(self) -> float:
+        return self._worst_agent().waited() if self._agents else self._received.waited
+
+    def agent(self) -> Agent | None:
+        return self if self._on_abandon else None
+
+    def status_to_send(self) -> _ProcessStatus:
+        site = _SiteStatus()
+        if self._lanes.leave_some_idle and self._lanes.executor.intra_group.rank == 0:
+            site = _SiteStatus(
+                living=self.living(),
+                history=self.history(),
+                is_member=self.is_member(),
+                origin=self.origin(),
+                has_parted=self.has_parted(),
+                do_all_stop=self.do_all_stop(),
+                failure=self.failure(),
+                waited=self.waited(),
             )
-        else:
-            own = sorted(self._members, key=lambda one: one.is_member())
-        return getattr(own[0], name) if own else lambda: heard
+        return _ProcessStatus(site, self._stops_all, self.lanes_of_run())
 
-    def roster(self) -> "LaneMembers | None":
-        return self if self._preemption else None
-
-    def status_to_send(self) -> Any:
-        tells = self._lanes.leave_some_idle and self._lanes.executor.intra_group.rank == 0
-        status = {name: getattr(self, name)() for name in vars(self._received) if tells}
-        return status, self._stops_all, self.lanes_of_run()
-
-    def receive_status(self, notes: list[Any]) -> None:
-        (status, *_), stops, counts = zip(*notes, strict=True)
-        self._received = _SiteStatus(**status)
-        self._lanes_of_run = next((count for count in counts if count is not None), None)
-        if any(stops):
+    def receive_status(self, statuses: list[_ProcessStatus]) -> None:
+        self._received = statuses[0].site
+        self._lanes_of_run = _first_known(status.lanes_of_run for status in statuses)
+        if any(status.stops_all for status in statuses):
             self.stop_all()
 
     def abandon(self, why: str) -> None:
         self._received.failure = self._received.failure or why
-        for roster in self._rosters:
-            roster.abandon(why)
-        if self._preemption:
-            self._preemption.follow()
+        for agent in self._agents:
+            agent.abandon(why)
+        if self._on_abandon:
+            self._on_abandon()
 
     def lanes_of_run(self) -> int | None:
-        counts = (roster.lanes_of_run() for roster in self._rosters)
-        return next((count for count in counts if count is not None), self._lanes_of_run)
+        counts = [agent.lanes_of_run() for agent in self._agents]
+        return _first_known([*counts, self._lanes_of_run])
 
     def set_origin(self, text: str) -> bool:
         self._received.origin = text
-        return all(roster.set_origin(text) for roster in self._rosters)
+        return all(agent.set_origin(text) for agent in self._agents)
 
     def set_total(self, total: int) -> None:
-        for roster in self._rosters:
-            roster.set_total(total)
+        for agent in self._agents:
+            agent.set_total(total)
 
     def stop_all(self) -> None:
         self._stops_all = True
-        for roster in self._rosters:
-            roster.stop_all()
+        for agent in self._agents:
+            agent.stop_all()
 
-    def before_step(self, step: int, transfer: Any) -> int | None:
+    def before_step(self, step: int, transfer: ProcessTransfer) -> int | None:
         lanes = self._lanes
         if not self._has_pushed_state:
             self._has_pushed_state = True
             lanes.push_weights()
             lanes.push_frozen()
-            lanes.push_state(transfer.engine(anew=False))
+            lanes.push_state(transfer.engine(False))
 
         def turn(lane: LocalLane) -> tuple[int | None, bool, bool]:
             own = transfer.of_lane(lane)
-            return lane.peers.before_step(step, own), own.has_state, own.has_frozen
+            return lane.members.before_step(step, own), own.has_state, own.has_frozen
 
         steps, states, frozen = zip(*lanes.run(turn, lanes.leave_some_idle), strict=True)
         if any(states):
@@ -106,8 +160,8 @@ class LaneMembers(LaneObserver):
         following: int | None = steps[0]
         return following
 
-    def _take_download(self, transfer: Any, has_frozen: bool) -> None:
-        lanes, local_engine = self._lanes, transfer.engine(anew=False)
+    def _take_download(self, transfer: ProcessTransfer, has_frozen: bool) -> None:
+        lanes, local_engine = self._lanes, transfer.engine(False)
         lanes.begin_outer_step()
         if lanes.executor.intra_group.any(has_frozen):
             lanes.pull_weights(frozen=True)
@@ -123,7 +177,7 @@ class LaneMembers(LaneObserver):
         copies = {lane: values.clone() for lane in lanes.own[1:]}
 
         def add(lane: LocalLane) -> Any:
-            return lane.peers.sum(copies.get(lane, values).data_ptr(), count, float64, round)
+            return lane.members.sum(copies.get(lane, values).data_ptr(), count, float64, round)
 
         counted: list[int] = lanes.run(add, lanes.leave_some_idle)[0]
         if lanes.leave_some_idle:
@@ -131,6 +185,6 @@ class LaneMembers(LaneObserver):
         return counted
 
     def leave(self, waits: bool) -> None:
-        for roster in () if waits else self._rosters:  # A landing may hold the crew's lock.
-            roster.abandon("this site has left the run")
+        for agent in () if waits else self._agents:  # A landing may hold the crew's lock.
+            agent.abandon("this site has left the run")
         self._lanes.executor.run(lambda index: self._members[index].leave(waits), gathers=False)

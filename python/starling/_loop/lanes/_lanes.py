@@ -6,7 +6,7 @@ process holds of the model. So checkpoints do not depend on the lanes.
 """
 
 import functools
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 import torch
@@ -15,6 +15,7 @@ from starling import _engine
 from starling._comm._intra_worker_group import IntraWorkerGroup
 from starling._comm._store_group import StoreIntraWorkerGroup
 from starling._comm._worker_mesh import WorkerMesh
+from starling._engine_callbacks import Transport
 from starling._gpu import _device
 from starling._loop.lanes._exchange_layout import ExchangeLayout, LanePlan
 from starling._loop.lanes._executor import LaneExecutor
@@ -47,9 +48,18 @@ class LocalLane:
         self.frozen: dict[torch.Tensor, torch.Tensor] = {}
         self._earlier_bytes = 0
 
-    def connect(self, peers: Any, sum_over_lanes: Any) -> None:
+    def connect(
+        self,
+        peers: Transport | _engine.LoopMembers,
+        sum_over_lanes: Callable[[float, float | None], tuple[float, float]],
+    ) -> None:
         self.peers, self._sum = peers, sum_over_lanes
         self._start()
+
+    @property
+    def members(self) -> _engine.LoopMembers:
+        assert isinstance(self.peers, _engine.LoopMembers), "the workers are a fixed group"
+        return self.peers
 
     def _start(self) -> None:
         x, g = self._addresses
@@ -118,7 +128,7 @@ class Lanes:
         )
         self._tokens = 0.0
 
-    def connect(self, peers: list[Any]) -> None:
+    def connect(self, peers: Sequence[Transport | _engine.LoopMembers]) -> None:
         for index, (lane, own) in enumerate(zip(self.own, peers, strict=True)):
             lane.connect(own, functools.partial(self._sum, index))
 

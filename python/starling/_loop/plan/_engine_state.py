@@ -1,16 +1,16 @@
 """The engine's state as named tensors, and which of them all workers share."""
 
-from collections.abc import Mapping
-from typing import Any
+from collections.abc import Callable, Mapping
+from typing import Any, Protocol
 
 import torch
 
-from starling import _engine
 from starling._errors import ConfigError
 from starling._gpu import _device
 from starling._loop.plan._loop_plan import Facts
 
 Entries = dict[str, torch.Tensor | str]
+Visitor = Callable[[str, _device.Buffer | bytes], bytes | None]
 
 ANCHOR = "algorithm/anchor"
 # Vectors that are laid out as the parameters are, and mean something for each tensor by itself.
@@ -23,7 +23,13 @@ COUNTERS = {"steps", "lr_max"}
 _ATTRIBUTES = "algorithm/python_attributes"  # absent if the algorithm has none to save
 
 
-def entries(engine: _engine.LoopWorker) -> Entries:
+class Stateful(Protocol):
+    """An engine that shows its state to a visitor."""
+
+    def visit_state(self, visit: Visitor) -> None: ...
+
+
+def entries(engine: Stateful) -> Entries:
     """Returns tensors that share the engine's memory, and texts."""
     found: Entries = {}
 
@@ -47,7 +53,7 @@ def fits(saved: Any, tensor: torch.Tensor) -> bool:
     )
 
 
-def restore(engine: _engine.LoopWorker, saved: Mapping[str, Any], whole: bool) -> None:
+def restore(engine: Stateful, saved: Mapping[str, Any], whole: bool) -> None:
     """Loads `saved`. Unless that is the `whole` state, the other entries stay as they are."""
     left = dict(saved)
 

@@ -186,7 +186,7 @@ class Plan:
         self.is_whole = not (mesh.has_cpus or options.in_backward)
         saves_memory = self.is_whole and not (options.deterministic or options.legacy)
         source = _config.source(options.method)
-        self._request: dict[str, Any] = dict(
+        self._request: _engine.PlanRequest = dict(
             text=source.text,
             file_or_recipe=source.file_or_recipe or "",
             set=_config.assignments(options.overrides),
@@ -211,7 +211,7 @@ class Plan:
                 for group, decay in zip(groups, self.weight_decays, strict=True)
             ],
         )
-        self._ask_engine()
+        self._plan_in_engine()
         if self.facts.replicated and parameters.has_half and not options.legacy:
             self._send_as_ddp_does()
         if saves_memory and has_inner and (kind := self._way_without_copies()):
@@ -226,8 +226,7 @@ class Plan:
             takes_norms = self.facts.takes_norms
             self.sum_over_shards = SumOverShards(options.group, parameters, takes_norms)
 
-    def _ask_engine(self, **changes: Any) -> None:
-        self._request.update(changes)
+    def _plan_in_engine(self) -> None:
         self.of_engine = _engine.LoopPlan(**self._request)
         self.facts = Facts.of(self.of_engine)
 
@@ -243,7 +242,8 @@ class Plan:
         if parameters.has_half:
             if _NARROW[dtype] not in _PRECISION.findall(facts.method):
                 return None
-            self._ask_engine(narrow_vectors=True)
+            self._request["narrow_vectors"] = True
+            self._plan_in_engine()
         return InPlaceParametersWithGradients
 
     def _note(self, text: str) -> None:
@@ -257,7 +257,8 @@ class Plan:
         sizes = self.parameters.sizes_by_type()
         if len(sizes) == 1:
             precision = f"mixing.precision={_NARROW[next(iter(sizes))]}"
-            self._ask_engine(set=[*self._request["set"], precision])
+            self._request["set"].append(precision)
+            self._plan_in_engine()
         elif sum(sizes.get(dtype, 0) for dtype in _NARROW) >= _LARGE:
             self._note(
                 "the trained parameters have several types, so all gradients travel in float32, "
@@ -311,17 +312,31 @@ class Plan:
 
     def facts_of_all_reduce(self) -> Facts:
         """Returns the facts of plain all-reduce for the same tensors."""
-        method: dict[str, Any] = {"text": None, "file_or_recipe": "methods/allreduce", "set": []}
-        others = {"may_defer": True, "rehearse": False}
-        return Facts.of(_engine.LoopPlan(**{**self._request, **method, **others}))
+        request: _engine.PlanRequest = {
+            **self._request,
+            "text": None,
+            "file_or_recipe": "methods/allreduce",
+            "set": [],
+            "may_defer": True,
+            "rehearse": False,
+        }
+        return Facts.of(_engine.LoopPlan(**request))
 
-    def of_lane(self, tensors: list[Any], is_shard: bool) -> _engine.LoopPlan:
+    def of_lane(
+        self, tensors: list[tuple[str, tuple[int, ...], int]], is_shard: bool
+    ) -> _engine.LoopPlan:
         """Returns the outer step's plan, with the buckets of a process that holds `tensors`."""
         one_update = self.inner is not None and (is_shard or not self.inner.takes_parts)
-        own = {"tensors": tensors, "groups": [(1.0, None)], "has_inner": True, "rehearse": False}
-        own["set"] = [one for one in self._request["set"] if not one.startswith("optimizer")]
-        own["one_update"] = one_update or self.is_whole
-        return _engine.LoopPlan(**{**self._request, **own})
+        request: _engine.PlanRequest = {
+            **self._request,
+            "tensors": tensors,
+            "groups": [(1.0, None)],
+            "has_inner": True,
+            "rehearse": False,
+            "set": [one for one in self._request["set"] if not one.startswith("optimizer")],
+            "one_update": one_update or self.is_whole,
+        }
+        return _engine.LoopPlan(**request)
 
     def _whole_tensors(self) -> tuple[list[str], list[str]]:
         """Describes the trained tensors and the others, however the processes hold them."""

@@ -15,7 +15,9 @@ from typing import Any
 import torch
 
 from starling import _config, _warnings
-from starling._comm import _process_group_communicator, _timeline, _worker_mesh
+from starling._comm import _timeline, _worker_mesh
+from starling._comm._communicator import Call
+from starling._comm._process_group_communicator import ProcessGroupCommunicator
 from starling._comm._timeline import Event
 from starling._errors import ConfigError
 from starling._loop.engine._session import Session
@@ -236,14 +238,10 @@ class Profiler:
     def _finish(self, stepper: Stepper) -> None:
         session = stepper.session
         recording, comm, mesh = self._recording, session.comm, session.mesh
-        assert recording is not None and isinstance(
-            comm, _process_group_communicator.ProcessGroupCommunicator
-        )
+        assert recording is not None and isinstance(comm, ProcessGroupCommunicator)
         self._stop()
-        stepper.checked_barrier(_process_group_communicator.PROFILE)
-        comm.checked_barrier(
-            _process_group_communicator.PROFILE
-        )  # Nothing holds this one up, so all leave it together.
+        stepper.checked_barrier(Call.PROFILE)
+        comm.checked_barrier(Call.PROFILE)  # Nothing holds this one up, so all leave it together.
         events = recording.events()
         buckets, sizes = _buckets(session)
         device, links = session.parameters.device, None
@@ -333,14 +331,10 @@ def _buckets(session: Session) -> tuple[list[range], list[int]]:
     return [parameters.between(*pair) for pair in pairs], [size * (b - a) for a, b in pairs]
 
 
-def _gather(
-    comm: _process_group_communicator.ProcessGroupCommunicator, worker: int, own: Any
-) -> list[Any]:
+def _gather(comm: ProcessGroupCommunicator, worker: int, own: Any) -> list[Any]:
     """Returns what each worker has. The wire, unlike torch's gather, names a peer that is lost."""
     data, results = bytearray(json.dumps(own).encode()), []
-    for sender, (size,) in enumerate(
-        comm.checked_barrier(_process_group_communicator.PROFILE, len(data))
-    ):
+    for sender, (size,) in enumerate(comm.checked_barrier(Call.PROFILE, len(data))):
         text = data if sender == worker else bytearray(size)
         comm.broadcast(torch.frombuffer(text, dtype=torch.uint8), sender)
         results.append(json.loads(text) if worker == 0 else None)

@@ -59,10 +59,10 @@ class StepGuards:
     def unused_in_mean(self) -> set[int]:
         """Returns the parameters without a mean gradient. All workers and shards ask, or none."""
         session = self._session
-        if session.membership is not None and session.parameters.sharded:
+        if session.facts.has_members and session.parameters.sharded:
             asks = session.options.find_unused_parameters
         else:  # On a GPU, looking at the mean would stop the host.
-            asks = session.membership is None and session.mesh.has_gpus
+            asks = not session.facts.has_members and session.mesh.has_gpus
             asks = asks or bool(session.parameters.zero_gradients())
         return self._unused_everywhere() if asks else set()
 

@@ -3,7 +3,7 @@
 import contextlib
 from collections.abc import Callable, Iterator
 
-from starling._comm import _process_group_communicator
+from starling._comm._communicator import Call
 from starling._errors import ConfigError, RunError
 from starling._loop.engine._session import Session
 from starling._loop.model._parameters import local
@@ -16,7 +16,7 @@ class Join:
     def __init__(
         self, base: Session, modes: Callable[[], list[StepMode]], throws: bool, of_active: bool
     ) -> None:
-        if base.membership is not None:
+        if base.facts.has_members:
             raise ConfigError("join() takes no site=; a site without batches calls skip_step()")
         if base.facts.needs_steps:
             raise ConfigError("join() takes no train.sync_seconds; call skip_step() instead")
@@ -30,9 +30,7 @@ class Join:
     def _barrier(self, own: int) -> int:
         """Takes and returns the number of the mode that steps, from 1 on, or 0 for none."""
         with self._base.abort_on_error():
-            rows = self._base.comm.checked_barrier(
-                _process_group_communicator.JOIN, own, len(self._modes())
-            )
+            rows = self._base.comm.checked_barrier(Call.JOIN, own, len(self._modes()))
             numbers = {number for number, _ in rows} - {0}
             if len(numbers) > 1 or len({count for _, count in rows}) > 1:
                 raise RunError(

@@ -159,7 +159,7 @@ class DeferredUpdateMode(_BucketedMode):
             self._collect(0)
             if not self._unscale(scale, found_inf):
                 return  # The mean has overflowed, so all skip the update.
-        self._session.engine.deferred_update()
+        self._session.local_engine.deferred_update()
 
     def skip(self) -> None:
         self._session.check_usable()
@@ -173,7 +173,7 @@ class DeferredUpdateMode(_BucketedMode):
         self.skip()
 
     def after_idle_iteration(self, step: int) -> None:
-        self._session.engine.skip_steps(1)  # Only updates count themselves.
+        self._session.local_engine.skip_steps(1)  # Only updates count themselves.
 
 
 class GradientsOnlyMode(DeferredUpdateMode):

@@ -32,5 +32,5 @@ def find(session: Session) -> list[Any]:
         found = _outermost(session.groups())
     if len(named := {type(one).__name__: one for one in found}) == len(found):
         with contextlib.suppress(ConfigError):
-            return check_share(map(named.get, sorted(named)), session.membership is not None)
+            return check_share(map(named.get, sorted(named)), session.facts.has_members)
     return []

@@ -9,7 +9,7 @@ import torch
 from starling import _warnings
 from starling._errors import ConfigError, Error, RunError
 from starling._loop.checkpoints._state_transfer import StateTransfer, check_share
-from starling._loop.engine._membership import Membership
+from starling._loop.engine._elastic_membership import ElasticMembership
 from starling._loop.engine._session import Session
 from starling._loop.engine._state_reconciler import StateReconciler
 from starling._loop.engine._stepper import Stepper
@@ -31,13 +31,15 @@ def with_schedulers(session: Session, share: Any) -> list[Any]:
     return objects
 
 
-def _next_step(session: Session, membership: Membership, transfer: StateTransfer) -> int | None:
+def _next_step(
+    session: Session, membership: ElasticMembership, transfer: StateTransfer
+) -> int | None:
     """A site that is out of the run can still save, unless it was in the middle of a download."""
-    step: int | None = session.engine.steps()
+    step: int | None = session.local_engine.steps()
     failure, preemption = None, membership.preemption
     with session.abort_on_error(), torch.no_grad():
         try:
-            step = membership.before_step(session.engine.steps(), transfer)
+            step = membership.before_step(session.local_engine.steps(), transfer)
         except Error as error:
             if transfer.is_downloading or not membership.failure:
                 preemption.raise_interruption()
@@ -52,10 +54,10 @@ def _next_step(session: Session, membership: Membership, transfer: StateTransfer
     return step
 
 
-def _check_end(membership: Membership) -> None:
+def _check_end(membership: ElasticMembership) -> None:
     if membership.has_joined and membership.has_been_dropped:
         why = membership.failure or "this site was late or out of reach in the last steps"
-    elif membership.roster is not None and membership.roster.has_parted():
+    elif membership.has_parted:
         why = "this site has made the last steps of its checkpoint alone"
     else:
         return
@@ -75,7 +77,7 @@ def steps(
     session.check_usable()
     if isinstance(total, bool) or not isinstance(total, int | float) or not 0 <= total <= math.inf:
         raise ConfigError(f"steps() takes the number of steps of the whole run, not {total!r}")
-    objects = check_share(share, travels=session.membership is not None)
+    objects = check_share(share, travels=session.facts.has_members)
     interval = TimedInterval(stepper, total, objects)
 
     def iteration(step: int) -> Iterator[int]:
@@ -83,23 +85,25 @@ def steps(
         with stepper.iteration(is_common=interval.before(step)):
             yield step
         with session.abort_on_error():
-            if session.engine.steps() == step:
+            if session.local_engine.steps() == step:
                 mode.after_idle_iteration(step)
             interval.after(step, has_updated=mode.dropped_gradients == dropped)
 
     def count() -> Iterator[int]:
-        while (step := session.engine.steps()) < total:
+        while (step := session.local_engine.steps()) < total:
             yield from iteration(step)
 
-    def among_members(membership: Membership, transfer: StateTransfer) -> Iterator[int]:
+    def among_members(membership: ElasticMembership, transfer: StateTransfer) -> Iterator[int]:
         if not membership.has_joined:
             with session.abort_on_error(), torch.no_grad():
                 session.parameters.read()
                 reconciler.before_step()
         membership.set_total(math.ceil(total) if total < 2**62 else 0)
-        is_past = session.engine.steps() > total  # as when a script that resumes skips an epoch
+        is_past = (
+            session.local_engine.steps() > total
+        )  # as when a script that resumes skips an epoch
         with membership.preemption.in_loop():
-            while session.engine.steps() < total:
+            while session.local_engine.steps() < total:
                 step = _next_step(session, membership, transfer)
                 if step is None or step >= total:
                     return
@@ -110,7 +114,7 @@ def steps(
         if not is_past:
             _check_end(membership)
 
-    if session.membership is None:
+    if not isinstance(session.membership, ElasticMembership):
         return count()
     has_scheduler = any("initial_lr" in group for group in session.groups())  # which sets that
     if has_scheduler and session.options.site is not None and not any(map(_may_schedule, objects)):

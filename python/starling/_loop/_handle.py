@@ -1,0 +1,95 @@
+"""The interface through which the framework adapters and the sampler reach a training.
+
+Beside the public classes, they may import nothing else of this package (tests/layering).
+"""
+
+import torch
+
+from starling._loop._training_mixin import TrainingMixin
+from starling._loop._wrapped import AllReduceTrainings, DataParallelTrainings
+from starling._loop.checkpoints._saved_state import KEY as STATE_KEY
+from starling._loop.engine._stepper import Phase
+from starling._loop.model._optimizer_patch import unwrapped as unwrapped_optimizer
+from starling._loop.plan._loop_plan import Facts
+
+__all__ = ["STATE_KEY", "TrainingHandle", "unwrapped_optimizer"]
+
+
+class TrainingHandle:
+    """An adapter's view of a starling.DataParallel or Optimizer: its step, facts and phase."""
+
+    def __init__(self, run: TrainingMixin) -> None:
+        self._trainings = run._trainings
+
+    @property
+    def step(self) -> int:
+        """The number of the script's next step, counted from the start of the run."""
+        return self._trainings.step
+
+    @property
+    def facts(self) -> Facts:
+        return self._trainings.base.session.facts
+
+    @property
+    def rank_in_worker(self) -> int:
+        return self._trainings.base.session.mesh.rank_in_worker
+
+    @property
+    def processes_in_worker(self) -> int:
+        return len(self._trainings.base.session.mesh.own_ranks)
+
+    @property
+    def inner_optimizer(self) -> torch.optim.Optimizer | None:
+        return self._trainings.first.session.optimizer
+
+    @property
+    def has_worker_state(self) -> bool:
+        """False where the checkpoint of any process serves all, as under DDP."""
+        return not isinstance(self._trainings, AllReduceTrainings)
+
+    @property
+    def has_started(self) -> bool:
+        """Whether the method has been started for an optimizer."""
+        return self._trainings.first.is_running
+
+    @property
+    def has_ended(self) -> bool:
+        return self._trainings.base.session.has_ended
+
+    @property
+    def is_in_site_loop(self) -> bool:
+        return self._trainings.first.session.membership.is_in_loop
+
+    @property
+    def is_inside_averaged(self) -> bool:
+        return self._trainings.first.stepper.phase is Phase.AVERAGED
+
+    @property
+    def do_all_sites_stop(self) -> bool:
+        return self._trainings.first.session.membership.do_all_stop
+
+    def buffers(self) -> list[torch.Tensor]:
+        """Returns the model's persistent dense buffers."""
+        return list(self._trainings.first.session.parameters.buffers().values())
+
+    def require_equal(self, term: str, value: object) -> None:
+        """Refuses sites that have another value. It applies to methods that start later."""
+        assert isinstance(self._trainings, DataParallelTrainings)
+        self._trainings.require_equal(term, value)
+
+    def after_checkpoint(self) -> None:
+        """Reports that the model and the optimizer were loaded from the same checkpoint."""
+        self._trainings.after_checkpoint()
+
+    def mark_averaged(self) -> None:
+        """Makes averaged() yield the model as it is, without asking other workers."""
+        self._trainings.first.stepper.set_average(True)
+
+    def leave(self, wait: bool) -> None:
+        """Lets the other sites continue. Unlike after close(), the state can still be saved."""
+        session = self._trainings.first.session
+        if session.has_ended:
+            return
+        if wait:
+            session.quiesce()
+        session.membership.leave(wait)

@@ -1,0 +1,309 @@
+"""The members of a run across sites, live or replayed (python/loop/loop_members.h)."""
+
+import ctypes
+import math
+import os
+import weakref
+from collections.abc import Callable
+
+import torch
+
+from starling import _engine, _installation, _warnings
+from starling._comm import _watchdog
+from starling._comm._communicator import Call, Communicator
+from starling._comm._process_group_communicator import ProcessGroupCommunicator
+from starling._comm._worker_mesh import WorkerMesh
+from starling._errors import ConfigError, Error, RunError
+from starling._loop.engine._membership import Membership, StopRequest
+from starling._loop.engine._preemption import PreemptionHandler
+from starling._loop.lanes._exchange_layout import ExchangeLayout, LanePlan
+from starling._loop.lanes._interfaces import Agent, Members, ProcessTransfer
+from starling._loop.lanes._lane_members import LaneMembers
+from starling._loop.lanes._lanes import Lanes, LocalLane
+from starling._loop.plan._loop_plan import Options, Plan
+
+_HOST = "STARLING_SITE_HOST"
+_open: "weakref.WeakSet[ElasticMembership]" = weakref.WeakSet()
+
+
+def _leak_in_child() -> None:
+    # A forked process lacks the threads for which their destructors would wait.
+    for membership in _open:
+        ctypes.pythonapi.Py_IncRef(ctypes.py_object(membership.of_engine))
+    _open.clear()
+
+
+os.register_at_fork(after_in_child=_leak_in_child)
+
+
+class ElasticMembership(Membership, Communicator):
+    """Sites that may fail and join, or a replay of them, with fault-tolerant collectives.
+
+    Until a worker has joined, it is alone in all collectives. Then they leave out lost members.
+    """
+
+    def __init__(self, mesh: WorkerMesh, options: Options, plan: Plan) -> None:
+        super().__init__(mesh, options, plan)
+        self._plan = plan
+        self.progress = _watchdog.CommProgress(mesh, lambda: None)
+        self.preemption = PreemptionHandler(self.progress)
+        self._agent: Agent | None = None  # of a site that is open
+        self._was_alone = False  # in the last call, because the others did not count this site
+        self._of_engine: Members | None = None
+        self._comm: ProcessGroupCommunicator | None = None  # of a replay
+        self._final_members: list[int] = []
+        self._final_changes: list[dict[str, object]] = []
+        # These outlast a change of lanes, for which it closes and opens again.
+        self._openings = 0
+        self._total = 0
+        self._origin = ""
+        self._agreement = plan.agreement(among_sites=True)
+        self._details = plan.details()
+
+    def connect(self, plan: Plan) -> Communicator:
+        return self
+
+    def close_for_new_lanes(self) -> None:
+        self._mesh.gather(bool)  # The first process may have to keep the store alive till then.
+        self.close(wait=self._options.site is None)
+        self._mesh.gather(bool)  # Another process may get this one's port.
+
+    @property
+    def peers(self) -> _engine.LoopMembers:
+        assert isinstance(self.of_engine, _engine.LoopMembers), "each lane has its own peers"
+        return self.of_engine
+
+    def open(self, exchange_layout: ExchangeLayout, lanes: Lanes | None) -> None:
+        mesh, plan, device = self._mesh, self._plan, self._plan.parameters.device
+        held = LanePlan(mesh.rank_in_worker, mesh.rank_in_worker, plan.of_engine, plan.facts, [])
+        own = [lane.plan for lane in lanes.own] if lanes else [held]
+        members: list[_engine.LoopMembers] = []
+
+        def open_site() -> int:
+            members.extend(self._open_lane(exchange_layout, lane) for lane in own)
+            return plan.worker
+
+        self._openings += 1
+        try:
+            if self._options.site is None:
+                # A worker that is away waits for as long as the others train without it.
+                self._comm = comm = ProcessGroupCommunicator(
+                    mesh, [], device, math.inf, deterministic=True, in_pieces=False
+                )
+                members += [_engine.replay(a.of_engine, plan.worker, a.number, comm) for a in own]
+            elif len(set(mesh.gather(open_site))) > 1:
+                raise ConfigError("the processes of a job have the folders of different sites")
+            on_abandon = None if self._options.site is None else self.preemption.follow
+            made: Members = LaneMembers(lanes, members, on_abandon) if lanes else members[0]
+        except BaseException:
+            for one in members:
+                one.leave(False)
+            self.close(wait=False)
+            raise
+        self._of_engine, self._agent = made, made.agent()
+        if self._agent is not None:
+            self._agent.set_origin(self._origin)
+        self.set_total(self._total)
+        _open.add(self)
+
+    def _open_lane(self, exchange_layout: ExchangeLayout, lane: LanePlan) -> _engine.LoopMembers:
+        mesh, plan, folder = self._mesh, self._plan, os.fsencode(self._options.site or "")
+        is_nameless = int(os.environ.get("GROUP_RANK", 0)) > 0 and _HOST not in os.environ
+        if is_nameless and not _engine.site_has_relay(folder):
+            raise ConfigError(
+                f"this job has several machines; on each but the first, set {_HOST} to the name "
+                "at which the other sites reach it"
+            )
+        return _engine.open_site(
+            lane.of_engine,
+            plan.worker,
+            self.preemption,
+            folder=folder,
+            job=f"{mesh.started + self._openings:020}{mesh.token}",
+            shard=lane.number,
+            shards=len(exchange_layout.lanes or mesh.peer_groups),
+            host=os.environ.get(_HOST, ""),
+            program=[*map(os.fsencode, _installation.command())],
+            details=self._details,
+            run_name=self._options.run_name or "",
+            **exchange_layout.terms(self._agreement, lane.facts),
+        )
+
+    def set_total(self, total: int) -> None:
+        self._total = total
+        if self._agent is not None:
+            self._agent.set_total(total)
+
+    @property
+    def of_engine(self) -> Members:
+        if self._of_engine is None:
+            raise RunError("this site has left the run")
+        return self._of_engine
+
+    def before_step(self, step: int, transfer: ProcessTransfer) -> int | None:
+        """Applies the changes that are due. Returns the step to make, or None after the run."""
+        while True:
+            try:
+                following = self.of_engine.before_step(step, transfer)
+                self.has_joined = True
+                return following
+            except Error:
+                lanes = self._agent.lanes_of_run() if self._agent else None
+                if lanes is None or transfer.is_downloading:
+                    raise
+            transfer.change_lanes(lanes)
+
+    @property
+    def members(self) -> list[int]:
+        return self._of_engine.living() if self._of_engine else self._final_members
+
+    @property
+    def has_been_dropped(self) -> bool:
+        return self._options.site is not None and not self.of_engine.is_member()
+
+    @property
+    def failure(self) -> str:
+        """Why this site is out of the run for good, or an empty text."""
+        return self._agent.failure() if self._agent else ""
+
+    def _changes(self) -> list[dict[str, object]]:
+        return self._of_engine.history() if self._of_engine else self._final_changes
+
+    @property
+    def history(self) -> dict[str, object]:
+        return {"change": self._changes()}
+
+    @property
+    def origin(self) -> str | None:
+        return self._agent.origin() if self._agent else None
+
+    def restore_origin(self, origin: str) -> None:
+        if self._agent is not None and not self._agent.set_origin(origin):
+            raise ConfigError("the state is damaged: its origin cannot be read")
+
+    @property
+    def has_parted(self) -> bool:
+        return self._agent is not None and self._agent.has_parted()
+
+    @property
+    def is_in_loop(self) -> bool:
+        return self.preemption.is_in_loop
+
+    @property
+    def do_all_stop(self) -> bool:
+        return self._agent is not None and self._agent.do_all_stop()
+
+    def should_stop(self, request: StopRequest, stop_job: Callable[[bool], bool]) -> bool:
+        if self._agent is None or not self.has_joined:
+            return stop_job(request.is_made)
+        if self.do_all_stop:
+            return True
+        self.preemption.on_should_stop(request.poll or request.is_made)
+        if request.is_made and request.all_sites:
+            self._agent.stop_all()
+        stops_alone = request.is_made and not request.all_sites
+        is_due = stop_job(stops_alone or self.preemption.has_left)
+        if is_due:
+            self.preemption.ask()
+        return is_due
+
+    def check_counted(self, steps: int, holds_average: Callable[[], bool]) -> None:
+        if self._agent is None:
+            return
+        self.raise_interruption()
+        lacked_others = self._was_alone if self.has_joined else steps > 0
+        if not lacked_others or holds_average():
+            return
+        why = "it was late or out of reach" if self.has_joined else "it joins them only in steps()"
+        cause = self.failure or why
+        text = f"the average is this site's own model, without the other sites: {cause}"
+        # Inside the loop it can join again, and one that stops has to save what it has.
+        may_continue = self.is_in_loop or self.preemption.is_asked or self.preemption.has_left
+        if self.has_joined and not may_continue:
+            raise RunError(text)
+        _warnings.warn(text)
+
+    def raise_interruption(self) -> None:
+        self.preemption.raise_interruption()
+
+    def leave(self, wait: bool) -> None:
+        self.of_engine.leave(wait)
+
+    def metrics(self) -> dict[str, float]:
+        values = super().metrics()
+        if self._agent is not None:
+            values["is_member"] = int(not self.has_been_dropped)
+            values["waiting_seconds"] = self._agent.waited()
+        return values
+
+    def synchronize(self) -> None:
+        pass  # Values have arrived on the host when a wait ends.
+
+    def _sum(
+        self, values: torch.Tensor, round: int = 0, lane: LocalLane | None = None
+    ) -> list[int]:
+        """Returns the members that have counted."""
+        if not self.has_joined:
+            return [self._plan.worker]
+        dtype = torch.float32 if values.dtype == torch.float32 else torch.float64
+        staged = values.to("cpu", dtype).contiguous()
+        is_double = dtype == torch.float64
+        members: Members = lane.members if lane else self.of_engine
+        counted = members.sum(staged.data_ptr(), staged.numel(), is_double, round)
+        self._was_alone = len(counted) == 1 and self.has_been_dropped
+        if staged is not values:
+            values.copy_(staged)
+        return counted
+
+    def sum(self, values: torch.Tensor) -> torch.Tensor:
+        self._sum(values)
+        return values
+
+    def average(self, values: torch.Tensor, weight: float | None = None) -> torch.Tensor:
+        assert weight in (None, 1), "push-sum takes no site"
+        return values.div_(len(self._sum(values)))
+
+    def average_lane(self, lane: LocalLane, weight: float) -> None:
+        lane.x.div_(len(self._sum(lane.x, lane=lane)))
+
+    def checked_barrier(self, call: Call, *numbers: int) -> list[list[int]]:
+        rows = torch.zeros(self._plan.facts.workers, 7, dtype=torch.int64, device="cpu")
+        rows[self._plan.worker, : len(numbers)] = torch.tensor(numbers, device="cpu")
+        # Stepper.meet gives the steps second. Averages after different steps are different calls.
+        counted = self._sum(rows.view(-1), numbers[1] + 1 if call == Call.AVERAGED else 0)
+        return [rows[worker, : len(numbers)].tolist() for worker in counted]
+
+    def broadcast(self, tensor: torch.Tensor, worker: int = 0) -> None:
+        """`worker` counts among the members. If that one is lost, nothing changes."""
+        if not self.has_joined:
+            return
+        root, own = self.members[worker], tensor.reshape(-1).contiguous().view(torch.uint8)
+        # Any four bytes survive a sum with zeros as a float64.
+        padded = torch.zeros(-(-len(own) // 4) * 4, dtype=torch.uint8, device="cpu")
+        if root == self._plan.worker:
+            padded[: len(own)] = own
+        if root in self._sum(padded.view(torch.int32)):
+            tensor.copy_(padded[: len(own)].view(tensor.dtype).view(tensor.shape))
+
+    def mean(self, tensor: torch.Tensor) -> None:
+        assert not self.has_joined, "shards would make different numbers of calls"
+
+    def abort(self) -> None:
+        if self._of_engine is not None:
+            self._of_engine.leave(False)
+        if self._comm is not None:
+            self._comm.abort()
+
+    def close(self, wait: bool) -> None:
+        try:
+            if self._of_engine is not None:
+                self._of_engine.leave(wait)
+        finally:
+            _open.discard(self)
+            self._final_members = self.members
+            self._final_changes = self._changes()
+            self._of_engine = None
+            self._origin, self._agent = self._agent.origin() if self._agent else "", None
+            if self._comm is not None:
+                self._comm.close(wait)
+                self._comm = None
