@@ -9,7 +9,7 @@ import torch
 
 from starling._loop._trainings import Trainings
 from starling._loop.profiling import _profile
-from starling._loop.stepping._steps import with_schedulers
+from starling._loop.stepping._schedulers import with_schedulers
 
 
 class TrainingMixin:

@@ -6,7 +6,6 @@ from typing import Any
 
 import torch
 
-from starling import _warnings
 from starling._errors import ConfigError, Error, RunError
 from starling._loop.checkpoints._state_transfer import StateTransfer, check_share
 from starling._loop.engine._elastic_membership import ElasticMembership
@@ -16,19 +15,6 @@ from starling._loop.engine._stepper import Stepper
 from starling._loop.stepping import _schedulers
 from starling._loop.stepping._mode import StepMode
 from starling._loop.stepping._timed_interval import TimedInterval
-
-
-def _may_schedule(one: Any) -> bool:
-    """Frameworks wrap schedulers in classes of their own."""
-    return hasattr(one, "step") or hasattr(one, "get_last_lr")
-
-
-def with_schedulers(session: Session, share: Any) -> list[Any]:
-    """Adds the optimizer's schedulers where a worker may skip steps, unless `share` has one."""
-    objects = check_share(share, travels=False)
-    if session.facts.needs_steps and not any(map(_may_schedule, objects)):
-        objects += _schedulers.find(session)
-    return objects
 
 
 def _next_step(
@@ -116,10 +102,6 @@ def steps(
 
     if not isinstance(session.membership, ElasticMembership):
         return count()
-    has_scheduler = any("initial_lr" in group for group in session.groups())  # which sets that
-    if has_scheduler and session.options.site is not None and not any(map(_may_schedule, objects)):
-        _warnings.warn(
-            "the learning rate's scheduler is not in share=, so at a site that joins or returns it "
-            "would begin anew; write steps(total, share=[scheduler])"
-        )
+    if session.options.site is not None:
+        _schedulers.warn_if_unshared(session, objects)
     return among_members(session.membership, StateTransfer(stepper, plain, objects))
