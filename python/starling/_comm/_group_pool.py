@@ -44,7 +44,7 @@ class ProcessGroupLease:
     def steps_alone(self) -> bool:
         """Whether no other wire makes steps on these groups."""
         users = (user for shared in self._held.values() for user in shared.users)
-        return not any(user.steps for user in users if user is not self._user)
+        return not any(user.engine_steps for user in users if user is not self._user)
 
     def end(self) -> list[Any]:
         """Returns the groups that nobody needs any more."""

@@ -40,7 +40,7 @@ class CommProgress:
     def __init__(self, mesh: WorkerMesh, interrupt: Callable[[], None]) -> None:
         self.mesh, self._interrupt = mesh, interrupt
         self.store = _torch_internals.default_store()
-        self.steps = 0  # that the engine has ended
+        self.engine_steps = 0  # that the engine has ended
         self._in_step = self.is_ending_step = False
         self.calls = 0  # that have begun
         self._call = ""  # the one whose beginning this process waits for
@@ -52,7 +52,7 @@ class CommProgress:
         self.thread = threading.get_ident()
 
     def wait_for(self, workers: Sequence[int]) -> Wait:
-        return Wait(workers, self.steps, self._in_step, self.calls, self._call)
+        return Wait(workers, self.engine_steps, self._in_step, self.calls, self._call)
 
     @contextlib.contextmanager
     def calling(self, name: str) -> Iterator[None]:
@@ -69,7 +69,7 @@ class CommProgress:
     def ending_step(self) -> Iterator[None]:
         self.is_ending_step = True
         yield
-        self.steps += 1
+        self.engine_steps += 1
         self._in_step = self.is_ending_step = False
 
     def set_wait(self, wait: Wait | None) -> None:
@@ -121,7 +121,9 @@ def _state_in(wait: Wait, mesh: WorkerMesh, counts: dict[str, list[int]]) -> _St
 
 def _state(progresses: list[CommProgress]) -> _State | None:
     """Returns what this process waits for, if anything."""
-    counts = {progress.mesh.token: [progress.steps, progress.calls] for progress in progresses}
+    counts = {
+        progress.mesh.token: [progress.engine_steps, progress.calls] for progress in progresses
+    }
     for progress in progresses:
         if (wait := progress.wait) is not None:
             return _state_in(wait, progress.mesh, counts)
@@ -129,7 +131,7 @@ def _state(progresses: list[CommProgress]) -> _State | None:
         _torch_internals.call_of_thread, sorted({progress.thread for progress in progresses})
     ):
         if call is not None and call[0] not in _POINT_TO_POINT:
-            steps = max(progress.steps for progress in progresses)
+            steps = max(progress.engine_steps for progress in progresses)
             where = f"is in torch.distributed.{call[0]}() after {steps} steps"
             return {
                 "where": where,
@@ -255,7 +257,7 @@ def forget(progress: CommProgress, has_ended: bool) -> None:
     """`has_ended` tells the peers that this process has closed the wire in good health."""
     global _watchdog
     if has_ended:
-        counts = json.dumps([progress.steps, progress.calls])
+        counts = json.dumps([progress.engine_steps, progress.calls])
         with_timeout(
             lambda: write(progress.store, progress.key(f"ended/{progress.mesh.rank}"), counts)
         )

@@ -26,6 +26,10 @@ class TrainingHandle:
         """The number of the script's next step, counted from the start of the run."""
         return self._trainings.step
 
+    def has_lost_step(self) -> bool:
+        """Whether the script seems to resume from a checkpoint that holds no step."""
+        return self._trainings.has_lost_step()
+
     @property
     def facts(self) -> Facts:
         return self._trainings.base.session.facts

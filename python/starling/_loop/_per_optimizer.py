@@ -146,6 +146,18 @@ class PerOptimizerTrainings(DataParallelTrainings):
             found.sort(key=lambda one: [order.get(id(p), -1) for p in parameters_of(one[0])])
         return found
 
+    @property
+    def step(self) -> int:
+        """A loaded state waits in the optimizer until its method starts, and has the step."""
+        if self.first is not self.base:
+            return super().step
+        optimizers = self._all_optimizers()
+        if not optimizers and gc.get_freeze_count() > _FROZEN_BY_PYTHON:
+            optimizers = self._find_frozen_optimizers()
+        groups = [group for one in optimizers for group in vars(one).get("param_groups", ())]
+        records = [group[_saved_state.KEY] for group in groups if _saved_state.KEY in group]
+        return int(records[0].get("steps", 0)) if records else 0
+
     def running(self) -> list[Training]:
         if not self._has_searched:
             self._search_thoroughly()
@@ -175,7 +187,9 @@ class PerOptimizerTrainings(DataParallelTrainings):
                 self._tokens = []
             if self.is_open and session.optimizer is not None:
                 # An optimizer that is displaced after a single step shares its parameters.
-                _PendingTraining(session.optimizer, was_displaced=session.comm.progress.steps == 1)
+                _PendingTraining(
+                    session.optimizer, was_displaced=session.comm.progress.engine_steps == 1
+                )
 
         training.on_close(remove)
         sums, self._sums_of_checkpoint = self._sums_of_checkpoint, None
@@ -193,14 +207,16 @@ class PerOptimizerTrainings(DataParallelTrainings):
             self._join.include(training.mode)
 
     def _has_spent_tokens(self, training: Training) -> bool:
-        return training.session.comm.progress.steps > self._steps_at_tokens.get(training, 0)
+        return training.session.comm.progress.engine_steps > self._steps_at_tokens.get(training, 0)
 
     def add_tokens(self, tokens: Any) -> None:
         super().add_tokens(tokens)
         if any(map(self._has_spent_tokens, self._running)):
             self._tokens = []
         self._tokens.append(tokens)
-        self._steps_at_tokens = {one: one.session.comm.progress.steps for one in self._running}
+        self._steps_at_tokens = {
+            one: one.session.comm.progress.engine_steps for one in self._running
+        }
 
     def start_for_steps(self) -> Training:
         self.base.session.check_usable()

@@ -94,6 +94,11 @@ class Training:
         """Whether it belongs to a DataParallel whose method waits for an optimizer."""
         return self.session.options.is_module and not self.is_running
 
+    @property
+    def has_loaded_weights(self) -> bool:
+        """Whether load_state_dict() has changed the model since the last step."""
+        return any(self._reconciler.changed())
+
     def on_close(self, notify: Callable[[], None]) -> None:
         self._on_close.append(notify)
 

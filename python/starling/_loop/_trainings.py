@@ -7,7 +7,7 @@ from typing import Any
 import torch
 
 from starling._comm._stop_agreement import StopAgreement
-from starling._loop._training import Training
+from starling._loop._training import Training, has_trained
 from starling._loop.engine._membership import StopRequest
 from starling._loop.profiling import _profile
 from starling._loop.stepping._join import Join
@@ -28,6 +28,14 @@ class Trainings:
     def step(self) -> int:
         """The script's step, which Stepper.steps defines. It asks no other process."""
         return self.first.stepper.steps
+
+    def has_lost_step(self) -> bool:
+        """Whether the script seems to resume from a checkpoint that holds no step."""
+        return self.step == 0 and any(map(has_trained, self._all_optimizers()))
+
+    def _all_optimizers(self) -> list[torch.optim.Optimizer]:
+        optimizer = self.base.session.optimizer
+        return [] if optimizer is None else [optimizer]
 
     def running(self) -> list[Training]:
         """It is a collective call, which may resume from loaded checkpoints."""
@@ -62,7 +70,7 @@ class Trainings:
 
     def _with_other_polls(self, poll: Callable[[], object]) -> Callable[[], object]:
         """A framework and its script may each pass a function, and a wait must ask both."""
-        now = self._steps()
+        now = self._engine_steps()
         self._requests = [(step, earlier) for step, earlier in self._requests if step == now]
         self._requests.append((now, poll))
         return lambda: any(asks() for _, asks in self._requests)
@@ -72,12 +80,12 @@ class Trainings:
         if self._stop is None:
             self._stop = StopAgreement(session.mesh, session.facts.timeout)
             self.base.on_close(self._stop.close)
-        steps = self._steps()
-        is_common = session.facts.sync_seconds is None or steps % session.facts.every_steps == 0
-        return self._stop.is_due(requested, steps, is_common)
+        is_common = session.facts.sync_seconds is None or self.step % session.facts.every_steps == 0
+        return self._stop.is_due(requested, self._engine_steps(), is_common)
 
-    def _steps(self) -> int:
-        return sum(training.stepper.steps for training in self._running)
+    def _engine_steps(self) -> int:
+        """Unlike `step`, it grows alike in all processes whichever optimizers a script has."""
+        return sum(training.session.comm.progress.engine_steps for training in self._running)
 
     def close(self) -> None:
         with contextlib.ExitStack() as then:
@@ -107,4 +115,4 @@ class Trainings:
         finally:
             self._join = None
         if self._stop is not None:
-            self._stop.after_join(self._steps())
+            self._stop.after_join(self._engine_steps())

@@ -5,6 +5,7 @@ _per_optimizer.py has the other methods.
 """
 
 import dataclasses
+import functools
 import gc
 import weakref
 from typing import Any
@@ -45,6 +46,16 @@ def _on_unknown_step(optimizer: torch.optim.Optimizer) -> None:
         owner.before_plain_step(optimizer)
 
 
+def _updates_of(optimizer: torch.optim.Optimizer) -> int:
+    states = [state for state in optimizer.state.values() if isinstance(state, dict)]
+    return max((int(state.get("step", 0)) for state in states), default=0)
+
+
+def _is_stateless(optimizer: torch.optim.Optimizer) -> bool:
+    has_momentum = any(group.get("momentum") for group in optimizer.param_groups)
+    return isinstance(optimizer, torch.optim.SGD) and not has_momentum
+
+
 class DataParallelTrainings(Trainings):
     """The base training has the whole model, and `options` are those for an optimizer's."""
 
@@ -71,6 +82,9 @@ class DataParallelTrainings(Trainings):
         found = (one for one in gc.get_objects() if issubclass(type(one), torch.optim.Optimizer))
         return [optimizer for optimizer in found if self in owners_of(optimizer)]
 
+    def _all_optimizers(self) -> list[torch.optim.Optimizer]:
+        return list(self._optimizers) or self._find_optimizers()
+
     def before_forward(self, syncs: bool) -> None:
         """Before a forward pass that records gradients."""
         if self.base.session.has_ended:  # A new wrapper may have closed it.
@@ -93,9 +107,32 @@ class DataParallelTrainings(Trainings):
 class AllReduceTrainings(DataParallelTrainings):
     """The base averages the gradients of all optimizers."""
 
-    def __init__(self, *arguments: Any) -> None:
-        super().__init__(*arguments)
+    def __init__(
+        self, base: Training, module: torch.nn.Module, options: Options, init_sync: bool
+    ) -> None:
+        super().__init__(base, module, options, init_sync)
+        self._resumed_at = 0
         self.base.run()
+
+    @functools.cached_property
+    def _has_optimizer(self) -> bool:
+        return bool(self._all_optimizers())
+
+    @property
+    def step(self) -> int:
+        """Checkpoints are those of DDP, so a resume's step is the one that Adam and its like save."""
+        if self.base.stepper.steps == 0:
+            self._resumed_at = max(map(_updates_of, self._all_optimizers()), default=0)
+        elif not self._has_optimizer:  # The script updates the weights itself.
+            return self.base.session.comm.progress.engine_steps
+        return self._resumed_at + self.base.stepper.steps
+
+    def has_lost_step(self) -> bool:
+        if self.step == 0 and self.base.has_loaded_weights:
+            # Nothing but the weights tells of a resume with such an optimizer.
+            if any(map(_is_stateless, self._all_optimizers())):
+                return True
+        return super().has_lost_step()
 
     def start_for_steps(self) -> Training:
         self.base.session.check_usable()

@@ -7,6 +7,7 @@ from typing import Any
 
 import numpy
 
+from starling import _warnings
 from starling._errors import ConfigError
 from starling._loop._handle import TrainingHandle
 from starling._loop._training_mixin import TrainingMixin
@@ -108,6 +109,12 @@ class Sampler:
             raise ConfigError(f"{len(dataset)} examples are too few for a batch in each process")
 
     def _from_this_step(self) -> Iterator[list[int]]:
+        if self._handle.has_lost_step():
+            _warnings.warn(
+                "starling.Sampler begins at the first batch, because the loaded checkpoint holds "
+                "no step. To resume the order of the data, train with starling.Optimizer, whose "
+                "state_dict() saves the step under every method"
+            )
         first, skip = divmod(self._handle.step * self._per_step, len(self._epoch_sampler))
         passes = (
             dataclasses.replace(self._epoch_sampler, epoch=epoch)

@@ -48,7 +48,12 @@ class Stepper:
     def __init__(self, session: Session) -> None:
         self.session, facts = session, session.facts
         self.tokens = TokenCounter(facts.takes_tokens, facts.takes_tokens and facts.has_members)
-        self.steps = 0  # that the engine has behind it, those before a resume included
+        # The script's step: how many optimizer steps the run has made, those before a resume
+        # included. Under plain all-reduce each backward pass is a step of the engine, and only the
+        # first one of an optimizer step counts here.
+        self.steps = 0
+        self._is_counted = False
+        self._is_in_iteration = False
         self.next_bucket = 0
         self.may_step = not facts.needs_steps
         self.is_average = False  # All workers hold their average, and have made no step since.
@@ -66,11 +71,16 @@ class Stepper:
     @contextlib.contextmanager
     def iteration(self, is_common: bool) -> Iterator[None]:
         """An iteration of steps(), which allows one step."""
-        self.may_step, self._is_common = True, is_common
+        self.may_step = True
+        self._is_common = is_common
+        self._is_counted = False
+        self._is_in_iteration = True
         try:
             yield
         finally:
             self.may_step = not self.session.facts.needs_steps
+            self._is_counted = False
+            self._is_in_iteration = False
 
     def set_lrs(self) -> None:
         self.session.local_engine.set_lrs([*map(_loop_plan.learning_rate, self.session.groups())])
@@ -110,7 +120,9 @@ class Stepper:
             self.mark_bucket_ready()
         with _timeline.span("end step"):
             session.engine.end_step()
-        self.steps += 1
+        if not self._is_counted:
+            self.steps += 1
+            self._is_counted = session.facts.defers_update
         if self.tokens.are_taken and session.engine.mixes():
             self.tokens.restart()
             if session.was_rejected():
@@ -137,14 +149,22 @@ class Stepper:
         """The script's step() has ended."""
         self.enter(Phase.IDLE)
         self.may_step = not self.session.facts.needs_steps
+        self._is_counted = False
         self.session.parameters.end_step()
+
+    def after_step_without_engine(self) -> None:
+        """Under plain all-reduce, the script has skipped its update or made it by itself."""
+        if not self._is_in_iteration:  # An iteration is one step, also with several optimizers.
+            self._is_counted = False
 
     def skip_ahead(self, count: int) -> None:
         self.session.local_engine.skip_steps(count)
         self.steps += count
 
     def resume_at(self, steps: int, tokens: float) -> None:
-        self.steps, self.is_average = steps, False
+        self.steps = steps
+        self._is_counted = False
+        self.is_average = False
         self.tokens.restart(tokens)
 
     def set_average(self, is_average: bool) -> None:
@@ -179,7 +199,8 @@ class Stepper:
         # A process without a lane has posted nothing, and must decide as its siblings do.
         is_in_flight = session.facts.stays_in_flight or session.comm.has_pending
         reports = self._gather(Call.AVERAGED, is_in_flight)
-        if not session.options.legacy:
+        # Plain all-reduce keeps workers in step by itself, and inside join() their steps differ.
+        if not (session.options.legacy or session.facts.defers_update):
             self._compare_steps(reports)
         self._complete_exchanges(reports)
 

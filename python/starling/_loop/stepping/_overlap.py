@@ -164,6 +164,7 @@ class DeferredUpdateMode(_BucketedMode):
     def skip(self) -> None:
         self._session.check_usable()
         self._session.parameters.drop_gradients()
+        self._stepper.after_step_without_engine()
         if self._stepper.phase is Phase.REDUCED:
             self._stepper.enter(Phase.IDLE)
 
@@ -195,4 +196,5 @@ class GradientsOnlyMode(DeferredUpdateMode):
     def before_plain_step(self) -> None:
         if self._is_unreduced:  # The last backward pass was inside no_sync(), or past the wrapper.
             self._reduce()
+        self._stepper.after_step_without_engine()
         self._syncs = False
