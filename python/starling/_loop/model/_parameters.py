@@ -381,6 +381,14 @@ class Parameters:
         """Returns each parameter's part of a vector that is laid out as x is."""
         return self._cut(vector, range(len(self.params)))
 
+    def equal(self, vector: torch.Tensor) -> bool:
+        """Whether the model's parameters are `vector`, rounded to their own types."""
+        for parameter, part in zip(self.params, self.cut(vector), strict=True):
+            for own, other in zip(pieces(local(parameter)), pieces(part), strict=True):
+                if not own.equal(other.to(own)):
+                    return False
+        return True
+
     def between(self, begin: int, end: int) -> range:
         """Returns the indices of the tensors in this part of a vector."""
         return range(*(bisect.bisect_left(self._offsets, at) for at in (begin, end)))

@@ -6,10 +6,13 @@ The workers compare through torch.distributed's store, so no local step waits fo
 import json
 import time
 
+import torch
+
 from starling import _warnings
 from starling._comm import _watchdog
 from starling._loop.engine._stepper import Stepper
 from starling._loop.model import _checks
+from starling._loop.plan import _engine_state
 from starling._loop.plan._loop_plan import learning_rate
 
 _RATES_EVERY = 256
@@ -26,6 +29,7 @@ class ReplicaDriftCheck:
         # The steps at which each was last done.
         self._stepped = self._averaged = self._saved = self._stopped = -1
         self._ends: list[str] = []
+        self._are_sites_equal = False
 
     def after_step(self) -> None:
         self._stepped, self._averaged, self._saved = self._stepper.steps, -1, -1
@@ -83,6 +87,7 @@ class ReplicaDriftCheck:
         # Many scripts for DDP call state_dict() in every process, and write it in rank 0 alone.
         is_saved = self._saved == stepper.steps and (self._stopped == stepper.steps or not at_exit)
         self._ends = [f"model {float(total):.7g}", *["saved"] * is_saved]
+        self._are_sites_equal = session.options.site is not None and self._follows_exact_average()
         store = session.comm.progress.store
 
         def tell() -> None:
@@ -91,11 +96,23 @@ class ReplicaDriftCheck:
 
         _watchdog.with_timeout(tell)
 
+    def _follows_exact_average(self) -> bool:
+        """Whether the last step has given all sites the same model."""
+        session = self._session
+        facts = session.facts
+        if self._stepper.steps % facts.every_steps != 0:
+            return False
+        if facts.has_topology or facts.stays_in_flight:
+            return False
+        # Fragments and `blend` leave a site's weights apart from the anchor.
+        anchor = _engine_state.entries(session.local_engine).get(_engine_state.ANCHOR)
+        return not isinstance(anchor, torch.Tensor) or session.parameters.equal(anchor)
+
     def _is_a_result(self) -> bool:
         """Returns whether all workers have the same model, or each has saved its own."""
         session, end = self._session, time.monotonic() + _TIMEOUT_SECONDS
         if session.options.site is not None:  # The other sites have other stores.
-            return "saved" in self._ends or self._stepper.steps % session.facts.every_steps == 0
+            return "saved" in self._ends or self._are_sites_equal
         answers: list[bool] = []
 
         def is_true_of_all(what: str) -> bool:
