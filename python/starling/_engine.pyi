@@ -119,6 +119,7 @@ def open_site(
     details: list[str],
     run_name: str,
     agreement: dict[str, str],
+    descriptions: dict[str, str],
     settings: str,
     lanes: int,
 ) -> LoopMembers: ...

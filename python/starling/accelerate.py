@@ -12,6 +12,7 @@ from torch.nn.parallel import DistributedDataParallel
 
 from starling import _config, _torch_internals, _warnings, _worker_files
 from starling._comm import _worker_mesh
+from starling._comm._terms import Term
 from starling._errors import ConfigError, RunError
 from starling._loop._data_parallel import DataParallel
 from starling._loop._handle import TrainingHandle, unwrapped_optimizer
@@ -101,11 +102,7 @@ def _prepare_for_site(accelerator: Any, site: Site) -> None:
 
     def prepare_scheduler(*arguments: Any, **options: Any) -> Any:
         if accelerator.step_scheduler_with_optimizer and not accelerator.split_batches:
-            site.require_equal(
-                "the number of processes, by which Accelerate multiplies a prepared scheduler's "
-                "steps (leave the scheduler out of prepare)",
-                accelerator.num_processes,
-            )
+            site.require_equal(Term.SCHEDULER_STRIDE, accelerator.num_processes)
         return plain_scheduler(*arguments, **options)
 
     vars(accelerator).update(
@@ -232,10 +229,12 @@ def prepare(accelerator: Any, *objects: Any, method: _config.Config, **options: 
     if (site := Site.of(options)) and not accelerator._starling_site:
         accelerator._starling_site = site
         _prepare_for_site(accelerator, site)
+    earlier = len(accelerator._starling_wrappers)
     with _in_place_of_ddp(accelerator._starling_wrappers, method=method, **options):
         prepared = accelerator.prepare(*objects)
-    if site and accelerator._starling_wrappers:
-        accelerator._starling_site.attach(accelerator._starling_wrappers[-1])
+    if site:
+        for wrapper in accelerator._starling_wrappers[earlier:]:
+            accelerator._starling_site.attach(wrapper)
     for one in prepared if len(objects) != 1 else [prepared]:
         if isinstance(one, torch.nn.Module):
             _check_wrapped(accelerator, one)

@@ -13,6 +13,7 @@ import torch
 import torch.distributed as dist
 
 from starling import _torch_internals
+from starling._comm._terms import Agreement, Term
 from starling._errors import ConfigError, RunError
 from starling._gpu import _device
 
@@ -163,13 +164,15 @@ class WorkerMesh:
     def gather(self, make: Callable[[], _T]) -> list[_T]:
         return gather(make, self._device, self._among)
 
-    def agree(self, describe: Callable[[], dict[str, Any]]) -> None:
+    def agree(self, describe: Callable[[], Agreement]) -> None:
         """Raises in all processes unless `describe` returns the same in those of each lane."""
         answers = dict(zip(self.ranks, self.gather(describe), strict=True))
         for peer_ranks in self.peer_groups:
             for worker, rank in enumerate(peer_ranks):
-                for what, value in answers[rank].items():
-                    if value != answers[peer_ranks[0]][what]:
-                        raise ConfigError(f"worker {worker} and worker 0 differ in {what}")
-        if len({answer["the method"] for answer in answers.values()}) > 1:
+                for term, value in answers[rank].items():
+                    if value != answers[peer_ranks[0]][term]:
+                        raise ConfigError(
+                            f"worker {worker} and worker 0 differ in {term.description}"
+                        )
+        if len({answer[Term.METHOD] for answer in answers.values()}) > 1:
             raise ConfigError("the processes of a group differ in the method")

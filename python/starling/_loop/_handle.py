@@ -5,6 +5,7 @@ Beside the public classes, they may import nothing else of this package (tests/l
 
 import torch
 
+from starling._comm._terms import Term
 from starling._loop._training_mixin import TrainingMixin
 from starling._loop._wrapped import AllReduceTrainings, DataParallelTrainings
 from starling._loop.checkpoints._saved_state import KEY as STATE_KEY
@@ -76,7 +77,7 @@ class TrainingHandle:
         """Returns the model's persistent dense buffers."""
         return list(self._trainings.first.session.parameters.buffers().values())
 
-    def require_equal(self, term: str, value: object) -> None:
+    def require_equal(self, term: Term, value: object) -> None:
         """Refuses sites that have another value. It applies to methods that start later."""
         assert isinstance(self._trainings, DataParallelTrainings)
         self._trainings.require_equal(term, value)

@@ -13,6 +13,7 @@ from typing import Any
 import torch
 
 from starling import _torch_internals, _warnings
+from starling._comm._terms import Term
 from starling._errors import ConfigError
 from starling._loop import _training
 from starling._loop._training import Training
@@ -74,7 +75,7 @@ class DataParallelTrainings(Trainings):
     def is_open(self) -> bool:
         return self in _open
 
-    def require_equal(self, term: str, value: object) -> None:
+    def require_equal(self, term: Term, value: object) -> None:
         terms = {**self.options.terms, term: value}
         self.options = dataclasses.replace(self.options, terms=terms)
 

@@ -11,14 +11,11 @@ from typing import Any
 import torch
 
 from starling import _warnings
+from starling._comm._terms import Term
 from starling._errors import ConfigError
 from starling._loop._handle import TrainingHandle
 from starling._sites._site import Site
 
-_SCHEDULE = (
-    "the number of steps, or those that evaluate or end an epoch (sites that differ in processes, "
-    "batches or data have unequal epochs: count in steps, or give all the same steps_per_epoch=)"
-)
 _left: list[Any] = []  # Wrappers that have left their run, and still hold the site's ports.
 
 
@@ -40,7 +37,7 @@ class ElasticLoop:
         self._handle = TrainingHandle(site.model)
         skips = self._handle.facts.sync_seconds is not None
         refuse({"train.sync_seconds here, because a site could skip an evaluation": skips})
-        site.require_equal(_SCHEDULE, (total, events))
+        site.require_equal(Term.SCHEDULE, (total, events))
         self._steps: Any = None
         if first >= total:
             return

@@ -4,6 +4,7 @@ import os
 from typing import Any
 
 from starling import _engine
+from starling._comm._terms import Term
 from starling._errors import ConfigError
 from starling._loop._data_parallel import DataParallel
 from starling._loop._handle import TrainingHandle
@@ -22,8 +23,8 @@ class Site:
             check_count("steps_per_epoch", steps_per_epoch)
         self.rank = _engine.read_site(os.fsencode(folder))[0]
         self.own_sampler, self.steps_per_epoch = own_sampler, steps_per_epoch
-        self.model: DataParallel | None = None
-        self._terms: dict[str, Any] = {}
+        self._models: list[DataParallel] = []
+        self._terms: dict[Term, object] = {}
 
     @classmethod
     def of(cls, options: dict[str, Any], has_epochs: bool = False) -> "Site | None":
@@ -36,20 +37,30 @@ class Site:
             raise ConfigError("steps_per_epoch needs site=")
         return None
 
+    @property
+    def model(self) -> DataParallel | None:
+        """The wrapped model that is trained. A script may also wrap others, such as a teacher."""
+        for model in reversed(self._models):
+            if TrainingHandle(model).has_started:
+                return model
+        return self._models[-1] if self._models else None
+
     def attach(self, model: DataParallel) -> None:
-        self.model = model
+        others = [one for one in self._models if one is not model]
+        self._models = [one for one in others if not TrainingHandle(one).has_ended]
+        self._models.append(model)
         for term, value in self._terms.items():
             TrainingHandle(model).require_equal(term, value)
 
-    def require_equal(self, what: str, value: Any) -> None:
-        """A site with another value is refused when it tries to join, as differing in `what`."""
-        self._terms[what] = value
-        if self.model is not None:
-            self.attach(self.model)
+    def require_equal(self, term: Term, value: object) -> None:
+        """A site with another value is refused when it tries to join."""
+        self._terms[term] = value
+        for model in self._models:
+            TrainingHandle(model).require_equal(term, value)
 
     def after_load(self) -> None:
-        if self.model is not None:
-            TrainingHandle(self.model).after_checkpoint()
+        for model in self._models:
+            TrainingHandle(model).after_checkpoint()
 
     @property
     def step(self) -> int:

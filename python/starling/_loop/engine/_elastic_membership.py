@@ -12,6 +12,7 @@ from starling import _engine, _installation, _warnings
 from starling._comm import _watchdog
 from starling._comm._communicator import Call, Communicator
 from starling._comm._process_group_communicator import ProcessGroupCommunicator
+from starling._comm._terms import Term
 from starling._comm._worker_mesh import WorkerMesh
 from starling._errors import ConfigError, Error, RunError
 from starling._loop.engine._membership import Membership, StopRequest
@@ -114,6 +115,7 @@ class ElasticMembership(Membership, Communicator):
                 f"this job has several machines; on each but the first, set {_HOST} to the name "
                 "at which the other sites reach it"
             )
+        terms = exchange_layout.site_terms(self._agreement, lane.facts)
         return _engine.open_site(
             lane.of_engine,
             plan.worker,
@@ -126,7 +128,10 @@ class ElasticMembership(Membership, Communicator):
             program=[*map(os.fsencode, _installation.command())],
             details=self._details,
             run_name=self._options.run_name or "",
-            **exchange_layout.terms(self._agreement, lane.facts),
+            agreement=terms.values,
+            descriptions={term.value: term.description for term in Term},
+            settings=terms.digest_without_lanes,
+            lanes=exchange_layout.count,
         )
 
     def set_total(self, total: int) -> None:

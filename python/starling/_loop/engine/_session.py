@@ -8,6 +8,7 @@ import torch
 
 from starling import _engine, _torch_internals, _warnings
 from starling._comm._intra_worker_group import why_no_gloo
+from starling._comm._terms import Agreement
 from starling._comm._worker_mesh import WorkerMesh
 from starling._errors import RunError
 from starling._gpu import _device
@@ -55,7 +56,7 @@ class Session:
         self._lanes: Lanes | None = None
         self._gloo_failure: str | None = None  # until it is probed
 
-        def plan() -> dict[str, Any]:
+        def plan() -> Agreement:
             self.model, self.optimizer = prepare()
             self._use(Plan(self.mesh, options, self.model, self.optimizer, groups()))
             return self.plan.agreement()
@@ -288,7 +289,7 @@ class Session:
         """Returns the plan for what is trained by now or named in `also`. All must call it."""
         plans, names = [], {*self.parameters.names, *also}
 
-        def plan() -> dict[str, Any]:
+        def plan() -> Agreement:
             arguments = self.model, self.optimizer, self.groups(), names
             plans.append(Plan(self.mesh, self.options, *arguments))
             return plans[0].agreement()

@@ -7,17 +7,18 @@ There are three ways.
   which may differ, and exchanges that outlast their step.
 """
 
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 import torch
 
 from starling import _engine
 from starling._comm._intra_worker_group import IntraWorkerGroup
+from starling._comm._terms import Agreement, Term
 from starling._comm._worker_mesh import WorkerMesh
 from starling._errors import ConfigError
 from starling._loop.model._parameters import is_channels_last, local
 from starling._loop.model._shard_layout import ShardLayout, rows_of
-from starling._loop.plan._loop_plan import BUCKETS, Facts, Options, Plan, digest
+from starling._loop.plan._loop_plan import Facts, Options, Plan, digest
 
 WHOLE = 0  # as a number of lanes: each process sends all that it holds
 
@@ -28,6 +29,13 @@ class LanePlan(NamedTuple):
     of_engine: _engine.LoopPlan
     facts: Facts
     params: list[torch.Tensor]  # of which it has rows
+
+
+class SiteTerms(NamedTuple):
+    """A lane's terms of agreement, in the form in which sites exchange them."""
+
+    values: dict[str, str]
+    digest_without_lanes: str  # A site can adopt the lanes of one that has the same.
 
 
 class ExchangeLayout:
@@ -126,15 +134,18 @@ class ExchangeLayout:
 
         return count, parts(count) == parts(saved)
 
-    def terms(self, agreement: dict[str, Any], facts: Facts) -> dict[str, Any]:
+    def site_terms(self, agreement: Agreement, facts: Facts) -> SiteTerms:
         """Returns what a lane with these facts must agree on with that of other sites."""
-        agreement = {**agreement, BUCKETS: None}
+        values = {term.value: value for term, value in agreement.items()}
+        values[Term.BUCKETS.value] = None  # They depend on the number of lanes.
         why = self._why_no_resharding or 'lanes="whole"'
+        # Like a Term's value, this key and its reasons are compared between releases.
         key = f"the number of processes or their sharding, which must be equal with {why}"
-        form = {key: digest(self.shard_layout.form)}
-        settings = digest([sorted(agreement.items()), self._why_no_resharding and form])
+        sharding = {key: digest(self.shard_layout.form)}
+        digest_without_lanes = digest(
+            [sorted(values.items()), self._why_no_resharding and sharding]
+        )
         if self._why_no_resharding or self.count == WHOLE:
-            agreement |= form
-        agreement[BUCKETS] = digest(list(facts.bucket_ends))
-        texts = {what: str(value) for what, value in agreement.items()}
-        return {"agreement": texts, "settings": settings, "lanes": self.count}
+            values |= sharding
+        values[Term.BUCKETS.value] = digest(list(facts.bucket_ends))
+        return SiteTerms({key: str(value) for key, value in values.items()}, digest_without_lanes)

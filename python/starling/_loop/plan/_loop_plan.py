@@ -10,6 +10,7 @@ from typing import Any
 import torch
 
 from starling import _config, _engine
+from starling._comm._terms import Agreement, Term
 from starling._comm._worker_mesh import WorkerMesh
 from starling._errors import ConfigError
 from starling._gpu import _device
@@ -24,7 +25,6 @@ _NOT_OF_THE_RULE = {"params", "param_names", "name", "initial_lr", "max_lr", "mi
 _PRECISION = re.compile(r"\bprecision: (\w+)")  # in a resolved config
 _NARROW = {torch.bfloat16: "BF16", torch.float16: "F16"}
 _LARGE = 1 << 16  # values
-BUCKETS = "the buckets (train.bucket_mb)"
 
 
 @dataclasses.dataclass(frozen=True)
@@ -47,8 +47,8 @@ class Options:
     lanes: int | str | None = None
     is_module: bool = False  # A DataParallel tells of forward passes, and the model holds weights.
     gradients_only: bool = False  # The script's optimizers step by themselves, as with DDP.
-    # What else the sites must agree on. A framework's adapter adds to it until the method starts.
-    terms: dict[str, Any] = dataclasses.field(default_factory=dict)
+    # What else the sites must agree on.
+    terms: Agreement = dataclasses.field(default_factory=dict)
 
 
 @dataclasses.dataclass(frozen=True)
@@ -355,21 +355,27 @@ class Plan:
             [line(name, tensor) for name, tensor in named if id(tensor) not in left_out],
         )
 
-    def agreement(self, among_sites: bool = False) -> dict[str, Any]:
+    def agreement(self, among_sites: bool = False) -> Agreement:
         """Returns what all workers must agree on. Sites need not hold the model alike."""
         parameters, facts, options = self.parameters, self.facts, self._options
         held = parameters.describe(), [(one.shape, one.dtype) for one in parameters.others()]
         trained, others = self._whole_tensors() if among_sites else held
-        switches = {name: bool(on) for name, on in vars(options).items() if isinstance(on, int)}
         return {
-            "the trained parameters (names, shapes, types or groups)": digest(trained),
-            "the model's frozen parameters or buffers": digest(others),
-            "the method": digest((facts.method, facts.clip_norm)),
-            BUCKETS: digest(list(facts.bucket_ends)),
-            **switches,
-            "lanes": None if among_sites else options.lanes,
-            "offload": facts.offloads,
-            "train.sync_seconds": facts.sync_seconds,
+            Term.TRAINED: digest(trained),
+            Term.FROZEN: digest(others),
+            Term.METHOD: digest((facts.method, facts.clip_norm)),
+            Term.BUCKETS: digest(list(facts.bucket_ends)),
+            Term.IN_BACKWARD: bool(options.in_backward),
+            Term.DETERMINISTIC: bool(options.deterministic),
+            Term.BROADCAST_BUFFERS: bool(options.broadcast_buffers),
+            Term.AVERAGE_BUFFERS: bool(options.average_buffers),
+            Term.FIND_UNUSED: bool(options.find_unused_parameters),
+            Term.LEGACY: bool(options.legacy),
+            Term.API: options.is_module,
+            Term.STAGE: options.gradients_only,
+            Term.LANES: None if among_sites else options.lanes,
+            Term.OFFLOAD: facts.offloads,
+            Term.SYNC_SECONDS: facts.sync_seconds,
             **options.terms,
         }
 

@@ -1,0 +1,49 @@
+"""The settings on which all workers must agree before they train together."""
+
+import enum
+
+
+class Term(enum.Enum):
+    """A setting that must be equal in all workers.
+
+    The value identifies it between sites, also of different releases, so it never changes. To
+    reword a refusal, give the term an entry in DESCRIPTIONS.
+    """
+
+    TRAINED = "the trained parameters (names, shapes, types or groups)"
+    FROZEN = "the model's frozen parameters or buffers"
+    METHOD = "the method"
+    BUCKETS = "the buckets (train.bucket_mb)"
+    IN_BACKWARD = "in_backward"
+    DETERMINISTIC = "deterministic"
+    BROADCAST_BUFFERS = "broadcast_buffers"
+    AVERAGE_BUFFERS = "average_buffers"
+    FIND_UNUSED = "find_unused_parameters"
+    LEGACY = "legacy"
+    API = "is_module"
+    STAGE = "gradients_only"
+    LANES = "lanes"
+    OFFLOAD = "offload"
+    SYNC_SECONDS = "train.sync_seconds"
+    SCHEDULE = (
+        "the number of steps, or those that evaluate or end an epoch (sites that differ in "
+        "processes, batches or data have unequal epochs: count in steps, or give all the same "
+        "steps_per_epoch=)"
+    )
+    SCHEDULER_STRIDE = (
+        "the number of processes, by which Accelerate multiplies a prepared scheduler's steps "
+        "(leave the scheduler out of prepare)"
+    )
+
+    @property
+    def description(self) -> str:
+        """The words that follow "differ in" in a refusal."""
+        return DESCRIPTIONS.get(self, self.value)
+
+
+DESCRIPTIONS = {
+    Term.API: "whether they use starling.DataParallel or starling.Optimizer",
+    Term.STAGE: "whether they are wrapping a model or making an optimizer's first step",
+}
+
+Agreement = dict[Term, object]
