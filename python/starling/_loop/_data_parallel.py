@@ -22,7 +22,7 @@ from starling._loop.engine import _membership
 from starling._loop.engine._session import Session
 from starling._loop.model._hooks import not_compiled, not_compiled_itself
 from starling._loop.model._parameters import is_sharded
-from starling._loop.plan._loop_plan import Options
+from starling._loop.plan._options import Options
 from starling._loop.stepping._overlap import GradientsOnlyMode
 
 _DDP_BUCKET_MB = 25

@@ -11,7 +11,7 @@ from starling._loop._wrapped import AllReduceTrainings, DataParallelTrainings
 from starling._loop.checkpoints._saved_state import KEY as STATE_KEY
 from starling._loop.engine._stepper import Phase
 from starling._loop.model._optimizer_patch import unwrapped as unwrapped_optimizer
-from starling._loop.plan._loop_plan import Facts
+from starling._loop.plan._facts import Facts
 
 __all__ = ["STATE_KEY", "TrainingHandle", "unwrapped_optimizer"]
 

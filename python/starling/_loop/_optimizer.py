@@ -19,7 +19,7 @@ from starling._loop.engine import _membership
 from starling._loop.engine._session import Session
 from starling._loop.model import _optimizer_patch
 from starling._loop.model._hooks import not_compiled
-from starling._loop.plan._loop_plan import Options
+from starling._loop.plan._options import Options
 from starling._torch_internals import OF_SCALER
 
 

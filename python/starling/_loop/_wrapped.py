@@ -23,7 +23,7 @@ from starling._loop.engine._stepper import Phase
 from starling._loop.model import _checks, _inner_optimizer, _optimizer_patch
 from starling._loop.model._parameters import local
 from starling._loop.model._wrapper_optimizers import parameters_of
-from starling._loop.plan._loop_plan import Options
+from starling._loop.plan._options import Options
 from starling._loop.stepping._overlap import GradientsOnlyMode
 
 _open: list["DataParallelTrainings"] = []

@@ -101,7 +101,7 @@ def _check(session: Session, reconciler: StateReconciler, record: Record) -> Loa
         "workers differ, so each process saves and loads its own, or all load that of worker 0"
     )
     try:
-        session.plan.check_same_method(record["method"])
+        session.plan.of_engine.check_same_method(record["method"])
         if of_other_shard or (is_foreign and record["worker"] != 0):
             raise refusal
         if "tensors" in record:

@@ -21,7 +21,8 @@ from starling._loop.lanes._exchange_layout import ExchangeLayout, LanePlan
 from starling._loop.lanes._interfaces import Agent, Members, ProcessTransfer
 from starling._loop.lanes._lane_members import LaneMembers
 from starling._loop.lanes._lanes import Lanes, LocalLane
-from starling._loop.plan._loop_plan import Options, Plan
+from starling._loop.plan._loop_plan import Plan
+from starling._loop.plan._options import Options
 
 _HOST = "STARLING_SITE_HOST"
 _open: "weakref.WeakSet[ElasticMembership]" = weakref.WeakSet()

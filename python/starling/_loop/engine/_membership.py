@@ -16,7 +16,8 @@ from starling._engine_callbacks import Transport
 from starling._loop.lanes._exchange_layout import ExchangeLayout
 from starling._loop.lanes._lanes import Lanes, LocalLane
 from starling._loop.model._parameters import is_sharded
-from starling._loop.plan._loop_plan import Options, Plan
+from starling._loop.plan._loop_plan import Plan
+from starling._loop.plan._options import Options
 
 
 def group_of(model: Any, group: Any, site: Any) -> Any:

@@ -21,7 +21,8 @@ from starling._loop.lanes._lanes import Lanes
 from starling._loop.model import _hooks
 from starling._loop.model._buffers import BufferSync
 from starling._loop.model._parameters import Groups, local
-from starling._loop.plan._loop_plan import Options, Plan
+from starling._loop.plan._loop_plan import Plan
+from starling._loop.plan._options import Options
 from starling._plugins import _shared_state
 
 _UNDEFINED = (

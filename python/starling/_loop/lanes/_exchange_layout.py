@@ -18,7 +18,9 @@ from starling._comm._worker_mesh import WorkerMesh
 from starling._errors import ConfigError
 from starling._loop.model._parameters import is_channels_last, local
 from starling._loop.model._shard_layout import ShardLayout, rows_of
-from starling._loop.plan._loop_plan import Facts, Options, Plan, digest
+from starling._loop.plan._facts import Facts
+from starling._loop.plan._loop_plan import Plan, digest
+from starling._loop.plan._options import Options
 
 WHOLE = 0  # as a number of lanes: each process sends all that it holds
 
@@ -76,7 +78,7 @@ class ExchangeLayout:
             "a model that is neither whole nor sharded by plain FSDP2": not shard_layout.is_regular,
             "train.grad_clip_norm": facts.clip_norm > 0,
             "in_backward or legacy": options.in_backward or options.legacy,
-            "a compressor in Python": 'name: "python"' in facts.method,
+            "a compressor in Python": "compressor" in facts.python_parts,
             "eager updates on shards or without a torch optimizer": transfers_optimizer
             and (self._plan.parameters.sharded or not self._plan.has_inner),
         }

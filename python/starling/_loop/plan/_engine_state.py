@@ -7,7 +7,7 @@ import torch
 
 from starling._errors import ConfigError
 from starling._gpu import _device
-from starling._loop.plan._loop_plan import Facts
+from starling._loop.plan._facts import Facts
 
 Entries = dict[str, torch.Tensor | str]
 Visitor = Callable[[str, _device.Buffer | bytes], bytes | None]

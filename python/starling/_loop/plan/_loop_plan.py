@@ -3,7 +3,6 @@
 import dataclasses
 import hashlib
 import os
-import re
 from collections.abc import Collection
 from typing import Any
 
@@ -19,96 +18,13 @@ from starling._loop.model._in_place import InPlaceParameters, InPlaceParametersW
 from starling._loop.model._inner_optimizer import InnerOptimizer
 from starling._loop.model._shard_layout import unwrapped_name
 from starling._loop.model._shards import SumOverShards
+from starling._loop.plan._facts import Facts
+from starling._loop.plan._options import Options
 
 # Entries of a parameter group that are no setting of the update rule. Schedulers add most of them.
 _NOT_OF_THE_RULE = {"params", "param_names", "name", "initial_lr", "max_lr", "min_lr", "swa_lr"}
-_PRECISION = re.compile(r"\bprecision: (\w+)")  # in a resolved config
 _NARROW = {torch.bfloat16: "BF16", torch.float16: "F16"}
 _LARGE = 1 << 16  # values
-
-
-@dataclasses.dataclass(frozen=True)
-class Options:
-    """The arguments of starling.Optimizer, and how starling.DataParallel differs from it."""
-
-    method: _config.Config
-    overrides: _config.Overrides | None = None
-    group: Any = None
-    process_group: Any = None  # None stands for all processes.
-    in_backward: bool = False
-    deterministic: bool = False
-    broadcast_buffers: bool = True
-    average_buffers: bool = False
-    find_unused_parameters: bool = False
-    legacy: bool = False
-    site: str | os.PathLike[str] | None = None
-    run_name: str | None = None
-    offload: bool | None = None
-    lanes: int | str | None = None
-    is_module: bool = False  # A DataParallel tells of forward passes, and the model holds weights.
-    gradients_only: bool = False  # The script's optimizers step by themselves, as with DDP.
-    # What else the sites must agree on.
-    terms: Agreement = dataclasses.field(default_factory=dict)
-
-
-@dataclasses.dataclass(frozen=True)
-class Facts:
-    """What the engine has made of the method and the tensors (FactsOf in loop/bindings.cc)."""
-
-    method: str  # its resolved config
-    notes: tuple[str, ...]  # warnings
-    workers: int
-    offsets: tuple[int, ...]  # of the tensors in a vector
-    bucket_ends: tuple[int, ...]
-    lrs: tuple[float, ...]  # by parameter group
-    subgroups: tuple[list[int], ...]  # the workers that all-reduce among themselves
-    timeout: float
-    clip_norm: float
-    every_steps: int
-    sync_seconds: float | None
-    replicated: bool  # The method is all-reduce without compression.
-    defers_update: bool  # Its update can wait for the script's step().
-    workers_are_equal: bool
-    sends_early: bool  # It can send weights before it has a gradient.
-    state_is_shared: bool
-    in_python: bool
-    has_topology: bool
-    has_members: bool  # They may change, with site= or a history.
-    offloads: bool
-    takes_tokens: bool
-    takes_norms: bool
-    algorithm: str
-    compresses: bool
-    overlaps: bool
-    takes_shards: bool
-    has_outer_step: bool  # These two are as in python/loop/loop_plan.h.
-    stays_in_flight: bool
-    delay: int  # steps from a mixing to its outer step
-
-    @classmethod
-    def of(cls, plan: _engine.LoopPlan) -> "Facts":
-        facts: dict[str, Any] = plan.facts()
-        facts.update({name: tuple(one) for name, one in facts.items() if isinstance(one, list)})
-        return cls(**facts)
-
-    @property
-    def needs_steps(self) -> bool:
-        """Whether the loop steps once in each iteration of steps(), and nowhere else."""
-        return self.has_members or self.sync_seconds is not None
-
-
-def _fields(config: str) -> list[str]:
-    """Returns lines such as "mixing.every_steps: 5" for a config as the engine prints it."""
-    path: list[str] = []
-    fields = []
-    for line in map(str.strip, config.splitlines()):
-        if line.endswith("{"):
-            path.append("" if line.startswith("[") else line.removesuffix("{").strip() + ".")
-        elif line == "}":
-            path.pop()
-        elif line:
-            fields.append("".join(path) + line)
-    return fields
 
 
 def digest(value: object) -> str:
@@ -240,7 +156,7 @@ class Plan:
         if others or not facts.defers_update:
             return None
         if parameters.has_half:
-            if _NARROW[dtype] not in _PRECISION.findall(facts.method):
+            if _NARROW[dtype] != facts.precision:
                 return None
             self._request["narrow_vectors"] = True
             self._plan_in_engine()
@@ -252,7 +168,7 @@ class Plan:
 
     def _send_as_ddp_does(self) -> None:
         """16-bit gradients travel in their own type, unless the method names another."""
-        if set(_PRECISION.findall(self.facts.method)) - {"SAME"}:
+        if self.facts.precision != "SAME":
             return
         sizes = self.parameters.sizes_by_type()
         if len(sizes) == 1:
@@ -278,12 +194,6 @@ class Plan:
                 "the model. Parameters that several parts hold will drift apart; if there are any, "
                 "leave out outer_clip_norm, norm_penalty and reject_above"
             )
-
-    def check_same_method(self, saved: str) -> None:
-        if self.facts.replicated:  # Its state does not depend on how gradients have travelled.
-            own = _PRECISION.search(self.facts.method)
-            saved = _PRECISION.sub(own[0] if own else "", saved)
-        self.of_engine.check_same_method(saved)
 
     def allocate(self) -> None:
         facts, options = self.facts, self._options
@@ -383,4 +293,4 @@ class Plan:
         """Returns the fields and tensors behind `agreement`, so that a refusal can name one."""
         trained, others = self._whole_tensors()
         clipping = f"train.grad_clip_norm: {self.facts.clip_norm}"
-        return [*_fields(self.facts.method), clipping, *trained, *others]
+        return [*self.facts.fields, clipping, *trained, *others]

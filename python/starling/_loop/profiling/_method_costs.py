@@ -16,7 +16,8 @@ from starling import _config, _engine
 from starling._errors import ConfigError, Error
 from starling._gpu import _device
 from starling._loop.engine._session import Session
-from starling._loop.plan._loop_plan import Options, Plan
+from starling._loop.plan._loop_plan import Plan
+from starling._loop.plan._options import Options
 
 _MOST_ELEMENTS = 1 << 25  # Of a larger model a sample of the tensors is measured.
 _LONGEST_INTERVAL = 10_000
@@ -32,7 +33,7 @@ def plan_of(session: Session, method: _config.Config, shapes: Sequence[Sequence[
     model = torch.nn.ParameterList(map(torch.nn.Parameter, reversed(tensors)))
     options = Options(method, deterministic=session.options.deterministic, gradients_only=True)
     plan = Plan(mesh, options, model, None, [{"params": list(model), "lr": 1e-3}])
-    if 'name: "python"' in plan.facts.method:
+    if plan.facts.python_parts:
         raise ConfigError("its parts in Python could keep state that training shares")
     if plan.facts.needs_steps:
         raise ConfigError("with a history or train.sync_seconds, its steps are not alike")

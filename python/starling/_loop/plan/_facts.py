@@ -1,0 +1,59 @@
+"""The properties of a resolved method, as the engine reports them."""
+
+import dataclasses
+from typing import Any
+
+from starling import _engine
+
+
+@dataclasses.dataclass(frozen=True)
+class Facts:
+    """What the engine has made of the method and the tensors (FactsOf in loop/bindings.cc)."""
+
+    method: str  # its resolved config
+    fields: tuple[str, ...]  # the same as lines such as "mixing.every_steps: 5"
+    notes: tuple[str, ...]  # warnings
+    workers: int
+    offsets: tuple[int, ...]  # of the tensors in a vector
+    bucket_ends: tuple[int, ...]
+    lrs: tuple[float, ...]  # by parameter group
+    subgroups: tuple[list[int], ...]  # the workers that all-reduce among themselves
+    timeout: float
+    clip_norm: float
+    every_steps: int
+    sync_seconds: float | None
+    replicated: bool  # The method is all-reduce without compression.
+    defers_update: bool  # Its update can wait for the script's step().
+    workers_are_equal: bool
+    sends_early: bool  # It can send weights before it has a gradient.
+    state_is_shared: bool
+    python_parts: tuple[str, ...]  # "algorithm", "compressor" or "topology", if written in Python
+    precision: str  # mixing.precision
+    has_topology: bool
+    has_members: bool  # They may change, with site= or a history.
+    offloads: bool
+    takes_tokens: bool
+    takes_norms: bool
+    algorithm: str
+    compresses: bool
+    overlaps: bool
+    takes_shards: bool
+    has_outer_step: bool  # These two are as in python/loop/loop_plan.h.
+    stays_in_flight: bool
+    delay: int  # steps from a mixing to its outer step
+
+    @classmethod
+    def of(cls, plan: _engine.LoopPlan) -> "Facts":
+        facts: dict[str, Any] = plan.facts()
+        facts.update({name: tuple(one) for name, one in facts.items() if isinstance(one, list)})
+        return cls(**facts)
+
+    @property
+    def in_python(self) -> bool:
+        """Whether the algorithm is written in Python."""
+        return "algorithm" in self.python_parts
+
+    @property
+    def needs_steps(self) -> bool:
+        """Whether the loop steps once in each iteration of steps(), and nowhere else."""
+        return self.has_members or self.sync_seconds is not None

@@ -1,0 +1,32 @@
+"""The arguments with which a script has asked for a method."""
+
+import dataclasses
+import os
+from typing import Any
+
+from starling import _config
+from starling._comm._terms import Agreement
+
+
+@dataclasses.dataclass(frozen=True)
+class Options:
+    """The arguments of starling.Optimizer, and how starling.DataParallel differs from it."""
+
+    method: _config.Config
+    overrides: _config.Overrides | None = None
+    group: Any = None
+    process_group: Any = None  # None stands for all processes.
+    in_backward: bool = False
+    deterministic: bool = False
+    broadcast_buffers: bool = True
+    average_buffers: bool = False
+    find_unused_parameters: bool = False
+    legacy: bool = False
+    site: str | os.PathLike[str] | None = None
+    run_name: str | None = None
+    offload: bool | None = None
+    lanes: int | str | None = None
+    is_module: bool = False  # A DataParallel tells of forward passes, and the model holds weights.
+    gradients_only: bool = False  # The script's optimizers step by themselves, as with DDP.
+    # What else the sites must agree on.
+    terms: Agreement = dataclasses.field(default_factory=dict)
