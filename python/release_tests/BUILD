@@ -54,6 +54,7 @@ GUIDES = [
 SITES = [
     "lanes_test.py",
     "sync_seconds_test.py",
+    "site_checks_test.py",
     "site_restarts_test.py",
     "sites_test.py",
 ]

@@ -66,6 +66,7 @@ class Job:
     settings: dict[str, Any] = dataclasses.field(default_factory=dict)  # of a Trainer
     examples: int = len(X)
     shuffle: bool = True
+    has_teacher: bool = False  # a second wrapped model, which is not trained
 
     def run(self, framework: str) -> dict[str, Any]:
         as_under_torchrun()
@@ -169,6 +170,8 @@ class Job:
         model, optimizer, loader = starling.accelerate.prepare(
             accelerator, self.model, self.model.sgd, self.loader, **self.options
         )
+        if self.has_teacher:
+            starling.accelerate.prepare(accelerator, torch.nn.Linear(1, 1), **self.options)
         accelerator.register_for_checkpointing(self.model.schedule)
         if os.path.exists(self.disk):
             accelerator.load_state(self.disk)
@@ -192,6 +195,8 @@ class Job:
         fabric.launch()
         loader = fabric.setup_dataloaders(self.loader)
         model, optimizer = fabric.setup(self.model, self.model.sgd)
+        if self.has_teacher:
+            fabric.setup(torch.nn.Linear(1, 1))
         state = {"model": model, "optimizer": optimizer, "schedule": self.model.schedule}
         if os.path.exists(self.disk):
             fabric.load(self.disk, state)

@@ -116,6 +116,15 @@ class FrameworksTest(unittest.TestCase):
             for step, weights in evaluated.items():
                 torch.testing.assert_close(weights, wanted[step])
 
+    @in_each("accelerate", "fabric")
+    def test_loaders_follow_the_trained_model_and_not_a_teacher(self, framework, run):
+        def site(number, options):
+            return Job(f"disk{number}", 12, options, has_teacher=True).run(framework)
+
+        expected = in_plain_torch(12, is_cut=framework == "accelerate")
+        for result in at_both(run, "a", site):
+            torch.testing.assert_close(result["w"], expected[-1])
+
     @in_each(*FRAMEWORKS, "torch")
     def test_a_site_joins_is_dropped_rejoins_and_stops_alone(self, framework, run):
         def stays(job, api):

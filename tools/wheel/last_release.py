@@ -6,6 +6,7 @@ They notice a change of behaviour, which the probes of names and signatures cann
 """
 
 import os
+import re
 import subprocess
 import sys
 import tempfile
@@ -34,6 +35,18 @@ PRIVATE_CASES = [
 CORRECTED_CASES = [
     "assumptions_test.py:test_an_average_over_different_steps_is_refused_and_loses_nothing",
 ]
+# The other cases only tune or stub these private names, and get today's.
+RENAMED = {
+    "_pace": "_timed_interval",
+    "_wire": "_process_group_communicator",
+    "Wire": "ProcessGroupCommunicator",
+}
+
+
+def _follow_renames(folder: Path) -> None:
+    old_names = re.compile(rf"\b({'|'.join(RENAMED)})\b")
+    for test in folder.glob("*.py"):
+        test.write_text(old_names.sub(lambda name: RENAMED[name[0]], test.read_text()))
 
 
 def main(names: list[str]) -> bool:
@@ -44,6 +57,7 @@ def main(names: list[str]) -> bool:
     with tempfile.TemporaryDirectory() as scratch:
         subprocess.run(["tar", "--extract"], cwd=scratch, input=archive.stdout, check=True)
         tree = Path(scratch)
+        _follow_renames(tree / pinned_tests.FOLDER)
         pinned = pinned_packages.installed(tree / pinned_tests.FOLDER / "requirements.txt")
         public = [name for name in pinned_tests.all_files(tree) if name not in PRIVATE_FILES]
         flags = [f"--without={case}" for case in PRIVATE_CASES + CORRECTED_CASES]

@@ -1,0 +1,74 @@
+"""starling.Sampler follows the script's step, also without site=."""
+
+import copy
+import itertools
+import unittest
+
+import apis
+import starling
+import torch
+import torch.distributed as dist
+from apis import APIS, told
+from workers import loss, net, on
+
+EXAMPLES = 64
+
+
+def new_loop(api, method, make_optimizer=apis.adamw):
+    model = net()
+    return apis.wrap(api, model, make_optimizer(model), method)
+
+
+def batches_in(loop, steps, passes=1):
+    """Trains, and returns each step's example, counted from this worker's first one."""
+    batches = iter(starling.Sampler(loop.api, range(EXAMPLES), 1, shuffle=False))
+    seen = []
+    for step in steps:
+        seen += next(batches)
+        for _ in range(passes):
+            loss(loop.model, step).backward()
+        loop.optimizer.step()
+        loop.optimizer.zero_grad()
+    return [example - dist.get_rank() * EXAMPLES // 2 for example in seen]
+
+
+def resumed_after_four_steps(*arguments):
+    first = new_loop(*arguments)
+    batches_in(first, range(4))
+    weights, state = copy.deepcopy([first.model.state_dict(), first.optimizer.state_dict()])
+    first.api.close()
+    second = new_loop(*arguments)
+    second.model.load_state_dict(weights)
+    second.optimizer.load_state_dict(state)
+    return second
+
+
+class SamplerTest(unittest.TestCase):
+    @on(2)
+    def test_several_backward_passes_are_one_step(self):
+        for api, method in itertools.product(APIS, ["allreduce", "diloco"]):
+            loop = new_loop(api, method)
+            self.assertEqual(batches_in(loop, loop.api.steps(3), passes=2), [0, 1, 2])
+            self.assertEqual(batches_in(loop, range(3), passes=3), [3, 4, 5])
+
+    @on(2)
+    def test_a_resume_continues_the_order(self):
+        for api, method in itertools.product(APIS, apis.METHODS):
+            loop = resumed_after_four_steps(api, method)
+            with told(None):
+                self.assertEqual(batches_in(loop, range(3)), [4, 5, 6], (api, method))
+
+    @on(2)
+    def test_a_checkpoint_without_a_step_gets_a_warning(self):
+        for momentum in 0, 0.9:
+
+            def sgd(model, momentum=momentum):
+                return torch.optim.SGD(model.parameters(), 0.01, momentum)
+
+            loop = resumed_after_four_steps("DataParallel", "allreduce", sgd)
+            with told("checkpoint holds no step"):
+                self.assertEqual(batches_in(loop, range(2)), [0, 1])
+
+
+if __name__ == "__main__":
+    unittest.main()

@@ -1,0 +1,105 @@
+"""What Starling finds out by itself about a script at a site, and what it tells the script."""
+
+import functools
+import types
+import unittest
+import warnings
+
+import apis
+import site_jobs
+import starling
+import torch
+from apis import EVERY
+from starling._comm._terms import Term
+from starling._loop.plan._loop_plan import digest
+from workers import loss, net
+
+
+def at_two_sites(function):
+    with site_jobs.sites(2) as run:
+        for site in range(2):
+            run.start(str(site), 1, functools.partial(function, site, run.folder(site)))
+        return [run.results(str(site))[0] for site in range(2)]
+
+
+def new_loop(folder, method="diloco", api="DataParallel", settings=None):
+    model = net()
+    settings = {"mixing.every_steps": EVERY, "min_workers": 2, **(settings or {})}
+    return apis.wrap(api, model, apis.adamw(model), method, site=folder, set=settings)
+
+
+def train_step(loop, step):
+    loss(loop.model, step, loop.api.worker).backward()
+    loop.optimizer.step()
+    loop.optimizer.zero_grad()
+
+
+class SchedulerTest(unittest.TestCase):
+    def test_other_objects_with_a_step_do_not_hide_the_scheduler(self):
+        def site(number, folder):
+            loop = new_loop(folder)
+            scheduler = torch.optim.lr_scheduler.LambdaLR(loop.optimizer, lambda step: 0.9**step)
+            average = types.SimpleNamespace(step=print, state_dict=dict, load_state_dict=len)
+            # Site 1 has other weights, so it takes over the state of site 0, which is ahead.
+            scheduler.last_epoch = 0 if number else 5
+            loop.model.module[0].bias.data += number
+            for step in loop.api.steps(EVERY, share=[torch.amp.GradScaler("cpu"), average]):
+                train_step(loop, step)
+                scheduler.step()
+            return scheduler.last_epoch
+
+        self.assertEqual(at_two_sites(site), [5 + EVERY] * 2)
+
+    def test_a_grad_scaler_does_not_silence_the_warning(self):
+        def site(_, folder):
+            loop = new_loop(folder)
+            scheduler = torch.optim.lr_scheduler.StepLR(loop.optimizer, 1)
+            with apis.told("scheduler is not in share="):
+                loop.api.steps(1, share=[torch.amp.GradScaler("cpu")], find_schedulers=False)
+            with apis.told(None):
+                loop.api.steps(1, share=[scheduler], find_schedulers=False)
+
+        at_two_sites(site)
+
+
+class EndTest(unittest.TestCase):
+    def test_sites_are_warned_exactly_if_they_end_with_different_models(self):
+        def site(method, settings, _, folder):
+            loop = new_loop(folder, method, settings=settings)
+            for step in loop.api.steps(2 * EVERY):
+                train_step(loop, step)
+            with warnings.catch_warnings(record=True) as caught:
+                warnings.simplefilter("always")
+                loop.api.close()
+            is_warned = any("a different model" in str(one.message) for one in caught)
+            return [one.tolist() for one in loop.model.parameters()], is_warned
+
+        for method, settings, differ in [
+            ("diloco", {}, False),
+            ("gossip", {}, True),
+            ("diloco", {"algorithm.config.blend": 0.5}, True),
+            ("diloco", {"algorithm.config.fragments": 2}, True),
+        ]:
+            first, second = at_two_sites(functools.partial(site, method, settings))
+            self.assertEqual([first[0] != second[0], first[1], second[1]], [differ] * 3, settings)
+
+
+class AgreementTest(unittest.TestCase):
+    def test_a_refusal_names_the_public_api(self):
+        def site(folder, api):
+            loop = new_loop(folder, api=api)
+            with self.assertRaisesRegex(starling.Error, "differ in whether they use starling.Data"):
+                next(loop.api.steps(EVERY))
+
+        with site_jobs.sites(2) as run:
+            for number, api in enumerate(apis.APIS):
+                run.start(str(number), 1, functools.partial(site, run.folder(number), api))
+            run.results("1")
+
+    def test_the_terms_keep_the_identifiers_that_release_d77703c9_sends(self):
+        released = [term.value for term in Term][:17]
+        self.assertEqual(digest(released)[:16], "e0f4419e2072bf80")
+
+
+if __name__ == "__main__":
+    unittest.main()
