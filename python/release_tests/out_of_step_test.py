@@ -63,10 +63,8 @@ class OutOfStepTest(unittest.TestCase):
         pair = dist.new_group([1, 2])
         loop = started("DataParallel", "allreduce")
         train(*loop[:2], range(2))
-        progress = loop.api._trainings.base.session.comm.progress
-        while (
-            dist.get_rank() == 2 and _watchdog.read(progress.store, progress.key("waits/0"))[0] < 8
-        ):
+        store = loop.api._trainings.base.session.comm.progress.store
+        while dist.get_rank() == 2 and store.count("waits/0/writes") < 8:
             pass  # until the watchdog of worker 0 has looked often enough to give a verdict
         if dist.get_rank() > 0:
             dist.barrier(pair)
@@ -78,14 +76,9 @@ class OutOfStepTest(unittest.TestCase):
     def test_two_that_wait_in_one_step_for_a_third_are_not_out_of_step(self):
         loop = started("DataParallel", "allreduce")
         train(*loop[:2], range(2))
-        progress = loop.api._trainings.base.session.comm.progress
-        while (
-            dist.get_rank() == 2 and not _watchdog.read(progress.store, progress.key("verdict"))[0]
-        ):
-            if (
-                min(_watchdog.read(progress.store, progress.key(f"waits/{k}"))[0] for k in (0, 1))
-                > 8
-            ):
+        store = loop.api._trainings.base.session.comm.progress.store
+        while dist.get_rank() == 2 and store.get(_watchdog._DIAGNOSIS_KEY) is None:
+            if min(store.count(f"waits/{k}/writes") for k in (0, 1)) > 8:
                 break
         assert_same(
             train(*loop[:2], range(2, 4)), train(*started("plain", "allreduce")[:2], range(4))

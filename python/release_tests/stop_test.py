@@ -116,6 +116,7 @@ class StopTest(unittest.TestCase):
             if (dist.get_rank(), step) == (1, 1):
                 store.set("behind", "")
                 store.wait(["left"])
+                stop_store = loop.api._trainings._stop._store
                 loop.api._trainings._stop._store = None
             elif (dist.get_rank(), step) == (0, 2):
                 store.wait(["behind"])
@@ -123,7 +124,8 @@ class StopTest(unittest.TestCase):
         if dist.get_rank() == 0:
             loop.api._trainings._stop.close()
         store.set("left", "")
-        loop.api._trainings._stop._store = store
+        if dist.get_rank() == 1:
+            loop.api._trainings._stop._store = stop_store
 
     @on(2)
     def test_a_process_that_never_answers_is_named(self):

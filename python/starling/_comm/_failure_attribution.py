@@ -5,26 +5,24 @@ who is missing. So each worker that fails writes whom it has waited for into tor
 store. Following these entries leads to those who have written none.
 """
 
-import time
 from collections.abc import Sequence
-from typing import Any
 
-from starling import _torch_internals
-from starling._comm import _watchdog
+from starling._comm._store import JobStore, poll, with_timeout
 from starling._comm._worker_mesh import WorkerMesh
 
 # For how long the others may take to notice the failure.
 _GRACE_SECONDS = 2.0
 
 
-def _silent(store: Any, prefix: str, own: int, awaited: Sequence[int]) -> list[int]:
+def _silent(store: JobStore, own: int, awaited: Sequence[int]) -> list[int]:
     silent, seen, open_ = [], {own, *awaited}, list(awaited)
     while open_:
         worker = open_.pop()
-        if store.add(f"{prefix}/{worker}/failed", 0) == 0:  # `get` would wait for the key.
+        entry = store.get(str(worker))
+        if entry is None:
             silent.append(worker)
             continue
-        theirs = set(map(int, store.get(f"{prefix}/{worker}").split())) - seen
+        theirs = set(map(int, entry.split())) - seen
         seen |= theirs
         open_ += theirs
     return sorted(silent)
@@ -32,21 +30,19 @@ def _silent(store: Any, prefix: str, own: int, awaited: Sequence[int]) -> list[i
 
 def describe_failed_workers(mesh: WorkerMesh, awaited: Sequence[int]) -> str:
     """Returns a clause that says who is dead or slow, after a vain wait for `awaited`."""
-    prefix = f"starling/{mesh.token}/{mesh.rank_in_worker}"
     findings: list[list[int]] = []
 
     def call() -> None:
-        store = _torch_internals.default_store()
-        store.set(f"{prefix}/{mesh.worker}", " ".join(map(str, awaited)))
-        store.add(f"{prefix}/{mesh.worker}/failed", 1)
-        end = time.monotonic() + _GRACE_SECONDS
-        while time.monotonic() < end:
-            findings.append(_silent(store, prefix, mesh.worker, awaited))
-            if mesh.workers == 2:
-                return
-            time.sleep(0.1)
+        store = mesh.job_store().scoped(str(mesh.rank_in_worker))
+        store.set(str(mesh.worker), " ".join(map(str, awaited)))
 
-    _watchdog.with_timeout(call, _GRACE_SECONDS + 1)
+        def search() -> bool:
+            findings.append(_silent(store, mesh.worker, awaited))
+            return mesh.workers == 2  # With more, later entries can change the result.
+
+        poll(search, _GRACE_SECONDS, pause=0.1)
+
+    with_timeout(call, _GRACE_SECONDS + 1)
     names = [mesh.name(worker) for worker in (findings[-1] if findings else awaited)]
     if not names:
         return (

@@ -10,7 +10,6 @@ from typing import Any
 import torch
 import torch.distributed as dist
 
-from starling import _torch_internals
 from starling._comm._worker_mesh import WorkerMesh
 from starling._errors import RunError
 from starling._gpu import _device
@@ -42,7 +41,7 @@ def why_no_gloo(mesh: WorkerMesh) -> str:
     # A process without an interface publishes no address, and a wait for that locks the store.
     if failure := max(mesh.gather(_why_no_interface)):
         return failure
-    store = dist.PrefixStore(mesh.new_name(), _torch_internals.default_store())
+    store = mesh.new_worker_store().as_torch_store()
     groups = []  # It stays open until all have answered.
     failures = []
 
@@ -88,7 +87,7 @@ class IntraWorkerGroup:
         """Connects anew over gloo, which any thread may use and which can wait for days."""
         if len(mesh.own_ranks) == 1:
             return cls(None)
-        store = dist.PrefixStore(mesh.new_name(), _torch_internals.default_store())
+        store = mesh.new_worker_store().as_torch_store()
         try:
             return cls(
                 dist.ProcessGroupGloo(store, mesh.rank_in_worker, len(mesh.own_ranks), _NO_LIMIT)

@@ -176,17 +176,15 @@ class ProcessGroupCommunicator(Communicator):
 
         NCCL's first use of a way blocks until then too, but where no abort reaches it.
         """
-        store, mesh = self.progress.store, self._mesh
-        keys = {
-            link: self.progress.key(f"way/{mesh.rank_in_worker}/{link[0]}/{link[1]}")
-            for link in links
-        }
+        mesh = self._mesh
+        store = self.progress.store.scoped(f"way/{mesh.rank_in_worker}")
+        keys = {(sender, receiver): f"{sender}/{receiver}" for sender, receiver in links}
 
         def has_both_ends(key: str) -> bool:
-            return bool(store.add(key, 0) == 2)
+            return store.count(key) == 2
 
         for key in keys.values():
-            store.add(key, 1)
+            store.add(key)
         for link, key in keys.items():
             wait = self.progress.wait_for([sum(link) - mesh.worker])
             timeouts.block(wait, functools.partial(has_both_ends, key))

@@ -6,18 +6,16 @@ late a peer may be is for mixing.timeout_seconds to say.
 
 import datetime
 import itertools
-import time
 import weakref
 
 import torch
 import torch.distributed as dist
 
 from starling import _torch_internals
-from starling._comm._watchdog import CommProgress, read, with_timeout, write
+from starling._comm._store import poll, with_timeout
+from starling._comm._watchdog import CommProgress
 from starling._comm._worker_mesh import groups_of_script, ranks_of
 from starling._errors import RunError
-
-_POLL_SECONDS = 0.01
 
 
 class ScriptGroupTimeouts:
@@ -47,27 +45,30 @@ class ScriptGroupTimeouts:
 
     def report_failure(self, text: str) -> None:
         """Ends the `barrier` of all workers."""
-        with_timeout(lambda: write(self._progress.store, self._progress.key("failure"), text))
+        with_timeout(lambda: self._progress.store.set("failure", text))
 
     def barrier(self) -> None:
         """Waits on the host for the worker's other processes.
 
         After `limit` a sibling no longer waits for a peer, and is left to the group's own timeout.
         """
-        progress = self._progress
-        key = progress.key(f"barrier/{progress.mesh.worker}/{next(self._barriers)}")
-        deadline = time.monotonic() + self._limit.total_seconds()
-        failure = ""
+        store = self._progress.store
+        mesh = self._progress.mesh
+        key = f"barrier/{mesh.worker}/{next(self._barriers)}"
+        seconds = self._limit.total_seconds()
+        failure: str | None = None
 
-        def poll() -> None:
+        def has_ended() -> bool:
             nonlocal failure
-            progress.store.add(key, 1)
-            while progress.store.add(key, 0) < len(progress.mesh.own_ranks):
-                _, failure = read(progress.store, progress.key("failure"))
-                if failure or time.monotonic() > deadline:
-                    return
-                time.sleep(_POLL_SECONDS)
+            if store.count(key) >= len(mesh.own_ranks):
+                return True
+            failure = store.get("failure")
+            return bool(failure)
 
-        with_timeout(poll, self._limit.total_seconds())
+        def arrive_and_wait() -> None:
+            store.add(key)
+            poll(has_ended, seconds)
+
+        with_timeout(arrive_and_wait, seconds)
         if failure:
             raise RunError(failure)

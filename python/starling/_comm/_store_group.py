@@ -9,11 +9,9 @@ import threading
 import time
 
 import torch
-import torch.distributed as dist
 
-from starling import _torch_internals
 from starling._comm._intra_worker_group import IntraWorkerGroup
-from starling._comm._watchdog import with_timeout
+from starling._comm._store import poll, with_timeout
 from starling._comm._worker_mesh import WorkerMesh
 from starling._errors import RunError
 from starling._gpu._pieces import pieces
@@ -32,7 +30,7 @@ class StoreIntraWorkerGroup(IntraWorkerGroup):
         super().__init__(None)
         self.rank = mesh.rank_in_worker
         self.count = len(mesh.own_ranks)
-        self._store = dist.PrefixStore(mesh.new_name(), _torch_internals.default_store())
+        self._store = mesh.new_worker_store()
         self._timeout = timeout + _HEARTBEAT_SECONDS
         self._calls = itertools.count()
         self._closed = threading.Event()
@@ -41,41 +39,44 @@ class StoreIntraWorkerGroup(IntraWorkerGroup):
     def _beat(self) -> None:
         with contextlib.suppress(RuntimeError):  # The store may be gone.
             while not self._closed.wait(_HEARTBEAT_SECONDS):
-                self._store.add(f"beats/{self.rank}", 1)
+                self._store.add(f"beats/{self.rank}")
 
     def _await_all(self, key: str) -> None:
-        """Polls, because a blocking call would lock the store for this process's other threads."""
-        pause = _FIRST_POLL_SECONDS
+        """Waits until every process has added to a counter. Raises if one closes or dies first."""
         beats = [0] * self.count
         deadline = time.monotonic() + self._timeout
-        while True:
-            is_closed = self._store.add("closed", 0)  # A process may arrive, and then close.
-            if self._store.add(key, 0) == self.count:
-                return
+
+        def have_all_arrived() -> bool:
+            nonlocal beats, deadline
+            # This is read first, because a process may arrive and then close.
+            is_closed = self._store.count("closed") > 0
+            if self._store.count(key) == self.count:
+                return True
             if is_closed:
                 raise RuntimeError("it has closed its connection")
-            latest = [self._store.add(f"beats/{rank}", 0) for rank in range(self.count)]
+            latest = [self._store.count(f"beats/{rank}") for rank in range(self.count)]
             if all(new > old for new, old in zip(latest, beats, strict=True)):
                 beats = latest
                 deadline = time.monotonic() + self._timeout
             elif time.monotonic() > deadline:
                 raise RuntimeError("it has sent no heartbeat within mixing.timeout_seconds")
-            time.sleep(pause)
-            pause = min(2 * pause, _LONGEST_POLL_SECONDS)
+            return False
+
+        poll(have_all_arrived, pause=_FIRST_POLL_SECONDS, max_pause=_LONGEST_POLL_SECONDS)
 
     def _exchange(self, own: bytes) -> list[bytes]:
         """Returns each process's bytes. The last reader deletes them from the store."""
         call = str(next(self._calls))
-        store = dist.PrefixStore(call, self._store)
+        store = self._store.scoped(call)
         keys = [str(rank) for rank in range(self.count)]
         try:
-            store.set(keys[self.rank], own)  # type: ignore[arg-type]  # It takes bytes too.
-            store.add("written", 1)
+            store.set(keys[self.rank], own)
+            store.add("written")
             self._await_all(f"{call}/written")
-            values = [store.get(key) for key in keys]
-            if store.add("read", 1) == self.count:
+            values = [store.get_existing(key) for key in keys]
+            if store.add("read") == self.count:
                 for key in *keys, "written", "read":
-                    store.delete_key(key)
+                    store.delete(key)
         except RuntimeError as error:
             raise RunError(f"another process of this worker has failed: {error}") from error
         return values
@@ -98,13 +99,14 @@ class StoreIntraWorkerGroup(IntraWorkerGroup):
         self._closed.set()
 
         def leave() -> None:
-            self._store.add("closed", 1)
+            self._store.add("closed")
             # The store may end with this process, and the others must have read all by then.
-            deadline = time.monotonic() + _CLOSE_SECONDS
-            while wait and self._store.add("closed", 0) < self.count:
-                if time.monotonic() > deadline:
-                    return
-                time.sleep(_LONGEST_POLL_SECONDS)
+            if wait:
+                poll(
+                    lambda: self._store.count("closed") >= self.count,
+                    _CLOSE_SECONDS,
+                    pause=_LONGEST_POLL_SECONDS,
+                )
 
         with_timeout(leave, _CLOSE_SECONDS + 1)
 

@@ -16,7 +16,8 @@ from typing import Any, NamedTuple
 import torch
 
 from starling import _torch_internals
-from starling._comm._watchdog import CommProgress, Wait, with_timeout
+from starling._comm._store import poll, with_timeout
+from starling._comm._watchdog import CommProgress, Wait
 from starling._errors import RunError
 
 _TICK_SECONDS = 0.05
@@ -58,7 +59,7 @@ class StreamTimeoutMonitor:
         self._blocked: _Entry | None = None
         self._watched: tuple[Any, Callable[[], InFlight | None]] | None = None
         self._marker: tuple[int, _Entry] | None = None  # in the watched stream, with its piece
-        self._undefined_values_key = progress.key(f"garbage/{progress.mesh.worker}")
+        self._undefined_values_key = f"garbage/{progress.mesh.worker}"
         self._last_end = 0.0
         self._failure = ""
         self._lock = threading.Lock()  # for taking entries out; the training thread only appends
@@ -93,9 +94,7 @@ class StreamTimeoutMonitor:
         """Makes the host wait, under the same deadline."""
         self._blocked = _Entry(None, wait, time.monotonic())
         try:
-            pause = _POLL_SECONDS
-            while not (self.has_aborted or has_ended()):
-                time.sleep(pause := min(2 * pause, _TICK_SECONDS))
+            poll(lambda: self.has_aborted or has_ended(), pause=0.001, max_pause=_TICK_SECONDS)
         finally:
             self._blocked = None
         self.check()
@@ -115,9 +114,7 @@ class StreamTimeoutMonitor:
     def check_worker_processes(self) -> None:
         """Raises if another process of this worker may have handed on what never arrived."""
         self._runtime.current_stream(self._device).synchronize()
-        counts: list[int] = []
-        with_timeout(lambda: counts.append(self._progress.store.add(self._undefined_values_key, 0)))
-        if any(counts):
+        if with_timeout(lambda: self._progress.store.count(self._undefined_values_key)):
             self.abort()
             self.has_undefined_values = True
             raise RunError("an exchange of another process of this worker has failed")
@@ -131,7 +128,7 @@ class StreamTimeoutMonitor:
         groups = [group for group in self._groups if group not in aborted]
         aborted.update(groups)
         if is_waiting and self._progress.mesh.peer_groups[1:]:
-            with_timeout(lambda: self._progress.store.add(self._undefined_values_key, 1))
+            with_timeout(lambda: self._progress.store.add(self._undefined_values_key))
         # At the same time, because NCCL's abort of one communicator may wait for another's kernel.
         threads = [threading.Thread(target=group.abort, daemon=True) for group in groups]
         for thread in threads:

@@ -14,10 +14,11 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import Any, NamedTuple
 
 from starling import _torch_internals
+from starling._comm._store import TIMEOUT_SECONDS, with_timeout
 from starling._comm._worker_mesh import WorkerMesh, ranks_of
 
 _TICK_SECONDS = 1.0
-_STORE_SECONDS = 2.0  # for how long the script itself waits for the store
+_DIAGNOSIS_KEY = "verdict"
 _PEERS_PER_TICK = 16  # The store serves all workers.
 _POINT_TO_POINT = {"batch_isend_irecv", "irecv", "isend", "recv", "send"}
 
@@ -39,7 +40,7 @@ class CommProgress:
 
     def __init__(self, mesh: WorkerMesh, interrupt: Callable[[], None]) -> None:
         self.mesh, self._interrupt = mesh, interrupt
-        self.store = _torch_internals.default_store()
+        self.store = mesh.job_store()
         self.engine_steps = 0  # that the engine has ended
         self._in_step = self.is_ending_step = False
         self.calls = 0  # that have begun
@@ -79,9 +80,6 @@ class CommProgress:
         self.diagnosis = diagnosis
         self._interrupt()
 
-    def key(self, what: str) -> str:
-        return f"starling/{self.mesh.token}/{what}"
-
 
 def out_of_step(own: str, other: str) -> str:
     return (
@@ -90,17 +88,6 @@ def out_of_step(own: str, other: str) -> str:
         "alone leaves out optimizer.step(), call skip_step() in its place. Their losses differ "
         "too, so leave a decision such as early stopping to should_stop()"
     )
-
-
-def write(store: Any, key: str, value: str) -> None:
-    store.set(key, value)
-    store.add(f"{key}/writes", 1)
-
-
-def read(store: Any, key: str) -> tuple[int, str]:
-    """Returns how often a key was written, and its value. `get` alone would wait for the key."""
-    writes = store.add(f"{key}/writes", 0)
-    return writes, store.get(key).decode() if writes else ""
 
 
 def _state_in(wait: Wait, mesh: WorkerMesh, counts: dict[str, list[int]]) -> _State:
@@ -154,7 +141,7 @@ def _ended(progress: CommProgress, state: _State, workers: Sequence[int]) -> str
     """Returns a verdict if one of `workers` has closed the wire before what `state` waits for."""
     mesh = progress.mesh
     for worker in workers:
-        counts = read(progress.store, progress.key(f"ended/{mesh.peer_ranks[worker]}"))[1]
+        counts = progress.store.get(f"ended/{mesh.peer_ranks[worker]}")
         if counts and _waits_in_vain(
             state, mesh.peer_ranks[worker], {mesh.token: json.loads(counts)}
         ):
@@ -187,7 +174,8 @@ class _Watchdog(threading.Thread):
 
     def _look(self, progresses: list[CommProgress], state: _State, tick: int) -> None:
         for one in progresses:
-            write(one.store, one.key(f"waits/{one.mesh.rank}"), json.dumps(state))
+            one.store.set(f"waits/{one.mesh.rank}", json.dumps(state))
+            one.store.add(f"waits/{one.mesh.rank}/writes")
         progress = next(
             (progress for progress in progresses if progress.mesh.token == state["communicator"]),
             None,
@@ -198,22 +186,20 @@ class _Watchdog(threading.Thread):
         first = tick // 3 * _PEERS_PER_TICK % max(1, len(workers))
         workers = (workers[first:] + workers[:first])[:_PEERS_PER_TICK]
         found = (
-            read(progress.store, progress.key("verdict"))[
-                1
-            ]  # Over NCCL, a peer's abort may go unnoticed.
+            progress.store.get(_DIAGNOSIS_KEY)  # Over NCCL, a peer's abort may go unnoticed.
             or _ended(progress, state, workers)
             or self._deadlock(progress, state, workers)
         )
         if found:
-            write(progress.store, progress.key("verdict"), found)
+            progress.store.set(_DIAGNOSIS_KEY, found)
             progress.end_with(found)
 
     def _deadlock(self, progress: CommProgress, state: _State, workers: list[int]) -> str:
         mesh = progress.mesh
         for worker in workers:
             rank = mesh.peer_ranks[worker]
-            writes, text = read(progress.store, progress.key(f"waits/{rank}"))
-            theirs = json.loads(text) if writes else None
+            writes = progress.store.count(f"waits/{rank}/writes")
+            theirs = json.loads(progress.store.get_existing(f"waits/{rank}")) if writes else None
             if not (
                 theirs
                 and _waits_in_vain(state, rank, theirs["counts"])
@@ -241,44 +227,27 @@ def watch(progress: CommProgress) -> None:
     _watchdog.progresses.append(progress)
 
 
-def with_timeout(function: Callable[[], None], seconds: float = _STORE_SECONDS) -> None:
-    """Calls `function` in a thread, because the store may be in a process that hangs."""
-
-    def call() -> None:
-        with contextlib.suppress(RuntimeError, ValueError):
-            function()
-
-    thread = threading.Thread(target=call, daemon=True)
-    thread.start()
-    thread.join(seconds)
-
-
 def forget(progress: CommProgress, has_ended: bool) -> None:
     """`has_ended` tells the peers that this process has closed the wire in good health."""
     global _watchdog
     if has_ended:
         counts = json.dumps([progress.engine_steps, progress.calls])
-        with_timeout(
-            lambda: write(progress.store, progress.key(f"ended/{progress.mesh.rank}"), counts)
-        )
+        with_timeout(lambda: progress.store.set(f"ended/{progress.mesh.rank}", counts))
     if _watchdog is not None and progress in _watchdog.progresses:
         _watchdog.progresses.remove(progress)
         if not _watchdog.progresses:
             _watchdog.stop.set()
-            _watchdog.join(_STORE_SECONDS)
+            _watchdog.join(TIMEOUT_SECONDS)
             _watchdog = None
 
 
 def diagnosis(progress: CommProgress, wait: Wait) -> str:
     """After `wait` has failed, returns who was out of step, if anybody was."""
-    found, state = [progress.diagnosis], _state_in(wait, progress.mesh, {})
+    if progress.diagnosis:
+        return progress.diagnosis
+    state = _state_in(wait, progress.mesh, {})
 
-    def ask() -> None:
-        found.append(
-            read(progress.store, progress.key("verdict"))[1]
-            or _ended(progress, state, wait.workers)
-        )
+    def ask() -> str:
+        return progress.store.get(_DIAGNOSIS_KEY) or _ended(progress, state, wait.workers)
 
-    if not progress.diagnosis:
-        with_timeout(ask)
-    return found[-1]
+    return with_timeout(ask) or ""

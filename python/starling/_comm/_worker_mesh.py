@@ -13,6 +13,7 @@ import torch
 import torch.distributed as dist
 
 from starling import _torch_internals
+from starling._comm._store import JobStore
 from starling._comm._terms import Agreement, Term
 from starling._errors import ConfigError, RunError
 from starling._gpu import _device
@@ -149,10 +150,14 @@ class WorkerMesh:
             _own_groups.add(group)
         return group
 
-    def new_name(self) -> str:
-        """Returns a key for torch's store. All processes of the team call it."""
+    def job_store(self) -> JobStore:
+        """Returns the part of the job's store that all processes of the mesh share."""
+        return JobStore(f"starling/{self.token}")
+
+    def new_worker_store(self) -> JobStore:
+        """Returns an unused part of the store for this worker. All processes must call it."""
         self._made += 1
-        return f"starling/{self.token}/worker {self.worker}/{self._made}"
+        return self.job_store().scoped(f"worker {self.worker}/{self._made}")
 
     def name(self, worker: int) -> str:
         """Returns what messages call the process of `worker` in this lane."""

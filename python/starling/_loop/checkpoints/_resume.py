@@ -12,6 +12,7 @@ from typing import Any
 import torch
 
 from starling import _torch_internals, _warnings
+from starling._comm._store import poll
 from starling._errors import ConfigError, RunError
 from starling._loop.checkpoints import _saved_state
 from starling._loop.checkpoints._saved_state import Record
@@ -35,24 +36,29 @@ class _LoadReports:
     """What each worker has loaded, through the store: workers may load one after the other."""
 
     def __init__(self, session: Session, number: int) -> None:
-        self._progress, self._mesh = session.comm.progress, session.mesh
-        self._number = number
+        self._store = session.comm.progress.store.scoped(f"resume/{number}")
+        self._mesh = session.mesh
         self._timeout = min(_TIMEOUT_SECONDS, session.facts.timeout)
 
-    def _key(self, worker: int) -> str:
-        return self._progress.key(f"resume/{self._number}/{self._mesh.peer_ranks[worker]}")
-
     def tell(self, report: dict[str, Any]) -> None:
-        self._progress.store.set(self._key(self._mesh.worker), json.dumps(report))
-        self._progress.store.add(self._key(self._mesh.worker) + "/told", 1)
+        self._store.set(str(self._mesh.rank), json.dumps(report))
+
+    def _await_report(self, worker: int, timeout: float) -> str | None:
+        report: str | None = None
+
+        def fetch() -> bool:
+            nonlocal report
+            report = self._store.get(str(self._mesh.peer_ranks[worker]))
+            return report is not None
+
+        poll(fetch, timeout)
+        return report
 
     def of(self, workers: range) -> list[dict[str, Any]]:
-        store, end, found = self._progress.store, time.monotonic() + self._timeout, []
-        for key in map(self._key, workers):
-            while not (told := store.add(f"{key}/told", 0)) and time.monotonic() < end:
-                time.sleep(0.01)
-            found += [json.loads(store.get(key))] if told else []
-        return found
+        """Returns the reports of those `workers` that publish one in time."""
+        deadline = time.monotonic() + self._timeout
+        reports = [self._await_report(worker, deadline - time.monotonic()) for worker in workers]
+        return [json.loads(report) for report in reports if report is not None]
 
     def checksums(self) -> list[list[float]]:
         reports = self.of(range(self._mesh.workers))

@@ -111,7 +111,7 @@ class PreemptionHandler:
         """All of the site's processes follow the first one."""
         self.has_left |= wants
         with contextlib.suppress(RuntimeError):  # The store may be gone.
-            self.has_left = self._progress.store.add(self._progress.key("leaves"), int(wants)) > 0
+            self.has_left = self._progress.store.add("leaves", int(wants)) > 0
         return self.has_left
 
     def follow(self) -> None:

@@ -10,7 +10,6 @@ from typing import Any
 
 import torch
 
-from starling import _torch_internals
 from starling._comm._intra_worker_group import IntraWorkerGroup
 from starling._comm._worker_mesh import WorkerMesh
 from starling._gpu import _device
@@ -28,16 +27,13 @@ class PendingOuterStep:
         self._intra_group = intra_group
         self._device = device
         self._thread = DaemonExecutor()
-        self._name, self._store = mesh.new_name(), _torch_internals.default_store()
+        self._store = mesh.new_worker_store()  # It counts each outer step's requests to drain.
         self._stream = _device.stream(device, is_new=True)
         self._number, self._wake = 0, threading.Event()
         self._draining: Future[Any] | None = None
 
     def __bool__(self) -> bool:
         return self._draining is not None
-
-    def _requests(self, more: int = 0) -> int:
-        return int(self._store.add(f"{self._name}/{self._number}", more))
 
     def begin(self, drain: Callable[[IntraWorkerGroup], None]) -> None:
         """All processes call `drain` if any of them asks for it before `end`."""
@@ -50,7 +46,7 @@ class PendingOuterStep:
     def _watch(self, drain: Callable[[IntraWorkerGroup], None]) -> None:
         try:
             is_last_look = False
-            while not self._requests():
+            while not self._store.count(str(self._number)):
                 if is_last_look:
                     return
                 is_last_look = self._wake.wait(_POLL_SECONDS)
@@ -65,7 +61,7 @@ class PendingOuterStep:
     def drain(self) -> None:
         if self._draining is not None:
             if not self._draining.done():
-                self._requests(1)
+                self._store.add(str(self._number))
             self._wake.set()
             self._draining.result()
 

@@ -4,12 +4,11 @@ The workers compare through torch.distributed's store, so no local step waits fo
 """
 
 import json
-import time
 
 import torch
 
 from starling import _warnings
-from starling._comm import _watchdog
+from starling._comm._store import JobStore, poll, with_timeout
 from starling._loop.engine._stepper import Stepper
 from starling._loop.model import _checks
 from starling._loop.plan import _engine_state
@@ -17,7 +16,6 @@ from starling._loop.plan._loop_plan import learning_rate
 
 _RATES_EVERY = 256
 _TIMEOUT_SECONDS = 2.0  # for the other workers' last words
-_POLL_SECONDS = 0.01
 
 
 class ReplicaDriftCheck:
@@ -48,8 +46,9 @@ class ReplicaDriftCheck:
     def after_stop(self) -> None:
         self._stopped = self._stepper.steps
 
-    def _key(self, what: str) -> str:
-        return self._session.comm.progress.key(f"{self._session.mesh.rank_in_worker}/{what}")
+    def _peer_store(self) -> JobStore:
+        """Returns the part of the store that this process shares with its peer ranks."""
+        return self._session.comm.progress.store.scoped(str(self._session.mesh.rank_in_worker))
 
     def _compare_rates(self, line: _warnings.Line | None) -> None:
         """The first worker at a step leaves its rates for the others."""
@@ -57,17 +56,18 @@ class ReplicaDriftCheck:
         if self._has_told_rates or not self._rates or session.mesh.workers == 1:
             return
         progress, rates = session.comm.progress, [f"{rate:.6g}" for rate in self._rates]
-        key = self._key(f"rates/{progress.calls}/{self._stepped}")
+        store = self._peer_store()
+        key = f"rates/{progress.calls}/{self._stepped}"
 
         def ask() -> None:
             own = json.dumps([session.mesh.worker, rates])
-            worker, theirs = json.loads(progress.store.compare_set(key, "", own))
+            worker, theirs = json.loads(store.set_if_absent(key, own))
             pairs = [pair for pair in zip(rates, theirs, strict=False) if len(set(pair)) > 1]
             self._has_told_rates = bool(pairs)
-            if pairs and progress.store.add(progress.key("rates/told"), 1) == 1:
+            if pairs and progress.store.add("rates/told") == 1:
                 found.append((worker, *pairs[0]))
 
-        _watchdog.with_timeout(ask)
+        with_timeout(ask)
         for worker, own, theirs in found:
             _warnings.warn(
                 f"the workers' learning rates differ: in step {self._stepped} worker "
@@ -88,13 +88,13 @@ class ReplicaDriftCheck:
         is_saved = self._saved == stepper.steps and (self._stopped == stepper.steps or not at_exit)
         self._ends = [f"model {float(total):.7g}", *["saved"] * is_saved]
         self._are_sites_equal = session.options.site is not None and self._follows_exact_average()
-        store = session.comm.progress.store
+        store = self._peer_store()
 
         def tell() -> None:
             for what in *self._ends, "all":
-                store.add(self._key(f"end/{what}"), 1)
+                store.add(f"end/{what}")
 
-        _watchdog.with_timeout(tell)
+        with_timeout(tell)
 
     def _follows_exact_average(self) -> bool:
         """Whether the last step has given all sites the same model."""
@@ -110,22 +110,18 @@ class ReplicaDriftCheck:
 
     def _is_a_result(self) -> bool:
         """Returns whether all workers have the same model, or each has saved its own."""
-        session, end = self._session, time.monotonic() + _TIMEOUT_SECONDS
+        session = self._session
         if session.options.site is not None:  # The other sites have other stores.
             return "saved" in self._ends or self._are_sites_equal
-        answers: list[bool] = []
 
         def is_true_of_all(what: str) -> bool:
-            count = session.comm.progress.store.add(self._key(f"end/{what}"), 0)
-            return bool(count == session.mesh.workers)
+            return self._peer_store().count(f"end/{what}") == session.mesh.workers
 
-        def ask() -> None:
-            while not is_true_of_all("all") and time.monotonic() < end:
-                time.sleep(_POLL_SECONDS)
-            answers.extend(map(is_true_of_all, self._ends))
+        def ask() -> bool:
+            poll(lambda: is_true_of_all("all"), _TIMEOUT_SECONDS)
+            return any(map(is_true_of_all, self._ends))
 
-        _watchdog.with_timeout(ask, 2 * _TIMEOUT_SECONDS)
-        return any(answers)
+        return bool(with_timeout(ask, 2 * _TIMEOUT_SECONDS))
 
     def after_end(self) -> None:
         if self._ends and self._session.mesh.is_first and not self._is_a_result():
