@@ -13,15 +13,15 @@ _watchdog._TICK_SECONDS = 0.1
 
 
 class OutOfStepTest(unittest.TestCase):
-    def assert_told(self, method, after_epoch, words, count=2, knowers=None):
+    def assert_diagnosed(self, method, after_epoch, pattern, count=2, raising_ranks=None):
         """Worker 1 has four batches less. The timeout is too long to be what ends the wait."""
 
         def work(api):
             loop = started(api, method)
             train(*loop[:2], range(4))
-            if dist.get_rank() not in (knowers or range(count)):
+            if dist.get_rank() not in (raising_ranks or range(count)):
                 return after_epoch(loop)
-            with self.assertRaisesRegex(starling.RunError, f"out of step: .*{words}"):
+            with self.assertRaisesRegex(starling.RunError, f"out of step: .*{pattern}"):
                 train(*loop[:2], range(0 if dist.get_rank() == 1 else 4))
                 after_epoch(loop)
 
@@ -29,7 +29,7 @@ class OutOfStepTest(unittest.TestCase):
             run(
                 count,
                 lambda api=api: work(api),
-                lost=set(range(count)) - set(knowers or range(count)),
+                lost=set(range(count)) - set(raising_ranks or range(count)),
             )
 
     def test_one_evaluates_the_average_while_the_others_step(self):
@@ -37,17 +37,17 @@ class OutOfStepTest(unittest.TestCase):
             with loop.api.averaged():
                 pass
 
-        words = r"worker 1 is in averaged\(\) after 4 steps"
-        self.assert_told("diloco", evaluate, words)
-        self.assert_told("gossip", evaluate, words, count=4)
+        pattern = r"worker 1 is in averaged\(\) after 4 steps"
+        self.assert_diagnosed("diloco", evaluate, pattern)
+        self.assert_diagnosed("gossip", evaluate, pattern, count=4)
 
     def test_one_is_in_a_collective_of_the_script(self):
-        words = r"worker 0 is in its step 5, and worker 1 is in torch.distributed.barrier\(\)"
-        self.assert_told("allreduce", lambda _: dist.barrier(), words, knowers=[0])
+        pattern = r"worker 0 is in its step 5, and worker 1 is in torch.distributed.barrier\(\)"
+        self.assert_diagnosed("allreduce", lambda _: dist.barrier(), pattern, raising_ranks=[0])
 
     def test_one_has_ended(self):
-        words = "worker 1 has ended its training after 4 steps"
-        self.assert_told("diloco", lambda loop: loop.api.close(), words, knowers=[0])
+        pattern = "worker 1 has ended its training after 4 steps"
+        self.assert_diagnosed("diloco", lambda loop: loop.api.close(), pattern, raising_ranks=[0])
 
     @on(2)
     def test_one_has_loaded_weights_alone(self):
@@ -95,9 +95,9 @@ class RemediesTest(unittest.TestCase):
                 train(*loop[:2], range([2, 5, 3][dist.get_rank()]))
             return model
 
-        wanted = epochs("plain")
+        expected = epochs("plain")
         for api in APIS:
-            assert_same(epochs(api), wanted, 1e-10)
+            assert_same(epochs(api), expected, 1e-10)
         active = {"divide_by_initial_world_size": False}
         assert_same(epochs("DataParallel", **active), epochs("plain", **active), 1e-10)
         with self.assertRaisesRegex(starling.RunError, "run out of batches"):
@@ -105,11 +105,11 @@ class RemediesTest(unittest.TestCase):
 
     @on(3)
     def test_a_joined_or_skipping_worker_mixes_without_an_update(self):
-        def by_hand(method, makes):
+        def reference(method, has_update):
             loop = started("plain", method)
             for step in range(8):
                 loop.optimizer.zero_grad()
-                if makes(step):
+                if has_update(step):
                     loss(loop.model, step).backward()
                 loop.optimizer.step()
             return loop.model
@@ -120,14 +120,14 @@ class RemediesTest(unittest.TestCase):
             for first in 0, 4:
                 with loop.api.join():
                     train(*loop[:2], range(first, first + 4 - rank))
-            assert_same(loop.model, by_hand(method, lambda step: step % 4 < 4 - rank))
+            assert_same(loop.model, reference(method, lambda step: step % 4 < 4 - rank))
 
             loop = started(api, method)
             for step in range(8):
                 loop.optimizer.zero_grad()
                 loss(loop.model, step).backward()
                 loop.api.skip_step() if step % 3 == rank else loop.optimizer.step()
-            assert_same(loop.model, by_hand(method, lambda step: step % 3 != rank))
+            assert_same(loop.model, reference(method, lambda step: step % 3 != rank))
 
     @on(2)
     def test_join_leaves_workers_equal_under_compression(self):

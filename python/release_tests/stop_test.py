@@ -20,13 +20,13 @@ from workers import assert_same, loss, net, on, train
 LONG = {"set": {"mixing.every_steps": 8}}
 
 
-def until_stop(loop, asks, first=0):
-    """Returns how many steps all processes have made. `asks` gets that number so far."""
+def until_stop(loop, requests_stop, first=0):
+    """Returns how many steps all processes have made. `requests_stop` gets that number so far."""
     for step in itertools.count(first):
         train(*loop[:2], [step])
-        if loop.api.should_stop(asks(step + 1)):
-            dist.all_gather_object(every := [None] * dist.get_world_size(), step + 1)
-            assert len(set(every)) == 1, every
+        if loop.api.should_stop(requests_stop(step + 1)):
+            dist.all_gather_object(counts := [None] * dist.get_world_size(), step + 1)
+            assert len(set(counts)) == 1, counts
             return step + 1
 
 
@@ -36,7 +36,7 @@ class StopTest(unittest.TestCase):
         store, signals = _torch_internals.default_store(), []
         signal.signal(signal.SIGTERM, lambda *_: signals.append(1))
 
-        def asks(steps):
+        def requests_stop(steps):
             if dist.get_rank() == 0 and steps == 2:
                 store.wait([f"{api}/{rank}" for rank in (1, 2)])
                 os.kill(os.getpid(), signal.SIGTERM)
@@ -49,7 +49,7 @@ class StopTest(unittest.TestCase):
             loop.model.register_forward_hook(
                 lambda *_, n=passes, key=key: store.set(key, "in step 8") if next(n) == 8 else None
             )
-            self.assertEqual(until_stop(loop, asks), 8)
+            self.assertEqual(until_stop(loop, requests_stop), 8)
 
     @on(2)
     def test_the_checkpoint_of_a_stop_resumes_exactly_and_a_run_can_stop_again(self):

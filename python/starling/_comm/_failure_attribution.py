@@ -14,17 +14,17 @@ from starling._comm._worker_mesh import WorkerMesh
 _GRACE_SECONDS = 2.0
 
 
-def _silent(store: JobStore, own: int, awaited: Sequence[int]) -> list[int]:
-    silent, seen, open_ = [], {own, *awaited}, list(awaited)
-    while open_:
-        worker = open_.pop()
+def _find_silent_workers(store: JobStore, this_worker: int, awaited: Sequence[int]) -> list[int]:
+    silent, seen, to_visit = [], {this_worker, *awaited}, list(awaited)
+    while to_visit:
+        worker = to_visit.pop()
         entry = store.get(str(worker))
         if entry is None:
             silent.append(worker)
             continue
-        theirs = set(map(int, entry.split())) - seen
-        seen |= theirs
-        open_ += theirs
+        unseen = set(map(int, entry.split())) - seen
+        seen |= unseen
+        to_visit += unseen
     return sorted(silent)
 
 
@@ -32,17 +32,17 @@ def describe_failed_workers(mesh: WorkerMesh, awaited: Sequence[int]) -> str:
     """Returns a clause that says who is dead or slow, after a vain wait for `awaited`."""
     findings: list[list[int]] = []
 
-    def call() -> None:
+    def investigate() -> None:
         store = mesh.job_store().scoped(str(mesh.rank_in_worker))
         store.set(str(mesh.worker), " ".join(map(str, awaited)))
 
         def search() -> bool:
-            findings.append(_silent(store, mesh.worker, awaited))
+            findings.append(_find_silent_workers(store, mesh.worker, awaited))
             return mesh.workers == 2  # With more, later entries can change the result.
 
         poll(search, _GRACE_SECONDS, pause=0.1)
 
-    with_timeout(call, _GRACE_SECONDS + 1)
+    with_timeout(investigate, _GRACE_SECONDS + 1)
     names = [mesh.name(worker) for worker in (findings[-1] if findings else awaited)]
     if not names:
         return (

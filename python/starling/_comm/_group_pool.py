@@ -11,46 +11,56 @@ from starling._comm._worker_mesh import WorkerMesh
 
 
 @dataclasses.dataclass(eq=False)
-class _Shared:
+class _SharedGroup:
     group: Any  # None in a process that is not in it
     users: list[CommProgress]
 
 
-_pool: dict[Hashable, _Shared] = {}
+_pool: dict[Hashable, _SharedGroup] = {}
 
 
 class ProcessGroupLease:
     """One wire's groups. Making it is a collective call, if it `shares`."""
 
     def __init__(self, mesh: WorkerMesh, user: CommProgress, shares: bool) -> None:
-        self._mesh, self._user = tuple(mesh.peer_groups), user
+        self._peer_groups, self._user = tuple(mesh.peer_groups), user
         self._pool = _pool if shares else {}
-        self._held: dict[Hashable, _Shared] = {}
+        self._held: dict[Hashable, _SharedGroup] = {}
         alive = [
-            one for one in _torch_internals.process_groups() if one not in _stream_timeouts.aborted
+            group
+            for group in _torch_internals.process_groups()
+            if group not in _stream_timeouts.aborted
         ]
-        own = {key for key, one in self._pool.items() if one.group is None or one.group in alive}
-        self._sound = set.intersection(*mesh.gather(lambda: own)) if shares else set()
+        usable_here = {
+            key
+            for key, shared in self._pool.items()
+            if shared.group is None or shared.group in alive
+        }
+        self._reusable = set.intersection(*mesh.gather(lambda: usable_here)) if shares else set()
 
-    def take(self, name: Hashable, connect: Callable[[], Any]) -> Any:
-        key = self._mesh, name
-        if key not in self._sound:
-            self._pool[key] = _Shared(connect(), [])
+    def acquire(self, name: Hashable, connect: Callable[[], Any]) -> Any:
+        key = self._peer_groups, name
+        if key not in self._reusable:
+            self._pool[key] = _SharedGroup(connect(), [])
         self._held[key] = shared = self._pool[key]
         shared.users.append(self._user)
         return shared.group
 
     @property
-    def steps_alone(self) -> bool:
+    def is_only_stepping_user(self) -> bool:
         """Whether no other wire makes steps on these groups."""
         users = (user for shared in self._held.values() for user in shared.users)
         return not any(user.engine_steps for user in users if user is not self._user)
 
-    def end(self) -> list[Any]:
+    def release(self) -> list[Any]:
         """Returns the groups that nobody needs any more."""
         held, self._held = self._held, {}
         for key, shared in held.items():
             shared.users.remove(self._user)
             if not shared.users and self._pool.get(key) is shared:
                 del self._pool[key]
-        return [one.group for one in held.values() if one.group is not None and not one.users]
+        return [
+            shared.group
+            for shared in held.values()
+            if shared.group is not None and not shared.users
+        ]

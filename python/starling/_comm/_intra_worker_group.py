@@ -113,22 +113,22 @@ class IntraWorkerGroup:
             if staged is not piece and self.rank != source:
                 piece.copy_(staged)
 
-    def _all_gather(self, own: torch.Tensor) -> list[torch.Tensor]:
-        parts = [torch.empty_like(own) for _ in range(self.count)]
-        self._call("allgather", [parts], [own])
+    def _all_gather(self, tensor: torch.Tensor) -> list[torch.Tensor]:
+        parts = [torch.empty_like(tensor) for _ in range(self.count)]
+        self._call("allgather", [parts], [tensor])
         return parts
 
     def any(self, flag: bool) -> bool:
-        own = torch.tensor([int(flag)], device=self.device)
-        return flag if self.count == 1 else bool(torch.cat(self._all_gather(own)).any())
+        tensor = torch.tensor([int(flag)], device=self.device)
+        return flag if self.count == 1 else bool(torch.cat(self._all_gather(tensor)).any())
 
     def gather(self, value: Any) -> list[Any]:
         """Returns each process's `value`. It needs a group `on_host`."""
         if self.count == 1:
             return [value]
-        own = bytearray(pickle.dumps(value))
-        size = int(max(self._all_gather(torch.tensor([len(own)], device=_HOST))))
-        parts = self._all_gather(torch.frombuffer(own.ljust(size), dtype=torch.uint8))
+        payload = bytearray(pickle.dumps(value))
+        size = int(max(self._all_gather(torch.tensor([len(payload)], device=_HOST))))
+        parts = self._all_gather(torch.frombuffer(payload.ljust(size), dtype=torch.uint8))
         return [pickle.loads(part.numpy().tobytes()) for part in parts]
 
     def close(self, wait: bool) -> None:

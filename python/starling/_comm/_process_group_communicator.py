@@ -62,12 +62,14 @@ class ProcessGroupCommunicator(Communicator):
     ) -> None:
         self._stays_in_flight = stays_in_flight
         self._mesh, self._timeout, self._deterministic = mesh, timeout, deterministic
-        default = str(dist.get_backend())
-        self._is_gloo = default != "mpi" and (
-            default == "gloo" or device.type == "cpu" or f"{device.type}:gloo" in default
+        default_backend = str(dist.get_backend())
+        self._is_gloo = default_backend != "mpi" and (
+            default_backend == "gloo"
+            or device.type == "cpu"
+            or f"{device.type}:gloo" in default_backend
         )
         backend = "gloo" if self._is_gloo else None
-        self.library = backend or ("nccl" if "nccl" in default else default)
+        self.library = backend or ("nccl" if "nccl" in default_backend else default_backend)
         # Values that lie elsewhere are copied: gloo sends from CPU memory only, NCCL from a GPU's.
         self._device = torch.device("cpu") if self._is_gloo else device
         self._others = [worker for worker in range(mesh.workers) if worker != mesh.worker]
@@ -78,23 +80,23 @@ class ProcessGroupCommunicator(Communicator):
         self._connected_links: set[tuple[int, int]] = set()  # that NCCL has connected
         self.progress = _watchdog.CommProgress(mesh, self._close_connections)
         self._timeouts: StreamTimeoutMonitor | None = None
-        if not self._is_gloo and default != "mpi":
+        if not self._is_gloo and default_backend != "mpi":
             self._timeouts = StreamTimeoutMonitor(self.progress, device, timeout, self._explain)
         with_margin = _duration(timeout + _BACKEND_MARGIN_SECONDS)
         self._script_groups: ScriptGroupTimeouts | None = None
         if len(mesh.own_ranks) > 1 and mesh.workers > 1:
             self._script_groups = ScriptGroupTimeouts(self.progress, device, with_margin)
         # NCCL's watchdog counts from the posting of an exchange, also if nobody waits for it yet.
-        limit = _duration(math.inf) if self._timeouts else with_margin
+        group_timeout = _duration(math.inf) if self._timeouts else with_margin
 
         def connect(members: Sequence[int]) -> Any:
             with without_nccl_watchdog() if self._timeouts else contextlib.nullcontext():
-                group = mesh.new_group(members, limit, backend)
+                group = mesh.new_group(members, group_timeout, backend)
             if mesh.worker not in members:
                 return None
             if self._timeouts:
                 # NCCL wants all members in a group's first call, and cannot abort that.
-                self._timeouts.include(group)
+                self._timeouts.add_group(group)
                 others = [worker for worker in members if worker != mesh.worker]
                 self.wait(self._collective(group.allreduce, torch.zeros(1, device=device), others))
             return group
@@ -107,9 +109,9 @@ class ProcessGroupCommunicator(Communicator):
         )
         try:
             with _device.current(self._device):
-                self._side = lease.take("between steps", lambda: connect(everyone))
+                self._between_steps = lease.acquire("between steps", lambda: connect(everyone))
                 for members in [everyone, *map(tuple, subgroups)]:
-                    group = lease.take(members, functools.partial(connect, members))
+                    group = lease.acquire(members, functools.partial(connect, members))
                     if group is not None:
                         self._groups[members] = group
             self._main = self._groups[everyone]
@@ -117,7 +119,7 @@ class ProcessGroupCommunicator(Communicator):
             raise RunError(f"the workers could not connect: {error}") from error
         if self._timeouts:
             for _, group in self._all_groups():
-                self._timeouts.include(group)
+                self._timeouts.add_group(group)
         _watchdog.watch(self.progress)
 
     @property
@@ -126,7 +128,7 @@ class ProcessGroupCommunicator(Communicator):
 
     @property
     def may_post_early(self) -> bool:
-        return self._lease.steps_alone
+        return self._lease.is_only_stepping_user
 
     def warm_up(self, peers: list[int], size: int) -> None:
         # NCCL allocates outside torch's cache, which may have taken all memory by the first mixing.
@@ -136,8 +138,10 @@ class ProcessGroupCommunicator(Communicator):
         for members, group in self._all_groups():
             others = [worker for worker in members if worker != self._mesh.worker]
             self.wait(self._collective(group.allreduce, values, others))
-        own, *theirs = values[: len(peers) + 1].split(1)
-        self.wait(self._exchange([(to, own) for to in peers], [*zip(peers, theirs, strict=True)]))
+        outgoing, *incoming = values[: len(peers) + 1].split(1)
+        self.wait(
+            self._exchange([(to, outgoing) for to in peers], [*zip(peers, incoming, strict=True)])
+        )
 
     def intra_worker_barrier(self) -> None:
         if self._script_groups is not None:
@@ -186,8 +190,8 @@ class ProcessGroupCommunicator(Communicator):
         for key in keys.values():
             store.add(key)
         for link, key in keys.items():
-            wait = self.progress.wait_for([sum(link) - mesh.worker])
-            timeouts.block(wait, functools.partial(has_both_ends, key))
+            wait = self.progress.new_wait([sum(link) - mesh.worker])
+            timeouts.wait_on_host(wait, functools.partial(has_both_ends, key))
         self._connected_links |= links
 
     def exchange(
@@ -208,16 +212,18 @@ class ProcessGroupCommunicator(Communicator):
             offsets: collections.Counter[int] = collections.Counter()  # by worker
             for worker, message in messages:
                 values = message.view(torch.uint8)
-                moved = self._staged(values, exchange, is_received=function is dist.irecv)
-                for piece in self._pieces(moved):
+                staged = self._stage(values, exchange, is_received=function is dist.irecv)
+                for piece in self._pieces(staged):
                     operation = dist.P2POp(
                         function, piece, self._mesh.peer_ranks[worker], self._main
                     )
                     batches[offsets[worker] // self._piece_bytes].append((worker, operation))
                     offsets[worker] += len(piece)
         if self._timeouts is not None:
-            own = self._mesh.worker
-            links = {(own, to) for to, _ in sends} | {(sender, own) for sender, _ in receives}
+            this_worker = self._mesh.worker
+            links = {(this_worker, to) for to, _ in sends} | {
+                (sender, this_worker) for sender, _ in receives
+            }
             if links := links - self._connected_links:
                 peers = [worker for worker, _ in receives + sends]
                 self._start(peers, self._await_first_use, self._timeouts, links)
@@ -254,7 +260,7 @@ class ProcessGroupCommunicator(Communicator):
 
     def start_sum(self, values: torch.Tensor) -> int:
         """Starts a sum over all workers, and returns a ticket for `wait`."""
-        return self._collective(self._group().allreduce, values, self._others)
+        return self._collective(self._current_group().allreduce, values, self._others)
 
     def wait(self, handle: int) -> None:
         exchange = self._pending[handle]
@@ -268,22 +274,22 @@ class ProcessGroupCommunicator(Communicator):
         while exchange.works:
             (work, awaited), start = exchange.works[0], time.monotonic()
             try:
-                self._wait_for(work, self.progress.wait_for(awaited), start + self._timeout)
+                self._wait_for(work, self.progress.new_wait(awaited), start + self._timeout)
             except RuntimeError as error:
                 self._fail(awaited, error, time.monotonic() - start)
             del exchange.works[0]  # gloo would wait for a second message.
         # The host is about to read the values, or to post a collective that torch's watchdog times.
         if exchange.staged_receives or self._script_groups is not None:
             self.synchronize()
-        for values, moved in exchange.staged_receives:
-            values.copy_(moved)
+        for values, staged in exchange.staged_receives:
+            values.copy_(staged)
 
-    def _wait_for(self, work: Any, wait: _watchdog.Wait, end: float) -> None:
+    def _wait_for(self, work: Any, wait: _watchdog.Wait, deadline: float) -> None:
         if self._timeouts is not None:
-            return self._timeouts.follow(work, wait)
+            return self._timeouts.wait_on_stream(work, wait)
         self.progress.set_wait(wait)
         try:
-            work.wait(_duration(end - time.monotonic()))
+            work.wait(_duration(deadline - time.monotonic()))
         finally:
             self.progress.set_wait(None)
 
@@ -299,16 +305,16 @@ class ProcessGroupCommunicator(Communicator):
             if their_tag == tag:
                 continue
             their_call = calls[their_tag % len(calls)]
-            own = f"{self._mesh.name(self._mesh.worker)} is in {call.value}"
-            other = f"{self._mesh.name(worker)} is in {their_call.value}"
+            here = f"{self._mesh.name(self._mesh.worker)} is in {call.value}"
+            there = f"{self._mesh.name(worker)} is in {their_call.value}"
             if their_call is call:
-                other += " of another model or optimizer"
-            raise RunError(_watchdog.out_of_step(own, other))
+                there += " of another model or optimizer"
+            raise RunError(_watchdog.out_of_step_message(here, there))
         return [row[1 : 1 + len(numbers)] for row in answers]
 
-    def _group(self) -> Any:
+    def _current_group(self) -> Any:
         # What belongs to a step must not meet a call that another worker makes in its place.
-        return self._main if self.progress.is_ending_step else self._side
+        return self._main if self.progress.is_ending_step else self._between_steps
 
     def sum(self, values: torch.Tensor) -> torch.Tensor:
         self.wait(self.start_sum(values))
@@ -326,7 +332,7 @@ class ProcessGroupCommunicator(Communicator):
         flat = tensor.reshape(-1).contiguous()
         self.wait(
             self._collective(
-                lambda tensors: self._group().broadcast(tensors, options),
+                lambda tensors: self._current_group().broadcast(tensors, options),
                 flat.view(torch.uint8),
                 self._others,
                 "broadcast",
@@ -345,24 +351,26 @@ class ProcessGroupCommunicator(Communicator):
 
     def _differs(self, piece: torch.Tensor) -> bool:
         """Workers mostly start with equal weights, and finding that needs no large temporary."""
-        self.broadcast(first := piece.clone(memory_format=torch.contiguous_format))
-        return bool(self.sum(torch.tensor([int(not first.equal(piece))], device="cpu")))
+        self.broadcast(reference := piece.clone(memory_format=torch.contiguous_format))
+        return bool(self.sum(torch.tensor([int(not reference.equal(piece))], device="cpu")))
 
     def _mean(self, tensor: torch.Tensor) -> None:
-        wide = torch.promote_types(tensor.dtype, torch.float32)
-        own = tensor.to(self._device).reshape(-1).to(wide)
-        first = own.clone()
-        self.broadcast(first)
-        change = self.sum((own - first).masked_fill_(own == first, 0))
+        dtype = torch.promote_types(tensor.dtype, torch.float32)
+        values = tensor.to(self._device).reshape(-1).to(dtype)
+        reference = values.clone()
+        self.broadcast(reference)
+        change = self.sum((values - reference).masked_fill_(values == reference, 0))
         if change.any():
-            tensor.copy_(first.add_(change.div_(self._mesh.workers)).view(tensor.shape))
+            tensor.copy_(reference.add_(change.div_(self._mesh.workers)).view(tensor.shape))
 
     def _close_connections(self) -> None:
         # gloo has no call for this, but closes a group's connections when a receive times out.
         # `StreamTimeoutMonitor` acts on a verdict by itself.
         for members, group in self._all_groups() if self._is_gloo else ():
-            own = sorted(self._mesh.peer_ranks[worker] for worker in members).index(self._mesh.rank)
-            for peer in set(range(len(members))) - {own}:
+            group_rank = sorted(self._mesh.peer_ranks[worker] for worker in members).index(
+                self._mesh.rank
+            )
+            for peer in set(range(len(members))) - {group_rank}:
                 with contextlib.suppress(RuntimeError):
                     group.recv([self._byte()], peer, _UNUSED_TAG).wait(_duration(0))
 
@@ -379,18 +387,18 @@ class ProcessGroupCommunicator(Communicator):
         self._pending.clear()
 
     def close(self, wait: bool) -> None:
-        _watchdog.forget(self.progress, has_ended=wait)
+        _watchdog.unwatch(self.progress, has_ended=wait)
         if wait and self._is_gloo:
             self._exchange_close_messages()
         if self._pending or (self.orders_streams and not wait):
             self.abort()
         if self._timeouts is not None:
             self._timeouts.close()
-        for group in self._lease.end():
+        for group in self._lease.release():
             # The user may have destroyed all groups.
             with contextlib.suppress(RuntimeError, ValueError, AssertionError):
                 dist.destroy_process_group(group)
-        self._groups, self._main, self._side = {}, None, None
+        self._groups, self._main, self._between_steps = {}, None, None
 
     def _exchange_close_messages(self) -> None:
         # gloo resets a connection when it closes it, which loses what the peer has not received.
@@ -401,24 +409,24 @@ class ProcessGroupCommunicator(Communicator):
                 works.append(
                     post([self._byte()], ranks.index(self._mesh.peer_ranks[worker]), _CLOSE_TAG)
                 )
-        end = time.monotonic() + _CLOSE_SECONDS
+        deadline = time.monotonic() + _CLOSE_SECONDS
         for work in works:
             with contextlib.suppress(RuntimeError):
-                work.wait(_duration(end - time.monotonic()))
+                work.wait(_duration(deadline - time.monotonic()))
 
     def _all_groups(self) -> list[tuple[Sequence[int], Any]]:
-        return [*self._groups.items(), (range(self._mesh.workers), self._side)]
+        return [*self._groups.items(), (range(self._mesh.workers), self._between_steps)]
 
     @staticmethod
     def _byte() -> torch.Tensor:
         return torch.zeros(1, dtype=torch.uint8, device="cpu")
 
-    def _staged(self, values: torch.Tensor, exchange: _Exchange, is_received: bool) -> torch.Tensor:
-        moved = values.to(self._device)
-        exchange.tensors.append(moved)
-        if is_received and moved is not values:
-            exchange.staged_receives.append((values, moved))
-        return moved
+    def _stage(self, values: torch.Tensor, exchange: _Exchange, is_received: bool) -> torch.Tensor:
+        staged = values.to(self._device)
+        exchange.tensors.append(staged)
+        if is_received and staged is not values:
+            exchange.staged_receives.append((values, staged))
+        return staged
 
     def _collective(
         self,
@@ -429,17 +437,17 @@ class ProcessGroupCommunicator(Communicator):
         may_wait: bool = True,
     ) -> int:
         if may_wait and self.orders_streams and not _device.is_gpu(values.device):
-            *first, values = self._pieces(values)  # The GPU holds one of them at a time.
-            for piece in first:
+            *leading, values = self._pieces(values)  # The GPU holds one of them at a time.
+            for piece in leading:
                 self.wait(self._collective(start, piece, others, name))
         exchange = _Exchange([], [], [])
-        moved = self._staged(values, exchange, is_received=True)
+        staged = self._stage(values, exchange, is_received=True)
         self._peers.update(others)
         exchange.works = [
-            (self._start(others, start, [one]), others) for one in self._pieces(moved)
+            (self._start(others, start, [piece]), others) for piece in self._pieces(staged)
         ]
         if _timeline.recording is not None:
-            arguments = {"bytes": moved.numel() * moved.element_size(), "with": list(others)}
+            arguments = {"bytes": staged.numel() * staged.element_size(), "with": list(others)}
             _timeline.recording.add(_timeline.POSTED, (id(exchange), name, arguments))
         return self._register(exchange)
 
@@ -458,14 +466,14 @@ class ProcessGroupCommunicator(Communicator):
         for exchange in list(self._pending.values()):
             for work, awaited in list(exchange.works):
                 if has_failed or not work.is_completed():
-                    return InFlight(id(work), self.progress.wait_for(awaited))
+                    return InFlight(id(work), self.progress.new_wait(awaited))
         return None
 
     def _fail(self, awaited: Sequence[int], error: Exception, waited: float = 0) -> NoReturn:
         if self._timeouts is not None:
             self._timeouts.check()  # Its abort may have caused this error.
         self.abort()
-        raise RunError(self._explain(self.progress.wait_for(awaited), waited)) from error
+        raise RunError(self._explain(self.progress.new_wait(awaited), waited)) from error
 
     def _explain(self, wait: _watchdog.Wait, waited: float) -> str:
         text = _watchdog.diagnosis(self.progress, wait) or self._describe_failure(wait, waited)
@@ -474,8 +482,8 @@ class ProcessGroupCommunicator(Communicator):
         return text
 
     def _describe_failure(self, wait: _watchdog.Wait, waited: float) -> str:
-        what = "lost a connection"
+        symptom = "lost a connection"
         if waited >= 0.99 * self._timeout:
-            what = f"has waited for {self._timeout:g} s (mixing.timeout_seconds)"
-        own = self._mesh.name(self._mesh.worker)
-        return f"{own} {what}: {_failure_attribution.describe_failed_workers(self._mesh, wait.workers)}"
+            symptom = f"has waited for {self._timeout:g} s (mixing.timeout_seconds)"
+        name = self._mesh.name(self._mesh.worker)
+        return f"{name} {symptom}: {_failure_attribution.describe_failed_workers(self._mesh, wait.workers)}"

@@ -11,7 +11,7 @@ from starling import _torch_internals, _warnings
 from starling._comm import _worker_mesh
 from starling._comm._worker_mesh import WorkerMesh
 
-_WATCHED_STEPS, _RESTING_STEPS, _MOST = 8, 64, 5
+_WATCHED_STEPS, _IDLE_STEPS, _HITS_TO_WARN = 8, 64, 5
 # A script that calls these functions of a framework has asked for the collective itself.
 _ON_REQUEST = {"all_gather", "all_reduce", "barrier", "broadcast", "gather", "gather_for_metrics"}
 _ON_REQUEST |= {"reduce", "wait_for_everyone"}
@@ -19,15 +19,15 @@ _ON_REQUEST |= {"reduce", "wait_for_everyone"}
 
 class ScriptCollectiveCheck:
     def __init__(self, mesh: WorkerMesh, every_steps: int) -> None:
-        self._others, self._every = set(mesh.ranks) - set(mesh.own_ranks), every_steps
-        self._rest = 0 if mesh.is_first else -1  # steps until the next look, or never
+        self._other_ranks, self._every_steps = set(mesh.ranks) - set(mesh.own_ranks), every_steps
+        self._idle_steps = 0 if mesh.is_first else -1  # steps until the next look, or never
         self._groups: list[Any] = []
-        self._count, self._watched, self._hits = 0, 0, 0
+        self._count, self._watched_steps, self._hits = 0, 0, 0
         self._line: _warnings.Line | None = None  # of the script's last collective
         self._callers: set[str] = set()  # in this step
-        self._is_listening = False
+        self._is_intercepting = False
 
-    def _hear(self, group: Any) -> None:
+    def _on_collective(self, group: Any) -> None:
         if group not in self._groups:
             return
         frames = itertools.takewhile(
@@ -41,27 +41,31 @@ class ScriptCollectiveCheck:
             self._line = _warnings.script_line()
 
     def after_step(self, steps: int) -> None:
-        if self._rest:
-            self._rest -= 1
+        if self._idle_steps:
+            self._idle_steps -= 1
         elif not self._groups:
             groups = _worker_mesh.groups_of_script()
-            self._groups = [one for one in groups if self._others & set(_worker_mesh.ranks_of(one))]
+            self._groups = [
+                group for group in groups if self._other_ranks & set(_worker_mesh.ranks_of(group))
+            ]
             self._count = sum(map(_torch_internals.collectives, self._groups))
-            self._rest = 0 if self._groups else _RESTING_STEPS
+            self._idle_steps = 0 if self._groups else _IDLE_STEPS
         else:
-            self._judge(steps)
+            self._evaluate_step(steps)
 
-    def _judge(self, steps: int) -> None:
+    def _evaluate_step(self, steps: int) -> None:
         earlier, self._count = self._count, sum(map(_torch_internals.collectives, self._groups))
         callers, self._callers = self._callers, set()
-        if self._every > 1 and (steps - 1) % self._every == 0:
+        if self._every_steps > 1 and (steps - 1) % self._every_steps == 0:
             return  # It follows a mixing, for which the workers have met anyway.
-        self._watched += 1
+        self._watched_steps += 1
         if self._count != earlier:
             # A compiled graph makes its collectives without Python, so it leaves no caller.
-            self._hits += self._is_listening and callers != {"framework"}
-            self._listen(True)
-        if self._hits + 1 >= _MOST and (self._hits >= _MOST or self._watched == _MOST):
+            self._hits += self._is_intercepting and callers != {"framework"}
+            self._set_intercepting(True)
+        if self._hits + 1 >= _HITS_TO_WARN and (
+            self._hits >= _HITS_TO_WARN or self._watched_steps == _HITS_TO_WARN
+        ):
             self.close()
             _warnings.warn(
                 "the script makes a collective of torch.distributed in most steps, so the workers "
@@ -69,15 +73,15 @@ class ScriptCollectiveCheck:
                 "rarely, as right after an outer step, or only inside a worker's group",
                 self._line,
             )
-        elif self._watched == _WATCHED_STEPS:
+        elif self._watched_steps == _WATCHED_STEPS:
             self.close()
-            self._rest, self._watched, self._hits = _RESTING_STEPS, 0, 0
+            self._idle_steps, self._watched_steps, self._hits = _IDLE_STEPS, 0, 0
 
-    def _listen(self, listens: bool) -> None:
-        if listens != self._is_listening:
-            self._is_listening = listens
-            _torch_internals.hear_collectives(self._hear, listens)
+    def _set_intercepting(self, enabled: bool) -> None:
+        if enabled != self._is_intercepting:
+            self._is_intercepting = enabled
+            _torch_internals.hear_collectives(self._on_collective, enabled)
 
     def close(self) -> None:
-        self._listen(False)
-        self._rest, self._groups = -1, []
+        self._set_intercepting(False)
+        self._idle_steps, self._groups = -1, []

@@ -28,11 +28,11 @@ class ScriptGroupTimeouts:
         self._device = device
         self._limit = limit
         self._barriers = itertools.count()
-        own = set(progress.mesh.own_ranks)
+        own_ranks = set(progress.mesh.own_ranks)
         # Each group's number of collectives at its last extension.
         self._extended_at: weakref.WeakKeyDictionary[dist.ProcessGroup, int]
         self._extended_at = weakref.WeakKeyDictionary(
-            {group: -1 for group in groups_of_script() if own.issuperset(ranks_of(group))}
+            {group: -1 for group in groups_of_script() if own_ranks.issuperset(ranks_of(group))}
         )
 
     def extend_timeouts(self) -> None:

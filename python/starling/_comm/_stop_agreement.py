@@ -17,9 +17,9 @@ from starling._comm._worker_mesh import WorkerMesh
 from starling._errors import RunError
 
 _TICK_SECONDS = 0.2
-_PER_JOIN = 1 << 48  # positions
+_POSITIONS_PER_JOIN = 1 << 48  # positions
 
-_of_job = itertools.count()
+_agreement_numbers = itertools.count()
 
 
 class StopAgreement:
@@ -31,7 +31,7 @@ class StopAgreement:
         self._processes = dist.get_world_size()
         name = mesh.token
         if not mesh.is_whole_job:  # The job's other meshes do not know this one's token.
-            name = f"{os.environ.get('TORCHELASTIC_RESTART_COUNT', 0)}/{next(_of_job)}"
+            name = f"{os.environ.get('TORCHELASTIC_RESTART_COUNT', 0)}/{next(_agreement_numbers)}"
         self._store = JobStore(f"starling/{name}/stop")
         # A position counts the calls that follow a step. The steps themselves would not do: they go
         # back with a checkpoint, and the stages of a pipeline may count them differently.
@@ -49,7 +49,7 @@ class StopAgreement:
             while not self._closed.wait(_TICK_SECONDS):
                 request = self._request
                 if self._has_answered:
-                    self._hear_last(request)  # Its host may have left by the end of a long step.
+                    self._fetch_last(request)  # Its host may have left by the end of a long step.
                 elif self._store.count(f"{request}/asked"):
                     self._answer(request)
 
@@ -64,7 +64,7 @@ class StopAgreement:
             last = max(int(store.get_existing(str(rank))) for rank in range(self._processes))
             store.set("last", str(last))
 
-    def _hear_last(self, request: int) -> int | None:
+    def _fetch_last(self, request: int) -> int | None:
         if self._last is None and (last := self._store.get(f"{request}/last")):
             with self._lock:
                 if self._last is None and request == self._request:
@@ -75,7 +75,7 @@ class StopAgreement:
     def _await_last(self) -> int:
         request = self._request
         poll(
-            lambda: self._hear_last(request) is not None,
+            lambda: self._fetch_last(request) is not None,
             self._timeout,
             pause=0.02,
             max_pause=_TICK_SECONDS,
@@ -118,15 +118,18 @@ class StopAgreement:
 
     def after_join(self, steps: int) -> None:
         """Gives the workers one position again, after they have made different numbers of calls."""
-        self._steps, self._position = steps, (self._position // _PER_JOIN + 1) * _PER_JOIN
+        self._steps, self._position = (
+            steps,
+            (self._position // _POSITIONS_PER_JOIN + 1) * _POSITIONS_PER_JOIN,
+        )
 
     def close(self) -> None:
         """Leaves an answer for workers that are behind, and may yet be asked to stop."""
         self._closed.set()
         with_timeout(self._thread.join)
-        with_timeout(self._leave)
+        with_timeout(self._answer_before_exit)
 
-    def _leave(self) -> None:
+    def _answer_before_exit(self) -> None:
         self._answer(self._request)
         # The store may end with this process, and the others must know their last step by then.
         if self._has_stopped:

@@ -34,9 +34,11 @@ class StoreIntraWorkerGroup(IntraWorkerGroup):
         self._timeout = timeout + _HEARTBEAT_SECONDS
         self._calls = itertools.count()
         self._closed = threading.Event()
-        threading.Thread(target=self._beat, name="starling-heartbeat", daemon=True).start()
+        threading.Thread(
+            target=self._send_heartbeats, name="starling-heartbeat", daemon=True
+        ).start()
 
-    def _beat(self) -> None:
+    def _send_heartbeats(self) -> None:
         with contextlib.suppress(RuntimeError):  # The store may be gone.
             while not self._closed.wait(_HEARTBEAT_SECONDS):
                 self._store.add(f"beats/{self.rank}")
@@ -64,13 +66,13 @@ class StoreIntraWorkerGroup(IntraWorkerGroup):
 
         poll(have_all_arrived, pause=_FIRST_POLL_SECONDS, max_pause=_LONGEST_POLL_SECONDS)
 
-    def _exchange(self, own: bytes) -> list[bytes]:
+    def _exchange(self, payload: bytes) -> list[bytes]:
         """Returns each process's bytes. The last reader deletes them from the store."""
         call = str(next(self._calls))
         store = self._store.scoped(call)
         keys = [str(rank) for rank in range(self.count)]
         try:
-            store.set(keys[self.rank], own)
+            store.set(keys[self.rank], payload)
             store.add("written")
             self._await_all(f"{call}/written")
             values = [store.get_existing(key) for key in keys]
@@ -90,8 +92,8 @@ class StoreIntraWorkerGroup(IntraWorkerGroup):
             else:
                 piece.copy_(_from_bytes(self._exchange(b"")[source], piece))
 
-    def _all_gather(self, own: torch.Tensor) -> list[torch.Tensor]:
-        return [_from_bytes(values, own) for values in self._exchange(_to_bytes(own))]
+    def _all_gather(self, tensor: torch.Tensor) -> list[torch.Tensor]:
+        return [_from_bytes(values, tensor) for values in self._exchange(_to_bytes(tensor))]
 
     def close(self, wait: bool) -> None:
         if self._closed.is_set():

@@ -22,12 +22,12 @@ from starling._errors import RunError
 
 _TICK_SECONDS = 0.05
 _POLL_SECONDS = 0.0005  # while the host itself waits
-_UNHEARD_SECONDS = 10.0
+_PRINT_AFTER_SECONDS = 10.0
 
 aborted: "weakref.WeakSet[Any]" = weakref.WeakSet()  # process groups, which wires may share
 
 
-class _Entry(NamedTuple):
+class _TimedWait(NamedTuple):
     event: Any  # in the stream behind the wait; None in a wait of the host
     wait: Wait
     since: float
@@ -55,10 +55,10 @@ class StreamTimeoutMonitor:
         self._groups: list[Any] = []
         self.has_aborted = False
         self.has_undefined_values = False  # which the stream has gone on to compute with
-        self._entries: collections.deque[_Entry] = collections.deque()
-        self._blocked: _Entry | None = None
+        self._entries: collections.deque[_TimedWait] = collections.deque()
+        self._blocked: _TimedWait | None = None
         self._watched: tuple[Any, Callable[[], InFlight | None]] | None = None
-        self._marker: tuple[int, _Entry] | None = None  # in the watched stream, with its piece
+        self._marker: tuple[int, _TimedWait] | None = None  # in the watched stream, with its piece
         self._undefined_values_key = f"garbage/{progress.mesh.worker}"
         self._last_end = 0.0
         self._failure = ""
@@ -67,7 +67,7 @@ class StreamTimeoutMonitor:
         self._thread = threading.Thread(target=self._run, name="starling-deadlines", daemon=True)
         self._thread.start()
 
-    def include(self, group: Any) -> None:
+    def add_group(self, group: Any) -> None:
         if group not in self._groups:
             self._groups.append(group)
 
@@ -76,12 +76,12 @@ class StreamTimeoutMonitor:
             self.abort()
         self.check()
 
-    def follow(self, work: Any, wait: Wait) -> None:
+    def wait_on_stream(self, work: Any, wait: Wait) -> None:
         """Makes the current stream wait for `work`."""
         work.wait()  # With a timeout it would poll.
         # The work would count as complete once it has failed, while the stream is still held up.
         event = self._runtime.current_stream(self._device).record_event()
-        self._entries.append(_Entry(event, wait, time.monotonic()))
+        self._entries.append(_TimedWait(event, wait, time.monotonic()))
 
     def watch_stream(self, in_flight: Callable[[], InFlight | None]) -> None:
         """Keeps the deadline also if the current stream stalls behind what nobody waits for yet.
@@ -90,9 +90,9 @@ class StreamTimeoutMonitor:
         """
         self._watched = self._runtime.current_stream(self._device), in_flight
 
-    def block(self, wait: Wait, has_ended: Callable[[], bool]) -> None:
+    def wait_on_host(self, wait: Wait, has_ended: Callable[[], bool]) -> None:
         """Makes the host wait, under the same deadline."""
-        self._blocked = _Entry(None, wait, time.monotonic())
+        self._blocked = _TimedWait(None, wait, time.monotonic())
         try:
             poll(lambda: self.has_aborted or has_ended(), pause=0.001, max_pause=_TICK_SECONDS)
         finally:
@@ -149,7 +149,7 @@ class StreamTimeoutMonitor:
             for group in self._groups
         )
 
-    def _oldest(self) -> _Entry | None:
+    def _oldest(self) -> _TimedWait | None:
         """Returns the first wait of the stream that has not ended well."""
         with self._lock:
             entries = self._entries
@@ -160,7 +160,7 @@ class StreamTimeoutMonitor:
                 self._last_end = time.monotonic()
             return entries[0] if entries else None
 
-    def _stalled(self) -> _Entry | None:
+    def _stalled(self) -> _TimedWait | None:
         """Returns a wait if neither the watched stream nor its exchange has moved in time."""
         if self._watched is None:
             return None
@@ -173,7 +173,10 @@ class StreamTimeoutMonitor:
             piece, entry = self._marker
             if piece == oldest.piece and not entry.event.query():
                 return entry if time.monotonic() - entry.since > self._timeout else None
-        self._marker = oldest.piece, _Entry(stream.record_event(), oldest.wait, time.monotonic())
+        self._marker = (
+            oldest.piece,
+            _TimedWait(stream.record_event(), oldest.wait, time.monotonic()),
+        )
         return None
 
     def _run(self) -> None:
@@ -190,5 +193,5 @@ class StreamTimeoutMonitor:
                 self._progress.set_wait(None)
                 self._failure = self._explain(entry.wait, waited)
                 # The script may be stuck in a collective of its own with the same peer.
-                if not self._stop.wait(_UNHEARD_SECONDS):
+                if not self._stop.wait(_PRINT_AFTER_SECONDS):
                     print(f"starling: {self._failure}", file=sys.stderr, flush=True)

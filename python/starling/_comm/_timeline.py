@@ -96,9 +96,9 @@ _TRACKS = ("steps", "passes", "buckets", "method")
 
 
 def _slices(events: list[Event], buckets: list[range]) -> Iterator[tuple[str, str, float, float]]:
-    for start, own in steps_of(events):
-        yield "steps", f"step {own[-1][2]}", start, own[-1][0]
-        forward, gradients = passes_of(start, own)
+    for start, step_events in steps_of(events):
+        yield "steps", f"step {step_events[-1][2]}", start, step_events[-1][0]
+        forward, gradients = passes_of(start, step_events)
         if gradients:
             times = bucket_times(gradients, buckets)
             yield "passes", "forward", min(forward, times[0]), times[0]
@@ -116,10 +116,12 @@ def _slices(events: list[Event], buckets: list[range]) -> Iterator[tuple[str, st
 def trace(workers: list[list[Event]], buckets: list[range]) -> dict[str, Any]:
     """Returns what Perfetto opens: a process for each worker."""
     first = min(events[0][0] for events in workers)
-    out: list[dict[str, Any]] = []
+    trace_events: list[dict[str, Any]] = []
 
-    def add(worker: int, track: int, phase: str, name: str, **more: Any) -> None:
-        out.append({"pid": worker + 1, "tid": track + 1, "ph": phase, "name": name, **more})
+    def add(worker: int, track: int, phase: str, name: str, **fields: Any) -> None:
+        trace_events.append(
+            {"pid": worker + 1, "tid": track + 1, "ph": phase, "name": name, **fields}
+        )
 
     def us(ms: float) -> int:
         return round(1e3 * (ms - first))
@@ -143,4 +145,4 @@ def trace(workers: list[list[Event]], buckets: list[range]) -> dict[str, Any]:
                 message = {"cat": "messages", "id": f"{worker}.{number}"}
                 add(worker, base, "b", name, ts=us(begin), args=arguments, **message)
                 add(worker, base, "e", name, ts=us(ms), **message)
-    return {"traceEvents": out, "displayTimeUnit": "ms"}
+    return {"traceEvents": trace_events, "displayTimeUnit": "ms"}

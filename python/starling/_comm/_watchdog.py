@@ -22,7 +22,7 @@ _DIAGNOSIS_KEY = "verdict"
 _PEERS_PER_TICK = 16  # The store serves all workers.
 _POINT_TO_POINT = {"batch_isend_irecv", "irecv", "isend", "recv", "send"}
 
-_State = dict[str, Any]
+_WaitState = dict[str, Any]
 
 
 class Wait(NamedTuple):
@@ -52,7 +52,7 @@ class CommProgress:
     def note_thread(self) -> None:
         self.thread = threading.get_ident()
 
-    def wait_for(self, workers: Sequence[int]) -> Wait:
+    def new_wait(self, workers: Sequence[int]) -> Wait:
         return Wait(workers, self.engine_steps, self._in_step, self.calls, self._call)
 
     @contextlib.contextmanager
@@ -76,21 +76,21 @@ class CommProgress:
     def set_wait(self, wait: Wait | None) -> None:
         self.wait = wait
 
-    def end_with(self, diagnosis: str) -> None:
+    def fail_with(self, diagnosis: str) -> None:
         self.diagnosis = diagnosis
         self._interrupt()
 
 
-def out_of_step(own: str, other: str) -> str:
+def out_of_step_message(here: str, there: str) -> str:
     return (
-        f"the workers are out of step: {own}, and {other}. All must make the same calls in the "
+        f"the workers are out of step: {here}, and {there}. All must make the same calls in the "
         "same order. If their numbers of batches differ, train inside join(); where one worker "
         "alone leaves out optimizer.step(), call skip_step() in its place. Their losses differ "
         "too, so leave a decision such as early stopping to should_stop()"
     )
 
 
-def _state_in(wait: Wait, mesh: WorkerMesh, counts: dict[str, list[int]]) -> _State:
+def _state_of_wait(wait: Wait, mesh: WorkerMesh, counts: dict[str, list[int]]) -> _WaitState:
     is_step = wait.in_step and not wait.call
     where = f"is in its step {wait.steps + 1}"
     if not is_step:
@@ -106,14 +106,14 @@ def _state_in(wait: Wait, mesh: WorkerMesh, counts: dict[str, list[int]]) -> _St
     }
 
 
-def _state(progresses: list[CommProgress]) -> _State | None:
+def _current_state(progresses: list[CommProgress]) -> _WaitState | None:
     """Returns what this process waits for, if anything."""
     counts = {
         progress.mesh.token: [progress.engine_steps, progress.calls] for progress in progresses
     }
     for progress in progresses:
         if (wait := progress.wait) is not None:
-            return _state_in(wait, progress.mesh, counts)
+            return _state_of_wait(wait, progress.mesh, counts)
     for call in map(
         _torch_internals.call_of_thread, sorted({progress.thread for progress in progresses})
     ):
@@ -129,23 +129,23 @@ def _state(progresses: list[CommProgress]) -> _State | None:
     return None
 
 
-def _waits_in_vain(state: _State, rank: int, counts: dict[str, list[int]]) -> bool:
+def _is_blocked_by(state: _WaitState, rank: int, counts: dict[str, list[int]]) -> bool:
     """Returns whether `state` waits for something that `rank`, with `counts`, has not begun."""
     if rank not in state["ranks"] or state["communicator"] is None:
         return rank in state["ranks"]
-    has: Any = counts.get(state["communicator"], state["needs"])
-    return any(needed > count for needed, count in zip(state["needs"], has, strict=True))
+    reached: Any = counts.get(state["communicator"], state["needs"])
+    return any(needed > count for needed, count in zip(state["needs"], reached, strict=True))
 
 
-def _ended(progress: CommProgress, state: _State, workers: Sequence[int]) -> str:
+def _find_ended_peer(progress: CommProgress, state: _WaitState, workers: Sequence[int]) -> str:
     """Returns a verdict if one of `workers` has closed the wire before what `state` waits for."""
     mesh = progress.mesh
     for worker in workers:
         counts = progress.store.get(f"ended/{mesh.peer_ranks[worker]}")
-        if counts and _waits_in_vain(
+        if counts and _is_blocked_by(
             state, mesh.peer_ranks[worker], {mesh.token: json.loads(counts)}
         ):
-            return out_of_step(
+            return out_of_step_message(
                 f"{mesh.name(mesh.worker)} {state['where']}",
                 f"{mesh.name(worker)} has ended its training after {json.loads(counts)[0]} steps",
             )
@@ -165,17 +165,19 @@ class _Watchdog(threading.Thread):
             # The store or the script's groups may be gone.
             with contextlib.suppress(RuntimeError, ValueError, KeyError, AttributeError):
                 progresses = list(self.progresses)
-                state = _state(progresses) if progresses else None
+                state = _current_state(progresses) if progresses else None
                 if state is None or state != last:
                     self._writes.clear()
                 else:
-                    self._look(progresses, state, next(ticks))
+                    self._publish_and_diagnose(progresses, state, next(ticks))
                 last = state
 
-    def _look(self, progresses: list[CommProgress], state: _State, tick: int) -> None:
-        for one in progresses:
-            one.store.set(f"waits/{one.mesh.rank}", json.dumps(state))
-            one.store.add(f"waits/{one.mesh.rank}/writes")
+    def _publish_and_diagnose(
+        self, progresses: list[CommProgress], state: _WaitState, tick: int
+    ) -> None:
+        for watched in progresses:
+            watched.store.set(f"waits/{watched.mesh.rank}", json.dumps(state))
+            watched.store.add(f"waits/{watched.mesh.rank}/writes")
         progress = next(
             (progress for progress in progresses if progress.mesh.token == state["communicator"]),
             None,
@@ -187,31 +189,33 @@ class _Watchdog(threading.Thread):
         workers = (workers[first:] + workers[:first])[:_PEERS_PER_TICK]
         found = (
             progress.store.get(_DIAGNOSIS_KEY)  # Over NCCL, a peer's abort may go unnoticed.
-            or _ended(progress, state, workers)
-            or self._deadlock(progress, state, workers)
+            or _find_ended_peer(progress, state, workers)
+            or self._find_deadlock(progress, state, workers)
         )
         if found:
             progress.store.set(_DIAGNOSIS_KEY, found)
-            progress.end_with(found)
+            progress.fail_with(found)
 
-    def _deadlock(self, progress: CommProgress, state: _State, workers: list[int]) -> str:
+    def _find_deadlock(self, progress: CommProgress, state: _WaitState, workers: list[int]) -> str:
         mesh = progress.mesh
         for worker in workers:
             rank = mesh.peer_ranks[worker]
             writes = progress.store.count(f"waits/{rank}/writes")
-            theirs = json.loads(progress.store.get_existing(f"waits/{rank}")) if writes else None
+            peer_state = (
+                json.loads(progress.store.get_existing(f"waits/{rank}")) if writes else None
+            )
             if not (
-                theirs
-                and _waits_in_vain(state, rank, theirs["counts"])
-                and _waits_in_vain(theirs, mesh.rank, state["counts"])
+                peer_state
+                and _is_blocked_by(state, rank, peer_state["counts"])
+                and _is_blocked_by(peer_state, mesh.rank, state["counts"])
             ):
                 self._writes.pop(rank, None)
                 continue
             self._writes.setdefault(rank, []).append(writes)
             if len(set(self._writes[rank])) > 2:  # Otherwise the peer may have gone on since.
-                return out_of_step(
+                return out_of_step_message(
                     f"{mesh.name(mesh.worker)} {state['where']}",
-                    f"{mesh.name(worker)} {theirs['where']}",
+                    f"{mesh.name(worker)} {peer_state['where']}",
                 )
         return ""
 
@@ -227,7 +231,7 @@ def watch(progress: CommProgress) -> None:
     _watchdog.progresses.append(progress)
 
 
-def forget(progress: CommProgress, has_ended: bool) -> None:
+def unwatch(progress: CommProgress, has_ended: bool) -> None:
     """`has_ended` tells the peers that this process has closed the wire in good health."""
     global _watchdog
     if has_ended:
@@ -245,9 +249,9 @@ def diagnosis(progress: CommProgress, wait: Wait) -> str:
     """After `wait` has failed, returns who was out of step, if anybody was."""
     if progress.diagnosis:
         return progress.diagnosis
-    state = _state_in(wait, progress.mesh, {})
+    state = _state_of_wait(wait, progress.mesh, {})
 
-    def ask() -> str:
-        return progress.store.get(_DIAGNOSIS_KEY) or _ended(progress, state, wait.workers)
+    def look_up() -> str:
+        return progress.store.get(_DIAGNOSIS_KEY) or _find_ended_peer(progress, state, wait.workers)
 
-    return with_timeout(ask) or ""
+    return with_timeout(look_up) or ""

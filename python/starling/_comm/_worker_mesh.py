@@ -20,11 +20,11 @@ from starling._gpu import _device
 
 _T = TypeVar("_T")
 
-_own_groups: "weakref.WeakSet[Any]" = weakref.WeakSet()
+_starling_groups: "weakref.WeakSet[Any]" = weakref.WeakSet()
 
 
 def groups_of_script() -> list[Any]:
-    return [group for group in _torch_internals.process_groups() if group not in _own_groups]
+    return [group for group in _torch_internals.process_groups() if group not in _starling_groups]
 
 
 def ranks_of(group: Any) -> list[int]:
@@ -78,7 +78,7 @@ class WorkerMesh:
         self.rank: int = dist.get_rank()
         self.ranks = ranks_of(among) if among else list(range(dist.get_world_size()))
         self.is_first, self.is_whole_job = self.rank == self.ranks[0], among is None
-        self._device, self._among, self._made = device, among, 0
+        self._device, self._among, self._names_used = device, among, 0
         answers = gather(
             lambda: (
                 (self.rank,) if group is None else tuple(ranks_of(group)),
@@ -90,11 +90,13 @@ class WorkerMesh:
             device,
             among,
         )
-        given = {rank: answer[0] for rank, answer in zip(self.ranks, answers, strict=True)}
+        ranks_by_process = {
+            rank: answer[0] for rank, answer in zip(self.ranks, answers, strict=True)
+        }
         workers = sorted({ranks for ranks, *_ in answers})
         if (
             sorted(rank for ranks in workers for rank in ranks) != sorted(self.ranks)
-            or any(rank not in ranks for rank, ranks in given.items())
+            or any(rank not in ranks for rank, ranks in ranks_by_process.items())
             or len(set(map(len, workers))) > 1
         ):
             raise ConfigError(
@@ -103,7 +105,7 @@ class WorkerMesh:
                 + f", and process_group has {self.ranks}"
                 * (among is not None)
             )
-        self.own_ranks: tuple[int, ...] = given[self.rank]
+        self.own_ranks: tuple[int, ...] = ranks_by_process[self.rank]
         self.workers = len(workers)
         self.worker = workers.index(self.own_ranks)
         self.rank_in_worker = self.own_ranks.index(self.rank)
@@ -132,7 +134,7 @@ class WorkerMesh:
         self, members: Sequence[int], timeout: datetime.timedelta, backend: str | None
     ) -> Any:
         """Connects some workers of this lane. All processes of the team call it."""
-        self._made += 1
+        self._names_used += 1
         peer_groups = [
             [peer_ranks[worker] for worker in members] for peer_ranks in self.peer_groups
         ]
@@ -142,12 +144,12 @@ class WorkerMesh:
             ]
         else:
             name, ranks = (
-                f"{self.token}-{self.rank_in_worker}-{self._made}",
+                f"{self.token}-{self.rank_in_worker}-{self._names_used}",
                 peer_groups[self.rank_in_worker],
             )
             group = _torch_internals.new_group_among(ranks, name, timeout, backend)
         if self.worker in members:
-            _own_groups.add(group)
+            _starling_groups.add(group)
         return group
 
     def job_store(self) -> JobStore:
@@ -156,8 +158,8 @@ class WorkerMesh:
 
     def new_worker_store(self) -> JobStore:
         """Returns an unused part of the store for this worker. All processes must call it."""
-        self._made += 1
-        return self.job_store().scoped(f"worker {self.worker}/{self._made}")
+        self._names_used += 1
+        return self.job_store().scoped(f"worker {self.worker}/{self._names_used}")
 
     def name(self, worker: int) -> str:
         """Returns what messages call the process of `worker` in this lane."""

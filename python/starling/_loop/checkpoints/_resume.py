@@ -27,7 +27,7 @@ from starling._loop.plan import _engine_state
 _TIMEOUT_SECONDS = 60.0
 
 
-def _name(place: Mapping[str, int]) -> str:
+def _describe_place(place: Mapping[str, int]) -> str:
     shard = "shard {shard} of {shards} of " * (place["shards"] > 1)
     return (shard + "worker {worker} of {workers}").format_map(place)
 
@@ -40,7 +40,7 @@ class _LoadReports:
         self._mesh = session.mesh
         self._timeout = min(_TIMEOUT_SECONDS, session.facts.timeout)
 
-    def tell(self, report: dict[str, Any]) -> None:
+    def publish(self, report: dict[str, Any]) -> None:
         self._store.set(str(self._mesh.rank), json.dumps(report))
 
     def _await_report(self, worker: int, timeout: float) -> str | None:
@@ -54,14 +54,14 @@ class _LoadReports:
         poll(fetch, timeout)
         return report
 
-    def of(self, workers: range) -> list[dict[str, Any]]:
+    def collect(self, workers: range) -> list[dict[str, Any]]:
         """Returns the reports of those `workers` that publish one in time."""
         deadline = time.monotonic() + self._timeout
         reports = [self._await_report(worker, deadline - time.monotonic()) for worker in workers]
         return [json.loads(report) for report in reports if report is not None]
 
     def checksums(self) -> list[list[float]]:
-        reports = self.of(range(self._mesh.workers))
+        reports = self.collect(range(self._mesh.workers))
         return [report["sums"] for report in reports if report.get("sums")]
 
 
@@ -74,9 +74,13 @@ def _check_model(session: Session, reconciler: StateReconciler, record: Record) 
     if session.optimizer is not None:
         reconciler.grow(also=trained)
         parameters = session.parameters
-    for theirs, ours in itertools.zip_longest(record["tensors"], parameters.describe()):
-        if unwrapped_name(str(theirs)) != unwrapped_name(str(ours)):
-            raise ConfigError(f"the state is that of another model: it has {theirs}, not {ours}")
+    for saved_tensor, model_tensor in itertools.zip_longest(
+        record["tensors"], parameters.describe()
+    ):
+        if unwrapped_name(str(saved_tensor)) != unwrapped_name(str(model_tensor)):
+            raise ConfigError(
+                f"the state is that of another model: it has {saved_tensor}, not {model_tensor}"
+            )
     if list(record["weight_decays"]) != session.plan.weight_decays:
         raise ConfigError(
             f"the state's groups have the weight decays {record['weight_decays']}, not "
@@ -86,29 +90,32 @@ def _check_model(session: Session, reconciler: StateReconciler, record: Record) 
         return
     if not _engine_state.fits(record["parameters"], parameters.x):
         raise ConfigError("the state is damaged: its parameters have another size or type")
-    by_bare_name = {unwrapped_name(name): buffer for name, buffer in record["buffers"].items()}
+    by_unwrapped_name = {unwrapped_name(name): buffer for name, buffer in record["buffers"].items()}
     saved = record["buffers"] = dict(record["buffers"])
     for name, buffer in parameters.buffers().items():
         if not _engine_state.fits(
-            saved.setdefault(name, by_bare_name.get(unwrapped_name(name))), buffer
+            saved.setdefault(name, by_unwrapped_name.get(unwrapped_name(name))), buffer
         ):
             raise ConfigError(f"the state is that of another model: it has no such buffer {name}")
 
 
-def _check(session: Session, reconciler: StateReconciler, record: Record) -> LoadedWeights | None:
+def _check_record(
+    session: Session, reconciler: StateReconciler, record: Record
+) -> LoadedWeights | None:
     """Refuses a record that does not fit this worker, model and method."""
     reports = _LoadReports(session, reconciler.count_resume())
     here, loaded = _saved_state.place(session), None
-    is_foreign = record.get("worker", here["worker"]) != here["worker"]
-    is_foreign &= record["workers"] == here["workers"] and not session.facts.replicated
+    of_other_worker = record.get("worker", here["worker"]) != here["worker"]
+    of_other_worker &= record["workers"] == here["workers"] and not session.facts.replicated
     of_other_shard = any(record.get(key, here[key]) != here[key] for key in ("shard", "shards"))
     refusal = ConfigError(
-        f"this is the state of {_name({**here, **record})}, and this process is {_name(here)}; "
+        f"this is the state of {_describe_place({**here, **record})}, "
+        f"and this process is {_describe_place(here)}; "
         "workers differ, so each process saves and loads its own, or all load that of worker 0"
     )
     try:
         session.plan.of_engine.check_same_method(record["method"])
-        if of_other_shard or (is_foreign and record["worker"] != 0):
+        if of_other_shard or (of_other_worker and record["worker"] != 0):
             raise refusal
         if "tensors" in record:
             _check_model(session, reconciler, record)
@@ -119,8 +126,8 @@ def _check(session: Session, reconciler: StateReconciler, record: Record) -> Loa
                 session.parameters, record, None if is_certain else reports.checksums
             )
     finally:
-        reports.tell({"worker": record.get("worker"), "sums": loaded and loaded.checksums})
-    if is_foreign and any(report["worker"] != 0 for report in reports.of(range(1))):
+        reports.publish({"worker": record.get("worker"), "sums": loaded and loaded.checksums})
+    if of_other_worker and any(report["worker"] != 0 for report in reports.collect(range(1))):
         raise refusal
     return loaded
 
@@ -170,11 +177,11 @@ def _load_moments(optimizer: torch.optim.Optimizer, moments: Mapping[str, Any]) 
 def load(
     stepper: Stepper,
     reconciler: StateReconciler,
-    plain: Mapping[str, Any],
+    optimizer_state: Mapping[str, Any],
     record: Record,
-    load_plain: Callable[[Any], Any] | None,
+    load_optimizer_state: Callable[[Any], Any] | None,
 ) -> None:
-    """Resumes. Without `load_plain` the torch optimizer has its `plain` state already."""
+    """Resumes. Without `load_optimizer_state` the torch optimizer has its `optimizer_state` state already."""
     session = stepper.session
     session.check_usable()
     if stepper.phase is Phase.AVERAGED:
@@ -182,23 +189,23 @@ def load(
     reconciler.check_before_joining("load_state_dict()")
     if session.facts.has_members and not session.facts.has_topology:
         record = {**record, "workers": session.facts.workers}  # It is only an upper bound.
-    loaded = _check(session, reconciler, record)
+    loaded = _check_record(session, reconciler, record)
     session.membership.restore_origin(str(record.get(_saved_state.ORIGIN, "")))
     # A method that starts anew, as on other shards, is bound to no lanes.
     saved_lanes = record.get(_saved_state.LANES) or 0 if "engine" in record else session.next_lanes
     if type(saved_lanes) is not int or saved_lanes < 0:
         raise ConfigError(f"the state is damaged: it has {saved_lanes!r} lanes")
-    lanes, are_its_own = session.exchange_layout.count_for(saved_lanes)
+    lanes, has_same_lanes = session.exchange_layout.count_for(saved_lanes)
     inexact_reason = _inexact_reason(stepper, record)
     if "sum_of_moments" in record and not session.parameters.sharded:
-        moments = _saved_state.sum_of_moments(plain)
+        moments = _saved_state.sum_of_moments(optimizer_state)
         if not math.isclose(moments, record["sum_of_moments"], rel_tol=1e-6, abs_tol=1e-9):
             _warnings.warn(
                 "the torch optimizer's state differs from the one that this worker has saved. With "
                 "torch.distributed.checkpoint, save and load through get_state_dict()"
             )
-    if load_plain is not None:
-        load_plain(plain)
+    if load_optimizer_state is not None:
+        load_optimizer_state(optimizer_state)
     if session.optimizer is not None:
         _load_moments(session.optimizer, record.get("moments", {}))
 
@@ -206,12 +213,12 @@ def load(
     stepper.restart()
     entries = record.get("engine") or {"steps": torch.tensor([record["steps"]], device="cpu")}
     with session.abort_on_error():
-        whole = not inexact_reason and loaded is not None
-        kept = entries if whole else _engine_state.portable(entries, session.facts)
-        kept = kept if are_its_own else _engine_state.without_pending_step(kept)
-        _engine_state.restore(session.engine, kept, whole)
+        is_exact = not inexact_reason and loaded is not None
+        kept = entries if is_exact else _engine_state.portable(entries, session.facts)
+        kept = kept if has_same_lanes else _engine_state.without_pending_step(kept)
+        _engine_state.restore(session.engine, kept, is_exact)
     session.resume_in(lanes)
-    stepper.resume_at(int(entries["steps"]), record.get("tokens", 0) if whole else 0)
+    stepper.resume_at(int(entries["steps"]), record.get("tokens", 0) if is_exact else 0)
     session.restore_bytes_sent(record.get("bytes_sent", 0))
     checksums = None
     with contextlib.suppress(ValueError):

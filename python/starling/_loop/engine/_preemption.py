@@ -15,7 +15,13 @@ from starling._comm._watchdog import CommProgress
 from starling._loop.lanes._executor import THREAD_NAME
 
 # Schedulers announce a time limit with these, but scripts have other uses for them too.
-_WITH_SHOULD_STOP = {signal.SIGINT, signal.SIGHUP, signal.SIGUSR1, signal.SIGUSR2, signal.SIGXCPU}
+_SIGNALS_WITH_SHOULD_STOP = {
+    signal.SIGINT,
+    signal.SIGHUP,
+    signal.SIGUSR1,
+    signal.SIGUSR2,
+    signal.SIGXCPU,
+}
 # One brings the script to should_stop(), whose processes may agree on one more.
 _STEPS_ALONE = 2
 
@@ -30,9 +36,9 @@ class _SignalListener:
     def open(self) -> None:
         if self._pipe is None and threading.current_thread() is threading.main_thread():
             self._pipe = os.pipe2(os.O_NONBLOCK | os.O_CLOEXEC)
-            other = signal.set_wakeup_fd(self._pipe[1], warn_on_full_buffer=False)
-            if other != -1:  # of an event loop
-                signal.set_wakeup_fd(other)
+            previous_fd = signal.set_wakeup_fd(self._pipe[1], warn_on_full_buffer=False)
+            if previous_fd != -1:  # of an event loop
+                signal.set_wakeup_fd(previous_fd)
 
     def take(self) -> set[int]:
         try:
@@ -44,8 +50,8 @@ class _SignalListener:
         if self._pipe is None or threading.current_thread() is not threading.main_thread():
             return
         pipe, self._pipe = self._pipe, None
-        if (other := signal.set_wakeup_fd(-1)) != pipe[1]:
-            signal.set_wakeup_fd(other)
+        if (previous_fd := signal.set_wakeup_fd(-1)) != pipe[1]:
+            signal.set_wakeup_fd(previous_fd)
         for end in pipe:
             os.close(end)
 
@@ -79,10 +85,10 @@ class PreemptionHandler:
             yield
         finally:
             self.is_in_loop = False
-            self._hear_signals()
+            self._poll_signals()
             _signals.close()
 
-    def _hear_signals(self) -> None:
+    def _poll_signals(self) -> None:
         if _signals.take() & self._stopping_signals:
             self.ask()
 
@@ -95,15 +101,15 @@ class PreemptionHandler:
         return self._iteration - self._asked_in <= 1
 
     def on_should_stop(self, requested: object) -> None:
-        self._stopping_signals |= _WITH_SHOULD_STOP
-        self._hear_signals()
+        self._stopping_signals |= _SIGNALS_WITH_SHOULD_STOP
+        self._poll_signals()
         if callable(requested):
             self._requested = requested
         elif requested and self.is_asked:
             self.ask()
 
     def after_iteration(self) -> None:
-        self._hear_signals()
+        self._poll_signals()
         self._iteration += 1
         self.raise_interruption()
 
@@ -118,7 +124,7 @@ class PreemptionHandler:
         self._leave_if(False)
 
     def wants_to_leave(self) -> bool:
-        self._hear_signals()
+        self._poll_signals()
         return self._leave_if(self.is_asked or bool(self._requested()))
 
     def interrupt(self, error: BaseException) -> None:

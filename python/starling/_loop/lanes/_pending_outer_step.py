@@ -29,7 +29,7 @@ class PendingOuterStep:
         self._thread = DaemonExecutor()
         self._store = mesh.new_worker_store()  # It counts each outer step's requests to drain.
         self._stream = _device.stream(device, is_new=True)
-        self._number, self._wake = 0, threading.Event()
+        self._outer_step, self._wake = 0, threading.Event()
         self._draining: Future[Any] | None = None
 
     def __bool__(self) -> bool:
@@ -37,7 +37,7 @@ class PendingOuterStep:
 
     def begin(self, drain: Callable[[IntraWorkerGroup], None]) -> None:
         """All processes call `drain` if any of them asks for it before `end`."""
-        self._number += 1
+        self._outer_step += 1
         self._wake.clear()
         if self._stream is not None:
             self._stream.wait_stream(_device.stream(self._device))
@@ -45,11 +45,11 @@ class PendingOuterStep:
 
     def _watch(self, drain: Callable[[IntraWorkerGroup], None]) -> None:
         try:
-            is_last_look = False
-            while not self._store.count(str(self._number)):
-                if is_last_look:
+            is_last_check = False
+            while not self._store.count(str(self._outer_step)):
+                if is_last_check:
                     return
-                is_last_look = self._wake.wait(_POLL_SECONDS)
+                is_last_check = self._wake.wait(_POLL_SECONDS)
             with _device.on_stream(self._stream):  # The script's may be held up by its barrier.
                 drain(self._intra_group)
             if self._stream is not None:
@@ -61,7 +61,7 @@ class PendingOuterStep:
     def drain(self) -> None:
         if self._draining is not None:
             if not self._draining.done():
-                self._store.add(str(self._number))
+                self._store.add(str(self._outer_step))
             self._wake.set()
             self._draining.result()
 

@@ -11,16 +11,18 @@ from starling._comm._process_group_communicator import ProcessGroupCommunicator
 from starling._comm._worker_mesh import WorkerMesh
 from starling._gpu import _device
 
-_MOST_MESSAGES = 16
+_MAX_MESSAGES = 16
 # Transfers grow to the size of the model within these bounds, or until they take this long.
-_FEWEST_BYTES, _MOST_BYTES, _LONG_SECONDS = 4 << 20, 128 << 20, 0.3
+_MIN_BYTES, _MAX_BYTES, _LONG_SECONDS = 4 << 20, 128 << 20, 0.3
 _REPEATS, _CPU_REPEATS = 5, 3
-_SLOWER_BESIDE_WORK = 1.25  # Computing lasts so much longer than the transfer did alone.
+_OVERLAP_FACTOR = 1.25  # Computing lasts so much longer than the transfer did alone.
 # A smaller lag of all-reduce may be chance, and would be taken for a limit on faster links.
 _NOISE = 0.1
 _TCP_PAYLOAD = 0.956  # 1448 bytes in a frame of 1514
 
-_Start = Callable[[int, int], int | None]  # posts a message: first element and count -> ticket
+_PostMessage = Callable[
+    [int, int], int | None
+]  # posts a message: first element and count -> ticket
 
 
 def lost_seconds(post: Callable[[], Any], seconds: float) -> float:
@@ -30,19 +32,19 @@ def lost_seconds(post: Callable[[], Any], seconds: float) -> float:
     """
     # torch gives a thread no fewer elements.
     values = torch.ones(torch.get_num_threads() << 15, dtype=torch.float32, device="cpu")
-    results, pieces = torch.sin(values), list[float]()
+    results, durations = torch.sin(values), list[float]()
     begin = time.perf_counter()
     post()
     last = time.perf_counter()
-    while last < begin + seconds or not pieces:
+    while last < begin + seconds or not durations:
         torch.sin(values, out=results)
         now = time.perf_counter()
-        pieces.append(now - last)
+        durations.append(now - last)
         last = now
-    return last - begin - len(pieces) * statistics.median(pieces)
+    return last - begin - len(durations) * statistics.median(durations)
 
 
-class _Probe:
+class _LinkProbe:
     """Posts as many messages at once as the model has buckets, because the loop does."""
 
     def __init__(
@@ -53,55 +55,55 @@ class _Probe:
         buckets: list[int],
     ) -> None:
         self._mesh, self._comm, self._device = mesh, comm, device
-        self.messages = min(len(buckets), _MOST_MESSAGES)
-        self._most = min(max(sum(buckets), _FEWEST_BYTES), _MOST_BYTES) // 4 // self.messages
-        self._half = self._most * self.messages
+        self.messages = min(len(buckets), _MAX_MESSAGES)
+        self._max_count = min(max(sum(buckets), _MIN_BYTES), _MAX_BYTES) // 4 // self.messages
+        self._half = self._max_count * self.messages
         self._values = torch.zeros(2 * self._half, dtype=torch.float32, device=device)
         self.address = _device.address_of(self._values)
 
     def all_reduce(self, first: int, count: int) -> int:
         return self._comm.start_sum(self._values[first : first + count])
 
-    def ring(self, members: range) -> _Start:
+    def ring(self, members: range) -> _PostMessage:
         """Each of `members` sends to the next."""
 
         def start(first: int, count: int) -> int | None:
             if self._mesh.worker not in members:
                 return None
-            at = members.index(self._mesh.worker)
+            index = members.index(self._mesh.worker)
             sent, received = (
                 (self.address + 4 * offset, count, "F32") for offset in (first, self._half + first)
             )
             return self._comm.exchange(
-                [(members[(at + 1) % len(members)], sent)], [(members[at - 1], received)]
+                [(members[(index + 1) % len(members)], sent)], [(members[index - 1], received)]
             )
 
         return start
 
-    def _post(self, start: _Start, count: int) -> list[int]:
-        tickets = [start(k * count, count) for k in range(self.messages)]
-        return [ticket for ticket in tickets if ticket is not None]
+    def _post(self, start: _PostMessage, count: int) -> list[int]:
+        handles = [start(k * count, count) for k in range(self.messages)]
+        return [handle for handle in handles if handle is not None]
 
-    def _seconds(self, start: _Start, count: int, repeats: int) -> float:
+    def _seconds(self, start: _PostMessage, count: int, repeats: int) -> float:
         """Returns the median of the slowest worker's times, which all get alike."""
         comm = self._comm
         times = torch.zeros(self._mesh.workers, repeats, dtype=torch.float64, device="cpu")
         for repeat in range(repeats):
             comm.sum(torch.zeros(1, device="cpu"))  # All begin together.
             begin = time.perf_counter()
-            for ticket in self._post(start, count):
-                comm.wait(ticket)
+            for handle in self._post(start, count):
+                comm.wait(handle)
             comm.synchronize()
             _device.synchronize(self._device)
             times[self._mesh.worker, repeat] = time.perf_counter() - begin
         comm.sum(times.view(-1))
         return float(statistics.median(times.max(0).values.tolist()))
 
-    def measure(self, start: _Start) -> tuple[float, float]:
+    def measure(self, start: _PostMessage) -> tuple[float, float]:
         """Returns the us that a message takes whatever its size, and the Gbit/s beyond that."""
-        empty, count = self._seconds(start, 1, 3 * _REPEATS), max(self._most >> 8, 1)
-        while self._seconds(start, count, 1) < empty + _LONG_SECONDS and count < self._most:
-            count = min(4 * count, self._most)
+        empty, count = self._seconds(start, 1, 3 * _REPEATS), max(self._max_count >> 8, 1)
+        while self._seconds(start, count, 1) < empty + _LONG_SECONDS and count < self._max_count:
+            count = min(4 * count, self._max_count)
         full = self._seconds(start, count, _REPEATS)
         # Where latency hides the transfer, its rate is only known to be high.
         transfer = max(full - empty, 0.1 * full)
@@ -112,17 +114,17 @@ class _Probe:
         """Returns what the messages that were measured last take from computing beside them."""
         if _device.is_gpu(self._device):
             return None
-        comm, (start, count, full), tickets = self._comm, self._last, list[int]()
-        seconds, lost = _SLOWER_BESIDE_WORK * full, []
+        comm, (start, count, full), handles = self._comm, self._last, list[int]()
+        seconds, lost = _OVERLAP_FACTOR * full, []
         for _ in range(_CPU_REPEATS):
-            anyway = lost_seconds(lambda: None, seconds)
+            baseline = lost_seconds(lambda: None, seconds)
             comm.sum(torch.zeros(1, device="cpu"))
-            beside = lost_seconds(lambda: tickets.extend(self._post(start, count)), seconds)
-            lost.append(beside - anyway)
-            while tickets:
-                comm.wait(tickets.pop(0))
-        own = torch.tensor([statistics.median(lost)], dtype=torch.float64, device="cpu")
-        return max(1e3 * float(comm.average(own)), 0) / (4e-6 * count * self.messages)
+            with_messages = lost_seconds(lambda: handles.extend(self._post(start, count)), seconds)
+            lost.append(with_messages - baseline)
+            while handles:
+                comm.wait(handles.pop(0))
+        median = torch.tensor([statistics.median(lost)], dtype=torch.float64, device="cpu")
+        return max(1e3 * float(comm.average(median)), 0) / (4e-6 * count * self.messages)
 
 
 def measure(
@@ -133,28 +135,28 @@ def measure(
     per_node: int,
 ) -> dict[str, Any]:
     """Returns fields of a ClusterSpec. All workers call it, with no exchange in flight."""
-    probe, workers = _Probe(mesh, comm, device, buckets), mesh.workers
-    place, rates = mesh.worker % per_node, {}
+    probe, workers = _LinkProbe(mesh, comm, device, buckets), mesh.workers
+    local_rank, rates = mesh.worker % per_node, {}
     try:
         if per_node > 1:
-            own = range(mesh.worker - place, mesh.worker - place + per_node)
-            message_us, rates["node_gbps"] = probe.measure(probe.ring(own))
+            node_workers = range(mesh.worker - local_rank, mesh.worker - local_rank + per_node)
+            message_us, rates["node_gbps"] = probe.measure(probe.ring(node_workers))
         if per_node < workers:
-            message_us, pair = probe.measure(probe.ring(range(place, workers, per_node)))
-            rates["nic_gbps"] = pair * per_node
+            message_us, pair_gbps = probe.measure(probe.ring(range(local_rank, workers, per_node)))
+            rates["nic_gbps"] = pair_gbps * per_node
         send_cpu = probe.cpu_ms_per_mb()
         if per_node < workers:
             if per_node > 1:
-                _, pair = probe.measure(probe.ring(range(0, workers, per_node)))
-            rates["communicator_gbps"] = pair
-        sum_us, sum_rate = probe.measure(probe.all_reduce)
+                _, pair_gbps = probe.measure(probe.ring(range(0, workers, per_node)))
+            rates["communicator_gbps"] = pair_gbps
+        sum_us, sum_gbps = probe.measure(probe.all_reduce)
         sum_cpu = probe.cpu_ms_per_mb()
     finally:
         _device.free(probe.address)
     # A ring's sum sends this much through its slowest link.
-    ring, slowest = sum_rate * 2 * (workers - 1) / workers, min(rates.values())
+    ring, slowest = sum_gbps * 2 * (workers - 1) / workers, min(rates.values())
     if per_node < workers:  # NCCL's sum may use more of a machine's links than a pair does.
-        rates["communicator_gbps"] = max(pair, min(ring, rates["nic_gbps"]))
+        rates["communicator_gbps"] = max(pair_gbps, min(ring, rates["nic_gbps"]))
     fields: dict[str, Any] = {
         "source": f"sends took {message_us:.0f} us and reached {slowest:.3g} Gbit/s; all-reduces "
         f"took {sum_us:.0f} us and reached a bus bandwidth of {ring:.3g} Gbit/s",

@@ -19,7 +19,7 @@ from starling._loop.engine._session import Session
 from starling._loop.plan._loop_plan import Plan
 from starling._loop.plan._options import Options
 
-_MOST_ELEMENTS = 1 << 25  # Of a larger model a sample of the tensors is measured.
+_MAX_ELEMENTS = 1 << 25  # Of a larger model a sample of the tensors is measured.
 _LONGEST_INTERVAL = 10_000
 _INTERVALS = 5
 
@@ -28,8 +28,11 @@ _Messages = list[tuple[int, _device.Buffer]]
 
 def plan_of(session: Session, method: _config.Config, shapes: Sequence[Sequence[int]]) -> Plan:
     """Returns the plan of `method` for a torch optimizer and new tensors."""
-    mesh, like = session.mesh.for_trial(), session.parameters
-    tensors = [torch.zeros(tuple(shape), dtype=like.dtype, device=like.device) for shape in shapes]
+    mesh, parameters = session.mesh.for_trial(), session.parameters
+    tensors = [
+        torch.zeros(tuple(shape), dtype=parameters.dtype, device=parameters.device)
+        for shape in shapes
+    ]
     model = torch.nn.ParameterList(map(torch.nn.Parameter, reversed(tensors)))
     options = Options(method, deterministic=session.options.deterministic, gradients_only=True)
     plan = Plan(mesh, options, model, None, [{"params": list(model), "lr": 1e-3}])
@@ -68,7 +71,7 @@ class _MockPeers:
     def all_reduce(self, members: list[int], buffer: _device.Buffer) -> int:
         return 0
 
-    def wait(self, ticket: int) -> None:
+    def wait(self, handle: int) -> None:
         pass
 
     def update(self, offset: int, x: _device.Buffer, g: _device.Buffer) -> None:
@@ -79,7 +82,7 @@ class _MockPeers:
 
 def _ms_per_step(plan: Plan) -> float | None:
     facts, parameters = plan.facts, plan.parameters
-    every, ends, around = facts.every_steps, facts.bucket_ends, _MockPeers(parameters.device)
+    every, ends, peers = facts.every_steps, facts.bucket_ends, _MockPeers(parameters.device)
     if every > _LONGEST_INTERVAL:
         return None
     parameters.allocate(facts.offsets, ends, gradients_only=False, lazy=False)
@@ -87,20 +90,20 @@ def _ms_per_step(plan: Plan) -> float | None:
         generator = torch.Generator().manual_seed(0)  # The script's stays as it is.
         noise = torch.randn(ends[-1], generator=generator, device="cpu").to(parameters.g)
         x, g = parameters.addresses
-        engine = _engine.LoopWorker(plan.of_engine, 0, x, g, around, around.update, None, None)
+        engine = _engine.LoopWorker(plan.of_engine, 0, x, g, peers, peers.update, None, None)
         engine.set_lrs(list(facts.lrs))
         engine.skip_steps(every << 20)  # past any warm-up without compression
         intervals = []
         for _ in range(1 + _INTERVALS):
             parameters.g.copy_(noise)
-            around.seconds, begin = 0, around.now()
+            peers.seconds, begin = 0, peers.now()
             for step in range(every):
-                around.updates = step == every - 1  # One update makes the differences nonzero.
+                peers.updates = step == every - 1  # One update makes the differences nonzero.
                 engine.begin_step()
                 for bucket in range(len(ends)):
                     engine.bucket_ready(bucket)
                 engine.end_step()
-            intervals.append(around.now() - begin - around.seconds)
+            intervals.append(peers.now() - begin - peers.seconds)
         return 1e3 * statistics.median(intervals[1:]) / every
     finally:
         for address in parameters.addresses:
@@ -110,13 +113,13 @@ def _ms_per_step(plan: Plan) -> float | None:
 def measure(session: Session, method: _config.Config) -> float | None:
     """Returns the mean ms per step, or None if the method cannot run, as for lack of memory."""
     shapes = [shape for _, shape, _ in session.parameters.for_engine()]
-    sizes, room, sample = [*map(math.prod, shapes)], _MOST_ELEMENTS, []
+    sizes, remaining, sample = [*map(math.prod, shapes)], _MAX_ELEMENTS, []
     for index in random.Random(0).sample(range(len(shapes)), len(shapes)):
-        if sizes[index] <= room:
+        if sizes[index] <= remaining:
             sample.append(index)
-            room -= sizes[index]
+            remaining -= sizes[index]
     try:
         ms = _ms_per_step(plan_of(session, method, [shapes[i] for i in sorted(sample)]))
     except (Error, RuntimeError, MemoryError):
         return None
-    return None if ms is None else ms * sum(sizes) / (_MOST_ELEMENTS - room)
+    return None if ms is None else ms * sum(sizes) / (_MAX_ELEMENTS - remaining)

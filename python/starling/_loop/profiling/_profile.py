@@ -29,7 +29,7 @@ Methods = Sequence[str] | Mapping[str, _config.Config]
 ONE_OPTIMIZER = "profile() describes one optimizer that steps once in each iteration"
 
 _RECIPES = "allreduce gossip local_sgd diloco powersgd qsgd top_k_sgd"
-_USUAL_METHODS: dict[str, _config.Config] = {
+_DEFAULT_METHODS: dict[str, _config.Config] = {
     **{f"methods/{name}": f"methods/{name}" for name in _RECIPES.split()},
     "allreduce in BF16": {"algorithm": "allreduce", "mixing": {"precision": "BF16"}},
     "one-peer gossip": {"algorithm": "gossip", "topology": "one_peer_exp"},
@@ -38,7 +38,7 @@ _WARMUP_STEPS = 3
 
 
 @dataclasses.dataclass
-class _Compute:
+class _ComputeTimes:
     """A worker's own work in a step, in ms: without waiting, and without the method's work."""
 
     forward: float
@@ -51,33 +51,33 @@ class _Compute:
         return self.forward + sum(self.backward)
 
 
-def _in_own_time(start: float, events: list[Event], method_updates: bool) -> list[Event]:
+def _in_compute_time(start: float, events: list[Event], method_updates: bool) -> list[Event]:
     """Returns a step's events by a clock that begins at 0, and runs only for the worker's work."""
-    own, last, spans, result = 0.0, start, list[str](), []
+    elapsed, last, spans, result = 0.0, start, list[str](), []
     for ms, kind, detail in events:
         inside = spans[-1] if spans else _timeline.OPTIMIZER
         if inside == _timeline.OPTIMIZER or (method_updates and inside != _timeline.WAIT):
-            own += max(ms - last, 0)
+            elapsed += max(ms - last, 0)
         if kind == _timeline.BEGIN:
             spans.append(detail)
         elif kind == _timeline.END:
             spans.pop()
         last = ms
-        result.append((own, kind, detail))
+        result.append((elapsed, kind, detail))
     return result
 
 
 def _compute(
-    events: list[Event], last: int, buckets: list[range], method_updates: bool
-) -> _Compute | None:
-    """Describes the `last` steps."""
+    events: list[Event], last_steps: int, buckets: list[range], method_updates: bool
+) -> _ComputeTimes | None:
+    """Describes the `last_steps` steps."""
     rows = {}
-    for number, (start, step) in enumerate(list(_timeline.steps_of(events))[-last:]):
-        own = _in_own_time(start, step, method_updates)
-        forward, gradients = _timeline.passes_of(0, own)
+    for number, (start, step) in enumerate(list(_timeline.steps_of(events))[-last_steps:]):
+        compute_events = _in_compute_time(start, step, method_updates)
+        forward, gradients = _timeline.passes_of(0, compute_events)
         if gradients:
             times = [max(ms - forward, 0) for ms in _timeline.bucket_times(gradients, buckets)]
-            rows[number] = [*times, own[-1][0] - times[-1]]
+            rows[number] = [*times, compute_events[-1][0] - times[-1]]
     if not rows:
         return None
     rest = statistics.median(row.pop() for row in rows.values())  # An evaluation does not count.
@@ -87,7 +87,9 @@ def _compute(
     rows = {number: row for number, row in rows.items() if row[-1] <= longest}
     times = [*map(statistics.mean, zip(*rows.values(), strict=True))]
     backward = [end - begin for begin, end in zip(times, times[1:], strict=False)]
-    return _Compute(times[0], backward, rest, {number: row[-1] for number, row in rows.items()})
+    return _ComputeTimes(
+        times[0], backward, rest, {number: row[-1] for number, row in rows.items()}
+    )
 
 
 def _jitter(workers: list[dict[int, float]]) -> float:
@@ -105,25 +107,25 @@ def _jitter(workers: list[dict[int, float]]) -> float:
     return (together / slowest - 1) / largest
 
 
-def _text(fields: Mapping[str, Any], indent: str = "") -> str:
+def _textproto(fields: Mapping[str, Any], indent: str = "") -> str:
     """Returns fields in protobuf's text format, with a line for each entry of a list."""
 
     def rounded(value: Any) -> Any:
         if isinstance(value, dict):
-            return {name: rounded(one) for name, one in value.items()}
+            return {name: rounded(field) for name, field in value.items()}
         return float(f"{value:.9g}") if isinstance(value, float) else value
 
     lines = []
     for name, values in fields.items():
         for value in values if isinstance(values, list) else [values]:
             if isinstance(value, dict) and any(isinstance(v, list) for v in value.values()):
-                lines.append(f"{indent}{name} {{\n{_text(value, indent + '  ')}{indent}}}\n")
+                lines.append(f"{indent}{name} {{\n{_textproto(value, indent + '  ')}{indent}}}\n")
             else:
                 lines.append(f"{indent}{name}: {_config.value(rounded(value), name)}\n")
     return "".join(lines)
 
 
-def _described(name: str, method: _config.Config) -> dict[str, Any]:
+def _describe_method(name: str, method: _config.Config) -> dict[str, Any]:
     """Returns a method as the profile holds it, which then needs no other file."""
     text, path = _config.source(method)
     if path is not None and not os.path.isfile(path):
@@ -140,7 +142,7 @@ class Profiler:
     ) -> None:
         session = stepper.session
         session.check_usable()
-        self._steps, self._count, self._speaks = steps, 0, session.mesh.rank == 0
+        self._steps, self._count, self._is_rank_zero = steps, 0, session.mesh.rank == 0
         # Messages slow down the passes beside them, which methods that send less would not see. So
         # under plain all-reduce the later half of the steps sends after the backward pass.
         self.holds_buckets_back = False
@@ -178,8 +180,10 @@ class Profiler:
             raise ConfigError(f"profile() records at least 1 step, not {self._steps!r}")
         if not isinstance(folder, str | os.PathLike):
             raise ConfigError(f"profile() takes the folder to write to, not {folder!r}")
-        self._methods = _USUAL_METHODS if methods is None else self._checked(session, methods)
-        self._described = [_described(name, method) for name, method in self._methods.items()]
+        self._methods = (
+            _DEFAULT_METHODS if methods is None else self._check_methods(session, methods)
+        )
+        self._described = [_describe_method(name, method) for name, method in self._methods.items()]
         self._folder = Path(folder).absolute()
         try:
             if session.mesh.rank == 0:
@@ -190,8 +194,8 @@ class Profiler:
         return stepper.steps, self._steps, self._described
 
     @staticmethod
-    def _checked(session: Session, methods: Any) -> dict[str, _config.Config]:
-        if isinstance(methods, list | tuple) and all(isinstance(one, str) for one in methods):
+    def _check_methods(session: Session, methods: Any) -> dict[str, _config.Config]:
+        if isinstance(methods, list | tuple) and all(isinstance(name, str) for name in methods):
             methods = dict(zip(methods, methods, strict=True))
         if not (isinstance(methods, Mapping) and methods):
             raise ConfigError(
@@ -216,7 +220,7 @@ class Profiler:
 
     def give_up(self, why: str) -> None:
         self._stop()
-        if self._speaks:
+        if self._is_rank_zero:
             _warnings.warn(f"no profile was written to {self._folder}: {why}")
 
     def end_step(self, stepper: Stepper) -> bool:
@@ -255,30 +259,36 @@ class Profiler:
         timelines = [events for events, _ in records]
         # Starling's optimizers update inside the method's calls.
         method_updates = session.plan.inner is None and not session.facts.defers_update
-        last = max(self._steps // 2, 1) if session.facts.defers_update else self._steps
-        computes = [c for one in timelines if (c := _compute(one, last, buckets, method_updates))]
+        last_steps = max(self._steps // 2, 1) if session.facts.defers_update else self._steps
+        computes = [
+            c
+            for compute in timelines
+            if (c := _compute(compute, last_steps, buckets, method_updates))
+        ]
         if not computes:
             return self.give_up("no recorded step had a backward pass")
         # No method outruns the slowest worker.
-        slowest = max(computes, key=lambda one: one.passes + one.rest)
-        source = f"{last} steps, {mesh.workers} workers, torch {torch.__version__}, {device.type}"
-        model = self._model(session, source, slowest, sizes, [costs for _, costs in records])
+        slowest = max(computes, key=lambda compute: compute.passes + compute.rest)
+        source = (
+            f"{last_steps} steps, {mesh.workers} workers, torch {torch.__version__}, {device.type}"
+        )
+        model = self._model_spec(session, source, slowest, sizes, [costs for _, costs in records])
         files = {
-            "model.textproto": _text(model),
+            "model.textproto": _textproto(model),
             "timeline.json": json.dumps(_timeline.trace(timelines, buckets)),
         }
         if links is not None:
-            jitter = _jitter([one.by_step for one in computes])
+            jitter = _jitter([compute.by_step for compute in computes])
             noise = {"distribution": "LOGNORMAL", "relative": jitter}
             cluster = {"name": "measured", **links, "jitter": noise, "model": model}
-            files["cluster.textproto"] = _text(cluster)
+            files["cluster.textproto"] = _textproto(cluster)
         self._write(files)
 
-    def _model(
+    def _model_spec(
         self,
         session: Session,
         source: str,
-        compute: _Compute,
+        compute: _ComputeTimes,
         sizes: list[int],
         costs: list[list[float | None]],
     ) -> dict[str, Any]:
@@ -331,9 +341,9 @@ def _buckets(session: Session) -> tuple[list[range], list[int]]:
     return [parameters.between(*pair) for pair in pairs], [size * (b - a) for a, b in pairs]
 
 
-def _gather(comm: ProcessGroupCommunicator, worker: int, own: Any) -> list[Any]:
+def _gather(comm: ProcessGroupCommunicator, worker: int, value: Any) -> list[Any]:
     """Returns what each worker has. The wire, unlike torch's gather, names a peer that is lost."""
-    data, results = bytearray(json.dumps(own).encode()), []
+    data, results = bytearray(json.dumps(value).encode()), []
     for sender, (size,) in enumerate(comm.checked_barrier(Call.PROFILE, len(data))):
         text = data if sender == worker else bytearray(size)
         comm.broadcast(torch.frombuffer(text, dtype=torch.uint8), sender)

@@ -23,28 +23,28 @@ class ReplicaDriftCheck:
         self._stepper, self._session = stepper, stepper.session
         self._line = _warnings.script_line()  # At exit no script is running.
         self._rates: list[float] = []
-        self._has_told_rates = False
+        self._has_found_rate_mismatch = False
         # The steps at which each was last done.
-        self._stepped = self._averaged = self._saved = self._stopped = -1
-        self._ends: list[str] = []
+        self._stepped_at = self._averaged_at = self._saved_at = self._stopped_at = -1
+        self._end_facts: list[str] = []
         self._are_sites_equal = False
 
     def after_step(self) -> None:
-        self._stepped, self._averaged, self._saved = self._stepper.steps, -1, -1
+        self._stepped_at, self._averaged_at, self._saved_at = self._stepper.steps, -1, -1
         self._rates = [*map(learning_rate, self._session.groups())]
-        if self._stepped & (self._stepped - 1) == 0 or self._stepped % _RATES_EVERY == 0:
+        if self._stepped_at & (self._stepped_at - 1) == 0 or self._stepped_at % _RATES_EVERY == 0:
             self._compare_rates(None)
 
     def after_average(self) -> None:
-        if self._averaged != self._stepper.steps:
-            self._averaged = self._stepper.steps
+        if self._averaged_at != self._stepper.steps:
+            self._averaged_at = self._stepper.steps
             self._compare_rates(None)
 
     def after_save(self) -> None:
-        self._saved = self._stepper.steps
+        self._saved_at = self._stepper.steps
 
     def after_stop(self) -> None:
-        self._stopped = self._stepper.steps
+        self._stopped_at = self._stepper.steps
 
     def _peer_store(self) -> JobStore:
         """Returns the part of the store that this process shares with its peer ranks."""
@@ -53,24 +53,24 @@ class ReplicaDriftCheck:
     def _compare_rates(self, line: _warnings.Line | None) -> None:
         """The first worker at a step leaves its rates for the others."""
         session, found = self._session, []
-        if self._has_told_rates or not self._rates or session.mesh.workers == 1:
+        if self._has_found_rate_mismatch or not self._rates or session.mesh.workers == 1:
             return
         progress, rates = session.comm.progress, [f"{rate:.6g}" for rate in self._rates]
         store = self._peer_store()
-        key = f"rates/{progress.calls}/{self._stepped}"
+        key = f"rates/{progress.calls}/{self._stepped_at}"
 
-        def ask() -> None:
+        def compare() -> None:
             own = json.dumps([session.mesh.worker, rates])
             worker, theirs = json.loads(store.set_if_absent(key, own))
             pairs = [pair for pair in zip(rates, theirs, strict=False) if len(set(pair)) > 1]
-            self._has_told_rates = bool(pairs)
+            self._has_found_rate_mismatch = bool(pairs)
             if pairs and progress.store.add("rates/told") == 1:
                 found.append((worker, *pairs[0]))
 
-        with_timeout(ask)
+        with_timeout(compare)
         for worker, own, theirs in found:
             _warnings.warn(
-                f"the workers' learning rates differ: in step {self._stepped} worker "
+                f"the workers' learning rates differ: in step {self._stepped_at} worker "
                 f"{session.mesh.worker} has {own} and worker {worker} has {theirs}. Their models "
                 "differ, so give a scheduler such as ReduceLROnPlateau a metric from inside "
                 "averaged(), or one that is all-reduced",
@@ -80,21 +80,23 @@ class ReplicaDriftCheck:
     def before_end(self, at_exit: bool) -> None:
         """Tells the other workers which model this one ends with, and whether it was saved."""
         stepper, session = self._stepper, self._session
-        if self._stepped < 0 or self._averaged == stepper.steps or session.has_ended:
+        if self._stepped_at < 0 or self._averaged_at == stepper.steps or session.has_ended:
             return
         self._compare_rates(_warnings.script_line() or self._line)
-        total = _checks.fingerprints(session.parameters.params, by_sample=True).sum()
+        fingerprint = _checks.fingerprints(session.parameters.params, by_sample=True).sum()
         # Many scripts for DDP call state_dict() in every process, and write it in rank 0 alone.
-        is_saved = self._saved == stepper.steps and (self._stopped == stepper.steps or not at_exit)
-        self._ends = [f"model {float(total):.7g}", *["saved"] * is_saved]
+        is_saved = self._saved_at == stepper.steps and (
+            self._stopped_at == stepper.steps or not at_exit
+        )
+        self._end_facts = [f"model {float(fingerprint):.7g}", *["saved"] * is_saved]
         self._are_sites_equal = session.options.site is not None and self._follows_exact_average()
         store = self._peer_store()
 
-        def tell() -> None:
-            for what in *self._ends, "all":
-                store.add(f"end/{what}")
+        def publish() -> None:
+            for fact in *self._end_facts, "all":
+                store.add(f"end/{fact}")
 
-        with_timeout(tell)
+        with_timeout(publish)
 
     def _follows_exact_average(self) -> bool:
         """Whether the last step has given all sites the same model."""
@@ -108,23 +110,23 @@ class ReplicaDriftCheck:
         anchor = _engine_state.entries(session.local_engine).get(_engine_state.ANCHOR)
         return not isinstance(anchor, torch.Tensor) or session.parameters.equal(anchor)
 
-    def _is_a_result(self) -> bool:
+    def _is_equal_or_saved(self) -> bool:
         """Returns whether all workers have the same model, or each has saved its own."""
         session = self._session
         if session.options.site is not None:  # The other sites have other stores.
-            return "saved" in self._ends or self._are_sites_equal
+            return "saved" in self._end_facts or self._are_sites_equal
 
-        def is_true_of_all(what: str) -> bool:
-            return self._peer_store().count(f"end/{what}") == session.mesh.workers
+        def is_true_of_all(fact: str) -> bool:
+            return self._peer_store().count(f"end/{fact}") == session.mesh.workers
 
-        def ask() -> bool:
+        def compare() -> bool:
             poll(lambda: is_true_of_all("all"), _TIMEOUT_SECONDS)
-            return any(map(is_true_of_all, self._ends))
+            return any(map(is_true_of_all, self._end_facts))
 
-        return bool(with_timeout(ask, 2 * _TIMEOUT_SECONDS))
+        return bool(with_timeout(compare, 2 * _TIMEOUT_SECONDS))
 
     def after_end(self) -> None:
-        if self._ends and self._session.mesh.is_first and not self._is_a_result():
+        if self._end_facts and self._session.mesh.is_first and not self._is_equal_or_saved():
             _warnings.warn(
                 f"training has ended after {self._stepper.steps} steps with a different model in "
                 "each worker, and the result of a run is their average. What the script has saved "
