@@ -13,6 +13,8 @@ _watchdog._TICK_SECONDS = 0.1
 
 
 class OutOfStepTest(unittest.TestCase):
+    """The watchdog diagnoses deadlocks, and leaves slow workers alone."""
+
     def assert_diagnosed(self, method, after_epoch, pattern, count=2, raising_ranks=None):
         """Worker 1 has four batches less. The timeout is too long to be what ends the wait."""
 
@@ -20,7 +22,8 @@ class OutOfStepTest(unittest.TestCase):
             loop = started(api, method)
             train(*loop[:2], range(4))
             if dist.get_rank() not in (raising_ranks or range(count)):
-                return after_epoch(loop)
+                after_epoch(loop)
+                return
             with self.assertRaisesRegex(starling.RunError, f"out of step: .*{pattern}"):
                 train(*loop[:2], range(0 if dist.get_rank() == 1 else 4))
                 after_epoch(loop)
@@ -65,7 +68,7 @@ class OutOfStepTest(unittest.TestCase):
         train(*loop[:2], range(2))
         store = loop.api._trainings.base.session.comm.progress.store
         while dist.get_rank() == 2 and store.count("waits/0/writes") < 8:
-            pass  # until the watchdog of worker 0 has looked often enough to give a verdict
+            pass  # until the watchdog of worker 0 has looked often enough to make a diagnosis
         if dist.get_rank() > 0:
             dist.barrier(pair)
         assert_same(
@@ -86,6 +89,8 @@ class OutOfStepTest(unittest.TestCase):
 
 
 class RemediesTest(unittest.TestCase):
+    """join() and skip_step() keep workers with unequal numbers of updates in step."""
+
     @on(3)
     def test_join_is_ddps(self):
         def epochs(api, **options):
@@ -126,7 +131,10 @@ class RemediesTest(unittest.TestCase):
             for step in range(8):
                 loop.optimizer.zero_grad()
                 loss(loop.model, step).backward()
-                loop.api.skip_step() if step % 3 == rank else loop.optimizer.step()
+                if step % 3 == rank:
+                    loop.api.skip_step()
+                else:
+                    loop.optimizer.step()
             assert_same(loop.model, reference(method, lambda step: step % 3 != rank))
 
     @on(2)

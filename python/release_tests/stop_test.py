@@ -21,19 +21,23 @@ LONG = {"set": {"mixing.every_steps": 8}}
 
 
 def until_stop(loop, requests_stop, first=0):
-    """Returns how many steps all processes have made. `requests_stop` gets that number so far."""
+    """Returns how many steps all processes have made. `requests_stop` gets the number so far."""
     for step in itertools.count(first):
         train(*loop[:2], [step])
         if loop.api.should_stop(requests_stop(step + 1)):
-            dist.all_gather_object(counts := [None] * dist.get_world_size(), step + 1)
+            counts = [None] * dist.get_world_size()
+            dist.all_gather_object(counts, step + 1)
             assert len(set(counts)) == 1, counts
             return step + 1
 
 
 class StopTest(unittest.TestCase):
+    """Stopping the workers of one job."""
+
     @on(3)
     def test_a_slow_worker_gets_the_signal_and_catches_up_with_those_in_the_outer_step(self):
-        store, signals = _torch_internals.default_store(), []
+        store = _torch_internals.default_store()
+        signals = []
         signal.signal(signal.SIGTERM, lambda *_: signals.append(1))
 
         def requests_stop(steps):
@@ -42,13 +46,15 @@ class StopTest(unittest.TestCase):
                 os.kill(os.getpid(), signal.SIGTERM)
             return bool(signals)
 
+        def report_step_8(passes, key, *_):
+            if next(passes) == 8:
+                store.set(key, "in step 8")
+
         for api in APIS:
             signals.clear()
             loop = started(api, "diloco", **LONG)
-            passes, key = itertools.count(1), f"{api}/{dist.get_rank()}"
-            loop.model.register_forward_hook(
-                lambda *_, n=passes, key=key: store.set(key, "in step 8") if next(n) == 8 else None
-            )
+            hook = functools.partial(report_step_8, itertools.count(1), f"{api}/{dist.get_rank()}")
+            loop.model.register_forward_hook(hook)
             self.assertEqual(until_stop(loop, requests_stop), 8)
 
     @on(2)
@@ -86,7 +92,8 @@ class StopTest(unittest.TestCase):
 
     @on(2)
     def test_a_worker_that_has_finished_lets_the_others_finish(self):
-        loop, store = started("Optimizer", "diloco", **LONG), _torch_internals.default_store()
+        loop = started("Optimizer", "diloco", **LONG)
+        store = _torch_internals.default_store()
         for step in range(4):
             train(*loop[:2], [step])
             if dist.get_rank() == 0:
@@ -97,11 +104,13 @@ class StopTest(unittest.TestCase):
 
     @on(2)
     def test_workers_with_different_numbers_of_batches_stop_together(self):
-        loop, steps = started("DataParallel", "gossip"), 0
+        loop = started("DataParallel", "gossip")
+        steps = 0
         for epoch in itertools.count():
             with loop.api.join():
                 for _ in range(2 + dist.get_rank()):
-                    train(*loop[:2], [steps := steps + 1])
+                    steps += 1
+                    train(*loop[:2], [steps])
                     if loop.api.should_stop(dist.get_rank() == 0 and epoch > 0):
                         break
             if loop.api.should_stop():
@@ -110,7 +119,8 @@ class StopTest(unittest.TestCase):
 
     @on(2)
     def test_a_slow_worker_needs_no_store_once_a_fast_one_has_left(self):
-        loop, store = started("Optimizer", "diloco", **LONG), _torch_internals.default_store()
+        loop = started("Optimizer", "diloco", **LONG)
+        store = _torch_internals.default_store()
         for step in range(3):
             train(*loop[:2], [step])
             if (dist.get_rank(), step) == (1, 1):
@@ -137,6 +147,8 @@ class StopTest(unittest.TestCase):
 
 
 class SiteTest(unittest.TestCase):
+    """Stopping one of several sites."""
+
     def test_one_site_stops_and_saves_and_the_other_goes_on(self):
         def site(number):
             loop = started("DataParallel", "diloco", site=sites.folder(number))
@@ -156,19 +168,26 @@ class SiteTest(unittest.TestCase):
 
 
 class ThreadTest(unittest.TestCase):
+    """Deadlock detection for a training loop outside the main thread."""
+
     @on(2)
     def test_a_loop_in_another_thread_that_is_out_of_step_is_found(self):
         def script():
             try:
                 loss(loop.model, 0).backward()
-                loop.optimizer.step() if dist.get_rank() == 0 else dist.barrier()
+                if dist.get_rank() == 0:
+                    loop.optimizer.step()
+                else:
+                    dist.barrier()
             except starling.RunError as error:
                 errors.append(str(error))
                 dist.barrier()
 
-        loop, errors = started("DataParallel", "gossip"), []
+        loop = started("DataParallel", "gossip")
+        errors = []
         train(*loop[:2], range(1))
-        (thread := threading.Thread(target=script)).start()
+        thread = threading.Thread(target=script)
+        thread.start()
         thread.join()
         if dist.get_rank() == 0:
             self.assertIn("worker 1 is in torch.distributed.barrier()", errors[0])

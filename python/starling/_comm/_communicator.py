@@ -1,4 +1,4 @@
-"""What the workers do together outside the engine's messages."""
+"""The interface for collectives between workers, apart from the engine's own messages."""
 
 import abc
 import enum
@@ -21,13 +21,13 @@ class Call(enum.Enum):
 
 
 class Communicator(abc.ABC):
-    """Connects this process to those at the same position in the other workers."""
+    """Collectives among this process and its peers, which have the same rank in other workers."""
 
     progress: CommProgress
 
     @property
     def orders_streams(self) -> bool:
-        """Whether waiting holds up the GPU's stream in place of the host, as NCCL's does."""
+        """Whether a wait blocks the GPU's stream instead of the host, as under NCCL."""
         return False
 
     @property
@@ -46,7 +46,7 @@ class Communicator(abc.ABC):
 
     @property
     def may_post_early(self) -> bool:
-        """False if the messages of several methods could get into different orders."""
+        """False if workers could then post the messages of several methods in different orders."""
         return True
 
     def warm_up(self, peers: list[int], size: int) -> None:
@@ -58,7 +58,10 @@ class Communicator(abc.ABC):
         return None
 
     def check_worker_processes(self) -> None:
-        """Follows `synchronize` where the worker's other processes hand on what they receive."""
+        """Raises if an exchange has failed in another process of this worker.
+
+        Call it after `synchronize` wherever those processes forward what they receive.
+        """
         return None
 
     @abc.abstractmethod
@@ -67,9 +70,10 @@ class Communicator(abc.ABC):
 
     @abc.abstractmethod
     def checked_barrier(self, call: Call, *numbers: int) -> list[list[int]]:
-        """Begins one of the calls between steps, and returns each worker's numbers, at most seven.
+        """Checks that all workers are in `call`, and returns each one's `numbers` (at most 7).
 
-        Every call begins so, because collectives of different sizes would crash the backend.
+        Every call between steps begins with it, because collectives of different sizes would crash
+        the backend.
         """
 
     @abc.abstractmethod
@@ -78,7 +82,7 @@ class Communicator(abc.ABC):
 
     @abc.abstractmethod
     def average(self, values: torch.Tensor, weight: float | None = None) -> torch.Tensor:
-        """Divides that sum by the sum of the workers' `weight`, or else by their number."""
+        """Like `sum`, but divides by the workers' total `weight`, or else by their number."""
 
     @abc.abstractmethod
     def broadcast(self, tensor: torch.Tensor, worker: int = 0) -> None:

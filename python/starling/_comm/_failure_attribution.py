@@ -1,8 +1,8 @@
-"""Finds out whose fault a failed exchange is.
+"""Identifies the dead or slow workers that caused an exchange to fail.
 
-The peer that a worker has waited for may have been waiting itself, and an all-reduce does not say
-who is missing. So each worker that fails writes whom it has waited for into torch.distributed's
-store. Following these entries leads to those who have written none.
+The peer that a worker waited for may have been waiting itself, and an all-reduce does not say who
+is missing. So each worker that fails writes whom it waited for into torch.distributed's store.
+Following these entries leads to the workers that wrote none.
 """
 
 from collections.abc import Sequence
@@ -15,7 +15,9 @@ _GRACE_SECONDS = 2.0
 
 
 def _find_silent_workers(store: JobStore, this_worker: int, awaited: Sequence[int]) -> list[int]:
-    silent, seen, to_visit = [], {this_worker, *awaited}, list(awaited)
+    silent = []
+    seen = {this_worker, *awaited}
+    to_visit = list(awaited)
     while to_visit:
         worker = to_visit.pop()
         entry = store.get(str(worker))
@@ -29,7 +31,7 @@ def _find_silent_workers(store: JobStore, this_worker: int, awaited: Sequence[in
 
 
 def describe_failed_workers(mesh: WorkerMesh, awaited: Sequence[int]) -> str:
-    """Returns a clause that says who is dead or slow, after a vain wait for `awaited`."""
+    """Returns a clause that says who is dead or slow, after a wait for `awaited` has failed."""
     findings: list[list[int]] = []
 
     def investigate() -> None:
@@ -43,14 +45,16 @@ def describe_failed_workers(mesh: WorkerMesh, awaited: Sequence[int]) -> str:
         poll(search, _GRACE_SECONDS, pause=0.1)
 
     with_timeout(investigate, _GRACE_SECONDS + 1)
-    names = [mesh.name(worker) for worker in (findings[-1] if findings else awaited)]
+    suspects = findings[-1] if findings else awaited
+    names = [mesh.name(worker) for worker in suspects]
     if not names:
         return (
             f"{' and '.join(map(mesh.name, awaited))} had given up: this worker was too slow, or "
             "the workers do not make the same calls"
         )
     if findings or len(names) == 1:
-        return " and ".join(names) + (" is" if len(names) == 1 else " are") + " dead or too slow"
+        verb = "is" if len(names) == 1 else "are"
+        return f"{' and '.join(names)} {verb} dead or too slow"
     return (
         f"{' or '.join(names)} is dead or too slow; torch.distributed's store, which rank 0 or its "
         "launcher holds, does not answer either"

@@ -1,8 +1,9 @@
-"""Lets the wires among the same processes share NCCL's groups, since each costs GPU memory."""
+"""A pool of NCCL process groups, which communicators share because each costs GPU memory."""
 
 import dataclasses
 from collections.abc import Callable, Hashable
-from typing import Any
+
+import torch.distributed as dist
 
 from starling import _torch_internals
 from starling._comm import _stream_timeouts
@@ -12,7 +13,9 @@ from starling._comm._worker_mesh import WorkerMesh
 
 @dataclasses.dataclass(eq=False)
 class _SharedGroup:
-    group: Any  # None in a process that is not in it
+    """A process group in the pool, and the communicators that use it."""
+
+    group: "dist.ProcessGroup | None"  # None in a process that is not in it
     users: list[CommProgress]
 
 
@@ -20,10 +23,14 @@ _pool: dict[Hashable, _SharedGroup] = {}
 
 
 class ProcessGroupLease:
-    """One wire's groups. Making it is a collective call, if it `shares`."""
+    """One communicator's references to pooled process groups.
+
+    With `shares`, all ranks must construct it together. Without, its groups stay out of the pool.
+    """
 
     def __init__(self, mesh: WorkerMesh, user: CommProgress, shares: bool) -> None:
-        self._peer_groups, self._user = tuple(mesh.peer_groups), user
+        self._peer_groups = tuple(mesh.peer_groups)
+        self._user = user
         self._pool = _pool if shares else {}
         self._held: dict[Hashable, _SharedGroup] = {}
         alive = [
@@ -38,23 +45,28 @@ class ProcessGroupLease:
         }
         self._reusable = set.intersection(*mesh.gather(lambda: usable_here)) if shares else set()
 
-    def acquire(self, name: Hashable, connect: Callable[[], Any]) -> Any:
+    def acquire(
+        self, name: Hashable, connect: Callable[[], "dist.ProcessGroup | None"]
+    ) -> "dist.ProcessGroup | None":
+        """Returns the pooled group if every rank can still use it, or else calls `connect`."""
         key = self._peer_groups, name
         if key not in self._reusable:
             self._pool[key] = _SharedGroup(connect(), [])
-        self._held[key] = shared = self._pool[key]
+        shared = self._pool[key]
+        self._held[key] = shared
         shared.users.append(self._user)
         return shared.group
 
     @property
     def is_only_stepping_user(self) -> bool:
-        """Whether no other wire makes steps on these groups."""
+        """Whether no other communicator runs training steps on these groups."""
         users = (user for shared in self._held.values() for user in shared.users)
         return not any(user.engine_steps for user in users if user is not self._user)
 
-    def release(self) -> list[Any]:
-        """Returns the groups that nobody needs any more."""
-        held, self._held = self._held, {}
+    def release(self) -> list["dist.ProcessGroup"]:
+        """Drops all references, and returns the groups that have no users left."""
+        held = self._held
+        self._held = {}
         for key, shared in held.items():
             shared.users.remove(self._user)
             if not shared.users and self._pool.get(key) is shared:

@@ -5,7 +5,7 @@ import datetime
 import pickle
 import threading
 import time
-from typing import Any
+from typing import TypeVar
 
 import torch
 import torch.distributed as dist
@@ -14,6 +14,8 @@ from starling._comm._worker_mesh import WorkerMesh
 from starling._errors import RunError
 from starling._gpu import _device
 from starling._gpu._pieces import pieces
+
+_T = TypeVar("_T")
 
 # A site may wait for the others without a limit. gloo counts milliseconds in 32 bits.
 _NO_LIMIT = datetime.timedelta(seconds=2e6)
@@ -34,15 +36,16 @@ def _why_no_interface() -> str:
 def why_no_gloo(mesh: WorkerMesh) -> str:
     """Returns why gloo cannot connect some worker's processes, or an empty text if it can.
 
-    All processes of the team call it, and get the same answer.
+    All processes of the mesh call it, and get the same answer.
     """
     if len(mesh.own_ranks) == 1:
         return ""
     # A process without an interface publishes no address, and a wait for that locks the store.
-    if failure := max(mesh.gather(_why_no_interface)):
+    failure = max(mesh.gather(_why_no_interface))
+    if failure:
         return failure
     store = mesh.new_worker_store().as_torch_store()
-    groups = []  # It stays open until all have answered.
+    groups = []  # Keeps the group open until all processes have answered.
     failures = []
 
     def connect() -> None:
@@ -70,21 +73,33 @@ def why_no_gloo(mesh: WorkerMesh) -> str:
 
 
 class IntraWorkerGroup:
-    """`group` sends from `device`, and is None for a single process."""
+    """Collectives among the ranks of one worker, such as those of its DDP or FSDP2 group.
 
-    def __init__(self, group: Any, device: torch.device = _HOST) -> None:
-        self._group, self.device = group, device
+    `group` sends tensors from `device`, and is None for a worker with a single process.
+    """
+
+    def __init__(
+        self,
+        group: "dist.ProcessGroup | dist.ProcessGroupGloo | None",
+        device: torch.device = _HOST,
+    ) -> None:
+        self._group = group
+        self.device = device
         self.rank: int = 0 if group is None else group.rank()
         self.count: int = 1 if group is None else group.size()
 
     @classmethod
-    def of_script(cls, group: Any, device: torch.device) -> "IntraWorkerGroup":
-        """Uses the group of DDP or FSDP2, so its calls belong where the script makes none."""
-        return cls(group, _HOST if group is None or dist.get_backend(group) == "gloo" else device)
+    def of_script(
+        cls, group: "dist.ProcessGroup | None", device: torch.device
+    ) -> "IntraWorkerGroup":
+        """Wraps the group of DDP or FSDP2. Use it only where the script makes no calls on that."""
+        if group is None or dist.get_backend(group) == "gloo":
+            return cls(group, _HOST)
+        return cls(group, device)
 
     @classmethod
     def on_host(cls, mesh: WorkerMesh) -> "IntraWorkerGroup":
-        """Connects anew over gloo, which any thread may use and which can wait for days."""
+        """Creates a new gloo group, which any thread may use and which can wait for days."""
         if len(mesh.own_ranks) == 1:
             return cls(None)
         store = mesh.new_worker_store().as_torch_store()
@@ -98,16 +113,18 @@ class IntraWorkerGroup:
                 f"interface in GLOO_SOCKET_IFNAME: {error}"
             ) from error
 
-    def _call(self, name: str, *arguments: Any) -> None:
+    def _call(self, name: str, *arguments: object) -> None:
         try:
             getattr(self._group, name)(*arguments).wait()
         except (RuntimeError, AttributeError) as error:  # the second after `close`
             raise RunError(f"another process of this worker has failed: {error}") from error
 
     def broadcast(self, tensor: torch.Tensor, source: int) -> None:
+        if self.count == 1 or not tensor.numel():
+            return
         options = dist.BroadcastOptions()
         options.rootRank = source
-        for piece in pieces(tensor, _device.chunk()) if self.count > 1 and tensor.numel() else ():
+        for piece in pieces(tensor, _device.chunk()):
             staged = piece.to(self.device).contiguous()
             self._call("broadcast", [staged.view(-1).view(torch.uint8)], options)
             if staged is not piece and self.rank != source:
@@ -119,23 +136,30 @@ class IntraWorkerGroup:
         return parts
 
     def any(self, flag: bool) -> bool:
+        if self.count == 1:
+            return flag
         tensor = torch.tensor([int(flag)], device=self.device)
-        return flag if self.count == 1 else bool(torch.cat(self._all_gather(tensor)).any())
+        return bool(torch.cat(self._all_gather(tensor)).any())
 
-    def gather(self, value: Any) -> list[Any]:
-        """Returns each process's `value`. It needs a group `on_host`."""
+    def gather(self, value: _T) -> list[_T]:
+        """Returns each process's `value`. The group must come from `on_host`."""
         if self.count == 1:
             return [value]
         payload = bytearray(pickle.dumps(value))
-        size = int(max(self._all_gather(torch.tensor([len(payload)], device=_HOST))))
+        sizes = self._all_gather(torch.tensor([len(payload)], device=_HOST))
+        size = int(max(sizes))
         parts = self._all_gather(torch.frombuffer(payload.ljust(size), dtype=torch.uint8))
         return [pickle.loads(part.numpy().tobytes()) for part in parts]
 
     def close(self, wait: bool) -> None:
-        """Ends the others' waits on a group `on_host`. With `wait` they receive all first."""
-        group, self._group = self._group, None
+        """Closes a group from `on_host`, which makes the other ranks' pending calls fail.
+
+        With `wait`, they first get time to receive everything.
+        """
+        group = self._group
+        self._group = None
         if wait and group is not None:
             options = dist.BarrierOptions()
             options.timeout = _CLOSE_TIMEOUT
             with contextlib.suppress(RuntimeError):
-                group.barrier(options).wait()
+                group.barrier(options).wait()  # type: ignore[union-attr]  # missing from the stubs

@@ -1,4 +1,4 @@
-"""The engine's messages over torch.distributed (python/loop/wire_communicator.h)."""
+"""Sends the engine's messages over torch.distributed (python/loop/wire_communicator.h)."""
 
 import collections
 import contextlib
@@ -8,8 +8,8 @@ import functools
 import itertools
 import math
 import time
-from collections.abc import Iterable, Sequence
-from typing import Any, NoReturn
+from collections.abc import Callable, Iterable, Sequence
+from typing import NoReturn, TypeVar
 
 import torch
 import torch.distributed as dist
@@ -25,11 +25,14 @@ from starling._gpu import _device
 from starling._gpu._pieces import pieces
 from starling._torch_internals import without_nccl_watchdog
 
+_T = TypeVar("_T")
+
 # Tags of gloo's messages beside the engine's, which have tag 0.
-_CLOSE_TAG, _UNUSED_TAG = 1, 2
+_CLOSE_TAG = 1
+_UNUSED_TAG = 2
 _CLOSE_SECONDS = 10.0
 _BACKEND_MARGIN_SECONDS = 30.0  # Our own timeout must come first.
-# A GPU hands over the whole model at once. It travels in pieces, each with a timeout of its own.
+# On a GPU the whole model is posted at once. It is sent in pieces, each with a timeout.
 _PIECE_BYTES = 32 << 20
 
 
@@ -40,15 +43,18 @@ def _duration(seconds: float) -> datetime.timedelta:
 
 @dataclasses.dataclass
 class _Exchange:
-    works: list[tuple[Any, Sequence[int]]]  # each with the workers that it waits for
-    tensors: list[torch.Tensor]  # in use until then
-    staged_receives: list[
-        tuple[torch.Tensor, torch.Tensor]
-    ]  # where values belong, and where they arrive
+    """The operations of one posted exchange or collective, and the tensors that they use."""
+
+    works: list[tuple["dist.Work", Sequence[int]]]  # each with the workers that it waits for
+    tensors: list[torch.Tensor]  # kept alive until the works have ended
+    staged_receives: list[tuple[torch.Tensor, torch.Tensor]]  # (destination, staging buffer)
 
 
 class ProcessGroupCommunicator(Communicator):
-    """This process's connection to its lane. All processes of the team make theirs together."""
+    """A communicator over torch.distributed process groups, which it creates for itself.
+
+    All processes of the mesh must construct it together.
+    """
 
     def __init__(
         self,
@@ -61,7 +67,9 @@ class ProcessGroupCommunicator(Communicator):
         stays_in_flight: bool = False,
     ) -> None:
         self._stays_in_flight = stays_in_flight
-        self._mesh, self._timeout, self._deterministic = mesh, timeout, deterministic
+        self._mesh = mesh
+        self._timeout = timeout
+        self._deterministic = deterministic
         default_backend = str(dist.get_backend())
         self._is_gloo = default_backend != "mpi" and (
             default_backend == "gloo"
@@ -89,7 +97,7 @@ class ProcessGroupCommunicator(Communicator):
         # NCCL's watchdog counts from the posting of an exchange, also if nobody waits for it yet.
         group_timeout = _duration(math.inf) if self._timeouts else with_margin
 
-        def connect(members: Sequence[int]) -> Any:
+        def connect(members: Sequence[int]) -> "dist.ProcessGroup | None":
             with without_nccl_watchdog() if self._timeouts else contextlib.nullcontext():
                 group = mesh.new_group(members, group_timeout, backend)
             if mesh.worker not in members:
@@ -103,15 +111,15 @@ class ProcessGroupCommunicator(Communicator):
 
         # Groups of our own keep the user's collectives out of the order of our messages.
         everyone = tuple(range(mesh.workers))
-        self._groups: dict[tuple[int, ...], Any] = {}
-        self._lease = lease = ProcessGroupLease(
-            mesh, self.progress, shares=self._timeouts is not None
-        )
+        self._groups: dict[tuple[int, ...], dist.ProcessGroup] = {}
+        self._lease = ProcessGroupLease(mesh, self.progress, shares=self._timeouts is not None)
         try:
             with _device.current(self._device):
-                self._between_steps = lease.acquire("between steps", lambda: connect(everyone))
+                between_steps = self._lease.acquire("between steps", lambda: connect(everyone))
+                assert between_steps is not None  # Every worker is a member.
+                self._between_steps = between_steps
                 for members in [everyone, *map(tuple, subgroups)]:
-                    group = lease.acquire(members, functools.partial(connect, members))
+                    group = self._lease.acquire(members, functools.partial(connect, members))
                     if group is not None:
                         self._groups[members] = group
             self._main = self._groups[everyone]
@@ -134,14 +142,15 @@ class ProcessGroupCommunicator(Communicator):
         # NCCL allocates outside torch's cache, which may have taken all memory by the first mixing.
         if self._timeouts is None or not self._others:
             return
-        values = torch.zeros(max(min(size, _PIECE_BYTES) // 4, len(peers) + 1), device=self._device)
+        count = max(min(size, _PIECE_BYTES) // 4, len(peers) + 1)
+        values = torch.zeros(count, device=self._device)
         for members, group in self._all_groups():
             others = [worker for worker in members if worker != self._mesh.worker]
             self.wait(self._collective(group.allreduce, values, others))
         outgoing, *incoming = values[: len(peers) + 1].split(1)
-        self.wait(
-            self._exchange([(to, outgoing) for to in peers], [*zip(peers, incoming, strict=True)])
-        )
+        sends = [(peer, outgoing) for peer in peers]
+        receives = list(zip(peers, incoming, strict=True))
+        self.wait(self._exchange(sends, receives))
 
     def intra_worker_barrier(self) -> None:
         if self._script_groups is not None:
@@ -167,7 +176,7 @@ class ProcessGroupCommunicator(Communicator):
         if self._timeouts is not None:
             self._timeouts.synchronize()
 
-    def _start(self, workers: Sequence[int], start: Any, *arguments: Any) -> Any:
+    def _start(self, workers: Sequence[int], start: Callable[..., _T], *arguments: object) -> _T:
         if self._timeouts is not None:
             self._timeouts.before_post()
         try:
@@ -176,9 +185,9 @@ class ProcessGroupCommunicator(Communicator):
             self._fail(workers, error)
 
     def _await_first_use(self, timeouts: StreamTimeoutMonitor, links: set[tuple[int, int]]) -> None:
-        """Returns when both ends of each way, from one worker to another, are about to use it.
+        """Waits until both ends of each (sender, receiver) link are about to use it.
 
-        NCCL's first use of a way blocks until then too, but where no abort reaches it.
+        NCCL's first use of a link blocks until then too, but cannot be aborted.
         """
         mesh = self._mesh
         store = self.progress.store.scoped(f"way/{mesh.rank_in_worker}")
@@ -189,8 +198,9 @@ class ProcessGroupCommunicator(Communicator):
 
         for key in keys.values():
             store.add(key)
-        for link, key in keys.items():
-            wait = self.progress.new_wait([sum(link) - mesh.worker])
+        for (sender, receiver), key in keys.items():
+            peer = receiver if sender == mesh.worker else sender
+            wait = self.progress.new_wait([peer])
             timeouts.wait_on_host(wait, functools.partial(has_both_ends, key))
         self._connected_links |= links
 
@@ -199,15 +209,17 @@ class ProcessGroupCommunicator(Communicator):
         sends: list[tuple[int, _device.Buffer]],
         receives: list[tuple[int, _device.Buffer]],
     ) -> int:
-        """Starts to send and receive, and returns a ticket for `wait`."""
-        both = ([(w, _device.view(buffer)) for w, buffer in some] for some in (sends, receives))
-        return self._exchange(*both)
+        """Starts to send and receive, and returns a handle for `wait`."""
+        return self._exchange(
+            [(worker, _device.view(buffer)) for worker, buffer in sends],
+            [(worker, _device.view(buffer)) for worker, buffer in receives],
+        )
 
     def _exchange(
         self, sends: list[tuple[int, torch.Tensor]], receives: list[tuple[int, torch.Tensor]]
     ) -> int:
         exchange = _Exchange([], [], [])
-        batches: dict[int, list[tuple[int, Any]]] = collections.defaultdict(list)
+        batches: dict[int, list[tuple[int, dist.P2POp]]] = collections.defaultdict(list)
         for function, messages in (dist.irecv, receives), (dist.isend, sends):
             offsets: collections.Counter[int] = collections.Counter()  # by worker
             for worker, message in messages:
@@ -221,21 +233,22 @@ class ProcessGroupCommunicator(Communicator):
                     offsets[worker] += len(piece)
         if self._timeouts is not None:
             this_worker = self._mesh.worker
-            links = {(this_worker, to) for to, _ in sends} | {
-                (sender, this_worker) for sender, _ in receives
-            }
-            if links := links - self._connected_links:
+            links = {(this_worker, receiver) for receiver, _ in sends}
+            links |= {(sender, this_worker) for sender, _ in receives}
+            links = links - self._connected_links
+            if links:
                 peers = [worker for worker, _ in receives + sends]
                 self._start(peers, self._await_first_use, self._timeouts, links)
         for _, batch in sorted(batches.items()):
-            peers, operations = map(list, zip(*batch, strict=True))
+            peers = [worker for worker, _ in batch]
+            operations = [operation for _, operation in batch]
             self._peers.update(peers)
             awaited = sorted(set(peers))
             works = self._start(awaited, dist.batch_isend_irecv, operations)
-            one_each = len(works) == len(peers)
-            exchange.works += [
-                (w, [peers[i]] if one_each else awaited) for i, w in enumerate(works)
-            ]
+            if len(works) == len(peers):
+                exchange.works += [(work, [peer]) for work, peer in zip(works, peers, strict=True)]
+            else:  # The backend has coalesced the batch.
+                exchange.works += [(work, awaited) for work in works]
         if _timeline.recording is not None:
             sent = sum(tensor.numel() for tensor in exchange.tensors[len(receives) :])
             peers_of = {"to": [to for to, _ in sends], "from": [sender for sender, _ in receives]}
@@ -248,18 +261,19 @@ class ProcessGroupCommunicator(Communicator):
         return values.split(count) if len(values) > count else [values]
 
     def all_reduce(self, members: list[int], buffer: _device.Buffer) -> int | None:
-        """Starts a sum and returns a ticket for `wait`, or None to leave it to the engine."""
+        """Starts a sum and returns a handle for `wait`, or None to leave it to the engine."""
         group = self._groups.get(tuple(members))
         if group is None or (self._deterministic and len(members) > 2):
             return None
-        if buffer[2] == "BF16" and self._is_gloo and torch.__version__ < "2.1":
+        _, _, dtype = buffer
+        if dtype == "BF16" and self._is_gloo and torch.__version__ < "2.1":
             return None
         others = [worker for worker in members if worker != self._mesh.worker]
         values = _device.view(buffer)
         return self._collective(group.allreduce, values, others, may_wait=not self._stays_in_flight)
 
     def start_sum(self, values: torch.Tensor) -> int:
-        """Starts a sum over all workers, and returns a ticket for `wait`."""
+        """Starts a sum over all workers, and returns a handle for `wait`."""
         return self._collective(self._current_group().allreduce, values, self._others)
 
     def wait(self, handle: int) -> None:
@@ -272,7 +286,8 @@ class ProcessGroupCommunicator(Communicator):
 
     def _complete(self, exchange: _Exchange) -> None:
         while exchange.works:
-            (work, awaited), start = exchange.works[0], time.monotonic()
+            work, awaited = exchange.works[0]
+            start = time.monotonic()
             try:
                 self._wait_for(work, self.progress.new_wait(awaited), start + self._timeout)
             except RuntimeError as error:
@@ -284,9 +299,10 @@ class ProcessGroupCommunicator(Communicator):
         for values, staged in exchange.staged_receives:
             values.copy_(staged)
 
-    def _wait_for(self, work: Any, wait: _watchdog.Wait, deadline: float) -> None:
+    def _wait_for(self, work: "dist.Work", wait: _watchdog.Wait, deadline: float) -> None:
         if self._timeouts is not None:
-            return self._timeouts.wait_on_stream(work, wait)
+            self._timeouts.wait_on_stream(work, wait)
+            return
         self.progress.set_wait(wait)
         try:
             work.wait(_duration(deadline - time.monotonic()))
@@ -312,8 +328,8 @@ class ProcessGroupCommunicator(Communicator):
             raise RunError(_watchdog.out_of_step_message(here, there))
         return [row[1 : 1 + len(numbers)] for row in answers]
 
-    def _current_group(self) -> Any:
-        # What belongs to a step must not meet a call that another worker makes in its place.
+    def _current_group(self) -> "dist.ProcessGroup":
+        # A step's collective must not be matched with another worker's call between steps.
         return self._main if self.progress.is_ending_step else self._between_steps
 
     def sum(self, values: torch.Tensor) -> torch.Tensor:
@@ -343,16 +359,20 @@ class ProcessGroupCommunicator(Communicator):
             tensor.copy_(flat.view(tensor.shape))
 
     def mean(self, tensor: torch.Tensor) -> None:
-        # On the host the tensor stays whole, because its length decides the order of the sum.
-        on_gpu, parts = _device.is_gpu(self._device), pieces(tensor, _PIECE_BYTES // 4)
-        if on_gpu or len(parts) == 1 or any(map(self._differs, pieces(tensor))):
-            for piece in parts if on_gpu else [tensor]:
+        parts = pieces(tensor, _PIECE_BYTES // 4)
+        if _device.is_gpu(self._device):
+            for piece in parts:
                 self._mean(piece)
+        elif len(parts) == 1 or any(map(self._differs, pieces(tensor))):
+            # On the host the tensor stays whole, because its length decides the order of the sum.
+            self._mean(tensor)
 
     def _differs(self, piece: torch.Tensor) -> bool:
-        """Workers mostly start with equal weights, and finding that needs no large temporary."""
-        self.broadcast(reference := piece.clone(memory_format=torch.contiguous_format))
-        return bool(self.sum(torch.tensor([int(not reference.equal(piece))], device="cpu")))
+        """Whether workers differ in `piece`. Most start equal, which needs no large temporary."""
+        reference = piece.clone(memory_format=torch.contiguous_format)
+        self.broadcast(reference)
+        differs_here = not reference.equal(piece)
+        return bool(self.sum(torch.tensor([int(differs_here)], device="cpu")))
 
     def _mean(self, tensor: torch.Tensor) -> None:
         dtype = torch.promote_types(tensor.dtype, torch.float32)
@@ -364,12 +384,12 @@ class ProcessGroupCommunicator(Communicator):
             tensor.copy_(reference.add_(change.div_(self._mesh.workers)).view(tensor.shape))
 
     def _close_connections(self) -> None:
+        if not self._is_gloo:
+            return  # StreamTimeoutMonitor reacts to the watchdog's diagnosis by itself.
         # gloo has no call for this, but closes a group's connections when a receive times out.
-        # `StreamTimeoutMonitor` acts on a verdict by itself.
-        for members, group in self._all_groups() if self._is_gloo else ():
-            group_rank = sorted(self._mesh.peer_ranks[worker] for worker in members).index(
-                self._mesh.rank
-            )
+        for members, group in self._all_groups():
+            ranks = sorted(self._mesh.peer_ranks[worker] for worker in members)
+            group_rank = ranks.index(self._mesh.rank)
             for peer in set(range(len(members))) - {group_rank}:
                 with contextlib.suppress(RuntimeError):
                     group.recv([self._byte()], peer, _UNUSED_TAG).wait(_duration(0))
@@ -398,7 +418,10 @@ class ProcessGroupCommunicator(Communicator):
             # The user may have destroyed all groups.
             with contextlib.suppress(RuntimeError, ValueError, AssertionError):
                 dist.destroy_process_group(group)
-        self._groups, self._main, self._between_steps = {}, None, None
+        # A group keeps its connections while anything refers to it.
+        self._groups = {}
+        self._main = None  # type: ignore[assignment]
+        self._between_steps = None  # type: ignore[assignment]
 
     def _exchange_close_messages(self) -> None:
         # gloo resets a connection when it closes it, which loses what the peer has not received.
@@ -406,15 +429,14 @@ class ProcessGroupCommunicator(Communicator):
         works = []
         for worker, post in itertools.product(self._peers, (self._main.recv, self._main.send)):
             with contextlib.suppress(RuntimeError):
-                works.append(
-                    post([self._byte()], ranks.index(self._mesh.peer_ranks[worker]), _CLOSE_TAG)
-                )
+                group_rank = ranks.index(self._mesh.peer_ranks[worker])
+                works.append(post([self._byte()], group_rank, _CLOSE_TAG))
         deadline = time.monotonic() + _CLOSE_SECONDS
         for work in works:
             with contextlib.suppress(RuntimeError):
                 work.wait(_duration(deadline - time.monotonic()))
 
-    def _all_groups(self) -> list[tuple[Sequence[int], Any]]:
+    def _all_groups(self) -> list[tuple[Sequence[int], "dist.ProcessGroup"]]:
         return [*self._groups.items(), (range(self._mesh.workers), self._between_steps)]
 
     @staticmethod
@@ -430,7 +452,7 @@ class ProcessGroupCommunicator(Communicator):
 
     def _collective(
         self,
-        start: Any,
+        start: Callable[[list[torch.Tensor]], "dist.Work"],
         values: torch.Tensor,
         others: Sequence[int],
         name: str = "all-reduce",
@@ -460,7 +482,7 @@ class ProcessGroupCommunicator(Communicator):
         return handle
 
     def _in_flight(self) -> InFlight | None:
-        """Another thread calls it, so it reads copies."""
+        """Returns the oldest unfinished operation. It runs in another thread, so reads copies."""
         # A work that has failed counts as complete, while its kernel may still run.
         has_failed = self._timeouts is not None and self._timeouts.backend_has_failed()
         for exchange in list(self._pending.values()):
@@ -486,4 +508,5 @@ class ProcessGroupCommunicator(Communicator):
         if waited >= 0.99 * self._timeout:
             symptom = f"has waited for {self._timeout:g} s (mixing.timeout_seconds)"
         name = self._mesh.name(self._mesh.worker)
-        return f"{name} {symptom}: {_failure_attribution.describe_failed_workers(self._mesh, wait.workers)}"
+        cause = _failure_attribution.describe_failed_workers(self._mesh, wait.workers)
+        return f"{name} {symptom}: {cause}"

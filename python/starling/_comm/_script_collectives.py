@@ -5,29 +5,37 @@ few steps, to tell the script's own from those of a framework.
 """
 
 import itertools
-from typing import Any
+
+import torch.distributed as dist
 
 from starling import _torch_internals, _warnings
 from starling._comm import _worker_mesh
 from starling._comm._worker_mesh import WorkerMesh
 
-_WATCHED_STEPS, _IDLE_STEPS, _HITS_TO_WARN = 8, 64, 5
+_WATCHED_STEPS = 8
+_IDLE_STEPS = 64
+_HITS_TO_WARN = 5
 # A script that calls these functions of a framework has asked for the collective itself.
 _ON_REQUEST = {"all_gather", "all_reduce", "barrier", "broadcast", "gather", "gather_for_metrics"}
 _ON_REQUEST |= {"reduce", "wait_for_everyone"}
 
 
 class ScriptCollectiveCheck:
+    """Warns once if the script runs a collective across workers in most steps."""
+
     def __init__(self, mesh: WorkerMesh, every_steps: int) -> None:
-        self._other_ranks, self._every_steps = set(mesh.ranks) - set(mesh.own_ranks), every_steps
-        self._idle_steps = 0 if mesh.is_first else -1  # steps until the next look, or never
-        self._groups: list[Any] = []
-        self._count, self._watched_steps, self._hits = 0, 0, 0
+        self._other_ranks = set(mesh.ranks) - set(mesh.own_ranks)
+        self._every_steps = every_steps
+        self._idle_steps = 0 if mesh.is_first else -1  # until the next check; negative means never
+        self._groups: list[dist.ProcessGroup] = []
+        self._count = 0
+        self._watched_steps = 0
+        self._hits = 0
         self._line: _warnings.Line | None = None  # of the script's last collective
         self._callers: set[str] = set()  # in this step
         self._is_intercepting = False
 
-    def _on_collective(self, group: Any) -> None:
+    def _on_collective(self, group: "dist.ProcessGroup") -> None:
         if group not in self._groups:
             return
         frames = itertools.takewhile(
@@ -54,18 +62,21 @@ class ScriptCollectiveCheck:
             self._evaluate_step(steps)
 
     def _evaluate_step(self, steps: int) -> None:
-        earlier, self._count = self._count, sum(map(_torch_internals.collectives, self._groups))
-        callers, self._callers = self._callers, set()
+        earlier = self._count
+        self._count = sum(map(_torch_internals.collectives, self._groups))
+        callers = self._callers
+        self._callers = set()
         if self._every_steps > 1 and (steps - 1) % self._every_steps == 0:
-            return  # It follows a mixing, for which the workers have met anyway.
+            return  # It follows a mixing, which has synchronized the workers anyway.
         self._watched_steps += 1
         if self._count != earlier:
             # A compiled graph makes its collectives without Python, so it leaves no caller.
-            self._hits += self._is_intercepting and callers != {"framework"}
+            if self._is_intercepting and callers != {"framework"}:
+                self._hits += 1
             self._set_intercepting(True)
-        if self._hits + 1 >= _HITS_TO_WARN and (
-            self._hits >= _HITS_TO_WARN or self._watched_steps == _HITS_TO_WARN
-        ):
+        # The step that starts the interception cannot count as a hit.
+        hits_every_step = self._watched_steps == _HITS_TO_WARN and self._hits == _HITS_TO_WARN - 1
+        if self._hits >= _HITS_TO_WARN or hits_every_step:
             self.close()
             _warnings.warn(
                 "the script makes a collective of torch.distributed in most steps, so the workers "
@@ -75,7 +86,9 @@ class ScriptCollectiveCheck:
             )
         elif self._watched_steps == _WATCHED_STEPS:
             self.close()
-            self._idle_steps, self._watched_steps, self._hits = _IDLE_STEPS, 0, 0
+            self._idle_steps = _IDLE_STEPS
+            self._watched_steps = 0
+            self._hits = 0
 
     def _set_intercepting(self, enabled: bool) -> None:
         if enabled != self._is_intercepting:
@@ -84,4 +97,5 @@ class ScriptCollectiveCheck:
 
     def close(self) -> None:
         self._set_intercepting(False)
-        self._idle_steps, self._groups = -1, []
+        self._idle_steps = -1
+        self._groups = []

@@ -1,7 +1,7 @@
 """Keeps a late peer from timing out the script's process groups inside a worker.
 
-torch counts a collective's time from its posting, and NCCL's watchdog then ends the process. How
-late a peer may be is for mixing.timeout_seconds to say.
+torch times a collective from its posting, and NCCL's watchdog ends the process on a timeout. Only
+mixing.timeout_seconds should decide how late a peer may be.
 """
 
 import datetime
@@ -19,7 +19,10 @@ from starling._errors import RunError
 
 
 class ScriptGroupTimeouts:
-    """The groups of a worker's DDP or FSDP2. `limit` exceeds that of a wait for a peer."""
+    """Keeps a worker's DDP or FSDP2 groups from timing out while a rank waits for its peers.
+
+    `limit` must exceed the timeout of that wait.
+    """
 
     def __init__(
         self, progress: CommProgress, device: torch.device, limit: datetime.timedelta
@@ -36,7 +39,7 @@ class ScriptGroupTimeouts:
         )
 
     def extend_timeouts(self) -> None:
-        """Follows a posting, because the GPU may run their next collectives only behind it."""
+        """Call it after posting an exchange, behind which the GPU may queue their collectives."""
         for group, before in list(self._extended_at.items()):
             count = _torch_internals.collectives(group)
             if count != before:  # Unused extensions would add up.
@@ -44,13 +47,14 @@ class ScriptGroupTimeouts:
                 _torch_internals.extend_timeout(group, self._device, self._limit)
 
     def report_failure(self, text: str) -> None:
-        """Ends the `barrier` of all workers."""
+        """Makes `barrier` raise `text` in all workers."""
         with_timeout(lambda: self._progress.store.set("failure", text))
 
     def barrier(self) -> None:
         """Waits on the host for the worker's other processes.
 
-        After `limit` a sibling no longer waits for a peer, and is left to the group's own timeout.
+        After `limit` none of them can still be waiting for a peer, so the group's own timeout takes
+        over.
         """
         store = self._progress.store
         mesh = self._progress.mesh

@@ -1,8 +1,9 @@
 """Stops all processes after the same step, through torch.distributed's store.
 
-A process that hears of a request answers which step it has begun, and holds before the next one.
-The furthest answer is the last step of all. A thread answers, because the script may be waiting for
-a worker that holds. experiments/monitor/stop_agreement.h does the same for `starling train`.
+A process that sees a stop request answers with the step that it has begun, and pauses before the
+next one. The highest answer becomes everyone's last step. A background thread answers, because the
+script may be waiting for a worker that has paused. experiments/monitor/stop_agreement.h does the
+same for `starling train`.
 """
 
 import contextlib
@@ -17,13 +18,16 @@ from starling._comm._worker_mesh import WorkerMesh
 from starling._errors import RunError
 
 _TICK_SECONDS = 0.2
-_POSITIONS_PER_JOIN = 1 << 48  # positions
+_POSITIONS_PER_JOIN = 1 << 48
 
 _agreement_numbers = itertools.count()
 
 
 class StopAgreement:
-    """It covers all processes of the job, also where only some of them mix with each other."""
+    """The protocol behind should_stop(), by which all processes agree on their last step.
+
+    It covers the whole job, even if only some of its processes mix with each other.
+    """
 
     def __init__(self, mesh: WorkerMesh, timeout: float) -> None:
         self._timeout = timeout
@@ -35,9 +39,12 @@ class StopAgreement:
         self._store = JobStore(f"starling/{name}/stop")
         # A position counts the calls that follow a step. The steps themselves would not do: they go
         # back with a checkpoint, and the stages of a pipeline may count them differently.
-        self._steps = self._position = self._begun = 0
-        self._request = 0  # its number, because a script may go on after a stop
-        self._has_answered = self._has_stopped = False
+        self._steps = 0
+        self._position = 0
+        self._begun = 0
+        self._request = 0  # Requests are numbered, because a script may continue after a stop.
+        self._has_answered = False
+        self._has_stopped = False
         self._last: int | None = None
         self._lock = threading.Lock()  # No step may begin once the answer is fixed.
         self._closed = threading.Event()
@@ -49,7 +56,8 @@ class StopAgreement:
             while not self._closed.wait(_TICK_SECONDS):
                 request = self._request
                 if self._has_answered:
-                    self._fetch_last(request)  # Its host may have left by the end of a long step.
+                    # The store's host may have exited by the end of a long step.
+                    self._fetch_last(request)
                 elif self._store.count(f"{request}/asked"):
                     self._answer(request)
 
@@ -65,7 +73,10 @@ class StopAgreement:
             store.set("last", str(last))
 
     def _fetch_last(self, request: int) -> int | None:
-        if self._last is None and (last := self._store.get(f"{request}/last")):
+        if self._last is not None:
+            return self._last
+        last = self._store.get(f"{request}/last")
+        if last is not None:
             with self._lock:
                 if self._last is None and request == self._request:
                     self._last = int(last)
@@ -91,11 +102,16 @@ class StopAgreement:
         return self._last
 
     def is_due(self, requested: bool, steps: int, is_common: bool) -> bool:
-        """`is_common` says that every process makes this call, after as many steps."""
+        """Returns whether to stop now.
+
+        `is_common` says that every process makes this call, after the same number of steps.
+        """
         if self._has_stopped and steps != self._steps:
             with self._lock:
                 self._request += 1
-                self._has_answered, self._has_stopped, self._last = False, False, None
+                self._has_answered = False
+                self._has_stopped = False
+                self._last = None
         try:
             if requested and not self._has_answered:
                 self._store.add(f"{self._request}/asked")
@@ -107,7 +123,8 @@ class StopAgreement:
             raise RunError(f"the workers cannot agree on a step to stop at: {error}") from error
 
     def _ends_after(self, steps: int) -> bool:
-        self._position += steps != self._steps
+        if steps != self._steps:
+            self._position += 1
         self._steps = steps
         with self._lock:
             if not self._has_answered:
@@ -117,11 +134,9 @@ class StopAgreement:
         return self._has_stopped
 
     def after_join(self, steps: int) -> None:
-        """Gives the workers one position again, after they have made different numbers of calls."""
-        self._steps, self._position = (
-            steps,
-            (self._position // _POSITIONS_PER_JOIN + 1) * _POSITIONS_PER_JOIN,
-        )
+        """Realigns the workers' positions, after they have made different numbers of calls."""
+        self._steps = steps
+        self._position = (self._position // _POSITIONS_PER_JOIN + 1) * _POSITIONS_PER_JOIN
 
     def close(self) -> None:
         """Leaves an answer for workers that are behind, and may yet be asked to stop."""

@@ -24,7 +24,10 @@ _CLOSE_SECONDS = 10.0
 
 
 class StoreIntraWorkerGroup(IntraWorkerGroup):
-    """Replaces `IntraWorkerGroup.on_host`. A process without a heartbeat for `timeout` counts as dead."""
+    """A fallback for `IntraWorkerGroup.on_host` that sends through the store instead of gloo.
+
+    A process without a heartbeat for `timeout` seconds counts as dead.
+    """
 
     def __init__(self, mesh: WorkerMesh, timeout: float) -> None:
         super().__init__(None)

@@ -1,8 +1,8 @@
-"""Keeps mixing.timeout_seconds where only a GPU's stream waits for the peers, as under NCCL.
+"""Enforces mixing.timeout_seconds where only a GPU's stream waits for the peers, as under NCCL.
 
-The host runs ahead of such a wait, so a thread follows it. When it takes too long or the backend
-fails, the thread aborts the process groups. That frees the stream, and leaves garbage where values
-were to arrive.
+The host runs ahead of such a wait, so a thread monitors it. When it takes too long or the backend
+fails, the thread aborts the process groups. That unblocks the stream, and leaves undefined values
+in the receive buffers.
 """
 
 import collections
@@ -11,9 +11,10 @@ import threading
 import time
 import weakref
 from collections.abc import Callable
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 import torch
+import torch.distributed as dist
 
 from starling import _torch_internals
 from starling._comm._store import poll, with_timeout
@@ -24,24 +25,33 @@ _TICK_SECONDS = 0.05
 _POLL_SECONDS = 0.0005  # while the host itself waits
 _PRINT_AFTER_SECONDS = 10.0
 
-aborted: "weakref.WeakSet[Any]" = weakref.WeakSet()  # process groups, which wires may share
+# This is global because communicators may share process groups.
+aborted: "weakref.WeakSet[dist.ProcessGroup]" = weakref.WeakSet()
 
 
 class _TimedWait(NamedTuple):
-    event: Any  # in the stream behind the wait; None in a wait of the host
+    """A wait for peers, with its start time and the event that marks its end."""
+
+    event: "torch.cuda.Event | None"  # recorded behind the wait; None if the host waits
     wait: Wait
     since: float
+
+    def has_stream_passed(self) -> bool:
+        return self.event is not None and self.event.query()
 
 
 class InFlight(NamedTuple):
     """The oldest piece of an exchange that was posted and has not ended."""
 
-    piece: int  # differs from that of the next one
+    piece: int  # an ID that differs from that of the next piece
     wait: Wait
 
 
 class StreamTimeoutMonitor:
-    """`explain` takes the wait that has failed and its seconds, and returns the message."""
+    """A background thread that aborts NCCL's groups when a wait for peers fails or times out.
+
+    `explain` takes the failed wait and its duration in seconds, and returns the error message.
+    """
 
     def __init__(
         self,
@@ -50,14 +60,17 @@ class StreamTimeoutMonitor:
         timeout: float,
         explain: Callable[[Wait, float], str],
     ) -> None:
-        self._progress, self._device, self._timeout = progress, device, timeout
-        self._explain, self._runtime = explain, getattr(torch, device.type)
-        self._groups: list[Any] = []
+        self._progress = progress
+        self._device = device
+        self._timeout = timeout
+        self._explain = explain
+        self._runtime = getattr(torch, device.type)
+        self._groups: list[dist.ProcessGroup] = []
         self.has_aborted = False
         self.has_undefined_values = False  # which the stream has gone on to compute with
         self._entries: collections.deque[_TimedWait] = collections.deque()
         self._blocked: _TimedWait | None = None
-        self._watched: tuple[Any, Callable[[], InFlight | None]] | None = None
+        self._watched: tuple[torch.cuda.Stream, Callable[[], InFlight | None]] | None = None
         self._marker: tuple[int, _TimedWait] | None = None  # in the watched stream, with its piece
         self._undefined_values_key = f"garbage/{progress.mesh.worker}"
         self._last_end = 0.0
@@ -67,7 +80,7 @@ class StreamTimeoutMonitor:
         self._thread = threading.Thread(target=self._run, name="starling-deadlines", daemon=True)
         self._thread.start()
 
-    def add_group(self, group: Any) -> None:
+    def add_group(self, group: "dist.ProcessGroup") -> None:
         if group not in self._groups:
             self._groups.append(group)
 
@@ -76,7 +89,7 @@ class StreamTimeoutMonitor:
             self.abort()
         self.check()
 
-    def wait_on_stream(self, work: Any, wait: Wait) -> None:
+    def wait_on_stream(self, work: "dist.Work", wait: Wait) -> None:
         """Makes the current stream wait for `work`."""
         work.wait()  # With a timeout it would poll.
         # The work would count as complete once it has failed, while the stream is still held up.
@@ -84,14 +97,14 @@ class StreamTimeoutMonitor:
         self._entries.append(_TimedWait(event, wait, time.monotonic()))
 
     def watch_stream(self, in_flight: Callable[[], InFlight | None]) -> None:
-        """Keeps the deadline also if the current stream stalls behind what nobody waits for yet.
+        """Also times out if the current stream stalls behind an exchange that nobody awaits yet.
 
         A GPU may run the collectives of DDP or FSDP2 only after an earlier exchange has ended.
         """
         self._watched = self._runtime.current_stream(self._device), in_flight
 
     def wait_on_host(self, wait: Wait, has_ended: Callable[[], bool]) -> None:
-        """Makes the host wait, under the same deadline."""
+        """Blocks the host until `has_ended`, under the same timeout."""
         self._blocked = _TimedWait(None, wait, time.monotonic())
         try:
             poll(lambda: self.has_aborted or has_ended(), pause=0.001, max_pause=_TICK_SECONDS)
@@ -112,7 +125,7 @@ class StreamTimeoutMonitor:
         self.check()
 
     def check_worker_processes(self) -> None:
-        """Raises if another process of this worker may have handed on what never arrived."""
+        """Raises if another process of this worker may have forwarded undefined values."""
         self._runtime.current_stream(self._device).synchronize()
         if with_timeout(lambda: self._progress.store.count(self._undefined_values_key)):
             self.abort()
@@ -124,12 +137,13 @@ class StreamTimeoutMonitor:
         with self._lock:
             if self.has_aborted:
                 return
-            self.has_aborted, self.has_undefined_values = True, is_waiting
+            self.has_aborted = True
+            self.has_undefined_values = is_waiting
         groups = [group for group in self._groups if group not in aborted]
         aborted.update(groups)
-        if is_waiting and self._progress.mesh.peer_groups[1:]:
+        if is_waiting and len(self._progress.mesh.own_ranks) > 1:
             with_timeout(lambda: self._progress.store.add(self._undefined_values_key))
-        # At the same time, because NCCL's abort of one communicator may wait for another's kernel.
+        # In parallel, because NCCL's abort of one communicator may wait for another's kernel.
         threads = [threading.Thread(target=group.abort, daemon=True) for group in groups]
         for thread in threads:
             thread.start()
@@ -150,10 +164,10 @@ class StreamTimeoutMonitor:
         )
 
     def _oldest(self) -> _TimedWait | None:
-        """Returns the first wait of the stream that has not ended well."""
+        """Returns the stream's first wait that has not completed successfully."""
         with self._lock:
             entries = self._entries
-            while entries and not self.has_aborted and entries[0].event.query():
+            while entries and not self.has_aborted and entries[0].has_stream_passed():
                 if self.backend_has_failed():  # It may have freed the stream by itself.
                     break
                 entries.popleft()
@@ -171,19 +185,17 @@ class StreamTimeoutMonitor:
             return None
         if self._marker is not None:
             piece, entry = self._marker
-            if piece == oldest.piece and not entry.event.query():
+            if piece == oldest.piece and not entry.has_stream_passed():
                 return entry if time.monotonic() - entry.since > self._timeout else None
-        self._marker = (
-            oldest.piece,
-            _TimedWait(stream.record_event(), oldest.wait, time.monotonic()),
-        )
+        entry = _TimedWait(stream.record_event(), oldest.wait, time.monotonic())
+        self._marker = oldest.piece, entry
         return None
 
     def _run(self) -> None:
         self._runtime.set_device(self._device)
         while not (self._stop.wait(_TICK_SECONDS) or self.has_aborted):
             entry = self._oldest() or self._blocked or self._stalled()
-            self._progress.set_wait(entry and entry.wait)
+            self._progress.set_wait(None if entry is None else entry.wait)
             if entry is None:
                 continue
             # The stream begins a wait when it has ended the one before.

@@ -1,7 +1,7 @@
-"""Finds workers that are out of step, and wait for each other in different calls.
+"""Detects deadlocks of workers that are out of step, and wait for each other in different calls.
 
-A thread looks at this process once a second. While the process stands still in a wait of Starling's
-or in a collective of torch.distributed, the thread publishes that in torch.distributed's store. Two
+A thread samples this process once a second. While the process is blocked in a wait of Starling's or
+in a collective of torch.distributed, the thread publishes that in torch.distributed's store. Two
 workers are in a deadlock if each waits for something that the other has not begun. A worker that is
 merely slow waits for nobody, and is left to mixing.timeout_seconds.
 """
@@ -11,7 +11,7 @@ import itertools
 import json
 import threading
 from collections.abc import Callable, Iterator, Sequence
-from typing import Any, NamedTuple
+from typing import NamedTuple, TypedDict
 
 from starling import _torch_internals
 from starling._comm._store import TIMEOUT_SECONDS, with_timeout
@@ -22,11 +22,22 @@ _DIAGNOSIS_KEY = "verdict"
 _PEERS_PER_TICK = 16  # The store serves all workers.
 _POINT_TO_POINT = {"batch_isend_irecv", "irecv", "isend", "recv", "send"}
 
-_WaitState = dict[str, Any]
+
+class _WaitState(TypedDict):
+    """What a blocked process waits for, as it is published to its peers in JSON."""
+
+    where: str  # for the error message
+    ranks: list[int]  # that it waits for
+    counts: dict[str, list[int]]  # its [steps, calls], by the token of each communicator
+    communicator: str | None  # the token, or None in a collective of the script
+    needs: list[int]  # the [steps, calls] that a peer must reach on that communicator
 
 
 class Wait(NamedTuple):
-    """A wait for workers, and the `CommProgress` at its start. On a GPU the host runs ahead of it."""
+    """A wait for other workers, with a snapshot of `CommProgress` at its start.
+
+    The snapshot is needed because on a GPU the host runs ahead of the wait.
+    """
 
     workers: Sequence[int]
     steps: int
@@ -36,13 +47,18 @@ class Wait(NamedTuple):
 
 
 class CommProgress:
-    """How far this process has come on one wire. `interrupt` ends its waits after a verdict."""
+    """The counts of steps and calls on one communicator, and this process's current wait.
+
+    The watchdog calls `interrupt` to end that wait once it has diagnosed a deadlock.
+    """
 
     def __init__(self, mesh: WorkerMesh, interrupt: Callable[[], None]) -> None:
-        self.mesh, self._interrupt = mesh, interrupt
+        self.mesh = mesh
+        self._interrupt = interrupt
         self.store = mesh.job_store()
         self.engine_steps = 0  # that the engine has ended
-        self._in_step = self.is_ending_step = False
+        self._in_step = False
+        self.is_ending_step = False
         self.calls = 0  # that have begun
         self._call = ""  # the one whose beginning this process waits for
         self.wait: Wait | None = None
@@ -57,7 +73,8 @@ class CommProgress:
 
     @contextlib.contextmanager
     def calling(self, name: str) -> Iterator[None]:
-        self.calls, self._call = self.calls + 1, name
+        self.calls += 1
+        self._call = name
         try:
             yield
         finally:
@@ -71,7 +88,8 @@ class CommProgress:
         self.is_ending_step = True
         yield
         self.engine_steps += 1
-        self._in_step = self.is_ending_step = False
+        self._in_step = False
+        self.is_ending_step = False
 
     def set_wait(self, wait: Wait | None) -> None:
         self.wait = wait
@@ -92,17 +110,19 @@ def out_of_step_message(here: str, there: str) -> str:
 
 def _state_of_wait(wait: Wait, mesh: WorkerMesh, counts: dict[str, list[int]]) -> _WaitState:
     is_step = wait.in_step and not wait.call
-    where = f"is in its step {wait.steps + 1}"
-    if not is_step:
+    if is_step:
+        steps = wait.steps + 1
+        where = f"is in its step {steps}"
+    else:
+        steps = wait.steps
         where = f"is in {wait.call or 'a call between steps'} after {wait.steps} steps"
     return {
         "where": where,
         "ranks": [mesh.peer_ranks[worker] for worker in wait.workers],
         # Workers that wait in the same step wait for a third one, or for a slow link.
-        "counts": {**counts, mesh.token: [wait.steps + is_step, wait.calls]},
+        "counts": {**counts, mesh.token: [steps, wait.calls]},
         "communicator": mesh.token,
-        # A peer must have come this far for the wait to end.
-        "needs": [0, wait.calls] if wait.call else [wait.steps + is_step, 0],
+        "needs": [0, wait.calls] if wait.call else [steps, 0],
     }
 
 
@@ -112,47 +132,57 @@ def _current_state(progresses: list[CommProgress]) -> _WaitState | None:
         progress.mesh.token: [progress.engine_steps, progress.calls] for progress in progresses
     }
     for progress in progresses:
-        if (wait := progress.wait) is not None:
+        wait = progress.wait  # Another thread may reset it.
+        if wait is not None:
             return _state_of_wait(wait, progress.mesh, counts)
-    for call in map(
-        _torch_internals.call_of_thread, sorted({progress.thread for progress in progresses})
-    ):
-        if call is not None and call[0] not in _POINT_TO_POINT:
+    for thread in sorted({progress.thread for progress in progresses}):
+        call = _torch_internals.call_of_thread(thread)
+        if call is None:
+            continue
+        function, group = call
+        if function not in _POINT_TO_POINT:
             steps = max(progress.engine_steps for progress in progresses)
-            where = f"is in torch.distributed.{call[0]}() after {steps} steps"
             return {
-                "where": where,
-                "ranks": ranks_of(call[1]),
+                "where": f"is in torch.distributed.{function}() after {steps} steps",
+                "ranks": ranks_of(group),
                 "counts": counts,
                 "communicator": None,
+                "needs": [],
             }
     return None
 
 
 def _is_blocked_by(state: _WaitState, rank: int, counts: dict[str, list[int]]) -> bool:
     """Returns whether `state` waits for something that `rank`, with `counts`, has not begun."""
-    if rank not in state["ranks"] or state["communicator"] is None:
-        return rank in state["ranks"]
-    reached: Any = counts.get(state["communicator"], state["needs"])
+    if rank not in state["ranks"]:
+        return False
+    token = state["communicator"]
+    if token is None:
+        return True
+    reached = counts.get(token, state["needs"])
     return any(needed > count for needed, count in zip(state["needs"], reached, strict=True))
 
 
 def _find_ended_peer(progress: CommProgress, state: _WaitState, workers: Sequence[int]) -> str:
-    """Returns a verdict if one of `workers` has closed the wire before what `state` waits for."""
+    """Returns a diagnosis if one of `workers` ended before it reached what `state` waits for."""
     mesh = progress.mesh
     for worker in workers:
-        counts = progress.store.get(f"ended/{mesh.peer_ranks[worker]}")
-        if counts and _is_blocked_by(
-            state, mesh.peer_ranks[worker], {mesh.token: json.loads(counts)}
-        ):
+        rank = mesh.peer_ranks[worker]
+        final_counts = progress.store.get(f"ended/{rank}")
+        if final_counts is None:
+            continue
+        steps, calls = json.loads(final_counts)
+        if _is_blocked_by(state, rank, {mesh.token: [steps, calls]}):
             return out_of_step_message(
                 f"{mesh.name(mesh.worker)} {state['where']}",
-                f"{mesh.name(worker)} has ended its training after {json.loads(counts)[0]} steps",
+                f"{mesh.name(worker)} has ended its training after {steps} steps",
             )
     return ""
 
 
 class _Watchdog(threading.Thread):
+    """The thread that publishes this process's wait, and compares it with those of its peers."""
+
     def __init__(self) -> None:
         super().__init__(name="starling-watchdog", daemon=True)
         self.progresses: list[CommProgress] = []
@@ -160,7 +190,8 @@ class _Watchdog(threading.Thread):
         self._writes: dict[int, list[int]] = {}  # by rank: the versions of its state in a deadlock
 
     def run(self) -> None:
-        last, ticks = None, itertools.count()
+        last: _WaitState | None = None
+        ticks = itertools.count()
         while not self.stop.wait(_TICK_SECONDS):
             # The store or the script's groups may be gone.
             with contextlib.suppress(RuntimeError, ValueError, KeyError, AttributeError):
@@ -185,6 +216,7 @@ class _Watchdog(threading.Thread):
         if progress is None or progress.diagnosis:
             return
         workers = [progress.mesh.peer_ranks.index(rank) for rank in state["ranks"]]
+        # Each batch of peers gets three ticks, which it takes to confirm a deadlock.
         first = tick // 3 * _PEERS_PER_TICK % max(1, len(workers))
         workers = (workers[first:] + workers[:first])[:_PEERS_PER_TICK]
         found = (
@@ -212,7 +244,7 @@ class _Watchdog(threading.Thread):
                 self._writes.pop(rank, None)
                 continue
             self._writes.setdefault(rank, []).append(writes)
-            if len(set(self._writes[rank])) > 2:  # Otherwise the peer may have gone on since.
+            if len(set(self._writes[rank])) > 2:  # Otherwise the peer may have continued since.
                 return out_of_step_message(
                     f"{mesh.name(mesh.worker)} {state['where']}",
                     f"{mesh.name(worker)} {peer_state['where']}",
@@ -232,7 +264,7 @@ def watch(progress: CommProgress) -> None:
 
 
 def unwatch(progress: CommProgress, has_ended: bool) -> None:
-    """`has_ended` tells the peers that this process has closed the wire in good health."""
+    """Stops watching a communicator. `has_ended` tells the peers that it closed without error."""
     global _watchdog
     if has_ended:
         counts = json.dumps([progress.engine_steps, progress.calls])

@@ -1,4 +1,4 @@
-"""Which processes form which worker, and how they agree on what they train."""
+"""The grouping of a job's ranks into workers, and the check that their settings agree."""
 
 import copy
 import datetime
@@ -7,7 +7,7 @@ import secrets
 import time
 import weakref
 from collections.abc import Callable, Sequence
-from typing import Any, TypeVar
+from typing import TYPE_CHECKING, NamedTuple, TypeVar, cast
 
 import torch
 import torch.distributed as dist
@@ -18,16 +18,19 @@ from starling._comm._terms import Agreement, Term
 from starling._errors import ConfigError, RunError
 from starling._gpu import _device
 
+if TYPE_CHECKING:
+    from torch.distributed.device_mesh import DeviceMesh
+
 _T = TypeVar("_T")
 
-_starling_groups: "weakref.WeakSet[Any]" = weakref.WeakSet()
+_starling_groups: "weakref.WeakSet[dist.ProcessGroup]" = weakref.WeakSet()
 
 
-def groups_of_script() -> list[Any]:
+def groups_of_script() -> list["dist.ProcessGroup"]:
     return [group for group in _torch_internals.process_groups() if group not in _starling_groups]
 
 
-def ranks_of(group: Any) -> list[int]:
+def ranks_of(group: object) -> list[int]:
     """Returns the global ranks of a process group or a device mesh."""
     if isinstance(group, dist.ProcessGroup):
         return list(dist.distributed_c10d.get_process_group_ranks(group))
@@ -38,17 +41,22 @@ def ranks_of(group: Any) -> list[int]:
     )
 
 
-def gather(make: Callable[[], _T], device: torch.device, among: Any = None) -> list[_T]:
+def gather(
+    make: Callable[[], _T], device: torch.device, among: "dist.ProcessGroup | None" = None
+) -> list[_T]:
     """Returns what `make` returns in each process. If it raises in one, this raises in all."""
     ranks = ranks_of(among) if among else range(dist.get_world_size())
-    failure, answers = None, [(None, None)] * len(ranks)
+    failure: Exception | None = None
+    answer: tuple[_T | None, str | None]  # a value, or the text of an error
     try:
-        own: tuple[Any, Any] = (make(), None)
+        answer = (make(), None)
     except Exception as error:
-        failure, own = error, (None, str(error))
+        failure = error
+        answer = (None, str(error))
+    answers: list[tuple[_T | None, str | None]] = [(None, None)] * len(ranks)
     try:
         with _device.current(device):  # NCCL takes the current GPU, which DDP scripts need not set.
-            dist.all_gather_object(answers, own, among)
+            dist.all_gather_object(answers, answer, among)
     except RuntimeError as error:
         raise failure or RunError(
             f"not every process has reached the call that starts Starling: {error}"
@@ -58,18 +66,32 @@ def gather(make: Callable[[], _T], device: torch.device, among: Any = None) -> l
     for rank, (_, text) in zip(ranks, answers, strict=True):
         if text is not None:
             raise ConfigError(f"rank {rank}: {text}")
-    values: list[Any] = [value for value, _ in answers]
-    return values
+    return cast("list[_T]", [value for value, _ in answers])
+
+
+class _ProcessInfo(NamedTuple):
+    """What each process reports to the others when they construct a mesh."""
+
+    worker_ranks: tuple[int, ...]
+    processes_per_node: int
+    token: str  # random; that of the first process identifies the mesh
+    started: int  # in ns since the epoch
+    on_gpu: bool
 
 
 class WorkerMesh:
-    """The processes of a job, or those `among` which it mixes, as workers.
+    """The job's ranks, or those of the process group `among`, arranged as a grid of workers.
 
-    Making one is a collective call. A worker is one process or a group of them. Processes at the
-    same position in their groups form a lane, and mix with each other only.
+    A worker is one process or a `group` of them. Processes with the same rank in their workers are
+    peers, and mix only with each other. All processes must construct the mesh together.
     """
 
-    def __init__(self, group: Any, device: torch.device, among: Any = None) -> None:
+    def __init__(
+        self,
+        group: "dist.ProcessGroup | DeviceMesh | None",
+        device: torch.device,
+        among: "dist.ProcessGroup | None" = None,
+    ) -> None:
         if not (dist.is_available() and dist.is_initialized()):
             raise ConfigError(
                 "Starling needs torch.distributed: start the script with torchrun, and "
@@ -77,46 +99,52 @@ class WorkerMesh:
             )
         self.rank: int = dist.get_rank()
         self.ranks = ranks_of(among) if among else list(range(dist.get_world_size()))
-        self.is_first, self.is_whole_job = self.rank == self.ranks[0], among is None
-        self._device, self._among, self._names_used = device, among, 0
-        answers = gather(
-            lambda: (
-                (self.rank,) if group is None else tuple(ranks_of(group)),
-                int(os.environ.get("LOCAL_WORLD_SIZE", dist.get_world_size())),
-                secrets.token_hex(8),
-                time.time_ns(),
-                _device.is_gpu(device),
-            ),
-            device,
-            among,
-        )
+        self.is_first = self.rank == self.ranks[0]
+        self.is_whole_job = among is None
+        self._device = device
+        self._among = among
+        self._names_used = 0
+
+        def describe_process() -> _ProcessInfo:
+            return _ProcessInfo(
+                worker_ranks=(self.rank,) if group is None else tuple(ranks_of(group)),
+                processes_per_node=int(os.environ.get("LOCAL_WORLD_SIZE", dist.get_world_size())),
+                token=secrets.token_hex(8),
+                started=time.time_ns(),
+                on_gpu=_device.is_gpu(device),
+            )
+
+        processes = gather(describe_process, device, among)
         ranks_by_process = {
-            rank: answer[0] for rank, answer in zip(self.ranks, answers, strict=True)
+            rank: process.worker_ranks for rank, process in zip(self.ranks, processes, strict=True)
         }
-        workers = sorted({ranks for ranks, *_ in answers})
+        workers = sorted(set(ranks_by_process.values()))
         if (
             sorted(rank for ranks in workers for rank in ranks) != sorted(self.ranks)
             or any(rank not in ranks for rank, ranks in ranks_by_process.items())
             or len(set(map(len, workers))) > 1
         ):
-            raise ConfigError(
+            message = (
                 "each process must give the group that it belongs to, and the groups must be "
                 f"disjoint and of one size; they have the ranks {', '.join(map(str, workers))}"
-                + f", and process_group has {self.ranks}"
-                * (among is not None)
             )
+            if among is not None:
+                message += f", and process_group has {self.ranks}"
+            raise ConfigError(message)
         self.own_ranks: tuple[int, ...] = ranks_by_process[self.rank]
         self.workers = len(workers)
         self.worker = workers.index(self.own_ranks)
         self.rank_in_worker = self.own_ranks.index(self.rank)
-        self.peer_groups: list[tuple[int, ...]] = list(
-            zip(*workers, strict=True)
-        )  # ranks by worker
+        # peer_groups[rank_in_worker][worker] is a global rank.
+        self.peer_groups: list[tuple[int, ...]] = list(zip(*workers, strict=True))
         self.peer_ranks = self.peer_groups[self.rank_in_worker]
-        # The first one's machine stands for all, so that all make the same plan.
-        _, processes_per_node, self.token, self.started, _ = answers[0]
-        self.has_gpus = any(on_gpu for *_, on_gpu in answers)
-        self.has_cpus = not all(on_gpu for *_, on_gpu in answers)  # gloo can connect both kinds.
+        self.token = processes[0].token
+        self.started = processes[0].started
+        # Both can be true, because gloo connects processes of either kind.
+        self.has_gpus = any(process.on_gpu for process in processes)
+        self.has_cpus = not all(process.on_gpu for process in processes)
+        # All use the first process's number, so that they make the same plan.
+        processes_per_node = processes[0].processes_per_node
         if among is not None:
             nodes = [rank // processes_per_node for rank in self.ranks]
             processes_per_node = nodes.count(nodes[0])
@@ -125,28 +153,30 @@ class WorkerMesh:
         )
 
     def for_trial(self) -> "WorkerMesh":
-        """Returns the team as worker 0 of at least two sees it, for a plan that sends nothing."""
+        """Returns the mesh as worker 0 of at least two sees it, for a plan that sends nothing."""
         mesh = copy.copy(self)
-        vars(mesh).update(workers=max(self.workers, 2), worker=0, is_first=False)  # That rehearses.
+        mesh.workers = max(self.workers, 2)
+        mesh.worker = 0
+        mesh.is_first = False  # The first process would make a dry run of the communication.
         return mesh
 
     def new_group(
         self, members: Sequence[int], timeout: datetime.timedelta, backend: str | None
-    ) -> Any:
-        """Connects some workers of this lane. All processes of the team call it."""
+    ) -> "dist.ProcessGroup":
+        """Creates a process group of this process's peers in the workers `members`.
+
+        All processes of the mesh must call it, but only members may use the result.
+        """
         self._names_used += 1
         peer_groups = [
             [peer_ranks[worker] for worker in members] for peer_ranks in self.peer_groups
         ]
         if self.is_whole_job:
-            group = [dist.new_group(ranks, timeout, backend) for ranks in peer_groups][
-                self.rank_in_worker
-            ]
+            groups = [dist.new_group(ranks, timeout, backend) for ranks in peer_groups]
+            group = cast("dist.ProcessGroup", groups[self.rank_in_worker])
         else:
-            name, ranks = (
-                f"{self.token}-{self.rank_in_worker}-{self._names_used}",
-                peer_groups[self.rank_in_worker],
-            )
+            name = f"{self.token}-{self.rank_in_worker}-{self._names_used}"
+            ranks = peer_groups[self.rank_in_worker]
             group = _torch_internals.new_group_among(ranks, name, timeout, backend)
         if self.worker in members:
             _starling_groups.add(group)
@@ -162,17 +192,17 @@ class WorkerMesh:
         return self.job_store().scoped(f"worker {self.worker}/{self._names_used}")
 
     def name(self, worker: int) -> str:
-        """Returns what messages call the process of `worker` in this lane."""
+        """Returns how error messages refer to this process's peer in `worker`."""
         rank = self.peer_ranks[worker]
-        return f"worker {worker}" + (
-            f" (rank {rank})" if rank != worker or self.peer_groups[1:] else ""
-        )
+        if rank != worker or len(self.own_ranks) > 1:
+            return f"worker {worker} (rank {rank})"
+        return f"worker {worker}"
 
     def gather(self, make: Callable[[], _T]) -> list[_T]:
         return gather(make, self._device, self._among)
 
     def agree(self, describe: Callable[[], Agreement]) -> None:
-        """Raises in all processes unless `describe` returns the same in those of each lane."""
+        """Raises in all processes unless `describe` returns the same within each peer group."""
         answers = dict(zip(self.ranks, self.gather(describe), strict=True))
         for peer_ranks in self.peer_groups:
             for worker, rank in enumerate(peer_ranks):

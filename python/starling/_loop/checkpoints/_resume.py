@@ -1,4 +1,4 @@
-"""Loads a record of _saved_state.py, as exactly as it allows."""
+"""Resumes training from a checkpoint's record (_saved_state.py), as exactly as that allows."""
 
 import ast
 import contextlib
@@ -7,7 +7,7 @@ import json
 import math
 import time
 from collections.abc import Callable, Mapping
-from typing import Any
+from typing import Any, TypedDict
 
 import torch
 
@@ -23,24 +23,36 @@ from starling._loop.model._parameters import local
 from starling._loop.model._shard_layout import unwrapped_name
 from starling._loop.plan import _engine_state
 
-# For how long a worker waits to hear what the others have loaded. It goes on without.
+# How long a worker waits for the others' load reports before it continues without them.
 _TIMEOUT_SECONDS = 60.0
 
 
 def _describe_place(place: Mapping[str, int]) -> str:
-    shard = "shard {shard} of {shards} of " * (place["shards"] > 1)
-    return (shard + "worker {worker} of {workers}").format_map(place)
+    template = "worker {worker} of {workers}"
+    if place["shards"] > 1:
+        template = "shard {shard} of {shards} of " + template
+    return template.format_map(place)
+
+
+class _LoadReport(TypedDict):
+    """Whose state a worker has loaded, and the checksums of its weights, if known."""
+
+    worker: int | None
+    sums: list[float] | None
 
 
 class _LoadReports:
-    """What each worker has loaded, through the store: workers may load one after the other."""
+    """Tells the workers which checkpoint each of them has loaded.
+
+    It uses the store instead of a collective, because workers may load one after the other.
+    """
 
     def __init__(self, session: Session, number: int) -> None:
         self._store = session.comm.progress.store.scoped(f"resume/{number}")
         self._mesh = session.mesh
         self._timeout = min(_TIMEOUT_SECONDS, session.facts.timeout)
 
-    def publish(self, report: dict[str, Any]) -> None:
+    def publish(self, report: _LoadReport) -> None:
         self._store.set(str(self._mesh.rank), json.dumps(report))
 
     def _await_report(self, worker: int, timeout: float) -> str | None:
@@ -54,7 +66,7 @@ class _LoadReports:
         poll(fetch, timeout)
         return report
 
-    def collect(self, workers: range) -> list[dict[str, Any]]:
+    def collect(self, workers: range) -> list[_LoadReport]:
         """Returns the reports of those `workers` that publish one in time."""
         deadline = time.monotonic() + self._timeout
         reports = [self._await_report(worker, deadline - time.monotonic()) for worker in workers]
@@ -62,7 +74,7 @@ class _LoadReports:
 
     def checksums(self) -> list[list[float]]:
         reports = self.collect(range(self._mesh.workers))
-        return [report["sums"] for report in reports if report.get("sums")]
+        return [report["sums"] for report in reports if report["sums"]]
 
 
 def _check_model(session: Session, reconciler: StateReconciler, record: Record) -> None:
@@ -91,11 +103,11 @@ def _check_model(session: Session, reconciler: StateReconciler, record: Record) 
     if not _engine_state.fits(record["parameters"], parameters.x):
         raise ConfigError("the state is damaged: its parameters have another size or type")
     by_unwrapped_name = {unwrapped_name(name): buffer for name, buffer in record["buffers"].items()}
-    saved = record["buffers"] = dict(record["buffers"])
+    saved = dict(record["buffers"])
+    record["buffers"] = saved
     for name, buffer in parameters.buffers().items():
-        if not _engine_state.fits(
-            saved.setdefault(name, by_unwrapped_name.get(unwrapped_name(name))), buffer
-        ):
+        saved.setdefault(name, by_unwrapped_name.get(unwrapped_name(name)))
+        if not _engine_state.fits(saved[name], buffer):
             raise ConfigError(f"the state is that of another model: it has no such buffer {name}")
 
 
@@ -104,7 +116,8 @@ def _check_record(
 ) -> LoadedWeights | None:
     """Refuses a record that does not fit this worker, model and method."""
     reports = _LoadReports(session, reconciler.count_resume())
-    here, loaded = _saved_state.place(session), None
+    here = _saved_state.place(session)
+    loaded = None
     of_other_worker = record.get("worker", here["worker"]) != here["worker"]
     of_other_worker &= record["workers"] == here["workers"] and not session.facts.replicated
     of_other_shard = any(record.get(key, here[key]) != here[key] for key in ("shard", "shards"))
@@ -126,7 +139,8 @@ def _check_record(
                 session.parameters, record, None if is_certain else reports.checksums
             )
     finally:
-        reports.publish({"worker": record.get("worker"), "sums": loaded and loaded.checksums})
+        checksums = None if loaded is None else loaded.checksums
+        reports.publish({"worker": record.get("worker"), "sums": checksums})
     if of_other_worker and any(report["worker"] != 0 for report in reports.collect(range(1))):
         raise refusal
     return loaded
@@ -134,7 +148,8 @@ def _check_record(
 
 def _inexact_reason(stepper: Stepper, record: Record) -> str:
     """Returns what a resume from `record` loses, in words."""
-    session, here = stepper.session, _saved_state.place(stepper.session)
+    session = stepper.session
+    here = _saved_state.place(stepper.session)
     if session.facts.replicated or record.get("loss"):
         return str(record.get("loss", ""))
     entries = stepper.entries()
@@ -155,11 +170,11 @@ def _inexact_reason(stepper: Stepper, record: Record) -> str:
         return ""
     kept = _engine_state.portable(entries, session.facts)
     lost = [name.removeprefix("algorithm/") for name in _engine_state.others(entries, kept)]
-    return (
-        cause
-        + ". The outer step's anchor and momentum are kept" * (_engine_state.ANCHOR in kept)
-        + f". This state of the method starts anew: {', '.join(lost)}" * bool(lost)
-    )
+    if _engine_state.ANCHOR in kept:
+        cause += ". The outer step's anchor and momentum are kept"
+    if lost:
+        cause += f". This state of the method starts anew: {', '.join(lost)}"
+    return cause
 
 
 def _load_moments(optimizer: torch.optim.Optimizer, moments: Mapping[str, Any]) -> None:
@@ -179,9 +194,12 @@ def load(
     reconciler: StateReconciler,
     optimizer_state: Mapping[str, Any],
     record: Record,
-    load_optimizer_state: Callable[[Any], Any] | None,
+    load_optimizer_state: Callable[[Any], object] | None,
 ) -> None:
-    """Resumes. Without `load_optimizer_state` the torch optimizer has its `optimizer_state` state already."""
+    """Resumes from `record`.
+
+    If `load_optimizer_state` is None, the torch optimizer has already loaded `optimizer_state`.
+    """
     session = stepper.session
     session.check_usable()
     if stepper.phase is Phase.AVERAGED:
@@ -191,8 +209,10 @@ def load(
         record = {**record, "workers": session.facts.workers}  # It is only an upper bound.
     loaded = _check_record(session, reconciler, record)
     session.membership.restore_origin(str(record.get(_saved_state.ORIGIN, "")))
-    # A method that starts anew, as on other shards, is bound to no lanes.
-    saved_lanes = record.get(_saved_state.LANES) or 0 if "engine" in record else session.next_lanes
+    if "engine" in record:
+        saved_lanes = record.get(_saved_state.LANES) or 0
+    else:  # A method that starts anew, as on other shards, may use any number of lanes.
+        saved_lanes = session.next_lanes
     if type(saved_lanes) is not int or saved_lanes < 0:
         raise ConfigError(f"the state is damaged: it has {saved_lanes!r} lanes")
     lanes, has_same_lanes = session.exchange_layout.count_for(saved_lanes)
@@ -215,7 +235,8 @@ def load(
     with session.abort_on_error():
         is_exact = not inexact_reason and loaded is not None
         kept = entries if is_exact else _engine_state.portable(entries, session.facts)
-        kept = kept if has_same_lanes else _engine_state.without_pending_step(kept)
+        if not has_same_lanes:
+            kept = _engine_state.without_pending_step(kept)
         _engine_state.restore(session.engine, kept, is_exact)
     session.resume_in(lanes)
     stepper.resume_at(int(entries["steps"]), record.get("tokens", 0) if is_exact else 0)

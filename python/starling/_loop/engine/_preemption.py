@@ -1,7 +1,7 @@
-"""Lets a site that is told to stop leave a wait, with a state that it can save.
+"""Lets a preempted site stop waiting for other sites, with a state that it can save.
 
-A script looks at its signals between steps, which a site that waits for others never reaches. So
-the wait looks for it. The site then leaves the run, and finishes its step alone.
+A script checks for signals between steps, and a site that waits for others never gets there. So the
+wait checks on its behalf. The site then leaves the run, and finishes its step alone.
 """
 
 import contextlib
@@ -10,6 +10,7 @@ import signal
 import sys
 import threading
 from collections.abc import Callable, Iterator
+from typing import NamedTuple
 
 from starling._comm._watchdog import CommProgress
 from starling._loop.lanes._executor import THREAD_NAME
@@ -22,35 +23,44 @@ _SIGNALS_WITH_SHOULD_STOP = {
     signal.SIGUSR2,
     signal.SIGXCPU,
 }
-# One brings the script to should_stop(), whose processes may agree on one more.
+# One step brings the script to should_stop(), whose processes may agree on one more.
 _STEPS_ALONE = 2
 
 
+class _Pipe(NamedTuple):
+    """The file descriptors of a pipe."""
+
+    read_fd: int
+    write_fd: int
+
+
 class _SignalListener:
-    """Hears of the signals that have a handler in Python, and leaves the handlers as they are."""
+    """Observes the signals that have a Python handler, without replacing those handlers."""
 
     def __init__(self) -> None:
-        self._pipe: tuple[int, int] | None = None
+        self._pipe: _Pipe | None = None
         os.register_at_fork(after_in_child=self.close)
 
     def open(self) -> None:
         if self._pipe is None and threading.current_thread() is threading.main_thread():
-            self._pipe = os.pipe2(os.O_NONBLOCK | os.O_CLOEXEC)
-            previous_fd = signal.set_wakeup_fd(self._pipe[1], warn_on_full_buffer=False)
-            if previous_fd != -1:  # of an event loop
+            self._pipe = _Pipe(*os.pipe2(os.O_NONBLOCK | os.O_CLOEXEC))
+            previous_fd = signal.set_wakeup_fd(self._pipe.write_fd, warn_on_full_buffer=False)
+            if previous_fd != -1:  # An event loop owns it.
                 signal.set_wakeup_fd(previous_fd)
 
     def take(self) -> set[int]:
         try:
-            return set(os.read(self._pipe[0], 4096) if self._pipe else b"")
+            return set(os.read(self._pipe.read_fd, 4096) if self._pipe else b"")
         except BlockingIOError:
             return set()
 
     def close(self) -> None:
         if self._pipe is None or threading.current_thread() is not threading.main_thread():
             return
-        pipe, self._pipe = self._pipe, None
-        if (previous_fd := signal.set_wakeup_fd(-1)) != pipe[1]:
+        pipe = self._pipe
+        self._pipe = None
+        previous_fd = signal.set_wakeup_fd(-1)
+        if previous_fd != pipe.write_fd:
             signal.set_wakeup_fd(previous_fd)
         for end in pipe:
             os.close(end)
@@ -60,20 +70,24 @@ _signals = _SignalListener()
 
 
 class PreemptionHandler:
-    """The engine calls `tell`, `wants_to_leave` and `interrupt` while this process waits."""
+    """Decides from signals and stop requests when a waiting site should leave the run.
+
+    The engine calls `tell`, `wants_to_leave` and `interrupt` while this process waits.
+    """
 
     def __init__(self, progress: CommProgress) -> None:
         self._progress = progress
         self._stopping_signals: set[int] = {signal.SIGTERM}
-        self._requested: Callable[[], object] = bool
-        self._iteration, self._asked_in = 0, -2
+        self._requested: Callable[[], object] = lambda: False
+        self._iteration = 0
+        self._asked_in = -2
         self._raised: BaseException | None = None
         self._steps_alone = 0
-        self.has_left = False  # because it wanted to
+        self.has_left = False  # voluntarily
         self.is_in_loop = False
 
     def tell(self, text: str) -> None:
-        # Each lane of a process has the same news, and the first has no thread of its own.
+        # All lanes report the same, so only the first prints. It runs outside the lanes' threads.
         if self._progress.mesh.rank == 0 and threading.current_thread().name != THREAD_NAME:
             print(f"starling: {text}\n", end="", file=sys.stderr, flush=True)  # one write
 
@@ -97,7 +111,7 @@ class PreemptionHandler:
 
     @property
     def is_asked(self) -> bool:
-        """A script that trains on for a whole iteration does not mean to stop."""
+        """Whether a stop is requested. That expires if the script trains a whole iteration more."""
         return self._iteration - self._asked_in <= 1
 
     def on_should_stop(self, requested: object) -> None:
@@ -114,13 +128,14 @@ class PreemptionHandler:
         self.raise_interruption()
 
     def _leave_if(self, wants: bool) -> bool:
-        """All of the site's processes follow the first one."""
+        """Returns whether the site leaves, which it does once any of its processes wants to."""
         self.has_left |= wants
         with contextlib.suppress(RuntimeError):  # The store may be gone.
             self.has_left = self._progress.store.add("leaves", int(wants)) > 0
         return self.has_left
 
     def follow(self) -> None:
+        """Updates `has_left` from the site's other processes."""
         self._leave_if(False)
 
     def wants_to_leave(self) -> bool:
@@ -128,12 +143,13 @@ class PreemptionHandler:
         return self._leave_if(self.is_asked or bool(self._requested()))
 
     def interrupt(self, error: BaseException) -> None:
-        """Keeps what a signal's handler has raised until the step is whole."""
+        """Leaves the run, and defers a signal handler's exception until the step is complete."""
         self._raised = error
         self._leave_if(True)
 
     def raise_interruption(self) -> None:
-        error, self._raised = self._raised, None
+        error = self._raised
+        self._raised = None
         if error is not None:
             raise error from None
 

@@ -1,12 +1,12 @@
 """Lets one process save its state while the lanes of the others have an exchange in flight.
 
-Those processes may stand in a barrier of the script by then, so a thread answers for each.
+Those processes may be blocked in a barrier of the script by then, so a background thread in each of
+them drains the exchange on request.
 """
 
 import threading
 from collections.abc import Callable
 from concurrent.futures import Future
-from typing import Any
 
 import torch
 
@@ -19,7 +19,10 @@ _POLL_SECONDS = 0.1
 
 
 class PendingOuterStep:
-    """Making one is a collective call of the worker's processes."""
+    """An outer step that is still in flight, and that any rank of the worker can have drained.
+
+    All ranks of the worker must construct it together.
+    """
 
     def __init__(
         self, mesh: WorkerMesh, intra_group: IntraWorkerGroup, device: torch.device
@@ -29,14 +32,15 @@ class PendingOuterStep:
         self._thread = DaemonExecutor()
         self._store = mesh.new_worker_store()  # It counts each outer step's requests to drain.
         self._stream = _device.stream(device, is_new=True)
-        self._outer_step, self._wake = 0, threading.Event()
-        self._draining: Future[Any] | None = None
+        self._outer_step = 0
+        self._wake = threading.Event()
+        self._draining: Future[None] | None = None
 
     def __bool__(self) -> bool:
         return self._draining is not None
 
     def begin(self, drain: Callable[[IntraWorkerGroup], None]) -> None:
-        """All processes call `drain` if any of them asks for it before `end`."""
+        """Starts to watch for requests. All ranks run `drain` if any requests it before `end`."""
         self._outer_step += 1
         self._wake.clear()
         if self._stream is not None:
@@ -50,7 +54,8 @@ class PendingOuterStep:
                 if is_last_check:
                     return
                 is_last_check = self._wake.wait(_POLL_SECONDS)
-            with _device.on_stream(self._stream):  # The script's may be held up by its barrier.
+            # The script's stream may be blocked by its barrier.
+            with _device.on_stream(self._stream):
                 drain(self._intra_group)
             if self._stream is not None:
                 self._stream.synchronize()
@@ -59,6 +64,7 @@ class PendingOuterStep:
             raise
 
     def drain(self) -> None:
+        """Asks all ranks to drain the outer step, and waits until this one has."""
         if self._draining is not None:
             if not self._draining.done():
                 self._store.add(str(self._outer_step))
@@ -66,8 +72,9 @@ class PendingOuterStep:
             self._draining.result()
 
     def end(self) -> None:
-        """The processes have just met, so none of them is asking."""
-        draining, self._draining = self._draining, None
+        """Stops watching. Call it right after a barrier, when no rank can be making a request."""
+        draining = self._draining
+        self._draining = None
         self._wake.set()
         if draining is not None:
             draining.result()

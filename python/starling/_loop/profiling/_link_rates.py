@@ -3,7 +3,6 @@
 import statistics
 import time
 from collections.abc import Callable
-from typing import Any
 
 import torch
 
@@ -13,26 +12,29 @@ from starling._gpu import _device
 
 _MAX_MESSAGES = 16
 # Transfers grow to the size of the model within these bounds, or until they take this long.
-_MIN_BYTES, _MAX_BYTES, _LONG_SECONDS = 4 << 20, 128 << 20, 0.3
-_REPEATS, _CPU_REPEATS = 5, 3
-_OVERLAP_FACTOR = 1.25  # Computing lasts so much longer than the transfer did alone.
+_MIN_BYTES = 4 << 20
+_MAX_BYTES = 128 << 20
+_LONG_SECONDS = 0.3
+_REPEATS = 5
+_CPU_REPEATS = 3
+_OVERLAP_FACTOR = 1.25  # Overlapping compute lasts this many times as long as the transfer alone.
 # A smaller lag of all-reduce may be chance, and would be taken for a limit on faster links.
 _NOISE = 0.1
 _TCP_PAYLOAD = 0.956  # 1448 bytes in a frame of 1514
 
-_PostMessage = Callable[
-    [int, int], int | None
-]  # posts a message: first element and count -> ticket
+# Posts a message, given its first element and its count, and returns a handle to wait for.
+_PostMessage = Callable[[int, int], int | None]
 
 
-def lost_seconds(post: Callable[[], Any], seconds: float) -> float:
+def lost_seconds(post: Callable[[], object], seconds: float) -> float:
     """Calls `post`, computes until `seconds` have passed, and returns how many it could not use.
 
     Short pieces of work show interruptions whatever the speed of the processor is at the time.
     """
-    # torch gives a thread no fewer elements.
+    # torch gives a thread at least 2**15 elements, so this size occupies all threads.
     values = torch.ones(torch.get_num_threads() << 15, dtype=torch.float32, device="cpu")
-    results, durations = torch.sin(values), list[float]()
+    results = torch.sin(values)
+    durations: list[float] = []
     begin = time.perf_counter()
     post()
     last = time.perf_counter()
@@ -45,7 +47,10 @@ def lost_seconds(post: Callable[[], Any], seconds: float) -> float:
 
 
 class _LinkProbe:
-    """Posts as many messages at once as the model has buckets, because the loop does."""
+    """A benchmark of the latency, bandwidth and CPU cost of messages between workers.
+
+    Like the training loop, it posts as many messages at once as the model has buckets.
+    """
 
     def __init__(
         self,
@@ -54,9 +59,12 @@ class _LinkProbe:
         device: torch.device,
         buckets: list[int],
     ) -> None:
-        self._mesh, self._comm, self._device = mesh, comm, device
+        self._mesh = mesh
+        self._comm = comm
+        self._device = device
         self.messages = min(len(buckets), _MAX_MESSAGES)
-        self._max_count = min(max(sum(buckets), _MIN_BYTES), _MAX_BYTES) // 4 // self.messages
+        max_bytes = min(max(sum(buckets), _MIN_BYTES), _MAX_BYTES)
+        self._max_count = max_bytes // 4 // self.messages
         self._half = self._max_count * self.messages
         self._values = torch.zeros(2 * self._half, dtype=torch.float32, device=device)
         self.address = _device.address_of(self._values)
@@ -65,18 +73,17 @@ class _LinkProbe:
         return self._comm.start_sum(self._values[first : first + count])
 
     def ring(self, members: range) -> _PostMessage:
-        """Each of `members` sends to the next."""
+        """Returns a function with which each of `members` sends to the next."""
 
         def start(first: int, count: int) -> int | None:
             if self._mesh.worker not in members:
                 return None
             index = members.index(self._mesh.worker)
-            sent, received = (
-                (self.address + 4 * offset, count, "F32") for offset in (first, self._half + first)
-            )
-            return self._comm.exchange(
-                [(members[(index + 1) % len(members)], sent)], [(members[index - 1], received)]
-            )
+            successor = members[(index + 1) % len(members)]
+            predecessor = members[index - 1]
+            sent = (self.address + 4 * first, count, "F32")
+            received = (self.address + 4 * (self._half + first), count, "F32")
+            return self._comm.exchange([(successor, sent)], [(predecessor, received)])
 
         return start
 
@@ -85,7 +92,7 @@ class _LinkProbe:
         return [handle for handle in handles if handle is not None]
 
     def _seconds(self, start: _PostMessage, count: int, repeats: int) -> float:
-        """Returns the median of the slowest worker's times, which all get alike."""
+        """Returns the median of the slowest worker's times. All workers get the same result."""
         comm = self._comm
         times = torch.zeros(self._mesh.workers, repeats, dtype=torch.float64, device="cpu")
         for repeat in range(repeats):
@@ -100,22 +107,28 @@ class _LinkProbe:
         return float(statistics.median(times.max(0).values.tolist()))
 
     def measure(self, start: _PostMessage) -> tuple[float, float]:
-        """Returns the us that a message takes whatever its size, and the Gbit/s beyond that."""
-        empty, count = self._seconds(start, 1, 3 * _REPEATS), max(self._max_count >> 8, 1)
+        """Returns a message's latency in microseconds, and the bandwidth in Gbit/s."""
+        empty = self._seconds(start, 1, 3 * _REPEATS)
+        count = max(self._max_count >> 8, 1)
         while self._seconds(start, count, 1) < empty + _LONG_SECONDS and count < self._max_count:
             count = min(4 * count, self._max_count)
         full = self._seconds(start, count, _REPEATS)
         # Where latency hides the transfer, its rate is only known to be high.
         transfer = max(full - empty, 0.1 * full)
         self._last = start, count, full
-        return 1e6 * empty / self.messages, 32e-9 * count * self.messages / transfer
+        latency_us = 1e6 * empty / self.messages
+        gbps = 32e-9 * count * self.messages / transfer
+        return latency_us, gbps
 
     def cpu_ms_per_mb(self) -> float | None:
-        """Returns what the messages that were measured last take from computing beside them."""
+        """Returns the CPU time that the last measured messages take from overlapping compute."""
         if _device.is_gpu(self._device):
             return None
-        comm, (start, count, full), handles = self._comm, self._last, list[int]()
-        seconds, lost = _OVERLAP_FACTOR * full, []
+        comm = self._comm
+        start, count, full = self._last
+        handles: list[int] = []
+        seconds = _OVERLAP_FACTOR * full
+        lost = []
         for _ in range(_CPU_REPEATS):
             baseline = lost_seconds(lambda: None, seconds)
             comm.sum(torch.zeros(1, device="cpu"))
@@ -124,7 +137,9 @@ class _LinkProbe:
             while handles:
                 comm.wait(handles.pop(0))
         median = torch.tensor([statistics.median(lost)], dtype=torch.float64, device="cpu")
-        return max(1e3 * float(comm.average(median)), 0) / (4e-6 * count * self.messages)
+        lost_ms = max(1e3 * float(comm.average(median)), 0)
+        megabytes = 4e-6 * count * self.messages
+        return lost_ms / megabytes
 
 
 def measure(
@@ -133,10 +148,12 @@ def measure(
     device: torch.device,
     buckets: list[int],
     per_node: int,
-) -> dict[str, Any]:
+) -> dict[str, object]:
     """Returns fields of a ClusterSpec. All workers call it, with no exchange in flight."""
-    probe, workers = _LinkProbe(mesh, comm, device, buckets), mesh.workers
-    local_rank, rates = mesh.worker % per_node, {}
+    probe = _LinkProbe(mesh, comm, device, buckets)
+    workers = mesh.workers
+    local_rank = mesh.worker % per_node
+    rates = {}
     try:
         if per_node > 1:
             node_workers = range(mesh.worker - local_rank, mesh.worker - local_rank + per_node)
@@ -153,11 +170,12 @@ def measure(
         sum_cpu = probe.cpu_ms_per_mb()
     finally:
         _device.free(probe.address)
-    # A ring's sum sends this much through its slowest link.
-    ring, slowest = sum_gbps * 2 * (workers - 1) / workers, min(rates.values())
-    if per_node < workers:  # NCCL's sum may use more of a machine's links than a pair does.
+    # A ring all-reduce sends this much through its slowest link.
+    ring = sum_gbps * 2 * (workers - 1) / workers
+    slowest = min(rates.values())
+    if per_node < workers:  # NCCL's all-reduce may use more of a machine's links than a pair.
         rates["communicator_gbps"] = max(pair_gbps, min(ring, rates["nic_gbps"]))
-    fields: dict[str, Any] = {
+    fields: dict[str, object] = {
         "source": f"sends took {message_us:.0f} us and reached {slowest:.3g} Gbit/s; all-reduces "
         f"took {sum_us:.0f} us and reached a bus bandwidth of {ring:.3g} Gbit/s",
         # A single machine says nothing of the links to others. 0 allows any number.
@@ -177,7 +195,7 @@ def measure(
     if comm.library == "gloo":  # With nominal rates in the file, --link_gbps is nominal too.
         fields["payload_share"] = _TCP_PAYLOAD
         fields.update({name: rates[name] / _TCP_PAYLOAD for name in rates if name != "node_gbps"})
-    # A message takes collective + hop, and a ring's sum collective + 2 (workers - 1) hops.
+    # A message takes collective + hop, and a ring all-reduce collective + 2 (workers - 1) hops.
     hop_us = min(max(sum_us - message_us, 0) / (2 * workers - 3), sum_us / (2 * workers - 2))
     return {
         **fields,

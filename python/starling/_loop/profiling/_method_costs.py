@@ -1,6 +1,6 @@
 """Measures what a method computes beside the optimizer: mixing, compressing and outer steps.
 
-The engine runs it on made-up tensors of the model's shapes, and nothing is sent.
+The engine runs the method on synthetic tensors of the model's shapes, and nothing is sent.
 """
 
 import contextlib
@@ -28,7 +28,8 @@ _Messages = list[tuple[int, _device.Buffer]]
 
 def plan_of(session: Session, method: _config.Config, shapes: Sequence[Sequence[int]]) -> Plan:
     """Returns the plan of `method` for a torch optimizer and new tensors."""
-    mesh, parameters = session.mesh.for_trial(), session.parameters
+    mesh = session.mesh.for_trial()
+    parameters = session.parameters
     tensors = [
         torch.zeros(tuple(shape), dtype=parameters.dtype, device=parameters.device)
         for shape in shapes
@@ -44,11 +45,12 @@ def plan_of(session: Session, method: _config.Config, shapes: Sequence[Sequence[
 
 
 class _MockPeers:
-    """Stands for the other workers and for the optimizer, and adds up the time that this takes."""
+    """A mock of the other workers and the optimizer, which times itself to be subtracted."""
 
     def __init__(self, device: torch.device) -> None:
         self._device = device
-        self.seconds, self.updates = 0.0, False
+        self.seconds = 0.0
+        self.updates = False
 
     def now(self) -> float:
         _device.synchronize(self._device)
@@ -63,9 +65,11 @@ class _MockPeers:
     def exchange(self, sends: _Messages, receives: _Messages) -> int:
         # Each peer answers with the worker's own message, which can be decoded.
         with self._timed():
-            for _, into in receives:
-                if sent := next((sent for _, sent in sends if sent[1:] == into[1:]), None):
-                    _device.view(into).copy_(_device.view(sent))
+            for _, destination in receives:
+                for _, source in sends:
+                    if source[1:] == destination[1:]:  # the same count and dtype
+                        _device.view(destination).copy_(_device.view(source))
+                        break
         return 0
 
     def all_reduce(self, members: list[int], buffer: _device.Buffer) -> int:
@@ -81,13 +85,16 @@ class _MockPeers:
 
 
 def _ms_per_step(plan: Plan) -> float | None:
-    facts, parameters = plan.facts, plan.parameters
-    every, ends, peers = facts.every_steps, facts.bucket_ends, _MockPeers(parameters.device)
+    facts = plan.facts
+    parameters = plan.parameters
+    every = facts.every_steps
+    ends = facts.bucket_ends
+    peers = _MockPeers(parameters.device)
     if every > _LONGEST_INTERVAL:
         return None
     parameters.allocate(facts.offsets, ends, gradients_only=False, lazy=False)
     try:
-        generator = torch.Generator().manual_seed(0)  # The script's stays as it is.
+        generator = torch.Generator().manual_seed(0)  # This leaves the script's RNG untouched.
         noise = torch.randn(ends[-1], generator=generator, device="cpu").to(parameters.g)
         x, g = parameters.addresses
         engine = _engine.LoopWorker(plan.of_engine, 0, x, g, peers, peers.update, None, None)
@@ -96,7 +103,8 @@ def _ms_per_step(plan: Plan) -> float | None:
         intervals = []
         for _ in range(1 + _INTERVALS):
             parameters.g.copy_(noise)
-            peers.seconds, begin = 0, peers.now()
+            peers.seconds = 0
+            begin = peers.now()
             for step in range(every):
                 peers.updates = step == every - 1  # One update makes the differences nonzero.
                 engine.begin_step()
@@ -113,7 +121,9 @@ def _ms_per_step(plan: Plan) -> float | None:
 def measure(session: Session, method: _config.Config) -> float | None:
     """Returns the mean ms per step, or None if the method cannot run, as for lack of memory."""
     shapes = [shape for _, shape, _ in session.parameters.for_engine()]
-    sizes, remaining, sample = [*map(math.prod, shapes)], _MAX_ELEMENTS, []
+    sizes = [*map(math.prod, shapes)]
+    remaining = _MAX_ELEMENTS
+    sample = []
     for index in random.Random(0).sample(range(len(shapes)), len(shapes)):
         if sizes[index] <= remaining:
             sample.append(index)
@@ -122,4 +132,7 @@ def measure(session: Session, method: _config.Config) -> float | None:
         ms = _ms_per_step(plan_of(session, method, [shapes[i] for i in sorted(sample)]))
     except (Error, RuntimeError, MemoryError):
         return None
-    return None if ms is None else ms * sum(sizes) / (_MAX_ELEMENTS - remaining)
+    if ms is None:
+        return None
+    sampled_elements = _MAX_ELEMENTS - remaining
+    return ms * sum(sizes) / sampled_elements

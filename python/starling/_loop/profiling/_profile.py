@@ -1,4 +1,4 @@
-"""profile(): records steps of the own loop, and writes the files that `starling advise` reads."""
+"""profile(): records a script's training steps, and writes the files for `starling advise`."""
 
 import collections
 import dataclasses
@@ -39,7 +39,7 @@ _WARMUP_STEPS = 3
 
 @dataclasses.dataclass
 class _ComputeTimes:
-    """A worker's own work in a step, in ms: without waiting, and without the method's work."""
+    """A worker's compute time per step in ms, without waits and without the method's work."""
 
     forward: float
     backward: list[float]  # by bucket
@@ -52,8 +52,11 @@ class _ComputeTimes:
 
 
 def _in_compute_time(start: float, events: list[Event], method_updates: bool) -> list[Event]:
-    """Returns a step's events by a clock that begins at 0, and runs only for the worker's work."""
-    elapsed, last, spans, result = 0.0, start, list[str](), []
+    """Returns a step's events on a clock that starts at 0 and runs only during compute."""
+    elapsed = 0.0
+    last = start
+    spans: list[str] = []
+    result = []
     for ms, kind, detail in events:
         inside = spans[-1] if spans else _timeline.OPTIMIZER
         if inside == _timeline.OPTIMIZER or (method_updates and inside != _timeline.WAIT):
@@ -70,17 +73,20 @@ def _in_compute_time(start: float, events: list[Event], method_updates: bool) ->
 def _compute(
     events: list[Event], last_steps: int, buckets: list[range], method_updates: bool
 ) -> _ComputeTimes | None:
-    """Describes the `last_steps` steps."""
-    rows = {}
+    """Summarizes the last steps. Returns None if none of them had a backward pass."""
+    rows = {}  # by step: when the forward pass and each bucket ended
+    rests = []
     for number, (start, step) in enumerate(list(_timeline.steps_of(events))[-last_steps:]):
         compute_events = _in_compute_time(start, step, method_updates)
         forward, gradients = _timeline.passes_of(0, compute_events)
         if gradients:
             times = [max(ms - forward, 0) for ms in _timeline.bucket_times(gradients, buckets)]
-            rows[number] = [*times, compute_events[-1][0] - times[-1]]
+            step_end, _, _ = compute_events[-1]
+            rows[number] = times
+            rests.append(step_end - times[-1])
     if not rows:
         return None
-    rest = statistics.median(row.pop() for row in rows.values())  # An evaluation does not count.
+    rest = statistics.median(rests)  # An evaluation does not count.
     # Passes are delayed more often than sped up, so their median would predict too little. One that
     # takes twice as long is taken for a single event, such as a compilation.
     longest = 2 * statistics.median(row[-1] for row in rows.values())
@@ -107,17 +113,18 @@ def _jitter(workers: list[dict[int, float]]) -> float:
     return (together / slowest - 1) / largest
 
 
-def _textproto(fields: Mapping[str, Any], indent: str = "") -> str:
+def _textproto(fields: Mapping[str, object], indent: str = "") -> str:
     """Returns fields in protobuf's text format, with a line for each entry of a list."""
 
-    def rounded(value: Any) -> Any:
+    def rounded(value: object) -> object:
         if isinstance(value, dict):
             return {name: rounded(field) for name, field in value.items()}
         return float(f"{value:.9g}") if isinstance(value, float) else value
 
     lines = []
     for name, values in fields.items():
-        for value in values if isinstance(values, list) else [values]:
+        entries = values if isinstance(values, list) else [values]
+        for value in entries:
             if isinstance(value, dict) and any(isinstance(v, list) for v in value.values()):
                 lines.append(f"{indent}{name} {{\n{_textproto(value, indent + '  ')}{indent}}}\n")
             else:
@@ -125,24 +132,30 @@ def _textproto(fields: Mapping[str, Any], indent: str = "") -> str:
     return "".join(lines)
 
 
-def _describe_method(name: str, method: _config.Config) -> dict[str, Any]:
+def _describe_method(name: str, method: _config.Config) -> dict[str, object]:
     """Returns a method as the profile holds it, which then needs no other file."""
     text, path = _config.source(method)
     if path is not None and not os.path.isfile(path):
         return {"name": name, "recipe": path}
-    text = text if path is None else Path(path).read_text(encoding="utf-8")
+    if path is not None:
+        text = Path(path).read_text(encoding="utf-8")
     return {"name": name, "config": text}
 
 
 class Profiler:
-    """Making one is a collective call. The mode that holds it tells it of its steps."""
+    """Records the steps after a call of profile(), and then measures and writes the profile.
+
+    All ranks must construct it together. The StepMode that holds it reports each step to it.
+    """
 
     def __init__(
-        self, stepper: Stepper, is_busy: bool, folder: Any, steps: int, methods: Methods | None
+        self, stepper: Stepper, is_busy: bool, folder: object, steps: int, methods: Methods | None
     ) -> None:
         session = stepper.session
         session.check_usable()
-        self._steps, self._count, self._is_rank_zero = steps, 0, session.mesh.rank == 0
+        self._steps = steps
+        self._count = 0
+        self._is_rank_zero = session.mesh.rank == 0
         # Messages slow down the passes beside them, which methods that send less would not see. So
         # under plain all-reduce the later half of the steps sends after the backward pass.
         self.holds_buckets_back = False
@@ -153,16 +166,19 @@ class Profiler:
             session.parameters.device,
             session.options.process_group,
         )
-        if any(request != answers[0][0] for request, _ in answers):
+        first_request, first_host = answers[0]
+        if any(request != first_request for request, _ in answers):
             raise ConfigError("all workers must call profile() in the same step, and alike")
         # Only torchrun says how many processes a machine has.
-        neighbours = sum(host == answers[0][1] for _, host in answers)
+        neighbours = sum(host == first_host for _, host in answers)
         self._per_node = min(session.mesh.workers_per_node, neighbours)
         if session.mesh.workers % self._per_node:
             raise ConfigError("profile() needs the same number of workers on each machine")
 
-    def _check(self, stepper: Stepper, is_busy: bool, folder: Any, methods: Methods | None) -> Any:
-        """Returns what all workers must agree on."""
+    def _check(
+        self, stepper: Stepper, is_busy: bool, folder: object, methods: Methods | None
+    ) -> object:
+        """Validates and keeps the arguments, and returns what all workers must agree on."""
         session = stepper.session
         if session.facts.needs_steps:
             raise ConfigError(
@@ -194,7 +210,7 @@ class Profiler:
         return stepper.steps, self._steps, self._described
 
     @staticmethod
-    def _check_methods(session: Session, methods: Any) -> dict[str, _config.Config]:
+    def _check_methods(session: Session, methods: object) -> dict[str, _config.Config]:
         if isinstance(methods, list | tuple) and all(isinstance(name, str) for name in methods):
             methods = dict(zip(methods, methods, strict=True))
         if not (isinstance(methods, Mapping) and methods):
@@ -209,7 +225,7 @@ class Profiler:
                 raise ConfigError(f"profile() cannot measure {name!r}: {error}") from error
         return {str(name): method for name, method in methods.items()}
 
-    def add(self, kind: int, detail: Any = None) -> None:
+    def add(self, kind: int, detail: object = None) -> None:
         if self._recording is not None:
             self._recording.add(kind, detail)
 
@@ -226,9 +242,10 @@ class Profiler:
     def end_step(self, stepper: Stepper) -> bool:
         """Returns whether it needs more steps."""
         session = stepper.session
-        if self._plan is not session.plan:  # Parameters were added, so the steps are others.
+        if self._plan is not session.plan:  # Parameters were added, so the recording restarts.
             self._stop()
-            self._plan, self._count = session.plan, 0
+            self._plan = session.plan
+            self._count = 0
         self._count += 1
         if self._count == _WARMUP_STEPS:
             self._recording = _timeline.record(session.parameters.device)
@@ -241,14 +258,17 @@ class Profiler:
 
     def _finish(self, stepper: Stepper) -> None:
         session = stepper.session
-        recording, comm, mesh = self._recording, session.comm, session.mesh
+        recording = self._recording
+        comm = session.comm
+        mesh = session.mesh
         assert recording is not None and isinstance(comm, ProcessGroupCommunicator)
         self._stop()
         stepper.checked_barrier(Call.PROFILE)
-        comm.checked_barrier(Call.PROFILE)  # Nothing holds this one up, so all leave it together.
+        comm.checked_barrier(Call.PROFILE)  # All leave this second barrier at the same time.
         events = recording.events()
         buckets, sizes = _buckets(session)
-        device, links = session.parameters.device, None
+        device = session.parameters.device
+        links = None
         if mesh.workers > 1:
             links = _link_rates.measure(mesh, comm, device, sizes, self._per_node)
         # All measure at once, and disturb each other as they would in training.
@@ -260,13 +280,13 @@ class Profiler:
         # Starling's optimizers update inside the method's calls.
         method_updates = session.plan.inner is None and not session.facts.defers_update
         last_steps = max(self._steps // 2, 1) if session.facts.defers_update else self._steps
-        computes = [
-            c
-            for compute in timelines
-            if (c := _compute(compute, last_steps, buckets, method_updates))
+        summaries = [
+            _compute(timeline, last_steps, buckets, method_updates) for timeline in timelines
         ]
+        computes = [summary for summary in summaries if summary is not None]
         if not computes:
-            return self.give_up("no recorded step had a backward pass")
+            self.give_up("no recorded step had a backward pass")
+            return
         # No method outruns the slowest worker.
         slowest = max(computes, key=lambda compute: compute.passes + compute.rest)
         source = (
@@ -291,7 +311,7 @@ class Profiler:
         compute: _ComputeTimes,
         sizes: list[int],
         costs: list[list[float | None]],
-    ) -> dict[str, Any]:
+    ) -> dict[str, object]:
         backward = sum(compute.backward)
         shapes = collections.Counter(shape for _, shape, _ in session.parameters.for_engine())
         methods = []
@@ -322,7 +342,8 @@ class Profiler:
             for name, text in files.items():
                 (self._folder / name).write_text(text, encoding="utf-8")
         except OSError as error:  # Training matters more.
-            return self.give_up(str(error))
+            self.give_up(str(error))
+            return
         flags = f"--cluster={self._folder}/cluster.textproto"
         if "cluster.textproto" not in files:
             flags = f"--model={self._folder}/model.textproto --cluster=NAME --workers=N"
@@ -331,19 +352,22 @@ class Profiler:
 
 def _buckets(session: Session) -> tuple[list[range], list[int]]:
     """Returns the tensors and the bytes of each bucket in which all-reduce would send the model."""
-    facts, parameters = session.facts, session.parameters
-    if (
-        len(facts.bucket_ends) == 1 and not session.facts.defers_update
-    ):  # as other methods have it on a GPU
+    facts = session.facts
+    parameters = session.parameters
+    # On a GPU, methods other than all-reduce have a single bucket.
+    if len(facts.bucket_ends) == 1 and not facts.defers_update:
         facts = session.plan.facts_of_all_reduce()
     pairs = list(zip([0, *facts.bucket_ends], facts.bucket_ends, strict=False))
     size = torch.finfo(parameters.dtype).bits // 8
-    return [parameters.between(*pair) for pair in pairs], [size * (b - a) for a, b in pairs]
+    tensors = [parameters.between(begin, end) for begin, end in pairs]
+    sizes = [size * (end - begin) for begin, end in pairs]
+    return tensors, sizes
 
 
-def _gather(comm: ProcessGroupCommunicator, worker: int, value: Any) -> list[Any]:
-    """Returns what each worker has. The wire, unlike torch's gather, names a peer that is lost."""
-    data, results = bytearray(json.dumps(value).encode()), []
+def _gather(comm: ProcessGroupCommunicator, worker: int, value: object) -> list[Any]:
+    """Gathers JSON values in worker 0. Unlike torch's gather, it names a peer that has failed."""
+    data = bytearray(json.dumps(value).encode())
+    results = []
     for sender, (size,) in enumerate(comm.checked_barrier(Call.PROFILE, len(data))):
         text = data if sender == worker else bytearray(size)
         comm.broadcast(torch.frombuffer(text, dtype=torch.uint8), sender)

@@ -1,4 +1,4 @@
-"""Warns of a script that goes on as if its workers were equal, under a method where they are not.
+"""Warns of a script that treats its workers as equal, under a method that lets them drift apart.
 
 The workers compare through torch.distributed's store, so no local step waits for another worker.
 """
@@ -15,24 +15,33 @@ from starling._loop.plan import _engine_state
 from starling._loop.plan._loop_plan import learning_rate
 
 _RATES_EVERY = 256
-_TIMEOUT_SECONDS = 2.0  # for the other workers' last words
+_TIMEOUT_SECONDS = 2.0  # for the other workers to report how they ended
 
 
 class ReplicaDriftCheck:
+    """Warns if workers use different learning rates, or end training with unaveraged models."""
+
     def __init__(self, stepper: Stepper) -> None:
-        self._stepper, self._session = stepper, stepper.session
+        self._stepper = stepper
+        self._session = stepper.session
         self._line = _warnings.script_line()  # At exit no script is running.
         self._rates: list[float] = []
         self._has_found_rate_mismatch = False
-        # The steps at which each was last done.
-        self._stepped_at = self._averaged_at = self._saved_at = self._stopped_at = -1
+        # The step of the latest event of each kind, or -1.
+        self._stepped_at = -1
+        self._averaged_at = -1
+        self._saved_at = -1
+        self._stopped_at = -1
         self._end_facts: list[str] = []
         self._are_sites_equal = False
 
     def after_step(self) -> None:
-        self._stepped_at, self._averaged_at, self._saved_at = self._stepper.steps, -1, -1
+        self._stepped_at = self._stepper.steps
+        self._averaged_at = -1
+        self._saved_at = -1
         self._rates = [*map(learning_rate, self._session.groups())]
-        if self._stepped_at & (self._stepped_at - 1) == 0 or self._stepped_at % _RATES_EVERY == 0:
+        is_power_of_two = self._stepped_at & (self._stepped_at - 1) == 0
+        if is_power_of_two or self._stepped_at % _RATES_EVERY == 0:
             self._compare_rates(None)
 
     def after_average(self) -> None:
@@ -51,35 +60,40 @@ class ReplicaDriftCheck:
         return self._session.comm.progress.store.scoped(str(self._session.mesh.rank_in_worker))
 
     def _compare_rates(self, line: _warnings.Line | None) -> None:
-        """The first worker at a step leaves its rates for the others."""
-        session, found = self._session, []
+        """Compares the learning rates with those of the first worker that reached this step."""
+        session = self._session
         if self._has_found_rate_mismatch or not self._rates or session.mesh.workers == 1:
             return
-        progress, rates = session.comm.progress, [f"{rate:.6g}" for rate in self._rates]
+        progress = session.comm.progress
+        rates = [f"{rate:.6g}" for rate in self._rates]
         store = self._peer_store()
         key = f"rates/{progress.calls}/{self._stepped_at}"
 
-        def compare() -> None:
-            own = json.dumps([session.mesh.worker, rates])
-            worker, theirs = json.loads(store.set_if_absent(key, own))
-            pairs = [pair for pair in zip(rates, theirs, strict=False) if len(set(pair)) > 1]
-            self._has_found_rate_mismatch = bool(pairs)
-            if pairs and progress.store.add("rates/told") == 1:
-                found.append((worker, *pairs[0]))
+        def find_mismatch() -> tuple[int, str, str] | None:
+            report = json.dumps([session.mesh.worker, rates])
+            worker, peer_rates = json.loads(store.set_if_absent(key, report))
+            for rate, peer_rate in zip(rates, peer_rates, strict=False):
+                if rate != peer_rate:
+                    self._has_found_rate_mismatch = True
+                    is_first_to_warn = progress.store.add("rates/told") == 1
+                    return (worker, rate, peer_rate) if is_first_to_warn else None
+            return None
 
-        with_timeout(compare)
-        for worker, own, theirs in found:
+        mismatch = with_timeout(find_mismatch)
+        if mismatch is not None:
+            worker, rate, peer_rate = mismatch
             _warnings.warn(
                 f"the workers' learning rates differ: in step {self._stepped_at} worker "
-                f"{session.mesh.worker} has {own} and worker {worker} has {theirs}. Their models "
-                "differ, so give a scheduler such as ReduceLROnPlateau a metric from inside "
+                f"{session.mesh.worker} has {rate} and worker {worker} has {peer_rate}. Their "
+                "models differ, so give a scheduler such as ReduceLROnPlateau a metric from inside "
                 "averaged(), or one that is all-reduced",
                 line,
             )
 
     def before_end(self, at_exit: bool) -> None:
         """Tells the other workers which model this one ends with, and whether it was saved."""
-        stepper, session = self._stepper, self._session
+        stepper = self._stepper
+        session = self._session
         if self._stepped_at < 0 or self._averaged_at == stepper.steps or session.has_ended:
             return
         self._compare_rates(_warnings.script_line() or self._line)
@@ -88,7 +102,9 @@ class ReplicaDriftCheck:
         is_saved = self._saved_at == stepper.steps and (
             self._stopped_at == stepper.steps or not at_exit
         )
-        self._end_facts = [f"model {float(fingerprint):.7g}", *["saved"] * is_saved]
+        self._end_facts = [f"model {float(fingerprint):.7g}"]
+        if is_saved:
+            self._end_facts.append("saved")
         self._are_sites_equal = session.options.site is not None and self._follows_exact_average()
         store = self._peer_store()
 
