@@ -54,6 +54,7 @@ embedded_package(
         "starling/_config.py",
         "starling/_errors.py",
         "starling/_moved.py",
+        "starling/_nested.py",
         "starling/_torch_internals.py",
         "starling/_warnings.py",
         "starling/methods.py",

@@ -10,24 +10,21 @@ from typing import Any
 
 import torch
 
-from starling import _warnings
+from starling import _nested, _warnings
 from starling._loop._handle import STATE_KEY
 
 _FOLDER = "starling_workers"
 
 
-def steps_in(value: Any) -> list[int]:
+def _is_group_with_steps(value: object) -> bool:
+    if not isinstance(value, dict) or "params" not in value:
+        return False
+    return isinstance(value.get(STATE_KEY), dict) and "steps" in value[STATE_KEY]
+
+
+def steps_in(value: object) -> list[int]:
     """Returns the step of each state of Starling's that `value` holds, at any depth."""
-    if isinstance(value, dict):
-        if (
-            "params" in value
-            and isinstance(value.get(STATE_KEY), dict)
-            and "steps" in value[STATE_KEY]
-        ):
-            return [value[STATE_KEY]["steps"]]
-        value = list(value.values())
-    is_sequence = isinstance(value, list | tuple)
-    return [step for item in value for step in steps_in(item)] if is_sequence else []
+    return [group[STATE_KEY]["steps"] for group in _nested.search(value, _is_group_with_steps)]
 
 
 def warn_of_steps(file: Any, own: list[int], others: list[int], consequence: str) -> None:

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 import torch
 
-from starling import _config, _torch_internals, _worker_files
+from starling import _config, _nested, _torch_internals, _worker_files
 from starling._loop._data_parallel import DataParallel
 from starling._loop._handle import TrainingHandle
 from starling._sites import _loaders
@@ -32,16 +32,23 @@ _NEEDS = [
 ]
 
 
-def _snapshot(value: Any, copies: dict[Any, torch.Tensor]) -> Any:
+def _copy_container(value: object) -> _nested.Container | None:
+    if type(value) is dict or type(value) is collections.OrderedDict or type(value) is list:
+        return copy.copy(value)  # This keeps a state_dict's attributes too.
+    return None
+
+
+def _snapshot(value: object) -> object:
     """Copies the tensors in dicts and lists to the host. Tied ones stay tied."""
-    if type(value) in (torch.Tensor, torch.nn.Parameter) and value.layout == torch.strided:
-        key = value.device, value.data_ptr(), value.dtype, value.shape, value.stride()
-        return copies.setdefault(key, value.detach().to("cpu", copy=True))
-    if type(value) in (dict, collections.OrderedDict, list):
-        value = copy.copy(value)  # A state_dict has attributes too.
-        for name in list(value) if isinstance(value, dict) else range(len(value)):
-            value[name] = _snapshot(value[name], copies)
-    return value
+    copies: dict[object, torch.Tensor] = {}
+
+    def to_host(leaf: Any) -> object:
+        if type(leaf) not in (torch.Tensor, torch.nn.Parameter) or leaf.layout != torch.strided:
+            return leaf
+        key = leaf.device, leaf.data_ptr(), leaf.dtype, leaf.shape, leaf.stride()
+        return copies.setdefault(key, leaf.detach().to("cpu", copy=True))
+
+    return _nested.map_leaves(value, to_host, _copy_container)
 
 
 class Strategy(DDPStrategy):
@@ -113,7 +120,7 @@ class Strategy(DDPStrategy):
         with self.averaged():
             state = self._convert_stateful_objects_in_state(state, filter=filter or {})
             for key, value in state.items() if self.is_global_zero else ():
-                state[key] = value if _worker_files.steps_in(value) else _snapshot(value, {})
+                state[key] = value if _worker_files.steps_in(value) else _snapshot(value)
         if self.is_global_zero:
             self.checkpoint_io.save_checkpoint(state, path, storage_options)
         _worker_files.save(self.checkpoint_io, state, path, self.global_rank, storage_options)

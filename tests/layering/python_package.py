@@ -11,7 +11,7 @@ import re
 ROOT = "python/starling/"
 # Its modules and folders from the ground up. Each may import its own files and those before it.
 LAYERS = """
-    _errors _warnings _engine _moved __init__ _config _installation _torch_internals fetch
+    _errors _warnings _engine _moved _nested __init__ _config _installation _torch_internals fetch
     topologies
     _gpu _engine_callbacks _comm _plugins methods
     _loop/model _loop/plan _loop/lanes _loop/engine _loop/checkpoints _loop/profiling
@@ -179,7 +179,9 @@ def private_parts_of_torch(tree):
 def reaches_past_the_handle(tree):
     """Every path from the loop's interface to its inner objects begins with a private attribute."""
     modules = _modules(tree)
-    interface = {path: one for path, one in modules.items() if path.removeprefix(LOOP) in LOOP_INTERFACE}
+    interface = {
+        path: one for path, one in modules.items() if path.removeprefix(LOOP) in LOOP_INTERFACE
+    }
     private = {name for name in _own_names(interface) if _is_private(name)}
     remedy = f"use or extend {LOOP}_handle.py"
     problems = []

@@ -6,6 +6,8 @@ from typing import Any
 
 import torch
 
+from starling import _nested
+
 _ENTRIES = 1 << 20  # Checksums round by it, and checkpoints store some.
 
 
@@ -27,8 +29,14 @@ def zeros(size: int, dtype: torch.dtype, device: torch.device) -> torch.Tensor:
     return torch.frombuffer(memory, dtype=dtype)
 
 
-def on_host(value: Any, copy: bool = False) -> Any:
+def _copy_mapping(value: object) -> _nested.Container | None:
+    return dict(value.items()) if isinstance(value, Mapping) else None
+
+
+def on_host(value: object, copy: bool = False) -> Any:
     """Returns nested dicts with their tensors in host memory."""
-    if isinstance(value, Mapping):
-        return {key: on_host(item, copy) for key, item in value.items()}
-    return value.to("cpu", copy=copy) if isinstance(value, torch.Tensor) else value
+
+    def to_host(leaf: object) -> object:
+        return leaf.to("cpu", copy=copy) if isinstance(leaf, torch.Tensor) else leaf
+
+    return _nested.map_leaves(value, to_host, _copy_mapping)

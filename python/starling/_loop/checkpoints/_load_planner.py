@@ -13,6 +13,7 @@ from typing import Any
 
 import torch
 
+from starling import _nested
 from starling._gpu._pieces import on_host
 
 KEY = "starling"
@@ -27,20 +28,27 @@ def is_moment(path: _Path) -> bool:
     return is_in_group and (path[-6], path[-3]) == (KEY, "moments")
 
 
-def separate(state: Any) -> None:
+def _is_group_with_record(value: object) -> bool:
+    return isinstance(value, Mapping) and "params" in value and isinstance(value.get(KEY), dict)
+
+
+def _items_of_any_mapping(value: object) -> _nested.Items:
+    return value.items() if isinstance(value, Mapping) else _nested.items(value)
+
+
+def separate(state: object) -> None:
     """Gives Starling's keys memory of their own, on the host, before a load fills them in place.
 
-    A worker's weights and moments share theirs with torch's keys, which get any worker's values.
-    The others would keep the engine alive beside the one that the resume makes.
+    A worker's weights and moments share memory with torch's keys, which may get any worker's
+    values. The other tensors would keep the old engine alive beside the one that the resume makes.
     """
-    if isinstance(state, Mapping) and "params" in state and isinstance(state.get(KEY), dict):
-        for shard in (one for one in state[KEY].values() if isinstance(one, dict)):
+    for group in _nested.search(state, _is_group_with_record, _items_of_any_mapping):
+        for shard in group[KEY].values():
+            if not isinstance(shard, dict):
+                continue
             for name, part in shard.items():
-                if "sum_of_moments" not in part:  # That is of a plain state_dict().
+                if "sum_of_moments" not in part:  # Only a plain state_dict() has that key.
                     shard[name] = on_host(part, copy=True)
-    elif isinstance(state, Mapping | list | tuple):
-        for item in state.values() if isinstance(state, Mapping) else state:
-            separate(item)
 
 
 def skip_duplicates(planner: Any) -> None:

@@ -16,7 +16,7 @@ from typing import Any
 
 import torch
 
-from starling import _torch_internals, _warnings
+from starling import _nested, _torch_internals, _warnings
 from starling._errors import ConfigError, RunError
 from starling._gpu._pieces import on_host
 from starling._loop.checkpoints import _load_planner, _save_planner
@@ -81,9 +81,11 @@ def _record(stepper: Stepper, reconciler: StateReconciler, own: LocalModelBackup
     }
 
 
-def _local(value: Any) -> Any:
-    if isinstance(value, Mapping):
-        return {str(key): _local(item) for key, item in value.items()}
+def _copy_with_string_keys(value: object) -> _nested.Container | None:
+    return {str(key): item for key, item in value.items()} if isinstance(value, Mapping) else None
+
+
+def _local_if_tensor(value: object) -> object:
     return local(value) if isinstance(value, torch.Tensor) else value
 
 
@@ -139,7 +141,8 @@ def state_dict(
             )
         # It mixes the workers' "state".
         moments = {} if replicated or is_for_all else {"moments": plain["state"]}
-        mine, at_top = _local({**mine, **moments}), False
+        mine = _nested.map_leaves({**mine, **moments}, _local_if_tensor, _copy_with_string_keys)
+        at_top = False
         if is_for_all or not _torch_internals.before_loads(_load_planner.separate):
             mine = on_host(mine, copy=True)  # A load in place needs keys that share no memory.
         _torch_internals.before_load_plans(_load_planner.skip_duplicates, in_overrides=True)

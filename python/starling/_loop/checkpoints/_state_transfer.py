@@ -6,13 +6,13 @@ import hashlib
 import io
 import pickle
 import threading
-from collections.abc import Iterable, Mapping, MutableMapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, MutableMapping, Sequence
 from typing import Any
 
 import numpy
 import torch
 
-from starling import _engine, _warnings
+from starling import _engine, _nested, _warnings
 from starling._comm._intra_worker_group import IntraWorkerGroup
 from starling._engine_callbacks import MoveBytes
 from starling._errors import ConfigError
@@ -55,19 +55,27 @@ def _digest(tensors: Iterable[torch.Tensor]) -> str:
     return digest.hexdigest()
 
 
-def _mapped(value: Any, convert: Any) -> Any:
-    """Returns a copy of nested containers in which `convert` has replaced tensors and arrays."""
-    is_packed = type(value) is dict and (_SHARD in value or _NUMPY in value)
-    if is_packed or isinstance(value, (torch.Tensor, *_NUMPY_TYPES)):
-        return convert(value)
-    if isinstance(value, dict):
-        copy = value.copy()  # of its own type, with a state_dict's metadata left behind
-        for key, item in value.items():
-            copy[key] = _mapped(item, convert)
-        return copy
-    if type(value) in (list, tuple):
-        return type(value)(_mapped(item, convert) for item in value)
-    return value
+def _is_packed(value: object) -> bool:
+    return type(value) is dict and (_SHARD in value or _NUMPY in value)
+
+
+def _copy_container(value: object) -> _nested.Container | None:
+    if isinstance(value, dict) and not _is_packed(value):
+        return value.copy()  # This keeps the type, and drops a state_dict's metadata.
+    if type(value) is list or type(value) is tuple:
+        return value[:]
+    return None
+
+
+def _mapped(value: object, convert: Callable[[Any], object]) -> Any:
+    """Returns a copy in which `convert` has replaced tensors and arrays, packed ones included."""
+
+    def convert_leaf(leaf: object) -> object:
+        if _is_packed(leaf) or isinstance(leaf, (torch.Tensor, *_NUMPY_TYPES)):
+            return convert(leaf)
+        return leaf
+
+    return _nested.map_leaves(value, convert_leaf, _copy_container)
 
 
 def _pack_numpy(value: Any) -> Any:
@@ -113,17 +121,28 @@ def _unless_plain_tensor(value: Any) -> Any:
     return None if is_plain else value
 
 
-def _obstacle(state: Any, path: str) -> str:
-    """Names the first part of `state` that a joiner could not read, or returns an empty text."""
+def _can_send(state: object) -> bool:
     try:
         load_from_peer(_to_bytes(_mapped(state, _unless_plain_tensor), []))
     except Exception:  # Pickling runs the code of any class.
-        parts: Iterable[tuple[Any, Any]] = ()
-        if isinstance(state, dict | list | tuple):
-            parts = state.items() if isinstance(state, dict) else enumerate(state)
-        inner = (_obstacle(item, f"{path}[{key!r}]") for key, item in parts)
-        return next(filter(None, inner), f"{path}, of type {type(state).__name__}")
-    return ""
+        return False
+    return True
+
+
+def _obstacle(state: object, path: str) -> str:
+    """Names the first part of `state` that a joiner could not read, or returns an empty text."""
+    if _can_send(state):
+        return ""
+    ancestors = set()
+    while True:
+        ancestors.add(id(state))
+        for key, item in _nested.items(state):
+            if id(item) not in ancestors and not _can_send(item):
+                state = item
+                path += f"[{key!r}]"
+                break
+        else:
+            return f"{path}, of type {type(state).__name__}"
 
 
 def _state_of(one: Any) -> Any:

@@ -1,10 +1,10 @@
 """A script's torch optimizer, as it makes the engine's updates."""
 
 from collections.abc import Collection, Iterator
-from typing import Any
 
 import torch
 
+from starling import _nested
 from starling._comm import _timeline
 from starling._errors import ConfigError
 from starling._gpu import _device
@@ -13,13 +13,12 @@ from starling._loop.model._parameters import Parameters, local
 from starling._torch_internals import collectives, has_step_hooks
 
 
-def _tensors_in(value: Any, depth: int = 4) -> Iterator[torch.Tensor]:
-    if isinstance(value, torch.Tensor):
-        yield value
-    elif depth > 0 and isinstance(value, dict | list | tuple | torch.optim.Optimizer):
-        items = vars(value) if isinstance(value, torch.optim.Optimizer) else value
-        for item in items.values() if isinstance(items, dict) else items:
-            yield from _tensors_in(item, depth - 1)
+def _items_or_attributes(value: object) -> _nested.Items:
+    return _nested.items(vars(value) if isinstance(value, torch.optim.Optimizer) else value)
+
+
+def _tensors_in(optimizer: torch.optim.Optimizer) -> Iterator[torch.Tensor]:
+    return _nested.search(optimizer, torch.is_tensor, _items_or_attributes)
 
 
 def check_dense(optimizer: torch.optim.Optimizer) -> None:

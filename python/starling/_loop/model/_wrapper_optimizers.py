@@ -5,6 +5,7 @@ from typing import Any
 
 import torch
 
+from starling import _nested
 from starling._loop.model._optimizer_patch import OptimizerPatch
 from starling._torch_internals import OF_SCALER
 
@@ -13,12 +14,8 @@ def parameters_of(optimizer: torch.optim.Optimizer) -> list[torch.Tensor]:
     return [p for group in vars(optimizer).get("param_groups", ()) for p in group["params"]]
 
 
-def _optimizers_in(value: Any, depth: int = 3) -> Iterator[torch.optim.Optimizer]:
-    if isinstance(value, torch.optim.Optimizer):
-        yield value
-    elif depth > 0 and isinstance(value, dict | list | tuple):
-        for item in value.values() if isinstance(value, dict) else value:
-            yield from _optimizers_in(item, depth - 1)
+def _optimizers_in(value: object) -> Iterator[torch.optim.Optimizer]:
+    return _nested.search(value, lambda item: isinstance(item, torch.optim.Optimizer))
 
 
 def _innermost(optimizer: torch.optim.Optimizer, seen: set[int]) -> list[torch.optim.Optimizer]:
@@ -63,12 +60,8 @@ class WrapperOptimizerPatch(OptimizerPatch):
         finally:
             attributes.update(of_scaler)
 
-    def _has_record(self, value: Any, depth: int = 6) -> bool:
-        if not (depth and isinstance(value, dict | list | tuple)):
-            return False
-        items = value.values() if isinstance(value, dict) else value
-        has_key = isinstance(value, dict) and self._key in value
-        return has_key or any(self._has_record(item, depth - 1) for item in items)
+    def _has_record(self, state: object) -> bool:
+        return any(_nested.search(state, lambda item: isinstance(item, dict) and self._key in item))
 
     def _with_record(self, state: dict[str, Any], record: Any) -> dict[str, Any]:
         first, *others = state["param_groups"]
