@@ -21,10 +21,12 @@ import torch.distributed as dist
 import torch.distributed.checkpoint as dcp
 from starling import _torch_internals as internals
 from torch import nn
+from torch.distributed.algorithms._checkpoint.checkpoint_wrapper import checkpoint_wrapper
 from torch.distributed.checkpoint import state_dict
 from torch.distributed.fsdp import FullyShardedDataParallel
 from torch.nn.parallel import DistributedDataParallel
 from torch.utils.checkpoint import checkpoint
+from torch.utils.data import DataLoader
 from workers import net, on
 
 ADAPTERS = [starling.accelerate, starling.fabric, starling.hf, starling.lightning]
@@ -90,6 +92,27 @@ class BehaviourTest(unittest.TestCase):
         model.cache = torch.ones(1)
         self.assertEqual((held["cache"].item(), caches), (1, {"cache"}))
         self.assertTrue(internals.is_fsdp1(object.__new__(FullyShardedDataParallel)))
+
+    def test_names_lose_the_prefixes_of_wrappers(self):
+        model = torch.compile(nn.ModuleDict({"submodule": checkpoint_wrapper(nn.Linear(1, 1))}))
+        name, _ = next(model.named_parameters())
+        self.assertNotEqual(internals.uncompiled(name), "submodule.weight")
+        self.assertEqual(internals.without_wrappers(f"module.{name}"), "submodule.weight")
+
+    def test_a_loader_without_its_persistent_workers_reads_a_new_batch_sampler(self):
+        loader = DataLoader(
+            range(4),
+            batch_sampler=[[0, 1]],
+            num_workers=1,
+            persistent_workers=True,
+            collate_fn=list,
+        )
+        self.addCleanup(internals.drop_persistent_workers, loader)
+        self.assertEqual(list(loader), [[0, 1]])
+        vars(loader).update(batch_sampler=[[2, 3]])
+        self.assertEqual(list(loader), [[0, 1]])
+        internals.drop_persistent_workers(loader)
+        self.assertEqual(list(loader), [[2, 3]])
 
     def test_our_hooks_come_first_and_stay_out_of_copies(self):
         model, calls = nn.Linear(1, 1), []

@@ -32,6 +32,9 @@ IGNORED_BY_DDP = "_ddp_params_and_buffers_to_ignore"
 _CHECKPOINT = "torch.distributed.checkpoint"
 _JOIN_PLANS = "create_default_global_save_plan"
 _DDP = "torch.nn.parallel.distributed:DistributedDataParallel"
+_ACTIVATION_WRAPPER = (
+    "torch.distributed.algorithms._checkpoint.checkpoint_wrapper:ActivationWrapper"
+)
 _FAILS = "training will fail"
 _MISPLACES = f"{_CHECKPOINT} may mix up the workers' states"
 # "module:path" of a class or function, the names that it has or uses, and the cost of their loss.
@@ -50,6 +53,11 @@ _NEEDS = [
     ("torch.distributed:distributed_c10d._world", "pg_map", _FAILS),
     ("torch.distributed:distributed_c10d", "_get_default_store", _FAILS),
     ("torch.distributed:distributed_c10d.all_reduce", "group", "a deadlock ends in a timeout"),
+    (
+        f"{_ACTIVATION_WRAPPER}.__init__",
+        "_checkpoint_wrapped_module",
+        "a site or a checkpoint with other activation checkpointing is refused",
+    ),
     ("torch.distributed.fsdp:", "FullyShardedDataParallel", "FSDP1 is not refused"),
     ("torch.distributed.utils:", "_to_kwargs", _FAILS),
     (f"{_CHECKPOINT}:DefaultLoadPlanner.set_up_planner", "mappings original_state_dict", _FAILS),
@@ -68,6 +76,11 @@ _NEEDS = [
     ("torch.optim:Optimizer.register_step_pre_hook", "_optimizer_step_pre_hooks", "hooks repeat"),
     ("torch.optim:Optimizer.register_step_post_hook", "_optimizer_step_post_hooks", "hooks repeat"),
     ("torch.optim.lr_scheduler:LRScheduler.step", "_step_count", "a straggler's schedule may lag"),
+    (
+        "torch.utils.data:DataLoader.__iter__",
+        "_iterator",
+        "persistent workers may give a site the wrong batches",
+    ),
 ]
 if dist.is_available() and dist.is_nccl_available():
     _NEEDS += [
@@ -107,6 +120,7 @@ def check() -> None:
 
 # Tensors and modules.
 
+_WRAPPER_PREFIXES = re.compile(r"(?<![^.])(module|_checkpoint_wrapped_module|_orig_mod)\.")
 version: Callable[[torch.Tensor], int] = operator.attrgetter("_version")  # counts edits in place
 
 
@@ -126,6 +140,11 @@ def is_shared(tensor: torch.Tensor) -> bool:
 def uncompiled(name: str) -> str:
     """Returns the name that a parameter or buffer has without torch.compile."""
     return name.replace("_orig_mod.", "")
+
+
+def without_wrappers(name: str) -> str:
+    """Returns a tensor's name without DDP, activation checkpointing and torch.compile."""
+    return _WRAPPER_PREFIXES.sub("", name)
 
 
 def buffers_of(module: torch.nn.Module) -> tuple[dict[str, Any], set[str]]:
@@ -164,6 +183,14 @@ def before_save(module: torch.nn.Module, hook: Callable[..., None]) -> Any:
 def before_load(module: torch.nn.Module, hook: Callable[..., None]) -> Any:
     handle = module._register_load_state_dict_pre_hook(hook)
     return _hidden(module._load_state_dict_pre_hooks, handle)
+
+
+# Data loaders.
+
+
+def drop_persistent_workers(loader: "torch.utils.data.DataLoader[Any]") -> None:
+    """Makes a loader forget its iterator, which holds its workers and its earlier batch sampler."""
+    vars(loader).update(_iterator=None)
 
 
 # Autograd.

@@ -24,11 +24,17 @@ ADAPTERS = [ROOT + name for name in ("accelerate.py", "fabric.py", "hf.py", "lig
 ABOVE_LOOP = LAYERS[LAYERS.index("_loop") + 1 :]
 LOOP = ROOT + "_loop/"
 LOOP_INTERFACE = ["_data_parallel.py", "_handle.py", "_optimizer.py", "_training_mixin.py"]
-# Of Python itself.
-NOT_OF_TORCH = {"_getframe"}
+# These private names are Python's own.
+NOT_OF_TORCH = {"_getframe", "_make"}
+# These words in strings name a folder, a class in old pickles, and the ends of a column and a file.
+NOT_ATTRIBUTES = {"_native", "_BeforeForward", "_high", "_over_steps"}
+# The attributes that Starling adds to other objects begin with this.
+OUR_PREFIX = "_starling"
 # Fields of other libraries' objects that ours have too, and `w.x`, which `-=` changes in place.
 OF_OTHERS = {"__reduce_ex__", "no_sync", "optimizer", "require_backward_grad_sync", "state", "x"}
 OF_OTHERS |= {"backward", "args", "timeout"}  # of an Accelerator, an exception and a barrier
+OF_OTHERS |= {"epoch", "run", "should_stop"}  # of the frameworks' trainers and loops
+OF_OTHERS |= {"param_groups", "__getattr__", "owner"}  # of an optimizer, a module and a C array
 
 
 def _modules(tree):
@@ -118,10 +124,13 @@ def _words_in_strings(module):
     """Yields the lines and words of the strings without spaces, which are names or patterns."""
     # In an f-string, a literal part may be only the end of a name.
     formatted = [node for node in ast.walk(module) if isinstance(node, ast.JoinedStr)]
-    suffixes = {part for node in formatted for part in node.values[1:]}
+    skipped = {part for node in formatted for part in node.values[1:]}
+    for node in ast.walk(module):
+        if isinstance(node, ast.Call) and ast.unparse(node.func) == "TypeVar":
+            skipped.add(node.args[0])
     for node in ast.walk(module):
         if isinstance(node, ast.Constant) and isinstance(node.value, str):
-            if " " not in node.value and node not in suffixes:
+            if " " not in node.value and node not in skipped:
                 for word in re.findall(r"\b_?[a-zA-Z]\w*", node.value):
                     yield node.lineno, word
 
@@ -149,31 +158,54 @@ def _own_names(modules):
     return names
 
 
+def _module_and_class_names(modules):
+    names = set(LAYERS)
+    for path, module in modules.items():
+        names.update(path.removesuffix(".py").split("/"))
+        names.update(node.name for node in ast.walk(module) if isinstance(node, ast.ClassDef))
+    return names
+
+
+def _writes(module):
+    """Yields the lines and names of writes to attributes of other objects than `self`."""
+    for node, is_own in _attributes(module):
+        if not (is_own or isinstance(node.ctx, ast.Load)):
+            yield node.lineno, node.attr
+    yield from _indirect_writes(module)
+
+
 def foreign_writes(tree):
-    """A module may fill in the records that it defines itself."""
+    """A field is written only in the module that defines it."""
     modules = _modules(tree)
     ours = _own_names(modules) - OF_OTHERS
-    return [
-        f"{path}:{node.lineno}: {ast.unparse(node)} has another owner; give that a method"
-        for path, module in modules.items()
-        for node, is_own in _attributes(module)
-        if not (is_own or isinstance(node.ctx, ast.Load)) and node.attr in ours
-        if node.attr not in _own_names({path: module})
-    ]
+    problems = []
+    for path, module in modules.items():
+        foreign = ours - _own_names({path: module})
+        for line, name in _writes(module):
+            if name in foreign:
+                problems.append(f"{path}:{line}: {name} has another owner; give that a method")
+    return problems
 
 
 def private_parts_of_torch(tree):
+    """Only INTERNALS and the adapters use private names that the package does not define."""
     modules = _modules(tree)
+    allowed_in_strings = _module_and_class_names(modules) | NOT_ATTRIBUTES
     internals = modules.pop(INTERNALS, ast.Module([], []))
-    allowed = _own_names(modules) - {node.attr for node, _ in _attributes(internals)} | NOT_OF_TORCH
-    return [
-        f"{path}:{node.lineno}: {node.attr} is private; use it in {INTERNALS}"
-        for path, module in modules.items()
-        if path not in ADAPTERS
-        for node, is_own in _attributes(module)
-        if node.attr.startswith("_") and not (is_own or node.attr.startswith("__"))
-        if node.attr not in allowed
-    ]
+    of_torch = {node.attr for node, _ in _attributes(internals)}
+    of_torch.update(name for _, name in _indirect_writes(internals))
+    allowed = (_own_names(modules) - of_torch) | NOT_OF_TORCH
+    problems = []
+    for path, module in modules.items():
+        if path in ADAPTERS:
+            continue
+        exempt = {
+            (line, word) for line, word in _words_in_strings(module) if word in allowed_in_strings
+        }
+        for line, name in sorted(set(_foreign_names(module)) - exempt):
+            if _is_private(name) and name not in allowed and not name.startswith(OUR_PREFIX):
+                problems.append(f"{path}:{line}: {name} is private; use it in {INTERNALS}")
+    return problems
 
 
 def reaches_past_the_handle(tree):

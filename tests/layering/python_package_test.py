@@ -45,6 +45,13 @@ class PythonPackageTest(unittest.TestCase):
             ("a.steps = 1", True),
             ("self._a.steps += 1", True),
             ("a.steps, b = 1, 2", True),
+            ("vars(a).update(steps=1)", True),
+            ("a.__dict__.update({'steps': 1})", True),
+            ("vars(a)['steps'] = 1", True),
+            ("setattr(a, 'steps', 1)", True),
+            ("vars(self).update(steps=1)", False),
+            ("record.update(steps=1)", False),
+            ("b = vars(a)['steps']", False),
             ("b = a.steps", False),
             ("tensor.grad = None", False),
         ]:
@@ -55,6 +62,23 @@ class PythonPackageTest(unittest.TestCase):
         rule = python_package.private_parts_of_torch
         for name, is_wrong in ("_gpu/a.py", True), ("_torch_internals.py", False), ("hf.py", False):
             self.assertEqual("is private" in problems(rule, {name: "x._version"}), is_wrong, name)
+
+    def test_private_names_in_strings_and_indirect_writes(self):
+        for text, is_wrong in [
+            ("vars(loader).update(_iterator=None)", True),
+            ("getattr(loader, '_iterator')", True),
+            ("re.compile('(module|_checkpoint_wrapped_module)')", True),
+            ("x._gpu", True),
+            ("import_module('starling._gpu.a')", False),
+            ("class _A:\n    parent: '_A'", False),
+            ("_C = TypeVar('_C')", False),
+            ("vars(x)['_starling_call'] = 1", False),
+            ("f'{name}_total'", False),
+            ("'a sentence about _iterator'", False),
+        ]:
+            files = {"_gpu/a.py": text, "_torch_internals.py": "torch._C"}
+            found = problems(python_package.private_parts_of_torch, files)
+            self.assertEqual("is private" in found, is_wrong, text)
 
     def test_adapters_use_only_the_loops_interface(self):
         loop = {

@@ -10,7 +10,7 @@ import torch
 import torch.distributed as dist
 from torch.utils import data
 
-from starling import _warnings
+from starling import _torch_internals, _warnings
 from starling._errors import ConfigError, RunError
 from starling._sites._sampler import EpochBatchSampler, Sampler, has_jumped
 from starling._sites._site import Site
@@ -90,7 +90,8 @@ class SeekableBatches:
             self._skipping = _SkippingBatchSampler(loader.batch_sampler if order is None else order)
             if (base := getattr(loader, "base_dataloader", None)) is None:
                 base = loader = copy.copy(loader)  # It may be the script's own.
-            vars(base).update(batch_sampler=self._skipping, _iterator=None)
+            vars(base).update(batch_sampler=self._skipping)
+            _torch_internals.drop_persistent_workers(base)
             # A loader seeds its workers at each start, which must not shift the model's dropout.
             vars(base).update({"generator": self._generator} if order else {})
         self.loader = loader
@@ -133,7 +134,8 @@ class SeekableBatches:
         """Ends the loader's workers, whose forks hold the site's sockets."""
         self.following = iter(())
         if self._skipping is not None:
-            vars(getattr(self.loader, "base_dataloader", self.loader)).update(_iterator=None)
+            base = getattr(self.loader, "base_dataloader", self.loader)
+            _torch_internals.drop_persistent_workers(base)
 
 
 def place_of(step: int, per_step: int, per_epoch: int) -> tuple[int, int]:

@@ -1,24 +1,22 @@
 """How the processes of a worker hold its model, and how rows of a tensor move between them."""
 
 import math
-import re
 from collections.abc import Sequence
 from typing import Any, NamedTuple
 
 import torch
 from torch.nn.parallel import DistributedDataParallel
 
+from starling import _torch_internals
 from starling._comm._intra_worker_group import IntraWorkerGroup
 from starling._comm._worker_mesh import WorkerMesh, ranks_of
 from starling._gpu import _device
 from starling._loop.model._parameters import Parameters, is_sharded, local
 
-_WRAPPERS = re.compile(r"(?<![^.])(module|_checkpoint_wrapped_module|_orig_mod)\.")
-
 
 def unwrapped_name(name: str) -> str:
     """Returns a tensor's name without wrappers such as DDP, which only some sites have."""
-    return _WRAPPERS.sub("", name)
+    return _torch_internals.without_wrappers(name)
 
 
 def rows_of(tensor: torch.Tensor, part: int, parts: int) -> range:
