@@ -24,6 +24,12 @@ from typing import TYPE_CHECKING, Any, cast
 import torch
 import torch.distributed as dist
 from torch.nn.parallel import DistributedDataParallel
+from torch.utils.hooks import RemovableHandle
+
+if TYPE_CHECKING:
+    from torch.distributed.checkpoint import DefaultLoadPlanner, DefaultSavePlanner, SavePlan
+
+CallArguments = tuple[tuple[Any, ...], dict[str, Any]]  # positional and keyword
 
 TESTED = "torch 2.7 and 2.16"
 OF_SCALER = ("grad_scale", "found_inf")  # what GradScaler sets on an optimizer during its step()
@@ -156,12 +162,12 @@ def is_fsdp1(module: torch.nn.Module) -> bool:
     return type(module).__name__ == "FullyShardedDataParallel"
 
 
-def _without_ours(hooks: Any, protocol: int) -> Any:
+def _without_ours(hooks: Any, protocol: int) -> tuple[object, ...]:
     theirs = [(key, hook) for key, hook in hooks.items() if key not in hooks.starling_keys]
     return collections.OrderedDict, (), None, None, iter(theirs)
 
 
-def _hidden(hooks: Any, handle: Any) -> Any:
+def _hidden(hooks: Any, handle: RemovableHandle) -> RemovableHandle:
     """Keeps a hook out of the module's copies and pickles, such as a moving average."""
     # The dict itself must stay, because the handles of the script's own hooks refer to it.
     vars(hooks).setdefault("starling_keys", set()).add(handle.id)
@@ -169,18 +175,18 @@ def _hidden(hooks: Any, handle: Any) -> Any:
     return handle
 
 
-def before_forward(module: torch.nn.Module, hook: Callable[..., None]) -> Any:
+def before_forward(module: torch.nn.Module, hook: Callable[..., None]) -> RemovableHandle:
     handle = module.register_forward_pre_hook(hook)
     hooks = cast(collections.OrderedDict[int, Callable[..., Any]], module._forward_pre_hooks)
     hooks.move_to_end(handle.id, last=False)  # before FSDP2 gathers the shards
     return _hidden(hooks, handle)
 
 
-def before_save(module: torch.nn.Module, hook: Callable[..., None]) -> Any:
+def before_save(module: torch.nn.Module, hook: Callable[..., None]) -> RemovableHandle:
     return _hidden(module._state_dict_pre_hooks, module.register_state_dict_pre_hook(hook))
 
 
-def before_load(module: torch.nn.Module, hook: Callable[..., None]) -> Any:
+def before_load(module: torch.nn.Module, hook: Callable[..., None]) -> RemovableHandle:
     handle = module._register_load_state_dict_pre_hook(hook)
     return _hidden(module._load_state_dict_pre_hooks, handle)
 
@@ -200,7 +206,7 @@ def after_backward(callback: Callable[[], None]) -> None:
     torch.autograd.Variable._execution_engine.queue_callback(callback)
 
 
-def running_node() -> Any:
+def running_node() -> "torch.autograd.graph.Node | None":
     """Returns the node of a backward pass that this thread is in, if any."""
     return getattr(torch._C, "_current_autograd_node", lambda: None)()
 
@@ -230,6 +236,8 @@ def is_stand_in(optimizer: torch.optim.Optimizer) -> bool:
 
 
 class _Probe(torch.optim.Optimizer):
+    """An optimizer whose step() returns `self`, to test whether a pre-hook can replace that."""
+
     starling_stand_in: bool
 
     def step(self, closure: Callable[[], float] | None = None) -> Any:
@@ -245,21 +253,22 @@ def _check_stand_in() -> None:
         _warn("a pre-hook cannot replace the optimizer", "step() may update twice", TESTED)
 
 
-def end_of_step(optimizer: torch.optim.Optimizer, loss: Any) -> Any:
+def end_of_step(optimizer: torch.optim.Optimizer, loss: object) -> CallArguments:
     """Returns the result of a pre-hook with which step() only returns `loss`."""
     _check_stand_in()
-    # A hook cannot end the call. So that goes on with an optimizer that has no parameters.
-    stand_in: Any = object.__new__(type(optimizer))
+    # A hook cannot end the call, so the call continues on an optimizer that has no parameters.
+    stand_in = object.__new__(type(optimizer))
     groups = [{**group, "params": []} for group in optimizer.param_groups]
     stand_in.__dict__.update(vars(optimizer), starling_stand_in=True, param_groups=groups)
-    return (stand_in,), {} if loss is None else {"closure": lambda: loss}
+    options = {} if loss is None else {"closure": lambda: loss}
+    return (stand_in,), options
 
 
 # DistributedDataParallel and process groups.
 
 
 class DdpInName(DistributedDataParallel):
-    """Passes for DDP in isinstance() and in the private calls of frameworks, and has no reducer."""
+    """A DDP subclass without a reducer, for isinstance() checks and frameworks' private calls."""
 
     def _set_static_graph(self) -> None:
         pass
@@ -273,32 +282,36 @@ class DdpInName(DistributedDataParallel):
         return inside
 
 
-def running_ddp() -> Any:
+def running_ddp() -> DistributedDataParallel | None:
     """Returns the DistributedDataParallel whose forward pass runs now, if any."""
     return getattr(DistributedDataParallel, "_active_ddp_module", None)
 
 
-def moved_as_by_ddp(inputs: Any, options: Any, device: torch.device) -> tuple[Any, Any]:
+def moved_as_by_ddp(
+    inputs: tuple[Any, ...], options: dict[str, Any], device: torch.device
+) -> CallArguments:
     (inputs,), (options,) = dist.utils._to_kwargs(inputs, options, device, False)
     return inputs, options
 
 
 def default_group() -> "dist.ProcessGroup":
-    """It is None before init_process_group(), which `Team` reports to the script."""
+    """Returns the default group. Before init_process_group() it is None, as WorkerMesh reports."""
     return cast(dist.ProcessGroup, dist.group.WORLD)
 
 
-def default_store() -> Any:
+def default_store() -> "dist.Store":
     return dist.distributed_c10d._get_default_store()
 
 
-def process_groups() -> list[Any]:
-    """Returns those that this process belongs to."""
+def process_groups() -> list["dist.ProcessGroup"]:
+    """Returns the process groups that this process belongs to."""
     c10d = dist.distributed_c10d
     return list(c10d._world.pg_map if hasattr(c10d, "_world") else c10d._pg_map)
 
 
-def new_group_among(ranks: list[int], name: str, timeout: Any, backend: str | None) -> Any:
+def new_group_among(
+    ranks: list[int], name: str, timeout: datetime.timedelta | None, backend: str | None
+) -> "dist.ProcessGroup":
     """Makes a process group that only its members ask for. `name` is new, and the same in all."""
     # torch would name it by a count that all processes must share, and would split NCCL's
     # communicator off the default group's, which needs all processes too.
@@ -309,28 +322,29 @@ def new_group_among(ranks: list[int], name: str, timeout: Any, backend: str | No
     c10d._process_group_name = lambda *_, **__: name  # type: ignore[assignment]
     default.bound_device_id = None
     try:
-        return dist.new_group(ranks, timeout, backend, use_local_synchronization=True)
+        group = dist.new_group(ranks, timeout, backend, use_local_synchronization=True)
+        return cast(dist.ProcessGroup, group)
     finally:
         c10d._process_group_name = make_name
         default.bound_device_id = device
 
 
-def collectives(group: Any = None) -> int:
-    """Returns how many collectives a process group has started, by default that of all."""
+def collectives(group: "dist.ProcessGroup | None" = None) -> int:
+    """Returns how many collectives a process group (by default the world) has started."""
     group = group or default_group()
     try:
-        return int(group._get_sequence_number_for_group())
+        return int(group._get_sequence_number_for_group())  # type: ignore[attr-defined]
     except (AttributeError, RuntimeError):
         return 0
 
 
 _COLLECTIVE = re.compile("_?(all_?(gather|reduce|to)|barrier|broadcast|gather|reduce|scatter)")
-_listeners: list[Callable[[Any], None]] = []
-_unheard: dict[str, Any] = {}  # ProcessGroup's own methods, while anybody listens
+_listeners: list[Callable[["dist.ProcessGroup"], None]] = []
+_unheard: dict[str, object] = {}  # ProcessGroup's own methods, while anybody listens
 
 
-def _heard(method: Callable[..., Any]) -> Any:
-    def call(group: Any, *arguments: Any, **options: Any) -> Any:
+def _heard(method: Callable[..., Any]) -> Callable[..., Any]:
+    def call(group: "dist.ProcessGroup", *arguments: Any, **options: Any) -> Any:
         for listener in _listeners:
             listener(group)
         return method(group, *arguments, **options)
@@ -338,10 +352,13 @@ def _heard(method: Callable[..., Any]) -> Any:
     return torch.compiler.disable(call) if hasattr(torch, "compiler") else call
 
 
-def hear_collectives(listener: Callable[[Any], None], listens: bool) -> None:
-    """Begins or ends to give `listener` the group of each collective that Python code starts."""
+def hear_collectives(listener: Callable[["dist.ProcessGroup"], None], listens: bool) -> None:
+    """Adds or removes a listener that gets the group of each collective that Python starts."""
     kind = dist.ProcessGroup
-    _listeners.append(listener) if listens else _listeners.remove(listener)
+    if listens:
+        _listeners.append(listener)
+    else:
+        _listeners.remove(listener)
     if _listeners and not _unheard:
         _unheard.update({name: one for name, one in vars(kind).items() if _COLLECTIVE.match(name)})
         for name in _unheard:
@@ -350,12 +367,14 @@ def hear_collectives(listener: Callable[[Any], None], listens: bool) -> None:
         setattr(kind, *_unheard.popitem())
 
 
-def has_failed(group: Any, device: torch.device) -> bool:
+def has_failed(group: "dist.ProcessGroup", device: torch.device) -> bool:
     backend = group._get_backend(device)
     return hasattr(backend, "get_error") and int(backend.get_error()) != 0
 
 
-def extend_timeout(group: Any, device: torch.device, extension: datetime.timedelta) -> None:
+def extend_timeout(
+    group: "dist.ProcessGroup", device: torch.device, extension: datetime.timedelta
+) -> None:
     """Gives a group's coming NCCL collectives more time, until the first of them has ended."""
     with contextlib.suppress(AttributeError, RuntimeError):  # It may have another backend.
         group._get_backend(device)._add_ephemeral_timeout(extension)
@@ -383,13 +402,14 @@ def without_nccl_watchdog() -> Iterator[None]:
         os.environ.update(before)
 
 
-def call_of_thread(thread: int) -> tuple[str, Any] | None:
+def call_of_thread(thread: int) -> tuple[str, "dist.ProcessGroup"] | None:
     """Returns the function of torch.distributed in which a thread is, and its process group."""
-    frame, found = sys._current_frames().get(thread), None
+    frame = sys._current_frames().get(thread)
+    found = None
     while frame is not None and f"torch{os.sep}distributed" in frame.f_code.co_filename:
         code = frame.f_code
         if code.co_filename.endswith("distributed_c10d.py") and "group" in code.co_varnames:
-            found = code.co_name, frame.f_locals.get("group") or dist.group.WORLD
+            found = code.co_name, frame.f_locals.get("group") or default_group()
         frame = frame.f_back
     return found
 
@@ -425,22 +445,25 @@ def form_of_state() -> tuple[bool, bool]:
     return getattr(asked, "flatten_optimizer_state_dict", False), bool(is_for_all)
 
 
-def before_load_plans(fit: Callable[[Any], None], in_overrides: bool = False) -> None:
+def before_load_plans(
+    fit: Callable[["DefaultLoadPlanner"], None], in_overrides: bool = False
+) -> None:
     """From now on, `fit` gets each planner of a load before that looks for its keys."""
     if module := sys.modules.get(_CHECKPOINT):  # Importing it would cost every script a second.
         kinds = [module.DefaultLoadPlanner]
         for kind in kinds:
-            kinds += kind.__subclasses__() if in_overrides else []  # They need not call their base.
+            if in_overrides:
+                kinds += kind.__subclasses__()  # They need not call their base.
             if "create_local_plan" in vars(kind):
                 _extend(kind, fit)
 
 
 @functools.cache
-def _extend(kind: Any, fit: Callable[[Any], None]) -> None:
+def _extend(kind: Any, fit: Callable[["DefaultLoadPlanner"], None]) -> None:
     create_local_plan = kind.create_local_plan
 
     @functools.wraps(create_local_plan)
-    def fit_and_create(planner: Any) -> Any:
+    def fit_and_create(planner: "DefaultLoadPlanner") -> object:
         fit(planner)
         return create_local_plan(planner)
 
@@ -458,6 +481,8 @@ _DATA = {
 
 
 class _DataUnpickler(pickle.Unpickler):
+    """An unpickler that allows only tensors and plain values, for torch before 2.4."""
+
     def find_class(self, module: str, name: str) -> Any:
         is_dtype = module == "torch" and isinstance(vars(torch).get(name), torch.dtype)
         if not (is_dtype or name in _DATA.get(module, "").split()):
@@ -484,15 +509,15 @@ def load_from_peer(saved: bytes) -> Any:
 
 
 @functools.cache
-def before_loads(prepare: Callable[[Any], None]) -> bool:
-    """From now on, `prepare` gets each state_dict before any planner. False if that cannot be."""
+def before_loads(prepare: Callable[[dict[str, Any]], None]) -> bool:
+    """Makes each later load call `prepare` before any planner. Returns False if it cannot."""
     module: Any = sys.modules[f"{_CHECKPOINT}.state_dict_loader"]
     if not _has(getattr(module, "load", None), "_load_state_dict"):
         return False
     load = module._load_state_dict
 
     @functools.wraps(load)
-    def prepare_and_load(state_dict: Any, *arguments: Any, **options: Any) -> Any:
+    def prepare_and_load(state_dict: dict[str, Any], *arguments: Any, **options: Any) -> Any:
         prepare(state_dict)
         return load(state_dict, *arguments, **options)
 
@@ -501,14 +526,18 @@ def before_loads(prepare: Callable[[Any], None]) -> bool:
 
 
 @functools.cache
-def edit_save_plans(each: Callable[[Any, Any], Any], every: Callable[[Any], Any]) -> None:
-    """From now on, `each` edits a planner's local plan, and `every` all plans once deduplicated."""
+def edit_save_plans(
+    each: Callable[["DefaultSavePlanner", "SavePlan"], "SavePlan"],
+    every: Callable[[list["SavePlan"]], list["SavePlan"]],
+) -> None:
+    """Makes later saves edit each local plan, and then all plans after torch deduplicates them."""
     module = sys.modules[f"{_CHECKPOINT}.default_planner"]
-    kind, join = module.DefaultSavePlanner, getattr(module, _JOIN_PLANS, None)
+    kind = module.DefaultSavePlanner
+    join = getattr(module, _JOIN_PLANS, None)
     create_local_plan = kind.create_local_plan
 
     @functools.wraps(create_local_plan)
-    def create_and_edit(planner: Any) -> Any:
+    def create_and_edit(planner: "DefaultSavePlanner") -> "SavePlan":
         plan = create_local_plan(planner)
         # A subclass may rename or transform what it writes.
         return each(planner, plan) if type(planner) is kind else plan

@@ -1,17 +1,24 @@
-"""Keeps each worker's own state with a checkpoint of a framework, which holds only rank 0's.
+"""Saves each worker's own state beside a framework's checkpoint, which holds only rank 0's.
 
-Lightning's are in a subfolder, because it reads versions from the names beside a checkpoint.
+For Lightning the files are in a subfolder, because it reads version numbers from the names beside a
+checkpoint.
 """
 
 import contextlib
 import os
 from collections.abc import Callable, Iterator, Mapping
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import torch
 
 from starling import _nested, _warnings
 from starling._loop._handle import STATE_KEY
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+    from fsspec import AbstractFileSystem
+    from lightning.fabric.plugins import CheckpointIO
 
 _FOLDER = "starling_workers"
 
@@ -27,7 +34,7 @@ def steps_in(value: object) -> list[int]:
     return [group[STATE_KEY]["steps"] for group in _nested.search(value, _is_group_with_steps)]
 
 
-def warn_of_steps(file: Any, own: list[int], others: list[int], consequence: str) -> None:
+def warn_of_steps(file: "str | Path", own: list[int], others: list[int], consequence: str) -> None:
     here, there = (", ".join(map(str, steps)) or "none" for steps in (own, others))
     _warnings.warn(
         f"{file} is of step {here}, and the rest of its checkpoint of step {there}: a save has "
@@ -36,7 +43,7 @@ def warn_of_steps(file: Any, own: list[int], others: list[int], consequence: str
 
 
 @contextlib.contextmanager
-def replacing(file: str, state: Any) -> Iterator[None]:
+def replacing(file: str, state: object) -> Iterator[None]:
     """Replaces `file` atomically after the block. If that fails, `read_own` will say so."""
     try:
         with open(f"{file}.partial", "wb") as stream:
@@ -62,7 +69,7 @@ def read_own(file: str) -> Any:
     return torch.load(file, map_location="cpu", weights_only=True) if os.path.exists(file) else None
 
 
-def located(path: Any) -> tuple[Any, str]:
+def located(path: "str | Path") -> tuple["AbstractFileSystem", str]:
     """Returns fsspec's file system for `path`, and the path within it."""
     import fsspec  # Lightning brings it.
 
@@ -72,39 +79,54 @@ def located(path: Any) -> tuple[Any, str]:
         return fsspec.filesystem("file"), str(path)
 
 
-def _places(path: Any, rank: int) -> list[str]:
+def _places(path: "str | Path", rank: int) -> list[str]:
     """Returns where a file is written, and where release 36e5f7e9 wrote it."""
-    folder, name = os.path.split(beside := f"{path}.worker{rank}")
+    beside = f"{path}.worker{rank}"
+    folder, name = os.path.split(beside)
     return [os.path.join(folder, _FOLDER, name), beside]
 
 
-def _existing(path: Any, rank: int) -> list[str]:
+def _existing(path: "str | Path", rank: int) -> list[str]:
     files = _places(path, rank) if rank > 0 else []
     return [file for file in files if located(file)[0].exists(file)]
 
 
-def save(io: Any, checkpoint: Mapping[str, Any], path: Any, rank: int, options: Any) -> None:
-    own = {key: value for key, value in checkpoint.items() if rank > 0 and steps_in(value)}
+def save(
+    io: "CheckpointIO",
+    checkpoint: Mapping[str, Any],
+    path: "str | Path",
+    rank: int,
+    options: object,
+) -> None:
+    if rank == 0:
+        return
+    own = {key: value for key, value in checkpoint.items() if steps_in(value)}
     if own:
         io.save_checkpoint(own, _places(path, rank)[0], options)
 
 
-def load(read: Callable[[Any], Any], path: Any, rank: int) -> Any:
+def load(
+    read: Callable[["str | Path"], dict[str, Any]], path: "str | Path", rank: int
+) -> dict[str, Any]:
     """Returns the checkpoint, with this worker's states in the place of rank 0's."""
     checkpoint = read(path)
     if not steps_in(checkpoint):
         return checkpoint
-    for one in [os.path.realpath(path), path] if os.path.islink(path) else [path]:
+    candidates = [path]
+    if os.path.islink(path):
+        candidates.insert(0, os.path.realpath(path))
+    for one in candidates:
         for file in _existing(one, rank):
             own = read(file)
-            steps = steps_in(own), steps_in([checkpoint.get(key) for key in own])
-            if steps[0] == steps[1]:
+            worker_steps = steps_in(own)
+            checkpoint_steps = steps_in([checkpoint.get(key) for key in own])
+            if worker_steps == checkpoint_steps:
                 return {**checkpoint, **own}
-            warn_of_steps(file, *steps, "It is ignored")
+            warn_of_steps(file, worker_steps, checkpoint_steps, "It is ignored")
     return checkpoint  # The optimizer warns that it has only worker 0's state.
 
 
-def remove(io: Any, path: Any, rank: int) -> None:
-    """Does not follow a link, whose target still needs its files."""
+def remove(io: "CheckpointIO", path: "str | Path", rank: int) -> None:
+    """Removes this worker's files. It follows no link, since the target still needs its files."""
     for file in _existing(path, rank):
         io.remove_checkpoint(file)

@@ -5,10 +5,12 @@ import contextlib
 import copy
 import functools
 import types
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import torch
+from torch.utils.data import DataLoader
 
 from starling import _config, _nested, _torch_internals, _worker_files
 from starling._loop._data_parallel import DataParallel
@@ -74,14 +76,15 @@ class Strategy(DDPStrategy):
     ) -> None:
         _torch_internals.expect(_NEEDS, _TESTED)
         check_count("batches_per_step", batches_per_step)
-        self._site, self._per_step = Site.of(options), batches_per_step
-        self._unchecked: list[Any] = []  # loaders, until the first step
+        self._site = Site.of(options)
+        self._per_step = batches_per_step
+        self._unchecked: list[DataLoader[Any]] = []  # loaders, until the first step
         super().__init__(method=method, **options)
         self._models: list[DataParallel] = []
 
     @property
     def models(self) -> list[DataParallel]:
-        """The `starling.DataParallel` of each module that was set up, which Fabric's hides."""
+        """The `starling.DataParallel` inside Fabric's wrapper of each module that was set up."""
         return [model for model in self._models if not TrainingHandle(model).has_ended]
 
     @contextlib.contextmanager
@@ -99,12 +102,13 @@ class Strategy(DDPStrategy):
             self._site.attach(model)
         return model
 
-    def process_dataloader(self, dataloader: Any) -> Any:
+    def process_dataloader(self, dataloader: DataLoader[Any]) -> DataLoader[Any]:
         if self._site:
             dataloader = _loaders.for_script(
                 dataloader, self._site, torch.initial_seed(), self._per_step, is_cut=False
             )
-            self._unchecked += [] if self._site.step else [dataloader]
+            if self._site.step == 0:
+                self._unchecked.append(dataloader)
         return dataloader
 
     def optimizer_step(self, *arguments: Any, **options: Any) -> Any:
@@ -114,21 +118,29 @@ class Strategy(DDPStrategy):
         return super().optimizer_step(*arguments, **options)
 
     def save_checkpoint(
-        self, path: Any, state: dict[str, Any], storage_options: Any = None, filter: Any = None
+        self,
+        path: str | Path,
+        state: dict[str, Any],
+        storage_options: object = None,
+        filter: dict[str, Callable[[str, Any], bool]] | None = None,
     ) -> None:
-        # Files are written outside: a state_dict that the script took shares the weights' memory.
+        # The files are written after averaged() has ended, because a state_dict that the script
+        # took shares the weights' memory.
         with self.averaged():
             state = self._convert_stateful_objects_in_state(state, filter=filter or {})
-            for key, value in state.items() if self.is_global_zero else ():
-                state[key] = value if _worker_files.steps_in(value) else _snapshot(value)
+            if self.is_global_zero:
+                for key, value in state.items():
+                    if not _worker_files.steps_in(value):
+                        state[key] = _snapshot(value)
         if self.is_global_zero:
             self.checkpoint_io.save_checkpoint(state, path, storage_options)
         _worker_files.save(self.checkpoint_io, state, path, self.global_rank, storage_options)
 
-    def load_checkpoint(self, path: Any, *arguments: Any, **options: Any) -> Any:
-        io, holds_optimizer = self.checkpoint_io, False
+    def load_checkpoint(self, path: str | Path, *arguments: Any, **options: Any) -> dict[str, Any]:
+        io = self.checkpoint_io
+        holds_optimizer = False
 
-        def load(path: Any, **options: Any) -> Any:
+        def load(path: str | Path, **options: Any) -> dict[str, Any]:
             nonlocal holds_optimizer
             read = functools.partial(io.load_checkpoint, **options)
             checkpoint = _worker_files.load(read, path, self.global_rank)

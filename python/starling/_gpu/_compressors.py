@@ -9,7 +9,7 @@ import abc
 import functools
 import json
 import math
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from typing import Any, NamedTuple
 
 import torch
@@ -25,12 +25,17 @@ Terms = Sequence[tuple[float, torch.Tensor]]  # each a weight and a message
 
 
 class Streams(NamedTuple):
+    """The random streams of one message: one that all workers share, and the sender's own."""
+
     shared: Stream
     own: Stream
 
 
 class Compressor(abc.ABC):
-    """`rows` is the first axis of the matrix that each vector stands for."""
+    """A lossy codec that encodes vectors as bytes, and adds weighted messages to vectors.
+
+    `rows` is the first axis of the matrix that each vector stands for.
+    """
 
     is_random = False
 
@@ -79,6 +84,8 @@ def _infinite_unless(finite: torch.Tensor, values: torch.Tensor) -> torch.Tensor
 
 
 class Sign(Compressor):
+    """One-bit compression: each entry's sign, scaled by the vector's mean magnitude."""
+
     def __init__(self, _: dict[str, Any]) -> None:
         pass
 
@@ -96,34 +103,37 @@ class Sign(Compressor):
 
 
 class Quantize(Compressor):
+    """Uniform quantization with a scale per chunk, and nearest or stochastic rounding."""
+
     _PIECE = 512  # kQuantizePiece
 
     def __init__(self, config: dict[str, Any]) -> None:
-        self._bits, self._chunk = config["bits"], config["chunk"]
+        self._bits = config["bits"]
+        self._chunk = config["chunk"]
         self._levels = (1 << self._bits - 1) - 1
         self.is_random = config["rounding"] == "STOCHASTIC"
 
     def _uniform(self, stream: Stream, before: torch.Tensor, chunks: torch.Tensor) -> torch.Tensor:
-        """`before` counts the chunks that have drawn numbers before each."""
-        length, blocks_per_chunk = (
-            chunks.shape[2],
-            -(-self._chunk // self._PIECE) * self._PIECE // 4,
-        )
+        """Draws noise in [0, 1). `before` counts, for each chunk, the earlier ones that drew."""
+        length = chunks.shape[2]
+        blocks_per_chunk = -(-self._chunk // self._PIECE) * self._PIECE // 4
         blocks = before * blocks_per_chunk + torch.arange(-(-length // 4), device=chunks.device)
         words = _philox.words(stream, blocks.flatten(1)).view(*chunks.shape[:2], -1)
         return (words[..., :length] >> 8).to(chunks.dtype).mul_(2.0**-24)
 
     def encode(self, values: torch.Tensor, rows: int, streams: Streams) -> torch.Tensor:
-        parts, drawn = [], values.new_zeros((), dtype=torch.int64)
+        parts = []
+        drawn = values.new_zeros((), dtype=torch.int64)
         for chunks in _slabs(values, self._chunk):
             sizes = chunks.abs()
             scales = sizes.amax(2, keepdim=True)
             is_finite = scales.isfinite()
             is_rounded = is_finite & (scales > 0)
-            up: Any = 0.5
+            up: float | torch.Tensor = 0.5
             if self.is_random:
                 counts = is_rounded.cumsum(1) + drawn
-                up, drawn = self._uniform(streams.own, counts - 1, chunks), counts[:, -1:]
+                up = self._uniform(streams.own, counts - 1, chunks)
+                drawn = counts[:, -1:]
             levels = (
                 sizes.div_(scales).mul_(self._levels).add_(up).clamp_(max=self._levels).floor_()
             )
@@ -133,7 +143,8 @@ class Quantize(Compressor):
         return torch.cat(parts, 1)
 
     def add(self, terms: Terms, rows: int, shared: Stream, out: torch.Tensor) -> None:
-        item, begin = out.element_size(), 0
+        item = out.element_size()
+        begin = 0
         for chunks in _slabs(out, self._chunk):
             _, count, length = chunks.shape
             end = begin + count * (item + packed_bytes(length, self._bits))
@@ -146,19 +157,23 @@ class Quantize(Compressor):
 
 
 class Bins(Compressor):
-    _LANES = 256  # of the sums, so that few threads add to one address
+    """Quantization into equal bins over six standard deviations, each decoded as its mean."""
+
+    _LANES = 256  # for each bin, so that few threads add to one address
 
     def __init__(self, config: dict[str, Any]) -> None:
-        self._bits, self._bins = config["bits"], 1 << config["bits"]
+        self._bits = config["bits"]
+        self._bins = 1 << config["bits"]
 
     def _means(self, distances: torch.Tensor, codes: torch.Tensor) -> torch.Tensor:
-        """Returns NaN for an empty bin. It adds in fixed point, where the order does not matter."""
+        """Returns each bin's mean, or NaN if it is empty. Fixed-point sums are deterministic."""
         vectors, count = codes.shape
         lanes = min(self._LANES, -(-count // self._LANES))
         places = (
             torch.arange(count, device=codes.device).fmod_(scalar(lanes)).mul_(self._bins) + codes
         )
-        largest, units = distances.abs().amax(1, keepdim=True), 2.0 ** (62 - count.bit_length())
+        largest = distances.abs().amax(1, keepdim=True)
+        units = 2.0 ** (62 - count.bit_length())
         whole = (distances / largest).mul_(units).round_().nan_to_num_(0).long()
         sums, counts = (
             places.new_zeros(vectors, lanes * self._bins)
@@ -170,7 +185,8 @@ class Bins(Compressor):
         return sums.double().div_(counts).div_(units).mul_(largest)
 
     def encode(self, values: torch.Tensor, rows: int, streams: Streams) -> torch.Tensor:
-        count, bins = values.shape[1], self._bins
+        count = values.shape[1]
+        bins = self._bins
         mean = values.sum(1, keepdim=True, dtype=torch.float64) / count
         distances = values - mean
         deviation = (distances.square().sum(1, keepdim=True) / max(1, count - 1)).sqrt()
@@ -189,13 +205,16 @@ class Bins(Compressor):
 
 
 class RandomK(Compressor):
+    """Sparsification to random entries, whose indices all workers draw from a shared stream."""
+
     is_random = True
 
     def __init__(self, config: dict[str, Any]) -> None:
         self._fraction = config["fraction"]
 
     def _drawn(self, values: torch.Tensor, stream: Stream) -> torch.Tensor:
-        count, device = values.shape[1], values.device
+        count = values.shape[1]
+        device = values.device
         runs = _share(self._fraction, count)
         bounds = torch.arange(runs + 1, device=device) * count // runs
         words = _philox.words(stream, torch.arange(-(-runs // 4), device=device)[None])[:, :runs]
@@ -213,10 +232,14 @@ class RandomK(Compressor):
 
 
 class TopK(Compressor):
+    """Sparsification to the entries of largest magnitude in each chunk or tile."""
+
     def __init__(self, config: dict[str, Any]) -> None:
-        self._fraction, self._chunk = config["fraction"], config["chunk"]
+        self._fraction = config["fraction"]
+        self._chunk = config["chunk"]
         self._side = math.isqrt(self._chunk) if config["tiles"] else 0
-        self._is_fixed, self._over_senders = config["fixedCount"], config["mean"] == "SENDERS"
+        self._is_fixed = config["fixedCount"]
+        self._over_senders = config["mean"] == "SENDERS"
         self._of_values = _make(config["values"]) if "values" in config else None
         self.is_random = self._of_values is not None and self._of_values.is_random
 
@@ -236,7 +259,8 @@ class TopK(Compressor):
         if self._side:
             tiles = _slabs_of_tiles(_tiles(values, rows, self._side))
             slabs = (slab.reshape(len(values), -1, length) for slab in tiles)
-        indices, chosen = [], []
+        indices = []
+        chosen = []
         for chunks in slabs:
             # As integers, magnitudes keep their order and NaN is the largest. Unlike topk, a stable
             # sort takes the first of equal ones.
@@ -245,7 +269,8 @@ class TopK(Compressor):
             kept = order[..., : self._kept(chunks.shape[2])].sort(2).values
             indices.append(to_bytes(kept.flatten(1).to(torch.int16)))
             chosen.append(chunks.gather(2, kept).flatten(1))
-        few, inner = torch.cat(chosen, 1), self._of_values
+        few = torch.cat(chosen, 1)
+        inner = self._of_values
         return torch.cat([*indices, inner.encode(few, 1, streams) if inner else to_bytes(few)], 1)
 
     def _entries(self, data: torch.Tensor, count: int, rows: int) -> torch.Tensor:
@@ -254,7 +279,8 @@ class TopK(Compressor):
         indices = from_bytes(data, torch.int16).long().bitwise_and_(scalar(0xFFFF))
         chunks = torch.arange(indices.shape[-1], device=data.device) // self._kept(length)
         if self._side:
-            (height, width), columns = _tile(count, rows, self._side), count // rows
+            height, width = _tile(count, rows, self._side)
+            columns = count // rows
             across = columns // width
             corners = chunks // across * (height * columns) + chunks % scalar(across) * width
             entries = indices // width * columns + indices % scalar(width) + corners
@@ -267,7 +293,8 @@ class TopK(Compressor):
         chosen = self._chosen(out.shape[1], rows)
         indices = torch.stack([message[:, : 2 * chosen] for _, message in terms])
         entries = self._entries(indices, out.shape[1], rows)
-        if self._over_senders and len(terms) > 1:
+        averages_senders = self._over_senders and len(terms) > 1
+        if averages_senders:
             every = entries.transpose(0, 1).flatten(1)
             counts = torch.zeros_like(out).scatter_add_(1, every, out.new_ones(every.shape))
             senders = counts.gather(1, every).unflatten(1, (len(terms), -1))
@@ -278,7 +305,7 @@ class TopK(Compressor):
             else:
                 few = out.new_zeros(len(out), chosen)
                 self._of_values.add([(1, message[:, 2 * chosen :])], 1, shared, few)
-            few *= shares[:, j] * weight if self._over_senders and len(terms) > 1 else weight
+            few *= shares[:, j] * weight if averages_senders else weight
             out.scatter_add_(1, entries[j], few)
 
 
@@ -292,24 +319,29 @@ def _basis(size: int, dtype: torch.dtype, device: torch.device) -> torch.Tensor:
 
 
 class Dct(Compressor):
+    """A discrete cosine transform of each tile, followed by another compressor."""
+
     def __init__(self, config: dict[str, Any]) -> None:
-        self._tile, self._per_tile, self._of = (
-            config["tile"],
-            config["perTile"],
-            _make(config["of"]),
-        )
+        self._tile = config["tile"]
+        self._per_tile = config["perTile"]
+        self._of = _make(config["of"])
         self.is_random = self._of.is_random
 
     def _parts(
         self, values: torch.Tensor, rows: int, *streams: Stream
     ) -> Iterator[tuple[torch.Tensor, int, Sequence[Stream]]]:
         """Yields slabs of tiles, each with the number of its inner vectors and their streams."""
-        tiles, begin = _tiles(values, rows, self._tile), 0
+        tiles = _tiles(values, rows, self._tile)
+        begin = 0
         if not self._per_tile:
             yield tiles, len(values), streams
             return
-        each = len(values), math.prod(tiles.shape[1:3]), values.device
-        of_tiles = [_philox.of_parts(stream, *each) for stream in streams if self.is_random]
+        of_tiles = []
+        if self.is_random:
+            count = math.prod(tiles.shape[1:3])
+            of_tiles = [
+                _philox.of_parts(stream, len(values), count, values.device) for stream in streams
+            ]
         for slab in _slabs_of_tiles(tiles):
             end = begin + math.prod(slab.shape[:-2])
             own = [(low[begin:end], high[begin:end]) for low, high in of_tiles]
@@ -328,7 +360,8 @@ class Dct(Compressor):
         for tiles, count, own in self._parts(values, rows, *streams):
             frequencies = self._transformed(tiles, inverse=False).reshape(count, -1)
             messages.append(self._of.encode(frequencies, 1, Streams(*own)))
-        return (torch.cat(messages) if messages[1:] else messages[0]).reshape(len(values), -1)
+        joined = torch.cat(messages) if len(messages) > 1 else messages[0]
+        return joined.reshape(len(values), -1)
 
     def add(self, terms: Terms, rows: int, shared: Stream, out: torch.Tensor) -> None:
         slabs = list(self._parts(out, rows, shared))
@@ -341,11 +374,11 @@ class Dct(Compressor):
 
 
 class _UnknownError(Exception):
-    pass
+    """A config names a compressor that has no implementation in torch's operations."""
 
 
 def _make(plugin: dict[str, Any]) -> Compressor:
-    kinds: dict[str, Any] = {
+    kinds: dict[str, Callable[[dict[str, Any]], Compressor]] = {
         "bins": Bins,
         "dct": Dct,
         "quantize": Quantize,
@@ -355,8 +388,7 @@ def _make(plugin: dict[str, Any]) -> Compressor:
     }
     if plugin["name"] not in kinds:
         raise _UnknownError
-    compressor: Compressor = kinds[plugin["name"]](plugin.get("config", {}))
-    return compressor
+    return kinds[plugin["name"]](plugin.get("config", {}))
 
 
 @functools.cache

@@ -4,7 +4,7 @@ import contextlib
 import ctypes
 import functools
 import itertools
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from typing import Any, NamedTuple
 
 import torch
@@ -50,20 +50,20 @@ def is_gpu(device: torch.device) -> bool:
     return device.type != "cpu"
 
 
-def of(model: Any) -> torch.device:
+def of(model: object) -> torch.device:
     """Returns where a module or a list of them lies. Anything else is refused later."""
     modules = model if isinstance(model, list | tuple) else [model]
     parameters = (p for m in modules if isinstance(m, torch.nn.Module) for p in m.parameters())
     return next((p.device for p in parameters if is_gpu(p.device)), torch.device("cpu"))
 
 
-def current(device: torch.device) -> contextlib.AbstractContextManager[Any]:
+def current(device: torch.device) -> contextlib.AbstractContextManager[object]:
     """Inside, `device` is this thread's current one."""
     choose = getattr(getattr(torch, device.type, None), "device", None)
     return choose(device) if choose and is_gpu(device) else contextlib.nullcontext()
 
 
-def stream(device: torch.device, is_new: bool = False) -> Any:
+def stream(device: torch.device, is_new: bool = False) -> "torch.cuda.Stream | None":
     """Returns this thread's stream or a new one, and None for the CPU."""
     if not is_gpu(device):
         return None
@@ -72,7 +72,7 @@ def stream(device: torch.device, is_new: bool = False) -> Any:
 
 
 @contextlib.contextmanager
-def on_stream(chosen: Any) -> Iterator[None]:
+def on_stream(chosen: "torch.cuda.Stream | None") -> Iterator[None]:
     with contextlib.ExitStack() as stack:
         if chosen is not None:
             stack.enter_context(current(chosen.device))
@@ -89,7 +89,8 @@ def use(device: torch.device, deterministic: bool) -> None:
     global _gpu, _has_bits_of_cpu
     if _blocks and device != _gpu:
         raise ConfigError(f"this process trains on {_gpu} already, so it cannot use {device}")
-    _gpu, _has_bits_of_cpu = device, deterministic or (_has_bits_of_cpu and bool(_blocks))
+    _gpu = device
+    _has_bits_of_cpu = deterministic or (_has_bits_of_cpu and bool(_blocks))
 
 
 def lend(size: int, provide: _Provide) -> int:
@@ -130,11 +131,13 @@ def free(address: int) -> None:
 
 
 @functools.lru_cache(maxsize=1024)
-def _array_type(size: int) -> Any:
+def _array_type(size: int) -> "type[ctypes.Array[ctypes.c_char]]":
     return ctypes.c_char * size
 
 
 class _Parts(NamedTuple):
+    """The flat tensors that hold one range of a scattered vector."""
+
     dtype: torch.dtype
     tensors: list[torch.Tensor]
 
@@ -153,7 +156,9 @@ def _find(buffer: Buffer, owner: object = None) -> torch.Tensor | _Parts:
         return torch.empty(0, dtype=dtype, device="cpu")
     for start, (length, provide) in tuple(_blocks.items()):
         if start <= address < start + length:
-            block, begin, end = provide(), address - start, address - start + count * size
+            block = provide()
+            begin = address - start
+            end = address - start + count * size
             if not isinstance(block, Scattered):
                 return block.data.view(torch.uint8)[begin:end].view(dtype)
             width = torch.finfo(block.dtype).bits // 8
@@ -170,11 +175,13 @@ def _chunks(*tensors: torch.Tensor) -> Iterator[tuple[torch.Tensor, ...]]:
 def _weighted_sum(weights: list[float], out: torch.Tensor, *sources: torch.Tensor) -> None:
     """Makes one pass for each source after the first, and needs no temporary."""
     terms = list(zip(weights, sources, strict=True))
-    terms.sort(key=lambda term: term[1].data_ptr() != out.data_ptr())  # before it is overwritten
+    # A source that is also `out` must be read first, before it is overwritten.
+    terms.sort(key=lambda term: term[1].data_ptr() != out.data_ptr())
     (total, first), *others = terms
     reads_out_twice = any(values.data_ptr() == out.data_ptr() for _, values in others)
     if _has_bits_of_cpu or reads_out_twice or out.element_size() < 4:
-        return _weighted_sum_as_on_cpu(weights, out, *sources)
+        _weighted_sum_as_on_cpu(weights, out, *sources)
+        return
     if first.dtype != out.dtype:
         first = out.copy_(first)
     is_mean = min(weights) > 0 and abs(sum(weights) - 1) < 1e-12
@@ -184,7 +191,8 @@ def _weighted_sum(weights: list[float], out: torch.Tensor, *sources: torch.Tenso
             first = torch.lerp(first, values, weight / total, out=out)
         return
     if others and others[0][0] == 1:
-        first = torch.add(others.pop(0)[1], first, alpha=total, out=out)
+        _, unweighted = others.pop(0)
+        first = torch.add(unweighted, first, alpha=total, out=out)
     elif total != 1 or not others:
         first = torch.mul(first, total, out=out)
     for weight, values in others:
@@ -192,7 +200,7 @@ def _weighted_sum(weights: list[float], out: torch.Tensor, *sources: torch.Tenso
 
 
 def _weighted_sum_as_on_cpu(weights: list[float], *tensors: torch.Tensor) -> None:
-    # In this order, and with no multiplication fused into an addition.
+    # The CPU adds in this order, and fuses no multiplication into an addition.
     wide = torch.promote_types(tensors[0].dtype, torch.float32)
     for out, first, *others in _chunks(*tensors):
         total = first.to(wide) * weights[0]
@@ -229,12 +237,13 @@ def _scale_to_norm(limit: list[float], sums: torch.Tensor, x: torch.Tensor) -> N
 def _matrix_product(
     forms: list[float], a: torch.Tensor, b: torch.Tensor, out: torch.Tensor
 ) -> None:
-    sizes = [int(number) for number in forms]  # of each factor its shape, then its strides
-    left, right = a.as_strided(sizes[0:2], sizes[2:4]), b.as_strided(sizes[4:6], sizes[6:8])
+    sizes = [int(number) for number in forms]  # each factor's shape, then its strides
+    left = a.as_strided(sizes[0:2], sizes[2:4])
+    right = b.as_strided(sizes[4:6], sizes[6:8])
     torch.mm(left, right, out=out.view(sizes[0], sizes[5]))
 
 
-_OPERATIONS: dict[str, Callable[..., Any]] = {
+_OPERATIONS: dict[str, Callable[..., object]] = {
     "zero": lambda _, x: x.zero_(),
     "convert": lambda _, source, target: target.copy_(source),
     "multiply": lambda _, x, y: y.mul_(x),
@@ -248,10 +257,12 @@ _OPERATIONS: dict[str, Callable[..., Any]] = {
 }
 
 
-def _run_on_parts(name: str, numbers: list[float], operands: list[Any], cut: _Parts) -> None:
+def _run_on_parts(
+    name: str, numbers: list[float], operands: list[torch.Tensor | _Parts], cut: _Parts
+) -> None:
     assert name in ("convert", "weighted_sum"), name
 
-    def split(one: Any) -> Any:
+    def split(one: torch.Tensor | _Parts) -> Sequence[torch.Tensor]:
         if isinstance(one, _Parts):
             return one.tensors
         values = one.view(cut.dtype) if one.dtype == torch.uint8 else one  # Copies come as bytes.

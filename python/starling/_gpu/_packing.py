@@ -37,7 +37,7 @@ def _shifts(bits: int, device: torch.device) -> torch.Tensor:
 
 
 def pack(codes: torch.Tensor, bits: int) -> torch.Tensor:
-    """Takes uint8."""
+    """Packs uint8 codes of `bits` bits each into bytes."""
     if bits == 8:
         return codes
     shifts = _shifts(bits, codes.device)

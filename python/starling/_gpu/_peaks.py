@@ -1,4 +1,4 @@
-"""The GPU memory that methods need. python/release_tests/gpu_memory_test.py holds them to it."""
+"""The peak GPU memory of each method, which python/release_tests/gpu_memory_test.py checks."""
 
 # Bytes per parameter with AdamW, for float32 and for bfloat16 weights.
 PEAKS = {

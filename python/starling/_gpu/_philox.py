@@ -4,26 +4,28 @@ A stream is the lower and the upper half of its key. Each is an int, or an int64
 stream in each row.
 """
 
-from typing import Any
-
 import torch
 
 from starling._gpu._packing import scalar
 
-Stream = tuple[Any, Any]
-
+Stream = tuple[int | torch.Tensor, int | torch.Tensor]
 _WORD = scalar(0xFFFFFFFF)
 _COMPRESSION = 8  # Purpose::kCompression
 
 
-def _philox(counter: tuple[Any, Any, Any, Any], key: Stream) -> list[Any]:
+def _philox(counter: tuple[torch.Tensor, ...], key: Stream) -> list[torch.Tensor]:
     # Products wrap around in int64. Their upper halves are cut off where they would matter.
-    (a, b, c, d), (low, high) = counter, (k if torch.is_tensor(k) else scalar(k) for k in key)
+    a, b, c, d = counter
+    low, high = (k if isinstance(k, torch.Tensor) else scalar(k) for k in key)
     for _ in range(10):
-        first, second = a * 0xD2511F53, c * 0xCD9E8D57
-        a, c = (second >> 32 ^ b ^ low) & _WORD, (first >> 32 ^ d ^ high) & _WORD
-        b, d = second, first
-        low, high = low + 0x9E3779B9, high + 0xBB67AE85
+        first = a * 0xD2511F53
+        second = c * 0xCD9E8D57
+        a = (second >> 32 ^ b ^ low) & _WORD
+        c = (first >> 32 ^ d ^ high) & _WORD
+        b = second
+        d = first
+        low = low + 0x9E3779B9
+        high = high + 0xBB67AE85
     return [a, b & _WORD, c, d & _WORD]
 
 
@@ -34,7 +36,9 @@ def words(stream: Stream, blocks: torch.Tensor) -> torch.Tensor:
     return torch.stack(four, -1).flatten(1)
 
 
-def of_parts(stream: Stream, rows: int, count: int, device: torch.device) -> Stream:
+def of_parts(
+    stream: Stream, rows: int, count: int, device: torch.device
+) -> tuple[torch.Tensor, torch.Tensor]:
     """Returns a stream for each of `count` parts of each row, as dct.cc derives them."""
     parts = torch.arange(count, device=device).expand(rows, count)
     zero = parts.new_zeros(())

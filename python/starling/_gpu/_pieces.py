@@ -8,11 +8,11 @@ import torch
 
 from starling import _nested
 
-_ENTRIES = 1 << 20  # Checksums round by it, and checkpoints store some.
+_ENTRIES = 1 << 20  # The rounding of checksums depends on it, and checkpoints store some.
 
 
 def pieces(tensor: torch.Tensor, most: int | None = None) -> list[torch.Tensor]:
-    """Returns views of at `most` so many entries, in row-major order, cut along the first axes."""
+    """Splits along the first axes into views of up to `most` entries, in row-major order."""
     most = most or _ENTRIES
     if tensor.numel() <= most:
         return [tensor]
@@ -22,7 +22,7 @@ def pieces(tensor: torch.Tensor, most: int | None = None) -> list[torch.Tensor]:
 
 
 def zeros(size: int, dtype: torch.dtype, device: torch.device) -> torch.Tensor:
-    """On the host, a large vector takes its memory only as it is written to."""
+    """Returns a vector of zeros. A large one on the host takes memory only as it is written."""
     if device.type != "cpu" or size <= _ENTRIES:
         return torch.zeros(size, dtype=dtype, device=device)
     memory = mmap.mmap(-1, size * torch.finfo(dtype).bits // 8, mmap.MAP_PRIVATE)

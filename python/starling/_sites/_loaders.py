@@ -3,7 +3,7 @@
 import copy
 import itertools
 import math
-from collections.abc import Iterator, Sized
+from collections.abc import Callable, Iterator, Sequence, Sized
 from typing import Any, cast
 
 import torch
@@ -23,10 +23,11 @@ _SAME_EXAMPLES = (
 
 
 class _SkippingBatchSampler:
-    """Stands for a batch sampler, and leaves out the first batches without reading them."""
+    """Wraps a batch sampler, and skips its first batches without loading their examples."""
 
     def __init__(self, inner: Any) -> None:
-        self.inner, self.skipped = inner, 0
+        self.inner = inner
+        self.skipped = 0
 
     def __getattr__(self, name: str) -> Any:
         return getattr(vars(self).get("inner"), name)
@@ -35,11 +36,13 @@ class _SkippingBatchSampler:
         return len(self.inner)
 
     def __iter__(self) -> Iterator[Any]:
-        skipped, self.skipped = self.skipped, 0  # lazily: a DataLoader may call iter() twice
+        # This runs only at the first next(), because a DataLoader may call iter() twice.
+        skipped = self.skipped
+        self.skipped = 0
         yield from itertools.islice(self.inner, skipped, None)
 
 
-def _has_indices(loader: Any) -> bool:
+def _has_indices(loader: object) -> bool:
     if not isinstance(loader, data.DataLoader) or isinstance(loader.dataset, data.IterableDataset):
         return False
     is_dispatched = hasattr(loader, "slice_fn")  # Accelerate's process 0 reads for all.
@@ -51,15 +54,19 @@ def _epoch_sampler_for(loader: Any, site: Site, seed: int) -> EpochBatchSampler 
     """Returns None unless the site's processes divide all examples, in order or at random."""
     if site.own_sampler or not _has_indices(loader):
         return None
-    outer, processes = loader.batch_sampler, dist.get_world_size()
+    outer = loader.batch_sampler
+    processes = dist.get_world_size()
     parts = getattr(outer, "num_processes", 1)  # of Accelerate's shard
     batches: Any = getattr(outer, "batch_sampler", None) if parts > 1 else outer
     if type(batches) is not data.BatchSampler:
         return None
     sampler: Any = batches.sampler
-    name, examples = type(sampler).__name__, len(loader.dataset)
+    name = type(sampler).__name__
+    examples = len(loader.dataset)
     if type(sampler) is data.DistributedSampler and len(cast(Sized, sampler.dataset)) == examples:
-        parts, seed, shuffle = parts * sampler.num_replicas, sampler.seed, sampler.shuffle
+        parts *= sampler.num_replicas
+        seed = sampler.seed
+        shuffle = sampler.shuffle
     elif name in ("RandomSampler", "SeedableRandomSampler", "SequentialSampler"):
         if len(sampler) != examples or getattr(sampler, "replacement", False):
             return None
@@ -67,33 +74,40 @@ def _epoch_sampler_for(loader: Any, site: Site, seed: int) -> EpochBatchSampler 
     else:
         return None
     size = batches.batch_size // (parts if getattr(outer, "split_batches", False) else 1)
-    place = site.rank, dist.get_rank(), processes
-    made = EpochBatchSampler(examples, size, *place, seed, shuffle, batches.drop_last)
+    made = EpochBatchSampler(
+        examples, size, site.rank, dist.get_rank(), processes, seed, shuffle, batches.drop_last
+    )
     return made if parts == processes else None
 
 
-def loader_proxy(loader: Any, **methods: Any) -> Any:
+def loader_proxy(loader: object, **methods: Callable[..., object]) -> Any:
     """Returns an object with the loader's fields and class, which frameworks look at."""
     if not isinstance(loader, data.DataLoader):
         return type("Loader", (), methods)()
-    made: Any = object.__new__(type(type(loader).__name__, (type(loader),), methods))
+    subclass = type(type(loader).__name__, (type(loader),), methods)
+    made: object = object.__new__(subclass)
     made.__dict__ = vars(loader)
     return made
 
 
 class SeekableBatches:
-    """A loader's passes, one after the other."""
+    """An endless stream of a loader's batches, epoch after epoch, that can start at any batch."""
 
     def __init__(self, loader: Any, order: EpochBatchSampler | None) -> None:
-        self._skipping, self._order, self._generator = None, order, torch.Generator()
+        self._skipping: _SkippingBatchSampler | None = None
+        self._order = order
+        self._generator = torch.Generator()
         if _has_indices(loader):
             self._skipping = _SkippingBatchSampler(loader.batch_sampler if order is None else order)
-            if (base := getattr(loader, "base_dataloader", None)) is None:
-                base = loader = copy.copy(loader)  # It may be the script's own.
+            base = getattr(loader, "base_dataloader", None)
+            if base is None:
+                loader = copy.copy(loader)  # It may be the script's own.
+                base = loader
             vars(base).update(batch_sampler=self._skipping)
             _torch_internals.drop_persistent_workers(base)
             # A loader seeds its workers at each start, which must not shift the model's dropout.
-            vars(base).update({"generator": self._generator} if order else {})
+            if order:
+                vars(base).update(generator=self._generator)
         self.loader = loader
         try:
             self.length: int | None = len(loader)
@@ -111,7 +125,8 @@ class SeekableBatches:
             if hasattr(part, "set_epoch"):
                 part.set_epoch(epoch)
         if self._skipping is not None:
-            self._skipping.skipped, skipped = skipped, 0
+            self._skipping.skipped = skipped
+            skipped = 0
         return itertools.islice(self.loader, skipped, None)
 
     def _passes(self, first: int, skipped: int) -> Iterator[Any]:
@@ -148,37 +163,44 @@ def for_trainer(
     loader: Any, site: Site, seed: int, per_step: int, max_steps: int
 ) -> tuple[SeekableBatches, int]:
     """Returns the batches for a framework's own loop, and how many make an epoch."""
-    if (order := _epoch_sampler_for(loader, site, seed)) is None and not site.own_sampler:
+    order = _epoch_sampler_for(loader, site, seed)
+    if order is None and not site.own_sampler:
         raise ConfigError(_SAME_EXAMPLES.format(""))
     batches = SeekableBatches(loader, order)
     if batches.length == 0:
         raise ConfigError("the training loader has no batch")
-    count = (site.steps_per_epoch or 0) * per_step or batches.length or max_steps * per_step
+    requested = (site.steps_per_epoch or 0) * per_step
+    count = requested or batches.length or max_steps * per_step
     if count <= 0:
         raise ConfigError("a loader without a length needs max_steps or steps_per_epoch")
     return batches, count
 
 
 def for_script(loader: Any, site: Site, seed: int, per_step: int, is_cut: bool) -> Any:
-    """Returns a loader that follows steps(). One that does not shuffle may be for evaluation.
+    """Returns a loader that follows steps().
 
-    `is_cut` says that the end of a pass ends a step.
+    One that does not shuffle is returned as it is, because it may be for evaluation. `is_cut` says
+    that the end of an epoch also ends a step.
     """
-    if not (order := _epoch_sampler_for(loader, site, seed)) or not order.shuffle:
+    order = _epoch_sampler_for(loader, site, seed)
+    if not order or not order.shuffle:
         return loader
-    batches, length = SeekableBatches(loader, order), len(order)
+    batches = SeekableBatches(loader, order)
+    length = len(order)
     before: int | None = None  # the step of the last batch
-    epoch = given = 0
+    epoch = 0
+    given = 0
 
     def place() -> tuple[int, int]:
         step = site.step
         return place_of(step, per_step, length) if is_cut else divmod(step * per_step, length)
 
-    def iterate(_: Any) -> Iterator[Any]:
+    def iterate(_: object) -> Iterator[Any]:
         nonlocal before, epoch, given
-        if not (site.is_training and torch.is_grad_enabled()):  # An evaluation needs a whole pass.
+        if not (site.is_training and torch.is_grad_enabled()):  # Evaluation needs a whole epoch.
             step = site.step
-            for batch in batches.rest_of_epoch(place()[0], 0):
+            current_epoch, _ = place()
+            for batch in batches.rest_of_epoch(current_epoch, 0):
                 yield batch
                 if site.step != step and length > per_step:  # The script does train on it.
                     break
@@ -189,9 +211,11 @@ def for_script(loader: Any, site: Site, seed: int, per_step: int, is_cut: bool) 
             if has_jumped(before, site.step):
                 epoch, given = place()
             elif given == length:
-                epoch, given = epoch + 1, 0
+                epoch += 1
+                given = 0
             for batch in batches.rest_of_epoch(epoch, given):
-                before, given = site.step, given + 1
+                before = site.step
+                given += 1
                 yield batch
                 if has_jumped(before, site.step):
                     break
@@ -201,8 +225,8 @@ def for_script(loader: Any, site: Site, seed: int, per_step: int, is_cut: bool) 
     return loader_proxy(batches.loader, __iter__=iterate)
 
 
-def warn_of_same_examples(site: Site, loaders: list[Any], how: str) -> None:
-    """One of `loaders` is being trained on."""
+def warn_of_same_examples(site: Site, loaders: Sequence[object], how: str) -> None:
+    """Warns if none of `loaders`, one of which is trained on, gives each site its own examples."""
     samplers = [getattr(loader, "batch_sampler", None) for loader in loaders]
     samplers += [getattr(one, "batch_sampler", None) for one in samplers]
     is_ours = any(isinstance(one, _SkippingBatchSampler | Sampler) for one in samplers)

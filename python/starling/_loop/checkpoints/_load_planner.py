@@ -9,17 +9,24 @@ are saved. Only the planner sees both sides, so Starling's keys are fitted to th
 import functools
 import operator
 from collections.abc import Mapping
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import torch
 
 from starling import _nested
 from starling._gpu._pieces import on_host
 
+if TYPE_CHECKING:
+    from torch.distributed.checkpoint import DefaultLoadPlanner
+
 KEY = "starling"
 ORIGIN = "origin"  # a state's run and its place there, which only sites record
-LANES = "lanes"  # their number, which the states of releases lack
+LANES = "lanes"  # the number of lanes, which states from earlier releases lack
 _Path = tuple[str | int, ...]
+
+
+def _lookup(state: Any, path: _Path) -> Any:
+    return functools.reduce(operator.getitem, path, state)
 
 
 def is_moment(path: _Path) -> bool:
@@ -51,18 +58,21 @@ def separate(state: object) -> None:
                     shard[name] = on_host(part, copy=True)
 
 
-def skip_duplicates(planner: Any) -> None:
-    """Leaves to torch's own entries the moments that _save_planner.py has stored only there."""
-    metadata: Any = getattr(planner, "metadata", None)
+def skip_duplicates(planner: "DefaultLoadPlanner") -> None:
+    """Skips the moments that _save_planner.py has stored only under torch's own keys."""
+    metadata = getattr(planner, "metadata", None)
+    if metadata is None:
+        return
     listed = getattr(metadata, "planner_data", None) or ()
     for name, path in list(getattr(planner, "mappings", {}).items()):
         if is_moment(path) and name in listed and name not in metadata.state_dict_metadata:
-            owner = functools.reduce(operator.getitem, path[:-1], planner.original_state_dict)
-            del owner[path[-1]], planner.mappings[name]
+            owner = _lookup(planner.original_state_dict, path[:-1])
+            del owner[path[-1]]
+            del planner.mappings[name]
             planner.state_dict.pop(name, None)
 
 
-def fit(planner: Any) -> None:
+def fit(planner: "DefaultLoadPlanner") -> None:
     """Fits what lies under KEY in an optimizer's state to the checkpoint."""
     # A partial load keeps what the checkpoint lacks, and the script may count on that.
     if planner.metadata is not None and not getattr(planner, "allow_partial_load", False):
@@ -70,11 +80,13 @@ def fit(planner: Any) -> None:
 
 
 class _Template:
-    """The state_dict that a planner fills, which it holds both nested and flat."""
+    """The state_dict that a load planner fills, kept consistent in its nested and flat forms."""
 
-    def __init__(self, planner: Any) -> None:
+    def __init__(self, planner: "DefaultLoadPlanner") -> None:
         self._planner = planner
-        self._stored = planner.metadata.state_dict_metadata
+        assert planner.metadata is not None
+        self._metadata = planner.metadata
+        self._stored: dict[str, Any] = planner.metadata.state_dict_metadata
 
     def fit(self) -> None:
         paths = getattr(self._planner, "mappings", {})
@@ -97,7 +109,7 @@ class _Template:
                 self._take_record((*path[:-3], KEY))
 
     def _at(self, path: _Path) -> Any:
-        return functools.reduce(operator.getitem, path, self._planner.original_state_dict)
+        return _lookup(self._planner.original_state_dict, path)
 
     def _stored_below(self, path: _Path) -> list[str]:
         prefix = "".join(f"{part}." for part in path)
@@ -121,7 +133,8 @@ class _Template:
         """Asks for the top-level record just as the checkpoint has it, if it has one."""
         self._drop(path)
         for name in self._stored_below(path):
-            place, stored = self._planner.metadata.planner_data[name], self._stored[name]
+            place = self._metadata.planner_data[name]
+            stored = self._stored[name]
             value = None
             if hasattr(stored, "size"):
                 value = torch.empty(stored.size, dtype=stored.properties.dtype, device="cpu")
@@ -129,5 +142,6 @@ class _Template:
             owner = self._at(path[:-1]).setdefault(KEY, {"buffers": {}})
             for part in place[len(path) : -1]:
                 owner = owner.setdefault(part, {})
-            owner[place[-1]] = self._planner.state_dict[name] = value
+            owner[place[-1]] = value
+            self._planner.state_dict[name] = value
             self._planner.mappings[name] = place

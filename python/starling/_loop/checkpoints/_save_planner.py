@@ -1,64 +1,75 @@
 """Lets torch.distributed.checkpoint store each worker's moments once.
 
 That package takes each entry of an optimizer's "state" from any one process, so every worker also
-lists its own under "moments". The process that is chosen to write an entry leaves out this twin.
-The twin's name stays in the checkpoint's `planner_data`, which tells a load that nothing is lost.
-Where these functions do not run, the checkpoint is only larger.
+lists its own under "moments". The process that is chosen to write an entry leaves out this
+duplicate. Its name stays in the checkpoint's `planner_data`, which tells a load that nothing is
+lost. Where these functions do not run, the checkpoint is only larger.
 """
 
 import collections
 import dataclasses
 import itertools
 from collections.abc import Iterator
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import torch
 
 from starling._loop.checkpoints._load_planner import is_moment
 from starling._loop.model._parameters import local
 
+if TYPE_CHECKING:
+    from torch.distributed.checkpoint import DefaultSavePlanner, SavePlan
 
-def _are_equal(own: Any, entry: Any) -> bool:
+
+def _are_equal(own: object, entry: object) -> bool:
     entry = local(entry) if isinstance(entry, torch.Tensor) else entry
-    if not (type(own) is type(entry) is torch.Tensor and own.dim() and own.numel()):
+    if type(own) is not torch.Tensor or type(entry) is not torch.Tensor:
+        return False
+    if own.dim() == 0 or own.numel() == 0:
         return False
     if (entry.dtype, entry.device, entry.layout) != (own.dtype, own.device, torch.strided):
         return False
     return bool(own.is_set_to(entry) or own.equal(entry))  # async_save may have copied each.
 
 
-def _duplicates(planner: Any) -> Iterator[tuple[str, str]]:
-    """Yields the flat names of an entry of "state" and of its twin."""
-    names, values = {path: name for name, path in planner.mappings.items()}, planner.state_dict
-    keys: dict[Any, list[Any]] = {}  # of "state", by the path of an optimizer's first group
-    for path in filter(is_moment, names):
-        *optimizer, _, first = group = path[:-6]
+def _duplicates(planner: "DefaultSavePlanner") -> Iterator[tuple[str, str]]:
+    """Yields the flat names of an entry of "state" and of its duplicate under "moments"."""
+    names: dict[tuple[Any, ...], str] = {path: name for name, path in planner.mappings.items()}
+    values = planner.state_dict
+    # The keys of each optimizer's "state", by the path of its first group.
+    keys: dict[tuple[Any, ...], list[object]] = {}
+    for path in names:
+        if not is_moment(path):
+            continue
+        group = path[:-6]
+        *optimizer, _, first_group = group
         if group not in keys:
-            lists = ((*group[:-1], k, "params") for k in itertools.count(first))
-            present = itertools.takewhile(names.__contains__, lists)
-            keys[group] = [key for one in present for key in values[names[one]]]
-        if path[-2].isdigit() and int(path[-2]) < len(keys[group]):
-            entry = names.get((*optimizer, "state", str(keys[group][int(path[-2])]), path[-1]))
+            param_lists = ((*group[:-1], k, "params") for k in itertools.count(first_group))
+            present = itertools.takewhile(names.__contains__, param_lists)
+            keys[group] = [key for params in present for key in values[names[params]]]
+        number, moment = path[-2:]
+        if number.isdigit() and int(number) < len(keys[group]):
+            state_key = str(keys[group][int(number)])
+            entry = names.get((*optimizer, "state", state_key, moment))
             if entry and _are_equal(values[names[path]], values[entry]):
                 yield entry, names[path]
 
 
-def mark_duplicates(planner: Any, plan: Any) -> Any:
-    """Returns a process's plan with a note for the coordinator, which the checkpoint drops."""
+def mark_duplicates(planner: "DefaultSavePlanner", plan: "SavePlan") -> "SavePlan":
+    """Notes a process's duplicates in its plan for the coordinator. The note is not stored."""
     chunks = collections.Counter(item.index.fqn for item in plan.items)
-    if not (
-        duplicates := {
-            entry: duplicate for entry, duplicate in _duplicates(planner) if chunks[entry] == 1
-        }
-    ):
+    duplicates = {
+        entry: duplicate for entry, duplicate in _duplicates(planner) if chunks[entry] == 1
+    }
+    if not duplicates:
         return plan
     paths = collections.OrderedDict(plan.planner_data)
     vars(paths)["twins"] = duplicates
     return dataclasses.replace(plan, planner_data=paths)
 
 
-def drop_duplicates(plans: list[Any]) -> list[Any]:
-    """Takes all processes' plans, in which each entry has one writer."""
+def drop_duplicates(plans: list["SavePlan"]) -> list["SavePlan"]:
+    """Removes the duplicates from all processes' plans, in which each entry has one writer."""
     written = {
         getattr(plan.planner_data, "twins", {}).get(item.index.fqn)
         for plan in plans

@@ -27,10 +27,13 @@ from starling._loop.engine._stepper import Phase, Stepper
 from starling._loop.model._parameters import checksum, local
 from starling._loop.plan import _engine_state
 
-KEY, LANES, ORIGIN = _load_planner.KEY, _load_planner.LANES, _load_planner.ORIGIN
+KEY = _load_planner.KEY
+LANES = _load_planner.LANES
+ORIGIN = _load_planner.ORIGIN
 Record = dict[str, Any]
 
-_FORMAT_OF_RECORD, _FORMAT_IN_GROUP = 1, 2
+_FORMAT_OF_RECORD = 1
+_FORMAT_IN_GROUP = 2
 _OF_RUN = ("method", "workers")
 _OF_SHARD = ("tensors", "weight_decays")
 _NEEDED = {
@@ -41,7 +44,8 @@ _NEEDED = {
 
 
 def place(session: Session) -> dict[str, int]:
-    mesh, sharded = session.mesh, session.parameters.sharded
+    mesh = session.mesh
+    sharded = session.parameters.sharded
     return {
         "worker": session.plan.worker,
         "workers": session.facts.workers,
@@ -51,8 +55,10 @@ def place(session: Session) -> dict[str, int]:
 
 
 def _record(stepper: Stepper, reconciler: StateReconciler, own: LocalModelBackup | None) -> Record:
-    session, parameters = stepper.session, stepper.session.parameters
-    if (own.phase if own else stepper.phase) is Phase.BEGUN and session.facts.in_python:
+    session = stepper.session
+    parameters = stepper.session.parameters
+    phase = own.phase if own else stepper.phase
+    if phase is Phase.BEGUN and session.facts.in_python:
         raise RunError(
             "a forward pass has begun the algorithm's next step; save after step(), and evaluate "
             "in torch.no_grad()"
@@ -61,7 +67,7 @@ def _record(stepper: Stepper, reconciler: StateReconciler, own: LocalModelBackup
     if own is None:
         reconciler.apply_script_changes()
     origin = session.membership.origin
-    return {
+    record: Record = {
         "format": _FORMAT_OF_RECORD,
         **place(session),
         "method": session.facts.method,
@@ -75,10 +81,13 @@ def _record(stepper: Stepper, reconciler: StateReconciler, own: LocalModelBackup
         # What the first step after a resume still has to attend to.
         "loss": reconciler.inexact_reason,
         "sums_before_load": repr(reconciler.checksums),
-        # torch.distributed.checkpoint refuses a checkpoint that lacks a key.
-        **({"tokens": stepper.tokens.count} if stepper.tokens.are_weights else {}),
-        **({} if origin is None else {ORIGIN: origin}),
     }
+    # These keys are optional, as torch.distributed.checkpoint refuses a checkpoint that lacks one.
+    if stepper.tokens.are_weights:
+        record["tokens"] = stepper.tokens.count
+    if origin is not None:
+        record[ORIGIN] = origin
+    return record
 
 
 def _copy_with_string_keys(value: object) -> _nested.Container | None:
@@ -90,14 +99,17 @@ def _local_if_tensor(value: object) -> object:
 
 
 def sum_of_moments(plain: Mapping[str, Any]) -> float:
-    """Tells the state of one worker's torch optimizer from another's."""
+    """Returns a checksum that tells one worker's optimizer state from another's."""
     states = [state for state in plain["state"].values() if isinstance(state, Mapping)]
     tensors = [v for state in states for v in state.values() if isinstance(v, torch.Tensor)]
     return sum(checksum(tensor) for tensor in tensors if tensor.is_floating_point())
 
 
 def _allow_plain_state(session: Session) -> None:
-    """A flattened state is rebuilt from the torch optimizer's own keys, so without Starling's."""
+    """Refuses or warns if flatten_optimizer_state_dict would lose state that the method needs.
+
+    A flattened state is rebuilt from the torch optimizer's own keys, so without Starling's.
+    """
     if session.optimizer is not None and session.facts.replicated:
         return
     problem = "flatten_optimizer_state_dict would lose Starling's state; leave it off"
@@ -125,7 +137,8 @@ def state_dict(
     record = _record(stepper, reconciler, own)
     if not {"state", "param_groups"} <= plain.keys():  # The optimizer has a form of its own.
         return {**plain, KEY: record}
-    engine, replicated = record["engine"], session.facts.replicated
+    engine = record["engine"]
+    replicated = session.facts.replicated
     names = _engine_state.shared(engine, session.facts)
     steps = int(engine["steps"])
     shared = {key: record[key] for key in _OF_SHARD}
@@ -139,7 +152,7 @@ def state_dict(
                 "torch.distributed.checkpoint will not restore what add_tokens() has counted since "
                 "the last outer step; for an exact resume, save right after one"
             )
-        # It mixes the workers' "state".
+        # That package takes each entry of "state" from any worker, so each also saves its own.
         moments = {} if replicated or is_for_all else {"moments": plain["state"]}
         mine = _nested.map_leaves({**mine, **moments}, _local_if_tensor, _copy_with_string_keys)
         at_top = False
@@ -161,16 +174,17 @@ def state_dict(
     return {**state, KEY: record} if at_top else state
 
 
-def _check_format(saved: Any, expected: int) -> None:
+def _check_format(saved: object, expected: int) -> None:
     found = saved.get("format") if isinstance(saved, Mapping) else None
     if found != expected:
         raise ConfigError(f"the state has format {found}; this release reads {expected}")
 
 
 def _record_in(in_group: Mapping[str, Any], here: Mapping[str, int]) -> Record:
-    """Returns this worker's record, else that of another one, else only what the run's says."""
+    """Returns this worker's record, else another worker's, else only the run's common fields."""
     run = {key: in_group[key] for key in (*_OF_RUN, "steps")}
-    run[ORIGIN], run[LANES] = in_group.get(ORIGIN, ""), in_group.get(LANES)
+    run[ORIGIN] = in_group.get(ORIGIN, "")
+    run[LANES] = in_group.get(LANES)
     shard = in_group.get("shard {shard} of {shards}".format_map(here), {})
     # What a checkpoint lacks keeps the values of the optimizer that it was loaded into.
     current = {key: part for key, part in shard.items() if part["steps"] == run["steps"]}
@@ -183,7 +197,7 @@ def _record_in(in_group: Mapping[str, Any], here: Mapping[str, int]) -> Record:
     return {**run, **shared, "buffers": {}, **mine, "engine": engine}
 
 
-def split_state(state: Any, session: Session) -> tuple[dict[str, Any], Record | None]:
+def split_state(state: object, session: Session) -> tuple[dict[str, Any], Record | None]:
     """Returns the optimizer's plain state_dict, and Starling's record if there is one."""
     if not isinstance(state, Mapping):
         raise ConfigError(f"this is not the state_dict of an optimizer, but a {type(state)}")

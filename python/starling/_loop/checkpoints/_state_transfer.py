@@ -1,4 +1,7 @@
-"""What a site gives to one that joins, beside the engine's state (optim/elastic_worker.h)."""
+"""Sends the Python side of a site's state to a site that joins.
+
+The engine sends its own state (optim/elastic_worker.h).
+"""
 
 import ctypes
 import functools
@@ -20,18 +23,20 @@ from starling._gpu import _device
 from starling._gpu._pieces import pieces
 from starling._loop.engine._stepper import Phase, Stepper
 from starling._loop.lanes._lanes import LocalLane
+from starling._loop.model._optimizer_patch import StateDictMethods
 from starling._loop.model._parameters import ignored, is_sharded, local
 from starling._loop.plan import _engine_state
 from starling._torch_internals import load_from_peer
 
-_SHARD, _NUMPY = "starling shard", "starling numpy"
+_SHARD = "starling shard"
+_NUMPY = "starling numpy"
 _NUMPY_TYPES = numpy.generic, numpy.ndarray
 _PLAIN = "tensors, NumPy's numbers and arrays, numbers, strings, lists and dicts"
 _SHARDS_IN_SHARE = (
     "share holds sharded tensors, so every site needs FSDP2 with as many processes as the run has "
     "lanes"
 )
-_STREAMED = 1 << 10  # A tensor of more elements travels after the state that holds it.
+_STREAMED = 1 << 10  # A tensor of more elements is sent after the state that holds it.
 
 
 def _stream(tensors: Iterable[torch.Tensor], move: MoveBytes, receives: bool) -> bool:
@@ -78,8 +83,8 @@ def _mapped(value: object, convert: Callable[[Any], object]) -> Any:
     return _nested.map_leaves(value, convert_leaf, _copy_container)
 
 
-def _pack_numpy(value: Any) -> Any:
-    """Keeps the type, on which the bits of later arithmetic depend."""
+def _pack_numpy(value: numpy.generic | numpy.ndarray) -> object:
+    """Encodes a NumPy value with its dtype, on which the bits of later arithmetic depend."""
     if isinstance(value, str):
         return str(value)
     is_array = isinstance(value, numpy.ndarray)
@@ -89,13 +94,15 @@ def _pack_numpy(value: Any) -> Any:
     return {_NUMPY: value.tobytes().hex(), "type": value.dtype.str, "shape": shape}
 
 
-def _unpack_numpy(packed: Mapping[str, Any]) -> Any:
+def _unpack_numpy(packed: Mapping[str, Any]) -> object:
     values = numpy.frombuffer(bytearray.fromhex(packed[_NUMPY]), packed["type"])
     return values[0] if packed["shape"] is None else values.reshape(packed["shape"])
 
 
-def _pack(streamed: list[torch.Tensor], tensor: Any) -> Any:
-    """Large tensors go into `streamed`, and leave an empty one of their type."""
+def _pack(
+    streamed: list[torch.Tensor], tensor: torch.Tensor | numpy.generic | numpy.ndarray
+) -> object:
+    """Encodes a tensor or NumPy value. A large tensor goes into `streamed`, and leaves a stub."""
     if isinstance(tensor, _NUMPY_TYPES):
         return _pack_numpy(tensor)
     own = local(tensor)
@@ -109,14 +116,14 @@ def _pack(streamed: list[torch.Tensor], tensor: Any) -> Any:
     return {**packed, _SHARD: own.new_empty(0, device="cpu"), "form": form}
 
 
-def _to_bytes(state: Any, streamed: list[torch.Tensor]) -> bytes:
+def _to_bytes(state: object, streamed: list[torch.Tensor]) -> bytes:
     file = io.BytesIO()
     torch.save(_mapped(state, functools.partial(_pack, streamed)), file)
     return file.getvalue()
 
 
-def _unless_plain_tensor(value: Any) -> Any:
-    """Those always travel, and may be large."""
+def _unless_plain_tensor(value: Any) -> object:
+    """Drops ordinary tensors from a trial, since they can always be sent and may be large."""
     is_plain = type(value) in (torch.Tensor, torch.nn.Parameter) or is_sharded(value)
     return None if is_plain else value
 
@@ -149,7 +156,7 @@ def _state_of(one: Any) -> Any:
     return dict(one) if isinstance(one, MutableMapping) else one.state_dict()
 
 
-def check_share(share: Any, travels: bool) -> list[Any]:
+def check_share(share: object, travels: bool) -> list[Any]:
     if isinstance(share, Mapping) or not isinstance(share, Iterable):
         raise ConfigError(f"share is a list, such as [scheduler], not a {type(share).__name__}")
     objects = list(share)
@@ -170,18 +177,25 @@ def check_share(share: Any, travels: bool) -> list[Any]:
 
 
 class StateTransfer:
-    """The engine calls it between two steps, when the members change."""
+    """Sends buffers, optimizer state and `share` to a joining site, or receives them.
 
-    def __init__(self, stepper: Stepper, plain: Any, share: Sequence[Any]) -> None:
-        self._stepper, self._session = stepper, stepper.session
-        self._plain, self._share, self._has_read = plain, share, False
-        self._steps, self._has_warned = 0, False
+    The engine calls it between two steps, when the members change.
+    """
+
+    def __init__(self, stepper: Stepper, plain: StateDictMethods, share: Sequence[Any]) -> None:
+        self._stepper = stepper
+        self._session = stepper.session
+        self._plain = plain
+        self._share = share
+        self._has_read = False
+        self._steps = 0
+        self._has_warned = False
         self.is_downloading = False  # The state is partly this site's, and partly its donor's.
         self._lock = threading.Lock()  # Lanes call from threads of their own.
         self._check_for_lanes()
 
     def after_step(self) -> None:
-        """Warns, after ever rarer steps, of a state that no joiner could take."""
+        """Warns of a state that no joiner could read. It checks after steps 1, 2, 4 and so on."""
         self._steps += 1
         if self._steps & (self._steps - 1):
             return
@@ -189,7 +203,7 @@ class StateTransfer:
         optimizer = self._session.optimizer
         groups = [{**group, "params": None} for group in self._session.groups()]
         states = {"the optimizer's param_groups": groups}
-        if self._session.facts.replicated:  # No other method hands it over.
+        if self._session.facts.replicated:  # No other method transfers it.
             states["the optimizer's state"] = list(getattr(optimizer, "state", {}).values())
         states |= {f"share[{i}]": _state_of(one) for i, one in enumerate(self._share)}
         for path, state in states.items():
@@ -201,7 +215,8 @@ class StateTransfer:
                 )
 
     def engine(self, anew: bool) -> _engine.LoopWorker:
-        stepper, session = self._stepper, self._session
+        stepper = self._stepper
+        session = self._session
         if not self._has_read:  # Later on, x may hold a download.
             self._has_read = True
             session.parameters.read()
@@ -216,7 +231,8 @@ class StateTransfer:
     def end(self) -> None:
         """Gives the model what was downloaded."""
         if self._has_read:
-            self._has_read = self.is_downloading = False
+            self._has_read = False
+            self.is_downloading = False
             self._session.parameters.write()
 
     def _frozen(self) -> list[torch.Tensor]:
@@ -241,17 +257,21 @@ class StateTransfer:
             if is_sharded(value):
                 raise ConfigError(_SHARDS_IN_SHARE)
 
-        for one in self._share if self._session.exchange_layout.lanes else ():
-            _mapped(_state_of(one), check)
+        if self._session.exchange_layout.lanes:
+            for one in self._share:
+                _mapped(_state_of(one), check)
 
     def broadcast_in_worker(self, intra_group: IntraWorkerGroup) -> None:
-        """Gives the site's other processes what the first one has got beside the engine's state."""
+        """Broadcasts the Python side of the state from the site's first process to the others."""
 
         def move(address: int, size: int) -> bool:
             intra_group.broadcast(_device.view((address, size, "U8")), 0)
             return True
 
-        (self.load if intra_group.rank else self.save)(move, False, with_optimizer=True)
+        if intra_group.rank == 0:
+            self.save(move, frozen=False, with_optimizer=True)
+        else:
+            self.load(move, frozen=False, with_optimizer=True)
 
     def digest_of_state(self, lane: LocalLane | None = None) -> str:
         session = self._session
@@ -273,7 +293,8 @@ class StateTransfer:
             self._send(move, with_optimizer)
 
     def _send(self, move: MoveBytes, with_optimizer: bool) -> None:
-        entries, plain = _engine_state.entries(self._session.engine), dict(self._plain.state_dict())
+        entries = _engine_state.entries(self._session.engine)
+        plain = dict(self._plain.state_dict())
         state = {
             "counters": {name: entries[name] for name in _engine_state.COUNTERS},
             "buffers": [*self._buffers().values()],
@@ -284,7 +305,7 @@ class StateTransfer:
         saved = torch.frombuffer(bytearray(_to_bytes(state, streamed)), dtype=torch.uint8)
         _stream([torch.tensor([len(saved)], device="cpu"), saved, *streamed], move, receives=False)
 
-    def _unpack(self, streamed: list[torch.Tensor], packed: Any) -> Any:
+    def _unpack(self, streamed: list[torch.Tensor], packed: object) -> object:
         if not isinstance(packed, dict):
             return packed
         if _NUMPY in packed:
@@ -292,7 +313,8 @@ class StateTransfer:
         parameters = self._session.parameters
         values = packed[_SHARD].to("cpu" if packed["on_host"] else parameters.device)
         if "form" in packed:
-            streamed.append(values := values.new_empty_strided(*packed["form"]))
+            values = values.new_empty_strided(*packed["form"])
+            streamed.append(values)
         if not packed["dims"]:
             return values
         if self._session.exchange_layout.lanes or not parameters.sharded:
@@ -306,7 +328,7 @@ class StateTransfer:
             values, device_mesh, placements, shape=whole.shape, stride=whole.stride()
         )
 
-    def _receive(self, move: MoveBytes) -> Any:
+    def _receive(self, move: MoveBytes) -> dict[str, Any] | None:
         """Returns what `save` has sent, or None if the download was cut short."""
         size = torch.zeros(1, dtype=torch.int64, device="cpu")
         if not _stream([size], move, receives=True):
@@ -331,12 +353,13 @@ class StateTransfer:
             _stream(self._frozen(), move, receives=True)
             return
         if with_optimizer and session.optimizer is not None and not session.exchange_layout.lanes:
-            session.optimizer.state.clear()  # It makes room for the donor's.
-        if (state := self._receive(move)) is not None:
+            session.optimizer.state.clear()  # This frees memory for the donor's state.
+        state = self._receive(move)
+        if state is not None:
             with self._lock:
                 self._take(state)
 
-    def _take(self, state: Any) -> None:
+    def _take(self, state: dict[str, Any]) -> None:
         session = self._session
         if len(state["share"]) != len(self._share):
             raise ConfigError(
@@ -357,11 +380,13 @@ class StateTransfer:
 
 
 class _LaneStateTransfer:
-    """Takes the place of a StateTransfer for one lane, before one step."""
+    """The state transfer of one lane before one step, which records what the lane downloads."""
 
     def __init__(self, whole: StateTransfer, lane: LocalLane) -> None:
-        self._whole, self._lane = whole, lane
-        self.has_state = self.has_frozen = False  # that it has downloaded
+        self._whole = whole
+        self._lane = lane
+        self.has_state = False
+        self.has_frozen = False
 
     def engine(self, anew: bool) -> _engine.LoopWorker:
         if anew:

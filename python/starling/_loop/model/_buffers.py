@@ -1,6 +1,6 @@
 """Synchronizes a model's buffers during training."""
 
-from typing import Any
+from typing import Any, NamedTuple
 
 import torch
 
@@ -10,7 +10,7 @@ from starling._loop.model._parameters import ignored, local
 
 
 def _is_dense(buffer: torch.Tensor | None) -> bool:
-    # An expanded tensor cannot be written to, and is a constant that all have.
+    # An expanded tensor cannot be written to, and is a constant that all workers have.
     return (
         buffer is not None
         and buffer.layout == torch.strided
@@ -19,19 +19,32 @@ def _is_dense(buffer: torch.Tensor | None) -> bool:
     )
 
 
-def _form(buffer: torch.Tensor | None) -> Any:
-    return (local(buffer).shape, buffer.dtype) if buffer is not None and _is_dense(buffer) else None
+class _TensorSpec(NamedTuple):
+    """The local shape and the dtype of a buffer."""
+
+    shape: torch.Size
+    dtype: torch.dtype
+
+
+def _form(buffer: torch.Tensor | None) -> tuple[torch.Size, torch.dtype] | None:
+    if buffer is None or not _is_dense(buffer):
+        return None
+    return local(buffer).shape, buffer.dtype
 
 
 class BufferSync:
-    """The buffers that `model` has now, also if it replaces their tensors later."""
+    """Broadcasts or averages a model's buffers between workers.
+
+    It covers the buffers that `model` has now, even if the model replaces their tensors later.
+    """
 
     def __init__(self, model: torch.nn.Module, device: torch.device) -> None:
         self._device = device
-        self._flags: dict[tuple[bool, ...], torch.Tensor] = {}  # Copying one to a GPU would wait.
+        # These are cached, because a copy to the GPU would block the host.
+        self._flags: dict[tuple[bool, ...], torch.Tensor] = {}
         self._states: list[tuple[dict[str, Any], str]] = []
-        # What is not persistent may be a cache, and grow in one worker alone.
-        self._caches: list[tuple[dict[str, Any], str, Any]] = []
+        # A non-persistent buffer may be a cache, which can grow in one worker alone.
+        self._caches: list[tuple[dict[str, Any], str, _TensorSpec]] = []
         left_out = ignored(model)
         for module in model.modules():
             held, caches = _torch_internals.buffers_of(module)
@@ -40,8 +53,8 @@ class BufferSync:
                     continue
                 if name not in caches:
                     self._states.append((held, name))
-                elif _is_dense(buffer):
-                    self._caches.append((held, name, _form(buffer)))
+                elif form := _form(buffer):
+                    self._caches.append((held, name, _TensorSpec(*form)))
 
     def __bool__(self) -> bool:
         return bool(self._states or self._caches)
@@ -53,14 +66,18 @@ class BufferSync:
         """Gives all workers the buffers of `worker`, in one message."""
         fits = tuple(_form(held.get(name)) == form for held, name, form in self._caches)
         caches = [
-            local(held[name]) if fit else torch.zeros(form[0], dtype=form[1], device=self._device)
+            local(held[name])
+            if fit
+            else torch.zeros(form.shape, dtype=form.dtype, device=self._device)
             for (held, name, form), fit in zip(self._caches, fits, strict=True)
         ]
         arrived = [cache.clone() for cache in caches]
         if fits not in self._flags:
             self._flags[fits] = torch.tensor(fits, dtype=torch.bool, device=self._device)
         theirs_fit = self._flags[fits].clone()
-        tensors = [*self._persistent(), *arrived, *[theirs_fit] * bool(fits)]
+        tensors = [*self._persistent(), *arrived]
+        if fits:
+            tensors.append(theirs_fit)
         if not tensors:
             return
         tensors.sort(key=lambda tensor: -tensor.element_size())  # so that each is aligned
@@ -86,7 +103,7 @@ class BufferSync:
             mean = comm.average(flat)
         else:
             mean = comm.average(flat * weight, weight)
-            # Weights round, also in a constant of float64.
+            # A weighted mean rounds, which would change a float64 constant.
             mean = torch.where(torch.isclose(mean, flat, rtol=1e-14, atol=0), flat, mean)
         parts = mean.split([buffer.numel() for buffer in buffers])
         for buffer, values in zip(buffers, parts, strict=True):

@@ -1,7 +1,7 @@
-"""Checks what the own loop assumes of a script. Each costs little, or runs ever more rarely."""
+"""Checks of what Starling assumes of a script. Each is cheap, or runs ever more rarely."""
 
 from collections.abc import Callable, Sequence
-from typing import Any
+from typing import NamedTuple
 
 import torch
 
@@ -13,19 +13,23 @@ _SAMPLES_PER_TENSOR = 8
 
 
 def _is_due(count: int) -> bool:
+    """Whether `count` is a power of two or a multiple of 1024."""
     return count & (count - 1) == 0 or count % 1024 == 0
 
 
 class _AsyncHostFlags:
-    """Brings flags to the host. One that runs ahead of its GPU reads them in a later step."""
+    """Copies boolean flags from the device to the host without blocking.
+
+    A host that runs ahead of its GPU reads them in a later step.
+    """
 
     def __init__(self, count: int, comm: Communicator) -> None:
         self._is_late = comm.orders_streams
         self._values = torch.zeros(count, dtype=torch.bool, device="cpu", pin_memory=self._is_late)
-        self._copied: Any = None  # an event
+        self._copied: torch.cuda.Event | None = None
 
     def send(self, flags: torch.Tensor) -> torch.Tensor | None:
-        """Returns them if that stops nothing."""
+        """Starts the copy. Returns the flags if it is synchronous, and otherwise None."""
         self._values.copy_(flags, non_blocking=self._is_late)
         if not self._is_late:
             return self._values
@@ -33,7 +37,7 @@ class _AsyncHostFlags:
         return None
 
     def receive(self, waits: bool) -> torch.Tensor | None:
-        """Returns once what `send` has not returned."""
+        """Returns the flags of an asynchronous `send`, once, when they have arrived."""
         if self._copied is None:
             return None
         if not self._copied.query():
@@ -44,17 +48,26 @@ class _AsyncHostFlags:
         return self._values
 
 
+class _WeightSnapshot(NamedTuple):
+    """The sum of the parameters' version counters, and the bits of a few of their values."""
+
+    versions: int
+    samples: torch.Tensor
+
+
 class WeightEditCheck:
     """Tells whether the script has changed the weights since `mark`."""
 
     def __init__(self, comm: Communicator, parameters: Parameters) -> None:
-        self._parameters, self._flags = parameters, _AsyncHostFlags(1, comm)
-        self._marked: tuple[int, torch.Tensor] | None = None
+        self._parameters = parameters
+        self._flags = _AsyncHostFlags(1, comm)
+        self._marked: _WeightSnapshot | None = None
 
-    def _now(self) -> tuple[int, torch.Tensor]:
+    def _now(self) -> _WeightSnapshot:
         versions = sum(map(_torch_internals.version, self._parameters.params))
-        # Edits through `data` leave no version.
-        return versions, self._parameters.samples(_SAMPLES_PER_TENSOR).view(torch.int32)
+        # Edits through `data` do not advance the version counter.
+        samples = self._parameters.samples(_SAMPLES_PER_TENSOR).view(torch.int32)
+        return _WeightSnapshot(versions, samples)
 
     def mark(self) -> None:
         self._marked = self._marked or self._now()
@@ -63,17 +76,19 @@ class WeightEditCheck:
         self._marked = None
 
     def found(self) -> bool | None:
-        """Returns None if that is not known. It removes the mark."""
-        marked, self._marked = self._marked, None
+        """Returns whether the weights were edited, or None if unknown. It removes the mark."""
+        marked = self._marked
+        self._marked = None
         if marked is None:
             return None
         versions, values = self._now()
-        if versions != marked[0]:
+        if versions != marked.versions:
             return True
-        # Exactly one step later, so that all workers go on to send at the same moment of a step.
+        # The flag is read exactly one step later, so that all workers continue to send at the same
+        # point of a step.
         earlier = self._flags.receive(waits=True)
         found = None if earlier is None else bool(earlier)
-        now = self._flags.send((values != marked[1]).any().view(1))
+        now = self._flags.send((values != marked.samples).any().view(1))
         return found if now is None else bool(now)
 
 
@@ -81,7 +96,8 @@ class UnsyncedParameterCheck:
     """Warns of parameters that are trained, and that nothing synchronizes."""
 
     def __init__(self, model: torch.nn.Module, synchronized: Callable[[], set[int]]) -> None:
-        self._model, self._synchronized = model, synchronized
+        self._model = model
+        self._synchronized = synchronized
         # Until a backward pass, FSDP2 may show whole parameters in place of the shards.
         self._is_sharded = any(map(is_sharded, model.parameters()))
         self._count = 0
@@ -91,7 +107,8 @@ class UnsyncedParameterCheck:
         self._count += 1
         if self._sums is None or not _is_due(self._count):
             return
-        known, earlier = self._synchronized(), self._sums
+        known = self._synchronized()
+        earlier = self._sums
         self._sums = {
             name: checksum(parameter)
             for name, parameter in self._model.named_parameters()
@@ -100,7 +117,7 @@ class UnsyncedParameterCheck:
         }
         if changed := [name for name, now in self._sums.items() if earlier.get(name, now) != now]:
             self._sums = None
-            others = f" and {len(changed) - 1} more parameters" * (len(changed) > 1)
+            others = f" and {len(changed) - 1} more parameters" if len(changed) > 1 else ""
             _warnings.warn(
                 f"each worker trains {changed[0]}{others} alone. Only what a torch optimizer "
                 "trains through Starling is synchronized"
@@ -108,7 +125,7 @@ class UnsyncedParameterCheck:
 
 
 def fingerprints(params: Sequence[torch.Tensor], by_sample: bool) -> torch.Tensor:
-    """Returns a number for each parameter. Samples take a GPU a few operations in all."""
+    """Returns a checksum of each parameter. With `by_sample`, a GPU needs only a few kernels."""
     if not by_sample:
         return torch.tensor([*map(checksum, params)], dtype=torch.float64, device="cpu")
     count = _SAMPLES_PER_TENSOR**2
@@ -121,8 +138,11 @@ class ReplicaEqualityCheck:
     """Warns if workers have drifted apart under a method that should keep them equal."""
 
     def __init__(self, comm: Communicator, parameters: Parameters, by_sample: bool) -> None:
-        self._comm, self._parameters, self._by_sample = comm, parameters, by_sample
-        self._count, self._warned = 0, False
+        self._comm = comm
+        self._parameters = parameters
+        self._by_sample = by_sample
+        self._count = 0
+        self._warned = False
         self._flags = _AsyncHostFlags(len(parameters.params), comm)
 
     def count_from(self, step: int) -> None:

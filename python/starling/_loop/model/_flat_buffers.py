@@ -1,4 +1,4 @@
-"""Moves parameters into a flat vector, as seldom as possible, and never in silence.
+"""Moves parameters into a flat buffer, as seldom as possible, and warns of stale aliases.
 
 A tensor from state_dict() or detach() keeps a parameter's memory, and goes stale when that moves.
 """
@@ -8,28 +8,33 @@ import gc
 import time
 import weakref
 from collections.abc import Iterable, Sequence
-from typing import Any
+from typing import cast
 
 import torch
 from torch.multiprocessing.reductions import StorageWeakRef
 
 from starling import _torch_internals, _warnings
 
-_ATTEMPTS, _POLL_SECONDS = 100, 0.01
+_ATTEMPTS = 100
+_POLL_SECONDS = 0.01
 _TRIM_BYTES = 4 << 20
 
 # The vectors' storages by address, for as long as any tensor lives in them.
-_storages: "weakref.WeakValueDictionary[int, Any]" = weakref.WeakValueDictionary()
+_storages: "weakref.WeakValueDictionary[int, torch.UntypedStorage]" = weakref.WeakValueDictionary()
 
 
-def _storage(tensor: torch.Tensor) -> Any:
-    return tensor.untyped_storage() if hasattr(tensor, "untyped_storage") else tensor.storage()
+def _storage(tensor: torch.Tensor) -> "torch.UntypedStorage":
+    if hasattr(tensor, "untyped_storage"):
+        return tensor.untyped_storage()
+    return cast("torch.UntypedStorage", tensor.storage())
 
 
 def vector_for(params: Sequence[torch.Tensor], offsets: Sequence[int], size: int) -> torch.Tensor:
     """Returns the vector in which `params` lie at these offsets already, or else a new one."""
-    first, width = params[0].data, params[0].element_size()
-    storage = _storages.get(start := first.data_ptr())
+    first = params[0].data
+    width = params[0].element_size()
+    start = first.data_ptr()
+    storage = _storages.get(start)
     places = zip(params, offsets, strict=True)
     if (
         storage is None
@@ -47,10 +52,11 @@ def vector_for(params: Sequence[torch.Tensor], offsets: Sequence[int], size: int
 
 
 class HeapTrimmer:
-    """Returns the host memory of tensors that move into `vector` to the system, until it is full.
+    """Returns freed host memory to the system while tensors move into a flat vector.
 
-    glibc keeps freed blocks of up to 32 MB, which no flat vector is small enough to reuse. Later
-    gradients do reuse them, and would pay for fresh pages.
+    glibc keeps freed blocks of up to 32 MB, which no flat vector is small enough to reuse. Trimming
+    stops once the vector is full, because later gradients do reuse them, and would pay for fresh
+    pages.
     """
 
     def __init__(self, vector: torch.Tensor) -> None:
@@ -68,7 +74,10 @@ class HeapTrimmer:
 
 
 class Relocation:
-    """Is made before parameters get new memory, and ended after."""
+    """Tracks a move of parameters to new memory, and warns if the old memory is still in use.
+
+    Construct it before the move, and call `end` after it.
+    """
 
     def __init__(self, moving: Iterable[tuple[str, torch.Tensor]]) -> None:
         self._left = [(name, StorageWeakRef(_storage(p)), p.data_ptr()) for name, p in moving]
@@ -83,9 +92,12 @@ class Relocation:
             if all(old.expired() for _, old in held):
                 break
             # A thread of gloo keeps a tensor for a moment after its collective has ended.
-            gc.collect() if attempt == _ATTEMPTS // 2 else time.sleep(_POLL_SECONDS)
+            if attempt == _ATTEMPTS // 2:
+                gc.collect()
+            else:
+                time.sleep(_POLL_SECONDS)
         if names := [name for name, old in held if not old.expired()]:
-            more = f" and {len(names) - 1} more parameters have" if names[1:] else " has"
+            more = f" and {len(names) - 1} more parameters have" if len(names) > 1 else " has"
             _warnings.warn(
                 f"{names[-1]}{more} moved to new memory, while another tensor still refers to the "
                 "old one. Such a tensor, from state_dict(), detach() or a view, no longer follows "

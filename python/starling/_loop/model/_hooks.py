@@ -4,6 +4,7 @@ from collections.abc import Callable
 from typing import Any, TypeVar
 
 import torch
+from torch.utils.hooks import RemovableHandle
 
 from starling import _torch_internals
 from starling._errors import RunError
@@ -26,20 +27,24 @@ def not_compiled_itself(function: _F) -> _F:
 
 
 class BeforeForward:
-    """A forward pre-hook. Modules that release 0f58983e has pickled hold one that does nothing."""
+    """A forward pre-hook that runs a callback in training mode, if gradients are enabled.
+
+    Modules that release 0f58983e has pickled hold one that does nothing.
+    """
 
     def __init__(self, call: Callable[[], None] | None = None, optional: bool = False) -> None:
         self._call = call and not_compiled(call)
         self._optional = optional and hasattr(torch, "compiler")
 
-    def __call__(self, module: torch.nn.Module, _: Any) -> None:
+    def __call__(self, module: torch.nn.Module, _: object) -> None:
         if self._call is None or (self._optional and torch.compiler.is_compiling()):
             return
         if module.training and torch.is_grad_enabled():
             self._call()
 
 
-def after_gradient(parameter: torch.Tensor, hook: Callable[..., None]) -> Any:
+def after_gradient(parameter: torch.Tensor, hook: Callable[..., None]) -> RemovableHandle:
+    """Calls `hook` after each accumulation of the gradient, even if `parameter` is frozen now."""
     trains = parameter.requires_grad
     parameter.requires_grad_()
     if HAS_GRADIENT_HOOKS:
@@ -60,7 +65,7 @@ def _with_weights(model: torch.nn.Module) -> list[torch.nn.Module]:
     return [module for module in model.modules() if list(module.parameters(recurse=False))]
 
 
-def before_load(model: torch.nn.Module, hook: Callable[..., None]) -> list[Any]:
+def before_load(model: torch.nn.Module, hook: Callable[..., None]) -> list[RemovableHandle]:
     """Calls `hook` when load_state_dict() is about to change any part of `model`."""
     return [_torch_internals.before_load(module, hook) for module in _with_weights(model)]
 
@@ -68,10 +73,10 @@ def before_load(model: torch.nn.Module, hook: Callable[..., None]) -> list[Any]:
 def refuse_saving(model: torch.nn.Module, why: str) -> None:
     """Makes state_dict() of `model` and its parts raise, until weights are loaded into it."""
 
-    def refuse(*_: Any) -> None:
+    def refuse(*_: object) -> None:
         raise RunError(why)
 
-    def allow(*_: Any) -> None:
+    def allow(*_: object) -> None:
         while handles:
             handles.pop().remove()
 

@@ -1,4 +1,4 @@
-"""Shards and 16-bit weights on a GPU, which the engine reads and writes where they lie."""
+"""Lets the engine read and write FSDP2's shards and 16-bit weights on a GPU without a copy."""
 
 import bisect
 import contextlib
@@ -17,9 +17,10 @@ def _flat(parameter: torch.Tensor) -> torch.Tensor:
 
 
 class InPlaceParameters(CopiedParameters):
-    """For methods that write x at most once between two updates, so that no rounding is added.
+    """Sharded or 16-bit parameters on a GPU, which the engine accesses in their own memory.
 
-    To the package's own code, x is a copy in host memory that is made when it is asked for.
+    They suit methods that write x at most once between two updates, so that no rounding is added.
+    Python code that asks for x gets a copy in host memory, which is made on demand.
     """
 
     _xs: list[torch.Tensor]
@@ -34,12 +35,14 @@ class InPlaceParameters(CopiedParameters):
         self._x_is_stale = True
         index = bisect.bisect_right(self._offsets, begin) - 1
         for i in range(index, bisect.bisect_left(self._offsets, end)):
-            values, at = local(self.params[i]), self._offsets[i]
+            values = local(self.params[i])
+            at = self._offsets[i]
             if (values.shape, values.stride()) != (self._shapes[i], self._strides[i]):
                 raise RunError(f"{self.names[i]} has changed its shape or its memory format")
             following = self._offsets[i + 1] if i + 1 < len(self.params) else self._size
             yield _flat(values)[max(begin - at, 0) : end - at]
-            if (padding := min(following, end) - max(at + values.numel(), begin)) > 0:
+            padding = min(following, end) - max(at + values.numel(), begin)
+            if padding > 0:
                 yield values.new_zeros(padding)
 
     @property
@@ -71,7 +74,10 @@ class InPlaceParameters(CopiedParameters):
 
 
 class InPlaceParametersWithGradients(InPlaceParameters):
-    """For plain all-reduce: gradients of one type live in g, as in DDP's buckets."""
+    """In-place parameters of one dtype whose gradients are views of g, as in DDP's buckets.
+
+    Plain all-reduce uses them.
+    """
 
     @property
     def _engine_dtype(self) -> torch.dtype:

@@ -1,4 +1,4 @@
-"""A script's torch optimizer, as it makes the engine's updates."""
+"""Runs a script's torch optimizer when the engine asks for an update."""
 
 from collections.abc import Collection, Iterator
 
@@ -30,7 +30,7 @@ def check_dense(optimizer: torch.optim.Optimizer) -> None:
 
 
 class InnerOptimizer:
-    """The callback by which the engine updates a part of x."""
+    """The engine's callback that steps the torch optimizer, on all parameters or on one bucket."""
 
     def __init__(self, optimizer: torch.optim.Optimizer, parameters: Parameters) -> None:
         check_dense(optimizer)
@@ -39,7 +39,8 @@ class InnerOptimizer:
                 f"{type(optimizer).__name__} is not supported: the torch optimizer must make a "
                 "step from one dense gradient"
             )
-        self._optimizer, self._parameters = optimizer, parameters
+        self._optimizer = optimizer
+        self._parameters = parameters
         self._is_torchs = type(optimizer).__module__.startswith("torch.optim")
         # torch's own optimizers treat each tensor by itself, so one bucket can be updated while the
         # next is in flight. Others may count steps or sum over tensors, and get one call per step.
@@ -48,7 +49,8 @@ class InnerOptimizer:
         self._unused: Collection[int] | None = None
         self._members: dict[range, list[list[torch.Tensor]]] = {}  # by bucket and group
         self._trials = 0  # updates that are still to be watched
-        self._copied = 0  # updates in a row after which the optimizer had a copy of the weights
+        # This counts the updates in a row after which the optimizer had a copy of the weights.
+        self._copied = 0
 
     def _unfit(self, what: str, remedy: str) -> ConfigError:
         return ConfigError(
@@ -82,8 +84,11 @@ class InnerOptimizer:
         _optimizer_patch.update(self._optimizer)
 
     def _watched_step(self) -> None:
-        values = local(min(self._parameters.params, key=lambda p: (p.grad is None, p.numel() < 16)))
-        before, started = values.clone(), collectives()
+        """Steps, and refuses an optimizer that communicates or keeps master weights."""
+        probe = min(self._parameters.params, key=lambda p: (p.grad is None, p.numel() < 16))
+        values = local(probe)
+        before = values.clone()
+        started = collectives()
         self.step()
         if collectives() != started:
             raise self._communicates()
@@ -106,13 +111,18 @@ class InnerOptimizer:
             )
 
     def __call__(self, offset: int, x: _device.Buffer, g: _device.Buffer) -> None:
-        parameters, groups = self._parameters, self._optimizer.param_groups
+        parameters = self._parameters
+        groups = self._optimizer.param_groups
         with (
             _timeline.span(_timeline.OPTIMIZER),
             parameters.exposing(offset, x, g, self._unused) as indices,
         ):
             if len(indices) == len(parameters.params):
-                return self._watched_step() if self._trials else self.step()
+                if self._trials:
+                    self._watched_step()
+                else:
+                    self.step()
+                return
             if indices not in self._members:
                 self._members[indices] = [[] for _ in groups]
                 for i in indices:

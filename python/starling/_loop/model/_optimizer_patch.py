@@ -1,10 +1,10 @@
-"""Sends the calls of a script's torch optimizer to Starling."""
+"""Redirects the calls of a script's torch optimizer to Starling."""
 
 import functools
 import importlib
 import types
 from collections.abc import Callable
-from typing import Any
+from typing import Any, Protocol
 
 import torch
 
@@ -14,7 +14,7 @@ from starling._torch_internals import OF_SCALER
 _FRAMEWORKS = ("accelerate.", "lightning.", "lightning_fabric.", "pytorch_lightning.")
 
 _on_unknown_step: set[Callable[[torch.optim.Optimizer], None]] = set()
-# By the ids of optimizers in whose step() the script is: that call, with the script's arguments.
+# The step() calls that the script is inside, bound to its arguments, by the optimizer's id.
 _own_steps: dict[int, Callable[[], Any]] = {}
 _updating = False  # An optimizer that steps now does so for the engine.
 
@@ -40,19 +40,34 @@ def update(optimizer: torch.optim.Optimizer) -> None:
         _updating = False
 
 
-class OptimizerPatch:
-    """Sends an optimizer's step(), state_dict() and load_state_dict() to `owner`'s, until release.
+class StateDictMethods(Protocol):
+    """The two methods that save and load an optimizer's state."""
 
-    The owner's step takes a closure and GradScaler's two tensors. `plain` has the other two calls
-    as they were.
+    def state_dict(self) -> dict[str, Any]: ...
+    def load_state_dict(self, state_dict: dict[str, Any], /) -> object: ...
+
+
+class PatchOwner(StateDictMethods, Protocol):
+    """The object that receives the calls of a patched optimizer."""
+
+    @property
+    def step(self) -> Callable[..., Any]: ...
+
+
+class OptimizerPatch:
+    """Redirects an optimizer's step(), state_dict() and load_state_dict() to another object.
+
+    The patch lasts until `release`. The owner's step takes a closure and GradScaler's two tensors.
+    `plain` has the other two methods, unpatched.
     """
 
     STEPS_BY_ITSELF = False
 
-    def __init__(self, optimizer: torch.optim.Optimizer, owner: Any) -> None:
+    def __init__(self, optimizer: torch.optim.Optimizer, owner: PatchOwner) -> None:
         if (earlier := OptimizerPatch.of(optimizer)) is not None:
             earlier.release()
-        self.optimizer, self.owner = optimizer, owner
+        self.optimizer = optimizer
+        self.owner = owner
         self.plain = types.SimpleNamespace(
             state_dict=optimizer.state_dict, load_state_dict=optimizer.load_state_dict
         )
@@ -60,7 +75,7 @@ class OptimizerPatch:
 
         # Schedulers look for their marks on it, and for its __func__.
         @functools.wraps(plain_step)
-        def step(_: Any, *arguments: Any, **options: Any) -> Any:
+        def step(_: object, *arguments: Any, **options: Any) -> Any:
             if _updating or OptimizerPatch.of(optimizer) is not self:
                 return plain_step(*arguments, **options)
             return self.step(plain_step, *arguments, **options)
@@ -83,21 +98,28 @@ class OptimizerPatch:
         return vars(optimizer).get("_starling")
 
     def release(self) -> None:
+        if OptimizerPatch.of(self.optimizer) is not self:
+            return
         attributes = vars(self.optimizer)
-        for name, replacement in (
-            self._patches.items() if OptimizerPatch.of(self.optimizer) is self else ()
-        ):
+        for name, replacement in self._patches.items():
             if attributes.get(name) is replacement:  # A scheduler may have wrapped it since.
                 del attributes[name]
-                attributes.update({name: self._replaced[name]} if name in self._replaced else {})
+                if name in self._replaced:
+                    attributes[name] = self._replaced[name]
 
     def step(
-        self, plain: Callable[..., Any], closure: Any = None, *more: Any, **options: Any
+        self,
+        plain: Callable[..., Any],
+        closure: Callable[[], object] | None = None,
+        *more: Any,
+        **options: Any,
     ) -> Any:
-        attributes, key = vars(self.optimizer), id(self.optimizer)
+        attributes = vars(self.optimizer)
+        key = id(self.optimizer)
         # Fused optimizers would unscale once more.
         of_scaler = {name: attributes.pop(name) for name in OF_SCALER if name in attributes}
-        _own_steps[key] = functools.partial(plain, *([None, *more] if more else []), **options)
+        without_closure = [None, *more] if more else []
+        _own_steps[key] = functools.partial(plain, *without_closure, **options)
         try:
             return self.owner.step(closure, *map(of_scaler.get, OF_SCALER))
         finally:
@@ -105,16 +127,21 @@ class OptimizerPatch:
             attributes.update(of_scaler)
 
 
-def _before_any_step(optimizer: Any, arguments: Any, options: Any) -> Any:
-    """Catches a step() that has gone past its Adoption, such as one that was looked up earlier."""
+def _before_any_step(
+    optimizer: torch.optim.Optimizer, arguments: tuple[Any, ...], options: dict[str, Any]
+) -> _torch_internals.CallArguments | None:
+    """Catches a step() that has bypassed its patch, such as one that was looked up earlier."""
     if _updating or _torch_internals.is_stand_in(optimizer):
         return None
-    for notify in _on_unknown_step if OptimizerPatch.of(optimizer) is None else ():
-        notify(optimizer)
-    if (patch := OptimizerPatch.of(optimizer)) is None or patch.STEPS_BY_ITSELF:
+    if OptimizerPatch.of(optimizer) is None:
+        for notify in _on_unknown_step:
+            notify(optimizer)
+    patch = OptimizerPatch.of(optimizer)  # A listener may have patched it.
+    if patch is None or patch.STEPS_BY_ITSELF:
         return None
     step = functools.partial(type(optimizer).step, optimizer)
-    return _torch_internals.end_of_step(optimizer, patch.step(step, *arguments[1:], **options))
+    loss = patch.step(step, *arguments[1:], **options)
+    return _torch_internals.end_of_step(optimizer, loss)
 
 
 @functools.cache
@@ -125,6 +152,6 @@ def _hook_all_steps() -> None:
 
 
 def watch_steps(notify: Callable[[torch.optim.Optimizer], None]) -> None:
-    """`notify` gets every optimizer whose step() runs and that nobody has adopted."""
+    """Calls `notify` with every unpatched optimizer whose step() runs."""
     _on_unknown_step.add(notify)
     _hook_all_steps()

@@ -25,7 +25,8 @@ if TYPE_CHECKING:
 Groups = list[dict[str, Any]]
 
 _HALF = (torch.bfloat16, torch.float16)
-_HOST_ENTRIES = 1 << 17  # of a checksum's pieces on the host, where larger ones cost page faults
+# A checksum on the host takes pieces of this size, because larger ones cost page faults.
+_HOST_ENTRIES = 1 << 17
 
 
 def is_sharded(tensor: torch.Tensor) -> TypeGuard["DTensor"]:
@@ -95,18 +96,23 @@ def _check_wrappers(model: torch.nn.Module, group: Sequence[int] | None) -> bool
             raise ConfigError("the model is sharded: give group=, the processes that share it")
         return False
     for wrapper in wrappers:
-        if (ranks := sorted(ranks_of(wrapper.process_group))) != sorted(group):
+        ranks = sorted(ranks_of(wrapper.process_group))
+        if ranks != sorted(group):
             raise ConfigError(
                 f"DistributedDataParallel runs over the ranks {ranks}, but group has {list(group)}"
             )
-    for device_mesh in {id(shard.device_mesh): shard.device_mesh for shard in shards}.values():
-        if set(ranks := ranks_of(device_mesh)) != set(group):
+    device_meshes = {id(shard.device_mesh): shard.device_mesh for shard in shards}
+    for device_mesh in device_meshes.values():
+        ranks = ranks_of(device_mesh)
+        if set(ranks) != set(group):
             raise ConfigError(
                 f"the model is sharded over the ranks {ranks}, but group has {list(group)}; "
                 "give fully_shard and group= the same mesh"
             )
+    if len(group) <= 1:
+        return bool(shards)
     covered = {p for wrapper in wrappers for p in wrapper.parameters()} | set(shards)
-    for name, parameter in model.named_parameters() if len(group) > 1 else ():
+    for name, parameter in model.named_parameters():
         if parameter.requires_grad and parameter not in covered:
             raise ConfigError(
                 f"nothing keeps the processes of a group equal in {name}: with group=, give the "
@@ -125,22 +131,24 @@ def of_model(
     _reshard(model)
     sharded = _check_wrappers(model, group)
     parameters = Parameters(model, groups, also, sharded)
-    return (
-        CopiedParameters(model, groups, also, sharded)
-        if sharded or parameters.has_half
-        else parameters
-    )
+    if sharded or parameters.has_half:
+        return CopiedParameters(model, groups, also, sharded)
+    return parameters
 
 
 class Parameters:
-    """Parameters and gradients that live in x and g, so that nothing is held twice."""
+    """A model's trained parameters and their gradients, stored as views of two flat vectors.
+
+    The engine works on these vectors, x and g, so nothing is held twice.
+    """
 
     is_copy = False
 
     def __init__(
         self, model: torch.nn.Module, groups: Groups, also: Collection[str], sharded: bool
     ) -> None:
-        self.model, self.sharded = model, sharded
+        self.model = model
+        self.sharded = sharded
         group_of = {p: k for k, group in enumerate(groups) for p in group["params"]}
         names = {p: uncompiled(name) for name, p in model.named_parameters()}
         if any(p not in names for p in group_of):
@@ -155,7 +163,8 @@ class Parameters:
         candidates = [p for p in reversed(names) if p in group_of and local(p).numel()]
         self.params = [p for p in candidates if p.requires_grad or names[p] in also]
         self._frozen = [p for p in candidates if not (p.requires_grad or names[p] in also)]
-        # Also those of which this process holds nothing, each with its name and group.
+        # The name and group of each parameter that the worker trains, even if this process's shard
+        # of it is empty.
         self.of_worker = {
             p: (name, group_of[p])
             for p, name in reversed(names.items())
@@ -201,9 +210,8 @@ class Parameters:
     def _check(self, name: str, value: torch.Tensor) -> None:
         if type(value) is not torch.Tensor or value.layout != torch.strided:
             raise ConfigError(f"{name} is trained, so it must be a plain dense tensor")
-        if value.dtype not in (
-            (torch.float64,) if self.dtype == torch.float64 else (torch.float32, *_HALF)
-        ):
+        allowed = (torch.float64,) if self.dtype == torch.float64 else (torch.float32, *_HALF)
+        if value.dtype not in allowed:
             raise ConfigError(
                 f"{name} is {value.dtype}; trained parameters must be all float64, or each "
                 "float32, bfloat16 or float16"
@@ -224,18 +232,14 @@ class Parameters:
         ]
 
     def describe(self) -> list[str]:
-        """Returns a line for each tensor. Vectors mean the same where all lines are equal."""
-        return [
-            f"{name} {list(shape)} of {dtype}{' channels_last' * last} in group {group}"
-            for name, shape, dtype, last, group in zip(
-                self.names,
-                self._shapes,
-                self._dtypes,
-                self._channels_last,
-                self.group_of,
-                strict=True,
-            )
-        ]
+        """Returns a line for each tensor. Two vectors have one layout if all lines are equal."""
+        lines = []
+        for name, shape, dtype, last, group in zip(
+            self.names, self._shapes, self._dtypes, self._channels_last, self.group_of, strict=True
+        ):
+            memory_format = " channels_last" if last else ""
+            lines.append(f"{name} {list(shape)} of {dtype}{memory_format} in group {group}")
+        return lines
 
     def sizes_by_type(self) -> dict[torch.dtype, int]:
         sizes: dict[torch.dtype, int] = collections.Counter()
@@ -245,7 +249,8 @@ class Parameters:
 
     def others(self) -> list[torch.Tensor]:
         """Returns the model's dense tensors that are not in x: other parameters, and buffers."""
-        return [*map(local, self._dense_without({*map(id, self.params), *ignored(self.model)}))]
+        left_out = {*map(id, self.params), *ignored(self.model)}
+        return [local(tensor) for tensor in self._dense_without(left_out)]
 
     def frozen(self) -> list[torch.Tensor]:
         """Returns the parameters that are not trained, and equal in all workers."""
@@ -257,28 +262,35 @@ class Parameters:
         return [t for t in tensors if t.layout == torch.strided and local(t).numel()]
 
     def buffers(self) -> dict[str, torch.Tensor]:
-        """Returns the dense buffers that are state. Caches may differ in size between workers."""
-        return {
-            uncompiled(f"{prefix}.{name}").lstrip("."): local(buffer)
-            for prefix, module in self.model.named_modules()
-            for name, buffer in module.named_buffers(recurse=False)
-            if name not in buffers_of(module)[1] and buffer.layout == torch.strided
-        }
+        """Returns the persistent dense buffers. The others may differ in size between workers."""
+        buffers = {}
+        for prefix, module in self.model.named_modules():
+            for name, buffer in module.named_buffers(recurse=False):
+                _, non_persistent = buffers_of(module)
+                if name not in non_persistent and buffer.layout == torch.strided:
+                    buffers[uncompiled(f"{prefix}.{name}").lstrip(".")] = local(buffer)
+        return buffers
 
     def allocate(
         self, offsets: Sequence[int], ends: Sequence[int], gradients_only: bool, lazy: bool
     ) -> None:
-        """With `gradients_only` the parameters stay where they are, and x is not to be used.
+        """Allocates x and g, with tensors that begin at `offsets` and buckets that end at `ends`.
+
+        With `gradients_only` the parameters stay where they are, and x must not be used.
 
         If `lazy`, a step copies into x and g only when somebody asks for them, which a local step
         with a torch optimizer does not. That needs a GPU, where the engine asks for each use.
         """
-        self._offsets, self._is_lazy, self._size = offsets, lazy, ends[-1]
+        self._offsets = offsets
+        self._is_lazy = lazy
+        self._size = ends[-1]
         self.buckets = [self.between(*pair) for pair in itertools.pairwise([0, *ends])]
         self.bucket_of = [bisect.bisect_right(ends, offset) for offset in offsets]
         self.starts = torch.tensor(offsets, device=self.device)
         self._g: torch.Tensor | None = None
-        self._x_is_stale = self._g_was_used = self._g_stays = False
+        self._x_is_stale = False
+        self._g_was_used = False
+        self._g_stays = False
         self._sampled: torch.Tensor | None = None
         self._allocate_vectors(gradients_only)
         self.mark_gradients()
@@ -289,7 +301,8 @@ class Parameters:
 
     def _allocate_g(self) -> torch.Tensor:
         self._g = zeros(self._size, self._engine_dtype, self.device)
-        self._gs, self._trimmer = self.cut(self._g), _flat_buffers.HeapTrimmer(self._g)
+        self._gs = self.cut(self._g)
+        self._trimmer = _flat_buffers.HeapTrimmer(self._g)
         return self._g
 
     def _allocate_vectors(self, gradients_only: bool) -> None:
@@ -314,15 +327,16 @@ class Parameters:
         self._offsets = offsets
         if not self.is_copy:
             self._x = _flat_buffers.vector_for(self.params, offsets, size)
-        # Each with a storage of its own, or saving one tensor would save all, and safetensors
-        # would take them for tied weights.
+        # Each view needs a storage of its own. Otherwise saving one tensor would save all, and
+        # safetensors would take them for tied weights.
         self._xs = self._cut(self._x, self.between(0, size), own_storage=True)
         moving = []
-        for index, parameter in enumerate(() if self.is_copy else self.params):
-            if parameter.data_ptr() == self._xs[index].data_ptr():
-                self._xs[index] = parameter.data  # Its storage is the one that others refer to.
-            else:
-                moving.append((self.names[index], parameter))
+        if not self.is_copy:
+            for index, parameter in enumerate(self.params):
+                if parameter.data_ptr() == self._xs[index].data_ptr():
+                    self._xs[index] = parameter.data  # Other tensors refer to this storage.
+                else:
+                    moving.append((self.names[index], parameter))
         self._in_x = list(zip(self.names, self.params, self._xs, strict=True))
         move = _flat_buffers.Relocation(moving)
         self.read()
@@ -331,8 +345,10 @@ class Parameters:
             _flat_buffers.HeapTrimmer(self._x).add(self._x)
 
     def release_views(self) -> None:
-        """Leaves the parameters' memory to them alone."""
-        self._xs, self._in_x, self._x = [], [], self._x.new_empty(0)
+        """Drops x and its views, so that only the parameters keep their memory alive."""
+        self._xs = []
+        self._in_x = []
+        self._x = self._x.new_empty(0)
 
     @property
     def x(self) -> torch.Tensor:
@@ -373,7 +389,8 @@ class Parameters:
     def end_step(self) -> None:
         """Frees a lazy g, unless the update has needed it and the next one will too."""
         if self._is_lazy and not self._g_stays:
-            self._g, self._gs = None, []
+            self._g = None
+            self._gs = []
         self._g_was_used = False
         self.mark_gradients()
 
@@ -407,9 +424,9 @@ class Parameters:
 
     def have_grown(self, groups: Groups) -> bool:
         """Returns whether `groups` train a parameter that is not in x."""
-        return self._sizes != [len(group["params"]) for group in groups] or any(
-            parameter.requires_grad for parameter in self._frozen
-        )
+        if self._sizes != [len(group["params"]) for group in groups]:
+            return True
+        return any(parameter.requires_grad for parameter in self._frozen)
 
     def check_trained(self) -> None:
         for parameter, name, trained in self._trains:
@@ -425,10 +442,10 @@ class Parameters:
             if parameter.data_ptr() == own.data_ptr():
                 continue
             # Somebody has assigned to `data`, as vector_to_parameters does.
-            if (parameter.shape, parameter.dtype, parameter.device) != (
-                own.shape,
-                own.dtype,
-                own.device,
+            if (
+                parameter.shape != own.shape
+                or parameter.dtype != own.dtype
+                or parameter.device != own.device
             ):
                 raise RunError(
                     f"{name} has changed its device, type or shape; call model.to() before "
@@ -448,7 +465,7 @@ class Parameters:
             self.collect(index)
 
     def _prepare(self, index: int) -> torch.Tensor | None:
-        """Returns a parameter's gradient, which it makes fit for a torch optimizer."""
+        """Returns a parameter's gradient, after making it dense and sharded like the parameter."""
         parameter = self.params[index]
         if parameter.grad is None:
             self.missing.add(index)
@@ -466,7 +483,8 @@ class Parameters:
         if self._g is None:
             self._prepare(index)
             return
-        parameter, own = self.params[index], self._gs[index]
+        parameter = self.params[index]
+        own = self._gs[index]
         gradient = parameter.grad
         if self.missing or self._apart:
             self.missing.discard(index)
@@ -499,7 +517,7 @@ class Parameters:
             self._give(index, self._gs[index])
 
     def zero_gradients(self) -> set[int]:
-        """Returns the parameters whose part of g is zero, for the price of one element of each."""
+        """Returns the indices of the all-zero gradients. One element rules out most others."""
         firsts = self.g[self.starts].tolist()
         if 0 not in firsts:
             return set()
@@ -510,18 +528,24 @@ class Parameters:
             parameter.grad = None
 
     def release_g(self) -> None:
-        """Cuts the model's ties to g."""
+        """Drops the model's references to g."""
         self.drop_gradients()
 
     def _vectors(
         self, offset: int, x: _device.Buffer, g: _device.Buffer
     ) -> tuple[range, list[torch.Tensor] | None, list[torch.Tensor] | None]:
-        # Push-sum updates another vector than x, and gradient tracking by another one than g. That
-        # one is copied, because some of torch's optimizers overwrite gradients.
-        indices, skipped = self.between(offset, offset + x[1]), offset * self._x.element_size()
-        is_x, is_g = x[0] == self.addresses[0] + skipped, g[0] == self.addresses[1] + skipped
+        """Returns an update's parameter indices, and views of `x` and `g` unless they are ours."""
+        # Push-sum updates a vector other than x, and gradient tracking uses a gradient other than
+        # g. That gradient is copied, because some of torch's optimizers overwrite gradients.
+        x_address, count, _ = x
+        g_address, _, _ = g
+        x_start, g_start = self.addresses
+        indices = self.between(offset, offset + count)
+        skipped = offset * self._x.element_size()
+        is_x = x_address == x_start + skipped
+        is_g = g_address == g_start + skipped
         if not is_g:
-            _ = self.g  # It keeps the model's gradients meanwhile.
+            _ = self.g  # This allocates g, which holds the model's gradients meanwhile.
         self._g_stays = self._g_was_used
         return (
             indices,
@@ -534,7 +558,8 @@ class Parameters:
     ) -> None:
         if self._g is None:
             return
-        for i in indices if gs else (self.missing | self._apart).intersection(indices):
+        outdated = indices if gs else (self.missing | self._apart).intersection(indices)
+        for i in outdated:
             values = gs[i - indices.start] if gs else self._gs[i]
             # An algorithm may have put another gradient where this worker had none.
             if i not in self.missing or (
@@ -552,20 +577,22 @@ class Parameters:
         """
         indices, xs, gs = self._vectors(offset, x, g)
         try:
-            for i, values in enumerate(xs or (), indices.start):
-                self.params[i].data = values
+            if xs:
+                for i, values in enumerate(xs, indices.start):
+                    self.params[i].data = values
             if gs or self.missing or self._apart:
                 self._give_for_update(indices, gs, unused)
             yield indices
         finally:
-            for i in indices if xs or gs else ():
-                self.params[i].data = self._xs[i]
-                if self._g is not None and i not in self._apart:
-                    self.params[i].grad = None if i in self.missing else self._gs[i]
+            if xs or gs:
+                for i in indices:
+                    self.params[i].data = self._xs[i]
+                    if self._g is not None and i not in self._apart:
+                        self.params[i].grad = None if i in self.missing else self._gs[i]
 
 
 class CopiedParameters(Parameters):
-    """Parameters that cannot live in x, so values are copied in and out.
+    """Parameters that cannot be views of a flat vector, so their values are copied in and out.
 
     FSDP2 owns the memory of its shards, and 16-bit weights are mixed in float32.
     """
@@ -621,7 +648,7 @@ class CopiedParameters(Parameters):
         part = slice(indices.start, indices.stop)
         pairs = list(zip(self.params[part], xs or self._xs[part], strict=True))
         if xs:
-            _ = self.x  # It keeps the model's parameters meanwhile.
+            _ = self.x  # This refreshes x, which holds the model's parameters meanwhile.
         elif self._x_is_stale:
             pairs = []
         for parameter, values in pairs:

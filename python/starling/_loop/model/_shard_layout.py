@@ -2,9 +2,10 @@
 
 import math
 from collections.abc import Sequence
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 import torch
+import torch.distributed as dist
 from torch.nn.parallel import DistributedDataParallel
 
 from starling import _torch_internals
@@ -27,7 +28,7 @@ def rows_of(tensor: torch.Tensor, part: int, parts: int) -> range:
 
 
 class Rows(NamedTuple):
-    """Some rows of a tensor. `values` is None where another process has them."""
+    """A range of a tensor's rows. `values` is None if another process holds them."""
 
     numbers: range
     values: torch.Tensor | None
@@ -38,8 +39,9 @@ class Rows(NamedTuple):
         return torch.atleast_1d(self.values)[first : first + len(numbers)]
 
     def take(self, other: "Rows") -> None:
-        """Copies those that both have."""
-        own, theirs = self.numbers, other.numbers
+        """Copies from `other` the rows that both have."""
+        own = self.numbers
+        theirs = other.numbers
         if both := range(max(own.start, theirs.start), min(own.stop, theirs.stop)):
             self.cut(both).copy_(other.cut(both))
 
@@ -51,7 +53,7 @@ def broadcast_rows(
     like: torch.Tensor,
     targets: Sequence[Rows],
 ) -> None:
-    """Fills each process's `targets` from the `rows` of one. `like` has their type and shape."""
+    """Fills each process's `targets` from the `rows` of `source`. `like` gives dtype and shape."""
     step = max(1, _device.chunk() // max(1, math.prod(like.shape[1:])))
     for first in range(0, len(rows.numbers), step):
         numbers = rows.numbers[first : first + step]
@@ -66,19 +68,25 @@ def broadcast_rows(
 
 
 class ShardLayout:
-    """Each of the worker's processes finds the same."""
+    """How a worker's ranks shard or replicate the model (DDP, FSDP2, HSDP).
+
+    All of the worker's processes find the same layout.
+    """
 
     def __init__(self, mesh: WorkerMesh, parameters: Parameters) -> None:
-        self.processes, self.rank = len(mesh.own_ranks), mesh.rank_in_worker
+        self.processes = len(mesh.own_ranks)
+        self.rank = mesh.rank_in_worker
         self.shards = self.processes if parameters.sharded else 1
-        self.group: Any = None  # of the script, if it has one for all processes in their order
-        self.replicas: Any = None  # the group of those that hold the same as this one
+        # The script's process group of all the worker's ranks in their order, if it has one.
+        self.group: dist.ProcessGroup | None = None
+        # The process group of the ranks that hold the same values as this one.
+        self.replicas: dist.ProcessGroup | None = None
         tensors = [*parameters.of_worker, *parameters.frozen()]
         # Whether each process holds the `rows` of every parameter.
         self.is_regular = not any(map(is_sharded, parameters.model.buffers())) and all(
             type(local(one)) is torch.Tensor and one.layout == torch.strided for one in tensors
         )
-        self.form: list[Any] = [self.processes]  # equal at sites that hold the model alike
+        self.form: list[object] = [self.processes]  # equal at sites that hold the model alike
         if self.processes == 1:
             return
         if parameters.sharded:
@@ -86,15 +94,21 @@ class ShardLayout:
         else:
             modules = parameters.model.modules()
             ddp = next(one for one in modules if isinstance(one, DistributedDataParallel))
-            self.group = self.replicas = ddp.process_group
+            self.group = ddp.process_group
+            self.replicas = ddp.process_group
         self.is_regular &= self.group is not None and ranks_of(self.group) == [*mesh.own_ranks]
 
-    def _look_at_shards(self, tensors: list[Any]) -> None:
+    def _look_at_shards(self, tensors: Sequence[torch.Tensor]) -> None:
         kinds = dict.fromkeys(
             (t.device_mesh, t.placements) if is_sharded(t) and t.placements else None
             for t in tensors
         )
-        self.form += [kind and (kind[0].mesh.shape, str(kind[1])) for kind in kinds]
+        for kind in kinds:
+            if kind is None:
+                self.form.append(None)
+            else:
+                device_mesh, placements = kind
+                self.form.append((device_mesh.mesh.shape, str(placements)))
         kind, *others = kinds
         if others or kind is None:
             return

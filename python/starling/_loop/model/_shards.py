@@ -1,7 +1,7 @@
 """Adds up norms and tokens over the processes of one worker."""
 
 import math
-from typing import Any
+from typing import TYPE_CHECKING
 
 import torch
 import torch.distributed as dist
@@ -10,8 +10,11 @@ from starling._comm._worker_mesh import ranks_of
 from starling._errors import ConfigError
 from starling._loop.model._parameters import Parameters, is_sharded
 
+if TYPE_CHECKING:
+    from torch.distributed.device_mesh import DeviceMesh
 
-def _copies(parameter: Any, processes: int) -> int:
+
+def _copies(parameter: torch.Tensor, processes: int) -> int:
     """Returns in how many processes each of a parameter's values lies."""
     if not is_sharded(parameter):
         return processes
@@ -20,11 +23,17 @@ def _copies(parameter: Any, processes: int) -> int:
 
 
 class SumOverShards:
-    """The engine's Worker::sum_over_shards. It uses the script's own process groups."""
+    """Sums a squared norm and a token count over the processes of one worker.
 
-    def __init__(self, group: Any, parameters: Parameters, takes_norms: bool) -> None:
+    It implements the engine's Worker::sum_over_shards on the script's own process groups.
+    """
+
+    def __init__(
+        self, group: "dist.ProcessGroup | DeviceMesh", parameters: Parameters, takes_norms: bool
+    ) -> None:
         self._groups = [group] if isinstance(group, dist.ProcessGroup) else group.get_all_groups()
-        self._is_sharded, self._device = parameters.sharded, parameters.device
+        self._is_sharded = parameters.sharded
+        self._device = parameters.device
         processes = len(ranks_of(group))
         copies = {_copies(one, processes) for one in parameters.params} if takes_norms else {1}
         if len(copies) > 1:

@@ -1,4 +1,7 @@
-"""Optimizers that hold others, such as Lookahead or a container. The innermost get the method."""
+"""Support for optimizers that wrap others, such as Lookahead or a container.
+
+Starling's method applies to the innermost optimizers.
+"""
 
 from collections.abc import Callable, Iterator
 from typing import Any
@@ -34,9 +37,9 @@ def inner_optimizers(optimizer: torch.optim.Optimizer) -> list[torch.optim.Optim
 
 
 class WrapperOptimizerPatch(OptimizerPatch):
-    """Leaves a holder's step() to it, and sees that those inside make theirs and are saved.
+    """Patches an optimizer that wraps others, so that the inner ones always step and are saved.
 
-    `key` is that of Starling's state in a parameter group.
+    The wrapper still runs its own step(). `key` names Starling's state in a parameter group.
     """
 
     STEPS_BY_ITSELF = True
@@ -46,15 +49,16 @@ class WrapperOptimizerPatch(OptimizerPatch):
         super().__init__(optimizer, self)
 
     def step(self, plain: Callable[..., Any], *arguments: Any, **options: Any) -> Any:
-        # After an overflow the others wait for this worker, so GradScaler must not skip the step.
-        attributes: Any = vars(self.optimizer)
+        # After an overflow the peers wait for this worker, so GradScaler must not skip the step.
+        attributes = vars(self.optimizer)
         of_scaler = {name: attributes.pop(name) for name in OF_SCALER if name in attributes}
         scale, found_inf = map(of_scaler.get, OF_SCALER)
-        for parameter in parameters_of(self.optimizer) if of_scaler else ():
-            if parameter.grad is not None and found_inf:
-                parameter.grad.zero_()
-            elif parameter.grad is not None and scale is not None:
-                parameter.grad.div_(scale.to(parameter.device))
+        if of_scaler:
+            for parameter in parameters_of(self.optimizer):
+                if parameter.grad is not None and found_inf:
+                    parameter.grad.zero_()
+                elif parameter.grad is not None and scale is not None:
+                    parameter.grad.div_(scale.to(parameter.device))
         try:
             return plain(*arguments, **options)
         finally:
@@ -63,29 +67,33 @@ class WrapperOptimizerPatch(OptimizerPatch):
     def _has_record(self, state: object) -> bool:
         return any(_nested.search(state, lambda item: isinstance(item, dict) and self._key in item))
 
-    def _with_record(self, state: dict[str, Any], record: Any) -> dict[str, Any]:
+    def _with_record(self, state: dict[str, Any], record: object) -> dict[str, Any]:
         first, *others = state["param_groups"]
         return {**state, "param_groups": [{**first, self._key: record}, *others]}
 
     def state_dict(self) -> Any:
-        """A holder that leaves saving to torch never asks the inner one for Starling's state."""
-        state, held = self.plain.state_dict(), inner_optimizers(self.optimizer)
+        """Adds Starling's state, which a wrapper that inherits torch's state_dict() leaves out."""
+        state = self.plain.state_dict()
+        held = inner_optimizers(self.optimizer)
         if len(held) != 1 or "param_groups" not in state or self._has_record(state):
             return state
         record = held[0].state_dict()["param_groups"][0].get(self._key)
         return self._with_record(state, record) if record else state
 
     def load_state_dict(self, *arguments: Any, **options: Any) -> Any:
-        result, held = (
-            self.plain.load_state_dict(*arguments, **options),
-            inner_optimizers(self.optimizer),
-        )
+        result = self.plain.load_state_dict(*arguments, **options)
+        held = inner_optimizers(self.optimizer)
         patch = OptimizerPatch.of(held[0]) if len(held) == 1 else None
-        if patch and (record := self.optimizer.param_groups[0].pop(self._key, None)):
+        if patch is None:
+            return result
+        record = self.optimizer.param_groups[0].pop(self._key, None)
+        if record:
             inner = patch.optimizer
-            shared = inner.param_groups, inner.state  # torch would replace them by copies.
+            # The wrapper may share these two objects, and torch would replace them by copies.
+            groups = inner.param_groups
+            state = inner.state
             inner.load_state_dict(self._with_record(patch.plain.state_dict(), record))
-            if left := inner.param_groups[0].get(self._key):  # The method has not started yet.
-                shared[0][0][self._key] = left
-            vars(inner).update(param_groups=shared[0], state=shared[1])
+            if pending := inner.param_groups[0].get(self._key):  # The method has not started yet.
+                groups[0][self._key] = pending
+            vars(inner).update(param_groups=groups, state=state)
         return result
