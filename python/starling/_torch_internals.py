@@ -102,13 +102,15 @@ def _has(owner: Any, name: str) -> bool:
     return code is not None and name in (*code.co_names, *code.co_varnames, *code.co_consts)
 
 
-def _warn(lacking: str, loss: str, tested: str) -> None:
-    warnings.warn(f"starling: {lacking}, so {loss}. Starling is tested with {tested}", stacklevel=2)
+def _warn(lacking: str, consequence: str, tested: str) -> None:
+    warnings.warn(
+        f"starling: {lacking}, so {consequence}. Starling is tested with {tested}", stacklevel=2
+    )
 
 
 def expect(needs: list[tuple[str, str, str]], tested: str) -> None:
     """Warns of each name of `needs` that a loaded module lacks. The form is that of `_NEEDS`."""
-    for place, names, loss in needs:
+    for place, names, consequence in needs:
         module, _, path = place.partition(":")
         if (owner := sys.modules.get(module)) is None:
             continue
@@ -116,7 +118,7 @@ def expect(needs: list[tuple[str, str, str]], tested: str) -> None:
             owner = getattr(owner, word, None)
         for name in names.split():
             if not _has(owner, name):
-                _warn(f"{module}.{path}".rstrip(".") + f" lacks {name}", loss, tested)
+                _warn(f"{module}.{path}".rstrip(".") + f" lacks {name}", consequence, tested)
 
 
 def check() -> None:
@@ -162,16 +164,16 @@ def is_fsdp1(module: torch.nn.Module) -> bool:
     return type(module).__name__ == "FullyShardedDataParallel"
 
 
-def _without_ours(hooks: Any, protocol: int) -> tuple[object, ...]:
-    theirs = [(key, hook) for key, hook in hooks.items() if key not in hooks.starling_keys]
-    return collections.OrderedDict, (), None, None, iter(theirs)
+def _reduce_without_our_hooks(hooks: Any, protocol: int) -> tuple[object, ...]:
+    script_hooks = [(key, hook) for key, hook in hooks.items() if key not in hooks.starling_keys]
+    return collections.OrderedDict, (), None, None, iter(script_hooks)
 
 
-def _hidden(hooks: Any, handle: RemovableHandle) -> RemovableHandle:
+def _hide_from_copies(hooks: Any, handle: RemovableHandle) -> RemovableHandle:
     """Keeps a hook out of the module's copies and pickles, such as a moving average."""
     # The dict itself must stay, because the handles of the script's own hooks refer to it.
     vars(hooks).setdefault("starling_keys", set()).add(handle.id)
-    hooks.__reduce_ex__ = functools.partial(_without_ours, hooks)
+    hooks.__reduce_ex__ = functools.partial(_reduce_without_our_hooks, hooks)
     return handle
 
 
@@ -179,16 +181,18 @@ def before_forward(module: torch.nn.Module, hook: Callable[..., None]) -> Remova
     handle = module.register_forward_pre_hook(hook)
     hooks = cast(collections.OrderedDict[int, Callable[..., Any]], module._forward_pre_hooks)
     hooks.move_to_end(handle.id, last=False)  # before FSDP2 gathers the shards
-    return _hidden(hooks, handle)
+    return _hide_from_copies(hooks, handle)
 
 
 def before_save(module: torch.nn.Module, hook: Callable[..., None]) -> RemovableHandle:
-    return _hidden(module._state_dict_pre_hooks, module.register_state_dict_pre_hook(hook))
+    return _hide_from_copies(
+        module._state_dict_pre_hooks, module.register_state_dict_pre_hook(hook)
+    )
 
 
 def before_load(module: torch.nn.Module, hook: Callable[..., None]) -> RemovableHandle:
     handle = module._register_load_state_dict_pre_hook(hook)
-    return _hidden(module._load_state_dict_pre_hooks, handle)
+    return _hide_from_copies(module._load_state_dict_pre_hooks, handle)
 
 
 # Data loaders.
@@ -231,23 +235,23 @@ def has_step_hooks(optimizer: torch.optim.Optimizer) -> bool:
     return any(getattr(optimizer, f"_optimizer_step_{when}_hooks", ()) for when in ("pre", "post"))
 
 
-def is_stand_in(optimizer: torch.optim.Optimizer) -> bool:
-    return "starling_stand_in" in vars(optimizer)
+def is_placeholder(optimizer: torch.optim.Optimizer) -> bool:
+    return "starling_placeholder" in vars(optimizer)
 
 
 class _Probe(torch.optim.Optimizer):
     """An optimizer whose step() returns `self`, to test whether a pre-hook can replace that."""
 
-    starling_stand_in: bool
+    starling_placeholder: bool
 
     def step(self, closure: Callable[[], float] | None = None) -> Any:
         return self
 
 
 @functools.cache
-def _check_stand_in() -> None:
+def _check_placeholder() -> None:
     probe = _Probe([torch.zeros(1, device="cpu")], {})
-    probe.starling_stand_in = True
+    probe.starling_placeholder = True
     probe.register_step_pre_hook(lambda *_: ((None,), {}))
     if probe.step() is probe:
         _warn("a pre-hook cannot replace the optimizer", "step() may update twice", TESTED)
@@ -255,13 +259,13 @@ def _check_stand_in() -> None:
 
 def end_of_step(optimizer: torch.optim.Optimizer, loss: object) -> CallArguments:
     """Returns the result of a pre-hook with which step() only returns `loss`."""
-    _check_stand_in()
+    _check_placeholder()
     # A hook cannot end the call, so the call continues on an optimizer that has no parameters.
-    stand_in = object.__new__(type(optimizer))
+    placeholder = object.__new__(type(optimizer))
     groups = [{**group, "params": []} for group in optimizer.param_groups]
-    stand_in.__dict__.update(vars(optimizer), starling_stand_in=True, param_groups=groups)
+    placeholder.__dict__.update(vars(optimizer), starling_placeholder=True, param_groups=groups)
     options = {} if loss is None else {"closure": lambda: loss}
-    return (stand_in,), options
+    return (placeholder,), options
 
 
 # DistributedDataParallel and process groups.
@@ -340,10 +344,10 @@ def collectives(group: "dist.ProcessGroup | None" = None) -> int:
 
 _COLLECTIVE = re.compile("_?(all_?(gather|reduce|to)|barrier|broadcast|gather|reduce|scatter)")
 _listeners: list[Callable[["dist.ProcessGroup"], None]] = []
-_unheard: dict[str, object] = {}  # ProcessGroup's own methods, while anybody listens
+_original_collectives: dict[str, object] = {}  # ProcessGroup's own methods, while anybody listens
 
 
-def _heard(method: Callable[..., Any]) -> Callable[..., Any]:
+def _with_listeners(method: Callable[..., Any]) -> Callable[..., Any]:
     def call(group: "dist.ProcessGroup", *arguments: Any, **options: Any) -> Any:
         for listener in _listeners:
             listener(group)
@@ -354,17 +358,19 @@ def _heard(method: Callable[..., Any]) -> Callable[..., Any]:
 
 def hear_collectives(listener: Callable[["dist.ProcessGroup"], None], listens: bool) -> None:
     """Adds or removes a listener that gets the group of each collective that Python starts."""
-    kind = dist.ProcessGroup
+    group_class = dist.ProcessGroup
     if listens:
         _listeners.append(listener)
     else:
         _listeners.remove(listener)
-    if _listeners and not _unheard:
-        _unheard.update({name: one for name, one in vars(kind).items() if _COLLECTIVE.match(name)})
-        for name in _unheard:
-            setattr(kind, name, _heard(getattr(kind, name)))
-    while _unheard and not _listeners:
-        setattr(kind, *_unheard.popitem())
+    if _listeners and not _original_collectives:
+        _original_collectives.update(
+            {name: method for name, method in vars(group_class).items() if _COLLECTIVE.match(name)}
+        )
+        for name in _original_collectives:
+            setattr(group_class, name, _with_listeners(getattr(group_class, name)))
+    while _original_collectives and not _listeners:
+        setattr(group_class, *_original_collectives.popitem())
 
 
 def has_failed(group: "dist.ProcessGroup", device: torch.device) -> bool:
@@ -440,9 +446,9 @@ def form_of_state() -> tuple[bool, bool]:
     """Returns whether the state that is asked for will be flattened, and is one for all ranks."""
     check()  # Scripts often import that package late.
     frame = _caller("_get_optim_state_dict")
-    asked = frame.f_locals.get("info") if frame else None
-    is_for_all = getattr(asked, "full_state_dict", False) or _caller("_load_optim_state_dict")
-    return getattr(asked, "flatten_optimizer_state_dict", False), bool(is_for_all)
+    options = frame.f_locals.get("info") if frame else None
+    is_for_all = getattr(options, "full_state_dict", False) or _caller("_load_optim_state_dict")
+    return getattr(options, "flatten_optimizer_state_dict", False), bool(is_for_all)
 
 
 def before_load_plans(
@@ -450,27 +456,27 @@ def before_load_plans(
 ) -> None:
     """From now on, `fit` gets each planner of a load before that looks for its keys."""
     if module := sys.modules.get(_CHECKPOINT):  # Importing it would cost every script a second.
-        kinds = [module.DefaultLoadPlanner]
-        for kind in kinds:
+        planner_classes = [module.DefaultLoadPlanner]
+        for planner_class in planner_classes:
             if in_overrides:
-                kinds += kind.__subclasses__()  # They need not call their base.
-            if "create_local_plan" in vars(kind):
-                _extend(kind, fit)
+                planner_classes += planner_class.__subclasses__()  # They need not call their base.
+            if "create_local_plan" in vars(planner_class):
+                _patch_load_planner(planner_class, fit)
 
 
 @functools.cache
-def _extend(kind: Any, fit: Callable[["DefaultLoadPlanner"], None]) -> None:
-    create_local_plan = kind.create_local_plan
+def _patch_load_planner(planner_class: Any, fit: Callable[["DefaultLoadPlanner"], None]) -> None:
+    create_local_plan = planner_class.create_local_plan
 
     @functools.wraps(create_local_plan)
     def fit_and_create(planner: "DefaultLoadPlanner") -> object:
         fit(planner)
         return create_local_plan(planner)
 
-    kind.create_local_plan = fit_and_create
+    planner_class.create_local_plan = fit_and_create
 
 
-_DATA = {
+_ALLOWED_GLOBALS = {
     "__builtin__": "bytearray bytes complex set",
     "_codecs": "encode",
     "collections": "Counter OrderedDict",
@@ -485,7 +491,7 @@ class _DataUnpickler(pickle.Unpickler):
 
     def find_class(self, module: str, name: str) -> Any:
         is_dtype = module == "torch" and isinstance(vars(torch).get(name), torch.dtype)
-        if not (is_dtype or name in _DATA.get(module, "").split()):
+        if not (is_dtype or name in _ALLOWED_GLOBALS.get(module, "").split()):
             raise pickle.UnpicklingError(f"{module}.{name} is no tensor or plain value")
         return super().find_class(module, name)
 
@@ -527,21 +533,21 @@ def before_loads(prepare: Callable[[dict[str, Any]], None]) -> bool:
 
 @functools.cache
 def edit_save_plans(
-    each: Callable[["DefaultSavePlanner", "SavePlan"], "SavePlan"],
-    every: Callable[[list["SavePlan"]], list["SavePlan"]],
+    edit_local: Callable[["DefaultSavePlanner", "SavePlan"], "SavePlan"],
+    edit_all: Callable[[list["SavePlan"]], list["SavePlan"]],
 ) -> None:
     """Makes later saves edit each local plan, and then all plans after torch deduplicates them."""
     module = sys.modules[f"{_CHECKPOINT}.default_planner"]
-    kind = module.DefaultSavePlanner
+    planner_class = module.DefaultSavePlanner
     join = getattr(module, _JOIN_PLANS, None)
-    create_local_plan = kind.create_local_plan
+    create_local_plan = planner_class.create_local_plan
 
     @functools.wraps(create_local_plan)
     def create_and_edit(planner: "DefaultSavePlanner") -> "SavePlan":
         plan = create_local_plan(planner)
         # A subclass may rename or transform what it writes.
-        return each(planner, plan) if type(planner) is kind else plan
+        return edit_local(planner, plan) if type(planner) is planner_class else plan
 
     if join is not None:
-        kind.create_local_plan = create_and_edit
-        setattr(module, _JOIN_PLANS, lambda all_plans, *a, **k: join(every(all_plans), *a, **k))
+        planner_class.create_local_plan = create_and_edit
+        setattr(module, _JOIN_PLANS, lambda all_plans, *a, **k: join(edit_all(all_plans), *a, **k))

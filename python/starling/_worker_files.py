@@ -34,8 +34,12 @@ def steps_in(value: object) -> list[int]:
     return [group[STATE_KEY]["steps"] for group in _nested.search(value, _is_group_with_steps)]
 
 
-def warn_of_steps(file: "str | Path", own: list[int], others: list[int], consequence: str) -> None:
-    here, there = (", ".join(map(str, steps)) or "none" for steps in (own, others))
+def warn_of_steps(
+    file: "str | Path", worker_steps: list[int], checkpoint_steps: list[int], consequence: str
+) -> None:
+    here, there = (
+        ", ".join(map(str, steps)) or "none" for steps in (worker_steps, checkpoint_steps)
+    )
     _warnings.warn(
         f"{file} is of step {here}, and the rest of its checkpoint of step {there}: a save has "
         f"failed, or the file is left from another one. {consequence}"
@@ -79,15 +83,15 @@ def located(path: "str | Path") -> tuple["AbstractFileSystem", str]:
         return fsspec.filesystem("file"), str(path)
 
 
-def _places(path: "str | Path", rank: int) -> list[str]:
+def _worker_paths(path: "str | Path", rank: int) -> list[str]:
     """Returns where a file is written, and where release 36e5f7e9 wrote it."""
     beside = f"{path}.worker{rank}"
     folder, name = os.path.split(beside)
     return [os.path.join(folder, _FOLDER, name), beside]
 
 
-def _existing(path: "str | Path", rank: int) -> list[str]:
-    files = _places(path, rank) if rank > 0 else []
+def _existing_paths(path: "str | Path", rank: int) -> list[str]:
+    files = _worker_paths(path, rank) if rank > 0 else []
     return [file for file in files if located(file)[0].exists(file)]
 
 
@@ -100,9 +104,9 @@ def save(
 ) -> None:
     if rank == 0:
         return
-    own = {key: value for key, value in checkpoint.items() if steps_in(value)}
-    if own:
-        io.save_checkpoint(own, _places(path, rank)[0], options)
+    worker_state = {key: value for key, value in checkpoint.items() if steps_in(value)}
+    if worker_state:
+        io.save_checkpoint(worker_state, _worker_paths(path, rank)[0], options)
 
 
 def load(
@@ -115,18 +119,18 @@ def load(
     candidates = [path]
     if os.path.islink(path):
         candidates.insert(0, os.path.realpath(path))
-    for one in candidates:
-        for file in _existing(one, rank):
-            own = read(file)
-            worker_steps = steps_in(own)
-            checkpoint_steps = steps_in([checkpoint.get(key) for key in own])
+    for candidate in candidates:
+        for file in _existing_paths(candidate, rank):
+            worker_state = read(file)
+            worker_steps = steps_in(worker_state)
+            checkpoint_steps = steps_in([checkpoint.get(key) for key in worker_state])
             if worker_steps == checkpoint_steps:
-                return {**checkpoint, **own}
+                return {**checkpoint, **worker_state}
             warn_of_steps(file, worker_steps, checkpoint_steps, "It is ignored")
     return checkpoint  # The optimizer warns that it has only worker 0's state.
 
 
 def remove(io: "CheckpointIO", path: "str | Path", rank: int) -> None:
     """Removes this worker's files. It follows no link, since the target still needs its files."""
-    for file in _existing(path, rank):
+    for file in _existing_paths(path, rank):
         io.remove_checkpoint(file)

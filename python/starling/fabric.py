@@ -77,8 +77,8 @@ class Strategy(DDPStrategy):
         _torch_internals.expect(_NEEDS, _TESTED)
         check_count("batches_per_step", batches_per_step)
         self._site = Site.of(options)
-        self._per_step = batches_per_step
-        self._unchecked: list[DataLoader[Any]] = []  # loaders, until the first step
+        self._batches_per_step = batches_per_step
+        self._unchecked_loaders: list[DataLoader[Any]] = []  # loaders, until the first step
         super().__init__(method=method, **options)
         self._models: list[DataParallel] = []
 
@@ -105,16 +105,16 @@ class Strategy(DDPStrategy):
     def process_dataloader(self, dataloader: DataLoader[Any]) -> DataLoader[Any]:
         if self._site:
             dataloader = _loaders.for_script(
-                dataloader, self._site, torch.initial_seed(), self._per_step, is_cut=False
+                dataloader, self._site, torch.initial_seed(), self._batches_per_step, is_cut=False
             )
             if self._site.step == 0:
-                self._unchecked.append(dataloader)
+                self._unchecked_loaders.append(dataloader)
         return dataloader
 
     def optimizer_step(self, *arguments: Any, **options: Any) -> Any:
-        if self._site and self._unchecked:
-            _loaders.warn_of_same_examples(self._site, self._unchecked, "")
-            self._unchecked = []
+        if self._site and self._unchecked_loaders:
+            _loaders.warn_of_same_examples(self._site, self._unchecked_loaders, "")
+            self._unchecked_loaders = []
         return super().optimizer_step(*arguments, **options)
 
     def save_checkpoint(

@@ -46,7 +46,7 @@ class Compressor(abc.ABC):
     def add(self, terms: Terms, rows: int, shared: Stream, out: torch.Tensor) -> None: ...
 
 
-def _share(fraction: float, count: int) -> int:
+def _kept_count(fraction: float, count: int) -> int:
     return max(1, math.ceil(fraction * count * (1 - 1e-12))) if count else 0
 
 
@@ -96,10 +96,12 @@ class Sign(Compressor):
         return torch.cat([to_bytes(scale), pack((values < 0).view(torch.uint8), 1)], 1)
 
     def add(self, terms: Terms, rows: int, shared: Stream, out: torch.Tensor) -> None:
-        item = out.element_size()
+        item_size = out.element_size()
         for weight, message in terms:
-            amount = from_bytes(message[:, :item], out.dtype) * weight
-            out += torch.where(unpack(message[:, item:], 1, out.shape[1]).bool(), -amount, amount)
+            amount = from_bytes(message[:, :item_size], out.dtype) * weight
+            out += torch.where(
+                unpack(message[:, item_size:], 1, out.shape[1]).bool(), -amount, amount
+            )
 
 
 class Quantize(Compressor):
@@ -125,17 +127,21 @@ class Quantize(Compressor):
         parts = []
         drawn = values.new_zeros((), dtype=torch.int64)
         for chunks in _slabs(values, self._chunk):
-            sizes = chunks.abs()
-            scales = sizes.amax(2, keepdim=True)
+            magnitudes = chunks.abs()
+            scales = magnitudes.amax(2, keepdim=True)
             is_finite = scales.isfinite()
             is_rounded = is_finite & (scales > 0)
-            up: float | torch.Tensor = 0.5
+            rounding_offset: float | torch.Tensor = 0.5
             if self.is_random:
                 counts = is_rounded.cumsum(1) + drawn
-                up = self._uniform(streams.own, counts - 1, chunks)
+                rounding_offset = self._uniform(streams.own, counts - 1, chunks)
                 drawn = counts[:, -1:]
             levels = (
-                sizes.div_(scales).mul_(self._levels).add_(up).clamp_(max=self._levels).floor_()
+                magnitudes.div_(scales)
+                .mul_(self._levels)
+                .add_(rounding_offset)
+                .clamp_(max=self._levels)
+                .floor_()
             )
             codes = levels.copysign_(chunks).masked_fill_(~is_rounded, 0).add_(self._levels)
             scales = to_bytes(_infinite_unless(is_finite, scales))
@@ -143,23 +149,23 @@ class Quantize(Compressor):
         return torch.cat(parts, 1)
 
     def add(self, terms: Terms, rows: int, shared: Stream, out: torch.Tensor) -> None:
-        item = out.element_size()
+        item_size = out.element_size()
         begin = 0
         for chunks in _slabs(out, self._chunk):
             _, count, length = chunks.shape
-            end = begin + count * (item + packed_bytes(length, self._bits))
+            end = begin + count * (item_size + packed_bytes(length, self._bits))
             for weight, message in terms:
                 data = message[:, begin:end].unflatten(1, (count, -1))
-                values = unpack(data[..., item:], self._bits, length).to(out.dtype)
+                values = unpack(data[..., item_size:], self._bits, length).to(out.dtype)
                 values.sub_(self._levels).mul_(1 / self._levels)
-                chunks += values.mul_(from_bytes(data[..., :item], out.dtype)).mul_(weight)
+                chunks += values.mul_(from_bytes(data[..., :item_size], out.dtype)).mul_(weight)
             begin = end
 
 
 class Bins(Compressor):
     """Quantization into equal bins over six standard deviations, each decoded as its mean."""
 
-    _LANES = 256  # for each bin, so that few threads add to one address
+    _PARTIAL_SUMS = 256  # for each bin, so that few threads add to one address
 
     def __init__(self, config: dict[str, Any]) -> None:
         self._bits = config["bits"]
@@ -168,19 +174,20 @@ class Bins(Compressor):
     def _means(self, distances: torch.Tensor, codes: torch.Tensor) -> torch.Tensor:
         """Returns each bin's mean, or NaN if it is empty. Fixed-point sums are deterministic."""
         vectors, count = codes.shape
-        lanes = min(self._LANES, -(-count // self._LANES))
+        partial_sums = min(self._PARTIAL_SUMS, -(-count // self._PARTIAL_SUMS))
         places = (
-            torch.arange(count, device=codes.device).fmod_(scalar(lanes)).mul_(self._bins) + codes
+            torch.arange(count, device=codes.device).fmod_(scalar(partial_sums)).mul_(self._bins)
+            + codes
         )
         largest = distances.abs().amax(1, keepdim=True)
         units = 2.0 ** (62 - count.bit_length())
-        whole = (distances / largest).mul_(units).round_().nan_to_num_(0).long()
+        fixed_point = (distances / largest).mul_(units).round_().nan_to_num_(0).long()
         sums, counts = (
-            places.new_zeros(vectors, lanes * self._bins)
+            places.new_zeros(vectors, partial_sums * self._bins)
             .scatter_add_(1, places, terms)
-            .view(vectors, lanes, -1)
+            .view(vectors, partial_sums, -1)
             .sum(1)
-            for terms in (whole, places.new_ones(()).expand_as(places))
+            for terms in (fixed_point, places.new_ones(()).expand_as(places))
         )
         return sums.double().div_(counts).div_(units).mul_(largest)
 
@@ -215,7 +222,7 @@ class RandomK(Compressor):
     def _drawn(self, values: torch.Tensor, stream: Stream) -> torch.Tensor:
         count = values.shape[1]
         device = values.device
-        runs = _share(self._fraction, count)
+        runs = _kept_count(self._fraction, count)
         bounds = torch.arange(runs + 1, device=device) * count // runs
         words = _philox.words(stream, torch.arange(-(-runs // 4), device=device)[None])[:, :runs]
         return (bounds[:-1] + (words * bounds.diff() >> 32)).expand(len(values), runs)
@@ -240,14 +247,14 @@ class TopK(Compressor):
         self._side = math.isqrt(self._chunk) if config["tiles"] else 0
         self._is_fixed = config["fixedCount"]
         self._over_senders = config["mean"] == "SENDERS"
-        self._of_values = _make(config["values"]) if "values" in config else None
-        self.is_random = self._of_values is not None and self._of_values.is_random
+        self._value_compressor = _build(config["values"]) if "values" in config else None
+        self.is_random = self._value_compressor is not None and self._value_compressor.is_random
 
     def _length(self, count: int, rows: int) -> int:
         return math.prod(_tile(count, rows, self._side)) if self._side else self._chunk
 
     def _kept(self, length: int) -> int:
-        return min(length, _share(self._fraction, self._chunk if self._is_fixed else length))
+        return min(length, _kept_count(self._fraction, self._chunk if self._is_fixed else length))
 
     def _chosen(self, count: int, rows: int) -> int:
         length = self._length(count, rows)
@@ -264,14 +271,18 @@ class TopK(Compressor):
         for chunks in slabs:
             # As integers, magnitudes keep their order and NaN is the largest. Unlike topk, a stable
             # sort takes the first of equal ones.
-            sizes = chunks.abs().view(torch.int32 if chunks.element_size() == 4 else torch.int64)
-            order = sizes.sort(stable=True, dim=2, descending=True).indices
+            magnitudes = chunks.abs().view(
+                torch.int32 if chunks.element_size() == 4 else torch.int64
+            )
+            order = magnitudes.sort(stable=True, dim=2, descending=True).indices
             kept = order[..., : self._kept(chunks.shape[2])].sort(2).values
             indices.append(to_bytes(kept.flatten(1).to(torch.int16)))
             chosen.append(chunks.gather(2, kept).flatten(1))
-        few = torch.cat(chosen, 1)
-        inner = self._of_values
-        return torch.cat([*indices, inner.encode(few, 1, streams) if inner else to_bytes(few)], 1)
+        kept_values = torch.cat(chosen, 1)
+        inner = self._value_compressor
+        return torch.cat(
+            [*indices, inner.encode(kept_values, 1, streams) if inner else to_bytes(kept_values)], 1
+        )
 
     def _entries(self, data: torch.Tensor, count: int, rows: int) -> torch.Tensor:
         """Returns the entries of the vector that indices within chunks stand for."""
@@ -295,18 +306,20 @@ class TopK(Compressor):
         entries = self._entries(indices, out.shape[1], rows)
         averages_senders = self._over_senders and len(terms) > 1
         if averages_senders:
-            every = entries.transpose(0, 1).flatten(1)
-            counts = torch.zeros_like(out).scatter_add_(1, every, out.new_ones(every.shape))
-            senders = counts.gather(1, every).unflatten(1, (len(terms), -1))
+            all_entries = entries.transpose(0, 1).flatten(1)
+            counts = torch.zeros_like(out).scatter_add_(
+                1, all_entries, out.new_ones(all_entries.shape)
+            )
+            senders = counts.gather(1, all_entries).unflatten(1, (len(terms), -1))
             shares = torch.full_like(senders, len(terms)).div_(senders)
         for j, (weight, message) in enumerate(terms):
-            if self._of_values is None:
-                few = from_bytes(message[:, 2 * chosen :], out.dtype)
+            if self._value_compressor is None:
+                kept_values = from_bytes(message[:, 2 * chosen :], out.dtype)
             else:
-                few = out.new_zeros(len(out), chosen)
-                self._of_values.add([(1, message[:, 2 * chosen :])], 1, shared, few)
-            few *= shares[:, j] * weight if averages_senders else weight
-            out.scatter_add_(1, entries[j], few)
+                kept_values = out.new_zeros(len(out), chosen)
+                self._value_compressor.add([(1, message[:, 2 * chosen :])], 1, shared, kept_values)
+            kept_values *= shares[:, j] * weight if averages_senders else weight
+            out.scatter_add_(1, entries[j], kept_values)
 
 
 @functools.cache
@@ -324,8 +337,8 @@ class Dct(Compressor):
     def __init__(self, config: dict[str, Any]) -> None:
         self._tile = config["tile"]
         self._per_tile = config["perTile"]
-        self._of = _make(config["of"])
-        self.is_random = self._of.is_random
+        self._inner = _build(config["of"])
+        self.is_random = self._inner.is_random
 
     def _parts(
         self, values: torch.Tensor, rows: int, *streams: Stream
@@ -336,16 +349,16 @@ class Dct(Compressor):
         if not self._per_tile:
             yield tiles, len(values), streams
             return
-        of_tiles = []
+        tile_streams = []
         if self.is_random:
             count = math.prod(tiles.shape[1:3])
-            of_tiles = [
+            tile_streams = [
                 _philox.of_parts(stream, len(values), count, values.device) for stream in streams
             ]
         for slab in _slabs_of_tiles(tiles):
             end = begin + math.prod(slab.shape[:-2])
-            own = [(low[begin:end], high[begin:end]) for low, high in of_tiles]
-            yield slab, end - begin, own or streams
+            slab_streams = [(low[begin:end], high[begin:end]) for low, high in tile_streams]
+            yield slab, end - begin, slab_streams or streams
             begin = end
 
     @staticmethod
@@ -357,27 +370,31 @@ class Dct(Compressor):
 
     def encode(self, values: torch.Tensor, rows: int, streams: Streams) -> torch.Tensor:
         messages = []
-        for tiles, count, own in self._parts(values, rows, *streams):
+        for tiles, count, slab_streams in self._parts(values, rows, *streams):
             frequencies = self._transformed(tiles, inverse=False).reshape(count, -1)
-            messages.append(self._of.encode(frequencies, 1, Streams(*own)))
+            messages.append(self._inner.encode(frequencies, 1, Streams(*slab_streams)))
         joined = torch.cat(messages) if len(messages) > 1 else messages[0]
         return joined.reshape(len(values), -1)
 
     def add(self, terms: Terms, rows: int, shared: Stream, out: torch.Tensor) -> None:
         slabs = list(self._parts(out, rows, shared))
         counts = [count for _, count, _ in slabs]
-        cut = [(weight, data.reshape(sum(counts), -1).split(counts)) for weight, data in terms]
+        split_terms = [
+            (weight, data.reshape(sum(counts), -1).split(counts)) for weight, data in terms
+        ]
         for k, (tiles, count, (stream,)) in enumerate(slabs):
             frequencies = out.new_zeros(count, tiles.numel() // count)
-            self._of.add([(weight, data[k]) for weight, data in cut], 1, stream, frequencies)
+            self._inner.add(
+                [(weight, data[k]) for weight, data in split_terms], 1, stream, frequencies
+            )
             tiles.add_(self._transformed(frequencies.view(tiles.shape), inverse=True))
 
 
-class _UnknownError(Exception):
+class _UnknownCompressorError(Exception):
     """A config names a compressor that has no implementation in torch's operations."""
 
 
-def _make(plugin: dict[str, Any]) -> Compressor:
+def _build(plugin: dict[str, Any]) -> Compressor:
     kinds: dict[str, Callable[[dict[str, Any]], Compressor]] = {
         "bins": Bins,
         "dct": Dct,
@@ -387,7 +404,7 @@ def _make(plugin: dict[str, Any]) -> Compressor:
         "top_k": TopK,
     }
     if plugin["name"] not in kinds:
-        raise _UnknownError
+        raise _UnknownCompressorError
     return kinds[plugin["name"]](plugin.get("config", {}))
 
 
@@ -395,21 +412,21 @@ def _make(plugin: dict[str, Any]) -> Compressor:
 def of_config(text: str) -> Compressor | None:
     """Takes a resolved PluginRef as JSON. Returns None if it or one inside is not built in."""
     try:
-        return _make(json.loads(text))
-    except _UnknownError:
+        return _build(json.loads(text))
+    except _UnknownCompressorError:
         return None
 
 
-def run(verb: str, config: str, numbers: list[float], tensors: list[torch.Tensor]) -> float:
+def run(operation: str, config: str, numbers: list[float], tensors: list[torch.Tensor]) -> float:
     """Runs an operation of TorchKernels in python/loop/torch_device.cc."""
     compressor = of_config(config)
-    if compressor is None or verb == "knows":
+    if compressor is None or operation == "knows":
         return float(compressor is not None)
     rows, low, high = map(int, numbers[:3])
     first, *others = (tensor[None] for tensor in tensors)
-    if verb == "encode":
-        own = int(numbers[3]), int(numbers[4])
-        others[0].copy_(compressor.encode(first, rows, Streams((low, high), own)))
+    if operation == "encode":
+        sender_stream = int(numbers[3]), int(numbers[4])
+        others[0].copy_(compressor.encode(first, rows, Streams((low, high), sender_stream)))
     else:
         compressor.add(list(zip(numbers[3:], others, strict=True)), rows, (low, high), first)
     return 0.0

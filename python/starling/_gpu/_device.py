@@ -38,7 +38,7 @@ class Scattered(NamedTuple):
 _Provide = Callable[[], torch.Tensor | Scattered]
 
 _gpu: torch.device | None = None
-_has_bits_of_cpu = False
+_matches_cpu_bitwise = False
 # The memory that the engine knows, by address: its size, and what returns it as a flat tensor.
 _blocks: dict[int, tuple[int, _Provide]] = {}
 # The engine only passes a GPU's addresses back to us, so these need not be real.
@@ -59,8 +59,8 @@ def of(model: object) -> torch.device:
 
 def current(device: torch.device) -> contextlib.AbstractContextManager[object]:
     """Inside, `device` is this thread's current one."""
-    choose = getattr(getattr(torch, device.type, None), "device", None)
-    return choose(device) if choose and is_gpu(device) else contextlib.nullcontext()
+    device_guard = getattr(getattr(torch, device.type, None), "device", None)
+    return device_guard(device) if device_guard and is_gpu(device) else contextlib.nullcontext()
 
 
 def stream(device: torch.device, is_new: bool = False) -> "torch.cuda.Stream | None":
@@ -86,11 +86,11 @@ def chunk() -> int:
 
 def use(device: torch.device, deterministic: bool) -> None:
     """Makes `device` the GPU on which the engine allocates."""
-    global _gpu, _has_bits_of_cpu
+    global _gpu, _matches_cpu_bitwise
     if _blocks and device != _gpu:
         raise ConfigError(f"this process trains on {_gpu} already, so it cannot use {device}")
     _gpu = device
-    _has_bits_of_cpu = deterministic or (_has_bits_of_cpu and bool(_blocks))
+    _matches_cpu_bitwise = deterministic or (_matches_cpu_bitwise and bool(_blocks))
 
 
 def lend(size: int, provide: _Provide) -> int:
@@ -179,7 +179,7 @@ def _weighted_sum(weights: list[float], out: torch.Tensor, *sources: torch.Tenso
     terms.sort(key=lambda term: term[1].data_ptr() != out.data_ptr())
     (total, first), *others = terms
     reads_out_twice = any(values.data_ptr() == out.data_ptr() for _, values in others)
-    if _has_bits_of_cpu or reads_out_twice or out.element_size() < 4:
+    if _matches_cpu_bitwise or reads_out_twice or out.element_size() < 4:
         _weighted_sum_as_on_cpu(weights, out, *sources)
         return
     if first.dtype != out.dtype:
@@ -235,9 +235,9 @@ def _scale_to_norm(limit: list[float], sums: torch.Tensor, x: torch.Tensor) -> N
 
 
 def _matrix_product(
-    forms: list[float], a: torch.Tensor, b: torch.Tensor, out: torch.Tensor
+    layouts: list[float], a: torch.Tensor, b: torch.Tensor, out: torch.Tensor
 ) -> None:
-    sizes = [int(number) for number in forms]  # each factor's shape, then its strides
+    sizes = [int(number) for number in layouts]  # each factor's shape, then its strides
     left = a.as_strided(sizes[0:2], sizes[2:4])
     right = b.as_strided(sizes[4:6], sizes[6:8])
     torch.mm(left, right, out=out.view(sizes[0], sizes[5]))
@@ -258,15 +258,17 @@ _OPERATIONS: dict[str, Callable[..., object]] = {
 
 
 def _run_on_parts(
-    name: str, numbers: list[float], operands: list[torch.Tensor | _Parts], cut: _Parts
+    name: str, numbers: list[float], operands: list[torch.Tensor | _Parts], scattered: _Parts
 ) -> None:
     assert name in ("convert", "weighted_sum"), name
 
-    def split(one: torch.Tensor | _Parts) -> Sequence[torch.Tensor]:
-        if isinstance(one, _Parts):
-            return one.tensors
-        values = one.view(cut.dtype) if one.dtype == torch.uint8 else one  # Copies come as bytes.
-        return values.split([*map(len, cut.tensors)])
+    def split(operand: torch.Tensor | _Parts) -> Sequence[torch.Tensor]:
+        if isinstance(operand, _Parts):
+            return operand.tensors
+        values = (
+            operand.view(scattered.dtype) if operand.dtype == torch.uint8 else operand
+        )  # Copies come as bytes.
+        return values.split([*map(len, scattered.tensors)])
 
     for tensors in zip(*map(split, operands), strict=True):
         _OPERATIONS[name](numbers, *tensors)
@@ -275,12 +277,12 @@ def _run_on_parts(
 def run(name: str, numbers: list[float], buffers: list[Buffer]) -> float:
     """Runs an operation for the engine, and returns its result if that is a number."""
     tensors: list[Any] = [*map(_find, buffers)]
-    if cut := next((one for one in tensors if isinstance(one, _Parts)), None):
-        _run_on_parts(name, numbers, tensors, cut)
+    if scattered := next((operand for operand in tensors if isinstance(operand, _Parts)), None):
+        _run_on_parts(name, numbers, tensors, scattered)
         return 0.0
-    verb, _, compressor = name.partition(" ")
+    operation, _, compressor = name.partition(" ")
     if compressor:
-        return _compressors.run(verb, compressor, numbers, tensors)
+        return _compressors.run(operation, compressor, numbers, tensors)
     if name in _update_rules.RULES:
         for parts in _chunks(*tensors):
             _update_rules.RULES[name](numbers, *parts)

@@ -74,10 +74,10 @@ def _epoch_sampler_for(loader: Any, site: Site, seed: int) -> EpochBatchSampler 
     else:
         return None
     size = batches.batch_size // (parts if getattr(outer, "split_batches", False) else 1)
-    made = EpochBatchSampler(
+    epoch_sampler = EpochBatchSampler(
         examples, size, site.rank, dist.get_rank(), processes, seed, shuffle, batches.drop_last
     )
-    return made if parts == processes else None
+    return epoch_sampler if parts == processes else None
 
 
 def loader_proxy(loader: object, **methods: Callable[..., object]) -> Any:
@@ -85,20 +85,22 @@ def loader_proxy(loader: object, **methods: Callable[..., object]) -> Any:
     if not isinstance(loader, data.DataLoader):
         return type("Loader", (), methods)()
     subclass = type(type(loader).__name__, (type(loader),), methods)
-    made: object = object.__new__(subclass)
-    made.__dict__ = vars(loader)
-    return made
+    proxy: object = object.__new__(subclass)
+    proxy.__dict__ = vars(loader)
+    return proxy
 
 
 class SeekableBatches:
     """An endless stream of a loader's batches, epoch after epoch, that can start at any batch."""
 
-    def __init__(self, loader: Any, order: EpochBatchSampler | None) -> None:
+    def __init__(self, loader: Any, epoch_sampler: EpochBatchSampler | None) -> None:
         self._skipping: _SkippingBatchSampler | None = None
-        self._order = order
+        self._epoch_sampler = epoch_sampler
         self._generator = torch.Generator()
         if _has_indices(loader):
-            self._skipping = _SkippingBatchSampler(loader.batch_sampler if order is None else order)
+            self._skipping = _SkippingBatchSampler(
+                loader.batch_sampler if epoch_sampler is None else epoch_sampler
+            )
             base = getattr(loader, "base_dataloader", None)
             if base is None:
                 loader = copy.copy(loader)  # It may be the script's own.
@@ -106,7 +108,7 @@ class SeekableBatches:
             vars(base).update(batch_sampler=self._skipping)
             _torch_internals.drop_persistent_workers(base)
             # A loader seeds its workers at each start, which must not shift the model's dropout.
-            if order:
+            if epoch_sampler:
                 vars(base).update(generator=self._generator)
         self.loader = loader
         try:
@@ -115,8 +117,8 @@ class SeekableBatches:
             self.length = None
 
     def rest_of_epoch(self, epoch: int, skipped: int) -> Iterator[Any]:
-        if order := self._order:
-            key = order.seed, order.site, order.process, epoch, skipped
+        if epoch_sampler := self._epoch_sampler:
+            key = epoch_sampler.seed, epoch_sampler.site, epoch_sampler.process, epoch, skipped
             self._generator.manual_seed(hash(key))
         parts = [self.loader]
         for name in "batch_sampler", "batch_sampler", "sampler":
@@ -129,7 +131,7 @@ class SeekableBatches:
             skipped = 0
         return itertools.islice(self.loader, skipped, None)
 
-    def _passes(self, first: int, skipped: int) -> Iterator[Any]:
+    def _epochs(self, first: int, skipped: int) -> Iterator[Any]:
         for epoch in itertools.count(first):
             is_empty = True
             for batch in self.rest_of_epoch(epoch, skipped if epoch == first else 0):
@@ -141,9 +143,9 @@ class SeekableBatches:
     def seek(self, position: int) -> None:
         """Makes `following` an endless iterator from that batch on."""
         if self.length:
-            self.following = self._passes(*divmod(position, self.length))
+            self.following = self._epochs(*divmod(position, self.length))
         else:
-            self.following = itertools.islice(self._passes(0, 0), position, None)
+            self.following = itertools.islice(self._epochs(0, 0), position, None)
 
     def close(self) -> None:
         """Ends the loader's workers, whose forks hold the site's sockets."""
@@ -163,10 +165,10 @@ def for_trainer(
     loader: Any, site: Site, seed: int, per_step: int, max_steps: int
 ) -> tuple[SeekableBatches, int]:
     """Returns the batches for a framework's own loop, and how many make an epoch."""
-    order = _epoch_sampler_for(loader, site, seed)
-    if order is None and not site.own_sampler:
+    epoch_sampler = _epoch_sampler_for(loader, site, seed)
+    if epoch_sampler is None and not site.own_sampler:
         raise ConfigError(_SAME_EXAMPLES.format(""))
-    batches = SeekableBatches(loader, order)
+    batches = SeekableBatches(loader, epoch_sampler)
     if batches.length == 0:
         raise ConfigError("the training loader has no batch")
     requested = (site.steps_per_epoch or 0) * per_step
@@ -182,42 +184,42 @@ def for_script(loader: Any, site: Site, seed: int, per_step: int, is_cut: bool) 
     One that does not shuffle is returned as it is, because it may be for evaluation. `is_cut` says
     that the end of an epoch also ends a step.
     """
-    order = _epoch_sampler_for(loader, site, seed)
-    if not order or not order.shuffle:
+    epoch_sampler = _epoch_sampler_for(loader, site, seed)
+    if not epoch_sampler or not epoch_sampler.shuffle:
         return loader
-    batches = SeekableBatches(loader, order)
-    length = len(order)
-    before: int | None = None  # the step of the last batch
+    batches = SeekableBatches(loader, epoch_sampler)
+    length = len(epoch_sampler)
+    last_step: int | None = None  # the step of the last batch
     epoch = 0
-    given = 0
+    consumed = 0
 
-    def place() -> tuple[int, int]:
+    def position() -> tuple[int, int]:
         step = site.step
         return place_of(step, per_step, length) if is_cut else divmod(step * per_step, length)
 
     def iterate(_: object) -> Iterator[Any]:
-        nonlocal before, epoch, given
+        nonlocal last_step, epoch, consumed
         if not (site.is_training and torch.is_grad_enabled()):  # Evaluation needs a whole epoch.
             step = site.step
-            current_epoch, _ = place()
+            current_epoch, _ = position()
             for batch in batches.rest_of_epoch(current_epoch, 0):
                 yield batch
                 if site.step != step and length > per_step:  # The script does train on it.
                     break
             else:
                 return
-            before = None
+            last_step = None
         while True:
-            if has_jumped(before, site.step):
-                epoch, given = place()
-            elif given == length:
+            if has_jumped(last_step, site.step):
+                epoch, consumed = position()
+            elif consumed == length:
                 epoch += 1
-                given = 0
-            for batch in batches.rest_of_epoch(epoch, given):
-                before = site.step
-                given += 1
+                consumed = 0
+            for batch in batches.rest_of_epoch(epoch, consumed):
+                last_step = site.step
+                consumed += 1
                 yield batch
-                if has_jumped(before, site.step):
+                if has_jumped(last_step, site.step):
                     break
             else:
                 return
@@ -225,10 +227,10 @@ def for_script(loader: Any, site: Site, seed: int, per_step: int, is_cut: bool) 
     return loader_proxy(batches.loader, __iter__=iterate)
 
 
-def warn_of_same_examples(site: Site, loaders: Sequence[object], how: str) -> None:
+def warn_of_same_examples(site: Site, loaders: Sequence[object], hint: str) -> None:
     """Warns if none of `loaders`, one of which is trained on, gives each site its own examples."""
     samplers = [getattr(loader, "batch_sampler", None) for loader in loaders]
-    samplers += [getattr(one, "batch_sampler", None) for one in samplers]
-    is_ours = any(isinstance(one, _SkippingBatchSampler | Sampler) for one in samplers)
+    samplers += [getattr(sampler, "batch_sampler", None) for sampler in samplers]
+    is_ours = any(isinstance(sampler, _SkippingBatchSampler | Sampler) for sampler in samplers)
     if loaders and not (is_ours or site.own_sampler) and dist.get_rank() == 0:
-        _warnings.warn(_SAME_EXAMPLES.format(how))
+        _warnings.warn(_SAME_EXAMPLES.format(hint))

@@ -43,7 +43,7 @@ def _items_of_any_mapping(value: object) -> _nested.Items:
     return value.items() if isinstance(value, Mapping) else _nested.items(value)
 
 
-def separate(state: object) -> None:
+def unshare_memory(state: object) -> None:
     """Gives Starling's keys memory of their own, on the host, before a load fills them in place.
 
     A worker's weights and moments share memory with torch's keys, which may get any worker's
@@ -66,29 +66,29 @@ def skip_duplicates(planner: "DefaultLoadPlanner") -> None:
     listed = getattr(metadata, "planner_data", None) or ()
     for name, path in list(getattr(planner, "mappings", {}).items()):
         if is_moment(path) and name in listed and name not in metadata.state_dict_metadata:
-            owner = _lookup(planner.original_state_dict, path[:-1])
-            del owner[path[-1]]
+            parent = _lookup(planner.original_state_dict, path[:-1])
+            del parent[path[-1]]
             del planner.mappings[name]
             planner.state_dict.pop(name, None)
 
 
-def fit(planner: "DefaultLoadPlanner") -> None:
+def fit_to_checkpoint(planner: "DefaultLoadPlanner") -> None:
     """Fits what lies under KEY in an optimizer's state to the checkpoint."""
     # A partial load keeps what the checkpoint lacks, and the script may count on that.
     if planner.metadata is not None and not getattr(planner, "allow_partial_load", False):
-        _Template(planner).fit()
+        _LoadTarget(planner).fit_to_checkpoint()
 
 
-class _Template:
+class _LoadTarget:
     """The state_dict that a load planner fills, kept consistent in its nested and flat forms."""
 
     def __init__(self, planner: "DefaultLoadPlanner") -> None:
         self._planner = planner
         assert planner.metadata is not None
-        self._metadata = planner.metadata
+        self._saved_metadata = planner.metadata
         self._stored: dict[str, Any] = planner.metadata.state_dict_metadata
 
-    def fit(self) -> None:
+    def fit_to_checkpoint(self) -> None:
         paths = getattr(self._planner, "mappings", {})
         missing = [paths.get(name, ()) for name in self._planner.state_dict.keys() - self._stored]
         # get_state_dict() joins the groups of several optimizers, so any group may have the key.
@@ -106,9 +106,9 @@ class _Template:
                         self._drop((*path, key))
             else:
                 self._drop(path)
-                self._take_record((*path[:-3], KEY))
+                self._request_record((*path[:-3], KEY))
 
-    def _at(self, path: _Path) -> Any:
+    def _value_at(self, path: _Path) -> Any:
         return _lookup(self._planner.original_state_dict, path)
 
     def _stored_below(self, path: _Path) -> list[str]:
@@ -116,32 +116,32 @@ class _Template:
         return [name for name in self._stored if name.startswith(prefix)]
 
     def _drop(self, path: _Path) -> None:
-        self._at(path[:-1]).pop(path[-1], None)
-        for name, place in list(self._planner.mappings.items()):
-            if place[: len(path)] == path:
+        self._value_at(path[:-1]).pop(path[-1], None)
+        for name, entry_path in list(self._planner.mappings.items()):
+            if entry_path[: len(path)] == path:
                 del self._planner.mappings[name]
                 self._planner.state_dict.pop(name, None)
 
     def _drop_absent_parts(self, path: _Path, levels: int) -> None:
-        for name in [name for name, part in self._at(path).items() if isinstance(part, dict)]:
+        for name in [name for name, part in self._value_at(path).items() if isinstance(part, dict)]:
             if not self._stored_below((*path, name)):
                 self._drop((*path, name))
             elif levels > 1:
                 self._drop_absent_parts((*path, name), levels - 1)
 
-    def _take_record(self, path: _Path) -> None:
+    def _request_record(self, path: _Path) -> None:
         """Asks for the top-level record just as the checkpoint has it, if it has one."""
         self._drop(path)
         for name in self._stored_below(path):
-            place = self._metadata.planner_data[name]
+            entry_path = self._saved_metadata.planner_data[name]
             stored = self._stored[name]
             value = None
             if hasattr(stored, "size"):
                 value = torch.empty(stored.size, dtype=stored.properties.dtype, device="cpu")
             # Flattening has dropped the record's empty dicts.
-            owner = self._at(path[:-1]).setdefault(KEY, {"buffers": {}})
-            for part in place[len(path) : -1]:
-                owner = owner.setdefault(part, {})
-            owner[place[-1]] = value
+            parent = self._value_at(path[:-1]).setdefault(KEY, {"buffers": {}})
+            for part in entry_path[len(path) : -1]:
+                parent = parent.setdefault(part, {})
+            parent[entry_path[-1]] = value
             self._planner.state_dict[name] = value
-            self._planner.mappings[name] = place
+            self._planner.mappings[name] = entry_path

@@ -21,15 +21,15 @@ if TYPE_CHECKING:
     from torch.distributed.checkpoint import DefaultSavePlanner, SavePlan
 
 
-def _are_equal(own: object, entry: object) -> bool:
+def _are_equal(moment: object, entry: object) -> bool:
     entry = local(entry) if isinstance(entry, torch.Tensor) else entry
-    if type(own) is not torch.Tensor or type(entry) is not torch.Tensor:
+    if type(moment) is not torch.Tensor or type(entry) is not torch.Tensor:
         return False
-    if own.dim() == 0 or own.numel() == 0:
+    if moment.dim() == 0 or moment.numel() == 0:
         return False
-    if (entry.dtype, entry.device, entry.layout) != (own.dtype, own.device, torch.strided):
+    if (entry.dtype, entry.device, entry.layout) != (moment.dtype, moment.device, torch.strided):
         return False
-    return bool(own.is_set_to(entry) or own.equal(entry))  # async_save may have copied each.
+    return bool(moment.is_set_to(entry) or moment.equal(entry))  # async_save may have copied each.
 
 
 def _duplicates(planner: "DefaultSavePlanner") -> Iterator[tuple[str, str]]:
@@ -76,6 +76,8 @@ def drop_duplicates(plans: list["SavePlan"]) -> list["SavePlan"]:
         for item in plan.items
     }
     return [
-        dataclasses.replace(plan, items=[one for one in plan.items if one.index.fqn not in written])
+        dataclasses.replace(
+            plan, items=[item for item in plan.items if item.index.fqn not in written]
+        )
         for plan in plans
     ]

@@ -34,11 +34,11 @@ Record = dict[str, Any]
 
 _FORMAT_OF_RECORD = 1
 _FORMAT_IN_GROUP = 2
-_OF_RUN = ("method", "workers")
-_OF_SHARD = ("tensors", "weight_decays")
-_NEEDED = {
-    *_OF_RUN,
-    *_OF_SHARD,
+_RUN_KEYS = ("method", "workers")
+_SHARD_KEYS = ("tensors", "weight_decays")
+_REQUIRED_KEYS = {
+    *_RUN_KEYS,
+    *_SHARD_KEYS,
     *"worker shard shards parameters buffers engine bytes_sent".split(),
 }
 
@@ -54,17 +54,19 @@ def place(session: Session) -> dict[str, int]:
     }
 
 
-def _record(stepper: Stepper, reconciler: StateReconciler, own: LocalModelBackup | None) -> Record:
+def _record(
+    stepper: Stepper, reconciler: StateReconciler, backup: LocalModelBackup | None
+) -> Record:
     session = stepper.session
     parameters = stepper.session.parameters
-    phase = own.phase if own else stepper.phase
+    phase = backup.phase if backup else stepper.phase
     if phase is Phase.BEGUN and session.facts.in_python:
         raise RunError(
             "a forward pass has begun the algorithm's next step; save after step(), and evaluate "
             "in torch.no_grad()"
         )
     stepper.quiesce()
-    if own is None:
+    if backup is None:
         reconciler.apply_script_changes()
     origin = session.membership.origin
     record: Record = {
@@ -74,8 +76,8 @@ def _record(stepper: Stepper, reconciler: StateReconciler, own: LocalModelBackup
         LANES: session.next_lanes,
         "tensors": parameters.describe(),
         "weight_decays": session.plan.weight_decays,
-        "parameters": parameters.x if own is None else on_host(own.x, copy=own.in_g),
-        "buffers": parameters.buffers() if own is None else own.buffers,
+        "parameters": parameters.x if backup is None else on_host(backup.x, copy=backup.in_g),
+        "buffers": parameters.buffers() if backup is None else backup.buffers,
         "engine": stepper.entries(),
         "bytes_sent": session.bytes_sent,
         # What the first step after a resume still has to attend to.
@@ -98,14 +100,14 @@ def _local_if_tensor(value: object) -> object:
     return local(value) if isinstance(value, torch.Tensor) else value
 
 
-def sum_of_moments(plain: Mapping[str, Any]) -> float:
+def sum_of_moments(torch_state: Mapping[str, Any]) -> float:
     """Returns a checksum that tells one worker's optimizer state from another's."""
-    states = [state for state in plain["state"].values() if isinstance(state, Mapping)]
+    states = [state for state in torch_state["state"].values() if isinstance(state, Mapping)]
     tensors = [v for state in states for v in state.values() if isinstance(v, torch.Tensor)]
     return sum(checksum(tensor) for tensor in tensors if tensor.is_floating_point())
 
 
-def _allow_plain_state(session: Session) -> None:
+def _check_flattening(session: Session) -> None:
     """Refuses or warns if flatten_optimizer_state_dict would lose state that the method needs.
 
     A flattened state is rebuilt from the torch optimizer's own keys, so without Starling's.
@@ -122,30 +124,30 @@ def _allow_plain_state(session: Session) -> None:
 def state_dict(
     stepper: Stepper,
     reconciler: StateReconciler,
-    plain: dict[str, Any],
-    own: LocalModelBackup | None,
+    torch_state: dict[str, Any],
+    backup: LocalModelBackup | None,
     at_top: bool,
 ) -> dict[str, Any]:
-    """Returns the optimizer's `plain` state_dict with Starling's state."""
+    """Returns `torch_state`, the optimizer's own state_dict, with Starling's state added."""
     session = stepper.session
     # Rank 0's state is loaded into every process's, which must therefore have the same keys.
     is_flattened, is_for_all = _torch_internals.form_of_state()
     if is_flattened:
-        _allow_plain_state(session)
-        return plain
-    _torch_internals.before_load_plans(_load_planner.fit)
-    record = _record(stepper, reconciler, own)
-    if not {"state", "param_groups"} <= plain.keys():  # The optimizer has a form of its own.
-        return {**plain, KEY: record}
+        _check_flattening(session)
+        return torch_state
+    _torch_internals.before_load_plans(_load_planner.fit_to_checkpoint)
+    record = _record(stepper, reconciler, backup)
+    if not {"state", "param_groups"} <= torch_state.keys():  # The optimizer has a form of its own.
+        return {**torch_state, KEY: record}
     engine = record["engine"]
     replicated = session.facts.replicated
     names = _engine_state.shared(engine, session.facts)
     steps = int(engine["steps"])
-    shared = {key: record[key] for key in _OF_SHARD}
+    shared = {key: record[key] for key in _SHARD_KEYS}
     shared.update(steps=steps, engine={name: engine[name] for name in names})
-    elsewhere = {"format", LANES, ORIGIN, *_OF_RUN, *_OF_SHARD}
-    mine = {k: v for k, v in record.items() if k not in elsewhere}
-    mine.update(steps=steps, engine={k: v for k, v in engine.items() if k not in names})
+    elsewhere = {"format", LANES, ORIGIN, *_RUN_KEYS, *_SHARD_KEYS}
+    per_worker = {k: v for k, v in record.items() if k not in elsewhere}
+    per_worker.update(steps=steps, engine={k: v for k, v in engine.items() if k not in names})
     if _torch_internals.in_distributed_checkpoint():
         if stepper.tokens.count and not session.facts.has_members:
             _warnings.warn(
@@ -153,24 +155,35 @@ def state_dict(
                 "the last outer step; for an exact resume, save right after one"
             )
         # That package takes each entry of "state" from any worker, so each also saves its own.
-        moments = {} if replicated or is_for_all else {"moments": plain["state"]}
-        mine = _nested.map_leaves({**mine, **moments}, _local_if_tensor, _copy_with_string_keys)
+        moments = {} if replicated or is_for_all else {"moments": torch_state["state"]}
+        per_worker = _nested.map_leaves(
+            {**per_worker, **moments}, _local_if_tensor, _copy_with_string_keys
+        )
         at_top = False
-        if is_for_all or not _torch_internals.before_loads(_load_planner.separate):
-            mine = on_host(mine, copy=True)  # A load in place needs keys that share no memory.
+        if is_for_all or not _torch_internals.before_loads(_load_planner.unshare_memory):
+            per_worker = on_host(
+                per_worker, copy=True
+            )  # A load in place needs keys that share no memory.
         _torch_internals.before_load_plans(_load_planner.skip_duplicates, in_overrides=True)
         _torch_internals.edit_save_plans(
             _save_planner.mark_duplicates, _save_planner.drop_duplicates
         )
     elif not replicated:
-        mine["sum_of_moments"] = sum_of_moments(plain)
+        per_worker["sum_of_moments"] = sum_of_moments(torch_state)
     worker = f"worker {0 if replicated or is_for_all else record['worker']}"
-    in_group = {"format": _FORMAT_IN_GROUP, "steps": steps, **{key: record[key] for key in _OF_RUN}}
+    in_group = {
+        "format": _FORMAT_IN_GROUP,
+        "steps": steps,
+        **{key: record[key] for key in _RUN_KEYS},
+    }
     in_group |= {key: record[key] for key in (LANES, ORIGIN) if key in record}
     if not (is_for_all and record["shards"] > 1):
-        in_group["shard {shard} of {shards}".format_map(record)] = {"shared": shared, worker: mine}
-    first, *others = plain["param_groups"]
-    state = {**plain, "param_groups": [{**first, KEY: in_group}, *others]}
+        in_group["shard {shard} of {shards}".format_map(record)] = {
+            "shared": shared,
+            worker: per_worker,
+        }
+    first, *others = torch_state["param_groups"]
+    state = {**torch_state, "param_groups": [{**first, KEY: in_group}, *others]}
     return {**state, KEY: record} if at_top else state
 
 
@@ -180,41 +193,43 @@ def _check_format(saved: object, expected: int) -> None:
         raise ConfigError(f"the state has format {found}; this release reads {expected}")
 
 
-def _record_in(in_group: Mapping[str, Any], here: Mapping[str, int]) -> Record:
+def _record_in(in_group: Mapping[str, Any], position: Mapping[str, int]) -> Record:
     """Returns this worker's record, else another worker's, else only the run's common fields."""
-    run = {key: in_group[key] for key in (*_OF_RUN, "steps")}
+    run = {key: in_group[key] for key in (*_RUN_KEYS, "steps")}
     run[ORIGIN] = in_group.get(ORIGIN, "")
     run[LANES] = in_group.get(LANES)
-    shard = in_group.get("shard {shard} of {shards}".format_map(here), {})
+    shard = in_group.get("shard {shard} of {shards}".format_map(position), {})
     # What a checkpoint lacks keeps the values of the optimizer that it was loaded into.
     current = {key: part for key, part in shard.items() if part["steps"] == run["steps"]}
     shared = current.pop("shared", None)
     if shared is None:
         return run
-    mine: Record = current.get(f"worker {here['worker']}") or next(iter(current.values()), {})
+    per_worker: Record = current.get(f"worker {position['worker']}") or next(
+        iter(current.values()), {}
+    )
     # Flattening a state_dict drops its empty dicts.
-    engine = {**mine.get("engine", {}), **shared["engine"]}
-    return {**run, **shared, "buffers": {}, **mine, "engine": engine}
+    engine = {**per_worker.get("engine", {}), **shared["engine"]}
+    return {**run, **shared, "buffers": {}, **per_worker, "engine": engine}
 
 
 def split_state(state: object, session: Session) -> tuple[dict[str, Any], Record | None]:
     """Returns the optimizer's plain state_dict, and Starling's record if there is one."""
     if not isinstance(state, Mapping):
         raise ConfigError(f"this is not the state_dict of an optimizer, but a {type(state)}")
-    plain = {key: value for key, value in state.items() if key != KEY}
-    groups = [dict(group) for group in plain.get("param_groups", ())]
+    torch_state = {key: value for key, value in state.items() if key != KEY}
+    groups = [dict(group) for group in torch_state.get("param_groups", ())]
     in_group = groups[0].pop(KEY, None) if groups else None
     if groups:
-        plain["param_groups"] = groups
+        torch_state["param_groups"] = groups
     if KEY in state:
         _check_format(state[KEY], _FORMAT_OF_RECORD)
-        if missing := _NEEDED - state[KEY].keys():
+        if missing := _REQUIRED_KEYS - state[KEY].keys():
             raise ConfigError(f"the state is damaged: it lacks {', '.join(sorted(missing))}")
-        return plain, dict(state[KEY])
+        return torch_state, dict(state[KEY])
     if in_group is None:
-        return plain, None
+        return torch_state, None
     _check_format(in_group, _FORMAT_IN_GROUP)
     try:
-        return plain, _record_in(in_group, place(session))
+        return torch_state, _record_in(in_group, place(session))
     except (KeyError, TypeError, AttributeError) as error:
         raise ConfigError(f"the state is damaged: {error!r}") from error

@@ -31,12 +31,12 @@ from starling._torch_internals import load_from_peer
 _SHARD = "starling shard"
 _NUMPY = "starling numpy"
 _NUMPY_TYPES = numpy.generic, numpy.ndarray
-_PLAIN = "tensors, NumPy's numbers and arrays, numbers, strings, lists and dicts"
+_SENDABLE = "tensors, NumPy's numbers and arrays, numbers, strings, lists and dicts"
 _SHARDS_IN_SHARE = (
     "share holds sharded tensors, so every site needs FSDP2 with as many processes as the run has "
     "lanes"
 )
-_STREAMED = 1 << 10  # A tensor of more elements is sent after the state that holds it.
+_MAX_INLINE_ENTRIES = 1 << 10  # A tensor of more elements is sent after the state that holds it.
 
 
 def _stream(tensors: Iterable[torch.Tensor], move: MoveBytes, receives: bool) -> bool:
@@ -72,7 +72,7 @@ def _copy_container(value: object) -> _nested.Container | None:
     return None
 
 
-def _mapped(value: object, convert: Callable[[Any], object]) -> Any:
+def _map_tensors(value: object, convert: Callable[[Any], object]) -> Any:
     """Returns a copy in which `convert` has replaced tensors and arrays, packed ones included."""
 
     def convert_leaf(leaf: object) -> object:
@@ -105,20 +105,26 @@ def _pack(
     """Encodes a tensor or NumPy value. A large tensor goes into `streamed`, and leaves a stub."""
     if isinstance(tensor, _NUMPY_TYPES):
         return _pack_numpy(tensor)
-    own = local(tensor)
-    dims = [getattr(one, "dim", None) for one in tensor.placements] if is_sharded(tensor) else []
-    packed = {"dims": dims, "shape": list(tensor.shape), "on_host": own.device.type == "cpu"}
-    is_dense = type(own) is torch.Tensor and own.layout == torch.strided and not own.is_quantized
-    if not is_dense or own.numel() <= _STREAMED or own.is_complex():
-        return {**packed, _SHARD: own.to("cpu", copy=True)}
-    streamed.append(own)
-    form = [list(own.shape), list(torch.empty_like(own, device="meta").stride())]
-    return {**packed, _SHARD: own.new_empty(0, device="cpu"), "form": form}
+    values = local(tensor)
+    dims = (
+        [getattr(placement, "dim", None) for placement in tensor.placements]
+        if is_sharded(tensor)
+        else []
+    )
+    packed = {"dims": dims, "shape": list(tensor.shape), "on_host": values.device.type == "cpu"}
+    is_dense = (
+        type(values) is torch.Tensor and values.layout == torch.strided and not values.is_quantized
+    )
+    if not is_dense or values.numel() <= _MAX_INLINE_ENTRIES or values.is_complex():
+        return {**packed, _SHARD: values.to("cpu", copy=True)}
+    streamed.append(values)
+    form = [list(values.shape), list(torch.empty_like(values, device="meta").stride())]
+    return {**packed, _SHARD: values.new_empty(0, device="cpu"), "form": form}
 
 
 def _to_bytes(state: object, streamed: list[torch.Tensor]) -> bytes:
     file = io.BytesIO()
-    torch.save(_mapped(state, functools.partial(_pack, streamed)), file)
+    torch.save(_map_tensors(state, functools.partial(_pack, streamed)), file)
     return file.getvalue()
 
 
@@ -130,13 +136,13 @@ def _unless_plain_tensor(value: Any) -> object:
 
 def _can_send(state: object) -> bool:
     try:
-        load_from_peer(_to_bytes(_mapped(state, _unless_plain_tensor), []))
+        load_from_peer(_to_bytes(_map_tensors(state, _unless_plain_tensor), []))
     except Exception:  # Pickling runs the code of any class.
         return False
     return True
 
 
-def _obstacle(state: object, path: str) -> str:
+def _unsendable_part(state: object, path: str) -> str:
     """Names the first part of `state` that a joiner could not read, or returns an empty text."""
     if _can_send(state):
         return ""
@@ -152,26 +158,32 @@ def _obstacle(state: object, path: str) -> str:
             return f"{path}, of type {type(state).__name__}"
 
 
-def _state_of(one: Any) -> Any:
-    return dict(one) if isinstance(one, MutableMapping) else one.state_dict()
+def _state_of(shared_object: Any) -> Any:
+    return (
+        dict(shared_object)
+        if isinstance(shared_object, MutableMapping)
+        else shared_object.state_dict()
+    )
 
 
 def check_share(share: object, travels: bool) -> list[Any]:
     if isinstance(share, Mapping) or not isinstance(share, Iterable):
         raise ConfigError(f"share is a list, such as [scheduler], not a {type(share).__name__}")
     objects = list(share)
-    for one in objects:
-        name = type(one).__name__
-        if isinstance(one, torch.optim.Optimizer):
+    for shared_object in objects:
+        name = type(shared_object).__name__
+        if isinstance(shared_object, torch.optim.Optimizer):
             raise ConfigError("share takes no optimizer; Starling hands over what a joiner needs")
-        if not (isinstance(one, MutableMapping) or hasattr(one, "load_state_dict")):
+        if not (
+            isinstance(shared_object, MutableMapping) or hasattr(shared_object, "load_state_dict")
+        ):
             raise ConfigError(f"share takes dicts and objects with a state_dict(), not a {name}")
         # Releases sent any object with an older torch, so there StateTransfer only warns.
         refuses = travels and torch.__version__ >= "2.4"
-        if refuses and (obstacle := _obstacle(_state_of(one), "state")):
+        if refuses and (unsendable := _unsendable_part(_state_of(shared_object), "state")):
             raise ConfigError(
-                f"the state of the {name} in share cannot be sent because of {obstacle}; it may "
-                f"hold only {_PLAIN}"
+                f"the state of the {name} in share cannot be sent because of {unsendable}; it may "
+                f"hold only {_SENDABLE}"
             )
     return objects
 
@@ -182,10 +194,12 @@ class StateTransfer:
     The engine calls it between two steps, when the members change.
     """
 
-    def __init__(self, stepper: Stepper, plain: StateDictMethods, share: Sequence[Any]) -> None:
+    def __init__(
+        self, stepper: Stepper, state_methods: StateDictMethods, share: Sequence[Any]
+    ) -> None:
         self._stepper = stepper
         self._session = stepper.session
-        self._plain = plain
+        self._state_methods = state_methods
         self._share = share
         self._has_read = False
         self._steps = 0
@@ -205,13 +219,15 @@ class StateTransfer:
         states = {"the optimizer's param_groups": groups}
         if self._session.facts.replicated:  # No other method transfers it.
             states["the optimizer's state"] = list(getattr(optimizer, "state", {}).values())
-        states |= {f"share[{i}]": _state_of(one) for i, one in enumerate(self._share)}
+        states |= {
+            f"share[{i}]": _state_of(shared_object) for i, shared_object in enumerate(self._share)
+        }
         for path, state in states.items():
-            if not self._has_warned and (obstacle := _obstacle(state, path)):
+            if not self._has_warned and (unsendable := _unsendable_part(state, path)):
                 self._has_warned = True
                 _warnings.warn(
-                    f"no site can join or return, because of {obstacle}. A state that is sent to "
-                    f"a site may hold only {_PLAIN}"
+                    f"no site can join or return, because of {unsendable}. A state that is sent to "
+                    f"a site may hold only {_SENDABLE}"
                 )
 
     def engine(self, anew: bool) -> _engine.LoopWorker:
@@ -240,10 +256,14 @@ class StateTransfer:
 
     def _buffers(self) -> dict[str, torch.Tensor]:
         model = self._session.model
-        own = ignored(model)
-        stay = {local(b).data_ptr() for b in model.buffers() if id(b) in own}
+        ignored_ids = ignored(model)
+        ignored_addresses = {local(b).data_ptr() for b in model.buffers() if id(b) in ignored_ids}
         buffers = self._session.parameters.buffers().items()
-        return {name: b for name, b in buffers if b.data_ptr() not in stay and 0 not in b.stride()}
+        return {
+            name: b
+            for name, b in buffers
+            if b.data_ptr() not in ignored_addresses and 0 not in b.stride()
+        }
 
     def of_lane(self, lane: LocalLane) -> "_LaneStateTransfer":
         return _LaneStateTransfer(self, lane)
@@ -258,8 +278,8 @@ class StateTransfer:
                 raise ConfigError(_SHARDS_IN_SHARE)
 
         if self._session.exchange_layout.lanes:
-            for one in self._share:
-                _mapped(_state_of(one), check)
+            for shared_object in self._share:
+                _map_tensors(_state_of(shared_object), check)
 
     def broadcast_in_worker(self, intra_group: IntraWorkerGroup) -> None:
         """Broadcasts the Python side of the state from the site's first process to the others."""
@@ -294,11 +314,11 @@ class StateTransfer:
 
     def _send(self, move: MoveBytes, with_optimizer: bool) -> None:
         entries = _engine_state.entries(self._session.engine)
-        plain = dict(self._plain.state_dict())
+        optimizer_state = dict(self._state_methods.state_dict())
         state = {
             "counters": {name: entries[name] for name in _engine_state.COUNTERS},
             "buffers": [*self._buffers().values()],
-            "optimizer": plain if with_optimizer else {**plain, "state": {}},
+            "optimizer": optimizer_state if with_optimizer else {**optimizer_state, "state": {}},
             "share": [*map(_state_of, self._share)],
         }
         streamed: list[torch.Tensor] = []
@@ -340,11 +360,11 @@ class StateTransfer:
             packed = load_from_peer(bytes(saved))
         except pickle.UnpicklingError as error:
             raise ConfigError(
-                f"the state of the site that gives this one its model holds more than {_PLAIN}, "
+                f"the state of the site that gives this one its model holds more than {_SENDABLE}, "
                 "in its optimizer or in share"
             ) from error
         streamed: list[torch.Tensor] = []
-        state = _mapped(packed, functools.partial(self._unpack, streamed))
+        state = _map_tensors(packed, functools.partial(self._unpack, streamed))
         return state if _stream(streamed, move, receives=True) else None
 
     def load(self, move: MoveBytes, frozen: bool, with_optimizer: bool) -> None:
@@ -357,9 +377,9 @@ class StateTransfer:
         state = self._receive(move)
         if state is not None:
             with self._lock:
-                self._take(state)
+                self._apply(state)
 
-    def _take(self, state: dict[str, Any]) -> None:
+    def _apply(self, state: dict[str, Any]) -> None:
         session = self._session
         if len(state["share"]) != len(self._share):
             raise ConfigError(
@@ -368,22 +388,22 @@ class StateTransfer:
             )
         _engine_state.restore(session.engine, state["counters"], whole=False)
         self._stepper.resume_at(session.local_engine.steps(), tokens=0)
-        for buffer, theirs in zip(self._buffers().values(), state["buffers"], strict=True):
-            buffer.copy_(theirs)
-        self._plain.load_state_dict(state["optimizer"])
-        for one, theirs in zip(self._share, state["share"], strict=True):
-            if isinstance(one, MutableMapping):
-                one.clear()
-                one.update(theirs)
+        for buffer, received in zip(self._buffers().values(), state["buffers"], strict=True):
+            buffer.copy_(received)
+        self._state_methods.load_state_dict(state["optimizer"])
+        for shared_object, received in zip(self._share, state["share"], strict=True):
+            if isinstance(shared_object, MutableMapping):
+                shared_object.clear()
+                shared_object.update(received)
             else:
-                one.load_state_dict(theirs)
+                shared_object.load_state_dict(received)
 
 
 class _LaneStateTransfer:
     """The state transfer of one lane before one step, which records what the lane downloads."""
 
-    def __init__(self, whole: StateTransfer, lane: LocalLane) -> None:
-        self._whole = whole
+    def __init__(self, parent: StateTransfer, lane: LocalLane) -> None:
+        self._parent = parent
         self._lane = lane
         self.has_state = False
         self.has_frozen = False
@@ -395,10 +415,10 @@ class _LaneStateTransfer:
 
     def begin_download(self) -> None:
         self.has_state = True
-        self._whole.begin_download()
+        self._parent.begin_download()
 
     def digest_of_state(self) -> str:
-        return self._whole.digest_of_state(self._lane)
+        return self._parent.digest_of_state(self._lane)
 
     def digest_of_frozen(self) -> str:
         return _digest(self._lane.frozen.values())
@@ -407,11 +427,11 @@ class _LaneStateTransfer:
         if frozen:
             _stream(self._lane.frozen.values(), move, receives=False)
         else:
-            self._whole.save(move, frozen, with_optimizer)
+            self._parent.save(move, frozen, with_optimizer)
 
     def load(self, move: MoveBytes, frozen: bool, with_optimizer: bool) -> None:
         if frozen:
             self.has_frozen = True
             _stream(self._lane.frozen.values(), move, receives=True)
         else:
-            self._whole.load(move, frozen, with_optimizer)
+            self._parent.load(move, frozen, with_optimizer)

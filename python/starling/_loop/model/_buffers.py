@@ -26,7 +26,7 @@ class _TensorSpec(NamedTuple):
     dtype: torch.dtype
 
 
-def _form(buffer: torch.Tensor | None) -> tuple[torch.Size, torch.dtype] | None:
+def _spec_of(buffer: torch.Tensor | None) -> tuple[torch.Size, torch.dtype] | None:
     if buffer is None or not _is_dense(buffer):
         return None
     return local(buffer).shape, buffer.dtype
@@ -42,42 +42,48 @@ class BufferSync:
         self._device = device
         # These are cached, because a copy to the GPU would block the host.
         self._flags: dict[tuple[bool, ...], torch.Tensor] = {}
-        self._states: list[tuple[dict[str, Any], str]] = []
+        self._persistent_slots: list[tuple[dict[str, Any], str]] = []
         # A non-persistent buffer may be a cache, which can grow in one worker alone.
-        self._caches: list[tuple[dict[str, Any], str, _TensorSpec]] = []
-        left_out = ignored(model)
+        self._cache_slots: list[tuple[dict[str, Any], str, _TensorSpec]] = []
+        ignored_ids = ignored(model)
         for module in model.modules():
-            held, caches = _torch_internals.buffers_of(module)
-            for name, buffer in held.items():
-                if id(buffer) in left_out:
+            registry, non_persistent = _torch_internals.buffers_of(module)
+            for name, buffer in registry.items():
+                if id(buffer) in ignored_ids:
                     continue
-                if name not in caches:
-                    self._states.append((held, name))
-                elif form := _form(buffer):
-                    self._caches.append((held, name, _TensorSpec(*form)))
+                if name not in non_persistent:
+                    self._persistent_slots.append((registry, name))
+                elif spec := _spec_of(buffer):
+                    self._cache_slots.append((registry, name, _TensorSpec(*spec)))
 
     def __bool__(self) -> bool:
-        return bool(self._states or self._caches)
+        return bool(self._persistent_slots or self._cache_slots)
 
     def _persistent(self) -> list[torch.Tensor]:
-        return [local(held[name]) for held, name in self._states if _is_dense(held.get(name))]
+        return [
+            local(registry[name])
+            for registry, name in self._persistent_slots
+            if _is_dense(registry.get(name))
+        ]
 
     def broadcast(self, comm: Communicator, worker: int) -> None:
         """Gives all workers the buffers of `worker`, in one message."""
-        fits = tuple(_form(held.get(name)) == form for held, name, form in self._caches)
+        fits = tuple(
+            _spec_of(registry.get(name)) == spec for registry, name, spec in self._cache_slots
+        )
         caches = [
-            local(held[name])
+            local(registry[name])
             if fit
-            else torch.zeros(form.shape, dtype=form.dtype, device=self._device)
-            for (held, name, form), fit in zip(self._caches, fits, strict=True)
+            else torch.zeros(spec.shape, dtype=spec.dtype, device=self._device)
+            for (registry, name, spec), fit in zip(self._cache_slots, fits, strict=True)
         ]
-        arrived = [cache.clone() for cache in caches]
+        received = [cache.clone() for cache in caches]
         if fits not in self._flags:
             self._flags[fits] = torch.tensor(fits, dtype=torch.bool, device=self._device)
-        theirs_fit = self._flags[fits].clone()
-        tensors = [*self._persistent(), *arrived]
+        source_fits = self._flags[fits].clone()
+        tensors = [*self._persistent(), *received]
         if fits:
-            tensors.append(theirs_fit)
+            tensors.append(source_fits)
         if not tensors:
             return
         tensors.sort(key=lambda tensor: -tensor.element_size())  # so that each is aligned
@@ -86,8 +92,8 @@ class BufferSync:
         comm.broadcast(flat, worker)
         for tensor, values in zip(tensors, flat.split([*map(len, parts)]), strict=True):
             tensor.copy_(values.view(tensor.dtype).view(tensor.shape))
-        for cache, theirs, fit in zip(caches, arrived, theirs_fit, strict=True):
-            cache.copy_(torch.where(fit.to(cache.device), theirs, cache))
+        for cache, source_cache, fit in zip(caches, received, source_fits, strict=True):
+            cache.copy_(torch.where(fit.to(cache.device), source_cache, cache))
 
     def average(self, comm: Communicator, weight: float | None = None) -> int:
         """Gives all workers the mean of their persistent floating-point buffers.

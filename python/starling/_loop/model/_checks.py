@@ -24,27 +24,29 @@ class _AsyncHostFlags:
     """
 
     def __init__(self, count: int, comm: Communicator) -> None:
-        self._is_late = comm.orders_streams
-        self._values = torch.zeros(count, dtype=torch.bool, device="cpu", pin_memory=self._is_late)
-        self._copied: torch.cuda.Event | None = None
+        self._is_async = comm.orders_streams
+        self._values = torch.zeros(count, dtype=torch.bool, device="cpu", pin_memory=self._is_async)
+        self._copy_done: torch.cuda.Event | None = None
 
     def send(self, flags: torch.Tensor) -> torch.Tensor | None:
         """Starts the copy. Returns the flags if it is synchronous, and otherwise None."""
-        self._values.copy_(flags, non_blocking=self._is_late)
-        if not self._is_late:
+        self._values.copy_(flags, non_blocking=self._is_async)
+        if not self._is_async:
             return self._values
-        self._copied = getattr(torch, flags.device.type).current_stream(flags.device).record_event()
+        self._copy_done = (
+            getattr(torch, flags.device.type).current_stream(flags.device).record_event()
+        )
         return None
 
     def receive(self, waits: bool) -> torch.Tensor | None:
         """Returns the flags of an asynchronous `send`, once, when they have arrived."""
-        if self._copied is None:
+        if self._copy_done is None:
             return None
-        if not self._copied.query():
+        if not self._copy_done.query():
             if not waits:
                 return None
-            self._copied.synchronize()
-        self._copied = None
+            self._copy_done.synchronize()
+        self._copy_done = None
         return self._values
 
 
@@ -63,14 +65,14 @@ class WeightEditCheck:
         self._flags = _AsyncHostFlags(1, comm)
         self._marked: _WeightSnapshot | None = None
 
-    def _now(self) -> _WeightSnapshot:
+    def _snapshot(self) -> _WeightSnapshot:
         versions = sum(map(_torch_internals.version, self._parameters.params))
         # Edits through `data` do not advance the version counter.
         samples = self._parameters.samples(_SAMPLES_PER_TENSOR).view(torch.int32)
         return _WeightSnapshot(versions, samples)
 
     def mark(self) -> None:
-        self._marked = self._marked or self._now()
+        self._marked = self._marked or self._snapshot()
 
     def forget(self) -> None:
         self._marked = None
@@ -81,7 +83,7 @@ class WeightEditCheck:
         self._marked = None
         if marked is None:
             return None
-        versions, values = self._now()
+        versions, values = self._snapshot()
         if versions != marked.versions:
             return True
         # The flag is read exactly one step later, so that all workers continue to send at the same
@@ -101,22 +103,24 @@ class UnsyncedParameterCheck:
         # Until a backward pass, FSDP2 may show whole parameters in place of the shards.
         self._is_sharded = any(map(is_sharded, model.parameters()))
         self._count = 0
-        self._sums: dict[str, float] | None = {}  # None after the warning
+        self._checksums: dict[str, float] | None = {}  # None after the warning
 
     def tick(self) -> None:
         self._count += 1
-        if self._sums is None or not _is_due(self._count):
+        if self._checksums is None or not _is_due(self._count):
             return
         known = self._synchronized()
-        earlier = self._sums
-        self._sums = {
+        earlier = self._checksums
+        self._checksums = {
             name: checksum(parameter)
             for name, parameter in self._model.named_parameters()
             if parameter.requires_grad and id(parameter) not in known
             if is_sharded(parameter) == self._is_sharded
         }
-        if changed := [name for name, now in self._sums.items() if earlier.get(name, now) != now]:
-            self._sums = None
+        if changed := [
+            name for name, now in self._checksums.items() if earlier.get(name, now) != now
+        ]:
+            self._checksums = None
             others = f" and {len(changed) - 1} more parameters" if len(changed) > 1 else ""
             _warnings.warn(
                 f"each worker trains {changed[0]}{others} alone. Only what a torch optimizer "
@@ -130,7 +134,9 @@ def fingerprints(params: Sequence[torch.Tensor], by_sample: bool) -> torch.Tenso
         return torch.tensor([*map(checksum, params)], dtype=torch.float64, device="cpu")
     count = _SAMPLES_PER_TENSOR**2
     tensors = map(local, params)
-    samples = torch.stack([one.as_strided([count], [one.numel() // count]) for one in tensors])
+    samples = torch.stack(
+        [tensor.as_strided([count], [tensor.numel() // count]) for tensor in tensors]
+    )
     return samples.sum(1, dtype=torch.float32).nan_to_num_()
 
 
@@ -151,16 +157,18 @@ class ReplicaEqualityCheck:
     def tick(self) -> None:
         """All workers call it in the same step."""
         self._count += 1
-        self._look(self._flags.receive(waits=False))
+        self._warn_if_different(self._flags.receive(waits=False))
         if self._count < 4 or not _is_due(self._count):
             return
-        own = fingerprints(self._parameters.params, self._by_sample)
-        first = own.clone()
-        self._comm.broadcast(first)
-        differs = self._comm.sum((~torch.isclose(own, first, rtol=1e-5, atol=1e-6)).int())
-        self._look(self._flags.send(differs.bool()))
+        local_sums = fingerprints(self._parameters.params, self._by_sample)
+        reference_sums = local_sums.clone()
+        self._comm.broadcast(reference_sums)
+        differs = self._comm.sum(
+            (~torch.isclose(local_sums, reference_sums, rtol=1e-5, atol=1e-6)).int()
+        )
+        self._warn_if_different(self._flags.send(differs.bool()))
 
-    def _look(self, differs: torch.Tensor | None) -> None:
+    def _warn_if_different(self, differs: torch.Tensor | None) -> None:
         if differs is None or self._warned or self._comm.has_aborted or not differs.any():
             return
         self._warned = True

@@ -39,15 +39,15 @@ def vector_for(params: Sequence[torch.Tensor], offsets: Sequence[int], size: int
     if (
         storage is None
         or storage.nbytes() != size * width
-        or any(p.data_ptr() != start + at * width for p, at in places)
+        or any(p.data_ptr() != start + offset * width for p, offset in places)
     ):
         vector = first.new_zeros(size)
         _storages[vector.data_ptr()] = _storage(vector)  # An old torch forgets it at once.
         return vector
     vector = first.new_empty(0).set_(storage)
-    for parameter, at, end in zip(params, offsets, [*offsets[1:], size], strict=True):
-        if at + parameter.numel() < end:  # An earlier method may have written to the padding.
-            vector[at + parameter.numel() : end] = 0
+    for parameter, offset, end in zip(params, offsets, [*offsets[1:], size], strict=True):
+        if offset + parameter.numel() < end:  # An earlier method may have written to the padding.
+            vector[offset + parameter.numel() : end] = 0
     return vector
 
 
@@ -60,13 +60,13 @@ class HeapTrimmer:
     """
 
     def __init__(self, vector: torch.Tensor) -> None:
-        self._to_come = vector.numel() if vector.device.type == "cpu" else 0
+        self._remaining = vector.numel() if vector.device.type == "cpu" else 0
         self._freed_bytes = 0
 
     def add(self, moved: torch.Tensor) -> None:
-        if self._to_come <= 0:
+        if self._remaining <= 0:
             return
-        self._to_come -= moved.numel()
+        self._remaining -= moved.numel()
         self._freed_bytes += moved.numel() * moved.element_size()
         if self._freed_bytes >= _TRIM_BYTES:
             self._freed_bytes = 0
@@ -80,36 +80,38 @@ class Relocation:
     """
 
     def __init__(self, moving: Iterable[tuple[str, torch.Tensor]]) -> None:
-        self._left = [(name, StorageWeakRef(_storage(p)), p.data_ptr()) for name, p in moving]
+        self._old_storages = [
+            (name, StorageWeakRef(_storage(p)), p.data_ptr()) for name, p in moving
+        ]
 
     def end(self, others: Sequence[torch.Tensor]) -> None:
         """`others` are the model's tensors that have not moved."""
         # They may share a storage with those that have, as after loading a file.
         others = [tensor for tensor in others if type(tensor.data) is torch.Tensor]
         shared = {StorageWeakRef(_storage(tensor)).cdata for tensor in others}
-        held = [(name, old) for name, old, _ in self._left if old.cdata not in shared]
+        watched = [(name, old) for name, old, _ in self._old_storages if old.cdata not in shared]
         for attempt in range(_ATTEMPTS):
-            if all(old.expired() for _, old in held):
+            if all(old.expired() for _, old in watched):
                 break
             # A thread of gloo keeps a tensor for a moment after its collective has ended.
             if attempt == _ATTEMPTS // 2:
                 gc.collect()
             else:
                 time.sleep(_POLL_SECONDS)
-        if names := [name for name, old in held if not old.expired()]:
+        if names := [name for name, old in watched if not old.expired()]:
             more = f" and {len(names) - 1} more parameters have" if len(names) > 1 else " has"
             _warnings.warn(
                 f"{names[-1]}{more} moved to new memory, while another tensor still refers to the "
                 "old one. Such a tensor, from state_dict(), detach() or a view, no longer follows "
                 "the training; take it again after this line"
             )
-        self._vacate(others)
+        self._free_old_vectors(others)
 
-    def _vacate(self, others: Sequence[torch.Tensor]) -> None:
+    def _free_old_vectors(self, others: Sequence[torch.Tensor]) -> None:
         """Frees a vector that only a few parameters would keep alive."""
         for start, storage in list(_storages.items()):
             inside = range(start, start + storage.nbytes())
-            if any(address in inside for *_, address in self._left):
+            if any(address in inside for *_, address in self._old_storages):
                 for tensor in others:
                     if tensor.data_ptr() in inside and not _torch_internals.is_shared(tensor):
                         tensor.data = tensor.data.clone()

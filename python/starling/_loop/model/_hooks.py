@@ -45,29 +45,31 @@ class BeforeForward:
 
 def after_gradient(parameter: torch.Tensor, hook: Callable[..., None]) -> RemovableHandle:
     """Calls `hook` after each accumulation of the gradient, even if `parameter` is frozen now."""
-    trains = parameter.requires_grad
+    requires_grad_before = parameter.requires_grad
     parameter.requires_grad_()
     if HAS_GRADIENT_HOOKS:
         handle = parameter.register_post_accumulate_grad_hook(hook)
     else:
         with torch.enable_grad():
-            of_view = parameter.view_as(parameter).grad_fn
-        assert of_view is not None
-        node = of_view.next_functions[0][0]
+            view_node = parameter.view_as(parameter).grad_fn
+        assert view_node is not None
+        node = view_node.next_functions[0][0]
         assert node is not None
         handle = node.register_hook(hook)
         vars(handle)["node"] = node  # Nothing else keeps it alive.
-    parameter.requires_grad_(trains)
+    parameter.requires_grad_(requires_grad_before)
     return handle
 
 
-def _with_weights(model: torch.nn.Module) -> list[torch.nn.Module]:
+def _modules_with_parameters(model: torch.nn.Module) -> list[torch.nn.Module]:
     return [module for module in model.modules() if list(module.parameters(recurse=False))]
 
 
 def before_load(model: torch.nn.Module, hook: Callable[..., None]) -> list[RemovableHandle]:
     """Calls `hook` when load_state_dict() is about to change any part of `model`."""
-    return [_torch_internals.before_load(module, hook) for module in _with_weights(model)]
+    return [
+        _torch_internals.before_load(module, hook) for module in _modules_with_parameters(model)
+    ]
 
 
 def refuse_saving(model: torch.nn.Module, why: str) -> None:
@@ -80,5 +82,7 @@ def refuse_saving(model: torch.nn.Module, why: str) -> None:
         while handles:
             handles.pop().remove()
 
-    handles = [_torch_internals.before_save(module, refuse) for module in _with_weights(model)]
+    handles = [
+        _torch_internals.before_save(module, refuse) for module in _modules_with_parameters(model)
+    ]
     before_load(model, allow)

@@ -23,7 +23,7 @@ class InPlaceParameters(CopiedParameters):
     Python code that asks for x gets a copy in host memory, which is made on demand.
     """
 
-    _xs: list[torch.Tensor]
+    _x_views: list[torch.Tensor]
 
     def _allocate_vectors(self, gradients_only: bool) -> None:
         self._x_is_stale = True
@@ -36,21 +36,21 @@ class InPlaceParameters(CopiedParameters):
         index = bisect.bisect_right(self._offsets, begin) - 1
         for i in range(index, bisect.bisect_left(self._offsets, end)):
             values = local(self.params[i])
-            at = self._offsets[i]
+            start = self._offsets[i]
             if (values.shape, values.stride()) != (self._shapes[i], self._strides[i]):
                 raise RunError(f"{self.names[i]} has changed its shape or its memory format")
-            following = self._offsets[i + 1] if i + 1 < len(self.params) else self._size
-            yield _flat(values)[max(begin - at, 0) : end - at]
-            padding = min(following, end) - max(at + values.numel(), begin)
+            next_start = self._offsets[i + 1] if i + 1 < len(self.params) else self._size
+            yield _flat(values)[max(begin - start, 0) : end - start]
+            padding = min(next_start, end) - max(start + values.numel(), begin)
             if padding > 0:
                 yield values.new_zeros(padding)
 
     @property
     def x(self) -> torch.Tensor:
-        if not self._xs:
+        if not self._x_views:
             self._x = torch.zeros(self._size, dtype=self.dtype, device="cpu")
-            self._xs = self.cut(self._x)
-            self._in_x = list(zip(self.names, self.params, self._xs, strict=True))
+            self._x_views = self.cut(self._x)
+            self._bindings = list(zip(self.names, self.params, self._x_views, strict=True))
         if self._x_is_stale:
             super().read()
         return self._x
@@ -60,16 +60,18 @@ class InPlaceParameters(CopiedParameters):
 
     def samples(self, count: int) -> torch.Tensor:
         tensors = map(local, self.params)
-        return torch.cat([one.as_strided([count], [one.numel() // count]) for one in tensors])
+        return torch.cat(
+            [tensor.as_strided([count], [tensor.numel() // count]) for tensor in tensors]
+        )
 
     @contextlib.contextmanager
     def exposing(
         self, offset: int, x: _device.Buffer, g: _device.Buffer, unused: Collection[int] | None
     ) -> Iterator[range]:
-        indices, xs, gs = self._vectors(offset, x, g)
+        indices, xs, gs = self._update_operands(offset, x, g)
         assert xs is None and gs is None
         self.read()
-        self._give_for_update(indices, None, unused)
+        self._set_update_gradients(indices, None, unused)
         yield indices
 
 
@@ -86,16 +88,16 @@ class InPlaceParametersWithGradients(InPlaceParameters):
     def _allocate_vectors(self, gradients_only: bool) -> None:
         super()._allocate_vectors(gradients_only)
         self._allocate_g()
-        for index, one in enumerate(self.params):
-            if is_sharded(one):
+        for index, tensor in enumerate(self.params):
+            if is_sharded(tensor):
                 from torch.distributed.tensor import DTensor
 
-                self._gs[index] = DTensor.from_local(
-                    self._gs[index],
-                    one.device_mesh,
-                    one.placements,
-                    shape=one.shape,
-                    stride=one.stride(),
+                self._g_views[index] = DTensor.from_local(
+                    self._g_views[index],
+                    tensor.device_mesh,
+                    tensor.placements,
+                    shape=tensor.shape,
+                    stride=tensor.stride(),
                 )
 
     def take(self, index: int) -> None:
@@ -103,8 +105,8 @@ class InPlaceParametersWithGradients(InPlaceParameters):
             self.collect(index)
 
     def collect(self, index: int) -> None:
-        self._prepare(index)
+        self._prepare_gradient(index)
         Parameters.collect(self, index)
 
-    def _give(self, index: int, values: torch.Tensor) -> None:
-        Parameters._give(self, index, values)
+    def _set_gradient(self, index: int, values: torch.Tensor) -> None:
+        Parameters._set_gradient(self, index, values)

@@ -41,24 +41,24 @@ class InnerOptimizer:
             )
         self._optimizer = optimizer
         self._parameters = parameters
-        self._is_torchs = type(optimizer).__module__.startswith("torch.optim")
+        self._is_builtin = type(optimizer).__module__.startswith("torch.optim")
         # torch's own optimizers treat each tensor by itself, so one bucket can be updated while the
         # next is in flight. Others may count steps or sum over tensors, and get one call per step.
-        self.takes_parts = self._is_torchs and not has_step_hooks(optimizer)
+        self.takes_parts = self._is_builtin and not has_step_hooks(optimizer)
         self.by_bucket = self.takes_parts and not parameters.sharded
         self._unused: Collection[int] | None = None
-        self._members: dict[range, list[list[torch.Tensor]]] = {}  # by bucket and group
-        self._trials = 0  # updates that are still to be watched
+        self._bucket_params: dict[range, list[list[torch.Tensor]]] = {}  # by bucket and group
+        self._checks_left = 0  # updates that are still to be watched
         # This counts the updates in a row after which the optimizer had a copy of the weights.
-        self._copied = 0
+        self._steps_with_copy = 0
 
-    def _unfit(self, what: str, remedy: str) -> ConfigError:
+    def _unsupported_error(self, reason: str, remedy: str) -> ConfigError:
         return ConfigError(
-            f"{type(self._optimizer).__name__} {what}, which fits only plain allreduce; {remedy}"
+            f"{type(self._optimizer).__name__} {reason}, which fits only plain allreduce; {remedy}"
         )
 
-    def _communicates(self) -> ConfigError:
-        return self._unfit(
+    def _communication_error(self) -> ConfigError:
+        return self._unsupported_error(
             "communicates between the workers in each step",
             "give each worker a whole optimizer, or shard inside workers with FSDP2 and group=",
         )
@@ -66,8 +66,8 @@ class InnerOptimizer:
     def keep_local(self) -> None:
         """Refuses an optimizer that would undo the method, now or in its first steps."""
         if type(self._optimizer).__module__.startswith("torch.distributed.optim"):
-            raise self._communicates()
-        self._trials = 0 if self._is_torchs else 8
+            raise self._communication_error()
+        self._checks_left = 0 if self._is_builtin else 8
 
     def check(self, updates_per_step: int) -> None:
         if updates_per_step > 1 and has_step_hooks(self._optimizer):
@@ -83,18 +83,18 @@ class InnerOptimizer:
     def step(self) -> None:
         _optimizer_patch.update(self._optimizer)
 
-    def _watched_step(self) -> None:
+    def _checked_step(self) -> None:
         """Steps, and refuses an optimizer that communicates or keeps master weights."""
         probe = min(self._parameters.params, key=lambda p: (p.grad is None, p.numel() < 16))
         values = local(probe)
         before = values.clone()
-        started = collectives()
+        collectives_before = collectives()
         self.step()
-        if collectives() != started:
-            raise self._communicates()
+        if collectives() != collectives_before:
+            raise self._communication_error()
         if torch.equal(before, values):  # A schedule may begin at 0.
             return
-        self._trials -= 1
+        self._checks_left -= 1
         has_copy = any(
             other.numel() == values.numel()
             and other.data_ptr() != values.data_ptr()
@@ -103,9 +103,9 @@ class InnerOptimizer:
             if other.layout == torch.strided and other.is_contiguous()
         )
         # Averages of the weights equal them in a first step, or now and then.
-        self._copied = self._copied + 1 if has_copy else 0
-        if self._copied == 3:
-            raise self._unfit(
+        self._steps_with_copy = self._steps_with_copy + 1 if has_copy else 0
+        if self._steps_with_copy == 3:
+            raise self._unsupported_error(
                 "keeps its own copy of the weights, and so would undo their mixing",
                 "train float32 weights under torch.autocast, or use an optimizer without one",
             )
@@ -118,20 +118,22 @@ class InnerOptimizer:
             parameters.exposing(offset, x, g, self._unused) as indices,
         ):
             if len(indices) == len(parameters.params):
-                if self._trials:
-                    self._watched_step()
+                if self._checks_left:
+                    self._checked_step()
                 else:
                     self.step()
                 return
-            if indices not in self._members:
-                self._members[indices] = [[] for _ in groups]
+            if indices not in self._bucket_params:
+                self._bucket_params[indices] = [[] for _ in groups]
                 for i in indices:
-                    self._members[indices][parameters.group_of[i]].append(parameters.params[i])
-            whole = [group["params"] for group in groups]
+                    self._bucket_params[indices][parameters.group_of[i]].append(
+                        parameters.params[i]
+                    )
+            all_params = [group["params"] for group in groups]
             try:
-                for group, members in zip(groups, self._members[indices], strict=True):
-                    group["params"] = members
+                for group, params in zip(groups, self._bucket_params[indices], strict=True):
+                    group["params"] = params
                 self.step()
             finally:
-                for group, members in zip(groups, whole, strict=True):
-                    group["params"] = members
+                for group, params in zip(groups, all_params, strict=True):
+                    group["params"] = params

@@ -13,15 +13,15 @@ from starling._torch_internals import OF_SCALER
 
 _FRAMEWORKS = ("accelerate.", "lightning.", "lightning_fabric.", "pytorch_lightning.")
 
-_on_unknown_step: set[Callable[[torch.optim.Optimizer], None]] = set()
+_step_listeners: set[Callable[[torch.optim.Optimizer], None]] = set()
 # The step() calls that the script is inside, bound to its arguments, by the optimizer's id.
-_own_steps: dict[int, Callable[[], Any]] = {}
+_active_steps: dict[int, Callable[[], Any]] = {}
 _updating = False  # An optimizer that steps now does so for the engine.
 
 
 def is_proxy(optimizer: object) -> bool:
     """Returns whether this is a framework's wrapper, which decides when the real one steps."""
-    return any(kind.__module__.startswith(_FRAMEWORKS) for kind in type(optimizer).__mro__)
+    return any(base.__module__.startswith(_FRAMEWORKS) for base in type(optimizer).__mro__)
 
 
 def unwrapped(optimizer: Any) -> Any:
@@ -35,7 +35,7 @@ def update(optimizer: torch.optim.Optimizer) -> None:
     global _updating
     _updating = True
     try:
-        _own_steps.get(id(optimizer), optimizer.step)()
+        _active_steps.get(id(optimizer), optimizer.step)()
     finally:
         _updating = False
 
@@ -61,7 +61,7 @@ class OptimizerPatch:
     `plain` has the other two methods, unpatched.
     """
 
-    STEPS_BY_ITSELF = False
+    RUNS_ORIGINAL_STEP = False
 
     def __init__(self, optimizer: torch.optim.Optimizer, owner: PatchOwner) -> None:
         if (earlier := OptimizerPatch.of(optimizer)) is not None:
@@ -71,14 +71,14 @@ class OptimizerPatch:
         self.plain = types.SimpleNamespace(
             state_dict=optimizer.state_dict, load_state_dict=optimizer.load_state_dict
         )
-        plain_step = optimizer.step
+        original_step = optimizer.step
 
         # Schedulers look for their marks on it, and for its __func__.
-        @functools.wraps(plain_step)
+        @functools.wraps(original_step)
         def step(_: object, *arguments: Any, **options: Any) -> Any:
             if _updating or OptimizerPatch.of(optimizer) is not self:
-                return plain_step(*arguments, **options)
-            return self.step(plain_step, *arguments, **options)
+                return original_step(*arguments, **options)
+            return self.step(original_step, *arguments, **options)
 
         # GradScaler asks for the signature, which would lose its first parameter twice.
         del step.__wrapped__
@@ -109,35 +109,35 @@ class OptimizerPatch:
 
     def step(
         self,
-        plain: Callable[..., Any],
+        original_step: Callable[..., Any],
         closure: Callable[[], object] | None = None,
-        *more: Any,
+        *arguments: Any,
         **options: Any,
     ) -> Any:
         attributes = vars(self.optimizer)
         key = id(self.optimizer)
         # Fused optimizers would unscale once more.
-        of_scaler = {name: attributes.pop(name) for name in OF_SCALER if name in attributes}
-        without_closure = [None, *more] if more else []
-        _own_steps[key] = functools.partial(plain, *without_closure, **options)
+        scaler_tensors = {name: attributes.pop(name) for name in OF_SCALER if name in attributes}
+        without_closure = [None, *arguments] if arguments else []
+        _active_steps[key] = functools.partial(original_step, *without_closure, **options)
         try:
-            return self.owner.step(closure, *map(of_scaler.get, OF_SCALER))
+            return self.owner.step(closure, *map(scaler_tensors.get, OF_SCALER))
         finally:
-            _own_steps.pop(key, None)
-            attributes.update(of_scaler)
+            _active_steps.pop(key, None)
+            attributes.update(scaler_tensors)
 
 
 def _before_any_step(
     optimizer: torch.optim.Optimizer, arguments: tuple[Any, ...], options: dict[str, Any]
 ) -> _torch_internals.CallArguments | None:
     """Catches a step() that has bypassed its patch, such as one that was looked up earlier."""
-    if _updating or _torch_internals.is_stand_in(optimizer):
+    if _updating or _torch_internals.is_placeholder(optimizer):
         return None
     if OptimizerPatch.of(optimizer) is None:
-        for notify in _on_unknown_step:
+        for notify in _step_listeners:
             notify(optimizer)
     patch = OptimizerPatch.of(optimizer)  # A listener may have patched it.
-    if patch is None or patch.STEPS_BY_ITSELF:
+    if patch is None or patch.RUNS_ORIGINAL_STEP:
         return None
     step = functools.partial(type(optimizer).step, optimizer)
     loss = patch.step(step, *arguments[1:], **options)
@@ -153,5 +153,5 @@ def _hook_all_steps() -> None:
 
 def watch_steps(notify: Callable[[torch.optim.Optimizer], None]) -> None:
     """Calls `notify` with every unpatched optimizer whose step() runs."""
-    _on_unknown_step.add(notify)
+    _step_listeners.add(notify)
     _hook_all_steps()

@@ -46,8 +46,8 @@ def checksum(tensor: torch.Tensor, at_once: bool = False) -> float:
     """
     values = local(tensor)
     at_once |= type(values) is not torch.Tensor or values.layout != torch.strided
-    most = None if _device.is_gpu(values.device) else _HOST_ENTRIES
-    first, *others = [values] if at_once else pieces(values, most)
+    max_entries = None if _device.is_gpu(values.device) else _HOST_ENTRIES
+    first, *others = [values] if at_once else pieces(values, max_entries)
     total = first.sum(dtype=torch.float64)
     for piece in others:
         total += piece.sum(dtype=torch.float64)
@@ -67,16 +67,18 @@ def ignored(model: torch.nn.Module) -> set[int]:
 
 def _reshard(model: torch.nn.Module) -> None:
     # After a forward pass FSDP2 keeps whole parameters, which do not follow the shards.
-    kind = getattr(sys.modules.get("torch.distributed.fsdp"), "FSDPModule", ())
+    fsdp_class = getattr(sys.modules.get("torch.distributed.fsdp"), "FSDPModule", ())
     for module in model.modules():
-        if isinstance(module, kind):
+        if isinstance(module, fsdp_class):
             module.reshard()
 
 
 def is_channels_last(tensor: torch.Tensor) -> bool:
-    form = {4: torch.channels_last, 5: torch.channels_last_3d}.get(tensor.dim())
+    memory_format = {4: torch.channels_last, 5: torch.channels_last_3d}.get(tensor.dim())
     return (
-        form is not None and not tensor.is_contiguous() and tensor.is_contiguous(memory_format=form)
+        memory_format is not None
+        and not tensor.is_contiguous()
+        and tensor.is_contiguous(memory_format=memory_format)
     )
 
 
@@ -158,7 +160,7 @@ class Parameters:
             )
         if any(torch.nn.parameter.is_lazy(p) or p.is_meta for p in names):
             raise ConfigError("the model has parameters without values; initialize them first")
-        self._trains = [(p, names[p], p.requires_grad) for p in group_of]
+        self._initial_requires_grad = [(p, names[p], p.requires_grad) for p in group_of]
         # In reverse, which is roughly the order in which backward completes their gradients.
         candidates = [p for p in reversed(names) if p in group_of and local(p).numel()]
         self.params = [p for p in candidates if p.requires_grad or names[p] in also]
@@ -170,12 +172,12 @@ class Parameters:
             for p, name in reversed(names.items())
             if p in group_of and p.numel() and (p.requires_grad or name in also)
         }
-        self._sizes = [len(group["params"]) for group in groups]
+        self._group_sizes = [len(group["params"]) for group in groups]
         if not self.params:
             raise ConfigError("the optimizer has no parameter that requires a gradient")
         self.names = [names[p] for p in self.params]
-        local_ids = ignored(model)
-        if unmixed := [names[p] for p in self.params if id(p) in local_ids]:
+        ignored_ids = ignored(model)
+        if unmixed := [names[p] for p in self.params if id(p) in ignored_ids]:
             raise ConfigError(
                 f"{unmixed[0]} is trained, and is in {IGNORED_BY_DDP}; only "
                 "buffers and frozen parameters can stay local"
@@ -187,19 +189,21 @@ class Parameters:
         self.dtype = torch.float32 if values[0].dtype in _HALF else values[0].dtype
         self.device = values[0].device
         self.missing: set[int] = set()  # those that had no gradient when they were collected
-        self._apart: set[int] = set()  # those whose gradient is only copied to g
+        self._copied_gradients: set[int] = set()  # those whose gradient is only copied to g
         for name, value in zip(self.names, values, strict=True):
             self._check(name, value)
         self._x = values[0].new_empty(0)
-        self._xs: list[torch.Tensor] = []
-        self._in_x: list[tuple[str, torch.Tensor, torch.Tensor]] = []  # name, parameter, its part
+        self._x_views: list[torch.Tensor] = []
+        self._bindings: list[
+            tuple[str, torch.Tensor, torch.Tensor]
+        ] = []  # name, parameter, its part
         self._shapes = [tuple(value.shape) for value in values]
         self._channels_last = [is_channels_last(value) for value in values]
         self._strides = [
             value.stride()
-            if last or value.is_contiguous()
+            if channels_last or value.is_contiguous()
             else torch.empty(value.shape, device="meta").stride()
-            for value, last in zip(values, self._channels_last, strict=True)
+            for value, channels_last in zip(values, self._channels_last, strict=True)
         ]
 
     @property
@@ -225,8 +229,8 @@ class Parameters:
     def for_engine(self) -> list[tuple[str, tuple[int, ...], int]]:
         """Returns each tensor's name, shape in the order of memory, and group."""
         return [
-            (name, (shape[0], *shape[2:], shape[1]) if last else shape, group)
-            for name, shape, last, group in zip(
+            (name, (shape[0], *shape[2:], shape[1]) if channels_last else shape, group)
+            for name, shape, channels_last, group in zip(
                 self.names, self._shapes, self._channels_last, self.group_of, strict=True
             )
         ]
@@ -234,10 +238,10 @@ class Parameters:
     def describe(self) -> list[str]:
         """Returns a line for each tensor. Two vectors have one layout if all lines are equal."""
         lines = []
-        for name, shape, dtype, last, group in zip(
+        for name, shape, dtype, channels_last, group in zip(
             self.names, self._shapes, self._dtypes, self._channels_last, self.group_of, strict=True
         ):
-            memory_format = " channels_last" if last else ""
+            memory_format = " channels_last" if channels_last else ""
             lines.append(f"{name} {list(shape)} of {dtype}{memory_format} in group {group}")
         return lines
 
@@ -290,8 +294,8 @@ class Parameters:
         self._g: torch.Tensor | None = None
         self._x_is_stale = False
         self._g_was_used = False
-        self._g_stays = False
-        self._sampled: torch.Tensor | None = None
+        self._keeps_g = False
+        self._sample_indices: torch.Tensor | None = None
         self._allocate_vectors(gradients_only)
         self.mark_gradients()
 
@@ -301,7 +305,7 @@ class Parameters:
 
     def _allocate_g(self) -> torch.Tensor:
         self._g = zeros(self._size, self._engine_dtype, self.device)
-        self._gs = self.cut(self._g)
+        self._g_views = self.cut(self._g)
         self._trimmer = _flat_buffers.HeapTrimmer(self._g)
         return self._g
 
@@ -329,25 +333,25 @@ class Parameters:
             self._x = _flat_buffers.vector_for(self.params, offsets, size)
         # Each view needs a storage of its own. Otherwise saving one tensor would save all, and
         # safetensors would take them for tied weights.
-        self._xs = self._cut(self._x, self.between(0, size), own_storage=True)
+        self._x_views = self._views(self._x, self.between(0, size), own_storage=True)
         moving = []
         if not self.is_copy:
             for index, parameter in enumerate(self.params):
-                if parameter.data_ptr() == self._xs[index].data_ptr():
-                    self._xs[index] = parameter.data  # Other tensors refer to this storage.
+                if parameter.data_ptr() == self._x_views[index].data_ptr():
+                    self._x_views[index] = parameter.data  # Other tensors refer to this storage.
                 else:
                     moving.append((self.names[index], parameter))
-        self._in_x = list(zip(self.names, self.params, self._xs, strict=True))
-        move = _flat_buffers.Relocation(moving)
+        self._bindings = list(zip(self.names, self.params, self._x_views, strict=True))
+        relocation = _flat_buffers.Relocation(moving)
         self.read()
         if moving:
-            move.end(self._dense_without(set(map(id, self.params))))
+            relocation.end(self._dense_without(set(map(id, self.params))))
             _flat_buffers.HeapTrimmer(self._x).add(self._x)
 
     def release_views(self) -> None:
         """Drops x and its views, so that only the parameters keep their memory alive."""
-        self._xs = []
-        self._in_x = []
+        self._x_views = []
+        self._bindings = []
         self._x = self._x.new_empty(0)
 
     @property
@@ -368,11 +372,13 @@ class Parameters:
 
     def samples(self, count: int) -> torch.Tensor:
         """Returns `count` weights of each tensor, always the same ones."""
-        if self._sampled is None:
+        if self._sample_indices is None:
             sizes = self.starts.new_tensor([local(p).numel() for p in self.params])
             steps = torch.arange(count, device=self.device)
-            self._sampled = (self.starts[:, None] + sizes[:, None] * steps // count).flatten()
-        return self.x.index_select(0, self._sampled)
+            self._sample_indices = (
+                self.starts[:, None] + sizes[:, None] * steps // count
+            ).flatten()
+        return self.x.index_select(0, self._sample_indices)
 
     @property
     def has_g(self) -> bool:
@@ -388,35 +394,35 @@ class Parameters:
 
     def end_step(self) -> None:
         """Frees a lazy g, unless the update has needed it and the next one will too."""
-        if self._is_lazy and not self._g_stays:
+        if self._is_lazy and not self._keeps_g:
             self._g = None
-            self._gs = []
+            self._g_views = []
         self._g_was_used = False
         self.mark_gradients()
 
     def cut(self, vector: torch.Tensor) -> list[torch.Tensor]:
         """Returns each parameter's part of a vector that is laid out as x is."""
-        return self._cut(vector, range(len(self.params)))
+        return self._views(vector, range(len(self.params)))
 
     def equal(self, vector: torch.Tensor) -> bool:
         """Whether the model's parameters are `vector`, rounded to their own types."""
         for parameter, part in zip(self.params, self.cut(vector), strict=True):
-            for own, other in zip(pieces(local(parameter)), pieces(part), strict=True):
-                if not own.equal(other.to(own)):
+            for view, other in zip(pieces(local(parameter)), pieces(part), strict=True):
+                if not view.equal(other.to(view)):
                     return False
         return True
 
     def between(self, begin: int, end: int) -> range:
         """Returns the indices of the tensors in this part of a vector."""
-        return range(*(bisect.bisect_left(self._offsets, at) for at in (begin, end)))
+        return range(*(bisect.bisect_left(self._offsets, offset) for offset in (begin, end)))
 
-    def _cut(
+    def _views(
         self, flat: torch.Tensor, indices: range, own_storage: bool = False
     ) -> list[torch.Tensor]:
         views = []
         for i in indices:
-            at = self._offsets[i] - self._offsets[indices[0]]
-            part = flat[at : at + torch.Size(self._shapes[i]).numel()]
+            offset = self._offsets[i] - self._offsets[indices[0]]
+            part = flat[offset : offset + torch.Size(self._shapes[i]).numel()]
             if own_storage:
                 part = dlpack.from_dlpack(dlpack.to_dlpack(part))
             views.append(part.as_strided(self._shapes[i], self._strides[i]))
@@ -424,12 +430,12 @@ class Parameters:
 
     def have_grown(self, groups: Groups) -> bool:
         """Returns whether `groups` train a parameter that is not in x."""
-        if self._sizes != [len(group["params"]) for group in groups]:
+        if self._group_sizes != [len(group["params"]) for group in groups]:
             return True
         return any(parameter.requires_grad for parameter in self._frozen)
 
     def check_trained(self) -> None:
-        for parameter, name, trained in self._trains:
+        for parameter, name, trained in self._initial_requires_grad:
             if parameter.requires_grad != trained:
                 raise ConfigError(
                     f"{name} was {'frozen' if trained else 'unfrozen'} after starling.Optimizer "
@@ -438,20 +444,20 @@ class Parameters:
 
     def read(self) -> None:
         """Makes x hold the model's parameters."""
-        for name, parameter, own in self._in_x:
-            if parameter.data_ptr() == own.data_ptr():
+        for name, parameter, view in self._bindings:
+            if parameter.data_ptr() == view.data_ptr():
                 continue
             # Somebody has assigned to `data`, as vector_to_parameters does.
             if (
-                parameter.shape != own.shape
-                or parameter.dtype != own.dtype
-                or parameter.device != own.device
+                parameter.shape != view.shape
+                or parameter.dtype != view.dtype
+                or parameter.device != view.device
             ):
                 raise RunError(
                     f"{name} has changed its device, type or shape; call model.to() before "
                     "you give the model to Starling"
                 )
-            parameter.data = own.copy_(parameter.data)
+            parameter.data = view.copy_(parameter.data)
 
     def read_for_step(self) -> None:
         self.read()
@@ -464,7 +470,7 @@ class Parameters:
         if self._g is not None:
             self.collect(index)
 
-    def _prepare(self, index: int) -> torch.Tensor | None:
+    def _prepare_gradient(self, index: int) -> torch.Tensor | None:
         """Returns a parameter's gradient, after making it dense and sharded like the parameter."""
         parameter = self.params[index]
         if parameter.grad is None:
@@ -481,30 +487,30 @@ class Parameters:
     def collect(self, index: int) -> None:
         """Makes g, if there is one, hold a parameter's gradient, which is zero if it has none."""
         if self._g is None:
-            self._prepare(index)
+            self._prepare_gradient(index)
             return
         parameter = self.params[index]
-        own = self._gs[index]
+        view = self._g_views[index]
         gradient = parameter.grad
-        if self.missing or self._apart:
+        if self.missing or self._copied_gradients:
             self.missing.discard(index)
-            self._apart.discard(index)
-        if gradient is own:
+            self._copied_gradients.discard(index)
+        if gradient is view:
             return
         if gradient is None:
             self.missing.add(index)
-            own.zero_()
+            view.zero_()
             return
-        own.copy_((gradient.to_dense() if gradient.is_sparse else gradient).detach())
+        view.copy_((gradient.to_dense() if gradient.is_sparse else gradient).detach())
         if gradient.requires_grad:  # backward(create_graph=True), whose graph g cannot hold
-            self._apart.add(index)
+            self._copied_gradients.add(index)
         else:
-            parameter.grad = own
-            self._trimmer.add(own)
+            parameter.grad = view
+            self._trimmer.add(view)
 
-    def _give(self, index: int, values: torch.Tensor) -> None:
+    def _set_gradient(self, index: int, values: torch.Tensor) -> None:
         """Makes `values` a parameter's gradient."""
-        if index in self._apart:
+        if index in self._copied_gradients:
             gradient = self.params[index].grad
             assert gradient is not None
             gradient.data.copy_(values)
@@ -513,15 +519,15 @@ class Parameters:
 
     def give_back(self, unused: Collection[int]) -> None:
         """Makes the parameters' gradients those in g. The `unused` stay without one."""
-        for index in (self.missing | self._apart).difference(unused):
-            self._give(index, self._gs[index])
+        for index in (self.missing | self._copied_gradients).difference(unused):
+            self._set_gradient(index, self._g_views[index])
 
     def zero_gradients(self) -> set[int]:
         """Returns the indices of the all-zero gradients. One element rules out most others."""
         firsts = self.g[self.starts].tolist()
         if 0 not in firsts:
             return set()
-        return {i for i, first in enumerate(firsts) if first == 0 and not self._gs[i].any()}
+        return {i for i, first in enumerate(firsts) if first == 0 and not self._g_views[i].any()}
 
     def drop_gradients(self) -> None:
         for parameter in self.params:
@@ -531,7 +537,7 @@ class Parameters:
         """Drops the model's references to g."""
         self.drop_gradients()
 
-    def _vectors(
+    def _update_operands(
         self, offset: int, x: _device.Buffer, g: _device.Buffer
     ) -> tuple[range, list[torch.Tensor] | None, list[torch.Tensor] | None]:
         """Returns an update's parameter indices, and views of `x` and `g` unless they are ours."""
@@ -541,31 +547,31 @@ class Parameters:
         g_address, _, _ = g
         x_start, g_start = self.addresses
         indices = self.between(offset, offset + count)
-        skipped = offset * self._x.element_size()
-        is_x = x_address == x_start + skipped
-        is_g = g_address == g_start + skipped
+        byte_offset = offset * self._x.element_size()
+        is_x = x_address == x_start + byte_offset
+        is_g = g_address == g_start + byte_offset
         if not is_g:
             _ = self.g  # This allocates g, which holds the model's gradients meanwhile.
-        self._g_stays = self._g_was_used
+        self._keeps_g = self._g_was_used
         return (
             indices,
-            None if is_x else self._cut(_device.view(x), indices),
-            None if is_g else self._cut(_device.view(g).clone(), indices),
+            None if is_x else self._views(_device.view(x), indices),
+            None if is_g else self._views(_device.view(g).clone(), indices),
         )
 
-    def _give_for_update(
+    def _set_update_gradients(
         self, indices: range, gs: list[torch.Tensor] | None, unused: Collection[int] | None
     ) -> None:
         if self._g is None:
             return
-        outdated = indices if gs else (self.missing | self._apart).intersection(indices)
+        outdated = indices if gs else (self.missing | self._copied_gradients).intersection(indices)
         for i in outdated:
-            values = gs[i - indices.start] if gs else self._gs[i]
+            values = gs[i - indices.start] if gs else self._g_views[i]
             # An algorithm may have put another gradient where this worker had none.
             if i not in self.missing or (
                 local(values).any() if unused is None else i not in unused
             ):
-                self._give(i, values)
+                self._set_gradient(i, values)
 
     @contextlib.contextmanager
     def exposing(
@@ -575,20 +581,20 @@ class Parameters:
 
         The `unused` have no gradient. By default they are the missing ones whose `g` is zero.
         """
-        indices, xs, gs = self._vectors(offset, x, g)
+        indices, xs, gs = self._update_operands(offset, x, g)
         try:
             if xs:
                 for i, values in enumerate(xs, indices.start):
                     self.params[i].data = values
-            if gs or self.missing or self._apart:
-                self._give_for_update(indices, gs, unused)
+            if gs or self.missing or self._copied_gradients:
+                self._set_update_gradients(indices, gs, unused)
             yield indices
         finally:
             if xs or gs:
                 for i in indices:
-                    self.params[i].data = self._xs[i]
-                    if self._g is not None and i not in self._apart:
-                        self.params[i].grad = None if i in self.missing else self._gs[i]
+                    self.params[i].data = self._x_views[i]
+                    if self._g is not None and i not in self._copied_gradients:
+                        self.params[i].grad = None if i in self.missing else self._g_views[i]
 
 
 class CopiedParameters(Parameters):
@@ -601,8 +607,8 @@ class CopiedParameters(Parameters):
 
     def read(self) -> None:
         self._x_is_stale = False
-        for _, parameter, own in self._in_x:
-            own.copy_(local(parameter))
+        for _, parameter, view in self._bindings:
+            view.copy_(local(parameter))
 
     def read_for_step(self) -> None:
         self._x_is_stale = True
@@ -614,24 +620,24 @@ class CopiedParameters(Parameters):
             _reshard(self.model)
         if self._x_is_stale:
             return
-        for _, parameter, own in self._in_x:
-            local(parameter).copy_(own)
+        for _, parameter, view in self._bindings:
+            local(parameter).copy_(view)
 
     def take(self, index: int) -> None:
         pass
 
     def collect(self, index: int) -> None:
-        gradient = self._prepare(index)
+        gradient = self._prepare_gradient(index)
         if self._g is None:
             return
         if gradient is None:
-            self._apart.discard(index)
-            self._gs[index].zero_()
+            self._copied_gradients.discard(index)
+            self._g_views[index].zero_()
         else:
-            self._apart.add(index)
-            self._gs[index].copy_(local(gradient))
+            self._copied_gradients.add(index)
+            self._g_views[index].copy_(local(gradient))
 
-    def _give(self, index: int, values: torch.Tensor) -> None:
+    def _set_gradient(self, index: int, values: torch.Tensor) -> None:
         parameter = self.params[index]
         if parameter.grad is None:
             parameter.grad = torch.empty_like(parameter)
@@ -644,16 +650,16 @@ class CopiedParameters(Parameters):
     def exposing(
         self, offset: int, x: _device.Buffer, g: _device.Buffer, unused: Collection[int] | None
     ) -> Iterator[range]:
-        indices, xs, gs = self._vectors(offset, x, g)
+        indices, xs, gs = self._update_operands(offset, x, g)
         part = slice(indices.start, indices.stop)
-        pairs = list(zip(self.params[part], xs or self._xs[part], strict=True))
+        pairs = list(zip(self.params[part], xs or self._x_views[part], strict=True))
         if xs:
             _ = self.x  # This refreshes x, which holds the model's parameters meanwhile.
         elif self._x_is_stale:
             pairs = []
         for parameter, values in pairs:
             local(parameter).copy_(values)
-        self._give_for_update(indices, gs, unused)
+        self._set_update_gradients(indices, gs, unused)
         yield indices
         for parameter, values in pairs:
             values.copy_(local(parameter))

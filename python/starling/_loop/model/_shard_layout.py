@@ -40,10 +40,12 @@ class Rows(NamedTuple):
 
     def take(self, other: "Rows") -> None:
         """Copies from `other` the rows that both have."""
-        own = self.numbers
-        theirs = other.numbers
-        if both := range(max(own.start, theirs.start), min(own.stop, theirs.stop)):
-            self.cut(both).copy_(other.cut(both))
+        target_rows = self.numbers
+        source_rows = other.numbers
+        if overlap := range(
+            max(target_rows.start, source_rows.start), min(target_rows.stop, source_rows.stop)
+        ):
+            self.cut(overlap).copy_(other.cut(overlap))
 
 
 def broadcast_rows(
@@ -84,35 +86,36 @@ class ShardLayout:
         tensors = [*parameters.of_worker, *parameters.frozen()]
         # Whether each process holds the `rows` of every parameter.
         self.is_regular = not any(map(is_sharded, parameters.model.buffers())) and all(
-            type(local(one)) is torch.Tensor and one.layout == torch.strided for one in tensors
+            type(local(tensor)) is torch.Tensor and tensor.layout == torch.strided
+            for tensor in tensors
         )
         self.form: list[object] = [self.processes]  # equal at sites that hold the model alike
         if self.processes == 1:
             return
         if parameters.sharded:
-            self._look_at_shards(tensors)
+            self._inspect_shards(tensors)
         else:
             modules = parameters.model.modules()
-            ddp = next(one for one in modules if isinstance(one, DistributedDataParallel))
+            ddp = next(module for module in modules if isinstance(module, DistributedDataParallel))
             self.group = ddp.process_group
             self.replicas = ddp.process_group
         self.is_regular &= self.group is not None and ranks_of(self.group) == [*mesh.own_ranks]
 
-    def _look_at_shards(self, tensors: Sequence[torch.Tensor]) -> None:
-        kinds = dict.fromkeys(
+    def _inspect_shards(self, tensors: Sequence[torch.Tensor]) -> None:
+        shardings = dict.fromkeys(
             (t.device_mesh, t.placements) if is_sharded(t) and t.placements else None
             for t in tensors
         )
-        for kind in kinds:
-            if kind is None:
+        for sharding in shardings:
+            if sharding is None:
                 self.form.append(None)
             else:
-                device_mesh, placements = kind
+                device_mesh, placements = sharding
                 self.form.append((device_mesh.mesh.shape, str(placements)))
-        kind, *others = kinds
-        if others or kind is None:
+        sharding, *others = shardings
+        if others or sharding is None:
             return
-        device_mesh, (first, *more) = kind
+        device_mesh, (first, *more) = sharding
         if first.is_replicate() and device_mesh.size(0) > 1:  # as under HSDP
             self.replicas = device_mesh.get_group(0)
         elif first.is_shard(0) and not more and device_mesh.get_local_rank() == self.rank:

@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from torch.distributed.device_mesh import DeviceMesh
 
 
-def _copies(parameter: torch.Tensor, processes: int) -> int:
+def _replica_count(parameter: torch.Tensor, processes: int) -> int:
     """Returns in how many processes each of a parameter's values lies."""
     if not is_sharded(parameter):
         return processes
@@ -35,21 +35,25 @@ class SumOverShards:
         self._is_sharded = parameters.sharded
         self._device = parameters.device
         processes = len(ranks_of(group))
-        copies = {_copies(one, processes) for one in parameters.params} if takes_norms else {1}
-        if len(copies) > 1:
+        replica_counts = (
+            {_replica_count(parameter, processes) for parameter in parameters.params}
+            if takes_norms
+            else {1}
+        )
+        if len(replica_counts) > 1:
             raise ConfigError(
                 "outer_clip_norm, norm_penalty and reject_above need the norm of the whole model, "
                 "so all parameters must be sharded over equally many processes"
             )
-        self._copies = min(copies)
+        self._replica_count = min(replica_counts)
 
     def __call__(self, squares: float, tokens: float | None) -> tuple[float, float]:
         if tokens is None and not self._is_sharded:
             return squares, 0
         sums = torch.tensor([squares, tokens or 0], dtype=torch.float64, device="cpu")
         for group in self._groups:
-            own = sums if "gloo" in str(dist.get_backend(group)) else sums.to(self._device)
-            parts = [torch.empty_like(own) for _ in range(dist.get_world_size(group))]
-            dist.all_gather(parts, own, group)  # An all-reduce would add in any order.
+            local_sums = sums if "gloo" in str(dist.get_backend(group)) else sums.to(self._device)
+            parts = [torch.empty_like(local_sums) for _ in range(dist.get_world_size(group))]
+            dist.all_gather(parts, local_sums, group)  # An all-reduce would add in any order.
             sums = torch.stack(parts).cpu().sum(0)
-        return sums[0].item() / self._copies, sums[1].item()
+        return sums[0].item() / self._replica_count, sums[1].item()

@@ -23,17 +23,17 @@ def _optimizers_in(value: object) -> Iterator[torch.optim.Optimizer]:
 
 def _innermost(optimizer: torch.optim.Optimizer, seen: set[int]) -> list[torch.optim.Optimizer]:
     seen.add(id(optimizer))
-    own = {k: v for k, v in vars(optimizer).items() if k not in ("state", "param_groups")}
-    inner = [one for one in _optimizers_in(own) if id(one) not in seen]
-    found = [last for one in inner if id(one) not in seen for last in _innermost(one, seen)]
-    covered = {id(p) for one in found for p in parameters_of(one)}
+    attributes = {k: v for k, v in vars(optimizer).items() if k not in ("state", "param_groups")}
+    inner = [child for child in _optimizers_in(attributes) if id(child) not in seen]
+    found = [leaf for child in inner if id(child) not in seen for leaf in _innermost(child, seen)]
+    covered = {id(p) for child in found for p in parameters_of(child)}
     trained = {id(p) for p in parameters_of(optimizer) if p.requires_grad}
     return found if found and trained <= covered else [optimizer]
 
 
 def inner_optimizers(optimizer: torch.optim.Optimizer) -> list[torch.optim.Optimizer]:
     """Returns the innermost optimizers, if they train all parameters of this one."""
-    return [one for one in _innermost(optimizer, set()) if one is not optimizer]
+    return [child for child in _innermost(optimizer, set()) if child is not optimizer]
 
 
 class WrapperOptimizerPatch(OptimizerPatch):
@@ -42,27 +42,27 @@ class WrapperOptimizerPatch(OptimizerPatch):
     The wrapper still runs its own step(). `key` names Starling's state in a parameter group.
     """
 
-    STEPS_BY_ITSELF = True
+    RUNS_ORIGINAL_STEP = True
 
     def __init__(self, optimizer: torch.optim.Optimizer, key: str) -> None:
         self._key = key
         super().__init__(optimizer, self)
 
-    def step(self, plain: Callable[..., Any], *arguments: Any, **options: Any) -> Any:
+    def step(self, original_step: Callable[..., Any], *arguments: Any, **options: Any) -> Any:
         # After an overflow the peers wait for this worker, so GradScaler must not skip the step.
         attributes = vars(self.optimizer)
-        of_scaler = {name: attributes.pop(name) for name in OF_SCALER if name in attributes}
-        scale, found_inf = map(of_scaler.get, OF_SCALER)
-        if of_scaler:
+        scaler_tensors = {name: attributes.pop(name) for name in OF_SCALER if name in attributes}
+        scale, found_inf = map(scaler_tensors.get, OF_SCALER)
+        if scaler_tensors:
             for parameter in parameters_of(self.optimizer):
                 if parameter.grad is not None and found_inf:
                     parameter.grad.zero_()
                 elif parameter.grad is not None and scale is not None:
                     parameter.grad.div_(scale.to(parameter.device))
         try:
-            return plain(*arguments, **options)
+            return original_step(*arguments, **options)
         finally:
-            attributes.update(of_scaler)
+            attributes.update(scaler_tensors)
 
     def _has_record(self, state: object) -> bool:
         return any(_nested.search(state, lambda item: isinstance(item, dict) and self._key in item))
@@ -74,16 +74,16 @@ class WrapperOptimizerPatch(OptimizerPatch):
     def state_dict(self) -> Any:
         """Adds Starling's state, which a wrapper that inherits torch's state_dict() leaves out."""
         state = self.plain.state_dict()
-        held = inner_optimizers(self.optimizer)
-        if len(held) != 1 or "param_groups" not in state or self._has_record(state):
+        innermost = inner_optimizers(self.optimizer)
+        if len(innermost) != 1 or "param_groups" not in state or self._has_record(state):
             return state
-        record = held[0].state_dict()["param_groups"][0].get(self._key)
+        record = innermost[0].state_dict()["param_groups"][0].get(self._key)
         return self._with_record(state, record) if record else state
 
     def load_state_dict(self, *arguments: Any, **options: Any) -> Any:
         result = self.plain.load_state_dict(*arguments, **options)
-        held = inner_optimizers(self.optimizer)
-        patch = OptimizerPatch.of(held[0]) if len(held) == 1 else None
+        innermost = inner_optimizers(self.optimizer)
+        patch = OptimizerPatch.of(innermost[0]) if len(innermost) == 1 else None
         if patch is None:
             return result
         record = self.optimizer.param_groups[0].pop(self._key, None)
