@@ -78,7 +78,7 @@ class Strategy(DDPStrategy):
         check_count("batches_per_step", batches_per_step)
         self._site = Site.of(options)
         self._batches_per_step = batches_per_step
-        self._unchecked_loaders: list[DataLoader[Any]] = []  # loaders, until the first step
+        self._unchecked_loaders: list[DataLoader[Any]] = []  # until the first step
         super().__init__(method=method, **options)
         self._models: list[DataParallel] = []
 

@@ -271,18 +271,16 @@ class TopK(Compressor):
         for chunks in slabs:
             # As integers, magnitudes keep their order and NaN is the largest. Unlike topk, a stable
             # sort takes the first of equal ones.
-            magnitudes = chunks.abs().view(
-                torch.int32 if chunks.element_size() == 4 else torch.int64
-            )
+            integer_type = torch.int32 if chunks.element_size() == 4 else torch.int64
+            magnitudes = chunks.abs().view(integer_type)
             order = magnitudes.sort(stable=True, dim=2, descending=True).indices
             kept = order[..., : self._kept(chunks.shape[2])].sort(2).values
             indices.append(to_bytes(kept.flatten(1).to(torch.int16)))
             chosen.append(chunks.gather(2, kept).flatten(1))
         kept_values = torch.cat(chosen, 1)
         inner = self._value_compressor
-        return torch.cat(
-            [*indices, inner.encode(kept_values, 1, streams) if inner else to_bytes(kept_values)], 1
-        )
+        payload = inner.encode(kept_values, 1, streams) if inner else to_bytes(kept_values)
+        return torch.cat([*indices, payload], 1)
 
     def _entries(self, data: torch.Tensor, count: int, rows: int) -> torch.Tensor:
         """Returns the entries of the vector that indices within chunks stand for."""

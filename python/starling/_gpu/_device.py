@@ -158,7 +158,7 @@ def _find(buffer: Buffer, owner: object = None) -> torch.Tensor | _Parts:
         if start <= address < start + length:
             block = provide()
             begin = address - start
-            end = address - start + count * size
+            end = begin + count * size
             if not isinstance(block, Scattered):
                 return block.data.view(torch.uint8)[begin:end].view(dtype)
             width = torch.finfo(block.dtype).bits // 8
@@ -265,10 +265,9 @@ def _run_on_parts(
     def split(operand: torch.Tensor | _Parts) -> Sequence[torch.Tensor]:
         if isinstance(operand, _Parts):
             return operand.tensors
-        values = (
-            operand.view(scattered.dtype) if operand.dtype == torch.uint8 else operand
-        )  # Copies come as bytes.
-        return values.split([*map(len, scattered.tensors)])
+        if operand.dtype == torch.uint8:  # Copies come as bytes.
+            operand = operand.view(scattered.dtype)
+        return operand.split([*map(len, scattered.tensors)])
 
     for tensors in zip(*map(split, operands), strict=True):
         _OPERATIONS[name](numbers, *tensors)

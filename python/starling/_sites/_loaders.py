@@ -197,7 +197,7 @@ def for_script(loader: Any, site: Site, seed: int, per_step: int, is_cut: bool) 
         step = site.step
         return place_of(step, per_step, length) if is_cut else divmod(step * per_step, length)
 
-    def iterate(_: object) -> Iterator[Any]:
+    def iterate(_loader: object) -> Iterator[Any]:
         nonlocal last_step, epoch, consumed
         if not (site.is_training and torch.is_grad_enabled()):  # Evaluation needs a whole epoch.
             step = site.step

@@ -58,7 +58,7 @@ def _record(
     stepper: Stepper, reconciler: StateReconciler, backup: LocalModelBackup | None
 ) -> Record:
     session = stepper.session
-    parameters = stepper.session.parameters
+    parameters = session.parameters
     phase = backup.phase if backup else stepper.phase
     if phase is Phase.BEGUN and session.facts.in_python:
         raise RunError(
@@ -161,9 +161,8 @@ def state_dict(
         )
         at_top = False
         if is_for_all or not _torch_internals.before_loads(_load_planner.unshare_memory):
-            per_worker = on_host(
-                per_worker, copy=True
-            )  # A load in place needs keys that share no memory.
+            # A load in place needs keys that share no memory.
+            per_worker = on_host(per_worker, copy=True)
         _torch_internals.before_load_plans(_load_planner.skip_duplicates, in_overrides=True)
         _torch_internals.edit_save_plans(
             _save_planner.mark_duplicates, _save_planner.drop_duplicates
@@ -204,9 +203,8 @@ def _record_in(in_group: Mapping[str, Any], position: Mapping[str, int]) -> Reco
     shared = current.pop("shared", None)
     if shared is None:
         return run
-    per_worker: Record = current.get(f"worker {position['worker']}") or next(
-        iter(current.values()), {}
-    )
+    fallback: Record = next(iter(current.values()), {})
+    per_worker: Record = current.get(f"worker {position['worker']}") or fallback
     # Flattening a state_dict drops its empty dicts.
     engine = {**per_worker.get("engine", {}), **shared["engine"]}
     return {**run, **shared, "buffers": {}, **per_worker, "engine": engine}

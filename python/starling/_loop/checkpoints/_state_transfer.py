@@ -106,11 +106,9 @@ def _pack(
     if isinstance(tensor, _NUMPY_TYPES):
         return _pack_numpy(tensor)
     values = local(tensor)
-    dims = (
-        [getattr(placement, "dim", None) for placement in tensor.placements]
-        if is_sharded(tensor)
-        else []
-    )
+    dims = []
+    if is_sharded(tensor):
+        dims = [getattr(placement, "dim", None) for placement in tensor.placements]
     packed = {"dims": dims, "shape": list(tensor.shape), "on_host": values.device.type == "cpu"}
     is_dense = (
         type(values) is torch.Tensor and values.layout == torch.strided and not values.is_quantized
@@ -159,11 +157,9 @@ def _unsendable_part(state: object, path: str) -> str:
 
 
 def _state_of(shared_object: Any) -> Any:
-    return (
-        dict(shared_object)
-        if isinstance(shared_object, MutableMapping)
-        else shared_object.state_dict()
-    )
+    if isinstance(shared_object, MutableMapping):
+        return dict(shared_object)
+    return shared_object.state_dict()
 
 
 def check_share(share: object, travels: bool) -> list[Any]:
@@ -231,15 +227,13 @@ class StateTransfer:
                 )
 
     def engine(self, anew: bool) -> _engine.LoopWorker:
-        stepper = self._stepper
-        session = self._session
         if not self._has_read:  # Later on, x may hold a download.
             self._has_read = True
-            session.parameters.read()
-            stepper.enter(Phase.IDLE)
+            self._session.parameters.read()
+            self._stepper.enter(Phase.IDLE)
         if anew:
-            stepper.restart()
-        return session.local_engine
+            self._stepper.restart()
+        return self._session.local_engine
 
     def begin_download(self) -> None:
         self.is_downloading = True

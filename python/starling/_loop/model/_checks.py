@@ -33,9 +33,8 @@ class _AsyncHostFlags:
         self._values.copy_(flags, non_blocking=self._is_async)
         if not self._is_async:
             return self._values
-        self._copy_done = (
-            getattr(torch, flags.device.type).current_stream(flags.device).record_event()
-        )
+        stream = getattr(torch, flags.device.type).current_stream(flags.device)
+        self._copy_done = stream.record_event()
         return None
 
     def receive(self, waits: bool) -> torch.Tensor | None:
@@ -117,9 +116,8 @@ class UnsyncedParameterCheck:
             if parameter.requires_grad and id(parameter) not in known
             if is_sharded(parameter) == self._is_sharded
         }
-        if changed := [
-            name for name, now in self._checksums.items() if earlier.get(name, now) != now
-        ]:
+        changed = [name for name, now in self._checksums.items() if earlier.get(name, now) != now]
+        if changed:
             self._checksums = None
             others = f" and {len(changed) - 1} more parameters" if len(changed) > 1 else ""
             _warnings.warn(

@@ -194,9 +194,8 @@ class Parameters:
             self._check(name, value)
         self._x = values[0].new_empty(0)
         self._x_views: list[torch.Tensor] = []
-        self._bindings: list[
-            tuple[str, torch.Tensor, torch.Tensor]
-        ] = []  # name, parameter, its part
+        # Each entry has a name, the parameter and its view of x.
+        self._bindings: list[tuple[str, torch.Tensor, torch.Tensor]] = []
         self._shapes = [tuple(value.shape) for value in values]
         self._channels_last = [is_channels_last(value) for value in values]
         self._strides = [

@@ -40,11 +40,9 @@ class Rows(NamedTuple):
 
     def take(self, other: "Rows") -> None:
         """Copies from `other` the rows that both have."""
-        target_rows = self.numbers
-        source_rows = other.numbers
-        if overlap := range(
-            max(target_rows.start, source_rows.start), min(target_rows.stop, source_rows.stop)
-        ):
+        start = max(self.numbers.start, other.numbers.start)
+        stop = min(self.numbers.stop, other.numbers.stop)
+        if overlap := range(start, stop):
             self.cut(overlap).copy_(other.cut(overlap))
 
 
