@@ -13,6 +13,7 @@ ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.realpath(__file__
 
 
 class LayeringTest(unittest.TestCase):
+    """Applies each rule to the real source tree."""
     @classmethod
     def setUpClass(cls):
         cls.tree = rules.Tree(ROOT)
@@ -40,11 +41,20 @@ class LayeringTest(unittest.TestCase):
     def test_in_python_only_the_owner_writes_a_field(self):
         self.check(python_package.foreign_writes(self.tree))
 
-    def test_private_parts_of_torch_have_one_home(self):
+    def test_private_parts_of_torch_are_in_one_module(self):
         self.check(python_package.private_parts_of_torch(self.tree))
 
     def test_adapters_use_only_the_loops_interface(self):
         self.check(python_package.reaches_past_the_handle(self.tree))
+
+    def test_python_modules_and_classes_have_docstrings(self):
+        self.check(python_package.missing_docstrings(self.tree))
+
+    def test_python_has_one_assignment_per_statement(self):
+        self.check(python_package.joined_assignments(self.tree))
+
+    def test_python_loops_hide_no_condition(self):
+        self.check(python_package.conditions_hidden_in_loops(self.tree))
 
     def test_torch_only_in_models(self):
         self.check(rules.torch_only_in_models(self.tree))

@@ -1,4 +1,4 @@
-"""The rules of structure for python/starling, checked on its source text.
+"""The rules of structure and style for python/starling, checked on its source text.
 
 Each function takes a Tree and returns problems, as those of rules.py do.
 """
@@ -35,6 +35,8 @@ OF_OTHERS = {"__reduce_ex__", "no_sync", "optimizer", "require_backward_grad_syn
 OF_OTHERS |= {"backward", "args", "timeout"}  # of an Accelerator, an exception and a barrier
 OF_OTHERS |= {"epoch", "run", "should_stop"}  # of the frameworks' trainers and loops
 OF_OTHERS |= {"param_groups", "__getattr__", "owner"}  # of an optimizer, a module and a C array
+EMPTY_ITERABLES = {"()", "[]", "{}", "''", "set()", "range(0)"}
+ITERATION_WRAPPERS = {"enumerate", "list", "reversed", "sorted"}
 
 
 def _modules(tree):
@@ -226,4 +228,59 @@ def reaches_past_the_handle(tree):
         for line, name in _foreign_names(module):
             if name in private:
                 problems.append(f"{path}:{line}: {name} is internal to the loop; {remedy}")
+    return problems
+
+
+def _nodes(tree, kind):
+    """Yields each node of this kind in the package, after the path of its file."""
+    for path, module in _modules(tree).items():
+        for node in ast.walk(module):
+            if isinstance(node, kind):
+                yield path, node
+
+
+def missing_docstrings(tree):
+    """Every module and class says what it is, private and nested classes included."""
+    problems = []
+    for path, node in _nodes(tree, (ast.Module, ast.ClassDef)):
+        if not ast.get_docstring(node):
+            line = getattr(node, "lineno", 1)
+            name = getattr(node, "name", "the module")
+            problems.append(f"{path}:{line}: {name} needs a docstring that says what it is")
+    return problems
+
+
+def _references(expression, context):
+    """Returns the text of the variables, attributes and items that it loads or stores."""
+    return {
+        ast.unparse(node)
+        for node in ast.walk(expression)
+        if isinstance(node, (ast.Name, ast.Attribute, ast.Subscript))
+        and isinstance(node.ctx, context)
+    }
+
+
+def joined_assignments(tree):
+    """`a, b = x, y` is allowed only if the right side reads a target, as a swap does."""
+    problems = []
+    for path, node in _nodes(tree, ast.Assign):
+        if not isinstance(node.value, ast.Tuple):
+            continue
+        reads = _references(node.value, ast.Load)
+        for target in node.targets:
+            if isinstance(target, ast.Tuple) and reads.isdisjoint(_references(target, ast.Store)):
+                problems.append(f"{path}:{node.lineno}: write one assignment per statement")
+    return problems
+
+
+def conditions_hidden_in_loops(tree):
+    """`for x in xs if wanted else ()` is written as an `if` around the loop."""
+    problems = []
+    for path, node in _nodes(tree, ast.For):
+        iterable = node.iter
+        while isinstance(iterable, ast.Call) and ast.unparse(iterable.func) in ITERATION_WRAPPERS:
+            iterable = next(iter(iterable.args), None)
+        if isinstance(iterable, ast.IfExp):
+            if EMPTY_ITERABLES & {ast.unparse(iterable.body), ast.unparse(iterable.orelse)}:
+                problems.append(f"{path}:{node.lineno}: put the loop inside an if statement")
     return problems

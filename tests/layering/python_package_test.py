@@ -17,6 +17,8 @@ def problems(rule, files):
 
 
 class PythonPackageTest(unittest.TestCase):
+    """Shows what each rule reports and what it allows."""
+
     def test_no_form_of_import_leads_upwards(self):
         for text in [
             "from starling._loop import b",
@@ -58,7 +60,7 @@ class PythonPackageTest(unittest.TestCase):
             found = problems(python_package.foreign_writes, {"_gpu/a.py": owner, "_gpu/b.py": text})
             self.assertEqual("has another owner" in found, is_wrong, text)
 
-    def test_private_names_have_one_home(self):
+    def test_private_names_are_in_one_module(self):
         rule = python_package.private_parts_of_torch
         for name, is_wrong in ("_gpu/a.py", True), ("_torch_internals.py", False), ("hf.py", False):
             self.assertEqual("is private" in problems(rule, {name: "x._version"}), is_wrong, name)
@@ -94,6 +96,42 @@ class PythonPackageTest(unittest.TestCase):
             for name in "hf.py", "_sites/a.py":
                 found = problems(python_package.reaches_past_the_handle, {**loop, name: text})
                 self.assertEqual("internal to the loop" in found, is_wrong, text)
+
+    def test_modules_and_classes_need_docstrings(self):
+        for text, is_wrong in [
+            ("", True),
+            ("'Module.'\nclass _A(Exception): pass", True),
+            ("'Module.'\ndef f():\n    class A: pass", True),
+            ("'Module.'\nclass A:\n    'Class.'\n    def f(self): pass", False),
+        ]:
+            found = problems(python_package.missing_docstrings, {"_gpu/a.py": text})
+            self.assertEqual("needs a docstring" in found, is_wrong, text)
+
+    def test_only_swaps_join_assignments(self):
+        for text, is_wrong in [
+            ("a, b = 1, 2", True),
+            ("self.a, self.b = a, self.c", True),
+            ("(a, b), c = pair, 3", True),
+            ("a, b = b, a", False),
+            ("old, self.a = self.a, None", False),
+            ("x[i], x[j] = x[j], x[i]", False),
+            ("a, b = pair", False),
+            ("pair = a, b", False),
+        ]:
+            found = problems(python_package.joined_assignments, {"_gpu/a.py": text})
+            self.assertEqual("one assignment" in found, is_wrong, text)
+
+    def test_a_loop_hides_no_condition(self):
+        for iterable, is_wrong in [
+            ("xs if wanted else ()", True),
+            ("[] if skipped else xs", True),
+            ("enumerate(xs if wanted else ())", True),
+            ("xs if wanted else ys", False),
+            ("xs", False),
+        ]:
+            files = {"_gpu/a.py": f"for x in {iterable}: pass"}
+            found = problems(python_package.conditions_hidden_in_loops, files)
+            self.assertEqual("inside an if" in found, is_wrong, iterable)
 
 
 if __name__ == "__main__":
