@@ -33,12 +33,14 @@ def _wrap(
 ) -> DataParallelTrainings:
     """It is a collective call. `model` is `module`, or the DDP of its group."""
     groups = [{"params": list(model.parameters())}]
-    whole = dataclasses.replace(options, gradients_only=True)
-    base = Training(Session(whole, _device.of(model), lambda: (model, None), lambda: groups))
+    base_options = dataclasses.replace(options, gradients_only=True)
+    base = Training(Session(base_options, _device.of(model), lambda: (model, None), lambda: groups))
     if init_sync:
         base.sync_initial_model()
-    kind = AllReduceTrainings if isinstance(base.mode, GradientsOnlyMode) else PerOptimizerTrainings
-    return kind(base, module, options, init_sync)
+    trainings_class = (
+        AllReduceTrainings if isinstance(base.mode, GradientsOnlyMode) else PerOptimizerTrainings
+    )
+    return trainings_class(base, module, options, init_sync)
 
 
 def _call(module: torch.nn.Module, inputs: Any, options: Any) -> Any:
@@ -103,37 +105,40 @@ class DataParallel(TrainingMixin, _torch_internals.DdpInName):
                 f"the first argument is a module, not a {type(module).__name__}; wrap each of "
                 "several modules by itself"
             )
-        given = _ddp_arguments.by_name(arguments, options)
-        if "bucket_cap_mb" in given:
-            set = {"train.bucket_mb": given["bucket_cap_mb"], **(set or {})}
+        ddp_options = _ddp_arguments.by_name(arguments, options)
+        if "bucket_cap_mb" in ddp_options:
+            set = {"train.bucket_mb": ddp_options["bucket_cap_mb"], **(set or {})}
         self.module = module
-        self.device_ids, self.output_device = given.get("device_ids"), given.get("output_device")
-        among = _ddp_arguments.mixing_group(given, group, site)
-        self.process_group = among or _torch_internals.default_group()
+        self.device_ids, self.output_device = (
+            ddp_options.get("device_ids"),
+            ddp_options.get("output_device"),
+        )
+        mixing_group = _ddp_arguments.mixing_group(ddp_options, group, site)
+        self.process_group = mixing_group or _torch_internals.default_group()
         megabytes = (set or {}).get("train.bucket_mb", _DDP_BUCKET_MB)
-        self.broadcast_buffers = given.get("broadcast_buffers", True)
-        self.find_unused_parameters = given.get("find_unused_parameters", False)
+        self.broadcast_buffers = ddp_options.get("broadcast_buffers", True)
+        self.find_unused_parameters = ddp_options.get("find_unused_parameters", False)
         self.require_backward_grad_sync = self.require_forward_param_sync = True
         self.static_graph = False
         self.parameters_to_ignore: list[str] = []  # type: ignore[assignment]  # DDP's is a set.
         self.device = next((p.device for p in module.parameters()), torch.device("cpu"))
         self._input_device = _ddp_arguments.input_device(module, self.device_ids)
         sharded = any(map(is_sharded, module.parameters()))
-        in_group, is_given = module, group is not None
+        in_group, has_explicit_group = module, group is not None
         group = _membership.group_of(module, group, site)
         if group is not None and not sharded and len(ranks_of(group)) > 1:
             if not isinstance(module, DistributedDataParallel):
-                given["process_group"] = _ddp_arguments.process_group_of(group)
-                if is_given and given.get("init_sync", True):
-                    _ddp_arguments.check_replicas(module, given["process_group"], self.device)
-                in_group = DistributedDataParallel(module, **given)
+                ddp_options["process_group"] = _ddp_arguments.process_group_of(group)
+                if has_explicit_group and ddp_options.get("init_sync", True):
+                    _ddp_arguments.check_replicas(module, ddp_options["process_group"], self.device)
+                in_group = DistributedDataParallel(module, **ddp_options)
         # Outside _modules, so that state_dict() has each tensor once.
         object.__setattr__(self, "_in_group", in_group)
-        chosen = Options(
+        training_options = Options(
             method,
             set,
             group,
-            among,
+            mixing_group,
             site=site,
             run_name=run_name,
             offload=offload,
@@ -141,12 +146,12 @@ class DataParallel(TrainingMixin, _torch_internals.DdpInName):
             in_backward=in_backward,
             deterministic=deterministic,
             is_module=True,
-            broadcast_buffers=given.get("forward_sync_buffers", self.broadcast_buffers),
+            broadcast_buffers=ddp_options.get("forward_sync_buffers", self.broadcast_buffers),
             average_buffers=average_buffers,
             find_unused_parameters=self.find_unused_parameters,
         )
         self._wrapped: DataParallelTrainings | None = _wrap(
-            module, in_group, chosen, given.get("init_sync", True)
+            module, in_group, training_options, ddp_options.get("init_sync", True)
         )
         self._is_hooked = sharded
         self.bucket_bytes_cap = int(max(float(megabytes), 1) * 2**20)  # torch.compile's least
@@ -178,8 +183,8 @@ class DataParallel(TrainingMixin, _torch_internals.DdpInName):
 
     def __getstate__(self) -> dict[str, Any]:
         # A copy, such as a moving average, only computes.
-        alone = {"_wrapped": None, "_overlaps": False, "process_group": None}
-        return {**vars(self), **alone, "_in_group": self.module}
+        without_training = {"_wrapped": None, "_overlaps": False, "process_group": None}
+        return {**vars(self), **without_training, "_in_group": self.module}
 
     def __setstate__(self, state: dict[str, Any]) -> None:
         torch.nn.Module.__setstate__(self, state)
@@ -193,11 +198,11 @@ class DataParallel(TrainingMixin, _torch_internals.DdpInName):
     @contextlib.contextmanager
     def no_sync(self) -> Iterator[None]:
         """Backward passes of the forward passes inside only accumulate gradients, as with DDP."""
-        before, self.require_backward_grad_sync = self.require_backward_grad_sync, False
+        previous, self.require_backward_grad_sync = self.require_backward_grad_sync, False
         try:
             yield
         finally:
-            self.require_backward_grad_sync = before
+            self.require_backward_grad_sync = previous
 
     def join(
         self,

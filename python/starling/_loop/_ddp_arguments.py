@@ -31,32 +31,38 @@ _REFUSED = {
     "param_to_hook_all_reduce": "Starling orders its buckets itself",
     "mixed_precision": "use torch.autocast",
 }
-_OF_DDP = inspect.signature(DistributedDataParallel.__init__)
+_DDP_SIGNATURE = inspect.signature(DistributedDataParallel.__init__)
 
 
 def by_name(arguments: Sequence[Any], options: dict[str, Any]) -> dict[str, Any]:
     """Returns the arguments by name, if Starling can honour or ignore each."""
     try:
-        given = dict(_OF_DDP.bind(None, None, *arguments, **options).arguments)
+        ddp_options = dict(_DDP_SIGNATURE.bind(None, None, *arguments, **options).arguments)
     except TypeError as error:
         raise ConfigError(f"starling.DataParallel {error}") from error
-    given = {k: v for k, v in given.items() if v is not None and k not in ("self", "module")}
+    ddp_options = {
+        k: v for k, v in ddp_options.items() if v is not None and k not in ("self", "module")
+    }
     honoured = "broadcast_buffers bucket_cap_mb device_ids device_mesh find_unused_parameters"
     honoured += " forward_sync_buffers init_sync process_group"
-    for name in sorted(given.keys() - _HARMLESS - set(honoured.split())):
-        if given[name] != _OF_DDP.parameters[name].default:
+    for name in sorted(ddp_options.keys() - _HARMLESS - set(honoured.split())):
+        if ddp_options[name] != _DDP_SIGNATURE.parameters[name].default:
             raise ConfigError(f"{name} is not supported: {_REFUSED.get(name, 'leave it out')}")
-    return given
+    return ddp_options
 
 
 def input_device(module: torch.nn.Module, device_ids: Sequence[Any] | None) -> torch.device | None:
     if not device_ids:
         return None
-    device, (named, *more) = next(module.parameters()).device, device_ids
+    device, (requested, *other_ids) = next(module.parameters()).device, device_ids
     if device.type == "cpu":
         return None
-    named = torch.device(device.type, named) if isinstance(named, int) else torch.device(named)
-    if more or named.index not in (None, device.index):
+    requested = (
+        torch.device(device.type, requested)
+        if isinstance(requested, int)
+        else torch.device(requested)
+    )
+    if other_ids or requested.index not in (None, device.index):
         raise ConfigError(f"device_ids is {list(device_ids)}, and the model is on {device}")
     return device
 
@@ -65,46 +71,46 @@ def process_group_of(group: Any) -> Any:
     return group if isinstance(group, dist.ProcessGroup) else group.get_group()
 
 
-def mixing_group(given: dict[str, Any], group: Any, site: Any) -> Any:
+def mixing_group(ddp_options: dict[str, Any], group: Any, site: Any) -> Any:
     """Returns the process group whose processes mix, or None if all do."""
-    if "process_group" in given and "device_mesh" in given:
+    if "process_group" in ddp_options and "device_mesh" in ddp_options:
         raise ConfigError("give either process_group or device_mesh")
-    among = given.pop("device_mesh", given.pop("process_group", None))
-    if among is None:
+    mixing = ddp_options.pop("device_mesh", ddp_options.pop("process_group", None))
+    if mixing is None:
         return None
-    if not (isinstance(among, dist.ProcessGroup) or hasattr(among, "mesh")):
-        raise ConfigError(f"process_group is one that this process belongs to, not {among!r}")
-    if len(ranks_of(among)) == dist.get_world_size():
+    if not (isinstance(mixing, dist.ProcessGroup) or hasattr(mixing, "mesh")):
+        raise ConfigError(f"process_group is one that this process belongs to, not {mixing!r}")
+    if len(ranks_of(mixing)) == dist.get_world_size():
         return None
     if site is not None:
         raise ConfigError(
             "with site= the whole job is one worker, so process_group must hold all processes"
         )
-    if getattr(among, "ndim", 1) > 1 or dist.get_backend() == "mpi":
+    if getattr(mixing, "ndim", 1) > 1 or dist.get_backend() == "mpi":
         raise ConfigError(
             "a part of the job can mix only as a ProcessGroup or a DeviceMesh of one dimension, "
             "and not over MPI"
         )
-    if group is not None and not set(ranks_of(group)) <= set(ranks_of(among)):
+    if group is not None and not set(ranks_of(group)) <= set(ranks_of(mixing)):
         raise ConfigError(
-            f"process_group has the ranks {ranks_of(among)}, and group {ranks_of(group)}. The "
+            f"process_group has the ranks {ranks_of(mixing)}, and group {ranks_of(group)}. The "
             "first must hold whole workers; if all processes mix, leave it out"
         )
-    return process_group_of(among)
+    return process_group_of(mixing)
 
 
 def check_replicas(module: torch.nn.Module, group: Any, device: torch.device) -> None:
-    left_out = ignored(module)
-    named = {
+    ignored_ids = ignored(module)
+    parameters = {
         name: p
         for name, p in module.named_parameters()
-        if not (torch.nn.parameter.is_lazy(p) or p.is_meta or id(p) in left_out) and p.numel()
+        if not (torch.nn.parameter.is_lazy(p) or p.is_meta or id(p) in ignored_ids) and p.numel()
     }
 
-    def sums() -> list[float]:
-        return [float(_checks.fingerprints([p], by_sample=True)) for p in named.values()]
+    def fingerprints() -> list[float]:
+        return [float(_checks.fingerprints([p], by_sample=True)) for p in parameters.values()]
 
-    columns = zip(named, *gather(sums, device, group), strict=False)
+    columns = zip(parameters, *gather(fingerprints, device, group), strict=False)
     differing = [name for name, *values in columns if len(set(values)) > 1]
     if differing and dist.get_rank(group) == 0:
         _warnings.warn(

@@ -23,13 +23,13 @@ from starling._loop.plan._options import Options
 from starling._torch_internals import OF_SCALER
 
 
-def _of_inner(name: str) -> Any:
+def _inner_property(name: str) -> Any:
     # Looked up each time, because load_state_dict replaces these attributes.
-    def owner(self: Any) -> Any:
+    def attributes(self: Any) -> Any:
         return vars(self._inner or self)
 
     return property(
-        lambda self: owner(self)[name], lambda self, new: owner(self).update({name: new})
+        lambda self: attributes(self)[name], lambda self, new: attributes(self).update({name: new})
     )
 
 
@@ -82,9 +82,9 @@ class Optimizer(TrainingMixin, _torch_internals.Unscaling):
     _training_set: Trainings
     _inner: torch.optim.Optimizer | None = None
     _proxy: Any = None  # a framework's wrapper of it
-    param_groups = _of_inner("param_groups")
-    defaults = _of_inner("defaults")
-    state = _of_inner("state")
+    param_groups = _inner_property("param_groups")
+    defaults = _inner_property("defaults")
+    state = _inner_property("state")
 
     def __init__(
         self,
@@ -124,16 +124,14 @@ class Optimizer(TrainingMixin, _torch_internals.Unscaling):
         session = Session(
             options,
             _device.of(model),
-            lambda: self._take(model, inner, params),
+            lambda: self._init_optimizer(model, inner, params),
             lambda: self.param_groups,
         )
         self._training = (LegacyTraining if legacy else Training)(session)
         self._training.sync_initial_model()
-        plain: Any = super()
+        base: Any = super()
         self._training.run(
-            types.SimpleNamespace(
-                state_dict=plain.state_dict, load_state_dict=plain.load_state_dict
-            )
+            types.SimpleNamespace(state_dict=base.state_dict, load_state_dict=base.load_state_dict)
         )
         self._training_set = Trainings(self._training, session.model)
         self._steps_by_proxy = self._proxy is not None and not legacy
@@ -144,7 +142,7 @@ class Optimizer(TrainingMixin, _torch_internals.Unscaling):
     def _trainings(self) -> Trainings:
         return self._training_set
 
-    def _take(
+    def _init_optimizer(
         self, model: Any, inner: Any, params: Iterable[Any] | None
     ) -> tuple[torch.nn.Module, torch.optim.Optimizer | None]:
         if isinstance(model, list | tuple) and all(isinstance(m, torch.nn.Module) for m in model):
@@ -201,11 +199,11 @@ class Optimizer(TrainingMixin, _torch_internals.Unscaling):
     @contextlib.contextmanager
     def no_sync(self) -> Iterator[None]:
         """Backward passes inside only accumulate gradients, as in DDP's `no_sync`."""
-        before = self._training.mode.set_syncs(False)
+        previous = self._training.mode.set_syncs(False)
         try:
             yield
         finally:
-            self._training.mode.set_syncs(before)
+            self._training.mode.set_syncs(previous)
 
     def state_dict(self) -> dict[str, Any]:
         """Returns this process's state, with its own parameters and buffers.

@@ -31,17 +31,17 @@ class _PendingTraining:
 
     def __init__(self, optimizer: torch.optim.Optimizer, was_displaced: bool = False) -> None:
         self._optimizer, self._was_displaced = optimizer, was_displaced
-        self._plain = OptimizerPatch(optimizer, self).plain
+        self._torch_state = OptimizerPatch(optimizer, self).plain
 
     def state_dict(self) -> Any:
         if not _torch_internals.in_distributed_checkpoint():  # Worker 0 may save alone.
-            return self._plain.state_dict()
+            return self._torch_state.state_dict()
         return self.start().state_dict()
 
     def load_state_dict(self, state_dict: dict[str, Any]) -> None:
         if _saved_state.KEY in state_dict:  # of a starling.Optimizer, which torch would drop
             return self.start().load_state_dict(state_dict)
-        self._plain.load_state_dict(state_dict)
+        self._torch_state.load_state_dict(state_dict)
 
     def step(self, closure: Any, *of_scaler: Any) -> Any:
         return self.start().step(closure, *of_scaler)
@@ -91,7 +91,7 @@ class PerOptimizerTrainings(DataParallelTrainings):
         # many steps each training had made when they were added.
         self._tokens: list[Any] = []
         self._steps_at_tokens: dict[Training, int] = {}
-        self._sums_of_checkpoint: list[float] | None = None
+        self._checkpoint_checksums: list[float] | None = None
         self.base.on_close(self._close)
         parameters, facts = self.base.session.parameters, self.base.session.facts
         if not parameters.is_copy:  # An optimizer of all of them will find them in place.
@@ -122,8 +122,8 @@ class PerOptimizerTrainings(DataParallelTrainings):
                     self.before_plain_step(optimizer)
 
     def before_plain_step(self, optimizer: torch.optim.Optimizer) -> None:
-        if held := _wrapper_optimizers.inner_optimizers(optimizer):
-            for inner in held:
+        if inner_optimizers := _wrapper_optimizers.inner_optimizers(optimizer):
+            for inner in inner_optimizers:
                 if self in owners_of(inner):
                     self.before_plain_step(inner)
             if OptimizerPatch.of(optimizer) is None:
@@ -135,7 +135,7 @@ class PerOptimizerTrainings(DataParallelTrainings):
         if OptimizerPatch.of(optimizer) is None:
             _PendingTraining(optimizer)
 
-    def _waiting(self) -> list[tuple[torch.optim.Optimizer, _PendingTraining]]:
+    def _pending(self) -> list[tuple[torch.optim.Optimizer, _PendingTraining]]:
         """Returns the optimizers that have not started, in an order that all workers share."""
         patches = [OptimizerPatch.of(optimizer) for optimizer in self._optimizers]
         found = [
@@ -154,16 +154,18 @@ class PerOptimizerTrainings(DataParallelTrainings):
         optimizers = self._all_optimizers()
         if not optimizers and gc.get_freeze_count() > _FROZEN_BY_PYTHON:
             optimizers = self._find_frozen_optimizers()
-        groups = [group for one in optimizers for group in vars(one).get("param_groups", ())]
+        groups = [
+            group for optimizer in optimizers for group in vars(optimizer).get("param_groups", ())
+        ]
         records = [group[_saved_state.KEY] for group in groups if _saved_state.KEY in group]
         return int(records[0].get("steps", 0)) if records else 0
 
     def running(self) -> list[Training]:
         if not self._has_searched:
             self._search_thoroughly()
-        for optimizer, waiting in self._waiting():
+        for optimizer, pending in self._pending():
             if _saved_state.KEY in optimizer.param_groups[0]:
-                waiting.start()
+                pending.start()
         return self._running
 
     def _running_in_forward(self) -> list[Training]:
@@ -174,7 +176,7 @@ class PerOptimizerTrainings(DataParallelTrainings):
 
     def after_checkpoint(self) -> None:
         # A site lacks the other workers' checksums, by which a resume knows their average.
-        self._sums_of_checkpoint = [*map(checksum, self.model.parameters())]
+        self._checkpoint_checksums = [*map(checksum, self.model.parameters())]
         for training in self._running:
             training.take_own_weights()
 
@@ -192,8 +194,8 @@ class PerOptimizerTrainings(DataParallelTrainings):
                 )
 
         training.on_close(remove)
-        sums, self._sums_of_checkpoint = self._sums_of_checkpoint, None
-        if sums and sums == [*map(checksum, self.model.parameters())]:
+        checksums, self._checkpoint_checksums = self._checkpoint_checksums, None
+        if checksums and checksums == [*map(checksum, self.model.parameters())]:
             training.take_own_weights()
         if self._running:
             self._running[0].mode.give_up_profile(_profile.ONE_OPTIMIZER)
@@ -215,28 +217,28 @@ class PerOptimizerTrainings(DataParallelTrainings):
             self._tokens = []
         self._tokens.append(tokens)
         self._steps_at_tokens = {
-            one: one.session.comm.progress.engine_steps for one in self._running
+            training: training.session.comm.progress.engine_steps for training in self._running
         }
 
     def start_for_steps(self) -> Training:
         self.base.session.check_usable()
         self._search_thoroughly()
-        waiting = self._waiting()
-        if not (waiting or self._running):
+        pending = self._pending()
+        if not (pending or self._running):
             raise ConfigError("make the model's optimizer before calling steps()")
-        if self.base.session.facts.needs_steps and len(waiting) + len(self._running) > 1:
+        if self.base.session.facts.needs_steps and len(pending) + len(self._running) > 1:
             raise ConfigError(_ONE_OPTIMIZER)
-        for _, one in waiting:
-            one.start()
+        for _, training in pending:
+            training.start()
         return self.first
 
     def skip_step(self) -> None:
-        for _, waiting in [] if self._running else self._waiting():
-            waiting.start()
+        for _, pending in [] if self._running else self._pending():
+            pending.start()
         super().skip_step()
 
     def profile(self, folder: Any, steps: int, methods: _profile.Methods | None) -> None:
-        if len(self._running) + len(self._waiting()) > 1:
+        if len(self._running) + len(self._pending()) > 1:
             raise ConfigError(_profile.ONE_OPTIMIZER)
         super().profile(folder, steps, methods)
 
@@ -247,7 +249,7 @@ class PerOptimizerTrainings(DataParallelTrainings):
     def _close(self) -> None:
         for training in list(self._running):
             training.close()
-        for optimizer, _ in self._waiting():
+        for optimizer, _ in self._pending():
             patch = OptimizerPatch.of(optimizer)
             if patch is not None and not owners_of(optimizer):
                 patch.release()

@@ -35,14 +35,14 @@ from starling._loop.stepping._replica_drift import ReplicaDriftCheck
 # they are collected, because workers would do that at different times.
 _open: dict["Training", int] = {}
 # By id, the parameters that a closed one has trained, with their checksums at its end.
-_left: dict[int, tuple[weakref.ref[torch.Tensor], float | None]] = {}
+_previously_trained: dict[int, tuple[weakref.ref[torch.Tensor], float | None]] = {}
 
 
 @atexit.register
 def close_all() -> None:
     crashed = hasattr(sys, "last_value")
-    for training, process in reversed([*_open.items()]):  # A wrapper is older than its methods.
-        if process == os.getpid():
+    for training, pid in reversed([*_open.items()]):  # A wrapper is older than its methods.
+        if pid == os.getpid():
             with contextlib.suppress(Error):
                 training.close(wait=not crashed, at_exit=True, is_end=not crashed)
 
@@ -68,12 +68,12 @@ class Training:
         self._reconciler = self._Reconciler(self.stepper)
         self.mode = _overlap.mode_of(session)(self.stepper, self._reconciler, self._Guards(session))
         self._on_close: list[Callable[[], None]] = []
-        self._own_model: _averaging.LocalModelBackup | None = None  # inside averaged()
+        self._local_backup: _averaging.LocalModelBackup | None = None  # inside averaged()
         self._unsynced_check = _checks.UnsyncedParameterCheck(session.model, synchronized)
         self._belongs_to_module = session.options.is_module and session.optimizer is not None
         mesh, facts = session.mesh, session.facts
         self._drift_check: ReplicaDriftCheck | None = None
-        self._collectives: ScriptCollectiveCheck | None = None
+        self._collective_check: ScriptCollectiveCheck | None = None
         notes = list(facts.notes)
         if facts.workers == 1 and len(mesh.peer_groups) > 1 and not facts.replicated:
             notes.append(
@@ -81,9 +81,9 @@ class Training:
             )
         for note in notes if mesh.is_first and not self._belongs_to_module else ():
             _warnings.show(note)  # Scripts filter the engine's notes by their own first words.
-        own = {id(parameter) for parameter in session.parameters.params}
+        trained_ids = {id(parameter) for parameter in session.parameters.params}
         for earlier in list(_open):  # Its hooks would go on exchanging these parameters.
-            if any(id(parameter) in own for parameter in earlier.session.parameters.params):
+            if any(id(parameter) in trained_ids for parameter in earlier.session.parameters.params):
                 if earlier.is_running or not self._belongs_to_module:
                     earlier.close()
         session.connect()
@@ -99,8 +99,8 @@ class Training:
         """Whether load_state_dict() has changed the model since the last step."""
         return any(self._reconciler.changed())
 
-    def on_close(self, notify: Callable[[], None]) -> None:
-        self._on_close.append(notify)
+    def on_close(self, callback: Callable[[], None]) -> None:
+        self._on_close.append(callback)
 
     def sync_initial_model(self) -> None:
         """Gives all workers worker 0's model, or their mean where they have trained it."""
@@ -111,57 +111,72 @@ class Training:
                 for parameter in session.parameters.params:
                     comm.mean(local(parameter))
                 return
-            parameters, of_buffers = self._were_trained()
-            tensors = [*parameters.items(), *((one, of_buffers) for one in session.model.buffers())]
-            left_out = ignored(session.model)
-            for tensor, is_mean in [pair for pair in tensors if id(pair[0]) not in left_out]:
+            parameters, were_buffers_trained = self._were_trained()
+            tensors = [
+                *parameters.items(),
+                *((buffer, were_buffers_trained) for buffer in session.model.buffers()),
+            ]
+            ignored_ids = ignored(session.model)
+            for tensor, is_mean in [pair for pair in tensors if id(pair[0]) not in ignored_ids]:
                 if tensor.layout == torch.strided and local(tensor).numel():
                     is_mean &= tensor.is_floating_point()
                     (comm.mean if is_mean else comm.broadcast)(local(tensor))
 
     def _were_trained(self) -> tuple[dict[torch.Tensor, bool], bool]:
         """Answers for each parameter that no other training has now, and for the buffers."""
-        session, taken, every = self.session, synchronized(), [*self.session.model.parameters()]
-        parameters = [parameter for parameter in every if id(parameter) not in taken]
+        session, synchronized_ids, all_parameters = (
+            self.session,
+            synchronized(),
+            [*self.session.model.parameters()],
+        )
+        parameters = [
+            parameter for parameter in all_parameters if id(parameter) not in synchronized_ids
+        ]
         rows = [[0, 0, 0]]  # each worker counts: has trained, has replaced, worker 0 has replaced
         for parameter in parameters:
-            reference, then = _left.get(id(parameter), (lambda: None, None))
-            is_ours = reference() is parameter
-            has_replaced = is_ours and checksum(parameter) != then
-            rows.append([is_ours, has_replaced, has_replaced and session.mesh.worker == 0])
+            reference, last_checksum = _previously_trained.get(id(parameter), (lambda: None, None))
+            was_trained = reference() is parameter
+            has_replaced = was_trained and checksum(parameter) != last_checksum
+            rows.append([was_trained, has_replaced, has_replaced and session.mesh.worker == 0])
         counts = session.comm.sum(torch.tensor(rows, device="cpu").view(-1)).view(-1, 3).tolist()
         # Worker 0 may load weights for all, as it does for DDP.
-        found = [count > 0 and not replaced == first == 1 for count, replaced, first in counts[1:]]
-        return dict(zip(parameters, found, strict=True)), any(found) or len(found) < len(every)
+        needs_mean = [
+            count > 0 and not replaced == first == 1 for count, replaced, first in counts[1:]
+        ]
+        return dict(zip(parameters, needs_mean, strict=True)), any(needs_mean) or len(
+            needs_mean
+        ) < len(all_parameters)
 
-    def run(self, plain_methods: Any = None) -> None:
+    def run(self, base_state: Any = None) -> None:
         """`plain_methods` saves and loads the plain state, if there is no torch optimizer."""
         optimizer = self.session.optimizer
         self.mode.start()
-        self.is_running, self._plain = True, optimizer or plain_methods
+        self.is_running, self._torch_state = True, optimizer or base_state
         facts = self.session.facts
         if facts.workers > 1 and not facts.workers_are_equal:
             self._drift_check = ReplicaDriftCheck(self.stepper)
-            self._collectives = ScriptCollectiveCheck(self.session.mesh, facts.every_steps)
-            self.on_close(self._collectives.close)
+            self._collective_check = ScriptCollectiveCheck(self.session.mesh, facts.every_steps)
+            self.on_close(self._collective_check.close)
         if optimizer is None:
             return
         self._patch_optimizer(optimizer)
         # The script has loaded a checkpoint into the torch optimizer already.
         if _saved_state.KEY in optimizer.param_groups[0]:
-            plain, record = _saved_state.split_state(self._plain.state_dict(), self.session)
+            torch_state, record = _saved_state.split_state(
+                self._torch_state.state_dict(), self.session
+            )
             del optimizer.param_groups[0][_saved_state.KEY]
             if record is not None:
-                _resume.load(self.stepper, self._reconciler, plain, record, None)
+                _resume.load(self.stepper, self._reconciler, torch_state, record, None)
         elif has_trained(optimizer):
-            self._warn_of_plain_state()
+            self._warn_of_missing_record()
 
     def _patch_optimizer(self, optimizer: torch.optim.Optimizer) -> None:
         patch = OptimizerPatch(optimizer, self)
-        self._plain = patch.plain
+        self._torch_state = patch.plain
         self._on_close.insert(0, patch.release)
 
-    def _warn_of_plain_state(self) -> None:
+    def _warn_of_missing_record(self) -> None:
         if self.session.mesh.is_first and not self.session.facts.replicated:
             _warnings.warn(
                 "the torch optimizer has a state that holds nothing of Starling's, so the method's "
@@ -181,9 +196,9 @@ class Training:
         with torch.no_grad():
             self.mode.step(scale, found_inf)
         self._check_unsynced_parameters()
-        if self._drift_check and self._collectives:
+        if self._drift_check and self._collective_check:
             self._drift_check.after_step()
-            self._collectives.after_step(self.stepper.steps)
+            self._collective_check.after_step(self.stepper.steps)
         return loss
 
     def _check_unsynced_parameters(self) -> None:
@@ -191,7 +206,9 @@ class Training:
             self._unsynced_check.tick()
 
     def steps(self, total: int, share: Any) -> Iterator[int]:
-        return _steps.steps(self.stepper, self._reconciler, self.mode, self._plain, total, share)
+        return _steps.steps(
+            self.stepper, self._reconciler, self.mode, self._torch_state, total, share
+        )
 
     def add_tokens(self, tokens: Any) -> None:
         self.stepper.tokens.add(tokens, self._reconciler.is_first_step)
@@ -211,30 +228,32 @@ class Training:
 
     @contextlib.contextmanager
     def averaged(self) -> Iterator[None]:
-        outer = self._own_model
-        with _averaging.averaged(self.stepper, self._reconciler) as own:
-            self._own_model = own or outer
+        enclosing_backup = self._local_backup
+        with _averaging.averaged(self.stepper, self._reconciler) as backup:
+            self._local_backup = backup or enclosing_backup
             try:
                 if self._drift_check:
                     self._drift_check.after_average()
                 yield
             finally:
-                self._own_model = outer
+                self._local_backup = enclosing_backup
 
     def state_dict(self, at_top: bool = False) -> dict[str, Any]:
         self.stepper.check_common_step()
-        plain = dict(self._plain.state_dict())
+        torch_state = dict(self._torch_state.state_dict())
         if self._drift_check:
             self._drift_check.after_save()
         return _saved_state.state_dict(
-            self.stepper, self._reconciler, plain, self._own_model, at_top
+            self.stepper, self._reconciler, torch_state, self._local_backup, at_top
         )
 
     def load_state_dict(self, state_dict: Any, needs_record: bool = False) -> None:
-        plain, record = _saved_state.split_state(state_dict, self.session)
-        load_plain = self._plain.load_state_dict
+        torch_state, record = _saved_state.split_state(state_dict, self.session)
+        load_torch_state = self._torch_state.load_state_dict
         if record is not None:
-            return _resume.load(self.stepper, self._reconciler, plain, record, load_plain)
+            return _resume.load(
+                self.stepper, self._reconciler, torch_state, record, load_torch_state
+            )
         # torch.distributed.checkpoint gives an optimizer whatever the checkpoint has for it.
         if needs_record and not (
             self.session.optimizer and _torch_internals.in_distributed_checkpoint()
@@ -243,28 +262,28 @@ class Training:
                 "this is not the state_dict of a starling.Optimizer; load that of a torch "
                 "optimizer into the torch optimizer"
             )
-        load_plain(plain)
-        self._warn_of_plain_state()
+        load_torch_state(torch_state)
+        self._warn_of_missing_record()
 
     def close(self, wait: bool = True, at_exit: bool = False, is_end: bool = False) -> None:
         """Without `is_end` another training takes over the model, or the script has crashed."""
         if _open.pop(self, None) is None:
             return
         session, drift_check = self.session, self._drift_check if is_end else None
-        for notify in self._on_close:
-            notify()
+        for callback in self._on_close:
+            callback()
         if self.is_running and not (at_exit or session.facts.workers_are_equal):
             pairs = zip(session.parameters.params, self._reconciler.changed(), strict=True)
             for parameter, was_loaded in pairs if self.stepper.steps else ():
-                forget = functools.partial(_left.pop, id(parameter))
-                then = None if was_loaded else checksum(parameter)
-                _left[id(parameter)] = weakref.ref(parameter, forget), then
+                forget = functools.partial(_previously_trained.pop, id(parameter))
+                last_checksum = None if was_loaded else checksum(parameter)
+                _previously_trained[id(parameter)] = weakref.ref(parameter, forget), last_checksum
         self.is_running = False
-        with contextlib.ExitStack() as after:
-            after.callback(
+        with contextlib.ExitStack() as stack:
+            stack.callback(
                 self.mode.give_up_profile, "training ended before all steps were recorded"
             )
-            after.callback(session.close, wait, self.stepper.phase in (Phase.IDLE, Phase.REDUCED))
+            stack.callback(session.close, wait, self.stepper.phase in (Phase.IDLE, Phase.REDUCED))
             if drift_check:
                 drift_check.before_end(at_exit)
         if drift_check:

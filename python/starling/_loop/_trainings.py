@@ -22,7 +22,7 @@ class Trainings:
         self._running = [base]
         self._join: Join | None = None
         self._stop: StopAgreement | None = None
-        self._requests: list[tuple[int, Callable[[], object]]] = []  # of the latest step
+        self._stop_polls: list[tuple[int, Callable[[], object]]] = []  # of the latest step
 
     @property
     def step(self) -> int:
@@ -71,9 +71,9 @@ class Trainings:
     def _with_other_polls(self, poll: Callable[[], object]) -> Callable[[], object]:
         """A framework and its script may each pass a function, and a wait must ask both."""
         now = self._engine_steps()
-        self._requests = [(step, earlier) for step, earlier in self._requests if step == now]
-        self._requests.append((now, poll))
-        return lambda: any(asks() for _, asks in self._requests)
+        self._stop_polls = [(step, earlier) for step, earlier in self._stop_polls if step == now]
+        self._stop_polls.append((now, poll))
+        return lambda: any(stop_poll() for _, stop_poll in self._stop_polls)
 
     def _stops_job(self, requested: bool) -> bool:
         session = self.base.session
@@ -88,9 +88,9 @@ class Trainings:
         return sum(training.session.comm.progress.engine_steps for training in self._running)
 
     def close(self) -> None:
-        with contextlib.ExitStack() as then:
+        with contextlib.ExitStack() as stack:
             for training in self.base, *self._running:
-                then.callback(training.close, is_end=True)
+                stack.callback(training.close, is_end=True)
 
     def profile(self, folder: Any, steps: int, methods: _profile.Methods | None) -> None:
         training = (self._running or [self.base])[0]
@@ -104,10 +104,10 @@ class Trainings:
 
     def join(self, throws: bool, of_active: bool) -> contextlib.AbstractContextManager[None]:
         modes = lambda: [training.mode for training in self._running]  # noqa: E731
-        return self._inside(Join(self.base.session, modes, throws, of_active))
+        return self._joining(Join(self.base.session, modes, throws, of_active))
 
     @contextlib.contextmanager
-    def _inside(self, join: Join) -> Iterator[None]:
+    def _joining(self, join: Join) -> Iterator[None]:
         self._join = join
         try:
             with join.entered():

@@ -27,7 +27,7 @@ from starling._loop.plan._options import Options
 from starling._loop.stepping._overlap import GradientsOnlyMode
 
 _open: list["DataParallelTrainings"] = []
-_known: "weakref.WeakKeyDictionary[Any, tuple[Any, list[DataParallelTrainings]]]" = (
+_owner_cache: "weakref.WeakKeyDictionary[Any, tuple[Any, list[DataParallelTrainings]]]" = (
     weakref.WeakKeyDictionary()
 )
 
@@ -36,18 +36,18 @@ def owners_of(optimizer: torch.optim.Optimizer) -> list["DataParallelTrainings"]
     if isinstance(optimizer, TrainingMixin) or _optimizer_patch.is_proxy(optimizer):
         return []
     ids = {id(parameter) for parameter in parameters_of(optimizer)}
-    return [one for one in _open if any(id(p) in ids for p in one.model.parameters())]
+    return [owner for owner in _open if any(id(p) in ids for p in owner.model.parameters())]
 
 
 def _on_unknown_step(optimizer: torch.optim.Optimizer) -> None:
     key = [*map(id, _open)], len(optimizer.param_groups)
-    if _open and (optimizer not in _known or _known[optimizer][0] != key):
-        _known[optimizer] = key, owners_of(optimizer)  # That is too slow for every step.
-    for owner in _known[optimizer][1] if _open else ():
+    if _open and (optimizer not in _owner_cache or _owner_cache[optimizer][0] != key):
+        _owner_cache[optimizer] = key, owners_of(optimizer)  # That is too slow for every step.
+    for owner in _owner_cache[optimizer][1] if _open else ():
         owner.before_plain_step(optimizer)
 
 
-def _updates_of(optimizer: torch.optim.Optimizer) -> int:
+def _update_count(optimizer: torch.optim.Optimizer) -> int:
     states = [state for state in optimizer.state.values() if isinstance(state, dict)]
     return max((int(state.get("step", 0)) for state in states), default=0)
 
@@ -80,8 +80,10 @@ class DataParallelTrainings(Trainings):
         self.options = dataclasses.replace(self.options, terms=terms)
 
     def _find_optimizers(self) -> list[torch.optim.Optimizer]:
-        found = (one for one in gc.get_objects() if issubclass(type(one), torch.optim.Optimizer))
-        return [optimizer for optimizer in found if self in owners_of(optimizer)]
+        optimizers = (
+            obj for obj in gc.get_objects() if issubclass(type(obj), torch.optim.Optimizer)
+        )
+        return [optimizer for optimizer in optimizers if self in owners_of(optimizer)]
 
     def _all_optimizers(self) -> list[torch.optim.Optimizer]:
         return list(self._optimizers) or self._find_optimizers()
@@ -123,7 +125,7 @@ class AllReduceTrainings(DataParallelTrainings):
     def step(self) -> int:
         """Checkpoints are those of DDP, so a resume's step is the one that Adam and its like save."""
         if self.base.stepper.steps == 0:
-            self._resumed_at = max(map(_updates_of, self._all_optimizers()), default=0)
+            self._resumed_at = max(map(_update_count, self._all_optimizers()), default=0)
         elif not self._has_optimizer:  # The script updates the weights itself.
             return self.base.session.comm.progress.engine_steps
         return self._resumed_at + self.base.stepper.steps
@@ -157,8 +159,8 @@ class AllReduceTrainings(DataParallelTrainings):
         self._optimizers.add(optimizer)
         if base.session.comm.orders_streams:
             base.on_close(optimizer.register_state_dict_pre_hook(base.session.before_save).remove)
-        known = {id(p) for owner in _open for p in owner.model.parameters()}
-        if any(id(p) not in known and local(p).numel() for p in parameters_of(optimizer)):
+        wrapped_ids = {id(p) for owner in _open for p in owner.model.parameters()}
+        if any(id(p) not in wrapped_ids and local(p).numel() for p in parameters_of(optimizer)):
             _warnings.warn(
                 "the optimizer has parameters that are in no starling.DataParallel, and each "
                 "worker trains them alone; wrap every module that is trained"

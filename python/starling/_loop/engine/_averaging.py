@@ -36,12 +36,12 @@ def _has_model_of_run(stepper: Stepper) -> bool:
         return True
     anchor = stepper.entries().get(_engine_state.ANCHOR)
     return isinstance(anchor, torch.Tensor) and all(
-        start.equal(own.to(start.device))
-        for start, own in zip(pieces(anchor), pieces(x), strict=True)
+        start.equal(weights.to(start.device))
+        for start, weights in zip(pieces(anchor), pieces(x), strict=True)
     )
 
 
-def _replace(stepper: Stepper) -> None:
+def _replace_by_average(stepper: Stepper) -> None:
     session, comm = stepper.session, stepper.session.comm
     with session.abort_on_error():
         if not session.facts.workers_are_equal:
@@ -63,7 +63,7 @@ def _is_g_free(stepper: Stepper) -> bool:
 def average(stepper: Stepper, reconciler: StateReconciler) -> None:
     if not stepper.is_average:
         _barrier(stepper, reconciler)
-        _replace(stepper)
+        _replace_by_average(stepper)
         stepper.set_average(True)
 
 
@@ -75,28 +75,28 @@ def averaged(stepper: Stepper, reconciler: StateReconciler) -> Iterator[LocalMod
         return
     _barrier(stepper, reconciler)
     session, parameters = stepper.session, stepper.session.parameters
-    x = kept = parameters.x
+    x = saved_x = parameters.x
     in_g = not session.facts.workers_are_equal and _is_g_free(stepper)
     if in_g:
         parameters.release_g()
-        kept = parameters.g.data.copy_(x)
+        saved_x = parameters.g.data.copy_(x)
     elif not session.facts.workers_are_equal:
-        kept = on_host(x, copy=True)
+        saved_x = on_host(x, copy=True)
     buffers = on_host(parameters.buffers(), copy=True)
-    own = LocalModelBackup(kept, buffers, stepper.phase, in_g)
+    backup = LocalModelBackup(saved_x, buffers, stepper.phase, in_g)
     stepper.enter(Phase.AVERAGED)
     try:
-        _replace(stepper)
-        yield own
+        _replace_by_average(stepper)
+        yield backup
     finally:
-        stepper.enter(own.phase)
-        if kept is not x:
+        stepper.enter(backup.phase)
+        if saved_x is not x:
             parameters.read()
-            parameters.x.copy_(kept)
+            parameters.x.copy_(saved_x)
             parameters.write()
             if in_g:
                 parameters.release_g()
-                kept.zero_()
+                saved_x.zero_()
         for name, buffer in parameters.buffers().items():
             if name in buffers and buffer.shape == buffers[name].shape:
                 buffer.copy_(buffers[name])

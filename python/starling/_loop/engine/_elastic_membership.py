@@ -24,7 +24,7 @@ from starling._loop.lanes._lanes import Lanes, LocalLane
 from starling._loop.plan._loop_plan import Plan
 from starling._loop.plan._options import Options
 
-_HOST = "STARLING_SITE_HOST"
+_HOST_VARIABLE = "STARLING_SITE_HOST"
 _open: "weakref.WeakSet[ElasticMembership]" = weakref.WeakSet()
 
 
@@ -77,12 +77,14 @@ class ElasticMembership(Membership, Communicator):
 
     def open(self, exchange_layout: ExchangeLayout, lanes: Lanes | None) -> None:
         mesh, plan, device = self._mesh, self._plan, self._plan.parameters.device
-        held = LanePlan(mesh.rank_in_worker, mesh.rank_in_worker, plan.of_engine, plan.facts, [])
-        own = [lane.plan for lane in lanes.own] if lanes else [held]
+        process_lane = LanePlan(
+            mesh.rank_in_worker, mesh.rank_in_worker, plan.of_engine, plan.facts, []
+        )
+        lane_plans = [lane.plan for lane in lanes.local] if lanes else [process_lane]
         members: list[_engine.LoopMembers] = []
 
         def open_site() -> int:
-            members.extend(self._open_lane(exchange_layout, lane) for lane in own)
+            members.extend(self._open_lane(exchange_layout, lane) for lane in lane_plans)
             return plan.worker
 
         self._openings += 1
@@ -92,17 +94,20 @@ class ElasticMembership(Membership, Communicator):
                 self._comm = comm = ProcessGroupCommunicator(
                     mesh, [], device, math.inf, deterministic=True, in_pieces=False
                 )
-                members += [_engine.replay(a.of_engine, plan.worker, a.number, comm) for a in own]
+                members += [
+                    _engine.replay(lane.of_engine, plan.worker, lane.number, comm)
+                    for lane in lane_plans
+                ]
             elif len(set(mesh.gather(open_site))) > 1:
                 raise ConfigError("the processes of a job have the folders of different sites")
             on_abandon = None if self._options.site is None else self.preemption.follow
-            made: Members = LaneMembers(lanes, members, on_abandon) if lanes else members[0]
+            combined: Members = LaneMembers(lanes, members, on_abandon) if lanes else members[0]
         except BaseException:
-            for one in members:
-                one.leave(False)
+            for lane_members in members:
+                lane_members.leave(False)
             self.close(wait=False)
             raise
-        self._of_engine, self._agent = made, made.agent()
+        self._of_engine, self._agent = combined, combined.agent()
         if self._agent is not None:
             self._agent.set_origin(self._origin)
         self.set_total(self._total)
@@ -110,10 +115,12 @@ class ElasticMembership(Membership, Communicator):
 
     def _open_lane(self, exchange_layout: ExchangeLayout, lane: LanePlan) -> _engine.LoopMembers:
         mesh, plan, folder = self._mesh, self._plan, os.fsencode(self._options.site or "")
-        is_nameless = int(os.environ.get("GROUP_RANK", 0)) > 0 and _HOST not in os.environ
-        if is_nameless and not _engine.site_has_relay(folder):
+        lacks_host_name = (
+            int(os.environ.get("GROUP_RANK", 0)) > 0 and _HOST_VARIABLE not in os.environ
+        )
+        if lacks_host_name and not _engine.site_has_relay(folder):
             raise ConfigError(
-                f"this job has several machines; on each but the first, set {_HOST} to the name "
+                f"this job has several machines; on each but the first, set {_HOST_VARIABLE} to the name "
                 "at which the other sites reach it"
             )
         terms = exchange_layout.site_terms(self._agreement, lane.facts)
@@ -125,7 +132,7 @@ class ElasticMembership(Membership, Communicator):
             job=f"{mesh.started + self._openings:020}{mesh.token}",
             shard=lane.number,
             shards=len(exchange_layout.lanes or mesh.peer_groups),
-            host=os.environ.get(_HOST, ""),
+            host=os.environ.get(_HOST_VARIABLE, ""),
             program=[*map(os.fsencode, _installation.command())],
             details=self._details,
             run_name=self._options.run_name or "",
@@ -150,9 +157,9 @@ class ElasticMembership(Membership, Communicator):
         """Applies the changes that are due. Returns the step to make, or None after the run."""
         while True:
             try:
-                following = self.of_engine.before_step(step, transfer)
+                next_step = self.of_engine.before_step(step, transfer)
                 self.has_joined = True
-                return following
+                return next_step
             except Error:
                 lanes = self._agent.lanes_of_run() if self._agent else None
                 if lanes is None or transfer.is_downloading:
@@ -283,13 +290,13 @@ class ElasticMembership(Membership, Communicator):
         """`worker` counts among the members. If that one is lost, nothing changes."""
         if not self.has_joined:
             return
-        root, own = self.members[worker], tensor.reshape(-1).contiguous().view(torch.uint8)
+        root, raw_bytes = self.members[worker], tensor.reshape(-1).contiguous().view(torch.uint8)
         # Any four bytes survive a sum with zeros as a float64.
-        padded = torch.zeros(-(-len(own) // 4) * 4, dtype=torch.uint8, device="cpu")
+        padded = torch.zeros(-(-len(raw_bytes) // 4) * 4, dtype=torch.uint8, device="cpu")
         if root == self._plan.worker:
-            padded[: len(own)] = own
+            padded[: len(raw_bytes)] = raw_bytes
         if root in self._sum(padded.view(torch.int32)):
-            tensor.copy_(padded[: len(own)].view(tensor.dtype).view(tensor.shape))
+            tensor.copy_(padded[: len(raw_bytes)].view(tensor.dtype).view(tensor.shape))
 
     def mean(self, tensor: torch.Tensor) -> None:
         assert not self.has_joined, "shards would make different numbers of calls"

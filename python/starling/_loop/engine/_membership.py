@@ -146,7 +146,7 @@ class FixedMembership(Membership):
 
     def open(self, exchange_layout: ExchangeLayout, lanes: Lanes | None) -> None:
         if lanes is not None:
-            lanes.connect([self._comm] * len(lanes.own))
+            lanes.connect([self._comm] * len(lanes.local))
 
     @property
     def peers(self) -> ProcessGroupCommunicator:

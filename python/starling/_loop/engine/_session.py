@@ -59,14 +59,14 @@ class Session:
 
         def plan() -> Agreement:
             self.model, self.optimizer = prepare()
-            self._use(Plan(self.mesh, options, self.model, self.optimizer, groups()))
+            self._use_plan(Plan(self.mesh, options, self.model, self.optimizer, groups()))
             return self.plan.agreement()
 
         self.mesh.agree(plan)
-        kind = ElasticMembership if self.facts.has_members else FixedMembership
-        self.membership: Membership = kind(self.mesh, options, self.plan)
+        membership_class = ElasticMembership if self.facts.has_members else FixedMembership
+        self.membership: Membership = membership_class(self.mesh, options, self.plan)
 
-    def _use(self, plan: Plan, lanes: int | None = None) -> None:
+    def _use_plan(self, plan: Plan, lanes: int | None = None) -> None:
         self.plan, self.parameters, self.facts = plan, plan.parameters, plan.facts
         self.exchange_layout = ExchangeLayout(self.mesh, self.options, plan, lanes)
         self.next_lanes = self.exchange_layout.count  # from the next first step on
@@ -77,10 +77,10 @@ class Session:
     @property
     def sends_early(self) -> bool:
         """Replicas that split a message must not meet in the middle of DDP's collectives."""
-        checked_barrier = self.exchange_layout.replicas and (
+        replicas_synchronize = self.exchange_layout.replicas and (
             self.facts.compresses or not self.facts.overlaps
         )
-        return self.facts.sends_early and not checked_barrier
+        return self.facts.sends_early and not replicas_synchronize
 
     def connect(self) -> None:
         self.comm = self.membership.connect(self.plan)
@@ -90,27 +90,27 @@ class Session:
         if self.comm.orders_streams and (self.facts.every_steps > 1 or self.facts.has_topology):
             self.comm.warm_up(self.plan.peers(weighs), 4 * self.facts.bucket_ends[-1])
 
-    def start(self, hook: Callable[[], list[Any]], on_stop: Callable[[], None]) -> None:
+    def start(self, register_hooks: Callable[[], list[Any]], on_stop: Callable[[], None]) -> None:
         """Starts the engine on the plan's parameters.
 
         Args:
             hook: Hooks into the model and returns the handles, now and for each later plan.
             on_stop: Is called whenever an engine makes way for another.
         """
-        self._hook, self._on_stop = hook, on_stop
+        self._register_hooks, self._on_stop = register_hooks, on_stop
         if self.plan.inner is None:
             for group, lr in zip(self.groups(), self.facts.lrs, strict=True):
                 group.setdefault("lr", lr)
         # Sites must keep the lanes of their run, which other sites may have chosen.
         if self.exchange_layout.lanes and not self.facts.has_members and self.options.lanes is None:
             if not self._has_gloo():
-                self._use(self.plan, WHOLE)
+                self._use_plan(self.plan, WHOLE)
         self._open()
         with self.abort_on_error():
             self.plan.allocate()
             self._start_engine()
         self.buffers = BufferSync(self.model, self.parameters.device)
-        self._hooks = hook()
+        self._hooks = register_hooks()
 
     def _has_gloo(self) -> bool:
         """Whether gloo connects the processes of each worker. The first call is collective."""
@@ -165,7 +165,7 @@ class Session:
         self._stop_engine()
         self.membership.close_for_new_lanes()
         self._close_lanes(wait=True)
-        self._use(self.plan, lanes)
+        self._use_plan(self.plan, lanes)
         self._open()
         self.restart()
 
@@ -224,16 +224,16 @@ class Session:
 
     def was_rejected(self) -> bool:
         """Returns whether an outer step has left this worker out since the last call."""
-        before, self._rejections = self._rejections, self.engine.rejections()
-        return before != self._rejections
+        previous, self._rejections = self._rejections, self.engine.rejections()
+        return previous != self._rejections
 
     def check_usable(self) -> None:
         if not self.has_ended and self.comm.has_aborted:
             self.synchronize()
         if self.has_ended:
-            run = "DataParallel" if self.options.is_module else "Optimizer"
-            what = "is closed" if self._is_closed else self._failure
-            raise RunError(f"this starling.{run} {what}")
+            class_name = "DataParallel" if self.options.is_module else "Optimizer"
+            state = "is closed" if self._is_closed else self._failure
+            raise RunError(f"this starling.{class_name} {state}")
 
     @contextlib.contextmanager
     def abort_on_error(self) -> Iterator[None]:
@@ -300,17 +300,17 @@ class Session:
 
     def restart_with(self, plan: Plan) -> None:
         """As `restart`, with the parameters of `plan`. New ones begin at the workers' mean."""
-        old = set(self.parameters.names)
+        old_names = set(self.parameters.names)
         self._stop_engine()
         self._close_lanes(wait=True)
-        self._unhook()
-        self._use(plan, WHOLE if self.next_lanes == WHOLE else None)
+        self._remove_hooks()
+        self._use_plan(plan, WHOLE if self.next_lanes == WHOLE else None)
         for name, parameter in zip(self.parameters.names, self.parameters.params, strict=True):
-            if name not in old:
+            if name not in old_names:
                 self.comm.mean(local(parameter))
-        self.start(self._hook, self._on_stop)
+        self.start(self._register_hooks, self._on_stop)
 
-    def _unhook(self) -> None:
+    def _remove_hooks(self) -> None:
         for hook in self._hooks:
             hook.remove()
         for address in self.parameters.addresses if self._hooks else ():
@@ -329,7 +329,7 @@ class Session:
             self._stop_engine()
             self._close_lanes(wait and not self.has_ended)
             self.has_ended = self._is_closed = True
-            self._unhook()
+            self._remove_hooks()
             if self.comm.has_undefined_values:
                 _hooks.refuse_saving(self.model, _UNDEFINED.format(self._failure or "was closed"))
         self.membership.raise_interruption()

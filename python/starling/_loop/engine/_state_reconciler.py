@@ -35,9 +35,14 @@ class LoadedWeights:
         """Returns whether each tensor of a model is some worker's, or the mean of all."""
         if self._checksums_of_workers is None or checksums == self.checksums:
             return True
-        for own, *theirs in zip(checksums, *self._checksums_of_workers(), strict=True):
-            candidates = [*theirs, sum(theirs) / len(theirs)]
-            if not any(math.isclose(own, one, rel_tol=1e-5, abs_tol=1e-5) for one in candidates):
+        for model_checksum, *worker_checksums in zip(
+            checksums, *self._checksums_of_workers(), strict=True
+        ):
+            candidates = [*worker_checksums, sum(worker_checksums) / len(worker_checksums)]
+            if not any(
+                math.isclose(model_checksum, candidate, rel_tol=1e-5, abs_tol=1e-5)
+                for candidate in candidates
+            ):
                 return False
         return True
 
@@ -101,12 +106,16 @@ class StateReconciler:
         if self.checksums is None:
             return [False] * len(self._session.parameters.params)
         pairs = zip(self._session.parameters.params, self.checksums, strict=True)
-        return [not self._has_checksum(parameter, then) for parameter, then in pairs]
+        return [not self._has_checksum(parameter, expected) for parameter, expected in pairs]
 
-    def _has_checksum(self, parameter: torch.Tensor, then: float) -> bool:
+    def _has_checksum(self, parameter: torch.Tensor, expected: float) -> bool:
         now = checksum(parameter)
-        may_be_released = then in self._stored_checksums and math.isclose(then, now, abs_tol=1e-6)
-        return then == now or (may_be_released and then == checksum(parameter, at_once=True))
+        may_be_from_old_release = expected in self._stored_checksums and math.isclose(
+            expected, now, abs_tol=1e-6
+        )
+        return expected == now or (
+            may_be_from_old_release and expected == checksum(parameter, at_once=True)
+        )
 
     def is_due(self) -> bool:
         """Returns whether the workers have to meet before the next step."""
@@ -159,23 +168,23 @@ class StateReconciler:
             lanes = session.mesh.gather(lambda: session.next_lanes)[0]
         if lanes != session.exchange_layout.count:
             stepper.change_lanes(lanes, are_of_state=lanes == session.next_lanes)
-        own = stepper.steps, not self.inexact_reason, self._has_weights, any(self.changed())
-        rows = stepper.checked_barrier(Call.FIRST_STEP, *own, stepper.tokens.are_given)
-        steps, exact, have, loaded, weigh = zip(*rows, strict=True)
-        stepper.tokens.agree(any(weigh))
-        for worker, theirs in enumerate(steps):
-            if theirs != steps[0]:
+        report = stepper.steps, not self.inexact_reason, self._has_weights, any(self.changed())
+        rows = stepper.checked_barrier(Call.FIRST_STEP, *report, stepper.tokens.are_given)
+        steps, exact, have_weights, loaded, give_tokens = zip(*rows, strict=True)
+        stepper.tokens.agree(any(give_tokens))
+        for worker, worker_steps in enumerate(steps):
+            if worker_steps != steps[0]:
                 raise RunError(
-                    f"worker {worker} starts at step {theirs} and worker 0 at step {steps[0]}; "
+                    f"worker {worker} starts at step {worker_steps} and worker 0 at step {steps[0]}; "
                     "all workers load a state of the same step"
                 )
         session.warm_up(stepper.tokens.are_weights)
-        if any(have) and not all(have):
+        if any(have_weights) and not all(have_weights):
             x = session.parameters.x
             # The shards of a site must make equally many calls.
             for piece in [x] if session.facts.has_members else pieces(x):
                 weights = piece.to("cpu", copy=True) if self._has_weights else piece
-                session.comm.broadcast(weights, have.index(1))
+                session.comm.broadcast(weights, have_weights.index(1))
             if not self._has_weights:
                 session.parameters.write()
                 self.checksums = None
@@ -187,8 +196,8 @@ class StateReconciler:
                 if session.mesh.worker == exact.index(0):
                     _warnings.warn(f"the resume is not exact: {self.inexact_reason}")
                 self._restart()
-            pairs = zip(loaded, have, strict=True)
-            self._follow_load(not any(have) or any(is_new and has for is_new, has in pairs))
+            pairs = zip(loaded, have_weights, strict=True)
+            self._follow_load(not any(have_weights) or any(is_new and has for is_new, has in pairs))
         self.is_first_step, self.inexact_reason, self._has_weights = False, "", True
 
     def _anchor(self) -> torch.Tensor | None:
@@ -260,7 +269,8 @@ class StateReconciler:
         if self.checksums is not None:
             checksums, new = dict(zip(old.names, self.checksums, strict=True)), session.parameters
             self.checksums = [
-                checksums.get(n, now) for n, now in zip(new.names, self._checksums(), strict=True)
+                checksums.get(name, now)
+                for name, now in zip(new.names, self._checksums(), strict=True)
             ]
 
     def _kept_in_growth(self, entries: _engine_state.Entries) -> list[str]:

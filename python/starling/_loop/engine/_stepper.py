@@ -191,7 +191,7 @@ class Stepper:
         """Begins a call that all workers make together, and waits for the exchanges in flight."""
         reports = self._gather(call, *numbers)
         self._complete_exchanges(reports)
-        return [one.numbers for one in reports]
+        return [report.numbers for report in reports]
 
     def barrier_for_average(self) -> None:
         """Like `checked_barrier`, but the workers may differ by local steps, which need no peer."""
@@ -215,7 +215,7 @@ class Stepper:
 
     def _complete_exchanges(self, reports: list[_BarrierReport]) -> None:
         # A forward pass of one worker alone has started an exchange that the others must join.
-        has_begun = any(one.has_begun and one.steps == self.steps for one in reports)
+        has_begun = any(report.has_begun and report.steps == self.steps for report in reports)
         if has_begun and self.phase is Phase.IDLE:
             self.begin()
         self.quiesce()
@@ -223,8 +223,8 @@ class Stepper:
     def _compare_steps(self, reports: list[_BarrierReport]) -> None:
         """Each arrival's number says whether that worker may have an exchange in flight."""
         session = self.session
-        fewest = min(one.steps for one in reports)
-        most = max(one.steps for one in reports)
+        fewest = min(report.steps for report in reports)
+        most = max(report.steps for report in reports)
         if fewest == most:
             return
         difference = f"some have made {fewest} steps and others {most}"
@@ -232,7 +232,9 @@ class Stepper:
             "To stop at a signal or early, leave the loop where should_stop() says so. If their "
             "numbers of batches differ, train inside join()"
         )
-        posted = max((one.steps + one.has_begun for one in reports if one.numbers[0]), default=0)
+        posted = max(
+            (report.steps + report.has_begun for report in reports if report.numbers[0]), default=0
+        )
         is_unmatched = any(map(session.plan.of_engine.mixes_in, range(fewest, posted)))
         if is_unmatched or session.facts.workers_are_equal:
             raise RunError(

@@ -51,18 +51,18 @@ class ExchangeLayout:
         self._why_no_resharding = self._find_resharding_obstacle()
         self.lanes: list[LanePlan] = []  # of all processes, if the outer step runs in lanes
         self.replicas: IntraWorkerGroup | None = None  # if those split each message
-        count = self._asked() if count is None else count
+        count = self._requested_count() if count is None else count
         self.count = shard_layout.processes if count is None else count
         if self.count == WHOLE or facts.workers == 1:
             return
         if not self._why_no_resharding and (facts.has_members or facts.stays_in_flight):
             try:
-                self._cut()
+                self._plan_lanes()
             except ConfigError:
                 if count is not None:
                     raise
                 self.count = 1  # The model is too small, or the compressor needs other shapes.
-                self._cut()
+                self._plan_lanes()
         elif shard_layout.replicas is not None and facts.takes_shards:
             if not (facts.in_python or facts.stays_in_flight or options.legacy):
                 self.replicas = IntraWorkerGroup.of_script(
@@ -82,9 +82,9 @@ class ExchangeLayout:
             "eager updates on shards or without a torch optimizer": transfers_optimizer
             and (self._plan.parameters.sharded or not self._plan.has_inner),
         }
-        return next((what for what, holds in obstacles.items() if holds), "")
+        return next((obstacle for obstacle, applies in obstacles.items() if applies), "")
 
-    def _asked(self) -> int | None:
+    def _requested_count(self) -> int | None:
         lanes, processes = self._options.lanes, self.shard_layout.processes
         if lanes is None or lanes == "whole":
             return None if lanes is None else WHOLE
@@ -99,23 +99,29 @@ class ExchangeLayout:
     def can_reshard(self) -> bool:
         return self._options.site is not None and not self._why_no_resharding
 
-    def _cut(self) -> None:
+    def _plan_lanes(self) -> None:
         shard_layout, plan = self.shard_layout, self._plan
-        is_held = shard_layout.shards == shard_layout.processes == self.count
-        if is_held and (self.count > 1 or not (plan.parameters.sharded and self.can_reshard)):
+        lanes_match_shards = shard_layout.shards == shard_layout.processes == self.count
+        if lanes_match_shards and (
+            self.count > 1 or not (plan.parameters.sharded and self.can_reshard)
+        ):
             return
-        lanes = [self._lane(number) for number in range(self.count)]
-        if not is_held or lanes[0].facts.bucket_ends != plan.facts.bucket_ends:
+        lanes = [self._plan_lane(number) for number in range(self.count)]
+        if not lanes_match_shards or lanes[0].facts.bucket_ends != plan.facts.bucket_ends:
             self.lanes = lanes
 
-    def _lane(self, number: int) -> LanePlan:
+    def _plan_lane(self, number: int) -> LanePlan:
         tensors = []
         params: list[torch.Tensor] = []
         for parameter, (name, _) in self._plan.parameters.of_worker.items():
             if rows := rows_of(parameter, number, self.count):
-                rest = [*parameter.shape[1:]]
-                rest = rest[1:] + rest[:1] if is_channels_last(local(parameter)) else rest
-                tensors.append((name, (len(rows), *rest) if parameter.dim() else (), 0))
+                row_shape = [*parameter.shape[1:]]
+                row_shape = (
+                    row_shape[1:] + row_shape[:1]
+                    if is_channels_last(local(parameter))
+                    else row_shape
+                )
+                tensors.append((name, (len(rows), *row_shape) if parameter.dim() else (), 0))
                 params.append(parameter)
         if not tensors:
             raise ConfigError(f"no trained tensor has rows enough for {self.count} lanes")
@@ -128,8 +134,8 @@ class ExchangeLayout:
         if saved == WHOLE and self.shard_layout.replicas is None:
             saved = self.shard_layout.processes
         is_possible = saved in (WHOLE, self.shard_layout.processes) or self.can_reshard
-        follows = self._options.lanes is None and is_possible
-        count = saved if follows else self.count
+        keeps_saved = self._options.lanes is None and is_possible
+        count = saved if keeps_saved else self.count
 
         def parts(lanes: int) -> int:
             return lanes if lanes and not self._why_no_resharding else self.shard_layout.shards

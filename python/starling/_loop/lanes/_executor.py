@@ -68,13 +68,13 @@ class LaneExecutor:
         self.intra_group, self._device, self._observer = intra_group, device, LaneObserver()
         self._threads = [DaemonExecutor() for _ in range(lanes - 1)]
         self._terms, self._total = [0.0] * lanes, 0.0
-        self._barrier = threading.Barrier(max(lanes, 1), self._add)
+        self._barrier = threading.Barrier(max(lanes, 1), self._sum_terms)
         self.lock = threading.Lock()  # of the lanes' engines
 
     def observe(self, observer: LaneObserver) -> None:
         self._observer = observer
 
-    def _add(self) -> None:
+    def _sum_terms(self) -> None:
         messages = self.intra_group.gather(_LaneMessage(terms=self._terms))
         if error := next((message.error for message in messages if message.error), None):
             raise error
@@ -88,7 +88,7 @@ class LaneExecutor:
         self._barrier.wait()
         return self._total
 
-    def _run_own(self, job: Callable[[int], Any]) -> tuple[list[Any], list[BaseException]]:
+    def _run_local(self, job: Callable[[int], Any]) -> tuple[list[Any], list[BaseException]]:
         results: list[Any] = [None] * len(self._terms)
         errors: list[BaseException] = []
         stream = _device.stream(self._device)
@@ -106,12 +106,12 @@ class LaneExecutor:
                 fail(error)
 
         self._barrier.reset()
-        others = [thread.submit(run, index) for index, thread in enumerate(self._threads, 1)]
+        pending = [thread.submit(run, index) for index, thread in enumerate(self._threads, 1)]
         if results:
             run(0)  # Only this thread hears signals.
-        while not all(one.done() for one in others):
+        while not all(future.done() for future in pending):
             try:
-                futures.wait(others)
+                futures.wait(pending)
             except BaseException as error:
                 fail(error)
         errors.sort(key=lambda error: isinstance(error, threading.BrokenBarrierError))
@@ -123,14 +123,18 @@ class LaneExecutor:
         If it `gathers`, these are the results of all processes, and an error in one is raised in all.
         """
         with self.lock:
-            results, errors = self._run_own(job)
+            results, errors = self._run_local(job)
         if gathers:
-            kind = ConfigError if errors and isinstance(errors[0], ConfigError) else RunError
-            told = kind(str(errors[0]) or type(errors[0]).__name__) if errors else None
-            own = _LaneMessage((), results, told, self._observer.status_to_send())
-            messages = self.intra_group.gather(own)
+            error_class = ConfigError if errors and isinstance(errors[0], ConfigError) else RunError
+            reported_error = (
+                error_class(str(errors[0]) or type(errors[0]).__name__) if errors else None
+            )
+            final_message = _LaneMessage(
+                (), results, reported_error, self._observer.status_to_send()
+            )
+            messages = self.intra_group.gather(final_message)
             while any(message.terms for message in messages):
-                messages = self.intra_group.gather(own)
+                messages = self.intra_group.gather(final_message)
             self._observer.receive_status([message.status for message in messages])
             results = [result for message in messages for result in message.results]
             errors += [message.error for message in messages if message.error]

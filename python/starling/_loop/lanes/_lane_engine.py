@@ -21,7 +21,7 @@ class LaneEngine:
     def __init__(self, local_engine: _engine.LoopWorker, lanes: Lanes, plan: Plan) -> None:
         self._local_engine, self._lanes, self._plan = local_engine, lanes, plan
         self._tokens: float | None = None
-        self._outcomes = [_OuterStepResult([], [], False, False)]  # by lane
+        self._results = [_OuterStepResult([], [], False, False)]  # by lane
         self._mixes, self._rejections, self._earlier_bytes = False, 0, self._bytes_of_lanes()
         self._may_be_edited = True  # the home's state
 
@@ -49,8 +49,8 @@ class LaneEngine:
         self._plan.parameters.write()
         lanes.begin_outer_step(self._tokens or 0)
         lanes.push_weights()
-        self._outcomes = lanes.run(lambda lane: self._step(lane, step))
-        if was_rejected := any(one.was_rejected for one in self._outcomes):
+        self._results = lanes.run(lambda lane: self._step(lane, step))
+        if was_rejected := any(result.was_rejected for result in self._results):
             self._rejections += 1
             self._local_engine.restart_optimizer()
         if was_rejected or not (self._mixes and facts.delay):
@@ -61,7 +61,7 @@ class LaneEngine:
             lanes.pull_state(self._local_engine)
 
     def _step(self, lane: LocalLane, step: int) -> _OuterStepResult:
-        engine, before = lane.engine, lane.engine.rejections()
+        engine, earlier_rejections = lane.engine, lane.engine.rejections()
         engine.skip_steps(step - engine.steps())
         if self._tokens is not None:
             engine.set_tokens(self._tokens)
@@ -69,7 +69,7 @@ class LaneEngine:
         for bucket in range(len(lane.plan.facts.bucket_ends)):
             engine.bucket_ready(bucket)
         engine.end_step()
-        was_rejected = engine.rejections() > before
+        was_rejected = engine.rejections() > earlier_rejections
         return _OuterStepResult(
             engine.shares(), engine.norms(), engine.do_anchors_differ(), was_rejected
         )
@@ -85,19 +85,19 @@ class LaneEngine:
         return self._mixes
 
     def shares(self) -> list[float]:
-        return self._outcomes[0].shares
+        return self._results[0].shares
 
     def norms(self) -> list[float]:
-        return self._outcomes[0].norms
+        return self._results[0].norms
 
     def do_anchors_differ(self) -> bool:
-        return any(one.do_anchors_differ for one in self._outcomes)
+        return any(result.do_anchors_differ for result in self._results)
 
     def rejections(self) -> int:
         return self._rejections
 
     def _bytes_of_lanes(self) -> int:
-        return sum(lane.bytes_sent for lane in self._lanes.own)
+        return sum(lane.bytes_sent for lane in self._lanes.local)
 
     def bytes_sent(self) -> int:
         return self._bytes_of_lanes() - self._earlier_bytes

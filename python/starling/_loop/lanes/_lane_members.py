@@ -56,7 +56,7 @@ class LaneMembers(LaneObserver):
         self._lanes = lanes
         self._members = members
         self._on_abandon = on_abandon
-        self._agents = [agent for one in members if (agent := one.agent())]
+        self._agents = [agent for lane_members in members if (agent := lane_members.agent())]
         self._received = _SiteStatus()
         self._has_pushed_state = False
         self._stops_all = False
@@ -65,10 +65,10 @@ class LaneMembers(LaneObserver):
         lanes.executor.observe(self)
 
     def _worst_members(self) -> _engine.LoopMembers:
-        return min(self._members, key=lambda one: one.is_member())
+        return min(self._members, key=lambda lane_members: lane_members.is_member())
 
     def _worst_agent(self) -> _engine.MembershipAgent:
-        return min(self._agents, key=lambda one: (not one.has_parted(), not one.failure()))
+        return min(self._agents, key=lambda agent: (not agent.has_parted(), not agent.failure()))
 
     def living(self) -> list[int]:
         return self._worst_members().living() if self._members else self._received.living
@@ -99,7 +99,7 @@ class LaneMembers(LaneObserver):
 
     def status_to_send(self) -> _ProcessStatus:
         site = _SiteStatus()
-        if self._lanes.leave_some_idle and self._lanes.executor.intra_group.rank == 0:
+        if self._lanes.has_idle_processes and self._lanes.executor.intra_group.rank == 0:
             site = _SiteStatus(
                 living=self.living(),
                 history=self.history(),
@@ -150,17 +150,23 @@ class LaneMembers(LaneObserver):
             lanes.push_frozen()
             lanes.push_state(transfer.engine(False))
 
-        def turn(lane: LocalLane) -> tuple[int | None, bool, bool]:
-            own = transfer.of_lane(lane)
-            return lane.members.before_step(step, own), own.has_state, own.has_frozen
+        def before_lane_step(lane: LocalLane) -> tuple[int | None, bool, bool]:
+            lane_transfer = transfer.of_lane(lane)
+            return (
+                lane.members.before_step(step, lane_transfer),
+                lane_transfer.has_state,
+                lane_transfer.has_frozen,
+            )
 
-        steps, states, frozen = zip(*lanes.run(turn, lanes.leave_some_idle), strict=True)
+        steps, states, frozen = zip(
+            *lanes.run(before_lane_step, lanes.has_idle_processes), strict=True
+        )
         if any(states):
-            self._take_download(transfer, any(frozen))
+            self._apply_download(transfer, any(frozen))
         following: int | None = steps[0]
         return following
 
-    def _take_download(self, transfer: ProcessTransfer, has_frozen: bool) -> None:
+    def _apply_download(self, transfer: ProcessTransfer, has_frozen: bool) -> None:
         lanes, local_engine = self._lanes, transfer.engine(False)
         lanes.begin_outer_step()
         if lanes.executor.intra_group.any(has_frozen):
@@ -168,19 +174,19 @@ class LaneMembers(LaneObserver):
         lanes.pull_weights()
         lanes.pull_state(local_engine)
         local_engine.restart_optimizer()
-        if lanes.leave_some_idle:
+        if lanes.has_idle_processes:
             transfer.broadcast_in_worker(lanes.executor.intra_group)
 
     def sum(self, address: int, count: int, float64: bool, round: int) -> list[int]:
         """Each lane adds up all of the values, as each process of another site does."""
         lanes, values = self._lanes, _device.view((address, count, "F64" if float64 else "F32"))
-        copies = {lane: values.clone() for lane in lanes.own[1:]}
+        copies = {lane: values.clone() for lane in lanes.local[1:]}
 
         def add(lane: LocalLane) -> Any:
             return lane.members.sum(copies.get(lane, values).data_ptr(), count, float64, round)
 
-        counted: list[int] = lanes.run(add, lanes.leave_some_idle)[0]
-        if lanes.leave_some_idle:
+        counted: list[int] = lanes.run(add, lanes.has_idle_processes)[0]
+        if lanes.has_idle_processes:
             lanes.executor.intra_group.broadcast(values, 0)
         return counted
 

@@ -26,7 +26,7 @@ from starling._loop.plan import _engine_state
 from starling._loop.plan._loop_plan import Plan
 
 _Tensors = Mapping[torch.Tensor, torch.Tensor]  # by parameter
-_Sides = tuple[_Tensors, _Tensors, list[_Tensors]]  # the arguments of a push or a pull
+_TensorViews = tuple[_Tensors, _Tensors, list[_Tensors]]  # the arguments of a push or a pull
 
 
 class LocalLane:
@@ -36,9 +36,12 @@ class LocalLane:
 
     def __init__(self, lane: LanePlan, count: int, process_plan: Plan) -> None:
         self.plan, self._count, self._worker = lane, count, process_plan.worker
-        size, like = lane.facts.bucket_ends[-1], process_plan.parameters
+        size, parameters = lane.facts.bucket_ends[-1], process_plan.parameters
         # With offload the engine only copies x, so that can rest on the host too.
-        place: Any = {"dtype": like.dtype, "device": "cpu" if lane.facts.offloads else like.device}
+        place: Any = {
+            "dtype": parameters.dtype,
+            "device": "cpu" if lane.facts.offloads else parameters.device,
+        }
         self.x = x = torch.zeros(size, **place)
         self._g = g = functools.cache(lambda: torch.empty(size, **place))
         if process_plan.on_gpu:
@@ -82,13 +85,13 @@ class LocalLane:
 
     def cut(self, vector: torch.Tensor) -> _Tensors:
         parts = {}
-        for one, at in zip(self.plan.params, self.plan.facts.offsets, strict=True):
-            shape = torch.Size([len(self.rows(one)), *one.shape[1:]])
-            flat, own = vector[at : at + shape.numel()], local(one)
-            if is_channels_last(own):
-                parts[one] = flat.view(shape[0], *shape[2:], shape[1]).movedim(-1, 1)
+        for parameter, offset in zip(self.plan.params, self.plan.facts.offsets, strict=True):
+            shape = torch.Size([len(self.rows(parameter)), *parameter.shape[1:]])
+            flat, shard = vector[offset : offset + shape.numel()], local(parameter)
+            if is_channels_last(shard):
+                parts[parameter] = flat.view(shape[0], *shape[2:], shape[1]).movedim(-1, 1)
             else:
-                parts[one] = flat.view(shape)
+                parts[parameter] = flat.view(shape)
         return parts
 
     def close(self) -> None:
@@ -104,33 +107,35 @@ class Lanes:
     def __init__(
         self, mesh: WorkerMesh, plan: Plan, exchange_layout: ExchangeLayout, has_gloo: bool
     ) -> None:
-        def on_host() -> IntraWorkerGroup:
+        def new_host_group() -> IntraWorkerGroup:
             return (
                 IntraWorkerGroup.on_host(mesh)
                 if has_gloo
                 else StoreIntraWorkerGroup(mesh, plan.facts.timeout)
             )
 
-        self._parameters, self._shard_layout, self._all = (
+        self._parameters, self._shard_layout, self._lane_plans = (
             plan.parameters,
             exchange_layout.shard_layout,
             exchange_layout.lanes,
         )
-        device, count = plan.parameters.device, len(self._all)
-        self.own = [
-            LocalLane(one, count, plan) for one in self._all if one.owner == mesh.rank_in_worker
+        device, count = plan.parameters.device, len(self._lane_plans)
+        self.local = [
+            LocalLane(lane_plan, count, plan)
+            for lane_plan in self._lane_plans
+            if lane_plan.owner == mesh.rank_in_worker
         ]
-        self.leave_some_idle = count < exchange_layout.shard_layout.processes
-        self.executor = LaneExecutor(on_host(), len(self.own), device)
+        self.has_idle_processes = count < exchange_layout.shard_layout.processes
+        self.executor = LaneExecutor(new_host_group(), len(self.local), device)
         self._intra_group = IntraWorkerGroup.of_script(exchange_layout.shard_layout.group, device)
         self._pending_step = (
-            PendingOuterStep(mesh, on_host(), device) if plan.facts.stays_in_flight else None
+            PendingOuterStep(mesh, new_host_group(), device) if plan.facts.stays_in_flight else None
         )
         self._tokens = 0.0
 
     def connect(self, peers: Sequence[Transport | _engine.LoopMembers]) -> None:
-        for index, (lane, own) in enumerate(zip(self.own, peers, strict=True)):
-            lane.connect(own, functools.partial(self._sum, index))
+        for index, (lane, lane_peers) in enumerate(zip(self.local, peers, strict=True)):
+            lane.connect(lane_peers, functools.partial(self._sum, index))
 
     def _sum(self, index: int, squares: float, _: float | None) -> tuple[float, float]:
         return self.executor.sum(index, squares), self._tokens
@@ -138,19 +143,19 @@ class Lanes:
     def run(self, job: Callable[[LocalLane], Any], gathers: bool = True) -> list[Any]:
         if self._pending_step:  # A lane must not wait for a process that waits for a landing.
             self.executor.intra_group.any(False)
-        return self.executor.run(lambda index: job(self.own[index]), gathers)
+        return self.executor.run(lambda index: job(self.local[index]), gathers)
 
     def _push(self, like: _Tensors, held: _Tensors, parts: list[_Tensors]) -> None:
         """Fills each own lane's `parts`. `like` has the whole shapes, and the types to send."""
-        shard_layout, pairs = self._shard_layout, list(zip(self.own, parts, strict=True))
-        for one in like:
-            targets = [Rows(lane.rows(one), part.get(one)) for lane, part in pairs]
+        shard_layout, pairs = self._shard_layout, list(zip(self.local, parts, strict=True))
+        for parameter in like:
+            targets = [Rows(lane.rows(parameter), part.get(parameter)) for lane, part in pairs]
             for source in range(shard_layout.shards):
-                rows = Rows(shard_layout.rows(one, source), held.get(one))
+                rows = Rows(shard_layout.rows(parameter, source), held.get(parameter))
                 intra_group = (
                     self._intra_group if shard_layout.shards > 1 else IntraWorkerGroup(None)
                 )
-                broadcast_rows(intra_group, source, rows, like[one], targets)
+                broadcast_rows(intra_group, source, rows, like[parameter], targets)
 
     def _pull(
         self,
@@ -159,45 +164,55 @@ class Lanes:
         parts: list[_Tensors],
         via: IntraWorkerGroup | None = None,
     ) -> None:
-        own = {lane.plan.number: part for lane, part in zip(self.own, parts, strict=True)}
-        for one in like:
-            target = Rows(self._shard_layout.rows(one, self._shard_layout.rank), held.get(one))
-            for lane in self._all:
-                values = own.get(lane.number, {}).get(one)
-                rows = Rows(rows_of(one, lane.number, len(self._all)), values)
-                broadcast_rows(via or self._intra_group, lane.owner, rows, like[one], [target])
+        parts_by_lane = {
+            lane.plan.number: part for lane, part in zip(self.local, parts, strict=True)
+        }
+        for parameter in like:
+            target = Rows(
+                self._shard_layout.rows(parameter, self._shard_layout.rank), held.get(parameter)
+            )
+            for lane in self._lane_plans:
+                values = parts_by_lane.get(lane.number, {}).get(parameter)
+                rows = Rows(rows_of(parameter, lane.number, len(self._lane_plans)), values)
+                broadcast_rows(
+                    via or self._intra_group, lane.owner, rows, like[parameter], [target]
+                )
 
-    def _of_model(self, frozen: bool) -> _Sides:
+    def _model_views(self, frozen: bool) -> _TensorViews:
         params = self._parameters.frozen() if frozen else self._parameters.of_worker
-        parts = [lane.frozen if frozen else lane.cut(lane.x) for lane in self.own]
+        parts = [lane.frozen if frozen else lane.cut(lane.x) for lane in self.local]
         return {p: p for p in params}, {p: local(p) for p in params}, parts
 
     def push_weights(self) -> None:
-        self._push(*self._of_model(frozen=False))
+        self._push(*self._model_views(frozen=False))
 
     def pull_weights(self, frozen: bool = False) -> None:
-        self._pull(*self._of_model(frozen))
+        self._pull(*self._model_views(frozen))
         self._parameters.read()
 
     def push_frozen(self) -> None:
         """A lane hands them to a joiner at any time, so it keeps a copy of other shards' rows."""
-        for one in self._parameters.frozen():
-            for lane in self.own:
-                rows = lane.rows(one)
+        for parameter in self._parameters.frozen():
+            for lane in self.local:
+                rows = lane.rows(parameter)
                 if self._shard_layout.shards == 1:
-                    lane.frozen[one] = Rows(rows_of(one, 0, 1), local(one)).cut(rows)
+                    lane.frozen[parameter] = Rows(rows_of(parameter, 0, 1), local(parameter)).cut(
+                        rows
+                    )
                 else:
-                    shape = len(rows), *one.shape[1:]
-                    lane.frozen[one] = torch.empty(shape, dtype=one.dtype, device="cpu")
+                    shape = len(rows), *parameter.shape[1:]
+                    lane.frozen[parameter] = torch.empty(shape, dtype=parameter.dtype, device="cpu")
         if self._shard_layout.shards > 1:
-            self._push(*self._of_model(frozen=True))
+            self._push(*self._model_views(frozen=True))
 
-    def _state(self, local_engine: _engine.LoopWorker) -> list[Any]:
+    def _state_tensors(self, local_engine: _engine.LoopWorker) -> list[Any]:
         """Returns each of the algorithm's tensors, first the home's and then the own lanes'."""
-        states = [*map(_engine_state.entries, [local_engine, *(lane.engine for lane in self.own)])]
+        states = [
+            *map(_engine_state.entries, [local_engine, *(lane.engine for lane in self.local)])
+        ]
         return [[state[name] for state in states] for name in _engine_state.others(states[0], ())]
 
-    def _of_vector(self, held: torch.Tensor, lanes: list[torch.Tensor]) -> _Sides:
+    def _vector_views(self, held: torch.Tensor, lanes: list[torch.Tensor]) -> _TensorViews:
         parameters = self._parameters
         return (
             {
@@ -205,26 +220,26 @@ class Lanes:
                 for p in parameters.of_worker
             },
             dict(zip(parameters.params, parameters.cut(held), strict=True)),
-            [lane.cut(vector) for lane, vector in zip(self.own, lanes, strict=True)],
+            [lane.cut(vector) for lane, vector in zip(self.local, lanes, strict=True)],
         )
 
     def push_state(self, local_engine: _engine.LoopWorker) -> None:
         """Gives the lanes the home's state."""
-        for whole, *parts in self._state(local_engine):
-            if whole.is_floating_point():
-                self._push(*self._of_vector(whole, parts))
+        for held, *parts in self._state_tensors(local_engine):
+            if held.is_floating_point():
+                self._push(*self._vector_views(held, parts))
             else:
                 for counter in parts:
-                    counter.copy_(whole)
+                    counter.copy_(held)
 
     def pull_state(
         self, local_engine: _engine.LoopWorker, via: IntraWorkerGroup | None = None
     ) -> None:
-        for whole, *parts in self._state(local_engine):
-            if whole.is_floating_point():
-                self._pull(*self._of_vector(whole, parts), via=via)
+        for held, *parts in self._state_tensors(local_engine):
+            if held.is_floating_point():
+                self._pull(*self._vector_views(held, parts), via=via)
             else:
-                (via or self.executor.intra_group).broadcast(whole.copy_([whole, *parts][-1]), 0)
+                (via or self.executor.intra_group).broadcast(held.copy_([held, *parts][-1]), 0)
 
     def begin_outer_step(self, tokens: float = 0) -> None:
         """Precedes work that changes the lanes' state."""
@@ -235,7 +250,7 @@ class Lanes:
     def leave_in_flight(self, local_engine: _engine.LoopWorker) -> None:
         def drain(intra_group: IntraWorkerGroup) -> None:
             with self.executor.lock:
-                for lane in self.own:
+                for lane in self.local:
                     lane.engine.quiesce()
                 self.pull_state(local_engine, intra_group)
 
@@ -250,11 +265,13 @@ class Lanes:
     def average(self, of_lane: Callable[[LocalLane], None]) -> None:
         """Replaces the model's weights by what `of_lane` makes of each lane's x."""
         # A joiner of eager DiLoCo gets x as the last mixing has left it.
-        kept = [(lane.x, lane.x.to("cpu", copy=True)) for lane in self.own if self._pending_step]
+        backups = [
+            (lane.x, lane.x.to("cpu", copy=True)) for lane in self.local if self._pending_step
+        ]
         self.push_weights()
         self.run(of_lane)
         self.pull_weights()
-        for x, values in kept:
+        for x, values in backups:
             x.copy_(values)
 
     def abort(self, wait: bool = False) -> None:
@@ -266,5 +283,5 @@ class Lanes:
         self.abort(wait)
         self.executor.close()
         with self.executor.lock:
-            for lane in self.own:
+            for lane in self.local:
                 lane.close()

@@ -15,7 +15,7 @@ Visitor = Callable[[str, _device.Buffer | bytes], bytes | None]
 ANCHOR = "algorithm/anchor"
 # Vectors that are laid out as the parameters are, and mean something for each tensor by itself.
 BY_TENSOR = (ANCHOR, "algorithm/outer_momentum", "algorithm/left_out")
-_OF_OUTER_STEP = {
+_OUTER_STEP_ENTRIES = {
     f"algorithm/{name}"
     for name in "anchor due_step outer_momentum slow_momentum under_way under_way_round".split()
 }
@@ -55,30 +55,30 @@ def fits(saved: Any, tensor: torch.Tensor) -> bool:
 
 def restore(engine: Stateful, saved: Mapping[str, Any], whole: bool) -> None:
     """Loads `saved`. Unless that is the `whole` state, the other entries stay as they are."""
-    left = dict(saved)
+    remaining = dict(saved)
 
     def visit(name: str, state: _device.Buffer | bytes) -> bytes | None:
-        if name not in left and (not whole or name == _ATTRIBUTES):
+        if name not in remaining and (not whole or name == _ATTRIBUTES):
             return state if isinstance(state, bytes) else None
-        entry = left.pop(name, None)
+        entry = remaining.pop(name, None)
         if isinstance(state, bytes):
             if isinstance(entry, str):
                 return bytes.fromhex(entry)
-        elif fits(entry, own := _device.view(state)):
-            own.copy_(entry)
+        elif fits(entry, tensor := _device.view(state)):
+            tensor.copy_(entry)
             return None
         raise ConfigError(f"the state is damaged, or of another optimizer: {name} does not fit")
 
     engine.visit_state(visit)
-    if left:
-        raise ConfigError(f"the state is of another optimizer: it has {', '.join(left)}")
+    if remaining:
+        raise ConfigError(f"the state is of another optimizer: it has {', '.join(remaining)}")
 
 
 def shared(names: Mapping[str, Any], facts: Facts) -> set[str]:
     """Returns those of an engine's entries that are equal in all workers."""
     # With eager updates each worker has an anchor of its own.
     is_shared = facts.state_is_shared and "algorithm/own_share" not in names
-    return names.keys() & (COUNTERS | (_OF_OUTER_STEP if is_shared else set()))
+    return names.keys() & (COUNTERS | (_OUTER_STEP_ENTRIES if is_shared else set()))
 
 
 def portable(saved: Mapping[str, Any], facts: Facts) -> Entries:

@@ -45,7 +45,9 @@ class Facts:
     @classmethod
     def of(cls, plan: _engine.LoopPlan) -> "Facts":
         facts: dict[str, Any] = plan.facts()
-        facts.update({name: tuple(one) for name, one in facts.items() if isinstance(one, list)})
+        facts.update(
+            {name: tuple(value) for name, value in facts.items() if isinstance(value, list)}
+        )
         return cls(**facts)
 
     @property

@@ -22,9 +22,9 @@ from starling._loop.plan._facts import Facts
 from starling._loop.plan._options import Options
 
 # Entries of a parameter group that are no setting of the update rule. Schedulers add most of them.
-_NOT_OF_THE_RULE = {"params", "param_names", "name", "initial_lr", "max_lr", "min_lr", "swa_lr"}
-_NARROW = {torch.bfloat16: "BF16", torch.float16: "F16"}
-_LARGE = 1 << 16  # values
+_BOOKKEEPING_KEYS = {"params", "param_names", "name", "initial_lr", "max_lr", "min_lr", "swa_lr"}
+_HALF_PRECISIONS = {torch.bfloat16: "BF16", torch.float16: "F16"}
+_MANY_ELEMENTS = 1 << 16  # values
 
 
 def digest(value: object) -> str:
@@ -34,7 +34,7 @@ def digest(value: object) -> str:
 def _weight_decays(groups: _parameters.Groups) -> list[float | None]:
     """Returns what groups for Starling's optimizers set beside the learning rate."""
     for k, group in enumerate(groups):
-        if others := group.keys() - _NOT_OF_THE_RULE - {"lr", "weight_decay"}:
+        if others := group.keys() - _BOOKKEEPING_KEYS - {"lr", "weight_decay"}:
             raise ConfigError(
                 f"parameter group {k} sets {', '.join(sorted(others))}; with Starling's optimizers "
                 "a group has only lr and weight_decay: set the rest in the method, or give a torch "
@@ -48,7 +48,7 @@ def learning_rate(group: dict[str, Any]) -> float:
     return 1.0 if group.get("lr") is None else float(group["lr"])
 
 
-def _place(mesh: WorkerMesh, options: Options) -> tuple[int, int]:
+def _worker_and_site_count(mesh: WorkerMesh, options: Options) -> tuple[int, int]:
     """Returns this worker's rank, and how many sites its folder lists."""
     if not isinstance(options.run_name, str | None):
         raise ConfigError(f"run_name is a text, not {options.run_name!r}")
@@ -76,11 +76,11 @@ class Plan:
         also: Collection[str] = (),
     ) -> None:
         self._options = options
-        self.worker, sites = _place(mesh, options)
-        two_levels = options.group is not None
+        self.worker, sites = _worker_and_site_count(mesh, options)
+        has_group = options.group is not None
         self.has_inner = has_inner = optimizer is not None or options.gradients_only
         self.parameters = parameters = _parameters.of_model(
-            model, groups, mesh.own_ranks if two_levels else None, also
+            model, groups, mesh.own_ranks if has_group else None, also
         )
         if parameters.has_half and not has_inner:
             raise ConfigError(
@@ -89,7 +89,7 @@ class Plan:
             )
         self.inner = None if optimizer is None else InnerOptimizer(optimizer, parameters)
         one_update = self.inner is not None and not self.inner.by_bucket
-        if options.in_backward and (two_levels or one_update):
+        if options.in_backward and (has_group or one_update):
             raise ConfigError(
                 "in_backward updates bucket by bucket, which neither group= allows, nor a torch "
                 "optimizer that has step hooks or is not one of torch.optim's"
@@ -117,7 +117,7 @@ class Plan:
             sharded=parameters.sharded,
             one_update=one_update or self.is_whole,
             may_send_x=not (options.legacy or options.deterministic or parameters.is_copy),
-            may_defer=not (options.in_backward or (two_levels and options.legacy)),
+            may_defer=not (options.in_backward or (has_group and options.legacy)),
             saves_gpu_memory=saves_memory,
             narrow_vectors=False,
             rehearse=mesh.is_first,
@@ -130,8 +130,8 @@ class Plan:
         self._plan_in_engine()
         if self.facts.replicated and parameters.has_half and not options.legacy:
             self._send_as_ddp_does()
-        if saves_memory and has_inner and (kind := self._way_without_copies()):
-            self.parameters = parameters = kind(model, groups, also, parameters.sharded)
+        if saves_memory and has_inner and (in_place_class := self._choose_in_place_class()):
+            self.parameters = parameters = in_place_class(model, groups, also, parameters.sharded)
             self.inner = None if optimizer is None else InnerOptimizer(optimizer, parameters)
         if options.process_group is not None:
             self._check_with_process_group()
@@ -146,7 +146,7 @@ class Plan:
         self.of_engine = _engine.LoopPlan(**self._request)
         self.facts = Facts.of(self.of_engine)
 
-    def _way_without_copies(self) -> type[InPlaceParameters] | None:
+    def _choose_in_place_class(self) -> type[InPlaceParameters] | None:
         facts, parameters = self.facts, self.parameters
         if not (parameters.is_copy and parameters.are_dense):
             return None
@@ -156,13 +156,13 @@ class Plan:
         if others or not facts.defers_update:
             return None
         if parameters.has_half:
-            if _NARROW[dtype] != facts.precision:
+            if _HALF_PRECISIONS[dtype] != facts.precision:
                 return None
             self._request["narrow_vectors"] = True
             self._plan_in_engine()
         return InPlaceParametersWithGradients
 
-    def _note(self, text: str) -> None:
+    def _add_note(self, text: str) -> None:
         notes = (*self.facts.notes, f"starling: {text}")
         self.facts = dataclasses.replace(self.facts, notes=notes)
 
@@ -172,11 +172,11 @@ class Plan:
             return
         sizes = self.parameters.sizes_by_type()
         if len(sizes) == 1:
-            precision = f"mixing.precision={_NARROW[next(iter(sizes))]}"
+            precision = f"mixing.precision={_HALF_PRECISIONS[next(iter(sizes))]}"
             self._request["set"].append(precision)
             self._plan_in_engine()
-        elif sum(sizes.get(dtype, 0) for dtype in _NARROW) >= _LARGE:
-            self._note(
+        elif sum(sizes.get(dtype, 0) for dtype in _HALF_PRECISIONS) >= _MANY_ELEMENTS:
+            self._add_note(
                 "the trained parameters have several types, so all gradients travel in float32, "
                 'where DDP sends each in its own; choose with set={"mixing.precision": "BF16"} or '
                 '"F32"'
@@ -189,7 +189,7 @@ class Plan:
                 "parts of one model would make different numbers of steps"
             )
         if self.facts.takes_norms:
-            self._note(
+            self._add_note(
                 "with process_group=, the outer step takes the norms of this process's part of "
                 "the model. Parameters that several parts hold will drift apart; if there are any, "
                 "leave out outer_clip_norm, norm_penalty and reject_above"
@@ -243,7 +243,9 @@ class Plan:
             "groups": [(1.0, None)],
             "has_inner": True,
             "rehearse": False,
-            "set": [one for one in self._request["set"] if not one.startswith("optimizer")],
+            "set": [
+                setting for setting in self._request["set"] if not setting.startswith("optimizer")
+            ],
             "one_update": one_update or self.is_whole,
         }
         return _engine.LoopPlan(**request)
@@ -251,25 +253,31 @@ class Plan:
     def _whole_tensors(self) -> tuple[list[str], list[str]]:
         """Describes the trained tensors and the others, however the processes hold them."""
         trained, model = self.parameters.of_worker, self.parameters.model
-        left_out = {*map(id, trained), *_parameters.ignored(model)}
+        excluded_ids = {*map(id, trained), *_parameters.ignored(model)}
 
         def line(name: str, tensor: torch.Tensor) -> str:
             return f"{unwrapped_name(name)} {list(tensor.shape)} of {tensor.dtype}"
 
-        def order(tensor: torch.Tensor) -> str:
+        def memory_format(tensor: torch.Tensor) -> str:
             return " channels_last" * _parameters.is_channels_last(_parameters.local(tensor))
 
         named = [*model.named_parameters(), *model.named_buffers()]
         return (
-            [f"{line(name, p)}{order(p)} in group {group}" for p, (name, group) in trained.items()],
-            [line(name, tensor) for name, tensor in named if id(tensor) not in left_out],
+            [
+                f"{line(name, p)}{memory_format(p)} in group {group}"
+                for p, (name, group) in trained.items()
+            ],
+            [line(name, tensor) for name, tensor in named if id(tensor) not in excluded_ids],
         )
 
     def agreement(self, among_sites: bool = False) -> Agreement:
         """Returns what all workers must agree on. Sites need not hold the model alike."""
         parameters, facts, options = self.parameters, self.facts, self._options
-        held = parameters.describe(), [(one.shape, one.dtype) for one in parameters.others()]
-        trained, others = self._whole_tensors() if among_sites else held
+        local_tensors = (
+            parameters.describe(),
+            [(tensor.shape, tensor.dtype) for tensor in parameters.others()],
+        )
+        trained, others = self._whole_tensors() if among_sites else local_tensors
         return {
             Term.TRAINED: digest(trained),
             Term.FROZEN: digest(others),

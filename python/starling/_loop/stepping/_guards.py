@@ -19,33 +19,35 @@ class StepGuards:
     def start(self) -> None:
         """Turns to the parameters of the session's plan."""
         comm, parameters = self._session.comm, self._session.parameters
-        self._edits = _checks.WeightEditCheck(comm, parameters)
-        self._replicas = _checks.ReplicaEqualityCheck(comm, parameters, self._session.mesh.has_gpus)
+        self._edit_check = _checks.WeightEditCheck(comm, parameters)
+        self._equality_check = _checks.ReplicaEqualityCheck(
+            comm, parameters, self._session.mesh.has_gpus
+        )
 
     def count_from(self, step: int) -> None:
         """Forgets what a site that has just joined would not know."""
-        self._replicas.count_from(step)
+        self._equality_check.count_from(step)
 
     def mark_weights(self) -> None:
         if self.may_send_early is not False:
             self._session.parameters.read()
-            self._edits.mark()
+            self._edit_check.mark()
 
     def forget_weights(self) -> None:
-        self._edits.forget()
+        self._edit_check.forget()
 
     def trust_weights(self) -> None:
         self.may_send_early = True
 
     def check_weights(self) -> None:
-        found = self._edits.found()
-        if found and self.may_send_early:
+        was_edited = self._edit_check.found()
+        if was_edited and self.may_send_early:
             _warnings.warn(
                 "weights were changed between a forward pass and step(), when they had been sent, "
                 "so this step mixes the change with older weights. From now on step() sends them"
             )
-        if found is not None:
-            self.may_send_early = not found
+        if was_edited is not None:
+            self.may_send_early = not was_edited
 
     def _unused_everywhere(self) -> set[int]:
         parameters = self._session.parameters
@@ -60,11 +62,11 @@ class StepGuards:
         """Returns the parameters without a mean gradient. All workers and shards ask, or none."""
         session = self._session
         if session.facts.has_members and session.parameters.sharded:
-            asks = session.options.find_unused_parameters
+            needs_all_reduce = session.options.find_unused_parameters
         else:  # On a GPU, looking at the mean would stop the host.
-            asks = not session.facts.has_members and session.mesh.has_gpus
-            asks = asks or bool(session.parameters.zero_gradients())
-        return self._unused_everywhere() if asks else set()
+            needs_all_reduce = not session.facts.has_members and session.mesh.has_gpus
+            needs_all_reduce = needs_all_reduce or bool(session.parameters.zero_gradients())
+        return self._unused_everywhere() if needs_all_reduce else set()
 
     def unused_in_update(self, has_sent: bool, active: list[int] | None) -> set[int] | None:
         """Returns the parameters that the torch optimizer leaves alone, for `exposing`."""
@@ -103,4 +105,4 @@ class StepGuards:
     def keep_equal(self) -> None:
         """Ends a step of a method whose workers are equal."""
         self.broadcast_buffers(None)
-        self._replicas.tick()
+        self._equality_check.tick()

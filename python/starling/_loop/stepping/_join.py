@@ -27,10 +27,10 @@ class Join:
     def include(self, mode: StepMode) -> None:
         mode.join(lambda: self._announce(mode), self._of_active)
 
-    def _barrier(self, own: int) -> int:
+    def _barrier(self, mode_number: int) -> int:
         """Takes and returns the number of the mode that steps, from 1 on, or 0 for none."""
         with self._base.abort_on_error():
-            rows = self._base.comm.checked_barrier(Call.JOIN, own, len(self._modes()))
+            rows = self._base.comm.checked_barrier(Call.JOIN, mode_number, len(self._modes()))
             numbers = {number for number, _ in rows} - {0}
             if len(numbers) > 1 or len({count for _, count in rows}) > 1:
                 raise RunError(

@@ -32,14 +32,16 @@ class StepMode:
         self.join(None)
 
     def start(self) -> None:
-        self._session.start(self._hook, self._guards.forget_weights)
+        self._session.start(self._register_hooks, self._guards.forget_weights)
 
-    def _hook(self) -> list[Any]:
+    def _register_hooks(self) -> list[Any]:
         session, model = self._session, self._session.model
         self._guards.start()
         roots = list(model) if type(model) is torch.nn.ModuleList else [model]
-        wrappers = [one for one in model.modules() if isinstance(one, DistributedDataParallel)]
-        self._switches = [*roots, *wrappers]
+        wrappers = [
+            module for module in model.modules() if isinstance(module, DistributedDataParallel)
+        ]
+        self._sync_flag_modules = [*roots, *wrappers]
         hooks = _hooks.before_load(model, self._reconciler.before_load)
         for module in roots if session.comm.orders_streams else ():
             hooks.append(_torch_internals.before_save(module, session.before_save))
@@ -60,19 +62,20 @@ class StepMode:
 
     def set_syncs(self, syncs: bool) -> bool:
         """Says whether backward passes may communicate, and returns what held so far."""
-        before, self._syncs = self._syncs, syncs
-        return before
+        previous, self._syncs = self._syncs, syncs
+        return previous
 
     def _may_sync(self) -> bool:
         # A script that was written for DDP sets its switch on the model.
         return self._syncs and all(
-            vars(module).get("require_backward_grad_sync", True) for module in self._switches
+            vars(module).get("require_backward_grad_sync", True)
+            for module in self._sync_flag_modules
         )
 
     def set_profiler(self, profiler: Profiler | None) -> Profiler | None:
         """Returns the one that it replaces."""
-        before, self.profiler = self.profiler, profiler
-        return before
+        previous, self.profiler = self.profiler, profiler
+        return previous
 
     def give_up_profile(self, why: str) -> None:
         if profiler := self.set_profiler(None):

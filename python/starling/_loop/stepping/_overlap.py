@@ -46,7 +46,7 @@ class _BucketedMode(StepMode):
             stepper.set_lrs()
             self._begin()
             stepper.enter(Phase.REDUCING)
-            self._lacking = [*map(len, session.parameters.buckets)]
+            self._pending_counts = [*map(len, session.parameters.buckets)]
             self._call_after_backward()
         if index in self._seen:
             with session.abort_on_error():
@@ -57,13 +57,16 @@ class _BucketedMode(StepMode):
                 )
         session.parameters.collect(index)
         self._seen.add(index)
-        lacking, bucket = self._lacking, session.parameters.bucket_of[index]
-        lacking[bucket] -= 1
+        pending_counts, bucket = self._pending_counts, session.parameters.bucket_of[index]
+        pending_counts[bucket] -= 1
         if self.profiler is not None and self.profiler.holds_buckets_back:
             return  # They leave when the backward pass has ended.
-        if bucket == stepper.next_bucket and lacking[bucket] == 0:
+        if bucket == stepper.next_bucket and pending_counts[bucket] == 0:
             with session.abort_on_error():
-                while stepper.next_bucket < len(lacking) and lacking[stepper.next_bucket] == 0:
+                while (
+                    stepper.next_bucket < len(pending_counts)
+                    and pending_counts[stepper.next_bucket] == 0
+                ):
                     stepper.mark_bucket_ready()
 
     def _reduce_again(self) -> None:
@@ -132,9 +135,11 @@ class DeferredUpdateMode(_BucketedMode):
     _FORWARD_IS_OPTIONAL = True
 
     def _gradient_hook(self) -> Callable[..., None]:
-        return self._on_gradient if self._session.options.group is None else self._on_in_group
+        return (
+            self._on_gradient if self._session.options.group is None else self._on_gradient_in_group
+        )
 
-    def _on_in_group(self, index: int, *_: Any) -> None:
+    def _on_gradient_in_group(self, index: int, *_: Any) -> None:
         if self._stepper.phase is Phase.AVERAGED:
             return
         self._is_unreduced = True

@@ -42,7 +42,9 @@ def _with_nested(scheduler: Scheduler) -> list[Scheduler]:
         for value in vars(holder).values():
             items = value if isinstance(value, list | tuple) else [value]
             if items and isinstance(items[0], Scheduler):  # A table of rates may be long.
-                found += [one for one in items if isinstance(one, Scheduler) and one not in found]
+                found += [
+                    item for item in items if isinstance(item, Scheduler) and item not in found
+                ]
     return found
 
 
@@ -52,13 +54,13 @@ class _SchedulerCounters(NamedTuple):
     counters: list[str]  # A step() of the script's own may count in any attribute.
 
 
-def _positions(scheduler: Scheduler) -> Iterator[_SchedulerCounters]:
-    for one in _with_nested(scheduler):
-        is_torchs = type(one).step.__module__.startswith("torch.")
-        values = [] if is_torchs else vars(one).values()
+def _counters(scheduler: Scheduler) -> Iterator[_SchedulerCounters]:
+    for nested in _with_nested(scheduler):
+        is_torchs = type(nested).step.__module__.startswith("torch.")
+        values = [] if is_torchs else vars(nested).values()
         counters = [reprlib.repr(value) for value in values if isinstance(value, _COUNTER_TYPES)]
-        epoch = int(getattr(one, "last_epoch", None) or 0)
-        yield _SchedulerCounters(epoch, _torch_internals.scheduler_calls(one), counters)
+        epoch = int(getattr(nested, "last_epoch", None) or 0)
+        yield _SchedulerCounters(epoch, _torch_internals.scheduler_calls(nested), counters)
 
 
 def _steps_between(before: list[_SchedulerCounters], after: list[_SchedulerCounters]) -> int:
@@ -145,14 +147,18 @@ class _UndoLog:
 
     def undo_skips(self, scheduler: Scheduler) -> int:
         """Repeats all other calls from the snapshot, and returns how many it has left out."""
-        kept = [(one, skip) for one, skip in self._calls if not (skip and one is scheduler)]
+        kept = [
+            (called, is_skip)
+            for called, is_skip in self._calls
+            if not (is_skip and called is scheduler)
+        ]
         undone = len(self._calls) - len(kept)
         self._calls = kept
         for target, values in self._dicts:
             target.update(values)
         for rate, value in self._tensors:
             rate.copy_(value)
-        _advance([one for one, _ in kept])
+        _advance([called for called, _ in kept])
         return undone
 
 
@@ -168,26 +174,29 @@ class SchedulerSkips:
                 if one not in self.schedulers:
                     self.schedulers.append(one)
         self._log: _UndoLog | None = None  # while skips rest on an assumption
-        self._positions = self._read()
+        self._counters = self._read_counters()
 
-    def _read(self) -> list[list[_SchedulerCounters]]:
-        return [list(_positions(scheduler)) for scheduler in self.schedulers]
+    def _read_counters(self) -> list[list[_SchedulerCounters]]:
+        return [list(_counters(scheduler)) for scheduler in self.schedulers]
 
     def before(self) -> None:
-        positions = self._read()
-        if positions != self._positions:  # This site has taken over a peer's schedulers.
+        counters = self._read_counters()
+        if counters != self._counters:  # This site has taken over a peer's schedulers.
             self._log = None
             for scheduler in self.schedulers:
                 _history(scheduler).missed = 0
-        self._positions = positions
+        self._counters = counters
 
     def after(self, step: int, has_updated: bool, skipped: int) -> None:
         """`skipped` steps follow. Without an update a script may leave out any scheduler's step."""
-        counts = map(_steps_between, self._positions, self._read())
-        made = list(zip(self.schedulers, counts, strict=True))
+        counts = map(_steps_between, self._counters, self._read_counters())
+        call_counts = list(zip(self.schedulers, counts, strict=True))
         if self._log is not None:
-            self._log.add([one for one, calls in made for _ in range(calls)], are_skips=False)
-        for scheduler, calls in made:
+            self._log.add(
+                [scheduler for scheduler, calls in call_counts for _ in range(calls)],
+                are_skips=False,
+            )
+        for scheduler, calls in call_counts:
             if calls or has_updated:
                 self._observe(scheduler, step, calls)
         if not any(map(_is_assumed, self.schedulers)):
@@ -196,7 +205,7 @@ class SchedulerSkips:
             self._log = _UndoLog(self.schedulers)
         for scheduler in self.schedulers * skipped:
             self._skip(scheduler)
-        self._positions = self._read()
+        self._counters = self._read_counters()
 
     def _observe(self, scheduler: Scheduler, step: int, calls: int) -> None:
         history = _history(scheduler)

@@ -14,15 +14,17 @@ from starling._loop.engine._session import Session
 from starling._loop.model import _optimizer_patch
 from starling._loop.model._parameters import Groups
 
-_KINDS = _torch_internals.Scheduler, lr_scheduler.ReduceLROnPlateau
+_SCHEDULER_TYPES = _torch_internals.Scheduler, lr_scheduler.ReduceLROnPlateau
 
 
 def _outermost(groups: Any) -> list[Any]:
-    every = [one for one in gc.get_objects() if issubclass(type(one), _KINDS)]
-    own = [one for one in every if _is_scheduler_of(groups, one)]
-    lists = [part for one in own for part in vars(one).values() if isinstance(part, list | tuple)]
-    held = {id(item) for part in lists for item in part}  # as by SequentialLR
-    return [one for one in own if id(one) not in held]
+    all_schedulers = [obj for obj in gc.get_objects() if issubclass(type(obj), _SCHEDULER_TYPES)]
+    schedulers = [obj for obj in all_schedulers if _is_scheduler_of(groups, obj)]
+    lists = [
+        part for obj in schedulers for part in vars(obj).values() if isinstance(part, list | tuple)
+    ]
+    nested_ids = {id(item) for part in lists for item in part}  # as by SequentialLR
+    return [obj for obj in schedulers if id(obj) not in nested_ids]
 
 
 def find(session: Session) -> list[Any]:
@@ -31,7 +33,7 @@ def find(session: Session) -> list[Any]:
         found.clear()
         gc.collect()  # Sites would differ in their garbage.
         found = _outermost(session.groups())
-    if len(named := {type(one).__name__: one for one in found}) == len(found):
+    if len(named := {type(scheduler).__name__: scheduler for scheduler in found}) == len(found):
         with contextlib.suppress(ConfigError):
             return check_share(map(named.get, sorted(named)), session.facts.has_members)
     return []
@@ -39,10 +41,10 @@ def find(session: Session) -> list[Any]:
 
 def _is_scheduler_of(groups: Groups, candidate: object) -> bool:
     """Whether it is a torch scheduler of these groups, or a framework's wrapper of one."""
-    if not isinstance(candidate, _KINDS):
+    if not isinstance(candidate, _SCHEDULER_TYPES):
         candidate = getattr(candidate, "scheduler", None)
     return (
-        isinstance(candidate, _KINDS)
+        isinstance(candidate, _SCHEDULER_TYPES)
         and _groups_of(getattr(candidate, "optimizer", None)) is groups
     )
 
@@ -54,8 +56,8 @@ def _groups_of(optimizer: object) -> object:
 def with_schedulers(session: Session, share: Iterable[Any]) -> list[Any]:
     """Adds the optimizer's schedulers where a worker may skip steps, unless `share` has one."""
     objects = check_share(share, travels=False)
-    has_one = any(_is_scheduler_of(session.groups(), one) for one in objects)
-    if session.facts.needs_steps and not has_one:
+    has_scheduler = any(_is_scheduler_of(session.groups(), shared) for shared in objects)
+    if session.facts.needs_steps and not has_scheduler:
         objects += find(session)
     return objects
 
@@ -67,14 +69,15 @@ def _may_schedule(groups: Groups, candidate: object) -> bool:
     held = list(getattr(candidate, "__dict__", {}).values())
     held += [item for value in held if isinstance(value, list | tuple) for item in value]
     return any(
-        one is groups or _groups_of(one) is groups or _is_scheduler_of(groups, one) for one in held
+        value is groups or _groups_of(value) is groups or _is_scheduler_of(groups, value)
+        for value in held
     )
 
 
 def warn_if_unshared(session: Session, share: list[Any]) -> None:
     groups = session.groups()
     has_scheduler = any("initial_lr" in group for group in groups)  # Schedulers add that key.
-    if has_scheduler and not any(_may_schedule(groups, one) for one in share):
+    if has_scheduler and not any(_may_schedule(groups, shared) for shared in share):
         _warnings.warn(
             "the learning rate's scheduler is not in share=, so at a site that joins or returns it "
             "would begin anew; write steps(total, share=[scheduler])"

@@ -54,7 +54,7 @@ def steps(
     stepper: Stepper,
     reconciler: StateReconciler,
     mode: StepMode,
-    plain: Any,
+    torch_state: Any,
     total: int,
     share: Any,
 ) -> Iterator[int]:
@@ -75,11 +75,11 @@ def steps(
                 mode.after_idle_iteration(step)
             interval.after(step, has_updated=mode.dropped_gradients == dropped)
 
-    def count() -> Iterator[int]:
+    def fixed_steps() -> Iterator[int]:
         while (step := session.local_engine.steps()) < total:
             yield from iteration(step)
 
-    def among_members(membership: ElasticMembership, transfer: StateTransfer) -> Iterator[int]:
+    def elastic_steps(membership: ElasticMembership, transfer: StateTransfer) -> Iterator[int]:
         if not membership.has_joined:
             with session.abort_on_error(), torch.no_grad():
                 session.parameters.read()
@@ -101,7 +101,7 @@ def steps(
             _check_end(membership)
 
     if not isinstance(session.membership, ElasticMembership):
-        return count()
+        return fixed_steps()
     if session.options.site is not None:
         _schedulers.warn_if_unshared(session, objects)
-    return among_members(session.membership, StateTransfer(stepper, plain, objects))
+    return elastic_steps(session.membership, StateTransfer(stepper, torch_state, objects))

@@ -18,13 +18,15 @@ class TimedInterval:
 
     def __init__(self, stepper: Stepper, total: int, share: Sequence[Any]) -> None:
         self._stepper, self._total, session = stepper, total, stepper.session
-        self._seconds, self._every = session.facts.sync_seconds, session.facts.every_steps
-        self._began, self._made = 0.0, 0
-        self._sum = None
+        self._seconds, self._every_steps = session.facts.sync_seconds, session.facts.every_steps
+        self._start_time, self._steps_made = 0.0, 0
+        self._sum_over_shards = None
         if self._seconds is None:
             return
         if len(session.mesh.peer_groups) > 1:
-            self._sum = SumOverShards(session.options.group, session.parameters, takes_norms=False)
+            self._sum_over_shards = SumOverShards(
+                session.options.group, session.parameters, takes_norms=False
+            )
         self._skips = SchedulerSkips(share)
         if not self._skips.schedulers and any("initial_lr" in group for group in session.groups()):
             _warnings.warn(
@@ -33,22 +35,22 @@ class TimedInterval:
             )
 
     def _last_of_interval(self, step: int) -> int:
-        return math.ceil(min(self._total, (step // self._every + 1) * self._every)) - 1
+        return math.ceil(min(self._total, (step // self._every_steps + 1) * self._every_steps)) - 1
 
     def before(self, step: int) -> bool:
         """Returns whether all workers make this step."""
         if self._seconds is None:
             return True
         self._skips.before()
-        if step % self._every == 0 or self._made == 0:
-            self._began, self._made = time.monotonic(), 0
-        return self._made == 0 or step == self._last_of_interval(step)
+        if step % self._every_steps == 0 or self._steps_made == 0:
+            self._start_time, self._steps_made = time.monotonic(), 0
+        return self._steps_made == 0 or step == self._last_of_interval(step)
 
     def after(self, step: int, has_updated: bool) -> None:
         """Skips to the interval's last step, if the time is up when one more has ended."""
         if self._seconds is None:
             return
-        self._made += 1
+        self._steps_made += 1
         count = self._last_of_interval(step) - step - 1
         skipped = count if count > 0 and self._is_time_up(self._seconds) else 0
         self._stepper.skip_ahead(skipped)
@@ -58,5 +60,5 @@ class TimedInterval:
         device = self._stepper.session.parameters.device
         if device.type != "cpu":  # The host runs ahead of it.
             getattr(torch, device.type).current_stream(device).synchronize()
-        is_up = (time.monotonic() - self._began) * (1 + 1 / self._made) >= seconds
-        return self._sum(0, is_up)[1] > 0 if self._sum else bool(is_up)
+        is_up = (time.monotonic() - self._start_time) * (1 + 1 / self._steps_made) >= seconds
+        return self._sum_over_shards(0, is_up)[1] > 0 if self._sum_over_shards else bool(is_up)
