@@ -1,1 +1,9 @@
-"""Training in a script's own loop: starling.DataParallel and starling.Optimizer."""
+"""Training in a script's own loop: starling.DataParallel and starling.Optimizer.
+
+Both public classes inherit their common methods from `TrainingMixin`, which delegates to the
+model's `Trainings`. Each `Training` in that set runs one method on one optimizer's parameters.
+Optimizer has exactly one, while DataParallel discovers the script's optimizers (_wrapped.py) and
+may start one for each (_per_optimizer.py). Framework adapters go through _handle.py. A training is
+built from the subpackages, which from the bottom up are model, plan, lanes, engine, checkpoints,
+profiling and stepping.
+"""

@@ -4,7 +4,7 @@ import contextlib
 import dataclasses
 import os
 from collections.abc import Iterator
-from typing import Any, NoReturn, cast
+from typing import TYPE_CHECKING, Any, NoReturn, cast
 
 import torch
 from torch.nn.parallel import DistributedDataParallel
@@ -25,26 +25,32 @@ from starling._loop.model._parameters import is_sharded
 from starling._loop.plan._options import Options
 from starling._loop.stepping._overlap import GradientsOnlyMode
 
+if TYPE_CHECKING:
+    from torch.distributed import ProcessGroup
+    from torch.distributed.device_mesh import DeviceMesh
+
 _DDP_BUCKET_MB = 25
 
 
 def _wrap(
     module: torch.nn.Module, model: torch.nn.Module, options: Options, init_sync: bool
 ) -> DataParallelTrainings:
-    """It is a collective call. `model` is `module`, or the DDP of its group."""
+    """Creates the model's trainings, in a collective call.
+
+    `model` is `module` itself, or the DDP that wraps it within the worker's group.
+    """
     groups = [{"params": list(model.parameters())}]
     base_options = dataclasses.replace(options, gradients_only=True)
     base = Training(Session(base_options, _device.of(model), lambda: (model, None), lambda: groups))
     if init_sync:
         base.sync_initial_model()
-    trainings_class = (
-        AllReduceTrainings if isinstance(base.mode, GradientsOnlyMode) else PerOptimizerTrainings
-    )
-    return trainings_class(base, module, options, init_sync)
+    if isinstance(base.mode, GradientsOnlyMode):
+        return AllReduceTrainings(base, module, options, init_sync)
+    return PerOptimizerTrainings(base, module, options, init_sync)
 
 
-def _call(module: torch.nn.Module, inputs: Any, options: Any) -> Any:
-    """torch.compile begins here, because it would skip a module of torch.nn that it begins in."""
+def _call(module: torch.nn.Module, inputs: tuple[Any, ...], options: dict[str, Any]) -> Any:
+    """Gives torch.compile a frame to start in, as it would skip a torch.nn module's own frame."""
     return module(*inputs, **options)
 
 
@@ -79,7 +85,7 @@ class DataParallel(TrainingMixin, _torch_internals.DdpInName):
     """
 
     _in_group: torch.nn.Module
-    _overlaps = False  # whether buckets leave during the backward pass
+    _overlaps = False  # whether buckets are sent during the backward pass
 
     def __init__(
         self,
@@ -87,7 +93,7 @@ class DataParallel(TrainingMixin, _torch_internals.DdpInName):
         *arguments: Any,
         method: _config.Config,
         set: _config.Overrides | None = None,
-        group: Any = None,
+        group: "ProcessGroup | DeviceMesh | None" = None,
         site: str | os.PathLike[str] | None = None,
         run_name: str | None = None,
         offload: bool | None = None,
@@ -109,22 +115,22 @@ class DataParallel(TrainingMixin, _torch_internals.DdpInName):
         if "bucket_cap_mb" in ddp_options:
             set = {"train.bucket_mb": ddp_options["bucket_cap_mb"], **(set or {})}
         self.module = module
-        self.device_ids, self.output_device = (
-            ddp_options.get("device_ids"),
-            ddp_options.get("output_device"),
-        )
+        self.device_ids = ddp_options.get("device_ids")
+        self.output_device = ddp_options.get("output_device")
         mixing_group = _ddp_arguments.mixing_group(ddp_options, group, site)
         self.process_group = mixing_group or _torch_internals.default_group()
         megabytes = (set or {}).get("train.bucket_mb", _DDP_BUCKET_MB)
         self.broadcast_buffers = ddp_options.get("broadcast_buffers", True)
         self.find_unused_parameters = ddp_options.get("find_unused_parameters", False)
-        self.require_backward_grad_sync = self.require_forward_param_sync = True
+        self.require_backward_grad_sync = True
+        self.require_forward_param_sync = True
         self.static_graph = False
         self.parameters_to_ignore: list[str] = []  # type: ignore[assignment]  # DDP's is a set.
         self.device = next((p.device for p in module.parameters()), torch.device("cpu"))
         self._input_device = _ddp_arguments.input_device(module, self.device_ids)
         sharded = any(map(is_sharded, module.parameters()))
-        in_group, has_explicit_group = module, group is not None
+        in_group = module
+        has_explicit_group = group is not None
         group = _membership.group_of(module, group, site)
         if group is not None and not sharded and len(ranks_of(group)) > 1:
             if not isinstance(module, DistributedDataParallel):
@@ -154,10 +160,10 @@ class DataParallel(TrainingMixin, _torch_internals.DdpInName):
             module, in_group, training_options, ddp_options.get("init_sync", True)
         )
         self._is_hooked = sharded
-        self.bucket_bytes_cap = int(max(float(megabytes), 1) * 2**20)  # torch.compile's least
+        self.bucket_bytes_cap = int(max(float(megabytes), 1) * 2**20)  # torch.compile's minimum
         defers = self._wrapped.base.session.facts.defers_update
         self._overlaps = group is None and (defers or in_backward)
-        if sharded:  # Scripts for FSDP2 go on calling the module itself.
+        if sharded:  # Scripts for FSDP2 keep calling the module itself.
             hook = _torch_internals.before_forward(module, lambda *_: self._before_forward())
             self._wrapped.base.on_close(hook.remove)
 
@@ -182,7 +188,7 @@ class DataParallel(TrainingMixin, _torch_internals.DdpInName):
         return torch.nn.Module.train(self, mode)
 
     def __getstate__(self) -> dict[str, Any]:
-        # A copy, such as a moving average, only computes.
+        # A copy, such as a moving average, runs forward passes but does not communicate.
         without_training = {"_wrapped": None, "_overlaps": False, "process_group": None}
         return {**vars(self), **without_training, "_in_group": self.module}
 
@@ -198,7 +204,8 @@ class DataParallel(TrainingMixin, _torch_internals.DdpInName):
     @contextlib.contextmanager
     def no_sync(self) -> Iterator[None]:
         """Backward passes of the forward passes inside only accumulate gradients, as with DDP."""
-        previous, self.require_backward_grad_sync = self.require_backward_grad_sync, False
+        previous = self.require_backward_grad_sync
+        self.require_backward_grad_sync = False
         try:
             yield
         finally:
@@ -218,13 +225,13 @@ class DataParallel(TrainingMixin, _torch_internals.DdpInName):
             return contextlib.nullcontext()
         return self._trainings.join(throw_on_early_termination, not divide_by_initial_world_size)
 
-    def register_comm_hook(self, state: object, hook: Any) -> NoReturn:
+    def register_comm_hook(self, state: object, hook: object) -> NoReturn:
         """Is refused, because the method decides what is sent."""
         raise ConfigError(
             "communication hooks are not supported; choose a method with a compressor, such as "
             'methods/powersgd, or set={"mixing.precision": "BF16"}'
         )
 
-    def join_hook(self, **_: Any) -> NoReturn:
+    def join_hook(self, **_: object) -> NoReturn:
         """Is refused: use `join`."""
         raise ConfigError("torch's Join is not supported; train inside `with model.join():`")

@@ -1,8 +1,9 @@
 """Checks the arguments that starling.DataParallel takes over from DistributedDataParallel."""
 
 import inspect
+import os
 from collections.abc import Sequence
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import torch
 import torch.distributed as dist
@@ -14,6 +15,20 @@ from starling._errors import ConfigError
 from starling._loop.model import _checks
 from starling._loop.model._parameters import ignored
 
+if TYPE_CHECKING:
+    from torch.distributed import ProcessGroup
+    from torch.distributed.device_mesh import DeviceMesh
+
+_HONOURED = {
+    "broadcast_buffers",
+    "bucket_cap_mb",
+    "device_ids",
+    "device_mesh",
+    "find_unused_parameters",
+    "forward_sync_buffers",
+    "init_sync",
+    "process_group",
+}
 # DDP's arguments that only tune how it reduces, or what it checks.
 _HARMLESS = {
     "batched_grad_copy",
@@ -34,7 +49,7 @@ _REFUSED = {
 _DDP_SIGNATURE = inspect.signature(DistributedDataParallel.__init__)
 
 
-def by_name(arguments: Sequence[Any], options: dict[str, Any]) -> dict[str, Any]:
+def by_name(arguments: Sequence[object], options: dict[str, Any]) -> dict[str, Any]:
     """Returns the arguments by name, if Starling can honour or ignore each."""
     try:
         ddp_options = dict(_DDP_SIGNATURE.bind(None, None, *arguments, **options).arguments)
@@ -43,35 +58,40 @@ def by_name(arguments: Sequence[Any], options: dict[str, Any]) -> dict[str, Any]
     ddp_options = {
         k: v for k, v in ddp_options.items() if v is not None and k not in ("self", "module")
     }
-    honoured = "broadcast_buffers bucket_cap_mb device_ids device_mesh find_unused_parameters"
-    honoured += " forward_sync_buffers init_sync process_group"
-    for name in sorted(ddp_options.keys() - _HARMLESS - set(honoured.split())):
+    for name in sorted(ddp_options.keys() - _HARMLESS - _HONOURED):
         if ddp_options[name] != _DDP_SIGNATURE.parameters[name].default:
             raise ConfigError(f"{name} is not supported: {_REFUSED.get(name, 'leave it out')}")
     return ddp_options
 
 
-def input_device(module: torch.nn.Module, device_ids: Sequence[Any] | None) -> torch.device | None:
+def input_device(
+    module: torch.nn.Module, device_ids: Sequence[int | str | torch.device] | None
+) -> torch.device | None:
+    """Returns the device to which DDP would move the inputs, if any."""
     if not device_ids:
         return None
-    device, (requested, *other_ids) = next(module.parameters()).device, device_ids
+    device = next(module.parameters()).device
+    first_id, *other_ids = device_ids
     if device.type == "cpu":
         return None
-    requested = (
-        torch.device(device.type, requested)
-        if isinstance(requested, int)
-        else torch.device(requested)
-    )
+    if isinstance(first_id, int):
+        requested = torch.device(device.type, first_id)
+    else:
+        requested = torch.device(first_id)
     if other_ids or requested.index not in (None, device.index):
         raise ConfigError(f"device_ids is {list(device_ids)}, and the model is on {device}")
     return device
 
 
-def process_group_of(group: Any) -> Any:
+def process_group_of(group: "ProcessGroup | DeviceMesh") -> "ProcessGroup":
     return group if isinstance(group, dist.ProcessGroup) else group.get_group()
 
 
-def mixing_group(ddp_options: dict[str, Any], group: Any, site: Any) -> Any:
+def mixing_group(
+    ddp_options: dict[str, Any],
+    group: "ProcessGroup | DeviceMesh | None",
+    site: str | os.PathLike[str] | None,
+) -> "ProcessGroup | None":
     """Returns the process group whose processes mix, or None if all do."""
     if "process_group" in ddp_options and "device_mesh" in ddp_options:
         raise ConfigError("give either process_group or device_mesh")
@@ -99,7 +119,8 @@ def mixing_group(ddp_options: dict[str, Any], group: Any, site: Any) -> Any:
     return process_group_of(mixing)
 
 
-def check_replicas(module: torch.nn.Module, group: Any, device: torch.device) -> None:
+def check_replicas(module: torch.nn.Module, group: "ProcessGroup", device: torch.device) -> None:
+    """Warns if parameters differ within `group`, because DDP is about to overwrite them."""
     ignored_ids = ignored(module)
     parameters = {
         name: p

@@ -1,4 +1,7 @@
-"""legacy=True: what release 0f58983e did without (docs/upgrade.md). Plan has the engine's side."""
+"""legacy=True, which turns off what was added after release 0f58983e (docs/upgrade.md).
+
+`Plan` makes the matching choices for the engine.
+"""
 
 import torch
 
@@ -8,6 +11,8 @@ from starling._loop.stepping._guards import StepGuards
 
 
 class _Guards(StepGuards):
+    """Step guards that ignore edited weights, unused parameters and unequal replicas."""
+
     def start(self) -> None:
         super().start()
         self.trust_weights()
@@ -26,6 +31,8 @@ class _Guards(StepGuards):
 
 
 class _Reconciler(StateReconciler):
+    """A reconciler that does not adjust the method's state to newly loaded weights."""
+
     def _reset_anchor(self, changed: list[bool]) -> None:
         pass
 
@@ -34,7 +41,10 @@ class _Reconciler(StateReconciler):
 
 
 class LegacyTraining(Training):
-    _Guards, _Reconciler = _Guards, _Reconciler
+    """A training that behaves as in release 0f58983e."""
+
+    _Guards = _Guards
+    _Reconciler = _Reconciler
 
     def _were_trained(self) -> tuple[dict[torch.Tensor, bool], bool]:
         return dict.fromkeys(self.session.model.parameters(), False), False

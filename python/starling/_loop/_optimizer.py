@@ -4,7 +4,7 @@ import contextlib
 import os
 import types
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from typing import Any
+from typing import TYPE_CHECKING, Any, NoReturn, SupportsIndex
 
 import torch
 
@@ -22,15 +22,22 @@ from starling._loop.model._hooks import not_compiled
 from starling._loop.plan._options import Options
 from starling._torch_internals import OF_SCALER
 
+if TYPE_CHECKING:
+    from torch.distributed import ProcessGroup
+    from torch.distributed.device_mesh import DeviceMesh
+
 
 def _inner_property(name: str) -> Any:
-    # Looked up each time, because load_state_dict replaces these attributes.
-    def attributes(self: Any) -> Any:
-        return vars(self._inner or self)
+    """Returns a property that forwards to the torch optimizer, if there is one."""
 
-    return property(
-        lambda self: attributes(self)[name], lambda self, new: attributes(self).update({name: new})
-    )
+    # The value is looked up each time, because load_state_dict replaces these attributes.
+    def get_value(self: "Optimizer") -> object:
+        return vars(self._inner or self)[name]
+
+    def set_value(self: "Optimizer", value: object) -> None:
+        vars(self._inner or self)[name] = value
+
+    return property(get_value, set_value)
 
 
 class Optimizer(TrainingMixin, _torch_internals.Unscaling):
@@ -81,7 +88,7 @@ class Optimizer(TrainingMixin, _torch_internals.Unscaling):
 
     _training_set: Trainings
     _inner: torch.optim.Optimizer | None = None
-    _proxy: Any = None  # a framework's wrapper of it
+    _proxy: torch.optim.Optimizer | None = None  # a framework's wrapper of `_inner`
     param_groups = _inner_property("param_groups")
     defaults = _inner_property("defaults")
     state = _inner_property("state")
@@ -92,9 +99,9 @@ class Optimizer(TrainingMixin, _torch_internals.Unscaling):
         method: _config.Config,
         inner: torch.optim.Optimizer | None = None,
         *,
-        params: Iterable[Any] | None = None,
+        params: Iterable[torch.Tensor | tuple[str, torch.Tensor] | dict[str, Any]] | None = None,
         set: _config.Overrides | None = None,
-        group: Any = None,
+        group: "ProcessGroup | DeviceMesh | None" = None,
         site: str | os.PathLike[str] | None = None,
         run_name: str | None = None,
         offload: bool | None = None,
@@ -127,14 +134,15 @@ class Optimizer(TrainingMixin, _torch_internals.Unscaling):
             lambda: self._init_optimizer(model, inner, params),
             lambda: self.param_groups,
         )
-        self._training = (LegacyTraining if legacy else Training)(session)
+        training_class = LegacyTraining if legacy else Training
+        self._training = training_class(session)
         self._training.sync_initial_model()
-        base: Any = super()
-        self._training.run(
-            types.SimpleNamespace(state_dict=base.state_dict, load_state_dict=base.load_state_dict)
+        base_state = types.SimpleNamespace(
+            state_dict=super().state_dict, load_state_dict=super().load_state_dict
         )
+        self._training.run(base_state)
         self._training_set = Trainings(self._training, session.model)
-        self._steps_by_proxy = self._proxy is not None and not legacy
+        self._step_proxy = None if legacy else self._proxy
         if "lr" in self.param_groups[0]:
             self.defaults.setdefault("lr", self.param_groups[0]["lr"])  # Some schedulers read it.
 
@@ -143,16 +151,18 @@ class Optimizer(TrainingMixin, _torch_internals.Unscaling):
         return self._training_set
 
     def _init_optimizer(
-        self, model: Any, inner: Any, params: Iterable[Any] | None
+        self,
+        model: torch.nn.Module | Sequence[torch.nn.Module],
+        inner: torch.optim.Optimizer | None,
+        params: Iterable[torch.Tensor | tuple[str, torch.Tensor] | dict[str, Any]] | None,
     ) -> tuple[torch.nn.Module, torch.optim.Optimizer | None]:
+        """Checks the arguments, initializes the base class, and returns the model and `inner`."""
         if isinstance(model, list | tuple) and all(isinstance(m, torch.nn.Module) for m in model):
             model = torch.nn.ModuleList(model)
         if not isinstance(model, torch.nn.Module):
             raise ConfigError(f"the first argument is the model, not a {type(model).__name__}")
-        proxy, inner = (
-            inner if _optimizer_patch.is_proxy(inner) else None,
-            _optimizer_patch.unwrapped(inner),
-        )
+        proxy = inner if _optimizer_patch.is_proxy(inner) else None
+        inner = _optimizer_patch.unwrapped(inner)
         if inner is not None:
             if not isinstance(inner, torch.optim.Optimizer) or isinstance(inner, Optimizer):
                 raise ConfigError(f"inner is a torch optimizer, not {inner.__class__!r}")
@@ -163,16 +173,17 @@ class Optimizer(TrainingMixin, _torch_internals.Unscaling):
             super().__init__(model.parameters() if params is None else params, {})
         except (TypeError, ValueError) as error:
             raise ConfigError(str(error)) from error
-        self._inner, self._proxy = inner, proxy
+        self._inner = inner
+        self._proxy = proxy
         return model, inner
 
     def __getattr__(self, name: str) -> Any:
-        # Such as train() and eval() of schedule-free optimizers.
+        # Forwards extra methods, such as train() and eval() of schedule-free optimizers.
         if self._inner is None or name.startswith("_") or name in OF_SCALER:
             raise AttributeError(f"{type(self).__name__!r} object has no attribute {name!r}")
-        return getattr(
-            self._inner if hasattr(self._inner, name) else self._proxy or self._inner, name
-        )
+        if hasattr(self._inner, name):
+            return getattr(self._inner, name)
+        return getattr(self._proxy or self._inner, name)
 
     @not_compiled
     def step(self, closure: Callable[[], Any] | None = None) -> Any:
@@ -180,14 +191,17 @@ class Optimizer(TrainingMixin, _torch_internals.Unscaling):
 
         Afterwards the gradients are undefined, because some methods reuse their memory.
         """
-        if self._steps_by_proxy:
-            return self._proxy.step(closure)  # It decides whether the torch optimizer steps.
+        if self._step_proxy is not None:
+            return self._step_proxy.step(closure)  # It decides whether the torch optimizer steps.
         return self._training.step(closure, *map(vars(self).get, OF_SCALER))
 
     def zero_grad(self, *arguments: Any, **options: Any) -> None:
-        """Is that of the torch optimizer, if there is one."""
-        owner: Any = self._proxy or self._inner or super()
-        owner.zero_grad(*arguments, **options)
+        """Resets the gradients, through the torch optimizer if there is one."""
+        optimizer = self._proxy or self._inner
+        if optimizer:
+            optimizer.zero_grad(*arguments, **options)
+        else:
+            super().zero_grad(*arguments, **options)
 
     def join(self) -> contextlib.AbstractContextManager[None]:
         """Inside, workers may make different numbers of steps, as in DDP's `join`.
@@ -222,12 +236,13 @@ class Optimizer(TrainingMixin, _torch_internals.Unscaling):
 
     def add_param_group(self, param_group: dict[str, Any]) -> None:
         if self._inner is not None:
-            return self._inner.add_param_group(param_group)
+            self._inner.add_param_group(param_group)
+            return
         if hasattr(self, "_training_set"):
             raise ConfigError(
                 "parameters cannot be added to Starling's optimizers; give a torch optimizer"
             )
         super().add_param_group(param_group)
 
-    def __reduce_ex__(self, protocol: Any) -> Any:
+    def __reduce_ex__(self, protocol: SupportsIndex) -> NoReturn:
         raise TypeError("a starling.Optimizer cannot be copied or pickled; save its state_dict()")

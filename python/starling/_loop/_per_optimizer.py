@@ -4,6 +4,8 @@ That happens at an optimizer's first step, which all workers reach together.
 """
 
 import gc
+import os
+from collections.abc import Callable
 from typing import Any
 
 import torch
@@ -18,36 +20,45 @@ from starling._loop.model import _wrapper_optimizers
 from starling._loop.model._optimizer_patch import OptimizerPatch
 from starling._loop.model._parameters import checksum
 from starling._loop.model._wrapper_optimizers import parameters_of
+from starling._loop.plan._options import Options
 from starling._loop.profiling import _profile
 
 _ONE_OPTIMIZER = (
     "with site=, a history or train.sync_seconds, one optimizer must train the whole model"
 )
-_FROZEN_BY_PYTHON = 1000  # objects, at most; some versions begin with a few
+_FROZEN_BY_PYTHON = 1000  # an upper bound on the objects that some versions freeze at startup
 
 
 class _PendingTraining:
-    """Stands for an optimizer's Training until that starts."""
+    """A placeholder that receives an optimizer's calls until its Training starts."""
 
     def __init__(self, optimizer: torch.optim.Optimizer, was_displaced: bool = False) -> None:
-        self._optimizer, self._was_displaced = optimizer, was_displaced
+        self.optimizer = optimizer
+        self._was_displaced = was_displaced
         self._torch_state = OptimizerPatch(optimizer, self).plain
 
-    def state_dict(self) -> Any:
+    def state_dict(self) -> dict[str, Any]:
         if not _torch_internals.in_distributed_checkpoint():  # Worker 0 may save alone.
             return self._torch_state.state_dict()
         return self.start().state_dict()
 
     def load_state_dict(self, state_dict: dict[str, Any]) -> None:
-        if _saved_state.KEY in state_dict:  # of a starling.Optimizer, which torch would drop
-            return self.start().load_state_dict(state_dict)
-        self._torch_state.load_state_dict(state_dict)
+        if _saved_state.KEY in state_dict:  # A starling.Optimizer saved it; torch would drop it.
+            self.start().load_state_dict(state_dict)
+        else:
+            self._torch_state.load_state_dict(state_dict)
 
-    def step(self, closure: Any, *of_scaler: Any) -> Any:
-        return self.start().step(closure, *of_scaler)
+    def step(
+        self,
+        closure: Callable[[], object] | None,
+        scale: torch.Tensor | None,
+        found_inf: torch.Tensor | None,
+    ) -> object:
+        return self.start().step(closure, scale, found_inf)
 
     def start(self) -> Training:
-        optimizer, owners = self._optimizer, owners_of(self._optimizer)
+        optimizer = self.optimizer
+        owners = owners_of(self.optimizer)
         base = owners[0].base.session
 
         def prepare() -> tuple[torch.nn.Module, torch.optim.Optimizer]:
@@ -66,10 +77,13 @@ class _PendingTraining:
                     "allreduce; give each parameter to one optimizer"
                 )
             models = [owner.model for owner in owners]
-            return models[0] if len(models) == 1 else torch.nn.ModuleList(models), optimizer
+            model = models[0] if len(models) == 1 else torch.nn.ModuleList(models)
+            return model, optimizer
 
-        owners.sort(key=lambda owner: -len(owner.base.session.mesh.ranks))  # All hear a refusal.
-        options, device = owners[0].options, base.parameters.device
+        # The largest mesh is used, so that an error in `prepare` reaches all processes.
+        owners.sort(key=lambda owner: -len(owner.base.session.mesh.ranks))
+        options = owners[0].options
+        device = base.parameters.device
         training = Training(Session(options, device, prepare, lambda: optimizer.param_groups))
         if owners[0].init_sync:
             training.sync_initial_model()
@@ -81,31 +95,35 @@ class _PendingTraining:
 
 
 class PerOptimizerTrainings(DataParallelTrainings):
-    """Each optimizer gets a training, and the base never runs."""
+    """The trainings of a DataParallel that needs one per optimizer. Its base never runs."""
 
-    def __init__(self, *arguments: Any) -> None:
-        super().__init__(*arguments)
+    def __init__(
+        self, base: Training, module: torch.nn.Module, options: Options, init_sync: bool
+    ) -> None:
+        super().__init__(base, module, options, init_sync)
         self._running: list[Training] = []
-        self._has_searched, self._closed_bytes = False, 0
+        self._has_searched = False
+        self._closed_bytes = 0
         # The tokens of the latest step, which an optimizer that starts in it gets too, and how
         # many steps each training had made when they were added.
-        self._tokens: list[Any] = []
+        self._tokens: list[float] = []
         self._steps_at_tokens: dict[Training, int] = {}
         self._checkpoint_checksums: list[float] | None = None
         self.base.on_close(self._close)
-        parameters, facts = self.base.session.parameters, self.base.session.facts
+        parameters = self.base.session.parameters
+        facts = self.base.session.facts
         if not parameters.is_copy:  # An optimizer of all of them will find them in place.
             parameters.flatten(facts.offsets, facts.bucket_ends[-1])
             parameters.release_views()
         self._search()
 
     def _search(self) -> None:
-        """Adopts optimizers before their first step, which GradScaler might leave out."""
+        """Patches optimizers before their first step, which GradScaler might skip."""
         for optimizer in self._find_optimizers():
             self.before_plain_step(optimizer)
 
     def _find_frozen_optimizers(self) -> list[torch.optim.Optimizer]:
-        """After gc.freeze(), the collector lists no object that is older."""
+        """Also finds the optimizers that gc.freeze() has hidden from the collector."""
         gc.collect()  # Garbage would be frozen too.
         gc.unfreeze()
         try:
@@ -127,28 +145,29 @@ class PerOptimizerTrainings(DataParallelTrainings):
                 if self in owners_of(inner):
                     self.before_plain_step(inner)
             if OptimizerPatch.of(optimizer) is None:
-                self.base.on_close(
-                    _wrapper_optimizers.WrapperOptimizerPatch(optimizer, _saved_state.KEY).release
-                )
+                patch = _wrapper_optimizers.WrapperOptimizerPatch(optimizer, _saved_state.KEY)
+                self.base.on_close(patch.release)
             return
         self._optimizers.add(optimizer)
         if OptimizerPatch.of(optimizer) is None:
             _PendingTraining(optimizer)
 
-    def _pending(self) -> list[tuple[torch.optim.Optimizer, _PendingTraining]]:
-        """Returns the optimizers that have not started, in an order that all workers share."""
+    def _pending(self) -> list[_PendingTraining]:
+        """Returns the trainings that have not started, in an order that all workers share."""
         patches = [OptimizerPatch.of(optimizer) for optimizer in self._optimizers]
         found = [
-            (a.optimizer, a.owner) for a in patches if a and isinstance(a.owner, _PendingTraining)
+            patch.owner for patch in patches if patch and isinstance(patch.owner, _PendingTraining)
         ]
         if len(found) > 1:
             order = {id(p): k for k, p in enumerate(self.model.parameters())}
-            found.sort(key=lambda one: [order.get(id(p), -1) for p in parameters_of(one[0])])
+            found.sort(
+                key=lambda pending: [order.get(id(p), -1) for p in parameters_of(pending.optimizer)]
+            )
         return found
 
     @property
     def step(self) -> int:
-        """A loaded state waits in the optimizer until its method starts, and has the step."""
+        """The script's step. Until a method starts, it is read from the optimizer's state."""
         if self.first is not self.base:
             return super().step
         optimizers = self._all_optimizers()
@@ -163,8 +182,8 @@ class PerOptimizerTrainings(DataParallelTrainings):
     def running(self) -> list[Training]:
         if not self._has_searched:
             self._search_thoroughly()
-        for optimizer, pending in self._pending():
-            if _saved_state.KEY in optimizer.param_groups[0]:
+        for pending in self._pending():
+            if _saved_state.KEY in pending.optimizer.param_groups[0]:
                 pending.start()
         return self._running
 
@@ -175,7 +194,7 @@ class PerOptimizerTrainings(DataParallelTrainings):
         return self._running
 
     def after_checkpoint(self) -> None:
-        # A site lacks the other workers' checksums, by which a resume knows their average.
+        # A site lacks the other workers' checksums, by which a resume recognizes their average.
         self._checkpoint_checksums = [*map(checksum, self.model.parameters())]
         for training in self._running:
             training.take_own_weights()
@@ -194,7 +213,8 @@ class PerOptimizerTrainings(DataParallelTrainings):
                 )
 
         training.on_close(remove)
-        checksums, self._checkpoint_checksums = self._checkpoint_checksums, None
+        checksums = self._checkpoint_checksums
+        self._checkpoint_checksums = None
         if checksums and checksums == [*map(checksum, self.model.parameters())]:
             training.take_own_weights()
         if self._running:
@@ -211,7 +231,7 @@ class PerOptimizerTrainings(DataParallelTrainings):
     def _has_spent_tokens(self, training: Training) -> bool:
         return training.session.comm.progress.engine_steps > self._steps_at_tokens.get(training, 0)
 
-    def add_tokens(self, tokens: Any) -> None:
+    def add_tokens(self, tokens: float) -> None:
         super().add_tokens(tokens)
         if any(map(self._has_spent_tokens, self._running)):
             self._tokens = []
@@ -228,16 +248,19 @@ class PerOptimizerTrainings(DataParallelTrainings):
             raise ConfigError("make the model's optimizer before calling steps()")
         if self.base.session.facts.needs_steps and len(pending) + len(self._running) > 1:
             raise ConfigError(_ONE_OPTIMIZER)
-        for _, training in pending:
+        for training in pending:
             training.start()
         return self.first
 
     def skip_step(self) -> None:
-        for _, pending in [] if self._running else self._pending():
-            pending.start()
+        if not self._running:
+            for pending in self._pending():
+                pending.start()
         super().skip_step()
 
-    def profile(self, folder: Any, steps: int, methods: _profile.Methods | None) -> None:
+    def profile(
+        self, folder: str | os.PathLike[str], steps: int, methods: _profile.Methods | None
+    ) -> None:
         if len(self._running) + len(self._pending()) > 1:
             raise ConfigError(_profile.ONE_OPTIMIZER)
         super().profile(folder, steps, methods)
@@ -249,7 +272,7 @@ class PerOptimizerTrainings(DataParallelTrainings):
     def _close(self) -> None:
         for training in list(self._running):
             training.close()
-        for optimizer, _ in self._pending():
-            patch = OptimizerPatch.of(optimizer)
-            if patch is not None and not owners_of(optimizer):
+        for pending in self._pending():
+            patch = OptimizerPatch.of(pending.optimizer)
+            if patch is not None and not owners_of(pending.optimizer):
                 patch.release()

@@ -1,6 +1,6 @@
-"""One method on one optimizer's parameters, from its start to its end.
+"""The lifecycle of one training method on one optimizer's parameters.
 
-Both starling.Optimizer and starling.DataParallel hand their calls to it.
+Both starling.Optimizer and starling.DataParallel delegate to it.
 """
 
 import atexit
@@ -9,8 +9,8 @@ import functools
 import os
 import sys
 import weakref
-from collections.abc import Callable, Iterator
-from typing import Any
+from collections.abc import Callable, Iterable, Iterator
+from typing import Any, NamedTuple, TypeVar, cast
 
 import torch
 
@@ -31,17 +31,27 @@ from starling._loop.stepping import _overlap, _steps
 from starling._loop.stepping._guards import StepGuards
 from starling._loop.stepping._replica_drift import ReplicaDriftCheck
 
-# Those that are not closed, oldest first, with the process that made each. They do not close when
-# they are collected, because workers would do that at different times.
+_Loss = TypeVar("_Loss")
+
+
+class _TrainedParameter(NamedTuple):
+    """A parameter that a closed training has trained."""
+
+    reference: weakref.ref[torch.Tensor]
+    last_checksum: float | None  # None if the script had loaded other weights by then
+
+
+# The open trainings, oldest first, with the id of the process that created each. Garbage collection
+# does not close them, because it would do so at different times in different workers.
 _open: dict["Training", int] = {}
-# By id, the parameters that a closed one has trained, with their checksums at its end.
-_previously_trained: dict[int, tuple[weakref.ref[torch.Tensor], float | None]] = {}
+_previously_trained: dict[int, _TrainedParameter] = {}  # by the parameter's id
 
 
 @atexit.register
 def close_all() -> None:
     crashed = hasattr(sys, "last_value")
-    for training, pid in reversed([*_open.items()]):  # A wrapper is older than its methods.
+    # Newest first, so that a wrapper's base training outlives those of its optimizers.
+    for training, pid in reversed([*_open.items()]):
         if pid == os.getpid():
             with contextlib.suppress(Error):
                 training.close(wait=not crashed, at_exit=True, is_end=not crashed)
@@ -59,19 +69,27 @@ def has_trained(optimizer: torch.optim.Optimizer) -> bool:
 
 
 class Training:
-    """Making one is a collective call. It connects the workers, and `run` starts the engine."""
+    """Runs one method, such as DiLoCo, on one optimizer's parameters.
 
-    _Guards, _Reconciler = StepGuards, StateReconciler
+    All processes construct it together, which connects the workers. `run` then starts the engine.
+    """
+
+    _Guards = StepGuards
+    _Reconciler = StateReconciler
 
     def __init__(self, session: Session) -> None:
-        self.session, self.stepper, self.is_running = session, Stepper(session), False
+        self.session = session
+        self.stepper = Stepper(session)
+        self.is_running = False
         self._reconciler = self._Reconciler(self.stepper)
-        self.mode = _overlap.mode_of(session)(self.stepper, self._reconciler, self._Guards(session))
+        mode_class = _overlap.mode_of(session)
+        self.mode = mode_class(self.stepper, self._reconciler, self._Guards(session))
         self._on_close: list[Callable[[], None]] = []
         self._local_backup: _averaging.LocalModelBackup | None = None  # inside averaged()
         self._unsynced_check = _checks.UnsyncedParameterCheck(session.model, synchronized)
         self._belongs_to_module = session.options.is_module and session.optimizer is not None
-        mesh, facts = session.mesh, session.facts
+        mesh = session.mesh
+        facts = session.facts
         self._drift_check: ReplicaDriftCheck | None = None
         self._collective_check: ScriptCollectiveCheck | None = None
         notes = list(facts.notes)
@@ -79,10 +97,11 @@ class Training:
             notes.append(
                 "starling: group= holds all processes, so no method has anybody to mix with"
             )
-        for note in notes if mesh.is_first and not self._belongs_to_module else ():
-            _warnings.show(note)  # Scripts filter the engine's notes by their own first words.
+        if mesh.is_first and not self._belongs_to_module:
+            for note in notes:
+                _warnings.show(note)  # Scripts filter the engine's notes by their first words.
         trained_ids = {id(parameter) for parameter in session.parameters.params}
-        for earlier in list(_open):  # Its hooks would go on exchanging these parameters.
+        for earlier in list(_open):  # Its hooks would keep exchanging these parameters.
             if any(id(parameter) in trained_ids for parameter in earlier.session.parameters.params):
                 if earlier.is_running or not self._belongs_to_module:
                     earlier.close()
@@ -104,54 +123,64 @@ class Training:
 
     def sync_initial_model(self) -> None:
         """Gives all workers worker 0's model, or their mean where they have trained it."""
-        session, comm = self.session, self.session.comm
+        session = self.session
+        comm = self.session.comm
         with session.abort_on_error():
             comm.checked_barrier(Call.START)
-            if self._belongs_to_module:  # The module has done the rest.
+            if self._belongs_to_module:  # The DataParallel has synchronized all other tensors.
                 for parameter in session.parameters.params:
                     comm.mean(local(parameter))
                 return
             parameters, were_buffers_trained = self._were_trained()
-            tensors = [
-                *parameters.items(),
-                *((buffer, were_buffers_trained) for buffer in session.model.buffers()),
-            ]
+            buffers = [(buffer, were_buffers_trained) for buffer in session.model.buffers()]
             ignored_ids = ignored(session.model)
-            for tensor, is_mean in [pair for pair in tensors if id(pair[0]) not in ignored_ids]:
-                if tensor.layout == torch.strided and local(tensor).numel():
-                    is_mean &= tensor.is_floating_point()
-                    (comm.mean if is_mean else comm.broadcast)(local(tensor))
+            for tensor, was_trained in [*parameters.items(), *buffers]:
+                if id(tensor) in ignored_ids:
+                    continue
+                if tensor.layout != torch.strided or not local(tensor).numel():
+                    continue
+                if was_trained and tensor.is_floating_point():
+                    comm.mean(local(tensor))
+                else:
+                    comm.broadcast(local(tensor))
 
     def _were_trained(self) -> tuple[dict[torch.Tensor, bool], bool]:
-        """Answers for each parameter that no other training has now, and for the buffers."""
-        session, synchronized_ids, all_parameters = (
-            self.session,
-            synchronized(),
-            [*self.session.model.parameters()],
-        )
+        """Returns whether earlier trainings have trained each parameter, and the buffers.
+
+        Parameters that another training synchronizes now are left out.
+        """
+        session = self.session
+        synchronized_ids = synchronized()
+        all_parameters = [*self.session.model.parameters()]
         parameters = [
             parameter for parameter in all_parameters if id(parameter) not in synchronized_ids
         ]
-        rows = [[0, 0, 0]]  # each worker counts: has trained, has replaced, worker 0 has replaced
+        # The columns count the workers that have trained a parameter, those that have replaced it
+        # since, and whether worker 0 has. The first row keeps the tensor from being empty.
+        rows = [[0, 0, 0]]
         for parameter in parameters:
-            reference, last_checksum = _previously_trained.get(id(parameter), (lambda: None, None))
-            was_trained = reference() is parameter
-            has_replaced = was_trained and checksum(parameter) != last_checksum
-            rows.append([was_trained, has_replaced, has_replaced and session.mesh.worker == 0])
+            earlier = _previously_trained.get(id(parameter))
+            if earlier is None or earlier.reference() is not parameter:
+                rows.append([0, 0, 0])
+                continue
+            has_replaced = checksum(parameter) != earlier.last_checksum
+            rows.append([1, has_replaced, has_replaced and session.mesh.worker == 0])
         counts = session.comm.sum(torch.tensor(rows, device="cpu").view(-1)).view(-1, 3).tolist()
-        # Worker 0 may load weights for all, as it does for DDP.
-        needs_mean = [
-            count > 0 and not replaced == first == 1 for count, replaced, first in counts[1:]
-        ]
-        return dict(zip(parameters, needs_mean, strict=True)), any(needs_mean) or len(
-            needs_mean
-        ) < len(all_parameters)
+        needs_mean = []
+        for trained, replaced, replaced_by_first in counts[1:]:
+            # Worker 0 may load weights for all, as it does for DDP.
+            only_first_replaced = replaced == 1 and replaced_by_first == 1
+            needs_mean.append(trained > 0 and not only_first_replaced)
+        were_buffers_trained = any(needs_mean) or len(parameters) < len(all_parameters)
+        return dict(zip(parameters, needs_mean, strict=True)), were_buffers_trained
 
-    def run(self, base_state: Any = None) -> None:
-        """`plain_methods` saves and loads the plain state, if there is no torch optimizer."""
+    def run(self, base_state: _steps.TorchState | None = None) -> None:
+        """Starts the engine. Without a torch optimizer, `base_state` saves and loads for it."""
         optimizer = self.session.optimizer
         self.mode.start()
-        self.is_running, self._torch_state = True, optimizer or base_state
+        self.is_running = True
+        # A training that only averages gradients has neither, and never saves or loads.
+        self._torch_state = cast(_steps.TorchState, optimizer or base_state)
         facts = self.session.facts
         if facts.workers > 1 and not facts.workers_are_equal:
             self._drift_check = ReplicaDriftCheck(self.stepper)
@@ -184,11 +213,19 @@ class Training:
             )
 
     @not_compiled
-    def step(self, closure: Any, scale: torch.Tensor | None, found_inf: torch.Tensor | None) -> Any:
-        session, loss = self.session, None
+    def step(
+        self,
+        closure: Callable[[], _Loss] | None,
+        scale: torch.Tensor | None,
+        found_inf: torch.Tensor | None,
+    ) -> _Loss | None:
+        session = self.session
+        loss = None
         has_no_rate = not session.groups()[0].get("lr", 1)
         if has_no_rate and _torch_internals.only_makes_state(session.optimizer):
-            return session.plan.inner.step() if session.plan.inner else None
+            if session.plan.inner:
+                session.plan.inner.step()
+            return None
         session.comm.progress.note_thread()
         if closure is not None:
             with torch.enable_grad():
@@ -202,19 +239,19 @@ class Training:
         return loss
 
     def _check_unsynced_parameters(self) -> None:
-        if not self.session.options.is_module:  # which looks in its forward pass
+        if not self.session.options.is_module:  # DataParallel checks in its forward pass.
             self._unsynced_check.tick()
 
-    def steps(self, total: int, share: Any) -> Iterator[int]:
+    def steps(self, total: int, share: Iterable[object]) -> Iterator[int]:
         return _steps.steps(
             self.stepper, self._reconciler, self.mode, self._torch_state, total, share
         )
 
-    def add_tokens(self, tokens: Any) -> None:
+    def add_tokens(self, tokens: float) -> None:
         self.stepper.tokens.add(tokens, self._reconciler.is_first_step)
 
     def take_own_weights(self) -> None:
-        """After a resume, when the model is known to be that of the same checkpoint."""
+        """Restores this worker's saved weights. The model must be from the same checkpoint."""
         self._reconciler.restore_own_weights(is_certain=True)
 
     def after_stop(self) -> None:
@@ -247,13 +284,12 @@ class Training:
             self.stepper, self._reconciler, torch_state, self._local_backup, at_top
         )
 
-    def load_state_dict(self, state_dict: Any, needs_record: bool = False) -> None:
+    def load_state_dict(self, state_dict: dict[str, Any], needs_record: bool = False) -> None:
         torch_state, record = _saved_state.split_state(state_dict, self.session)
         load_torch_state = self._torch_state.load_state_dict
         if record is not None:
-            return _resume.load(
-                self.stepper, self._reconciler, torch_state, record, load_torch_state
-            )
+            _resume.load(self.stepper, self._reconciler, torch_state, record, load_torch_state)
+            return
         # torch.distributed.checkpoint gives an optimizer whatever the checkpoint has for it.
         if needs_record and not (
             self.session.optimizer and _torch_internals.in_distributed_checkpoint()
@@ -265,25 +301,34 @@ class Training:
         load_torch_state(torch_state)
         self._warn_of_missing_record()
 
+    def _remember_trained_parameters(self) -> None:
+        """Lets a later training of these parameters start from the workers' mean."""
+        changed = self._reconciler.changed()
+        if not self.stepper.steps:
+            return
+        for parameter, was_loaded in zip(self.session.parameters.params, changed, strict=True):
+            forget = functools.partial(_previously_trained.pop, id(parameter))
+            last_checksum = None if was_loaded else checksum(parameter)
+            reference = weakref.ref(parameter, forget)
+            _previously_trained[id(parameter)] = _TrainedParameter(reference, last_checksum)
+
     def close(self, wait: bool = True, at_exit: bool = False, is_end: bool = False) -> None:
-        """Without `is_end` another training takes over the model, or the script has crashed."""
+        """Ends the training. Without `is_end`, another takes over or the script has crashed."""
         if _open.pop(self, None) is None:
             return
-        session, drift_check = self.session, self._drift_check if is_end else None
+        session = self.session
+        drift_check = self._drift_check if is_end else None
         for callback in self._on_close:
             callback()
         if self.is_running and not (at_exit or session.facts.workers_are_equal):
-            pairs = zip(session.parameters.params, self._reconciler.changed(), strict=True)
-            for parameter, was_loaded in pairs if self.stepper.steps else ():
-                forget = functools.partial(_previously_trained.pop, id(parameter))
-                last_checksum = None if was_loaded else checksum(parameter)
-                _previously_trained[id(parameter)] = weakref.ref(parameter, forget), last_checksum
+            self._remember_trained_parameters()
         self.is_running = False
         with contextlib.ExitStack() as stack:
             stack.callback(
                 self.mode.give_up_profile, "training ended before all steps were recorded"
             )
-            stack.callback(session.close, wait, self.stepper.phase in (Phase.IDLE, Phase.REDUCED))
+            is_between_steps = self.stepper.phase in (Phase.IDLE, Phase.REDUCED)
+            stack.callback(session.close, wait, is_between_steps)
             if drift_check:
                 drift_check.before_end(at_exit)
         if drift_check:

@@ -13,12 +13,14 @@ from starling._loop.stepping._schedulers import with_schedulers
 
 
 class TrainingMixin:
+    """The public methods that starling.Optimizer and starling.DataParallel share."""
+
     @property
     def _trainings(self) -> Trainings:
         raise NotImplementedError
 
     def steps(
-        self, total: int, *, share: Iterable[Any] = (), find_schedulers: bool = True
+        self, total: int, *, share: Iterable[object] = (), find_schedulers: bool = True
     ) -> Iterator[int]:
         """Yields the numbers of the steps up to `total`, from that of a loaded state on.
 
@@ -134,11 +136,8 @@ class TrainingMixin:
     @property
     def logged(self) -> dict[str, float]:
         """The latest value of each name that this worker's method has given to `w.log`."""
-        return (
-            {}
-            if self._trainings.first.is_waiting
-            else self._trainings.first.session.local_engine.logged()
-        )
+        first = self._trainings.first
+        return {} if first.is_waiting else first.session.local_engine.logged()
 
     @property
     def bytes_sent(self) -> int:
@@ -152,7 +151,8 @@ class TrainingMixin:
         `waiting_seconds` so far. For each worker N of the last average, `weight/N` is its weight,
         and `norm/N` the norm of its pseudo-gradient, if the outer step has exchanged those.
         """
-        first, weights = self._trainings.first, self.contributions
+        first = self._trainings.first
+        weights = self.contributions
         values = first.session.membership.metrics()
         values["bytes_sent"] = self.bytes_sent
         norms = [] if first.is_waiting else first.session.engine.norms()
@@ -161,7 +161,7 @@ class TrainingMixin:
         return values | {f"norm/{worker}": norm for worker, norm in known.items()}
 
     def close(self) -> None:
-        """Waits for exchanges in flight, lets go of the model, and frees the process groups.
+        """Waits for exchanges in flight, releases the model, and frees the process groups.
 
         All processes call it. It also runs at exit, and when Starling gets the parameters again.
         """

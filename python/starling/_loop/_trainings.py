@@ -1,8 +1,8 @@
 """The set of trainings that belong to one model."""
 
 import contextlib
+import os
 from collections.abc import Callable, Iterator
-from typing import Any
 
 import torch
 
@@ -11,13 +11,18 @@ from starling._loop._training import Training, has_trained
 from starling._loop.engine._membership import StopRequest
 from starling._loop.profiling import _profile
 from starling._loop.stepping._join import Join
+from starling._loop.stepping._mode import StepMode
 
 
 class Trainings:
-    """Those of one model: starling.Optimizer has one, and _wrapped.py may add one per optimizer."""
+    """The trainings of one model, to which the public methods are dispatched.
+
+    starling.Optimizer has one, and starling.DataParallel may add one per optimizer.
+    """
 
     def __init__(self, base: Training, module: torch.nn.Module) -> None:
-        self.base, self.module = base, module
+        self.base = base
+        self.module = module
         self.first = base  # the oldest one that runs, if any
         self._running = [base]
         self._join: Join | None = None
@@ -38,7 +43,7 @@ class Trainings:
         return [] if optimizer is None else [optimizer]
 
     def running(self) -> list[Training]:
-        """It is a collective call, which may resume from loaded checkpoints."""
+        """Returns the running trainings. It is collective, as it may resume from a checkpoint."""
         return self._running
 
     def start_for_steps(self) -> Training:
@@ -46,9 +51,9 @@ class Trainings:
         return self.base
 
     def after_checkpoint(self) -> None:
-        """A framework at a site has loaded the model and the optimizer from one checkpoint."""
+        """Reports that a framework at a site loaded model and optimizer from one checkpoint."""
 
-    def add_tokens(self, tokens: Any) -> None:
+    def add_tokens(self, tokens: float) -> None:
         for training in self._running or [self.base]:
             training.add_tokens(tokens)
 
@@ -69,7 +74,7 @@ class Trainings:
         return is_due
 
     def _with_other_polls(self, poll: Callable[[], object]) -> Callable[[], object]:
-        """A framework and its script may each pass a function, and a wait must ask both."""
+        """Combines this step's stop callbacks, as a framework and its script may each pass one."""
         now = self._engine_steps()
         self._stop_polls = [(step, earlier) for step, earlier in self._stop_polls if step == now]
         self._stop_polls.append((now, poll))
@@ -84,7 +89,7 @@ class Trainings:
         return self._stop.is_due(requested, self._engine_steps(), is_common)
 
     def _engine_steps(self) -> int:
-        """Unlike `step`, it grows alike in all processes whichever optimizers a script has."""
+        """Counts steps so that, unlike with `step`, processes agree whatever their optimizers."""
         return sum(training.session.comm.progress.engine_steps for training in self._running)
 
     def close(self) -> None:
@@ -92,8 +97,10 @@ class Trainings:
             for training in self.base, *self._running:
                 stack.callback(training.close, is_end=True)
 
-    def profile(self, folder: Any, steps: int, methods: _profile.Methods | None) -> None:
-        training = (self._running or [self.base])[0]
+    def profile(
+        self, folder: str | os.PathLike[str], steps: int, methods: _profile.Methods | None
+    ) -> None:
+        training = self._running[0] if self._running else self.base
         is_busy = training.mode.profiler is not None
         profiler = _profile.Profiler(training.stepper, is_busy, folder, steps, methods)
         training.mode.set_profiler(profiler)
@@ -103,7 +110,9 @@ class Trainings:
         return sum(training.session.bytes_sent for training in self._running)
 
     def join(self, throws: bool, of_active: bool) -> contextlib.AbstractContextManager[None]:
-        modes = lambda: [training.mode for training in self._running]  # noqa: E731
+        def modes() -> list[StepMode]:
+            return [training.mode for training in self._running]
+
         return self._joining(Join(self.base.session, modes, throws, of_active))
 
     @contextlib.contextmanager

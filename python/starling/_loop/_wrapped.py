@@ -1,4 +1,4 @@
-"""The model in a starling.DataParallel, and how its optimizers are found.
+"""The trainings of a starling.DataParallel, and the discovery of its model's optimizers.
 
 Plain all-reduce averages gradients in backward and leaves the optimizers alone, as DDP does.
 _per_optimizer.py has the other methods.
@@ -8,7 +8,7 @@ import dataclasses
 import functools
 import gc
 import weakref
-from typing import Any
+from typing import NamedTuple
 
 import torch
 
@@ -26,13 +26,22 @@ from starling._loop.model._wrapper_optimizers import parameters_of
 from starling._loop.plan._options import Options
 from starling._loop.stepping._overlap import GradientsOnlyMode
 
+
+class _CachedOwners(NamedTuple):
+    """The result of `owners_of` for one optimizer, which is too slow to compute in every step."""
+
+    key: tuple[list[int], int]  # the ids of the open wrappers, and the number of parameter groups
+    owners: list["DataParallelTrainings"]
+
+
 _open: list["DataParallelTrainings"] = []
-_owner_cache: "weakref.WeakKeyDictionary[Any, tuple[Any, list[DataParallelTrainings]]]" = (
+_owner_cache: "weakref.WeakKeyDictionary[torch.optim.Optimizer, _CachedOwners]" = (
     weakref.WeakKeyDictionary()
 )
 
 
 def owners_of(optimizer: torch.optim.Optimizer) -> list["DataParallelTrainings"]:
+    """Returns the trainings of each open DataParallel that has parameters in `optimizer`."""
     if isinstance(optimizer, TrainingMixin) or _optimizer_patch.is_proxy(optimizer):
         return []
     ids = {id(parameter) for parameter in parameters_of(optimizer)}
@@ -40,10 +49,12 @@ def owners_of(optimizer: torch.optim.Optimizer) -> list["DataParallelTrainings"]
 
 
 def _on_unknown_step(optimizer: torch.optim.Optimizer) -> None:
+    if not _open:
+        return
     key = [*map(id, _open)], len(optimizer.param_groups)
-    if _open and (optimizer not in _owner_cache or _owner_cache[optimizer][0] != key):
-        _owner_cache[optimizer] = key, owners_of(optimizer)  # That is too slow for every step.
-    for owner in _owner_cache[optimizer][1] if _open else ():
+    if optimizer not in _owner_cache or _owner_cache[optimizer].key != key:
+        _owner_cache[optimizer] = _CachedOwners(key, owners_of(optimizer))
+    for owner in _owner_cache[optimizer].owners:
         owner.before_plain_step(optimizer)
 
 
@@ -58,13 +69,18 @@ def _is_stateless(optimizer: torch.optim.Optimizer) -> bool:
 
 
 class DataParallelTrainings(Trainings):
-    """The base training has the whole model, and `options` are those for an optimizer's."""
+    """The trainings of a model that is wrapped in starling.DataParallel.
+
+    The base training covers the whole model. `options` apply to those that start for an optimizer.
+    """
 
     def __init__(
         self, base: Training, module: torch.nn.Module, options: Options, init_sync: bool
     ) -> None:
         super().__init__(base, module)
-        self.model, self.options, self.init_sync = base.session.model, options, init_sync
+        self.model = base.session.model
+        self.options = options
+        self.init_sync = init_sync
         self._optimizers: weakref.WeakSet[torch.optim.Optimizer] = weakref.WeakSet()
         self._unsynced_check = _checks.UnsyncedParameterCheck(self.model, _training.synchronized)
         _open.append(self)
@@ -89,7 +105,7 @@ class DataParallelTrainings(Trainings):
         return list(self._optimizers) or self._find_optimizers()
 
     def before_forward(self, syncs: bool) -> None:
-        """Before a forward pass that records gradients."""
+        """Runs before each forward pass that records gradients."""
         if self.base.session.has_ended:  # A new wrapper may have closed it.
             if self.model.training:  # Nothing would synchronize.
                 self.base.session.check_usable()
@@ -103,12 +119,12 @@ class DataParallelTrainings(Trainings):
         return self._running
 
     def before_plain_step(self, optimizer: torch.optim.Optimizer) -> None:
-        """Before the step() of an optimizer that nobody has adopted."""
+        """Runs before the step() of an optimizer that Starling has not patched."""
         raise NotImplementedError
 
 
 class AllReduceTrainings(DataParallelTrainings):
-    """The base averages the gradients of all optimizers."""
+    """Plain all-reduce, in which the base training averages the gradients of all optimizers."""
 
     def __init__(
         self, base: Training, module: torch.nn.Module, options: Options, init_sync: bool
@@ -123,7 +139,7 @@ class AllReduceTrainings(DataParallelTrainings):
 
     @property
     def step(self) -> int:
-        """Checkpoints are those of DDP, so a resume's step is the one that Adam and its like save."""
+        """The script's step. Checkpoints are DDP's, so it resumes from the optimizer's count."""
         if self.base.stepper.steps == 0:
             self._resumed_at = max(map(_update_count, self._all_optimizers()), default=0)
         elif not self._has_optimizer:  # The script updates the weights itself.
@@ -132,15 +148,15 @@ class AllReduceTrainings(DataParallelTrainings):
 
     def has_lost_step(self) -> bool:
         if self.step == 0 and self.base.has_loaded_weights:
-            # Nothing but the weights tells of a resume with such an optimizer.
+            # With a stateless optimizer, loaded weights are the only sign of a resume.
             if any(map(_is_stateless, self._all_optimizers())):
                 return True
         return super().has_lost_step()
 
     def start_for_steps(self) -> Training:
         self.base.session.check_usable()
-        optimizers = self._find_optimizers() if self.base.stepper.steps == 0 else []
-        if any(map(_training.has_trained, optimizers)):
+        is_at_start = self.base.stepper.steps == 0
+        if is_at_start and any(map(_training.has_trained, self._find_optimizers())):
             raise ConfigError(
                 "under plain allreduce, starling.DataParallel saves no step number from which "
                 "steps() could resume; count with range(), or use starling.Optimizer"

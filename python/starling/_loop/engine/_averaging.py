@@ -1,4 +1,4 @@
-"""Puts the average of the workers' models into the model, for a while or for good."""
+"""Replaces a worker's model by the average of all workers' models, temporarily or permanently."""
 
 import contextlib
 from collections.abc import Iterator
@@ -13,12 +13,12 @@ from starling._loop.plan import _engine_state
 
 
 class LocalModelBackup(NamedTuple):
-    """Where a worker's model is kept while the average takes its place."""
+    """A worker's own weights and buffers, saved while the average takes their place."""
 
     x: torch.Tensor
     buffers: dict[str, torch.Tensor]
     phase: Phase
-    in_g: bool  # Then x is overwritten when averaged() ends.
+    in_g: bool  # whether x borrows the gradient buffer, which is zeroed when averaged() ends
 
 
 def _barrier(stepper: Stepper, reconciler: StateReconciler) -> None:
@@ -29,7 +29,8 @@ def _barrier(stepper: Stepper, reconciler: StateReconciler) -> None:
 
 def _has_model_of_run(stepper: Stepper) -> bool:
     """Returns whether the average is known to be this site's own model."""
-    session, x = stepper.session, stepper.session.parameters.x
+    session = stepper.session
+    x = stepper.session.parameters.x
     if session.membership.has_parted:
         return False
     if session.facts.workers_are_equal:
@@ -42,16 +43,17 @@ def _has_model_of_run(stepper: Stepper) -> bool:
 
 
 def _replace_by_average(stepper: Stepper) -> None:
-    session, comm = stepper.session, stepper.session.comm
+    session = stepper.session
     with session.abort_on_error():
         if not session.facts.workers_are_equal:
             session.average_weights()
-        session.buffers.average(comm)
+        session.buffers.average(stepper.session.comm)
         session.synchronize()
     session.membership.check_counted(stepper.steps, lambda: _has_model_of_run(stepper))
 
 
 def _is_g_free(stepper: Stepper) -> bool:
+    """Returns whether the flat gradient buffer is free to hold a backup of the weights."""
     parameters = stepper.session.parameters
     if not parameters.has_g or stepper.phase is Phase.REDUCED:
         return False
@@ -74,8 +76,10 @@ def averaged(stepper: Stepper, reconciler: StateReconciler) -> Iterator[LocalMod
         yield None
         return
     _barrier(stepper, reconciler)
-    session, parameters = stepper.session, stepper.session.parameters
-    x = saved_x = parameters.x
+    session = stepper.session
+    parameters = stepper.session.parameters
+    x = parameters.x
+    saved_x = x
     in_g = not session.facts.workers_are_equal and _is_g_free(stepper)
     if in_g:
         parameters.release_g()

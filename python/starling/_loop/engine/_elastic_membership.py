@@ -29,7 +29,7 @@ _open: "weakref.WeakSet[ElasticMembership]" = weakref.WeakSet()
 
 
 def _leak_in_child() -> None:
-    # A forked process lacks the threads for which their destructors would wait.
+    # A forked process lacks the threads for which the C++ destructors would wait.
     for membership in _open:
         ctypes.pythonapi.Py_IncRef(ctypes.py_object(membership.of_engine))
     _open.clear()
@@ -49,7 +49,7 @@ class ElasticMembership(Membership, Communicator):
         self._plan = plan
         self.progress = _watchdog.CommProgress(mesh, lambda: None)
         self.preemption = PreemptionHandler(self.progress)
-        self._agent: Agent | None = None  # of a site that is open
+        self._agent: Agent | None = None  # only at a live site, while it is open
         self._was_alone = False  # in the last call, because the others did not count this site
         self._of_engine: Members | None = None
         self._comm: ProcessGroupCommunicator | None = None  # of a replay
@@ -76,7 +76,9 @@ class ElasticMembership(Membership, Communicator):
         return self.of_engine
 
     def open(self, exchange_layout: ExchangeLayout, lanes: Lanes | None) -> None:
-        mesh, plan, device = self._mesh, self._plan, self._plan.parameters.device
+        mesh = self._mesh
+        plan = self._plan
+        device = self._plan.parameters.device
         process_lane = LanePlan(
             mesh.rank_in_worker, mesh.rank_in_worker, plan.of_engine, plan.facts, []
         )
@@ -91,15 +93,18 @@ class ElasticMembership(Membership, Communicator):
         try:
             if self._options.site is None:
                 # A worker that is away waits for as long as the others train without it.
-                self._comm = comm = ProcessGroupCommunicator(
+                comm = ProcessGroupCommunicator(
                     mesh, [], device, math.inf, deterministic=True, in_pieces=False
                 )
+                self._comm = comm
                 members += [
                     _engine.replay(lane.of_engine, plan.worker, lane.number, comm)
                     for lane in lane_plans
                 ]
-            elif len(set(mesh.gather(open_site))) > 1:
-                raise ConfigError("the processes of a job have the folders of different sites")
+            else:
+                site_ranks = mesh.gather(open_site)
+                if len(set(site_ranks)) > 1:
+                    raise ConfigError("the processes of a job have the folders of different sites")
             on_abandon = None if self._options.site is None else self.preemption.follow
             combined: Members = LaneMembers(lanes, members, on_abandon) if lanes else members[0]
         except BaseException:
@@ -107,26 +112,28 @@ class ElasticMembership(Membership, Communicator):
                 lane_members.leave(False)
             self.close(wait=False)
             raise
-        self._of_engine, self._agent = combined, combined.agent()
+        self._of_engine = combined
+        self._agent = combined.agent()
         if self._agent is not None:
             self._agent.set_origin(self._origin)
         self.set_total(self._total)
         _open.add(self)
 
     def _open_lane(self, exchange_layout: ExchangeLayout, lane: LanePlan) -> _engine.LoopMembers:
-        mesh, plan, folder = self._mesh, self._plan, os.fsencode(self._options.site or "")
+        mesh = self._mesh
+        folder = os.fsencode(self._options.site or "")
         lacks_host_name = (
             int(os.environ.get("GROUP_RANK", 0)) > 0 and _HOST_VARIABLE not in os.environ
         )
         if lacks_host_name and not _engine.site_has_relay(folder):
             raise ConfigError(
-                f"this job has several machines; on each but the first, set {_HOST_VARIABLE} to the name "
-                "at which the other sites reach it"
+                f"this job has several machines; on each but the first, set {_HOST_VARIABLE} to "
+                "the name at which the other sites reach it"
             )
         terms = exchange_layout.site_terms(self._agreement, lane.facts)
         return _engine.open_site(
             lane.of_engine,
-            plan.worker,
+            self._plan.worker,
             self.preemption,
             folder=folder,
             job=f"{mesh.started + self._openings:020}{mesh.token}",
@@ -176,7 +183,7 @@ class ElasticMembership(Membership, Communicator):
 
     @property
     def failure(self) -> str:
-        """Why this site is out of the run for good, or an empty text."""
+        """Why this site has left the run permanently, or an empty string."""
         return self._agent.failure() if self._agent else ""
 
     def _changes(self) -> list[dict[str, object]]:
@@ -255,7 +262,7 @@ class ElasticMembership(Membership, Communicator):
     def _sum(
         self, values: torch.Tensor, round: int = 0, lane: LocalLane | None = None
     ) -> list[int]:
-        """Returns the members that have counted."""
+        """All-reduces `values` in place, and returns the members that have contributed."""
         if not self.has_joined:
             return [self._plan.worker]
         dtype = torch.float32 if values.dtype == torch.float32 else torch.float64
@@ -274,28 +281,34 @@ class ElasticMembership(Membership, Communicator):
 
     def average(self, values: torch.Tensor, weight: float | None = None) -> torch.Tensor:
         assert weight in (None, 1), "push-sum takes no site"
-        return values.div_(len(self._sum(values)))
+        counted = self._sum(values)
+        return values.div_(len(counted))
 
     def average_lane(self, lane: LocalLane, weight: float) -> None:
-        lane.x.div_(len(self._sum(lane.x, lane=lane)))
+        counted = self._sum(lane.x, lane=lane)
+        lane.x.div_(len(counted))
 
     def checked_barrier(self, call: Call, *numbers: int) -> list[list[int]]:
         rows = torch.zeros(self._plan.facts.workers, 7, dtype=torch.int64, device="cpu")
         rows[self._plan.worker, : len(numbers)] = torch.tensor(numbers, device="cpu")
-        # Stepper.meet gives the steps second. Averages after different steps are different calls.
-        counted = self._sum(rows.view(-1), numbers[1] + 1 if call == Call.AVERAGED else 0)
+        # Stepper passes the step second. Averages after different steps must not be matched.
+        round = numbers[1] + 1 if call == Call.AVERAGED else 0
+        counted = self._sum(rows.view(-1), round)
         return [rows[worker, : len(numbers)].tolist() for worker in counted]
 
     def broadcast(self, tensor: torch.Tensor, worker: int = 0) -> None:
-        """`worker` counts among the members. If that one is lost, nothing changes."""
+        """Broadcasts from the member at index `worker`. If that one is lost, nothing changes."""
         if not self.has_joined:
             return
-        root, raw_bytes = self.members[worker], tensor.reshape(-1).contiguous().view(torch.uint8)
+        root = self.members[worker]
+        raw_bytes = tensor.reshape(-1).contiguous().view(torch.uint8)
         # Any four bytes survive a sum with zeros as a float64.
-        padded = torch.zeros(-(-len(raw_bytes) // 4) * 4, dtype=torch.uint8, device="cpu")
+        padded_size = (len(raw_bytes) + 3) // 4 * 4
+        padded = torch.zeros(padded_size, dtype=torch.uint8, device="cpu")
         if root == self._plan.worker:
             padded[: len(raw_bytes)] = raw_bytes
-        if root in self._sum(padded.view(torch.int32)):
+        counted = self._sum(padded.view(torch.int32))
+        if root in counted:
             tensor.copy_(padded[: len(raw_bytes)].view(tensor.dtype).view(tensor.shape))
 
     def mean(self, tensor: torch.Tensor) -> None:
@@ -316,7 +329,8 @@ class ElasticMembership(Membership, Communicator):
             self._final_members = self.members
             self._final_changes = self._changes()
             self._of_engine = None
-            self._origin, self._agent = self._agent.origin() if self._agent else "", None
+            self._origin = self._agent.origin() if self._agent else ""
+            self._agent = None
             if self._comm is not None:
                 self._comm.close(wait)
                 self._comm = None

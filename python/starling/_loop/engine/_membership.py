@@ -1,8 +1,9 @@
 """The interface to the set of workers that train together, and its form for a fixed group."""
 
 import abc
+import os
 from collections.abc import Callable
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 import torch
 import torch.distributed as dist
@@ -19,8 +20,14 @@ from starling._loop.model._parameters import is_sharded
 from starling._loop.plan._loop_plan import Plan
 from starling._loop.plan._options import Options
 
+if TYPE_CHECKING:
+    from torch.distributed import ProcessGroup
+    from torch.distributed.device_mesh import DeviceMesh
 
-def group_of(model: Any, group: Any, site: Any) -> Any:
+
+def group_of(
+    model: object, group: "ProcessGroup | DeviceMesh | None", site: str | os.PathLike[str] | None
+) -> "ProcessGroup | DeviceMesh | None":
     """Returns the processes that form this worker. At a site they are the whole job."""
     if site is None or group is not None or not (dist.is_available() and dist.is_initialized()):
         return group
@@ -64,13 +71,13 @@ class Membership(abc.ABC):
         """Prepares the engine's exchanges. All processes call it, and wait for no other site."""
 
     def close_for_new_lanes(self) -> None:
-        """Precedes another `open`. All processes call it."""
+        """Closes the connections before `open` is called again. All processes call it."""
         return None
 
     @property
     @abc.abstractmethod
     def peers(self) -> Transport | _engine.LoopMembers:
-        """What carries the messages of an engine without lanes."""
+        """The transport of an engine without lanes."""
 
     @abc.abstractmethod
     def average_lane(self, lane: LocalLane, weight: float) -> None:
@@ -109,7 +116,7 @@ class Membership(abc.ABC):
         return False
 
     def should_stop(self, request: StopRequest, stop_job: Callable[[bool], bool]) -> bool:
-        """`stop_job` takes this process's request, and returns whether its job stops now."""
+        """Returns whether to stop now. `stop_job` decides that among this job's processes."""
         return stop_job(request.is_made)
 
     def check_counted(self, steps: int, holds_average: Callable[[], bool]) -> None:

@@ -2,7 +2,7 @@
 
 import contextlib
 from collections.abc import Callable, Collection, Iterator
-from typing import Any
+from typing import TYPE_CHECKING
 
 import torch
 
@@ -25,6 +25,9 @@ from starling._loop.plan._loop_plan import Plan
 from starling._loop.plan._options import Options
 from starling._plugins import _shared_state
 
+if TYPE_CHECKING:
+    from torch.utils.hooks import RemovableHandle
+
 _UNDEFINED = (
     "the weights are undefined, so resume from the last checkpoint: the GPU has continued without "
     "the values of an exchange when the training {}"
@@ -32,9 +35,10 @@ _UNDEFINED = (
 
 
 class Session:
-    """Making one is a collective call, and `connect` and `start` follow it.
+    """Owns this process's engine and communicator.
 
-    `prepare` returns the model and the torch optimizer. If it raises in one process, all raise.
+    All processes construct it together, then call `connect` and `start`. `prepare` returns the
+    model and the torch optimizer. If it raises in one process, all raise.
     """
 
     def __init__(
@@ -46,16 +50,18 @@ class Session:
     ) -> None:
         _torch_internals.check()
         _shared_state.enter_own_loop()
-        self.options, self.groups = options, groups
+        self.options = options
+        self.groups = groups
         self.mesh = WorkerMesh(options.group, device, options.process_group)
         self.has_ended = False  # by a failure or by `close`
-        self._failure, self._is_closed = "", False
+        self._failure = ""
+        self._is_closed = False
         self._engine: StepEngine | None = None
         self._local_engine: _engine.LoopWorker | None = None
         self._earlier_bytes = 0  # sent by other engines than the present one
-        self._hooks: list[Any] = []
+        self._hooks: list[RemovableHandle] = []
         self._lanes: Lanes | None = None
-        self._gloo_failure: str | None = None  # until it is probed
+        self._gloo_failure: str | None = None  # None until gloo is probed
 
         def plan() -> Agreement:
             self.model, self.optimizer = prepare()
@@ -67,16 +73,19 @@ class Session:
         self.membership: Membership = membership_class(self.mesh, options, self.plan)
 
     def _use_plan(self, plan: Plan, lanes: int | None = None) -> None:
-        self.plan, self.parameters, self.facts = plan, plan.parameters, plan.facts
+        self.plan = plan
+        self.parameters = plan.parameters
+        self.facts = plan.facts
         self.exchange_layout = ExchangeLayout(self.mesh, self.options, plan, lanes)
-        self.next_lanes = self.exchange_layout.count  # from the next first step on
+        self.next_lanes = self.exchange_layout.count  # applied in the first step after a resume
 
     def resume_in(self, lanes: int) -> None:
         self.next_lanes = lanes
 
     @property
     def sends_early(self) -> bool:
-        """Replicas that split a message must not meet in the middle of DDP's collectives."""
+        """Whether the weights may be sent before the gradients are ready."""
+        # Replicas that split a message must not synchronize in the middle of DDP's collectives.
         replicas_synchronize = self.exchange_layout.replicas and (
             self.facts.compresses or not self.facts.overlaps
         )
@@ -86,18 +95,21 @@ class Session:
         self.comm = self.membership.connect(self.plan)
 
     def warm_up(self, weighs: bool) -> None:
-        """Connects in the first step what only later ones would use."""
+        """Opens in the first step the connections that only later steps would use."""
         if self.comm.orders_streams and (self.facts.every_steps > 1 or self.facts.has_topology):
             self.comm.warm_up(self.plan.peers(weighs), 4 * self.facts.bucket_ends[-1])
 
-    def start(self, register_hooks: Callable[[], list[Any]], on_stop: Callable[[], None]) -> None:
+    def start(
+        self, register_hooks: Callable[[], list["RemovableHandle"]], on_stop: Callable[[], None]
+    ) -> None:
         """Starts the engine on the plan's parameters.
 
         Args:
-            hook: Hooks into the model and returns the handles, now and for each later plan.
-            on_stop: Is called whenever an engine makes way for another.
+            register_hooks: Hooks into the model and returns the handles. It runs for each plan.
+            on_stop: Is called whenever the engine is about to be replaced.
         """
-        self._register_hooks, self._on_stop = register_hooks, on_stop
+        self._register_hooks = register_hooks
+        self._on_stop = on_stop
         if self.plan.inner is None:
             for group, lr in zip(self.groups(), self.facts.lrs, strict=True):
                 group.setdefault("lr", lr)
@@ -137,7 +149,8 @@ class Session:
             self.membership.open(self.exchange_layout, self._lanes)
 
     def _close_lanes(self, wait: bool) -> None:
-        lanes, self._lanes = self._lanes, None
+        lanes = self._lanes
+        self._lanes = None
         if lanes is not None:
             lanes.close(wait)
 
@@ -170,8 +183,9 @@ class Session:
         self.restart()
 
     def average_weights(self) -> None:
-        """Replaces them by the workers' average, for which each worker sends one model."""
-        weight, replicas = self.local_engine.estimate_in_place(), self.exchange_layout.replicas
+        """Replaces the weights by the workers' average, for which each worker sends one model."""
+        weight = self.local_engine.estimate_in_place()
+        replicas = self.exchange_layout.replicas
 
         if self._lanes is not None:
             self._lanes.average(lambda lane: self.membership.average_lane(lane, weight))
@@ -224,7 +238,8 @@ class Session:
 
     def was_rejected(self) -> bool:
         """Returns whether an outer step has left this worker out since the last call."""
-        previous, self._rejections = self._rejections, self.engine.rejections()
+        previous = self._rejections
+        self._rejections = self.engine.rejections()
         return previous != self._rejections
 
     def check_usable(self) -> None:
@@ -237,7 +252,7 @@ class Session:
 
     @contextlib.contextmanager
     def abort_on_error(self) -> Iterator[None]:
-        """An exception inside leaves the worker out of step with the others, so they are told."""
+        """Aborts communication on an exception, which leaves this worker out of step."""
         try:
             yield
         except BaseException as error:
@@ -259,13 +274,13 @@ class Session:
             error.args = (f"{error}\nStarling has run out of GPU memory. {advice}.",)
 
     def synchronize(self) -> None:
-        """On a GPU, waits until the steps that were made have ended well."""
+        """On a GPU, waits until the steps that were made have succeeded."""
         with self.abort_on_error():
             self.comm.synchronize()
             if self.exchange_layout.replicas or self._lanes:
                 self.comm.check_worker_processes()
 
-    def before_save(self, *_: Any) -> None:
+    def before_save(self, *_: object) -> None:
         """Keeps a checkpoint from holding what a failed exchange has left on the GPU."""
         if not self.has_ended:
             self.synchronize()
@@ -288,11 +303,13 @@ class Session:
 
     def plan_again(self, also: Collection[str]) -> Plan:
         """Returns the plan for what is trained by now or named in `also`. All must call it."""
-        plans, names = [], {*self.parameters.names, *also}
+        plans: list[Plan] = []
+        names = {*self.parameters.names, *also}
 
         def plan() -> Agreement:
-            arguments = self.model, self.optimizer, self.groups(), names
-            plans.append(Plan(self.mesh, self.options, *arguments))
+            plans.append(
+                Plan(self.mesh, self.options, self.model, self.optimizer, self.groups(), names)
+            )
             return plans[0].agreement()
 
         self.mesh.agree(plan)
@@ -313,22 +330,27 @@ class Session:
     def _remove_hooks(self) -> None:
         for hook in self._hooks:
             hook.remove()
-        for address in self.parameters.addresses if self._hooks else ():
-            _device.free(address)
+        if self._hooks:
+            for address in self.parameters.addresses:
+                _device.free(address)
         self.parameters.release_views()
         self._hooks = []
 
     def close(self, wait: bool, is_between_steps: bool) -> None:
         """Unhooks the model and frees what belongs to the engine."""
         try:
-            # What a forward pass has begun may have no counterpart.
             if wait and not self.has_ended:
-                self.quiesce() if self._engine and is_between_steps else self.synchronize()
+                if self._engine and is_between_steps:
+                    self.quiesce()
+                else:
+                    # An exchange that a forward pass has begun may have no counterpart.
+                    self.synchronize()
         finally:
             self.comm.close(wait and not self.has_ended)
             self._stop_engine()
             self._close_lanes(wait and not self.has_ended)
-            self.has_ended = self._is_closed = True
+            self.has_ended = True
+            self._is_closed = True
             self._remove_hooks()
             if self.comm.has_undefined_values:
                 _hooks.refuse_saving(self.model, _UNDEFINED.format(self._failure or "was closed"))

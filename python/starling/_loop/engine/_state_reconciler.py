@@ -55,14 +55,14 @@ class LoadedWeights:
 
 
 class StateReconciler:
-    """Collects what has happened to a session's model, and acts on it before the next step."""
+    """Tracks a script's changes to the model, and adjusts the method's state before a step."""
 
     def __init__(self, stepper: Stepper) -> None:
-        self._stepper, self._session = stepper, stepper.session
+        self._stepper = stepper
+        self._session = stepper.session
         self.is_first_step = True  # since the start or a resume
-        self.inexact_reason = (
-            ""  # in words, what a resume from less than this process's own state has lost
-        )
+        # What a resume has lost, in words, if it lacked part of this process's own state.
+        self.inexact_reason = ""
         self.checksums: list[float] | None = None  # of the parameters, before weights were loaded
         self._stored_checksums: set[float] = set()  # those that came from a checkpoint
         self._has_weights = True  # False if the checkpoint had none for this worker
@@ -76,14 +76,13 @@ class StateReconciler:
     def after_resume(
         self, loaded: LoadedWeights | None, inexact_reason: str, checksums: list[float] | None
     ) -> None:
-        """`checksums` are those that were still to be attended to when the state was saved."""
+        """Records a resume. `checksums` are those of a load that was pending at the save."""
         session = self._session
-        self.is_first_step, self.inexact_reason, self._has_weights = (
-            True,
-            inexact_reason,
-            loaded is not None,
-        )
-        self._loaded, self.checksums = None if session.facts.replicated else loaded, None
+        self.is_first_step = True
+        self.inexact_reason = inexact_reason
+        self._has_weights = loaded is not None
+        self._loaded = None if session.facts.replicated else loaded
+        self.checksums = None
         if loaded is None:  # The anchor must be the model's weights, whenever they are loaded.
             self.checksums = [math.nan] * len(session.parameters.params)
         elif session.options.is_module:
@@ -92,12 +91,13 @@ class StateReconciler:
             loaded.copy_to(session.parameters)
         if checksums:
             self.restore_own_weights()
-            self.checksums, self._stored_checksums = checksums, set(checksums)
+            self.checksums = checksums
+            self._stored_checksums = set(checksums)
 
     def _checksums(self) -> list[float]:
         return [checksum(parameter) for parameter in self._session.parameters.params]
 
-    def before_load(self, *_: Any) -> None:
+    def before_load(self, *_: object) -> None:
         if self.checksums is None and self._stepper.phase is not Phase.AVERAGED:
             self.checksums = self._checksums()
 
@@ -110,15 +110,15 @@ class StateReconciler:
 
     def _has_checksum(self, parameter: torch.Tensor, expected: float) -> bool:
         now = checksum(parameter)
-        may_be_from_old_release = expected in self._stored_checksums and math.isclose(
-            expected, now, abs_tol=1e-6
-        )
-        return expected == now or (
-            may_be_from_old_release and expected == checksum(parameter, at_once=True)
-        )
+        if expected == now:
+            return True
+        # The checkpoint may be from a release that rounded its checksums differently.
+        if expected in self._stored_checksums and math.isclose(expected, now, abs_tol=1e-6):
+            return expected == checksum(parameter, at_once=True)
+        return False
 
     def is_due(self) -> bool:
-        """Returns whether the workers have to meet before the next step."""
+        """Returns whether the workers need a collective call before the next step."""
         return self.is_first_step or self.checksums is not None or self._has_grown()
 
     def _has_grown(self) -> bool:
@@ -128,7 +128,8 @@ class StateReconciler:
 
     def restore_own_weights(self, is_certain: bool = False) -> None:
         """Gives a resumed worker its own weights again, if the checkpoint's model replaced them."""
-        loaded, self._loaded = self._loaded, None
+        loaded = self._loaded
+        self._loaded = None
         if loaded is None or self.checksums is None:
             return
         self.checksums = loaded.checksums
@@ -137,13 +138,13 @@ class StateReconciler:
             self.checksums = None
 
     def apply_script_changes(self) -> None:
-        """Takes over what the script has done to the model, before that is saved or averaged."""
+        """Applies the script's changes to the model, before the model is saved or averaged."""
         self.restore_own_weights()
         self._session.parameters.read()
         self._start_from_model()
 
     def _start_from_model(self) -> None:
-        """Weights loaded before the first step are the starting point, of DiLoCo's anchor too."""
+        """Starts the method, and DiLoCo's anchor, from weights loaded before the first step."""
         stepper = self._stepper
         if (
             stepper.steps == 0
@@ -154,7 +155,7 @@ class StateReconciler:
             self.checksums = None
 
     def before_step(self) -> None:
-        """The engine's step is about to begin."""
+        """Handles a start, a resume or loaded weights, just before the engine's step begins."""
         if self.is_first_step:
             self.restore_own_weights()
             self._agree_on_start()
@@ -162,27 +163,35 @@ class StateReconciler:
             self._follow_load(any(self.changed()))
 
     def _agree_on_start(self) -> None:
-        stepper, session = self._stepper, self._session
+        stepper = self._stepper
+        session = self._session
         lanes = session.next_lanes
-        if session.facts.has_members and session.mesh.peer_groups[1:]:
+        if session.facts.has_members and len(session.mesh.peer_groups) > 1:
             lanes = session.mesh.gather(lambda: session.next_lanes)[0]
         if lanes != session.exchange_layout.count:
             stepper.change_lanes(lanes, are_of_state=lanes == session.next_lanes)
-        report = stepper.steps, not self.inexact_reason, self._has_weights, any(self.changed())
-        rows = stepper.checked_barrier(Call.FIRST_STEP, *report, stepper.tokens.are_given)
+        rows = stepper.checked_barrier(
+            Call.FIRST_STEP,
+            stepper.steps,
+            not self.inexact_reason,
+            self._has_weights,
+            any(self.changed()),
+            stepper.tokens.are_given,
+        )
         steps, exact, have_weights, loaded, give_tokens = zip(*rows, strict=True)
         stepper.tokens.agree(any(give_tokens))
         for worker, worker_steps in enumerate(steps):
             if worker_steps != steps[0]:
                 raise RunError(
-                    f"worker {worker} starts at step {worker_steps} and worker 0 at step {steps[0]}; "
-                    "all workers load a state of the same step"
+                    f"worker {worker} starts at step {worker_steps} and worker 0 at step "
+                    f"{steps[0]}; all workers load a state of the same step"
                 )
         session.warm_up(stepper.tokens.are_weights)
         if any(have_weights) and not all(have_weights):
             x = session.parameters.x
             # The shards of a site must make equally many calls.
-            for piece in [x] if session.facts.has_members else pieces(x):
+            chunks = [x] if session.facts.has_members else pieces(x)
+            for piece in chunks:
                 weights = piece.to("cpu", copy=True) if self._has_weights else piece
                 session.comm.broadcast(weights, have_weights.index(1))
             if not self._has_weights:
@@ -197,28 +206,34 @@ class StateReconciler:
                     _warnings.warn(f"the resume is not exact: {self.inexact_reason}")
                 self._restart()
             pairs = zip(loaded, have_weights, strict=True)
-            self._follow_load(not any(have_weights) or any(is_new and has for is_new, has in pairs))
-        self.is_first_step, self.inexact_reason, self._has_weights = False, "", True
+            has_new_weights = any(was_loaded and has_weights for was_loaded, has_weights in pairs)
+            self._follow_load(not any(have_weights) or has_new_weights)
+        self.is_first_step = False
+        self.inexact_reason = ""
+        self._has_weights = True
 
     def _anchor(self) -> torch.Tensor | None:
-        """Returns the weights from which all workers have set out, if the method keeps them."""
+        """Returns the weights from which all workers have started, if the method keeps them."""
         entries = self._stepper.entries()
         anchor = entries.get(_engine_state.ANCHOR)
         is_shared = _engine_state.ANCHOR in _engine_state.shared(entries, self._session.facts)
         return anchor if is_shared and isinstance(anchor, torch.Tensor) else None
 
     def _reset_anchor(self, changed: list[bool]) -> None:
-        parameters, anchor = self._session.parameters, self._anchor()
+        parameters = self._session.parameters
+        anchor = self._anchor()
         if anchor is None:
             return
         parts = zip(parameters.cut(anchor), parameters.cut(parameters.x), changed, strict=True)
         for start, weights, is_changed in parts:
             if is_changed:
-                self._session.comm.mean(start.copy_(weights))
+                start.copy_(weights)
+                self._session.comm.mean(start)
 
     def _restart(self) -> None:
-        """Starts anew what each worker knows of the others, and keeps the rest."""
-        stepper, session = self._stepper, self._session
+        """Resets the state that depends on other workers, and keeps the rest."""
+        stepper = self._stepper
+        session = self._session
         entries = stepper.entries()
         kept = on_host(_engine_state.portable(entries, session.facts), copy=True)
         if _engine_state.ANCHOR not in kept and _engine_state.others(entries, kept):
@@ -229,19 +244,22 @@ class StateReconciler:
         _engine_state.restore(session.engine, kept, whole=False)
 
     def _follow_load(self, has_changed: bool) -> None:
-        changed, self.checksums, facts = self.changed(), None, self._session.facts
+        changed = self.changed()
+        self.checksums = None
+        facts = self._session.facts
         if has_changed and not (facts.workers_are_equal or facts.in_python):
             self._follow_new_weights(changed)
 
     def _follow_new_weights(self, changed: list[bool]) -> None:
-        stepper, session = self._stepper, self._session
+        stepper = self._stepper
         if not _engine_state.others(stepper.entries(), ()):
             return
         self.check_before_joining("the model's load_state_dict()")
         stepper.checked_barrier(Call.NEW_WEIGHTS)
         if self._anchor() is None:
-            return self._restart()
-        counts = session.comm.sum(torch.tensor(changed, dtype=torch.int32, device="cpu"))
+            self._restart()
+            return
+        counts = self._session.comm.sum(torch.tensor(changed, dtype=torch.int32, device="cpu"))
         self._reset_anchor(counts.bool().tolist())
 
     def check_before_joining(self, call: str) -> None:
@@ -249,10 +267,12 @@ class StateReconciler:
             raise RunError(f"with site= or a history, {call} belongs before steps()")
 
     def grow(self, also: Collection[str] = ()) -> None:
-        """Takes in the parameters that are trained by now, and those named in `also`."""
+        """Extends the plan to the parameters that are trained by now or named in `also`."""
         if not (also or self._has_grown()):
             return
-        stepper, session, old = self._stepper, self._session, self._session.parameters
+        stepper = self._stepper
+        session = self._session
+        old = self._session.parameters
         if session.facts.has_members:
             raise ConfigError(
                 "with site= or a history, the trained parameters stay the same; unfreeze and add "
@@ -267,20 +287,23 @@ class StateReconciler:
             stepper.restart(plan)
             self._carry_over(old, entries, kept)
         if self.checksums is not None:
-            checksums, new = dict(zip(old.names, self.checksums, strict=True)), session.parameters
+            checksums = dict(zip(old.names, self.checksums, strict=True))
+            new = session.parameters
             self.checksums = [
                 checksums.get(name, now)
                 for name, now in zip(new.names, self._checksums(), strict=True)
             ]
 
     def _kept_in_growth(self, entries: _engine_state.Entries) -> list[str]:
-        """Returns the vectors that go on. If others cannot, the workers start from their mean."""
-        stepper, session, vectors = self._stepper, self._session, _engine_state.BY_TENSOR
-        if not (lost := _engine_state.others(entries, vectors)):
+        """Returns the state vectors to keep. If any is lost, workers restart from their mean."""
+        session = self._session
+        vectors = _engine_state.BY_TENSOR
+        lost = _engine_state.others(entries, vectors)
+        if not lost:
             return [name for name in vectors if name in entries]
         session.comm.mean(session.parameters.x)
         session.parameters.write()
-        if session.mesh.worker == 0 and stepper.steps > 0 and not self.is_first_step:
+        if session.mesh.worker == 0 and self._stepper.steps > 0 and not self.is_first_step:
             _warnings.warn(
                 "more parameters are trained now, so the workers restart from their mean, and this "
                 f"state of the method starts anew: {', '.join(lost)}"
@@ -288,14 +311,16 @@ class StateReconciler:
         return [name for name in vectors if name in entries and name != _engine_state.ANCHOR]
 
     def _carry_over(self, old: Parameters, entries: _engine_state.Entries, kept: list[str]) -> None:
-        session, new = self._session, self._session.parameters
-        fresh: dict[str, Any] = self._stepper.entries()
+        new = self._session.parameters
+        fresh = self._stepper.entries()
         for entry in kept:
-            parts = dict(zip(new.names, new.cut(fresh[entry]), strict=True))
+            new_vector = fresh[entry]
+            assert isinstance(new_vector, torch.Tensor)
+            parts = dict(zip(new.names, new.cut(new_vector), strict=True))
             vector = entries[entry]
             assert isinstance(vector, torch.Tensor)
             for name, values in zip(old.names, old.cut(vector), strict=True):
                 if name in parts:
                     parts[name].copy_(values)
         counters = {name: entries[name] for name in _engine_state.COUNTERS}
-        _engine_state.restore(session.engine, counters, whole=False)
+        _engine_state.restore(self._session.engine, counters, whole=False)

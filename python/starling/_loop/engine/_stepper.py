@@ -1,4 +1,4 @@
-"""The engine's step: where it stands, how many were made, and whether one may begin."""
+"""The state machine of the engine's step, and the barriers between steps."""
 
 import contextlib
 import enum
@@ -16,6 +16,8 @@ from starling._loop.plan import _engine_state, _loop_plan
 
 
 class Phase(enum.Enum):
+    """Where a process is within a training step."""
+
     IDLE = "between steps"
     BEGUN = "the engine's step has begun, and may have sent the weights"
     REDUCING = "a backward pass hands its buckets to the engine"
@@ -37,16 +39,21 @@ _NEXT_PHASES = {
 class _BarrierReport(NamedTuple):
     """What a worker reports at the start of a collective call."""
 
-    has_begun: bool  # its next step
+    has_begun: bool  # whether it has begun its next step
     steps: int
     numbers: list[int]
 
 
 class Stepper:
-    """A step is `begin`, `mark_bucket_ready` for any first buckets, `end` inside `ending`, and `after_script_step`."""
+    """Moves the engine through the phases of a step, and counts the script's steps.
+
+    A step calls `begin`, `mark_bucket_ready` for any buckets that are ready early, `end` inside
+    `ending`, and then `after_script_step`.
+    """
 
     def __init__(self, session: Session) -> None:
-        self.session, facts = session, session.facts
+        self.session = session
+        facts = session.facts
         self.tokens = TokenCounter(facts.takes_tokens, facts.takes_tokens and facts.has_members)
         # The script's step: how many optimizer steps the run has made, those before a resume
         # included. Under plain all-reduce each backward pass is a step of the engine, and only the
@@ -70,7 +77,7 @@ class Stepper:
 
     @contextlib.contextmanager
     def iteration(self, is_common: bool) -> Iterator[None]:
-        """An iteration of steps(), which allows one step."""
+        """Encloses an iteration of steps(), which allows one step."""
         self.may_step = True
         self._is_common = is_common
         self._is_counted = False
@@ -146,14 +153,14 @@ class Stepper:
             )
 
     def after_script_step(self) -> None:
-        """The script's step() has ended."""
+        """Returns to IDLE at the end of the script's step()."""
         self.enter(Phase.IDLE)
         self.may_step = not self.session.facts.needs_steps
         self._is_counted = False
         self.session.parameters.end_step()
 
     def after_step_without_engine(self) -> None:
-        """Under plain all-reduce, the script has skipped its update or made it by itself."""
+        """Ends a step of plain all-reduce whose update the script skipped or made by itself."""
         if not self._is_in_iteration:  # An iteration is one step, also with several optimizers.
             self._is_counted = False
 
@@ -196,7 +203,7 @@ class Stepper:
     def barrier_for_average(self) -> None:
         """Like `checked_barrier`, but the workers may differ by local steps, which need no peer."""
         session = self.session
-        # A process without a lane has posted nothing, and must decide as its siblings do.
+        # A process without a lane has posted nothing, but must decide like the rest of its worker.
         is_in_flight = session.facts.stays_in_flight or session.comm.has_pending
         reports = self._gather(Call.AVERAGED, is_in_flight)
         # Plain all-reduce keeps workers in step by itself, and inside join() their steps differ.
@@ -221,7 +228,10 @@ class Stepper:
         self.quiesce()
 
     def _compare_steps(self, reports: list[_BarrierReport]) -> None:
-        """Each arrival's number says whether that worker may have an exchange in flight."""
+        """Raises or warns if the workers have made different numbers of steps.
+
+        The only number in each report says whether that worker may have an exchange in flight.
+        """
         session = self.session
         fewest = min(report.steps for report in reports)
         most = max(report.steps for report in reports)
@@ -232,9 +242,8 @@ class Stepper:
             "To stop at a signal or early, leave the loop where should_stop() says so. If their "
             "numbers of batches differ, train inside join()"
         )
-        posted = max(
-            (report.steps + report.has_begun for report in reports if report.numbers[0]), default=0
-        )
+        in_flight = [report for report in reports if report.numbers[0]]
+        posted = max((report.steps + report.has_begun for report in in_flight), default=0)
         is_unmatched = any(map(session.plan.of_engine.mixes_in, range(fewest, posted)))
         if is_unmatched or session.facts.workers_are_equal:
             raise RunError(
@@ -248,8 +257,12 @@ class Stepper:
             )
 
     def change_lanes(self, count: int, are_of_state: bool) -> None:
-        """Keeps the state. All processes call it."""
-        session, entries = self.session, on_host(self.entries(), copy=True)
+        """Restarts the engine with `count` lanes, and keeps its state. All processes call it.
+
+        A pending outer step is kept only if the state was made with these lanes (`are_of_state`).
+        """
+        session = self.session
+        entries = on_host(self.entries(), copy=True)
         session.restart_in(count)
         kept = entries if are_of_state else _engine_state.without_pending_step(entries)
         _engine_state.restore(session.engine, kept, whole=True)
@@ -259,4 +272,7 @@ class Stepper:
         self.quiesce()
         self.enter(Phase.IDLE)
         self.session.comm.progress.set_in_step(False)
-        self.session.restart_with(plan) if plan else self.session.restart()
+        if plan is None:
+            self.session.restart()
+        else:
+            self.session.restart_with(plan)

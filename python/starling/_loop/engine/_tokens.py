@@ -2,7 +2,6 @@
 
 import dataclasses
 import math
-from typing import Any
 
 from starling import _warnings
 from starling._errors import ConfigError
@@ -10,12 +9,14 @@ from starling._errors import ConfigError
 
 @dataclasses.dataclass
 class TokenCounter:
-    are_taken: bool  # by the algorithm
-    are_weights: bool  # All workers agree on it before their first step.
-    are_given: bool = False  # by this process's script
-    count: float = 0  # since the last mixing
+    """The tokens that a process has reported with add_tokens() since the last mixing."""
 
-    def add(self, tokens: Any, is_first_step: bool) -> None:
+    are_taken: bool  # whether the algorithm can weight workers by their tokens
+    are_weights: bool  # whether it does, on which all workers agree before their first step
+    are_given: bool = False  # whether this process's script reports tokens
+    count: float = 0
+
+    def add(self, tokens: float, is_first_step: bool) -> None:
         try:
             number = float(tokens)
         except (TypeError, ValueError, RuntimeError):
@@ -32,7 +33,8 @@ class TokenCounter:
                 "outer step of diloco follows it, unless that is eager"
             )
         self.are_given = True
-        self.count += number if self.are_taken else 0
+        if self.are_taken:
+            self.count += number
 
     def agree(self, any_worker_gives: bool) -> None:
         self.are_weights |= self.are_taken and any_worker_gives

@@ -26,32 +26,41 @@ WHOLE = 0  # as a number of lanes: each process sends all that it holds
 
 
 class LanePlan(NamedTuple):
+    """The plan of one lane: its slice of the model, and the process that exchanges it."""
+
     number: int
-    owner: int  # a position in the worker
+    owner: int  # a rank within the worker
     of_engine: _engine.LoopPlan
     facts: Facts
-    params: list[torch.Tensor]  # of which it has rows
+    params: list[torch.Tensor]  # the parameters of which the lane has rows
 
 
 class SiteTerms(NamedTuple):
     """A lane's terms of agreement, in the form in which sites exchange them."""
 
     values: dict[str, str]
-    digest_without_lanes: str  # A site can adopt the lanes of one that has the same.
+    digest_without_lanes: str  # A site can switch to the lanes of one with the same digest.
 
 
 class ExchangeLayout:
-    """Making one checks `lanes=` and sends nothing. `count` overrides that option."""
+    """How a worker's processes divide its exchange: by shard, by message or into lanes.
+
+    Constructing it checks `lanes=` and sends nothing. `count` overrides that option.
+    """
 
     def __init__(
         self, mesh: WorkerMesh, options: Options, plan: Plan, count: int | None = None
     ) -> None:
-        self._options, self._plan, facts = options, plan, plan.facts
-        self.shard_layout = shard_layout = ShardLayout(mesh, plan.parameters)
+        self._options = options
+        self._plan = plan
+        facts = plan.facts
+        shard_layout = ShardLayout(mesh, plan.parameters)
+        self.shard_layout = shard_layout
         self._why_no_resharding = self._find_resharding_obstacle()
         self.lanes: list[LanePlan] = []  # of all processes, if the outer step runs in lanes
         self.replicas: IntraWorkerGroup | None = None  # if those split each message
-        count = self._requested_count() if count is None else count
+        if count is None:
+            count = self._requested_count()
         self.count = shard_layout.processes if count is None else count
         if self.count == WHOLE or facts.workers == 1:
             return
@@ -71,7 +80,9 @@ class ExchangeLayout:
 
     def _find_resharding_obstacle(self) -> str:
         """Names what keeps the outer step from running in lanes, if anything."""
-        facts, options, shard_layout = self._plan.facts, self._options, self.shard_layout
+        facts = self._plan.facts
+        options = self._options
+        shard_layout = self.shard_layout
         transfers_optimizer = facts.has_members and not facts.takes_tokens
         obstacles = {
             f'algorithm "{facts.algorithm}" as configured': not facts.has_outer_step,
@@ -85,9 +96,12 @@ class ExchangeLayout:
         return next((obstacle for obstacle, applies in obstacles.items() if applies), "")
 
     def _requested_count(self) -> int | None:
-        lanes, processes = self._options.lanes, self.shard_layout.processes
-        if lanes is None or lanes == "whole":
-            return None if lanes is None else WHOLE
+        lanes = self._options.lanes
+        processes = self.shard_layout.processes
+        if lanes is None:
+            return None
+        if lanes == "whole":
+            return WHOLE
         if type(lanes) is not int or lanes < 1:
             raise ConfigError(f'lanes is a positive number or "whole", not {lanes!r}')
         if lanes != processes and not self.can_reshard:
@@ -100,7 +114,8 @@ class ExchangeLayout:
         return self._options.site is not None and not self._why_no_resharding
 
     def _plan_lanes(self) -> None:
-        shard_layout, plan = self.shard_layout, self._plan
+        shard_layout = self.shard_layout
+        plan = self._plan
         lanes_match_shards = shard_layout.shards == shard_layout.processes == self.count
         if lanes_match_shards and (
             self.count > 1 or not (plan.parameters.sharded and self.can_reshard)
@@ -116,12 +131,10 @@ class ExchangeLayout:
         for parameter, (name, _) in self._plan.parameters.of_worker.items():
             if rows := rows_of(parameter, number, self.count):
                 row_shape = [*parameter.shape[1:]]
-                row_shape = (
-                    row_shape[1:] + row_shape[:1]
-                    if is_channels_last(local(parameter))
-                    else row_shape
-                )
-                tensors.append((name, (len(rows), *row_shape) if parameter.dim() else (), 0))
+                if is_channels_last(local(parameter)):
+                    row_shape = row_shape[1:] + row_shape[:1]
+                shape = (len(rows), *row_shape) if parameter.dim() else ()
+                tensors.append((name, shape, 0))
                 params.append(parameter)
         if not tensors:
             raise ConfigError(f"no trained tensor has rows enough for {self.count} lanes")
@@ -130,7 +143,7 @@ class ExchangeLayout:
         return LanePlan(number, owner, plan, Facts.of(plan), params)
 
     def count_for(self, saved: int) -> tuple[int, bool]:
-        """Returns with how many lanes a state resumes, and whether those are its own."""
+        """Returns the number of lanes for a resume, and whether they split the model as saved."""
         if saved == WHOLE and self.shard_layout.replicas is None:
             saved = self.shard_layout.processes
         is_possible = saved in (WHOLE, self.shard_layout.processes) or self.can_reshard
@@ -150,9 +163,8 @@ class ExchangeLayout:
         # Like a Term's value, this key and its reasons are compared between releases.
         key = f"the number of processes or their sharding, which must be equal with {why}"
         sharding = {key: digest(self.shard_layout.form)}
-        digest_without_lanes = digest(
-            [sorted(values.items()), self._why_no_resharding and sharding]
-        )
+        fixed_sharding = sharding if self._why_no_resharding else ""
+        digest_without_lanes = digest([sorted(values.items()), fixed_sharding])
         if self._why_no_resharding or self.count == WHOLE:
             values |= sharding
         values[Term.BUCKETS.value] = digest(list(facts.bucket_ends))

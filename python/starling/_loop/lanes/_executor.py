@@ -1,10 +1,10 @@
-"""Runs a process's lanes side by side, and lets them meet those of the worker's other processes."""
+"""Runs a process's lanes concurrently, and synchronizes them with the worker's other processes."""
 
 import queue
 import threading
 from collections.abc import Callable, Sequence
 from concurrent import futures
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, TypeVar
 
 import torch
 
@@ -14,12 +14,25 @@ from starling._gpu import _device
 
 THREAD_NAME = "starling-lane"
 
+_T = TypeVar("_T")
+
+
+class _Job(NamedTuple):
+    """A queued call, and the future that receives its result."""
+
+    future: "futures.Future[Any]"
+    function: Callable[..., object]
+    arguments: tuple[object, ...]
+
 
 class DaemonExecutor:
-    """A thread that takes jobs. Python's executors take none at exit, when a training closes."""
+    """An executor with a single daemon thread.
+
+    Unlike ThreadPoolExecutor, it still accepts jobs at exit, when a training closes.
+    """
 
     def __init__(self) -> None:
-        self._jobs: queue.SimpleQueue[Any] = queue.SimpleQueue()
+        self._jobs: queue.SimpleQueue[_Job | None] = queue.SimpleQueue()
         threading.Thread(target=self._work, name=THREAD_NAME, daemon=True).start()
 
     def _work(self) -> None:
@@ -30,9 +43,9 @@ class DaemonExecutor:
             except BaseException as error:
                 future.set_exception(error)
 
-    def submit(self, job: Callable[..., Any], *arguments: Any) -> "futures.Future[Any]":
-        future: futures.Future[Any] = futures.Future()
-        self._jobs.put((future, job, arguments))
+    def submit(self, job: Callable[..., _T], *arguments: object) -> "futures.Future[_T]":
+        future: futures.Future[_T] = futures.Future()
+        self._jobs.put(_Job(future, job, arguments))
         return future
 
     def close(self) -> None:
@@ -40,36 +53,43 @@ class DaemonExecutor:
 
 
 class _LaneMessage(NamedTuple):
-    """What a process says in a meeting: its lanes' terms of a sum, or how they have ended."""
+    """One process's part of an all-gather: its lanes' terms of a sum, or their results."""
 
     terms: Sequence[float] = ()
     results: Sequence[Any] = ()
     error: Exception | None = None
-    status: Any = None
+    status: object = None
 
 
 class LaneObserver:
-    """Follows a crew's runs. This one does nothing."""
+    """The callbacks of a LaneExecutor, for failures and status. By default they do nothing."""
 
     def abandon(self, why: str) -> None:
         """Ends the waits of this process's lanes, from any thread."""
 
-    def status_to_send(self) -> Any:
-        """Returns what all processes are to `receive_status` after a run."""
+    def status_to_send(self) -> object:
+        """Returns the status that all processes get in `receive_status` after a run."""
+        return None
 
     def receive_status(self, statuses: list[Any]) -> None:
         pass
 
 
 class LaneExecutor:
-    """A site's lanes commit each average together, so none can wait until another has ended."""
+    """Runs a job on all of a process's lanes at once, with one thread per lane.
+
+    A site's lanes commit each average together, so running them in turn would deadlock.
+    """
 
     def __init__(self, intra_group: IntraWorkerGroup, lanes: int, device: torch.device) -> None:
-        self.intra_group, self._device, self._observer = intra_group, device, LaneObserver()
+        self.intra_group = intra_group
+        self._device = device
+        self._observer = LaneObserver()
         self._threads = [DaemonExecutor() for _ in range(lanes - 1)]
-        self._terms, self._total = [0.0] * lanes, 0.0
+        self._terms = [0.0] * lanes
+        self._total = 0.0
         self._barrier = threading.Barrier(max(lanes, 1), self._sum_terms)
-        self.lock = threading.Lock()  # of the lanes' engines
+        self.lock = threading.Lock()  # guards the lanes' engines
 
     def observe(self, observer: LaneObserver) -> None:
         self._observer = observer
@@ -78,7 +98,7 @@ class LaneExecutor:
         messages = self.intra_group.gather(_LaneMessage(terms=self._terms))
         if error := next((message.error for message in messages if message.error), None):
             raise error
-        # As SumOverShards adds, because all sites must clip by the same bits.
+        # Add exactly as SumOverShards does, so that all sites clip by a bitwise identical norm.
         rows = [[term, 0] for message in messages for term in message.terms]
         self._total = torch.tensor(rows, dtype=torch.float64, device="cpu").sum(0)[0].item()
 
@@ -88,7 +108,7 @@ class LaneExecutor:
         self._barrier.wait()
         return self._total
 
-    def _run_local(self, job: Callable[[int], Any]) -> tuple[list[Any], list[BaseException]]:
+    def _run_local(self, job: Callable[[int], _T]) -> tuple[list[_T], list[BaseException]]:
         results: list[Any] = [None] * len(self._terms)
         errors: list[BaseException] = []
         stream = _device.stream(self._device)
@@ -108,7 +128,7 @@ class LaneExecutor:
         self._barrier.reset()
         pending = [thread.submit(run, index) for index, thread in enumerate(self._threads, 1)]
         if results:
-            run(0)  # Only this thread hears signals.
+            run(0)  # Only this thread receives signals.
         while not all(future.done() for future in pending):
             try:
                 futures.wait(pending)
@@ -117,18 +137,18 @@ class LaneExecutor:
         errors.sort(key=lambda error: isinstance(error, threading.BrokenBarrierError))
         return results, errors
 
-    def run(self, job: Callable[[int], Any], gathers: bool) -> list[Any]:
-        """Calls `job` with the index of each own lane, and returns the results.
+    def run(self, job: Callable[[int], _T], gathers: bool) -> list[_T]:
+        """Calls `job` with the index of each local lane, and returns the results.
 
-        If it `gathers`, these are the results of all processes, and an error in one is raised in all.
+        With `gathers`, it returns the results of all processes, and an error in one raises in all.
         """
         with self.lock:
             results, errors = self._run_local(job)
         if gathers:
-            error_class = ConfigError if errors and isinstance(errors[0], ConfigError) else RunError
-            reported_error = (
-                error_class(str(errors[0]) or type(errors[0]).__name__) if errors else None
-            )
+            reported_error = None
+            if errors:
+                error_class = ConfigError if isinstance(errors[0], ConfigError) else RunError
+                reported_error = error_class(str(errors[0]) or type(errors[0]).__name__)
             final_message = _LaneMessage(
                 (), results, reported_error, self._observer.status_to_send()
             )
@@ -146,4 +166,5 @@ class LaneExecutor:
     def close(self) -> None:
         for thread in self._threads:
             thread.close()
-        self._threads, self._observer = [], LaneObserver()
+        self._threads = []
+        self._observer = LaneObserver()

@@ -1,4 +1,4 @@
-"""Stands for _engine.LoopWorker where the outer step runs in lanes (_lanes.py)."""
+"""The replacement for _engine.LoopWorker where the outer step runs in lanes (_lanes.py)."""
 
 from typing import NamedTuple
 
@@ -9,6 +9,8 @@ from starling._loop.plan._loop_plan import Plan
 
 
 class _OuterStepResult(NamedTuple):
+    """What one lane's engine reports after an outer step."""
+
     shares: list[float]
     norms: list[float]
     do_anchors_differ: bool
@@ -19,11 +21,15 @@ class LaneEngine:
     """A StepEngine that runs local steps on the local engine, and outer steps on one per lane."""
 
     def __init__(self, local_engine: _engine.LoopWorker, lanes: Lanes, plan: Plan) -> None:
-        self._local_engine, self._lanes, self._plan = local_engine, lanes, plan
+        self._local_engine = local_engine
+        self._lanes = lanes
+        self._plan = plan
         self._tokens: float | None = None
         self._results = [_OuterStepResult([], [], False, False)]  # by lane
-        self._mixes, self._rejections, self._earlier_bytes = False, 0, self._bytes_of_lanes()
-        self._may_be_edited = True  # the home's state
+        self._mixes = False
+        self._rejections = 0
+        self._earlier_bytes = self._bytes_of_lanes()
+        self._may_be_edited = True  # whether the local engine's state may be newer than the lanes'
 
     def set_tokens(self, tokens: float) -> None:
         self._tokens = tokens
@@ -35,8 +41,10 @@ class LaneEngine:
         pass
 
     def end_step(self) -> None:
-        local_engine, plan, step = self._local_engine, self._plan, self._local_engine.steps()
-        # Members seed their lanes when they apply, and nothing is loaded after that.
+        local_engine = self._local_engine
+        plan = self._plan
+        step = self._local_engine.steps()
+        # LaneMembers pushes the state when the site asks to join, and nothing is loaded after that.
         if self._may_be_edited and not plan.facts.has_members:
             self._lanes.push_state(local_engine)
         self._may_be_edited = False
@@ -45,12 +53,14 @@ class LaneEngine:
             self._step_in_lanes(step)
 
     def _step_in_lanes(self, step: int) -> None:
-        lanes, facts = self._lanes, self._plan.facts
+        lanes = self._lanes
+        facts = self._plan.facts
         self._plan.parameters.write()
         lanes.begin_outer_step(self._tokens or 0)
         lanes.push_weights()
         self._results = lanes.run(lambda lane: self._step(lane, step))
-        if was_rejected := any(result.was_rejected for result in self._results):
+        was_rejected = any(result.was_rejected for result in self._results)
+        if was_rejected:
             self._rejections += 1
             self._local_engine.restart_optimizer()
         if was_rejected or not (self._mixes and facts.delay):
@@ -61,7 +71,8 @@ class LaneEngine:
             lanes.pull_state(self._local_engine)
 
     def _step(self, lane: LocalLane, step: int) -> _OuterStepResult:
-        engine, earlier_rejections = lane.engine, lane.engine.rejections()
+        engine = lane.engine
+        earlier_rejections = lane.engine.rejections()
         engine.skip_steps(step - engine.steps())
         if self._tokens is not None:
             engine.set_tokens(self._tokens)

@@ -1,11 +1,12 @@
-"""Stands for _engine.LoopMembers and its Roster where the outer step runs in lanes (_lanes.py).
+"""The replacement for _engine.LoopMembers and its agent where the outer step runs in lanes.
 
-To the other sites each lane is a process. A process without a lane hears of all in the meetings.
+To the other sites each lane is a process. A process without a lane learns the site's status from
+the all-gather that ends each run of the LaneExecutor.
 """
 
 import dataclasses
 from collections.abc import Callable, Iterable
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from starling import _engine
 from starling._gpu import _device
@@ -36,6 +37,14 @@ class _ProcessStatus(NamedTuple):
     lanes_of_run: int | None
 
 
+class _LaneStart(NamedTuple):
+    """The step that a lane is to make next, and what it has downloaded for that."""
+
+    step: int | None
+    has_state: bool
+    has_frozen: bool
+
+
 def _first_known(counts: Iterable[int | None]) -> int | None:
     return next((count for count in counts if count is not None), None)
 
@@ -56,7 +65,8 @@ class LaneMembers(LaneObserver):
         self._lanes = lanes
         self._members = members
         self._on_abandon = on_abandon
-        self._agents = [agent for lane_members in members if (agent := lane_members.agent())]
+        agents = [lane_members.agent() for lane_members in members]
+        self._agents = [agent for agent in agents if agent]
         self._received = _SiteStatus()
         self._has_pushed_state = False
         self._stops_all = False
@@ -150,24 +160,19 @@ class LaneMembers(LaneObserver):
             lanes.push_frozen()
             lanes.push_state(transfer.engine(False))
 
-        def before_lane_step(lane: LocalLane) -> tuple[int | None, bool, bool]:
+        def before_lane_step(lane: LocalLane) -> _LaneStart:
             lane_transfer = transfer.of_lane(lane)
-            return (
-                lane.members.before_step(step, lane_transfer),
-                lane_transfer.has_state,
-                lane_transfer.has_frozen,
-            )
+            next_step = lane.members.before_step(step, lane_transfer)
+            return _LaneStart(next_step, lane_transfer.has_state, lane_transfer.has_frozen)
 
-        steps, states, frozen = zip(
-            *lanes.run(before_lane_step, lanes.has_idle_processes), strict=True
-        )
-        if any(states):
-            self._apply_download(transfer, any(frozen))
-        following: int | None = steps[0]
-        return following
+        starts = lanes.run(before_lane_step, lanes.has_idle_processes)
+        if any(start.has_state for start in starts):
+            self._apply_download(transfer, any(start.has_frozen for start in starts))
+        return starts[0].step
 
     def _apply_download(self, transfer: ProcessTransfer, has_frozen: bool) -> None:
-        lanes, local_engine = self._lanes, transfer.engine(False)
+        lanes = self._lanes
+        local_engine = transfer.engine(False)
         lanes.begin_outer_step()
         if lanes.executor.intra_group.any(has_frozen):
             lanes.pull_weights(frozen=True)
@@ -178,19 +183,22 @@ class LaneMembers(LaneObserver):
             transfer.broadcast_in_worker(lanes.executor.intra_group)
 
     def sum(self, address: int, count: int, float64: bool, round: int) -> list[int]:
-        """Each lane adds up all of the values, as each process of another site does."""
-        lanes, values = self._lanes, _device.view((address, count, "F64" if float64 else "F32"))
+        """All-reduces all of the values in each lane, as each process of another site does."""
+        lanes = self._lanes
+        values = _device.view((address, count, "F64" if float64 else "F32"))
         copies = {lane: values.clone() for lane in lanes.local[1:]}
 
-        def add(lane: LocalLane) -> Any:
+        def add(lane: LocalLane) -> list[int]:
             return lane.members.sum(copies.get(lane, values).data_ptr(), count, float64, round)
 
-        counted: list[int] = lanes.run(add, lanes.has_idle_processes)[0]
+        counted = lanes.run(add, lanes.has_idle_processes)[0]
         if lanes.has_idle_processes:
             lanes.executor.intra_group.broadcast(values, 0)
         return counted
 
     def leave(self, waits: bool) -> None:
-        for agent in () if waits else self._agents:  # A landing may hold the crew's lock.
-            agent.abandon("this site has left the run")
+        if not waits:
+            # A thread that drains the pending outer step may hold the executor's lock.
+            for agent in self._agents:
+                agent.abandon("this site has left the run")
         self._lanes.executor.run(lambda index: self._members[index].leave(waits), gathers=False)

@@ -1,13 +1,13 @@
 """Runs the outer step in lanes, each with an engine of its own.
 
 Lane i of n has the rows that FSDP2 would give to process i of n. A process may have several lanes
-or none. Its own engine, the home, makes the local steps and holds the method's state for what the
-process holds of the model. So checkpoints do not depend on the lanes.
+or none. Its local engine makes the local steps and holds the method's state for the process's part
+of the model, so checkpoints do not depend on the lanes.
 """
 
 import functools
 from collections.abc import Callable, Mapping, Sequence
-from typing import Any
+from typing import NamedTuple, TypeVar, cast
 
 import torch
 
@@ -26,24 +26,35 @@ from starling._loop.plan import _engine_state
 from starling._loop.plan._loop_plan import Plan
 
 _Tensors = Mapping[torch.Tensor, torch.Tensor]  # by parameter
-_TensorViews = tuple[_Tensors, _Tensors, list[_Tensors]]  # the arguments of a push or a pull
+_T = TypeVar("_T")
+
+
+class _TensorViews(NamedTuple):
+    """The same tensors as the process and its lanes hold them, for a push or a pull."""
+
+    like: _Tensors  # the unsharded shapes, and the dtypes to send
+    held: _Tensors  # this process's shards or replicas
+    parts: list[_Tensors]  # the rows of each local lane
 
 
 class LocalLane:
-    """A lane of this process."""
+    """A lane that this process owns, with its flat buffers and its engine."""
 
     engine: _engine.LoopWorker
 
     def __init__(self, lane: LanePlan, count: int, process_plan: Plan) -> None:
-        self.plan, self._count, self._worker = lane, count, process_plan.worker
-        size, parameters = lane.facts.bucket_ends[-1], process_plan.parameters
-        # With offload the engine only copies x, so that can rest on the host too.
-        place: Any = {
-            "dtype": parameters.dtype,
-            "device": "cpu" if lane.facts.offloads else parameters.device,
-        }
-        self.x = x = torch.zeros(size, **place)
-        self._g = g = functools.cache(lambda: torch.empty(size, **place))
+        self.plan = lane
+        self._count = count
+        self._worker = process_plan.worker
+        size = lane.facts.bucket_ends[-1]
+        parameters = process_plan.parameters
+        # With offload the engine only copies x, so x can stay on the host too.
+        device = "cpu" if lane.facts.offloads else parameters.device
+        dtype = parameters.dtype
+        x = torch.zeros(size, dtype=dtype, device=device)
+        g = functools.cache(lambda: torch.empty(size, dtype=dtype, device=device))
+        self.x = x
+        self._g = g
         if process_plan.on_gpu:
             self._addresses = [_device.lend(size * x.element_size(), get) for get in (lambda: x, g)]
         else:
@@ -56,7 +67,8 @@ class LocalLane:
         peers: Transport | _engine.LoopMembers,
         sum_over_lanes: Callable[[float, float | None], tuple[float, float]],
     ) -> None:
-        self.peers, self._sum = peers, sum_over_lanes
+        self.peers = peers
+        self._sum = sum_over_lanes
         self._start()
 
     @property
@@ -84,10 +96,12 @@ class LocalLane:
         return rows_of(parameter, self.plan.number, self._count)
 
     def cut(self, vector: torch.Tensor) -> _Tensors:
+        """Splits a flat buffer into views of this lane's rows of each parameter."""
         parts = {}
         for parameter, offset in zip(self.plan.params, self.plan.facts.offsets, strict=True):
             shape = torch.Size([len(self.rows(parameter)), *parameter.shape[1:]])
-            flat, shard = vector[offset : offset + shape.numel()], local(parameter)
+            flat = vector[offset : offset + shape.numel()]
+            shard = local(parameter)
             if is_channels_last(shard):
                 parts[parameter] = flat.view(shape[0], *shape[2:], shape[1]).movedim(-1, 1)
             else:
@@ -102,24 +116,24 @@ class LocalLane:
 
 
 class Lanes:
-    """All of a worker's processes make each call, but for `drain`, and `push_state` under DDP."""
+    """A process's lanes, and the copying of weights and state to them (push) and back (pull).
+
+    All calls are collective within the worker, except `drain`, and `push_state` under DDP.
+    """
 
     def __init__(
         self, mesh: WorkerMesh, plan: Plan, exchange_layout: ExchangeLayout, has_gloo: bool
     ) -> None:
         def new_host_group() -> IntraWorkerGroup:
-            return (
-                IntraWorkerGroup.on_host(mesh)
-                if has_gloo
-                else StoreIntraWorkerGroup(mesh, plan.facts.timeout)
-            )
+            if has_gloo:
+                return IntraWorkerGroup.on_host(mesh)
+            return StoreIntraWorkerGroup(mesh, plan.facts.timeout)
 
-        self._parameters, self._shard_layout, self._lane_plans = (
-            plan.parameters,
-            exchange_layout.shard_layout,
-            exchange_layout.lanes,
-        )
-        device, count = plan.parameters.device, len(self._lane_plans)
+        self._parameters = plan.parameters
+        self._shard_layout = exchange_layout.shard_layout
+        self._lane_plans = exchange_layout.lanes
+        device = plan.parameters.device
+        count = len(self._lane_plans)
         self.local = [
             LocalLane(lane_plan, count, plan)
             for lane_plan in self._lane_plans
@@ -128,9 +142,9 @@ class Lanes:
         self.has_idle_processes = count < exchange_layout.shard_layout.processes
         self.executor = LaneExecutor(new_host_group(), len(self.local), device)
         self._intra_group = IntraWorkerGroup.of_script(exchange_layout.shard_layout.group, device)
-        self._pending_step = (
-            PendingOuterStep(mesh, new_host_group(), device) if plan.facts.stays_in_flight else None
-        )
+        self._pending_step: PendingOuterStep | None = None
+        if plan.facts.stays_in_flight:
+            self._pending_step = PendingOuterStep(mesh, new_host_group(), device)
         self._tokens = 0.0
 
     def connect(self, peers: Sequence[Transport | _engine.LoopMembers]) -> None:
@@ -140,58 +154,60 @@ class Lanes:
     def _sum(self, index: int, squares: float, _: float | None) -> tuple[float, float]:
         return self.executor.sum(index, squares), self._tokens
 
-    def run(self, job: Callable[[LocalLane], Any], gathers: bool = True) -> list[Any]:
-        if self._pending_step:  # A lane must not wait for a process that waits for a landing.
+    def run(self, job: Callable[[LocalLane], _T], gathers: bool = True) -> list[_T]:
+        if self._pending_step:
+            # Barrier first: another rank may be draining the pending outer step for a checkpoint,
+            # which needs our lock.
             self.executor.intra_group.any(False)
         return self.executor.run(lambda index: job(self.local[index]), gathers)
 
-    def _push(self, like: _Tensors, held: _Tensors, parts: list[_Tensors]) -> None:
-        """Fills each own lane's `parts`. `like` has the whole shapes, and the types to send."""
-        shard_layout, pairs = self._shard_layout, list(zip(self.local, parts, strict=True))
-        for parameter in like:
+    def _push(self, views: _TensorViews) -> None:
+        """Copies rows from the processes that hold them into the local lanes."""
+        shard_layout = self._shard_layout
+        pairs = list(zip(self.local, views.parts, strict=True))
+        for parameter in views.like:
             targets = [Rows(lane.rows(parameter), part.get(parameter)) for lane, part in pairs]
             for source in range(shard_layout.shards):
-                rows = Rows(shard_layout.rows(parameter, source), held.get(parameter))
+                rows = Rows(shard_layout.rows(parameter, source), views.held.get(parameter))
                 intra_group = (
                     self._intra_group if shard_layout.shards > 1 else IntraWorkerGroup(None)
                 )
-                broadcast_rows(intra_group, source, rows, like[parameter], targets)
+                broadcast_rows(intra_group, source, rows, views.like[parameter], targets)
 
-    def _pull(
-        self,
-        like: _Tensors,
-        held: _Tensors,
-        parts: list[_Tensors],
-        via: IntraWorkerGroup | None = None,
-    ) -> None:
+    def _pull(self, views: _TensorViews, via: IntraWorkerGroup | None = None) -> None:
+        """Copies the rows of all lanes into the tensors that this process holds."""
         parts_by_lane = {
-            lane.plan.number: part for lane, part in zip(self.local, parts, strict=True)
+            lane.plan.number: part for lane, part in zip(self.local, views.parts, strict=True)
         }
-        for parameter in like:
+        for parameter in views.like:
             target = Rows(
-                self._shard_layout.rows(parameter, self._shard_layout.rank), held.get(parameter)
+                self._shard_layout.rows(parameter, self._shard_layout.rank),
+                views.held.get(parameter),
             )
             for lane in self._lane_plans:
                 values = parts_by_lane.get(lane.number, {}).get(parameter)
                 rows = Rows(rows_of(parameter, lane.number, len(self._lane_plans)), values)
                 broadcast_rows(
-                    via or self._intra_group, lane.owner, rows, like[parameter], [target]
+                    via or self._intra_group, lane.owner, rows, views.like[parameter], [target]
                 )
 
     def _model_views(self, frozen: bool) -> _TensorViews:
         params = self._parameters.frozen() if frozen else self._parameters.of_worker
         parts = [lane.frozen if frozen else lane.cut(lane.x) for lane in self.local]
-        return {p: p for p in params}, {p: local(p) for p in params}, parts
+        return _TensorViews({p: p for p in params}, {p: local(p) for p in params}, parts)
 
     def push_weights(self) -> None:
-        self._push(*self._model_views(frozen=False))
+        self._push(self._model_views(frozen=False))
 
     def pull_weights(self, frozen: bool = False) -> None:
-        self._pull(*self._model_views(frozen))
+        self._pull(self._model_views(frozen))
         self._parameters.read()
 
     def push_frozen(self) -> None:
-        """A lane hands them to a joiner at any time, so it keeps a copy of other shards' rows."""
+        """Gives the lanes their rows of the frozen parameters.
+
+        A lane may send them to a joining site at any time, so it keeps a copy of sharded ones.
+        """
         for parameter in self._parameters.frozen():
             for lane in self.local:
                 rows = lane.rows(parameter)
@@ -203,31 +219,31 @@ class Lanes:
                     shape = len(rows), *parameter.shape[1:]
                     lane.frozen[parameter] = torch.empty(shape, dtype=parameter.dtype, device="cpu")
         if self._shard_layout.shards > 1:
-            self._push(*self._model_views(frozen=True))
+            self._push(self._model_views(frozen=True))
 
-    def _state_tensors(self, local_engine: _engine.LoopWorker) -> list[Any]:
-        """Returns each of the algorithm's tensors, first the home's and then the own lanes'."""
-        states = [
-            *map(_engine_state.entries, [local_engine, *(lane.engine for lane in self.local)])
-        ]
-        return [[state[name] for state in states] for name in _engine_state.others(states[0], ())]
+    def _state_tensors(self, local_engine: _engine.LoopWorker) -> list[list[torch.Tensor]]:
+        """Returns each of the algorithm's tensors: the local engine's, then each local lane's."""
+        engines = [local_engine, *(lane.engine for lane in self.local)]
+        states = [_engine_state.entries(engine) for engine in engines]
+        names = _engine_state.others(states[0], ())
+        return [[cast(torch.Tensor, state[name]) for state in states] for name in names]
 
     def _vector_views(self, held: torch.Tensor, lanes: list[torch.Tensor]) -> _TensorViews:
         parameters = self._parameters
-        return (
-            {
+        return _TensorViews(
+            like={
                 p: torch.empty(p.shape, dtype=held.dtype, device="meta")
                 for p in parameters.of_worker
             },
-            dict(zip(parameters.params, parameters.cut(held), strict=True)),
-            [lane.cut(vector) for lane, vector in zip(self.local, lanes, strict=True)],
+            held=dict(zip(parameters.params, parameters.cut(held), strict=True)),
+            parts=[lane.cut(vector) for lane, vector in zip(self.local, lanes, strict=True)],
         )
 
     def push_state(self, local_engine: _engine.LoopWorker) -> None:
-        """Gives the lanes the home's state."""
+        """Copies the local engine's state into the lanes."""
         for held, *parts in self._state_tensors(local_engine):
             if held.is_floating_point():
-                self._push(*self._vector_views(held, parts))
+                self._push(self._vector_views(held, parts))
             else:
                 for counter in parts:
                     counter.copy_(held)
@@ -237,12 +253,15 @@ class Lanes:
     ) -> None:
         for held, *parts in self._state_tensors(local_engine):
             if held.is_floating_point():
-                self._pull(*self._vector_views(held, parts), via=via)
+                self._pull(self._vector_views(held, parts), via=via)
             else:
-                (via or self.executor.intra_group).broadcast(held.copy_([held, *parts][-1]), 0)
+                if parts:
+                    held.copy_(parts[-1])
+                intra_group = via or self.executor.intra_group
+                intra_group.broadcast(held, 0)
 
     def begin_outer_step(self, tokens: float = 0) -> None:
-        """Precedes work that changes the lanes' state."""
+        """Sums the worker's tokens and ends the pending step, before the lanes' state changes."""
         self._tokens = sum(self.executor.intra_group.gather(tokens))
         if self._pending_step is not None:
             self._pending_step.end()
@@ -258,16 +277,16 @@ class Lanes:
         self._pending_step.begin(drain)
 
     def drain(self) -> None:
-        """Brings the home up to date with what is in flight."""
+        """Completes the exchange in flight, and copies the resulting state to the local engine."""
         if self._pending_step is not None:
             self._pending_step.drain()
 
     def average(self, of_lane: Callable[[LocalLane], None]) -> None:
         """Replaces the model's weights by what `of_lane` makes of each lane's x."""
         # A joiner of eager DiLoCo gets x as the last mixing has left it.
-        backups = [
-            (lane.x, lane.x.to("cpu", copy=True)) for lane in self.local if self._pending_step
-        ]
+        backups = []
+        if self._pending_step:
+            backups = [(lane.x, lane.x.to("cpu", copy=True)) for lane in self.local]
         self.push_weights()
         self.run(of_lane)
         self.pull_weights()

@@ -1,7 +1,7 @@
 """The engine's state as named tensors, and which of them all workers share."""
 
-from collections.abc import Callable, Mapping
-from typing import Any, Protocol
+from collections.abc import Callable, Container, Mapping
+from typing import Any, Protocol, TypeGuard
 
 import torch
 
@@ -13,7 +13,7 @@ Entries = dict[str, torch.Tensor | str]
 Visitor = Callable[[str, _device.Buffer | bytes], bytes | None]
 
 ANCHOR = "algorithm/anchor"
-# Vectors that are laid out as the parameters are, and mean something for each tensor by itself.
+# Vectors that are laid out as the parameters are, and can be split by parameter.
 BY_TENSOR = (ANCHOR, "algorithm/outer_momentum", "algorithm/left_out")
 _OUTER_STEP_ENTRIES = {
     f"algorithm/{name}"
@@ -24,19 +24,19 @@ _ATTRIBUTES = "algorithm/python_attributes"  # absent if the algorithm has none 
 
 
 class Stateful(Protocol):
-    """An engine that shows its state to a visitor."""
+    """An engine that exposes its state to a visitor."""
 
     def visit_state(self, visit: Visitor) -> None: ...
 
 
 def entries(engine: Stateful) -> Entries:
-    """Returns tensors that share the engine's memory, and texts."""
+    """Returns tensors that share the engine's memory, and its other state as hex strings."""
     found: Entries = {}
 
     def visit(name: str, state: _device.Buffer | bytes) -> bytes | None:
         if isinstance(state, bytes):
             if state or name != _ATTRIBUTES:
-                found[name] = state.hex()  # which torch.load takes with weights_only
+                found[name] = state.hex()  # torch.load accepts strings with weights_only.
             return state
         found[name] = _device.view(state, owner=engine)
         return None
@@ -45,7 +45,7 @@ def entries(engine: Stateful) -> Entries:
     return found
 
 
-def fits(saved: Any, tensor: torch.Tensor) -> bool:
+def fits(saved: object, tensor: torch.Tensor) -> TypeGuard[torch.Tensor]:
     return (
         isinstance(saved, torch.Tensor)
         and saved.shape == tensor.shape
@@ -53,7 +53,7 @@ def fits(saved: Any, tensor: torch.Tensor) -> bool:
     )
 
 
-def restore(engine: Stateful, saved: Mapping[str, Any], whole: bool) -> None:
+def restore(engine: Stateful, saved: Mapping[str, object], whole: bool) -> None:
     """Loads `saved`. Unless that is the `whole` state, the other entries stay as they are."""
     remaining = dict(saved)
 
@@ -64,9 +64,11 @@ def restore(engine: Stateful, saved: Mapping[str, Any], whole: bool) -> None:
         if isinstance(state, bytes):
             if isinstance(entry, str):
                 return bytes.fromhex(entry)
-        elif fits(entry, tensor := _device.view(state)):
-            tensor.copy_(entry)
-            return None
+        else:
+            tensor = _device.view(state)
+            if fits(entry, tensor):
+                tensor.copy_(entry)
+                return None
         raise ConfigError(f"the state is damaged, or of another optimizer: {name} does not fit")
 
     engine.visit_state(visit)
@@ -74,7 +76,7 @@ def restore(engine: Stateful, saved: Mapping[str, Any], whole: bool) -> None:
         raise ConfigError(f"the state is of another optimizer: it has {', '.join(remaining)}")
 
 
-def shared(names: Mapping[str, Any], facts: Facts) -> set[str]:
+def shared(names: Mapping[str, object], facts: Facts) -> set[str]:
     """Returns those of an engine's entries that are equal in all workers."""
     # With eager updates each worker has an anchor of its own.
     is_shared = facts.state_is_shared and "algorithm/own_share" not in names
@@ -88,14 +90,14 @@ def portable(saved: Mapping[str, Any], facts: Facts) -> Entries:
 
 
 def without_pending_step(saved: Mapping[str, Any]) -> Entries:
-    """Drops a delayed outer step, whose fragment has other elements in other lanes.
+    """Drops a delayed outer step, whose fragment covers other elements once the lanes change.
 
     The workers keep their progress in that fragment, and exchange it in its next turn.
     """
     return {k: torch.full_like(v, -1) if k == "algorithm/due_step" else v for k, v in saved.items()}
 
 
-def others(saved: Mapping[str, Any], kept: Mapping[str, Any] | tuple[str, ...]) -> list[str]:
+def others(saved: Mapping[str, object], kept: Container[str]) -> list[str]:
     """Returns the names of the algorithm's tensors that are not `kept`."""
     return [
         name

@@ -8,13 +8,13 @@ from starling import _engine
 
 @dataclasses.dataclass(frozen=True)
 class Facts:
-    """What the engine has made of the method and the tensors (FactsOf in loop/bindings.cc)."""
+    """The properties of a method as resolved for a model (FactsOf in loop/bindings.cc)."""
 
     method: str  # its resolved config
     fields: tuple[str, ...]  # the same as lines such as "mixing.every_steps: 5"
     notes: tuple[str, ...]  # warnings
     workers: int
-    offsets: tuple[int, ...]  # of the tensors in a vector
+    offsets: tuple[int, ...]  # of the tensors in the flat buffer
     bucket_ends: tuple[int, ...]
     lrs: tuple[float, ...]  # by parameter group
     subgroups: tuple[list[int], ...]  # the workers that all-reduce among themselves
@@ -30,7 +30,7 @@ class Facts:
     python_parts: tuple[str, ...]  # "algorithm", "compressor" or "topology", if written in Python
     precision: str  # mixing.precision
     has_topology: bool
-    has_members: bool  # They may change, with site= or a history.
+    has_members: bool  # The set of workers may change, with site= or a history.
     offloads: bool
     takes_tokens: bool
     takes_norms: bool

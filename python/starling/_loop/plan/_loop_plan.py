@@ -1,4 +1,4 @@
-"""What a script asks of the own loop, checked and turned into the engine's plan."""
+"""Validates a script's options, model and optimizer, and builds the engine's plan from them."""
 
 import dataclasses
 import hashlib
@@ -21,10 +21,10 @@ from starling._loop.model._shards import SumOverShards
 from starling._loop.plan._facts import Facts
 from starling._loop.plan._options import Options
 
-# Entries of a parameter group that are no setting of the update rule. Schedulers add most of them.
+# Entries of a parameter group that do not configure the update rule. Schedulers add most of them.
 _BOOKKEEPING_KEYS = {"params", "param_names", "name", "initial_lr", "max_lr", "min_lr", "swa_lr"}
 _HALF_PRECISIONS = {torch.bfloat16: "BF16", torch.float16: "F16"}
-_MANY_ELEMENTS = 1 << 16  # values
+_MANY_ELEMENTS = 1 << 16
 
 
 def digest(value: object) -> str:
@@ -32,7 +32,7 @@ def digest(value: object) -> str:
 
 
 def _weight_decays(groups: _parameters.Groups) -> list[float | None]:
-    """Returns what groups for Starling's optimizers set beside the learning rate."""
+    """Returns each group's weight decay, and refuses settings that Starling's optimizers lack."""
     for k, group in enumerate(groups):
         if others := group.keys() - _BOOKKEEPING_KEYS - {"lr", "weight_decay"}:
             raise ConfigError(
@@ -44,7 +44,7 @@ def _weight_decays(groups: _parameters.Groups) -> list[float | None]:
 
 
 def learning_rate(group: dict[str, Any]) -> float:
-    """A torch optimizer may choose its rates itself, and the engine does not use them."""
+    """Returns a group's rate, or an unused 1.0 if the torch optimizer chooses its own rates."""
     return 1.0 if group.get("lr") is None else float(group["lr"])
 
 
@@ -64,7 +64,10 @@ def _worker_and_site_count(mesh: WorkerMesh, options: Options) -> tuple[int, int
 
 
 class Plan:
-    """Making one checks everything and changes nothing. `also` names frozen parameters to mix."""
+    """The validated setup of a method in one process: parameters, inner optimizer, engine plan.
+
+    Constructing it checks everything and changes nothing. `also` names frozen parameters to mix.
+    """
 
     def __init__(
         self,
@@ -78,10 +81,12 @@ class Plan:
         self._options = options
         self.worker, sites = _worker_and_site_count(mesh, options)
         has_group = options.group is not None
-        self.has_inner = has_inner = optimizer is not None or options.gradients_only
-        self.parameters = parameters = _parameters.of_model(
+        has_inner = optimizer is not None or options.gradients_only
+        self.has_inner = has_inner
+        parameters = _parameters.of_model(
             model, groups, mesh.own_ranks if has_group else None, also
         )
+        self.parameters = parameters
         if parameters.has_half and not has_inner:
             raise ConfigError(
                 "Starling's optimizers train no 16-bit weights: give a torch optimizer, or use "
@@ -130,24 +135,28 @@ class Plan:
         self._plan_in_engine()
         if self.facts.replicated and parameters.has_half and not options.legacy:
             self._send_as_ddp_does()
-        if saves_memory and has_inner and (in_place_class := self._choose_in_place_class()):
-            self.parameters = parameters = in_place_class(model, groups, also, parameters.sharded)
-            self.inner = None if optimizer is None else InnerOptimizer(optimizer, parameters)
+        if saves_memory and has_inner:
+            in_place_class = self._choose_in_place_class()
+            if in_place_class is not None:
+                parameters = in_place_class(model, groups, also, parameters.sharded)
+                self.parameters = parameters
+                self.inner = None if optimizer is None else InnerOptimizer(optimizer, parameters)
         if options.process_group is not None:
             self._check_with_process_group()
         if self.inner and self.facts.workers > 1 and not (self.facts.replicated or options.legacy):
             self.inner.keep_local()
         self.sum_over_shards = None
         if len(mesh.peer_groups) > 1 and self.facts.takes_tokens:
-            takes_norms = self.facts.takes_norms
-            self.sum_over_shards = SumOverShards(options.group, parameters, takes_norms)
+            self.sum_over_shards = SumOverShards(options.group, parameters, self.facts.takes_norms)
 
     def _plan_in_engine(self) -> None:
         self.of_engine = _engine.LoopPlan(**self._request)
         self.facts = Facts.of(self.of_engine)
 
     def _choose_in_place_class(self) -> type[InPlaceParameters] | None:
-        facts, parameters = self.facts, self.parameters
+        """Returns a class that avoids copying the parameters, if any. It may replan for that."""
+        facts = self.facts
+        parameters = self.parameters
         if not (parameters.is_copy and parameters.are_dense):
             return None
         if facts.has_outer_step or (facts.algorithm == "gossip" and not facts.compresses):
@@ -167,7 +176,7 @@ class Plan:
         self.facts = dataclasses.replace(self.facts, notes=notes)
 
     def _send_as_ddp_does(self) -> None:
-        """16-bit gradients travel in their own type, unless the method names another."""
+        """Sends 16-bit gradients in their own type, unless the method names another."""
         if self.facts.precision != "SAME":
             return
         sizes = self.parameters.sizes_by_type()
@@ -196,7 +205,8 @@ class Plan:
             )
 
     def allocate(self) -> None:
-        facts, options = self.facts, self._options
+        facts = self.facts
+        options = self._options
         lazy = self.is_whole and self.inner is not None
         lazy &= not (facts.workers_are_equal or options.legacy)
         self.parameters.allocate(facts.offsets, facts.bucket_ends, options.gradients_only, lazy)
@@ -206,13 +216,16 @@ class Plan:
         facts = self.facts
         if facts.has_topology:
             return self.of_engine.neighbours(self.worker)
-        gathers = facts.compresses or facts.takes_norms or weighs
-        return [other for other in range(facts.workers) if gathers and other != self.worker]
+        if facts.compresses or facts.takes_norms or weighs:
+            return [other for other in range(facts.workers) if other != self.worker]
+        return []
 
     def check_optimizer(self, groups: _parameters.Groups) -> None:
-        """Refuses what the script has changed since, and a step cannot follow."""
+        """Raises if the script has changed the optimizer in a way that a step cannot follow."""
         if self.inner is not None:
-            return self.inner.check(1 if self.facts.defers_update else len(self.facts.bucket_ends))
+            updates = 1 if self.facts.defers_update else len(self.facts.bucket_ends)
+            self.inner.check(updates)
+            return
         self.parameters.check_trained()
         if _weight_decays(groups) != self.weight_decays:
             raise ConfigError(
@@ -252,14 +265,16 @@ class Plan:
 
     def _whole_tensors(self) -> tuple[list[str], list[str]]:
         """Describes the trained tensors and the others, however the processes hold them."""
-        trained, model = self.parameters.of_worker, self.parameters.model
+        trained = self.parameters.of_worker
+        model = self.parameters.model
         excluded_ids = {*map(id, trained), *_parameters.ignored(model)}
 
         def line(name: str, tensor: torch.Tensor) -> str:
             return f"{unwrapped_name(name)} {list(tensor.shape)} of {tensor.dtype}"
 
         def memory_format(tensor: torch.Tensor) -> str:
-            return " channels_last" * _parameters.is_channels_last(_parameters.local(tensor))
+            is_channels_last = _parameters.is_channels_last(_parameters.local(tensor))
+            return " channels_last" if is_channels_last else ""
 
         named = [*model.named_parameters(), *model.named_buffers()]
         return (
@@ -272,12 +287,12 @@ class Plan:
 
     def agreement(self, among_sites: bool = False) -> Agreement:
         """Returns what all workers must agree on. Sites need not hold the model alike."""
-        parameters, facts, options = self.parameters, self.facts, self._options
-        local_tensors = (
-            parameters.describe(),
-            [(tensor.shape, tensor.dtype) for tensor in parameters.others()],
-        )
-        trained, others = self._whole_tensors() if among_sites else local_tensors
+        parameters = self.parameters
+        facts = self.facts
+        options = self._options
+        local_trained = parameters.describe()
+        local_others = [(tensor.shape, tensor.dtype) for tensor in parameters.others()]
+        trained, others = self._whole_tensors() if among_sites else (local_trained, local_others)
         return {
             Term.TRAINED: digest(trained),
             Term.FROZEN: digest(others),

@@ -2,10 +2,14 @@
 
 import dataclasses
 import os
-from typing import Any
+from typing import TYPE_CHECKING
 
 from starling import _config
 from starling._comm._terms import Agreement
+
+if TYPE_CHECKING:
+    from torch.distributed import ProcessGroup
+    from torch.distributed.device_mesh import DeviceMesh
 
 
 @dataclasses.dataclass(frozen=True)
@@ -14,8 +18,8 @@ class Options:
 
     method: _config.Config
     overrides: _config.Overrides | None = None
-    group: Any = None
-    process_group: Any = None  # None stands for all processes.
+    group: "ProcessGroup | DeviceMesh | None" = None
+    process_group: "ProcessGroup | None" = None  # None stands for all processes.
     in_backward: bool = False
     deterministic: bool = False
     broadcast_buffers: bool = True
@@ -26,7 +30,7 @@ class Options:
     run_name: str | None = None
     offload: bool | None = None
     lanes: int | str | None = None
-    is_module: bool = False  # A DataParallel tells of forward passes, and the model holds weights.
+    is_module: bool = False  # A DataParallel reports forward passes, and the model holds weights.
     gradients_only: bool = False  # The script's optimizers step by themselves, as with DDP.
     # What else the sites must agree on.
     terms: Agreement = dataclasses.field(default_factory=dict)

@@ -8,24 +8,29 @@ from starling._loop.model import _checks
 
 
 class StepGuards:
-    """`active` is always None outside join(), and inside it the workers that make the step."""
+    """The checks and collectives around a step, for edited weights, unused parameters and buffers.
+
+    An argument `active` lists the workers that make the step inside join(), and is None outside.
+    """
 
     def __init__(self, session: Session) -> None:
         self._session = session
         # Whether the weights of a forward pass are still those of step(). None: not known yet.
         self.may_send_early: bool | None = None
-        self._has_warned_of_unused = self._has_warned_of_pieces = False
+        self._has_warned_of_unused = False
+        self._has_warned_of_pieces = False
 
     def start(self) -> None:
-        """Turns to the parameters of the session's plan."""
-        comm, parameters = self._session.comm, self._session.parameters
+        """Creates the checks for the parameters of the session's current plan."""
+        comm = self._session.comm
+        parameters = self._session.parameters
         self._edit_check = _checks.WeightEditCheck(comm, parameters)
         self._equality_check = _checks.ReplicaEqualityCheck(
             comm, parameters, self._session.mesh.has_gpus
         )
 
     def count_from(self, step: int) -> None:
-        """Forgets what a site that has just joined would not know."""
+        """Restarts the equality check at `step`, to match a site that has just joined."""
         self._equality_check.count_from(step)
 
     def mark_weights(self) -> None:
@@ -55,22 +60,27 @@ class StepGuards:
         if missing := parameters.missing:
             users[[*missing]] = 0
         self._session.comm.sum(users)
-        totals = users.tolist() if missing else []  # On a GPU, reading them stops the host.
+        totals = users.tolist() if missing else []  # On a GPU, reading them blocks the host.
         return {i for i in missing if totals[i] == 0}
 
     def unused_in_mean(self) -> set[int]:
-        """Returns the parameters without a mean gradient. All workers and shards ask, or none."""
+        """Returns the parameters without a mean gradient.
+
+        Either all workers and shards make the all-reduce that this may need, or none does.
+        """
         session = self._session
         if session.facts.has_members and session.parameters.sharded:
             needs_all_reduce = session.options.find_unused_parameters
-        else:  # On a GPU, looking at the mean would stop the host.
-            needs_all_reduce = not session.facts.has_members and session.mesh.has_gpus
-            needs_all_reduce = needs_all_reduce or bool(session.parameters.zero_gradients())
+        elif not session.facts.has_members and session.mesh.has_gpus:
+            needs_all_reduce = True  # On a GPU, inspecting the mean would block the host.
+        else:
+            needs_all_reduce = bool(session.parameters.zero_gradients())
         return self._unused_everywhere() if needs_all_reduce else set()
 
     def unused_in_update(self, has_sent: bool, active: list[int] | None) -> set[int] | None:
-        """Returns the parameters that the torch optimizer leaves alone, for `exposing`."""
-        facts, parameters = self._session.facts, self._session.parameters
+        """Returns the parameters that the torch optimizer skips, for Parameters.exposing."""
+        facts = self._session.facts
+        parameters = self._session.parameters
         if facts.defers_update or not facts.workers_are_equal:
             return None
         if self._session.options.find_unused_parameters and not has_sent:
@@ -85,12 +95,12 @@ class StepGuards:
         return set()
 
     def check_second_reduction(self) -> None:
-        """Another backward pass of the same step is about to send the whole model."""
-        session, parameters = self._session, self._session.parameters
+        """Warns if a further, partial backward pass of a step all-reduces the whole model."""
+        parameters = self._session.parameters
         if 2 * len(parameters.missing) < len(parameters.params) or self._has_warned_of_pieces:
             return
         self._has_warned_of_pieces = True
-        if session.mesh.is_first:
+        if self._session.mesh.is_first:
             _warnings.warn(
                 "backward() runs in pieces, as with a chunked loss, and each piece all-reduces the "
                 "whole model. Set require_backward_grad_sync = False on the module that you gave "

@@ -11,7 +11,10 @@ from starling._loop.stepping._mode import StepMode
 
 
 class Join:
-    """`modes` returns those that train one model, in the same order in all workers."""
+    """Handles uneven inputs as DDP's join() does: a finished worker shadows the others' steps.
+
+    `modes` returns the step modes that train the model, in the same order in all workers.
+    """
 
     def __init__(
         self, base: Session, modes: Callable[[], list[StepMode]], throws: bool, of_active: bool
@@ -20,15 +23,17 @@ class Join:
             raise ConfigError("join() takes no site=; a site without batches calls skip_step()")
         if base.facts.needs_steps:
             raise ConfigError("join() takes no train.sync_seconds; call skip_step() instead")
-        self._base, self._modes = base, modes
-        self._throws, self._of_active = throws, of_active
+        self._base = base
+        self._modes = modes
+        self._throws = throws
+        self._of_active = of_active
         self._active = list(range(base.mesh.workers))  # in the last step
 
     def include(self, mode: StepMode) -> None:
         mode.join(lambda: self._announce(mode), self._of_active)
 
     def _barrier(self, mode_number: int) -> int:
-        """Takes and returns the number of the mode that steps, from 1 on, or 0 for none."""
+        """Agrees on the mode that steps next. Modes count from 1, and 0 stands for none."""
         with self._base.abort_on_error():
             rows = self._base.comm.checked_barrier(Call.JOIN, mode_number, len(self._modes()))
             numbers = {number for number, _ in rows} - {0}
@@ -51,7 +56,10 @@ class Join:
     def _shadow(self) -> None:
         for mode in self._modes():
             mode.join(lambda: self._active, self._of_active)
-        while number := self._barrier(0):
+        while True:
+            number = self._barrier(0)
+            if number == 0:
+                break
             self._modes()[number - 1].shadow_step()
         if self._base.facts.workers_are_equal:  # Those that waited have missed updates.
             for parameter in self._base.model.parameters():

@@ -2,7 +2,7 @@
 
 import functools
 from collections.abc import Callable
-from typing import Any
+from typing import TYPE_CHECKING
 
 import torch
 from torch.nn.parallel import DistributedDataParallel
@@ -16,15 +16,23 @@ from starling._loop.model import _hooks
 from starling._loop.profiling._profile import Profiler
 from starling._loop.stepping._guards import StepGuards
 
+if TYPE_CHECKING:
+    from torch.utils.hooks import RemovableHandle
+
 
 class StepMode:
-    """The usual mode, in which step() makes the engine's step. _overlap.py has the others."""
+    """Drives the engine from the model's hooks and the optimizer's step().
+
+    In this default mode, step() makes the engine's step. _overlap.py has the other modes.
+    """
 
     _FORWARD_IS_OPTIONAL = False  # torch.compile may then leave out the hook.
 
     def __init__(self, stepper: Stepper, reconciler: StateReconciler, guards: StepGuards) -> None:
-        self._session, self._stepper = stepper.session, stepper
-        self._reconciler, self._guards = reconciler, guards
+        self._session = stepper.session
+        self._stepper = stepper
+        self._reconciler = reconciler
+        self._guards = guards
         self.profiler: Profiler | None = None  # while profile() records
         self.dropped_gradients = 0  # steps so far with an overflow, or made by `skip`
         self._syncs = True  # False in no_sync()
@@ -34,8 +42,9 @@ class StepMode:
     def start(self) -> None:
         self._session.start(self._register_hooks, self._guards.forget_weights)
 
-    def _register_hooks(self) -> list[Any]:
-        session, model = self._session, self._session.model
+    def _register_hooks(self) -> list["RemovableHandle"]:
+        session = self._session
+        model = self._session.model
         self._guards.start()
         roots = list(model) if type(model) is torch.nn.ModuleList else [model]
         wrappers = [
@@ -43,11 +52,13 @@ class StepMode:
         ]
         self._sync_flag_modules = [*roots, *wrappers]
         hooks = _hooks.before_load(model, self._reconciler.before_load)
-        for module in roots if session.comm.orders_streams else ():
-            hooks.append(_torch_internals.before_save(module, session.before_save))
-        for module in () if session.options.is_module else roots:
-            hook = _hooks.BeforeForward(self._on_forward_of_model, self._FORWARD_IS_OPTIONAL)
-            hooks.append(_torch_internals.before_forward(module, hook))
+        if session.comm.orders_streams:
+            for module in roots:
+                hooks.append(_torch_internals.before_save(module, session.before_save))
+        if not session.options.is_module:
+            for module in roots:
+                hook = _hooks.BeforeForward(self._on_forward_of_model, self._FORWARD_IS_OPTIONAL)
+                hooks.append(_torch_internals.before_forward(module, hook))
         if on_gradient := self._gradient_hook():
             for index, parameter in enumerate(session.parameters.params):
                 hooks.append(
@@ -61,29 +72,33 @@ class StepMode:
         return self._on_gradient if self._session.options.group is None or can_take else None
 
     def set_syncs(self, syncs: bool) -> bool:
-        """Says whether backward passes may communicate, and returns what held so far."""
-        previous, self._syncs = self._syncs, syncs
+        """Sets whether backward passes may communicate, and returns the previous setting."""
+        previous = self._syncs
+        self._syncs = syncs
         return previous
 
     def _may_sync(self) -> bool:
-        # A script that was written for DDP sets its switch on the model.
+        # A script that was written for DDP sets DDP's flag on the model.
         return self._syncs and all(
             vars(module).get("require_backward_grad_sync", True)
             for module in self._sync_flag_modules
         )
 
     def set_profiler(self, profiler: Profiler | None) -> Profiler | None:
-        """Returns the one that it replaces."""
-        previous, self.profiler = self.profiler, profiler
+        """Installs a profiler, and returns the previous one."""
+        previous = self.profiler
+        self.profiler = profiler
         return previous
 
     def give_up_profile(self, why: str) -> None:
-        if profiler := self.set_profiler(None):
+        profiler = self.set_profiler(None)
+        if profiler is not None:
             profiler.give_up(why)
 
     def join(self, announce: Callable[[], list[int]] | None, of_active: bool = False) -> None:
         """Inside join(), `announce` comes before each step and returns the workers that make it."""
-        self._announce, self._mean_of_active = announce, of_active
+        self._announce = announce
+        self._mean_of_active = of_active
         if announce is None:
             self._active: list[int] | None = None
 
@@ -91,13 +106,14 @@ class StepMode:
         self._guards.broadcast_buffers(self._active)
 
     def forget_until(self, step: int) -> None:
-        """Forgets what a site that has just joined would not know."""
+        """Drops what a site that joins at `step` would not know, so that all sites act alike."""
         self._stepper.set_average(False)
         self._guards.count_from(step)
 
     def _begin(self) -> None:
         """Begins the engine's step, unless that was done."""
-        session, stepper = self._session, self._stepper
+        session = self._session
+        stepper = self._stepper
         session.check_usable()
         if stepper.phase is not Phase.IDLE:
             return
@@ -115,7 +131,7 @@ class StepMode:
         stepper.begin()
 
     def _broadcasts_at_begin(self) -> bool:
-        # Inside join(), only then is it known whose buffers count.
+        # Inside join(), the source of the buffers is known only once the step begins.
         session = self._session
         return bool(self._announce and session.facts.workers_are_equal and session.buffers)
 
@@ -136,7 +152,7 @@ class StepMode:
             self._on_forward()
 
     def _on_forward(self) -> None:
-        """Before a forward pass that records gradients."""
+        """Runs before each forward pass that records gradients."""
         if self.profiler is not None:
             self.profiler.add(_timeline.FORWARD)
         if self._stepper.phase is not Phase.IDLE:
@@ -144,15 +160,15 @@ class StepMode:
         self._reconcile_before_forward()
         if self._broadcasts_at_begin():
             self._begin()
-        # A forward pass may be one worker's alone, so it does nothing for which all must meet. An
-        # exchange over NCCL would hold up every later collective of that worker, and one that
-        # replicas split needs them all to end.
         session = self._session
-        if session.sends_early and (
-            session.comm.orders_streams or session.exchange_layout.replicas
-        ):
+        if not session.sends_early:
+            return
+        # One worker may run a forward pass alone, so that must not start anything collective. An
+        # exchange over NCCL would block every later collective of that worker, and one that
+        # replicas split cannot end without all of them.
+        if session.comm.orders_streams or session.exchange_layout.replicas:
             self._sends_in_backward = True
-        elif session.sends_early:
+        else:
             self._send_early()
 
     def _reconcile_before_forward(self) -> None:
@@ -164,7 +180,7 @@ class StepMode:
                 self._begin()
             self._guards.mark_weights()
 
-    def _on_gradient(self, index: int, *_: Any) -> None:
+    def _on_gradient(self, index: int, *_: object) -> None:
         phase = self._stepper.phase
         if phase is not Phase.AVERAGED:
             if self.profiler is not None:
@@ -180,8 +196,9 @@ class StepMode:
     def step(
         self, scale: torch.Tensor | None = None, found_inf: torch.Tensor | None = None
     ) -> None:
-        """The script's step(). The arguments are GradScaler's."""
-        session, stepper = self._session, self._stepper
+        """Implements the script's step(). The arguments are GradScaler's."""
+        session = self._session
+        stepper = self._stepper
         if stepper.phase is Phase.AVERAGED:
             raise RunError("step() was called inside averaged(), where the model is the average")
         session.check_usable()
@@ -224,18 +241,20 @@ class StepMode:
         return True
 
     def _end(self) -> None:
-        session, stepper, facts = self._session, self._stepper, self._session.facts
+        session = self._session
+        stepper = self._stepper
         with stepper.ending():
             if session.plan.inner is not None:
                 unused = self._guards.unused_in_update(stepper.next_bucket > 0, self._active)
                 session.plan.inner.leave_alone(unused)
             self._end_in_engine()
-            if not facts.workers_are_equal:
+            if not self._session.facts.workers_are_equal:
                 session.average_buffers(stepper.steps)
             elif self._active is None:
                 self._guards.keep_equal()
-        if profiler := self.set_profiler(None):
-            self.profiler = profiler if profiler.end_step(stepper) else None
+        profiler = self.set_profiler(None)
+        if profiler is not None and profiler.end_step(stepper):
+            self.profiler = profiler
 
     def _end_in_engine(self) -> None:
         self._stepper.end()
@@ -253,7 +272,7 @@ class StepMode:
         self.skip()
 
     def after_idle_iteration(self, step: int) -> None:
-        """An iteration of steps() has left the engine's count as it was."""
+        """Handles an iteration of steps() in which the engine's step count has not advanced."""
         raise RunError(
             f"iteration {step} of steps() has made no step; each calls step() or skip_step() once"
         )

@@ -1,14 +1,15 @@
-"""The modes in which a backward pass makes the engine's step, and so overlaps with its messages."""
+"""The step modes that overlap communication with the backward pass."""
 
 from collections.abc import Callable
-from typing import Any
 
 import torch
 
 from starling import _torch_internals
 from starling._errors import RunError
 from starling._loop.engine._session import Session
-from starling._loop.engine._stepper import Phase
+from starling._loop.engine._state_reconciler import StateReconciler
+from starling._loop.engine._stepper import Phase, Stepper
+from starling._loop.stepping._guards import StepGuards
 from starling._loop.stepping._mode import StepMode
 
 
@@ -22,10 +23,10 @@ def mode_of(session: Session) -> type[StepMode]:
 
 
 class _BucketedMode(StepMode):
-    """Hands over each bucket when its gradients are complete."""
+    """A step mode that passes each bucket to the engine as soon as its gradients are ready."""
 
-    def __init__(self, *arguments: Any) -> None:
-        super().__init__(*arguments)
+    def __init__(self, stepper: Stepper, reconciler: StateReconciler, guards: StepGuards) -> None:
+        super().__init__(stepper, reconciler, guards)
         self._seen: set[int] = set()  # the parameters that this backward pass has completed
         self._is_unreduced = False  # The model has gradients that no step has taken.
 
@@ -34,13 +35,15 @@ class _BucketedMode(StepMode):
         self._reconciler.grow()
 
     def _take_gradient(self, index: int, phase: Phase) -> None:
-        session, stepper = self._session, self._stepper
+        session = self._session
+        stepper = self._stepper
         if phase is not Phase.REDUCING:
             if phase is Phase.REDUCED:
                 self._reduce_again()
             if not self._may_sync():
                 self._is_unreduced = True
-                return super()._take_gradient(index, phase)
+                super()._take_gradient(index, phase)
+                return
             if phase is Phase.REDUCED:
                 self._guards.check_second_reduction()
             stepper.set_lrs()
@@ -57,10 +60,11 @@ class _BucketedMode(StepMode):
                 )
         session.parameters.collect(index)
         self._seen.add(index)
-        pending_counts, bucket = self._pending_counts, session.parameters.bucket_of[index]
+        pending_counts = self._pending_counts
+        bucket = session.parameters.bucket_of[index]
         pending_counts[bucket] -= 1
         if self.profiler is not None and self.profiler.holds_buckets_back:
-            return  # They leave when the backward pass has ended.
+            return  # The buckets are sent when the backward pass has ended.
         if bucket == stepper.next_bucket and pending_counts[bucket] == 0:
             with session.abort_on_error():
                 while (
@@ -78,8 +82,9 @@ class _BucketedMode(StepMode):
     def _after_backward(self) -> None:
         # Reentrant checkpointing runs a backward pass inside a node of the real one.
         if (outer := _torch_internals.running_node()) is not None:
-            again = self._call_after_backward
-            outer.register_hook(lambda *_: _torch_internals.after_backward(again))
+            outer.register_hook(
+                lambda *_: _torch_internals.after_backward(self._call_after_backward)
+            )
         elif self._seen:
             self._reduce()
 
@@ -100,7 +105,7 @@ class _BucketedMode(StepMode):
 
 
 class InBackwardMode(_BucketedMode):
-    """in_backward=True: the backward pass also makes the update, and step() has nothing left."""
+    """The step mode of in_backward=True, in which the backward pass also makes the update."""
 
     def _reduce_again(self) -> None:
         raise RunError(
@@ -139,7 +144,7 @@ class DeferredUpdateMode(_BucketedMode):
             self._on_gradient if self._session.options.group is None else self._on_gradient_in_group
         )
 
-    def _on_gradient_in_group(self, index: int, *_: Any) -> None:
+    def _on_gradient_in_group(self, index: int, *_: object) -> None:
         if self._stepper.phase is Phase.AVERAGED:
             return
         self._is_unreduced = True
@@ -179,7 +184,7 @@ class DeferredUpdateMode(_BucketedMode):
         self.skip()
 
     def after_idle_iteration(self, step: int) -> None:
-        self._session.local_engine.skip_steps(1)  # Only updates count themselves.
+        self._session.local_engine.skip_steps(1)  # The engine counts only steps that update.
 
 
 class GradientsOnlyMode(DeferredUpdateMode):
@@ -199,7 +204,8 @@ class GradientsOnlyMode(DeferredUpdateMode):
         super().on_forward_of_wrapper(syncs, is_training=True)
 
     def before_plain_step(self) -> None:
-        if self._is_unreduced:  # The last backward pass was inside no_sync(), or past the wrapper.
+        if self._is_unreduced:
+            # The last backward pass was inside no_sync(), or its forward pass bypassed the wrapper.
             self._reduce()
         self._stepper.after_step_without_engine()
         self._syncs = False

@@ -1,8 +1,8 @@
-"""Advances over skipped steps those schedulers that the script steps in every iteration.
+"""Advances per-step learning rate schedulers over the steps that a straggler skips.
 
-Nothing but the script's calls tells them from schedulers that step by epoch, and it takes two
-adjacent iterations to be sure. A worker may skip after its first one. It then assumes that a
-scheduler which has stepped will go on so, and takes that back if the script shows otherwise.
+Only the script's calls distinguish them from per-epoch schedulers, and it takes two adjacent
+iterations to be sure. A worker may have to skip after its first one. It then assumes that a
+scheduler which has stepped is per-step, and undoes the skips if the script shows otherwise.
 """
 
 import dataclasses
@@ -13,7 +13,7 @@ import reprlib
 import warnings
 import weakref
 from collections.abc import Iterator, Sequence
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 import torch
 from torch.optim import lr_scheduler
@@ -27,7 +27,7 @@ _COUNTER_TYPES = numbers.Number, dict, torch.Tensor
 
 
 def _needs_arguments(scheduler: Scheduler) -> bool:
-    """Only the script can step such a one, as ReduceLROnPlateau with its metric."""
+    """Whether step() needs an argument from the script, such as ReduceLROnPlateau's metric."""
     try:
         inspect.signature(scheduler.step).bind()
     except TypeError:
@@ -36,7 +36,7 @@ def _needs_arguments(scheduler: Scheduler) -> bool:
 
 
 def _with_nested(scheduler: Scheduler) -> list[Scheduler]:
-    """Returns it and those that it holds, as SequentialLR and ChainedScheduler do."""
+    """Returns a scheduler and those nested in it, as in SequentialLR and ChainedScheduler."""
     found = [scheduler]
     for holder in found:
         for value in vars(holder).values():
@@ -49,6 +49,8 @@ def _with_nested(scheduler: Scheduler) -> list[Scheduler]:
 
 
 class _SchedulerCounters(NamedTuple):
+    """A snapshot of the attributes that show how far a scheduler has advanced."""
+
     epoch: int
     calls: int
     counters: list[str]  # A step() of the script's own may count in any attribute.
@@ -64,7 +66,10 @@ def _counters(scheduler: Scheduler) -> Iterator[_SchedulerCounters]:
 
 
 def _steps_between(before: list[_SchedulerCounters], after: list[_SchedulerCounters]) -> int:
-    """A call of step(epoch) may move any distance or none, so calls and epochs bound each other."""
+    """Returns how many steps a scheduler has made between two snapshots.
+
+    A call of step(epoch) may move any distance or none, so calls and epochs bound each other.
+    """
     steps = 0
     for old, new in zip(before, after, strict=False):
         if old.epoch != new.epoch or old.counters != new.counters:
@@ -80,6 +85,8 @@ def _advance(calls: list[Scheduler]) -> None:
 
 
 class _StepPattern(enum.Enum):
+    """What is known about whether the script steps a scheduler in every iteration."""
+
     UNSEEN = "no iteration has told anything yet"
     ASSUMED = "it has stepped in each iteration so far, but none of these were adjacent"
     PER_STEP = "it has stepped in two adjacent iterations, and in all since"
@@ -133,20 +140,23 @@ class _UndoLog:
     """A snapshot of the schedulers and their parameter groups, and the calls of step() since."""
 
     def __init__(self, schedulers: list[Scheduler]) -> None:
-        every = [one for scheduler in schedulers for one in _with_nested(scheduler)]
-        optimizers = [one.optimizer for one in every if hasattr(one, "optimizer")]
+        all_schedulers = [nested for scheduler in schedulers for nested in _with_nested(scheduler)]
+        optimizers = [
+            scheduler.optimizer for scheduler in all_schedulers if hasattr(scheduler, "optimizer")
+        ]
         groups = [group for optimizer in optimizers for group in optimizer.param_groups]
-        self._dicts = [(vars(one), dict(vars(one))) for one in every]
-        self._dicts += [(one, {key: one[key] for key in _SCHEDULED & set(one)}) for one in groups]
+        self._dicts = [(vars(scheduler), dict(vars(scheduler))) for scheduler in all_schedulers]
+        for group in groups:
+            self._dicts.append((group, {key: group[key] for key in _SCHEDULED & set(group)}))
         rates = [group.get("lr") for group in groups]
-        self._tensors = [(one, one.clone()) for one in rates if isinstance(one, torch.Tensor)]
+        self._tensors = [(rate, rate.clone()) for rate in rates if isinstance(rate, torch.Tensor)]
         self._calls: list[tuple[Scheduler, bool]] = []
 
     def add(self, calls: list[Scheduler], are_skips: bool) -> None:
         self._calls += [(scheduler, are_skips) for scheduler in calls]
 
     def undo_skips(self, scheduler: Scheduler) -> int:
-        """Repeats all other calls from the snapshot, and returns how many it has left out."""
+        """Replays the log without this scheduler's skips, and returns how many those were."""
         kept = [
             (called, is_skip)
             for called, is_skip in self._calls
@@ -163,16 +173,21 @@ class _UndoLog:
 
 
 class SchedulerSkips:
-    """Watches the schedulers in `share`. Each iteration lies between `before` and `after`."""
+    """Observes how the script steps the schedulers in `share`, and advances them over skips.
 
-    def __init__(self, share: Sequence[Any]) -> None:
+    Call `before` and `after` around each iteration.
+    """
+
+    def __init__(self, share: Sequence[object]) -> None:
         self.schedulers: list[Scheduler] = []
         for shared in share:
             # Accelerate's wrapper is no scheduler itself.
-            one = shared if isinstance(shared, Scheduler) else getattr(shared, "scheduler", None)
-            if isinstance(one, Scheduler) and not _needs_arguments(one):
-                if one not in self.schedulers:
-                    self.schedulers.append(one)
+            scheduler = (
+                shared if isinstance(shared, Scheduler) else getattr(shared, "scheduler", None)
+            )
+            if isinstance(scheduler, Scheduler) and not _needs_arguments(scheduler):
+                if scheduler not in self.schedulers:
+                    self.schedulers.append(scheduler)
         self._log: _UndoLog | None = None  # while skips rest on an assumption
         self._counters = self._read_counters()
 
@@ -188,7 +203,10 @@ class SchedulerSkips:
         self._counters = counters
 
     def after(self, step: int, has_updated: bool, skipped: int) -> None:
-        """`skipped` steps follow. Without an update a script may leave out any scheduler's step."""
+        """Records an iteration's calls, and advances over the `skipped` steps that follow it.
+
+        In an iteration without an update, a script may leave out any scheduler's step.
+        """
         counts = map(_steps_between, self._counters, self._read_counters())
         call_counts = list(zip(self.schedulers, counts, strict=True))
         if self._log is not None:
@@ -203,8 +221,9 @@ class SchedulerSkips:
             self._log = None
         elif skipped and self._log is None:
             self._log = _UndoLog(self.schedulers)
-        for scheduler in self.schedulers * skipped:
-            self._skip(scheduler)
+        for _ in range(skipped):
+            for scheduler in self.schedulers:
+                self._skip(scheduler)
         self._counters = self._read_counters()
 
     def _observe(self, scheduler: Scheduler, step: int, calls: int) -> None:
@@ -223,7 +242,8 @@ class SchedulerSkips:
     def _skip(self, scheduler: Scheduler) -> None:
         history = _history(scheduler)
         if history.pattern is _StepPattern.OTHER:
-            history.missed += not history.is_idle
+            if not history.is_idle:
+                history.missed += 1
             return
         calls = [scheduler] * history.stride
         if self._log is not None:

@@ -3,7 +3,6 @@
 import contextlib
 import gc
 from collections.abc import Iterable
-from typing import Any
 
 from torch.optim import lr_scheduler
 
@@ -17,7 +16,8 @@ from starling._loop.model._parameters import Groups
 _SCHEDULER_TYPES = _torch_internals.Scheduler, lr_scheduler.ReduceLROnPlateau
 
 
-def _outermost(groups: Any) -> list[Any]:
+def _outermost(groups: Groups) -> list[object]:
+    """Returns the schedulers of these groups that are not nested in another scheduler."""
     all_schedulers = [obj for obj in gc.get_objects() if issubclass(type(obj), _SCHEDULER_TYPES)]
     schedulers = [obj for obj in all_schedulers if _is_scheduler_of(groups, obj)]
     lists = [
@@ -27,13 +27,15 @@ def _outermost(groups: Any) -> list[Any]:
     return [obj for obj in schedulers if id(obj) not in nested_ids]
 
 
-def find(session: Session) -> list[Any]:
-    """Returns none if sites could not tell them apart, or could not send their states."""
-    if len(found := _outermost(session.groups())) > 1:
+def find(session: Session) -> list[object]:
+    """Returns the optimizer's schedulers, or none if sites could not match or send their states."""
+    found = _outermost(session.groups())
+    if len(found) > 1:
         found.clear()
         gc.collect()  # Sites would differ in their garbage.
         found = _outermost(session.groups())
-    if len(named := {type(scheduler).__name__: scheduler for scheduler in found}) == len(found):
+    named = {type(scheduler).__name__: scheduler for scheduler in found}
+    if len(named) == len(found):
         with contextlib.suppress(ConfigError):
             return check_share(map(named.get, sorted(named)), session.facts.has_members)
     return []
@@ -53,7 +55,7 @@ def _groups_of(optimizer: object) -> object:
     return getattr(_optimizer_patch.unwrapped(optimizer), "param_groups", None)
 
 
-def with_schedulers(session: Session, share: Iterable[Any]) -> list[Any]:
+def with_schedulers(session: Session, share: Iterable[object]) -> list[object]:
     """Adds the optimizer's schedulers where a worker may skip steps, unless `share` has one."""
     objects = check_share(share, travels=False)
     has_scheduler = any(_is_scheduler_of(session.groups(), shared) for shared in objects)
@@ -63,7 +65,7 @@ def with_schedulers(session: Session, share: Iterable[Any]) -> list[Any]:
 
 
 def _may_schedule(groups: Groups, candidate: object) -> bool:
-    """A scheduler of any library has step(), and holds the optimizer or another scheduler."""
+    """Whether it looks like a scheduler: it has step(), and holds the optimizer or a scheduler."""
     if not callable(getattr(candidate, "step", None)):
         return False
     held = list(getattr(candidate, "__dict__", {}).values())
@@ -74,7 +76,7 @@ def _may_schedule(groups: Groups, candidate: object) -> bool:
     )
 
 
-def warn_if_unshared(session: Session, share: list[Any]) -> None:
+def warn_if_unshared(session: Session, share: list[object]) -> None:
     groups = session.groups()
     has_scheduler = any("initial_lr" in group for group in groups)  # Schedulers add that key.
     if has_scheduler and not any(_may_schedule(groups, shared) for shared in share):

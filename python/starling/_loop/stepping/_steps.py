@@ -1,8 +1,8 @@
 """steps(): counts a run's steps, and lets its members change between them."""
 
 import math
-from collections.abc import Iterator
-from typing import Any
+from collections.abc import Iterable, Iterator
+from typing import Any, Protocol
 
 import torch
 
@@ -17,12 +17,23 @@ from starling._loop.stepping._mode import StepMode
 from starling._loop.stepping._timed_interval import TimedInterval
 
 
+class TorchState(Protocol):
+    """Saves and loads an optimizer's state as torch does, without Starling's part."""
+
+    def state_dict(self) -> dict[str, Any]: ...
+    def load_state_dict(self, state_dict: dict[str, Any]) -> None: ...
+
+
 def _next_step(
     session: Session, membership: ElasticMembership, transfer: StateTransfer
 ) -> int | None:
-    """A site that is out of the run can still save, unless it was in the middle of a download."""
+    """Applies membership changes, and returns the step to make, or None after the run.
+
+    A site that is out of the run can still save, unless it was in the middle of a download.
+    """
     step: int | None = session.local_engine.steps()
-    failure, preemption = None, membership.preemption
+    failure = None
+    preemption = membership.preemption
     with session.abort_on_error(), torch.no_grad():
         try:
             step = membership.before_step(session.local_engine.steps(), transfer)
@@ -54,11 +65,11 @@ def steps(
     stepper: Stepper,
     reconciler: StateReconciler,
     mode: StepMode,
-    torch_state: Any,
+    torch_state: TorchState,
     total: int,
-    share: Any,
+    share: Iterable[object],
 ) -> Iterator[int]:
-    """`plain` saves and loads the optimizer's state without Starling's."""
+    """Checks the arguments at once, and returns an iterator over the numbers of the steps."""
     session = stepper.session
     session.check_usable()
     if isinstance(total, bool) or not isinstance(total, int | float) or not 0 <= total <= math.inf:
@@ -85,9 +96,8 @@ def steps(
                 session.parameters.read()
                 reconciler.before_step()
         membership.set_total(math.ceil(total) if total < 2**62 else 0)
-        is_past = (
-            session.local_engine.steps() > total
-        )  # as when a script that resumes skips an epoch
+        # This happens when a script that resumes skips an epoch.
+        is_past = session.local_engine.steps() > total
         with membership.preemption.in_loop():
             while session.local_engine.steps() < total:
                 step = _next_step(session, membership, transfer)

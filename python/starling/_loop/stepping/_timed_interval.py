@@ -3,7 +3,6 @@
 import math
 import time
 from collections.abc import Sequence
-from typing import Any
 
 import torch
 
@@ -14,12 +13,19 @@ from starling._loop.stepping._scheduler_skips import SchedulerSkips
 
 
 class TimedInterval:
-    """All workers make the first and the last step of an interval, so members change there."""
+    """Limits the local steps between two mixings by wall-clock time.
 
-    def __init__(self, stepper: Stepper, total: int, share: Sequence[Any]) -> None:
-        self._stepper, self._total, session = stepper, total, stepper.session
-        self._seconds, self._every_steps = session.facts.sync_seconds, session.facts.every_steps
-        self._start_time, self._steps_made = 0.0, 0
+    All workers make the first and the last step of an interval, so members change there.
+    """
+
+    def __init__(self, stepper: Stepper, total: int, share: Sequence[object]) -> None:
+        self._stepper = stepper
+        self._total = total
+        session = stepper.session
+        self._seconds = session.facts.sync_seconds
+        self._every_steps = session.facts.every_steps
+        self._start_time = 0.0
+        self._steps_made = 0
         self._sum_over_shards = None
         if self._seconds is None:
             return
@@ -43,11 +49,12 @@ class TimedInterval:
             return True
         self._skips.before()
         if step % self._every_steps == 0 or self._steps_made == 0:
-            self._start_time, self._steps_made = time.monotonic(), 0
+            self._start_time = time.monotonic()
+            self._steps_made = 0
         return self._steps_made == 0 or step == self._last_of_interval(step)
 
     def after(self, step: int, has_updated: bool) -> None:
-        """Skips to the interval's last step, if the time is up when one more has ended."""
+        """Skips to the interval's last step, if one more step would use up the time."""
         if self._seconds is None:
             return
         self._steps_made += 1
@@ -60,5 +67,9 @@ class TimedInterval:
         device = self._stepper.session.parameters.device
         if device.type != "cpu":  # The host runs ahead of it.
             getattr(torch, device.type).current_stream(device).synchronize()
-        is_up = (time.monotonic() - self._start_time) * (1 + 1 / self._steps_made) >= seconds
-        return self._sum_over_shards(0, is_up)[1] > 0 if self._sum_over_shards else bool(is_up)
+        elapsed = time.monotonic() - self._start_time
+        is_up = elapsed * (1 + 1 / self._steps_made) >= seconds
+        if self._sum_over_shards is None:
+            return is_up
+        _, late_processes = self._sum_over_shards(0, is_up)
+        return late_processes > 0
