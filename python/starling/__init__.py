@@ -38,8 +38,8 @@ _MODULES: dict[str, str] = {
 }
 
 # Without these, so that help() and `import *` work where their frameworks are not installed.
-_OF_FRAMEWORKS = ("accelerate", "fabric", "hf", "lightning")
-__all__ = ["ConfigError", "Error", "RunError", *(n for n in _MODULES if n not in _OF_FRAMEWORKS)]
+_ADAPTERS = ("accelerate", "fabric", "hf", "lightning")
+__all__ = ["ConfigError", "Error", "RunError", *(n for n in _MODULES if n not in _ADAPTERS)]
 
 _moved.forward()
 

@@ -76,7 +76,7 @@ def value(item: Any, path: str) -> str:
     if isinstance(item, Mapping):
         return " ".join(["{", *_fields(item, path + "."), "}"])
     if isinstance(item, list | tuple | range):
-        return "[" + ", ".join(value(one, f"{path}[{i}]") for i, one in enumerate(item)) + "]"
+        return "[" + ", ".join(value(entry, f"{path}[{i}]") for i, entry in enumerate(item)) + "]"
     raise ConfigError(
         f"{path}: expected a number, string, bool, path, list, dict or one of Starling's parts, "
         f"got {'None' if item is None else 'a ' + type(item).__name__}"

@@ -8,7 +8,7 @@ from typing import Any, NamedTuple
 
 FRAMEWORKS = {"accelerate", "lightning", "lightning_fabric", "pytorch_lightning"}
 FRAMEWORKS |= {"torchmetrics", "transformers", "trl"}
-_IN_BETWEEN = {"contextlib", "starling", "threading", "torch"}
+_SKIPPED_PACKAGES = {"contextlib", "starling", "threading", "torch"}
 
 
 class Line(NamedTuple):
@@ -25,14 +25,14 @@ def callers() -> Iterator[types.FrameType]:
     """Yields the frames of scripts and frameworks, from the inside out."""
     frame: types.FrameType | None = sys._getframe()
     while frame is not None:
-        if package_of(frame) not in _IN_BETWEEN:
+        if package_of(frame) not in _SKIPPED_PACKAGES:
             yield frame
         frame = frame.f_back
 
 
 def script_line() -> Line | None:
     """Returns None at exit, and in a thread of autograd."""
-    frame = next((one for one in callers() if package_of(one) not in FRAMEWORKS), None)
+    frame = next((caller for caller in callers() if package_of(caller) not in FRAMEWORKS), None)
     return Line(frame.f_code.co_filename, frame.f_lineno, frame.f_globals) if frame else None
 
 
@@ -43,6 +43,6 @@ def warn(text: str, line: Line | None = None) -> None:
 def show(text: str, line: Line | None = None) -> None:
     """Python shows it once for each line, and a filter on the start of its text silences it."""
     file, number, module = line or script_line() or Line("starling", 0, globals())
-    shown = module.setdefault("__warningregistry__", {})
+    registry = module.setdefault("__warningregistry__", {})
     name = str(module.get("__name__"))
-    warnings.warn_explicit(text, UserWarning, file, number, name, shown)
+    warnings.warn_explicit(text, UserWarning, file, number, name, registry)

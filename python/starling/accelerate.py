@@ -28,13 +28,13 @@ _NEEDS = [
 
 
 @contextlib.contextmanager
-def _in_place_of_ddp(made: list[DataParallel], **options: Any) -> Iterator[None]:
+def _in_place_of_ddp(wrappers: list[DataParallel], **options: Any) -> Iterator[None]:
     """Inside, a framework's DistributedDataParallel is a DataParallel, and is added to `made`."""
 
     class Substitute(type):
-        def __call__(cls, *arguments: Any, **of_ddp: Any) -> DataParallel:
-            made.append(DataParallel(*arguments, **{**of_ddp, **options}))
-            return made[-1]
+        def __call__(cls, *arguments: Any, **ddp_options: Any) -> DataParallel:
+            wrappers.append(DataParallel(*arguments, **{**ddp_options, **options}))
+            return wrappers[-1]
 
         def __instancecheck__(cls, instance: Any) -> bool:
             return isinstance(instance, DistributedDataParallel)
@@ -62,7 +62,7 @@ def _averaged_for(call: str, runs: Iterable[TrainingMixin]) -> Iterator[None]:
         yield
 
 
-def _warns_of_dispatch(accelerator: Any, loader: Any, runs: Iterable[TrainingMixin]) -> bool:
+def _warn_if_dispatched(accelerator: Any, loader: Any, runs: Iterable[TrainingMixin]) -> bool:
     if not any(kind.__name__ == "DataLoaderDispatcher" for kind in type(loader).__mro__):
         return False
     has_local_steps = any(TrainingHandle(run).facts.every_steps > 1 for run in runs)
@@ -77,33 +77,36 @@ def _warns_of_dispatch(accelerator: Any, loader: Any, runs: Iterable[TrainingMix
 
 def _watch_loaders(accelerator: Any, wrappers: list[DataParallel]) -> None:
     """Only backward() tells which loader is for training, and it may be prepared at any time."""
-    plain, has_warned = accelerator.backward, False
+    original_backward, has_warned = accelerator.backward, False
 
-    @functools.wraps(plain)
+    @functools.wraps(original_backward)
     def backward(*arguments: Any, **options: Any) -> Any:
         nonlocal has_warned
         loader = accelerator.gradient_state.active_dataloader
-        has_warned = has_warned or _warns_of_dispatch(accelerator, loader, wrappers)
+        has_warned = has_warned or _warn_if_dispatched(accelerator, loader, wrappers)
         if loader is not None and (site := accelerator._starling_site):
             _loaders.warn_of_same_examples(site, [loader], ", prepared with the model or later")
-        return plain(*arguments, **options)
+        return original_backward(*arguments, **options)
 
     accelerator.backward = backward
 
 
 def _prepare_for_site(accelerator: Any, site: Site) -> None:
-    plain_loader, plain_scheduler = accelerator.prepare_data_loader, accelerator.prepare_scheduler
+    original_prepare_loader, original_prepare_scheduler = (
+        accelerator.prepare_data_loader,
+        accelerator.prepare_scheduler,
+    )
     if (seed := accelerator.dataloader_config.data_seed) is None:
         seed = _worker_mesh.gather(torch.initial_seed, accelerator.device)[0]
 
     def prepare_data_loader(*arguments: Any, **options: Any) -> Any:
-        loader, state = plain_loader(*arguments, **options), accelerator.gradient_state
+        loader, state = original_prepare_loader(*arguments, **options), accelerator.gradient_state
         return _loaders.for_script(loader, site, seed, state.num_steps, state.sync_with_dataloader)
 
     def prepare_scheduler(*arguments: Any, **options: Any) -> Any:
         if accelerator.step_scheduler_with_optimizer and not accelerator.split_batches:
             site.require_equal(Term.SCHEDULER_STRIDE, accelerator.num_processes)
-        return plain_scheduler(*arguments, **options)
+        return original_prepare_scheduler(*arguments, **options)
 
     vars(accelerator).update(
         prepare_data_loader=prepare_data_loader, prepare_scheduler=prepare_scheduler
@@ -112,9 +115,11 @@ def _prepare_for_site(accelerator: Any, site: Site) -> None:
 
 def _check_wrapped(accelerator: Any, model: torch.nn.Module) -> None:
     """Accelerate returns a model as it is if it has prepared it before."""
-    wrappers = [*accelerator._starling_wrappers, *model.modules()]
-    ours = {id(p) for one in wrappers if isinstance(one, DataParallel) for p in one.parameters()}
-    left = {id(p) for p in model.parameters() if p.requires_grad} - ours
+    modules = [*accelerator._starling_wrappers, *model.modules()]
+    wrapped_ids = {
+        id(p) for one in modules if isinstance(one, DataParallel) for p in one.parameters()
+    }
+    unwrapped_ids = {id(p) for p in model.parameters() if p.requires_grad} - wrapped_ids
     groups = [group for one in accelerator._optimizers for group in one.param_groups]
     in_ddp = any(type(module) is DistributedDataParallel for module in model.modules())
     problem = (
@@ -122,13 +127,13 @@ def _check_wrapped(accelerator: Any, model: torch.nn.Module) -> None:
         "method would not train it. Pass the model before accelerator.prepare() or prepare_model() "
         f"gets it; if you did, install {_TESTED}, with which Starling is tested"
     )
-    if in_ddp or any(id(p) in left for group in groups for p in group["params"]):
+    if in_ddp or any(id(p) in unwrapped_ids for group in groups for p in group["params"]):
         raise ConfigError(problem)
-    if left:  # It may be a teacher or a moving average.
+    if unwrapped_ids:  # It may be a teacher or a moving average.
         _warnings.warn(f"{problem}. If it is not to be trained, call its requires_grad_(False)")
 
 
-def _own_file(accelerator: Any, folder: str) -> str:
+def _worker_file(accelerator: Any, folder: str) -> str:
     return os.path.join(folder, f"starling_{accelerator.process_index}.pt")
 
 
@@ -137,14 +142,14 @@ def _states_of_process_0(folder: str, count: int) -> list[Any]:
     return [torch.load(file, map_location="cpu", weights_only=True) for file in files]
 
 
-def _load_own_file(accelerator: Any, folder: str) -> None:
-    if (states := _worker_files.read_own(file := _own_file(accelerator, folder))) is None:
+def _load_worker_file(accelerator: Any, folder: str) -> None:
+    if (states := _worker_files.read_own(file := _worker_file(accelerator, folder))) is None:
         return
-    first = _states_of_process_0(folder, len(states))
-    own, others = _worker_files.steps_in(states), _worker_files.steps_in(first)
-    if own != others:
-        _worker_files.warn_of_steps(file, own, others, "It is ignored")
-        states = first  # Workers compare their loads by number, so none may leave one out.
+    rank0_states = _states_of_process_0(folder, len(states))
+    worker_steps, rank0_steps = _worker_files.steps_in(states), _worker_files.steps_in(rank0_states)
+    if worker_steps != rank0_steps:
+        _worker_files.warn_of_steps(file, worker_steps, rank0_steps, "It is ignored")
+        states = rank0_states  # Workers compare their loads by number, so none may leave one out.
     for optimizer, state in zip(accelerator._optimizers, states, strict=True):
         unwrapped_optimizer(optimizer).load_state_dict(state)
 
@@ -152,41 +157,47 @@ def _load_own_file(accelerator: Any, folder: str) -> None:
 def _checkpoint_each_worker(accelerator: Any, wrappers: list[DataParallel]) -> None:
     """Accelerate saves only what process 0 has."""
     loaded_folders: list[str] = []
-    plain_save, plain_load = accelerator.save_state, accelerator.load_state
-    saving: contextlib.ExitStack | None = None
+    original_save, original_load = accelerator.save_state, accelerator.load_state
+    save_stack: contextlib.ExitStack | None = None
 
-    def differing() -> list[DataParallel]:
-        return wrappers if any(TrainingHandle(one).has_worker_state for one in wrappers) else []
+    def wrappers_to_average() -> list[DataParallel]:
+        return (
+            wrappers
+            if any(TrainingHandle(wrapper).has_worker_state for wrapper in wrappers)
+            else []
+        )
 
     def save(_: Any, weights: list[dict[str, Any]], folder: str) -> None:
-        if not differing():
+        if not wrappers_to_average():
             return
-        if saving is None:  # The call has not come through save_state below.
+        if save_stack is None:  # The call has not come through save_state below.
             with _averaged_for("accelerator.save_state()", wrappers):
-                for own in weights:  # They share the models' memory.
+                for state_dict in weights:  # They share the models' memory.
                     copies: dict[Any, torch.Tensor] = {}  # so that tied weights stay tied
-                    for name, one in own.items():
-                        own[name] = copies.setdefault((one.data_ptr(), one.shape), one.clone())
+                    for name, tensor in state_dict.items():
+                        state_dict[name] = copies.setdefault(
+                            (tensor.data_ptr(), tensor.shape), tensor.clone()
+                        )
         states = [optimizer.state_dict() for optimizer in accelerator._optimizers]
-        file = _own_file(accelerator, folder)
-        with contextlib.ExitStack() as at_once:
-            (saving or at_once).enter_context(_worker_files.replacing(file, states))
+        file = _worker_file(accelerator, folder)
+        with contextlib.ExitStack() as hook_stack:
+            (save_stack or hook_stack).enter_context(_worker_files.replacing(file, states))
 
-    @functools.wraps(plain_save)
+    @functools.wraps(original_save)
     def save_state(*arguments: Any, **options: Any) -> Any:
-        nonlocal saving
+        nonlocal save_stack
         # The average comes first: Accelerate deletes old checkpoints before it calls any hook.
-        with _averaged_for("accelerator.save_state()", differing()):
+        with _averaged_for("accelerator.save_state()", wrappers_to_average()):
             try:
-                with contextlib.ExitStack() as saving:
-                    return plain_save(*arguments, **options)
+                with contextlib.ExitStack() as save_stack:
+                    return original_save(*arguments, **options)
             finally:
-                saving = None
+                save_stack = None
 
-    @functools.wraps(plain_load)
+    @functools.wraps(original_load)
     def load_state(*arguments: Any, **options: Any) -> Any:
-        result = plain_load(*arguments, **options)
-        _load_own_file(accelerator, loaded_folders.pop())
+        result = original_load(*arguments, **options)
+        _load_worker_file(accelerator, loaded_folders.pop())
         if accelerator._starling_site:
             accelerator._starling_site.after_load()
         return result
@@ -195,7 +206,7 @@ def _checkpoint_each_worker(accelerator: Any, wrappers: list[DataParallel]) -> N
     accelerator.register_load_state_pre_hook(lambda _, folder: loaded_folders.append(folder))
     accelerator.load_state = load_state
     # A script's override may move or upload the folder, which must be complete by then.
-    if inspect.ismethod(plain_save) and plain_save.__module__.startswith("accelerate."):
+    if inspect.ismethod(original_save) and original_save.__module__.startswith("accelerate."):
         accelerator.save_state = save_state
 
 
@@ -229,13 +240,13 @@ def prepare(accelerator: Any, *objects: Any, method: _config.Config, **options: 
     if (site := Site.of(options)) and not accelerator._starling_site:
         accelerator._starling_site = site
         _prepare_for_site(accelerator, site)
-    earlier = len(accelerator._starling_wrappers)
+    first_new = len(accelerator._starling_wrappers)
     with _in_place_of_ddp(accelerator._starling_wrappers, method=method, **options):
         prepared = accelerator.prepare(*objects)
     if site:
-        for wrapper in accelerator._starling_wrappers[earlier:]:
+        for wrapper in accelerator._starling_wrappers[first_new:]:
             accelerator._starling_site.attach(wrapper)
-    for one in prepared if len(objects) != 1 else [prepared]:
-        if isinstance(one, torch.nn.Module):
-            _check_wrapped(accelerator, one)
+    for result in prepared if len(objects) != 1 else [prepared]:
+        if isinstance(result, torch.nn.Module):
+            _check_wrapped(accelerator, result)
     return prepared

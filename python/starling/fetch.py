@@ -269,18 +269,20 @@ def _searched_directories() -> list[Path]:
     data, cache = os.environ.get("STARLING_DATA"), os.environ.get("XDG_CACHE_HOME", "")
     if not cache.startswith("/"):
         cache = os.environ.get("HOME", "") + "/.cache" if os.environ.get("HOME") else ""
-    return [Path(place) for place in (data, cache and cache + "/starling/datasets") if place]
+    return [
+        Path(directory) for directory in (data, cache and cache + "/starling/datasets") if directory
+    ]
 
 
 def _default_directory(dataset: Dataset) -> Path:
-    places = _searched_directories()
-    for place in places:  # A run takes the first folder that exists.
-        if (place / dataset.folder).exists():
-            return place
-    for place in places:
-        nearest = next(path for path in (place, *place.absolute().parents) if path.exists())
+    directories = _searched_directories()
+    for directory in directories:  # A run takes the first folder that exists.
+        if (directory / dataset.folder).exists():
+            return directory
+    for directory in directories:
+        nearest = next(path for path in (directory, *directory.absolute().parents) if path.exists())
         if os.access(nearest, os.W_OK):
-            return place
+            return directory
     raise FetchError("neither $STARLING_DATA nor ~/.cache is writable; name a folder with --dir")
 
 

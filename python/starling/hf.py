@@ -18,14 +18,16 @@ from starling._loop._optimizer import Optimizer
 from starling._sites import _loaders
 from starling._sites._elastic_loop import ElasticLoop, refuse
 from starling._sites._site import Site
-from starling.accelerate import _averaged_for, _in_place_of_ddp, _warns_of_dispatch
+from starling.accelerate import _averaged_for, _in_place_of_ddp, _warn_if_dispatched
 from starling.accelerate import prepare as prepare
 
 _T = TypeVar("_T")
 _TESTED = "transformers 5.27"
-_TORN = "SIGTERM may find the workers in different steps"
-_NO_SITE = "site= will fail"
-_START = 'start the script with torchrun, and on CPUs pass use_cpu=True and ddp_backend="gloo"'
+_UNSYNCED_SIGNAL = "SIGTERM may find the workers in different steps"
+_SITE_FAILS = "site= will fail"
+_LAUNCH_ADVICE = (
+    'start the script with torchrun, and on CPUs pass use_cpu=True and ddp_backend="gloo"'
+)
 _NO_FOLDER = ""  # The Trainer begins in mid-epoch only if its checkpoint is not None.
 _NEEDS = [
     ("transformers:Trainer", "_save_optimizer_and_scheduler", "checkpoints lack workers' states"),
@@ -33,12 +35,16 @@ _NEEDS = [
     ("transformers:Trainer", "_load_best_model", "the best model may be averaged with others"),
     ("transformers:Trainer", "create_accelerator_and_postprocess", "training will fail"),
     ("transformers:Trainer", "_save_checkpoint", "enable_jit_checkpoint will fail"),
-    ("transformers.trainer_jit_checkpoint:JITCheckpointCallback.__init__", "jit_manager", _TORN),
-    ("transformers:Trainer", "_run_epoch _load_rng_state get_resumed_dataloader", _NO_SITE),
+    (
+        "transformers.trainer_jit_checkpoint:JITCheckpointCallback.__init__",
+        "jit_manager",
+        _UNSYNCED_SIGNAL,
+    ),
+    ("transformers:Trainer", "_run_epoch _load_rng_state get_resumed_dataloader", _SITE_FAILS),
     (
         "transformers:Trainer._inner_training_loop",
         "_globalstep_last_logged _initial_global_step",
-        _NO_SITE,
+        _SITE_FAILS,
     ),
     ("accelerate:Accelerator.prepare_model", "_is_accelerate_prepared", "site= may be refused"),
     ("accelerate:Accelerator", "prepare_model no_sync", "training will fail"),
@@ -54,7 +60,7 @@ class _StarlingCallback(transformers.TrainerCallback):
     def on_train_begin(self, *_: Any, train_dataloader: Any = None, **__: Any) -> None:
         trainer = self._trainer
         if trainer._site_loop is None:
-            _warns_of_dispatch(trainer.accelerator, train_dataloader, [trainer._optimizer()])
+            _warn_if_dispatched(trainer.accelerator, train_dataloader, [trainer._optimizer()])
         for callback in trainer.callback_handler.callbacks:
             # That of enable_jit_checkpoint saves wherever its own process notices the signal.
             if (manager := getattr(callback, "jit_manager", None)) is not None:
@@ -105,78 +111,91 @@ class _SiteLoop:
 
     def wrap(self, prepare_model: Any) -> Any:
         trainer = self._trainer
-        made: list[DataParallel] = []
+        wrappers: list[DataParallel] = []
         # After an evaluate() or another Trainer, Accelerate would return the model as it is.
         if trainer.model.__dict__.pop("_is_accelerate_prepared", False):
             trainer.accelerator.unwrap_model(trainer.model, keep_fp32_wrapper=False)
-        with _in_place_of_ddp(made, method=trainer._method, **trainer._options):
+        with _in_place_of_ddp(wrappers, method=trainer._method, **trainer._options):
             model = prepare_model(trainer.model, device_placement=False)
-        if made:
-            trainer.starling = made[0]
-            self.site.attach(made[0])
+        if wrappers:
+            trainer.starling = wrappers[0]
+            self.site.attach(wrappers[0])
         return model
 
-    def batches_of(self, loader: Any) -> Any:
+    def prepare_loader(self, loader: Any) -> Any:
         args = self._trainer.args
         seed = args.seed if args.data_seed is None else args.data_seed
-        self._per_step = args.gradient_accumulation_steps
-        self._batches, self._per_epoch = _loaders.for_trainer(
-            loader, self.site, seed, self._per_step, args.max_steps
+        self._batches_per_step = args.gradient_accumulation_steps
+        self._batches, self._batches_per_epoch = _loaders.for_trainer(
+            loader, self.site, seed, self._batches_per_step, args.max_steps
         )
-        return _loaders.loader_proxy(self._batches.loader, __len__=lambda _: self._per_epoch)
+        return _loaders.loader_proxy(
+            self._batches.loader, __len__=lambda _: self._batches_per_epoch
+        )
 
-    def _evaluations(self) -> tuple[int, float] | None:
+    def _eval_schedule(self) -> tuple[int, float] | None:
         """Returns their interval and their delay, in steps."""
-        args, epoch = self._trainer.args, math.ceil(self._per_epoch / self._per_step)
+        args, steps_per_epoch = (
+            self._trainer.args,
+            math.ceil(self._batches_per_epoch / self._batches_per_step),
+        )
         if args.eval_strategy == "epoch":
-            return epoch, float(args.eval_delay * epoch)
+            return steps_per_epoch, float(args.eval_delay * steps_per_epoch)
         steps = self._trainer.state.eval_steps
         return (steps, float(args.eval_delay)) if args.eval_strategy == "steps" else None
 
     def averaged(self, evaluates: bool) -> contextlib.AbstractContextManager[None]:
         if self.elastic_loop is None:
             return contextlib.nullcontext()
-        step, planned = self._trainer.state.global_step, self._evaluations()
-        is_due = planned and step % planned[0] == 0 and step >= planned[1]
-        is_alone = self._trainer.control.should_training_stop and not is_due
-        return self.elastic_loop.averaged(evaluates, is_alone)
+        step, schedule = self._trainer.state.global_step, self._eval_schedule()
+        is_due = schedule and step % schedule[0] == 0 and step >= schedule[1]
+        only_for_stop = self._trainer.control.should_training_stop and not is_due
+        return self.elastic_loop.averaged(evaluates, only_for_stop)
 
-    def _following(self, elastic_loop: ElasticLoop) -> Iterator[Any]:
+    def _batches_until_jump(self, elastic_loop: ElasticLoop) -> Iterator[Any]:
         while elastic_loop.begin_step() == self._trainer.state.global_step:
             yield next(self._batches.following)
         raise _StepJumpError
 
-    def run(self, run_epoch: Any, given: dict[str, Any]) -> None:
+    def run(self, run_epoch: Any, epoch_arguments: dict[str, Any]) -> None:
         trainer, state = self._trainer, self._trainer.state
-        refuse({f"a model that Accelerate has not put into DDP: {_START}": not trainer.starling})
+        refuse(
+            {
+                f"a model that Accelerate has not put into DDP: {_LAUNCH_ADVICE}": not trainer.starling
+            }
+        )
         steps = state.global_step, state.max_steps
         self.elastic_loop = ElasticLoop(
-            self.site, *steps, self._evaluations(), [trainer.lr_scheduler]
+            self.site, *steps, self._eval_schedule(), [trainer.lr_scheduler]
         )
         try:
-            self._run_epochs(self.elastic_loop, run_epoch, given)
+            self._run_epochs(self.elastic_loop, run_epoch, epoch_arguments)
             trainer.control.should_training_stop = True
             self.elastic_loop.finish()
         finally:
             self._batches.close()
             self.elastic_loop.leave()
 
-    def _run_epochs(self, elastic_loop: ElasticLoop, run_epoch: Any, given: dict[str, Any]) -> None:
+    def _run_epochs(
+        self, elastic_loop: ElasticLoop, run_epoch: Any, epoch_arguments: dict[str, Any]
+    ) -> None:
         trainer, state = self._trainer, self._trainer.state
-        checkpoint, seeks = given["resume_from_checkpoint"] or _NO_FOLDER, True
+        checkpoint, must_seek = epoch_arguments["resume_from_checkpoint"] or _NO_FOLDER, True
         while (step := elastic_loop.begin_step()) is not None:
-            epoch, batch = _loaders.place_of(step, self._per_step, self._per_epoch)
-            if (skipped := step - state.global_step) or seeks:
-                self._batches.seek(epoch * self._per_epoch + batch)
+            epoch, batch = _loaders.place_of(step, self._batches_per_step, self._batches_per_epoch)
+            if (skipped := step - state.global_step) or must_seek:
+                self._batches.seek(epoch * self._batches_per_epoch + batch)
             trainer._globalstep_last_logged += skipped  # Mean losses are over the steps made here.
             trainer._initial_global_step += skipped
-            state.__dict__.update(global_step=step, epoch=epoch + batch / self._per_epoch)
-            given.update(epoch=epoch, epochs_trained=epoch, steps_trained_in_current_epoch=batch)
-            given.update(resume_from_checkpoint=checkpoint)
-            given.update(train_dataloader=self._following(elastic_loop))
-            checkpoint, seeks = _NO_FOLDER, False
+            state.__dict__.update(global_step=step, epoch=epoch + batch / self._batches_per_epoch)
+            epoch_arguments.update(
+                epoch=epoch, epochs_trained=epoch, steps_trained_in_current_epoch=batch
+            )
+            epoch_arguments.update(resume_from_checkpoint=checkpoint)
+            epoch_arguments.update(train_dataloader=self._batches_until_jump(elastic_loop))
+            checkpoint, must_seek = _NO_FOLDER, False
             with contextlib.suppress(_StepJumpError):
-                run_epoch(**given)
+                run_epoch(**epoch_arguments)
                 if trainer.control.should_training_stop:
                     return
                 trainer.callback_handler.on_epoch_begin(trainer.args, state, trainer.control)
@@ -223,9 +242,11 @@ class Trainer(transformers.Trainer):
     ) -> None:
         super().__init__(*arguments, **options)
         own = {"set": set, "legacy": legacy, "site": site, "run_name": run_name}
-        self._use(method, {**own, "own_sampler": own_sampler, "steps_per_epoch": steps_per_epoch})
+        self._configure_method(
+            method, {**own, "own_sampler": own_sampler, "steps_per_epoch": steps_per_epoch}
+        )
 
-    def _use(self, method: _config.Config, options: dict[str, Any]) -> None:
+    def _configure_method(self, method: _config.Config, options: dict[str, Any]) -> None:
         self._method, self._options = method, options
         _torch_internals.expect(_NEEDS, _TESTED)
         if site := Site.of(options, has_epochs=True):
@@ -242,52 +263,57 @@ class Trainer(transformers.Trainer):
                 hasattr(parameter, "to_local") for parameter in self.model.parameters()
             ),
         }
-        for what, is_on in unsupported.items():
+        for feature, is_on in unsupported.items():
             if is_on:
-                raise ConfigError(f"starling.hf.Trainer does not support {what}")
+                raise ConfigError(f"starling.hf.Trainer does not support {feature}")
         if self.args.world_size == 1 and not torch.distributed.is_initialized():
-            lack = "a process group" if self._site_loop else "several processes"
-            raise ConfigError(f"starling.hf.Trainer needs {lack}: {_START}")
+            missing = "a process group" if self._site_loop else "several processes"
+            raise ConfigError(f"starling.hf.Trainer needs {missing}: {_LAUNCH_ADVICE}")
 
     def create_accelerator_and_postprocess(self) -> None:
         super().create_accelerator_and_postprocess()
-        self._leave_out_ddp()
+        self._bypass_ddp()
 
-    def _leave_out_ddp(self) -> None:
-        plain, no_sync = self.accelerator.prepare_model, self.accelerator.no_sync
+    def _bypass_ddp(self) -> None:
+        original_prepare, original_no_sync = (
+            self.accelerator.prepare_model,
+            self.accelerator.no_sync,
+        )
 
         # Accelerate's only switch against DistributedDataParallel is the one for evaluation.
         def prepare_model(
             model: Any, device_placement: Any = None, evaluation_mode: bool = False, **_: Any
         ) -> Any:
             if self._site_loop and model is self.model and not evaluation_mode:
-                return self._site_loop.wrap(plain)
-            moves = False if model is self.model else device_placement
-            return plain(model, device_placement=moves, evaluation_mode=True)
+                return self._site_loop.wrap(original_prepare)
+            placement = False if model is self.model else device_placement
+            return original_prepare(model, device_placement=placement, evaluation_mode=True)
 
         self.accelerator.prepare_model = prepare_model
         self.accelerator.no_sync = lambda model: (
-            no_sync(model) if self._site_loop else self._optimizer().no_sync()
+            original_no_sync(model) if self._site_loop else self._optimizer().no_sync()
         )
 
     def _optimizer(self) -> Any:
         """Returns Starling's optimizer around whichever one the Trainer has, or at a site that."""
-        own, inner = self.starling, unwrapped_optimizer(self.optimizer)
+        optimizer, inner = self.starling, unwrapped_optimizer(self.optimizer)
         if self._site_loop:
             return inner
-        if own is not None and (inner is own or inner is TrainingHandle(own).inner_optimizer):
-            return own
-        if own is not None:
-            own.close()
-        self.starling = own = Optimizer(self.model, self._method, inner, **self._options)
+        if optimizer is not None and (
+            inner is optimizer or inner is TrainingHandle(optimizer).inner_optimizer
+        ):
+            return optimizer
+        if optimizer is not None:
+            optimizer.close()
+        self.starling = optimizer = Optimizer(self.model, self._method, inner, **self._options)
         if self.optimizer is inner:
-            self.optimizer = own
+            self.optimizer = optimizer
         elif self._options.get("legacy"):  # The torch optimizer's own step() would not mix.
-            self.optimizer.optimizer = own
+            self.optimizer.optimizer = optimizer
         # Counting the tokens of all workers would make them wait for each other in every step.
-        if not TrainingHandle(own).facts.workers_are_equal:
+        if not TrainingHandle(optimizer).facts.workers_are_equal:
             self.args.average_tokens_across_devices = False
-        return own
+        return optimizer
 
     def create_optimizer(self, *arguments: Any, **options: Any) -> torch.optim.Optimizer:
         # A second train() goes on with the optimizer, unless it has a new model.
@@ -302,12 +328,16 @@ class Trainer(transformers.Trainer):
         return super().train(*arguments, **options)
 
     def set_initial_training_values(self, args: Any, dataloader: Any, *more: Any) -> Any:
-        loader = self._site_loop.batches_of(dataloader) if self._site_loop else dataloader
+        loader = self._site_loop.prepare_loader(dataloader) if self._site_loop else dataloader
         return super().set_initial_training_values(args, loader, *more)
 
-    def _run_epoch(self, *arguments: Any, **given: Any) -> Any:
-        plain = functools.partial(super()._run_epoch, *arguments)
-        return self._site_loop.run(plain, given) if self._site_loop else plain(**given)
+    def _run_epoch(self, *arguments: Any, **epoch_arguments: Any) -> Any:
+        run_epoch = functools.partial(super()._run_epoch, *arguments)
+        return (
+            self._site_loop.run(run_epoch, epoch_arguments)
+            if self._site_loop
+            else run_epoch(**epoch_arguments)
+        )
 
     def get_resumed_dataloader(self, dataloader: Any, num_batches: int) -> Any:
         plain = super().get_resumed_dataloader
@@ -340,7 +370,7 @@ class Trainer(transformers.Trainer):
             self.starling.close()
             self.optimizer, self.starling = TrainingHandle(self.starling).inner_optimizer, None
 
-    def _own_file(self, folder: str) -> str:
+    def _worker_file(self, folder: str) -> str:
         return os.path.join(folder, f"starling_{self.args.process_index}.pt")
 
     def _save_optimizer_and_scheduler(self, output_dir: str) -> None:
@@ -351,7 +381,7 @@ class Trainer(transformers.Trainer):
             "scheduler": self.lr_scheduler.state_dict(),
             "global_step": self.state.global_step,
         }
-        with _worker_files.replacing(self._own_file(output_dir), state):
+        with _worker_files.replacing(self._worker_file(output_dir), state):
             pass
         # Rank 0 deletes older checkpoints next, which must wait until this one is whole.
         self.accelerator.wait_for_everyone()
@@ -359,7 +389,7 @@ class Trainer(transformers.Trainer):
     def _load_optimizer_and_scheduler(self, checkpoint: str | None) -> None:
         if checkpoint is None:
             return
-        file = self._own_file(checkpoint)
+        file = self._worker_file(checkpoint)
         if not os.path.exists(file):  # A run with fewer workers has saved it.
             file = os.path.join(checkpoint, "starling_0.pt")
         if not os.path.exists(file):
@@ -368,12 +398,14 @@ class Trainer(transformers.Trainer):
                 "from its weights, load the model with from_pretrained"
             )
         state = _worker_files.read_own(file)
-        if os.path.exists(progress := os.path.join(checkpoint, "trainer_state.json")):
-            step = transformers.TrainerState.load_from_json(progress).global_step
-            if (own := state.get("global_step", step)) != step:
-                _worker_files.warn_of_steps(file, [own], [step], "Prefer another checkpoint")
+        if os.path.exists(state_file := os.path.join(checkpoint, "trainer_state.json")):
+            step = transformers.TrainerState.load_from_json(state_file).global_step
+            if (worker_step := state.get("global_step", step)) != step:
+                _worker_files.warn_of_steps(
+                    file, [worker_step], [step], "Prefer another checkpoint"
+                )
         else:
-            _warnings.warn(f"{progress} is missing, so the save may not have finished")
+            _warnings.warn(f"{state_file} is missing, so the save may not have finished")
         self._optimizer().load_state_dict(state["optimizer"])
         assert self.lr_scheduler is not None
         self.lr_scheduler.load_state_dict(state["scheduler"])
@@ -390,15 +422,19 @@ def attach(trainer: _T, method: _config.Config, **options: Any) -> _T:
         **options: Further arguments of `starling.hf.Trainer` or `starling.Optimizer`, such as `set`
             and `site`.
     """
-    kind = type(trainer)
+    trainer_class = type(trainer)
     if not isinstance(trainer, transformers.Trainer) or isinstance(trainer, Trainer):
-        raise ConfigError(f"attach takes a Trainer of Hugging Face without a method, not a {kind}")
+        raise ConfigError(
+            f"attach takes a Trainer of Hugging Face without a method, not a {trainer_class}"
+        )
     if trainer.model_wrapped is not trainer.model:
         raise ConfigError("this Trainer has wrapped its model already; call attach before train()")
     # Starling's methods come first, and call those of the subclass.
-    bases = (Trainer,) if kind is transformers.Trainer else (Trainer, kind)
-    trainer.__class__ = type(kind.__name__, bases, {"__module__": kind.__module__})
+    bases = (Trainer,) if trainer_class is transformers.Trainer else (Trainer, trainer_class)
+    trainer.__class__ = type(
+        trainer_class.__name__, bases, {"__module__": trainer_class.__module__}
+    )
     attached = cast(Trainer, trainer)
-    attached._use(method, options)
-    attached._leave_out_ddp()
+    attached._configure_method(method, options)
+    attached._bypass_ddp()
     return trainer

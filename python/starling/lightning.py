@@ -29,11 +29,11 @@ _TESTED = "lightning 2.6"
 _TRAINER = DDPStrategy.__module__.partition(".strategies")[0]
 _CONNECTOR = f"{_TRAINER}.trainer.connectors.signal_connector:_SignalConnector"
 _LOOP = f"{_TRAINER}.loops.training_epoch_loop:_TrainingEpochLoop"
-_TORN = "a signal may find the workers in different steps"
+_UNSYNCED_SIGNAL = "a signal may find the workers in different steps"
 _NEEDS = [
-    (f"{_TRAINER}:Trainer.__init__", "_signal_connector", _TORN),
-    (_CONNECTOR, "_sigterm_notifier_fn _slurm_sigusr_handler_fn", _TORN),
-    (_LOOP, "_broadcast_sigterm_tensor", _TORN),
+    (f"{_TRAINER}:Trainer.__init__", "_signal_connector", _UNSYNCED_SIGNAL),
+    (_CONNECTOR, "_sigterm_notifier_fn _slurm_sigusr_handler_fn", _UNSYNCED_SIGNAL),
+    (_LOOP, "_broadcast_sigterm_tensor", _UNSYNCED_SIGNAL),
     (_LOOP, "advance _should_accumulate _should_check_val_fx", "site= will fail"),
     (f"{_LOOP}.__init__", "_batches_that_stepped", "a site that joins logs at the wrong steps"),
     (f"{_TRAINER}.loops.fit_loop:_FitLoop.__init__", "_data_fetcher", "site= will fail"),
@@ -42,18 +42,21 @@ _NEEDS = [
 ]
 
 
-def _meant(path: Any) -> Any:
+def _resolve_hpc_checkpoint(path: Any) -> Any:
     """Lightning takes a file hpc_ckpt_1.ckpt.worker2 of release 36e5f7e9 for hpc_ckpt_12.ckpt."""
-    folder, name = os.path.split(str(path))
-    if not (asked := re.fullmatch(r"hpc_ckpt_(\d+)\.ckpt", name)):
+    folder, requested_name = os.path.split(str(path))
+    if not (match := re.fullmatch(r"hpc_ckpt_(\d+)\.ckpt", requested_name)):
         return path
-    system, inside = _worker_files.located(path)
-    names = [os.path.basename(one) for one in system.glob(os.path.dirname(inside) + "/hpc_ckpt_*")]
-    versions = {one: int("0" + re.sub(r"\D", "", one)) for one in names}
-    whole = [one for one in names if one.endswith(".ckpt")]
-    if name in whole or not whole or int(asked[1]) != max(versions.values()):
+    filesystem, inner_path = _worker_files.located(path)
+    names = [
+        os.path.basename(name)
+        for name in filesystem.glob(os.path.dirname(inner_path) + "/hpc_ckpt_*")
+    ]
+    versions = {name: int("0" + re.sub(r"\D", "", name)) for name in names}
+    checkpoints = [name for name in names if name.endswith(".ckpt")]
+    if requested_name in checkpoints or not checkpoints or int(match[1]) != max(versions.values()):
         return path
-    return os.path.join(folder, max(whole, key=versions.__getitem__))
+    return os.path.join(folder, max(checkpoints, key=versions.__getitem__))
 
 
 class _DeferredSignalHandlers:
@@ -64,43 +67,45 @@ class _DeferredSignalHandlers:
 
     def __init__(self, trainer: Any, model: DataParallel) -> None:
         self._trainer, self._model = trainer, model
-        self._connector, self._loop = trainer._signal_connector, trainer.fit_loop.epoch_loop
+        self._connector, self._epoch_loop = trainer._signal_connector, trainer.fit_loop.epoch_loop
         self._requeue = self._connector._slurm_sigusr_handler_fn
-        self._terminate = self._loop._broadcast_sigterm_tensor
-        self._seen: set[str] = set()
-        self._connector._sigterm_notifier_fn = lambda *_: self._seen.add("terminate")
-        self._connector._slurm_sigusr_handler_fn = lambda *_: self._seen.add("requeue")
-        self._loop._broadcast_sigterm_tensor = self._before_batch
+        self._terminate = self._epoch_loop._broadcast_sigterm_tensor
+        self._received: set[str] = set()
+        self._connector._sigterm_notifier_fn = lambda *_: self._received.add("terminate")
+        self._connector._slurm_sigusr_handler_fn = lambda *_: self._received.add("requeue")
+        self._epoch_loop._broadcast_sigterm_tensor = self._before_batch
 
-    def _anywhere(self, what: str) -> bool:
-        return self._trainer.strategy.reduce_boolean_decision(what in self._seen, all=False)
+    def _received_on_any_rank(self, action: str) -> bool:
+        return self._trainer.strategy.reduce_boolean_decision(action in self._received, all=False)
 
     def _before_batch(self) -> None:
         trainer = self._trainer
-        if self._loop.batch_progress.current.ready % trainer.accumulate_grad_batches:
+        if self._epoch_loop.batch_progress.current.ready % trainer.accumulate_grad_batches:
             return
-        if self._model.should_stop(self.has_any()):
-            self.act()
+        if self._model.should_stop(self.has_pending()):
+            self.run_pending()
 
-    def has_any(self) -> bool:
-        return bool(self._seen)
+    def has_pending(self) -> bool:
+        return bool(self._received)
 
-    def act(self) -> bool:
+    def run_pending(self) -> bool:
         """Returns whether a signal was the cause of the stop."""
         trainer = self._trainer
-        if requeues := self._anywhere("requeue"):  # Training goes on until Slurm ends it.
+        if requeues := self._received_on_any_rank(
+            "requeue"
+        ):  # Training goes on until Slurm ends it.
             number = getattr(trainer.strategy.cluster_environment, "requeue_signal", signal.SIGUSR1)
             self._requeue(number, None)
-            self._seen.discard("requeue")
-        if self._anywhere("terminate"):
+            self._received.discard("requeue")
+        if self._received_on_any_rank("terminate"):
             self._connector.received_sigterm = True
             self._terminate()
         return requeues
 
     def close(self) -> None:
-        self._connector.received_sigterm |= "terminate" in self._seen
+        self._connector.received_sigterm |= "terminate" in self._received
         del self._connector._sigterm_notifier_fn, self._connector._slurm_sigusr_handler_fn
-        del self._loop._broadcast_sigterm_tensor
+        del self._epoch_loop._broadcast_sigterm_tensor
 
 
 def _set_counts(tracker: Any, count: int, begun: int = 0) -> None:
@@ -112,66 +117,85 @@ class _SiteLoop:
     """Sets the counters of Lightning's loops to wherever the run is, before each step."""
 
     def __init__(self, trainer: Any, site: Site) -> None:
-        self._trainer, self._site, self._per_step = trainer, site, trainer.accumulate_grad_batches
-        self._fit, self._loop = trainer.fit_loop, trainer.fit_loop.epoch_loop
+        self._trainer, self._site, self._batches_per_step = (
+            trainer,
+            site,
+            trainer.accumulate_grad_batches,
+        )
+        self._fit_loop, self._epoch_loop = trainer.fit_loop, trainer.fit_loop.epoch_loop
         self._batches: list[_loaders.SeekableBatches] = []
         self._has_sought = False
         self.elastic_loop: ElasticLoop | None = None
-        module, kinds = trainer.lightning_module, {type(one).__name__ for one in trainer.callbacks}
-        unknown = {
+        module, callback_names = (
+            trainer.lightning_module,
+            {type(callback).__name__ for callback in trainer.callbacks},
+        )
+        unsupported = {
             "manual optimization": not module.automatic_optimization,
             "dataloader_iter": "dataloader_iter" in signature(module.training_step).parameters,
-            "GradientAccumulationScheduler": "GradientAccumulationScheduler" in kinds,
+            "GradientAccumulationScheduler": "GradientAccumulationScheduler" in callback_names,
             "reload_dataloaders_every_n_epochs": trainer.reload_dataloaders_every_n_epochs,
         }
-        refuse({f"{k}, under which a step's batches are unknown": v for k, v in unknown.items()})
+        refuse(
+            {f"{k}, under which a step's batches are unknown": v for k, v in unsupported.items()}
+        )
         refuse({"a second fit(); make a new Trainer, and resume from a checkpoint": site.model})
 
-    def take_over(self, signals: _DeferredSignalHandlers) -> None:
-        self._signals, self._plain = signals, (self._fit.run, self._loop.advance)
-        vars(self._fit).update(run=self._run)
-        vars(self._loop).update(advance=self._advance, _broadcast_sigterm_tensor=lambda: None)
+    def patch_loops(self, signals: _DeferredSignalHandlers) -> None:
+        self._signals, self._plain = signals, (self._fit_loop.run, self._epoch_loop.advance)
+        vars(self._fit_loop).update(run=self._run)
+        vars(self._epoch_loop).update(advance=self._advance, _broadcast_sigterm_tensor=lambda: None)
 
-    def batches_of(self, loader: Any) -> Any:
+    def prepare_loader(self, loader: Any) -> Any:
         batches, count = _loaders.for_trainer(
-            loader, self._site, torch.initial_seed(), self._per_step, self._trainer.max_steps
+            loader,
+            self._site,
+            torch.initial_seed(),
+            self._batches_per_step,
+            self._trainer.max_steps,
         )
         self._batches.append(batches)
 
-        def following(_: Any) -> Iterator[Any]:
+        def iterate(_: Any) -> Iterator[Any]:
             while True:
                 yield next(batches.following)
 
-        return _loaders.loader_proxy(batches.loader, __len__=lambda _: count, __iter__=following)
+        return _loaders.loader_proxy(batches.loader, __len__=lambda _: count, __iter__=iterate)
 
-    def _events(self) -> tuple[Any, ...]:
+    def _schedule(self) -> tuple[Any, ...]:
         """Returns what decides the steps of validations and of epochs' schedulers."""
-        trainer, per_step, batches = self._trainer, self._per_step, self._fit.max_batches
-        by_epoch = any(one.interval == "epoch" for one in trainer.lr_scheduler_configs)
+        trainer, per_step, batches = (
+            self._trainer,
+            self._batches_per_step,
+            self._fit_loop.max_batches,
+        )
+        by_epoch = any(config.interval == "epoch" for config in trainer.lr_scheduler_configs)
         validations = None
         if trainer.enable_validation:
-            every, epochs = trainer.val_check_batch, trainer.check_val_every_n_epoch
-            refuse({"a val_check_interval in time, because sites validate together": not every})
-            validations = every / per_step, epochs
-            by_epoch |= bool(epochs or batches % per_step)
+            every_batches, every_epochs = trainer.val_check_batch, trainer.check_val_every_n_epoch
+            refuse(
+                {"a val_check_interval in time, because sites validate together": not every_batches}
+            )
+            validations = every_batches / per_step, every_epochs
+            by_epoch |= bool(every_epochs or batches % per_step)
         return validations, by_epoch and batches / per_step
 
     def _run(self) -> None:
-        trainer, fit = self._trainer, self._fit
+        trainer, fit = self._trainer, self._fit_loop
         fit.setup_data()
         if self._batches:
             steps = trainer.global_step, trainer.estimated_stepping_batches
-            share = [one.scheduler for one in trainer.lr_scheduler_configs]
-            self.elastic_loop = ElasticLoop(self._site, *steps, self._events(), share)
+            schedulers = [config.scheduler for config in trainer.lr_scheduler_configs]
+            self.elastic_loop = ElasticLoop(self._site, *steps, self._schedule(), schedulers)
             # A checkpoint counts an epoch that was cut short as complete, so only its step holds.
             fit.on_iteration_done()
-            self._loop.restarting = False
-            self._count_from(trainer.global_step, in_epoch=False)
+            self._epoch_loop.restarting = False
+            self._set_progress(trainer.global_step, in_epoch=False)
         self._plain[0]()
 
-    def _count_from(self, step: int, in_epoch: bool) -> None:
-        fit, loop = self._fit, self._loop
-        epoch, batch = _loaders.place_of(step, self._per_step, fit.max_batches)
+    def _set_progress(self, step: int, in_epoch: bool) -> None:
+        fit, loop = self._fit_loop, self._epoch_loop
+        epoch, batch = _loaders.place_of(step, self._batches_per_step, fit.max_batches)
         for tracker in fit.epoch_progress.total, fit.epoch_progress.current:
             _set_counts(tracker, epoch, in_epoch)
         _set_counts(loop.batch_progress.total, epoch * fit.max_batches + batch)
@@ -180,43 +204,43 @@ class _SiteLoop:
         loop._batches_that_stepped, fit._data_fetcher.fetched = step, batch
 
     def _advance(self, fetcher: Any) -> None:
-        trainer, progress = self._trainer, self._loop.batch_progress
+        trainer, progress = self._trainer, self._epoch_loop.batch_progress
         assert self.elastic_loop is not None
-        if progress.current.ready % self._per_step == 0:
+        if progress.current.ready % self._batches_per_step == 0:
             if (step := self.elastic_loop.begin_step()) is None:
                 vars(trainer).update(should_stop=True)
                 raise StopIteration
-            seeks, self._has_sought = step != trainer.global_step or not self._has_sought, True
-            self._count_from(step, in_epoch=True)
-            for batches in self._batches if seeks else ():
+            must_seek, self._has_sought = step != trainer.global_step or not self._has_sought, True
+            self._set_progress(step, in_epoch=True)
+            for batches in self._batches if must_seek else ():
                 batches.seek(progress.total.ready)
         try:
             self._plain[1](fetcher)
         except StopIteration:
             refuse({"a hook that ends an epoch early, because epochs follow the step": True})
-        if not self._loop._should_accumulate() and self.elastic_loop.should_stop(
-            self._signals.has_any
+        if not self._epoch_loop._should_accumulate() and self.elastic_loop.should_stop(
+            self._signals.has_pending
         ):
-            if not self._signals.act():
+            if not self._signals.run_pending():
                 vars(trainer).update(should_stop=True)
 
     def averaged(self, evaluates: bool) -> contextlib.AbstractContextManager[None]:
         if self.elastic_loop is None:
             return contextlib.nullcontext()
-        is_alone = False
+        only_for_stop = False
         if evaluates and self._trainer.should_stop:  # which makes Lightning validate
             vars(self._trainer).update(should_stop=False)
-            is_alone = not self._loop._should_check_val_fx(self._fit._data_fetcher)
+            only_for_stop = not self._epoch_loop._should_check_val_fx(self._fit_loop._data_fetcher)
             vars(self._trainer).update(should_stop=True)
-        return self.elastic_loop.averaged(evaluates, is_alone)
+        return self.elastic_loop.averaged(evaluates, only_for_stop)
 
     def close(self) -> None:
-        vars(self._fit).pop("run", None)
-        vars(self._loop).pop("advance", None)
+        vars(self._fit_loop).pop("run", None)
+        vars(self._epoch_loop).pop("advance", None)
         for batches in self._batches:
             batches.close()
         if self.elastic_loop is not None:
-            self.elastic_loop.leave(is_whole=self._trainer.received_sigterm)
+            self.elastic_loop.leave(wait=self._trainer.received_sigterm)
 
 
 class Strategy(DDPStrategy):
@@ -259,7 +283,7 @@ class Strategy(DDPStrategy):
             model = cast(DataParallel, self.model)
             self._site.attach(model)
             self._signals = _DeferredSignalHandlers(trainer, model)
-            self._site_loop.take_over(self._signals)
+            self._site_loop.patch_loops(self._signals)
         # Where a name is missing, a warning has said so, and Lightning's handlers stay as they are.
         elif isinstance(self.model, DataParallel) and self.world_size > 1:
             with contextlib.suppress(AttributeError):
@@ -273,7 +297,7 @@ class Strategy(DDPStrategy):
 
     def process_dataloader(self, dataloader: Any) -> Any:
         if self._site_loop and self._connected_module.trainer.training:
-            return self._site_loop.batches_of(dataloader)
+            return self._site_loop.prepare_loader(dataloader)
         return dataloader
 
     def _averaged(self, evaluates: bool = False) -> contextlib.AbstractContextManager[Any]:
@@ -319,10 +343,10 @@ class Strategy(DDPStrategy):
         _worker_files.save(io, checkpoint, filepath, self.global_rank, storage_options)
 
     def load_checkpoint(self, checkpoint_path: Any, *arguments: Any, **options: Any) -> Any:
-        plain = super().load_checkpoint
+        load = super().load_checkpoint
         return _worker_files.load(
-            lambda path: plain(path, *arguments, **options),
-            _meant(checkpoint_path),
+            lambda path: load(path, *arguments, **options),
+            _resolve_hpc_checkpoint(checkpoint_path),
             self.global_rank,
         )
 

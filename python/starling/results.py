@@ -69,12 +69,14 @@ class Figure:
 
 
 class _Results:
-    _MARK = "config.textproto"  # the file that every such directory has
+    _MARKER_FILE = "config.textproto"  # the file that every such directory has
 
     def __init__(self, path: StrPath) -> None:
         self.path = Path(path).expanduser().absolute()
-        if not (self.path / self._MARK).is_file():
-            reason = f"it has no {self._MARK}" if self.path.is_dir() else "it is no directory"
+        if not (self.path / self._MARKER_FILE).is_file():
+            reason = (
+                f"it has no {self._MARKER_FILE}" if self.path.is_dir() else "it is no directory"
+            )
             raise ConfigError(f"{self.path} holds no results: {reason}")
 
     def plot(
@@ -126,14 +128,14 @@ class _Results:
         return f"starling.{type(self).__name__}({str(self.path)!r})"
 
 
-class _Training(_Results):
+class _TrainingResults(_Results):
     @property
     def status(self) -> str:
         """`running`, `done`, `diverged`, `failed` or `interrupted`."""
         return _text(self.path / "STATUS").strip()
 
 
-class Run(_Training):
+class Run(_TrainingResults):
     """A run directory. A notebook displays its results and curves.
 
     Attributes:
@@ -168,8 +170,8 @@ class Run(_Training):
             raise ConfigError(f"worker is {worker}; ranks count from 0")
         with tempfile.TemporaryDirectory() as folder:
             file = Path(folder, "model.safetensors")
-            words = ["export", f"--run_dir={self.path}", f"--out={file}"]
-            outcome = _program.call(words + ([] if worker is None else [f"--worker={worker}"]))
+            arguments = ["export", f"--run_dir={self.path}", f"--out={file}"]
+            outcome = _program.call(arguments + ([] if worker is None else [f"--worker={worker}"]))
             if outcome.code != 0:
                 raise outcome.error()
             return _safetensors.read(file)
@@ -227,7 +229,7 @@ class Run(_Training):
         return _numbers_html({self.path.name: self})
 
 
-class Arms(_Training, Mapping[str, Run]):
+class Arms(_TrainingResults, Mapping[str, Run]):
     """A run with arms: a mapping from each arm's name to its `Run`.
 
     Attributes:
@@ -262,7 +264,7 @@ class Sweep(_Results):
         path: The directory.
     """
 
-    _MARK = "sweep.textproto"
+    _MARKER_FILE = "sweep.textproto"
 
     @property
     def runs(self) -> "pandas.DataFrame":
@@ -325,13 +327,13 @@ def _whole_lines(file: Path) -> str:
     return text[: text.rfind("\n") + 1]
 
 
-def _json_object(text: str, place: str) -> dict[str, Any]:
+def _json_object(text: str, location: str) -> dict[str, Any]:
     try:
         value = json.loads(text)
     except ValueError as error:
-        raise RunError(f"{place} is damaged: {error}") from None
+        raise RunError(f"{location} is damaged: {error}") from None
     if not isinstance(value, dict):
-        raise RunError(f"{place} is damaged: expected a JSON object")
+        raise RunError(f"{location} is damaged: expected a JSON object")
     return value
 
 

@@ -51,19 +51,19 @@ def train(
         ConfigError: The config or a flag is wrong.
         RunError: The run has failed, or a signal has stopped it.
     """
-    words = _flags({"run_dir": run_dir, "resume": resume, "np": np, **flags})
-    words += ["--set=" + assignment for assignment in _config.assignments(set)]
+    arguments = _flags({"run_dir": run_dir, "resume": resume, "np": np, **flags})
+    arguments += ["--set=" + assignment for assignment in _config.assignments(set)]
     # Other hosts share the working directory, but not the temporary one.
     with _as_file(config, os.curdir if flags.get("hosts") else None) as file:
-        outcome = _program.call(["train", "--config=" + file, *words], quiet)
+        outcome = _program.call(["train", "--config=" + file, *arguments], quiet)
     # Under a launcher only rank 0 reports the directory.
     directory = outcome.directory or (run_dir if outcome.code == 0 else None)
     if directory and outcome.code in (0, 1):
         result = load(directory)
         assert not isinstance(result, Sweep)
         runs = result.values() if isinstance(result, Arms) else [result]
-        ends = {result.status, *(run.status for run in runs)}
-        if outcome.code == 0 or ends - {"done"} == {"diverged"}:
+        statuses = {result.status, *(run.status for run in runs)}
+        if outcome.code == 0 or statuses - {"done"} == {"diverged"}:
             return result
     raise _error(outcome)
 
@@ -116,9 +116,9 @@ def sweep(
         ConfigError: The definition is wrong.
         RunError: A run has failed. `load` opens the others.
     """
-    for field, keyword, given in (("axis", "axes", axes), ("tune", "tune", tune)):
-        if given is not None:
-            fields[field] = [_axis(*axis) for axis in _items(keyword, given)]
+    for field, keyword, mapping in (("axis", "axes", axes), ("tune", "tune", tune)):
+        if mapping is not None:
+            fields[field] = [_axis(*axis) for axis in _items(keyword, mapping)]
     if arms is not None:
         fields["arm"] = [_arm(*arm) for arm in _items("arms", arms)]
     for name, space in _items("arm_tune", {} if arm_tune is None else arm_tune):
@@ -135,7 +135,7 @@ def sweep(
         assignments += _config.assignments(fields)
     else:
         definition = {"base_file" if source.text is None else "base": config, **fields}
-    words = _flags(
+    arguments = _flags(
         {
             "sweep_dir": sweep_dir,
             "jobs": jobs,
@@ -146,9 +146,9 @@ def sweep(
             "cpu": cpu,
         }
     )
-    words += ["--set=" + assignment for assignment in assignments]
+    arguments += ["--set=" + assignment for assignment in assignments]
     with _as_file(definition) as file:
-        outcome = _program.call(["sweep", "--config=" + file, *words], quiet)
+        outcome = _program.call(["sweep", "--config=" + file, *arguments], quiet)
     if outcome.code != 0 or outcome.directory is None:
         raise _error(outcome)
     return Sweep(outcome.directory)
@@ -165,10 +165,10 @@ def _flags(flags: Mapping[str, Any]) -> list[str]:
     ]
 
 
-def _items(keyword: str, given: Any) -> Iterable[tuple[str, Any]]:
-    if not isinstance(given, Mapping):
-        raise ConfigError(f"{keyword} is a dict, not {given!r}")
-    return given.items()
+def _items(keyword: str, mapping: Any) -> Iterable[tuple[str, Any]]:
+    if not isinstance(mapping, Mapping):
+        raise ConfigError(f"{keyword} is a dict, not {mapping!r}")
+    return mapping.items()
 
 
 def _axis(path: str, values: Any) -> dict[str, Any]:
@@ -215,5 +215,5 @@ def _error(outcome: _program.Outcome) -> Exception:
         return RunError(f"a signal has stopped {outcome.directory}; resume=True continues it")
     error = outcome.error()
     # Lines and columns of a file that the user has never seen would only confuse.
-    place = rf"/[^:\n]*/{re.escape(_DICT_FILE)}(:\d+:\d+)?: "
-    return type(error)(re.sub(place, "", str(error)))
+    location = rf"/[^:\n]*/{re.escape(_DICT_FILE)}(:\d+:\d+)?: "
+    return type(error)(re.sub(location, "", str(error)))

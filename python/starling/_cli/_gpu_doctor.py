@@ -47,11 +47,11 @@ def _device() -> torch.device:
     for kind in "cuda", "xpu":
         module = getattr(torch, kind, None)
         if module is not None and module.is_available():
-            number, count = int(os.environ.get("LOCAL_RANK", 0)), module.device_count()
+            local_rank, count = int(os.environ.get("LOCAL_RANK", 0)), module.device_count()
             if int(os.environ.get("LOCAL_WORLD_SIZE", 1)) > count:
                 raise Error(f"each process needs a GPU of its own, and this machine has {count}")
-            module.set_device(number)
-            return torch.device(kind, number)
+            module.set_device(local_rank)
+            return torch.device(kind, local_rank)
     raise Error(f"torch {torch.__version__} finds no GPU; `starling doctor` says more")
 
 
@@ -61,18 +61,18 @@ def _model(width: int, layers: int, dtype: torch.dtype) -> nn.Module:
     return nn.Sequential(*(layer for block in blocks for layer in block)).to(dtype)
 
 
-def _steps(model: nn.Module, optimizer: Any, rows: int) -> Callable[[int], None]:
+def _training_loop(model: nn.Module, optimizer: Any, rows: int) -> Callable[[int], None]:
     first = next(model.parameters())
     random = torch.Generator().manual_seed(dist.get_rank())
     batch = torch.randn(rows, first.shape[1], generator=random).to(first.device, first.dtype)
 
-    def make(count: int) -> None:
+    def train(count: int) -> None:
         for _ in range(count):
             optimizer.zero_grad()
             (model(batch) - batch.flip(1).tanh()).square().mean().backward()
             optimizer.step()
 
-    return make
+    return train
 
 
 def shortened(recipe: str) -> dict[str, Any]:
@@ -87,61 +87,61 @@ def shortened(recipe: str) -> dict[str, Any]:
     return settings
 
 
-def _start(model: nn.Module, recipe: str, inner: Any = None) -> Optimizer:
+def _make_optimizer(model: nn.Module, recipe: str, inner: Any = None) -> Optimizer:
     settings = {"mixing.timeout_seconds": _TIMEOUT_SECONDS, **shortened(recipe)}
     return Optimizer(model, recipe, inner, set=settings)
 
 
-def _change(recipe: str, device: torch.device) -> torch.Tensor:
+def _weight_change(recipe: str, device: torch.device) -> torch.Tensor:
     """Trains in float64, where rounding does not change which entries a compressor chooses."""
     model = _model(24, 3, torch.float64)
     start = nn.utils.parameters_to_vector(model.parameters()).detach()
-    optimizer = _start(model.to(device), recipe)
+    optimizer = _make_optimizer(model.to(device), recipe)
     try:
-        _steps(model, optimizer, 32)(_STEPS)
+        _training_loop(model, optimizer, 32)(_STEPS)
     finally:
         optimizer.close()
     return nn.utils.parameters_to_vector(model.parameters()).detach().cpu() - start
 
 
-def _largest(number: float, device: torch.device) -> float:
+def _max_over_ranks(number: float, device: torch.device) -> float:
     tensor = torch.tensor([number], device=device)
     dist.all_reduce(tensor, dist.ReduceOp.MAX)
     return float(tensor)
 
 
-def _seconds(model: nn.Module, optimizer: Any, device: torch.device) -> float:
+def _step_seconds(model: nn.Module, optimizer: Any, device: torch.device) -> float:
     """Returns the time of a step in the slowest process."""
-    steps, times = _steps(model, optimizer, 256), []
-    steps(_EVERY_STEPS)
+    train, times = _training_loop(model, optimizer, 256), []
+    train(_EVERY_STEPS)
     for _ in range(_TIMED_STEPS // _EVERY_STEPS):
-        _largest(0, device)  # All start together, with nothing left in the stream.
+        _max_over_ranks(0, device)  # All start together, with nothing left in the stream.
         began = time.perf_counter()
-        steps(_EVERY_STEPS)
+        train(_EVERY_STEPS)
         getattr(torch, device.type).synchronize()
         times.append((time.perf_counter() - began) / _EVERY_STEPS)
-    return _largest(statistics.mean(times), device)
+    return _max_over_ranks(statistics.mean(times), device)
 
 
 def _timed_model(device: torch.device) -> tuple[nn.Module, float]:
     for width in _WIDTHS:
         model = _model(width, 4, torch.float32).to(device)
         ddp = nn.parallel.DistributedDataParallel(copy.deepcopy(model))
-        seconds = _seconds(ddp, torch.optim.AdamW(ddp.parameters(), 1e-4), device)
+        seconds = _step_seconds(ddp, torch.optim.AdamW(ddp.parameters(), 1e-4), device)
         if seconds >= _STEP_SECONDS:
             break
     return model, seconds
 
 
-def _timed(recipe: str, model: nn.Module, device: torch.device) -> _Report:
+def _time_method(recipe: str, model: nn.Module, device: torch.device) -> _Report:
     """Takes DDP's optimizer, unless the method needs Starling's."""
     model, kind = copy.deepcopy(model), "torch.optim.AdamW"
     try:
-        optimizer = _start(model, recipe, torch.optim.AdamW(model.parameters(), 1e-4))
+        optimizer = _make_optimizer(model, recipe, torch.optim.AdamW(model.parameters(), 1e-4))
     except ConfigError:
-        optimizer, kind = _start(model, recipe), "the recipe's"
+        optimizer, kind = _make_optimizer(model, recipe), "the recipe's"
     try:
-        return {"step_seconds": _seconds(model, optimizer, device), "timed_optimizer": kind}
+        return {"step_seconds": _step_seconds(model, optimizer, device), "timed_optimizer": kind}
     finally:
         optimizer.close()
 
@@ -166,7 +166,7 @@ def _machine(device: torch.device) -> _Report:
     }
 
 
-def _line(result: _Report, ddp_seconds: float) -> str:
+def _table_row(result: _Report, ddp_seconds: float) -> str:
     if "step_seconds" not in result:
         return f"{result['status']:8} {textwrap.shorten(result['reason'], 100)}"
     seconds = result["step_seconds"]
@@ -174,31 +174,31 @@ def _line(result: _Report, ddp_seconds: float) -> str:
     return f"{result['status']:8} {columns}"
 
 
-def _examine(report: _Report, recipes: list[str], device: torch.device, say: Any) -> None:
+def _check_methods(report: _Report, recipes: list[str], device: torch.device, log: Any) -> None:
     """`say` prints a line, and writes the report, so that a crash leaves it behind."""
     report["machine"] = machine = _machine(device)
-    say(f"{machine['processes']} x {machine['gpu']}, torch {machine['torch']}")
-    say(f"\n{_peaks.table()}\n")
+    log(f"{machine['processes']} x {machine['gpu']}, torch {machine['torch']}")
+    log(f"\n{_peaks.table()}\n")
     model, ddp_seconds = _timed_model(device)
     size = sum(parameter.numel() for parameter in model.parameters())
     report.update(timed_parameters=size, ddp_step_seconds=ddp_seconds, methods={})
-    say(f"DDP takes {1e3 * ddp_seconds:.1f} ms per step of an MLP with {size:,} parameters.")
-    say(f"Methods with local steps exchange every {_EVERY_STEPS} steps here.\n")
-    say(f"{'method':28} {'result':8} {'from CPU':>10} {'ms / step':>10} {'of DDP':>8}")
+    log(f"DDP takes {1e3 * ddp_seconds:.1f} ms per step of an MLP with {size:,} parameters.")
+    log(f"Methods with local steps exchange every {_EVERY_STEPS} steps here.\n")
+    log(f"{'method':28} {'result':8} {'from CPU':>10} {'ms / step':>10} {'of DDP':>8}")
     for recipe in recipes:
         result: _Report = {"status": "running"}
         report["methods"][recipe] = result
-        say(None)
+        log(None)
         try:
-            on_cpu = _change(recipe, torch.device("cpu"))
+            on_cpu = _weight_change(recipe, torch.device("cpu"))
         except ConfigError as error:  # in all processes alike
             result.update(status="skipped", reason=re.sub(r"^recipe \S+ ", "", str(error)))
         else:
-            share = (_change(recipe, device) - on_cpu).norm() / on_cpu.norm()
-            difference = _largest(float(share.nan_to_num(1, 1)), device)
-            result.update(_timed(recipe, model, device), difference=difference)
+            relative_error = (_weight_change(recipe, device) - on_cpu).norm() / on_cpu.norm()
+            difference = _max_over_ranks(float(relative_error.nan_to_num(1, 1)), device)
+            result.update(_time_method(recipe, model, device), difference=difference)
             result["status"] = "ok" if difference <= _TOLERANCE else "differs"
-        say(f"{recipe:28} {_line(result, ddp_seconds)}")
+        log(f"{recipe:28} {_table_row(result, ddp_seconds)}")
 
 
 def main(arguments: list[str]) -> int:
@@ -210,36 +210,36 @@ def main(arguments: list[str]) -> int:
     recipes = [name for name in _engine.recipes() if name.startswith("methods/")]
     if unknown := set(options.method or ()) - set(recipes):
         parser.error(f"{min(unknown)} is no method recipe, such as methods/diloco")
-    device, is_first = _device(), int(os.environ.get("RANK", 0)) == 0
+    device, is_rank0 = _device(), int(os.environ.get("RANK", 0)) == 0
     report: _Report = {"passed": False}
 
-    def say(line: str | None) -> None:
-        if is_first:
+    def log(line: str | None) -> None:
+        if is_rank0:
             options.out.write_text(json.dumps(report, indent=1) + "\n")
-        if is_first and line is not None:
+        if is_rank0 and line is not None:
             print(line, flush=True)
 
-    say(None)
+    log(None)
     warnings.simplefilter(
         "ignore"
     )  # They are about convergence, on a model that is not the user's.
-    alone = "RANK" not in os.environ
+    is_single_process = "RANK" not in os.environ
     try:
         backend = dist.Backend.default_device_backend_map[device.type]
-        if alone:
+        if is_single_process:
             dist.init_process_group(backend, store=dist.HashStore(), rank=0, world_size=1)
         else:
             dist.init_process_group(backend)
-        _examine(report, options.method or recipes, device, say)
+        _check_methods(report, options.method or recipes, device, log)
     except Exception:  # The processes may be out of step, so the rest cannot be tried.
         report["error"] = traceback.format_exc()
         print(report["error"], file=sys.stderr)
     else:
-        found = {result["status"] for result in report["methods"].values()}
-        report["passed"] = "ok" in found and "differs" not in found
+        statuses = {result["status"] for result in report["methods"].values()}
+        report["passed"] = "ok" in statuses and "differs" not in statuses
         dist.destroy_process_group()
-    say(f"\n{'Passed' if report['passed'] else 'FAILED'}. Attach {options.out} to a bug report.")
-    if alone:
-        say("One process exchanges nothing. With several GPUs, run")
-        say("  torchrun --nproc_per_node=gpu -m starling doctor --gpu")
+    log(f"\n{'Passed' if report['passed'] else 'FAILED'}. Attach {options.out} to a bug report.")
+    if is_single_process:
+        log("One process exchanges nothing. With several GPUs, run")
+        log("  torchrun --nproc_per_node=gpu -m starling doctor --gpu")
     return 0 if report["passed"] else 1

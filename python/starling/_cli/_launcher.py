@@ -32,14 +32,16 @@ def _run_installed(arguments: list[str]) -> NoReturn:
     ):
         del sys.path[0]
     program = _installation.load_program()
-    _optional_parts.offer_to(program)
+    _optional_parts.register_loader(program)
     # The program hides these from its children, but cannot reach the copy in os.environ.
     for name in ("STARLING_EVENTS_FD", "OMPI_STARLING_EVENTS_FD"):
         if name in os.environ:
             os.putenv(name, os.environ.pop(name))
-    words = [os.fsencode(word) for word in [script, *arguments]]
+    c_arguments = [os.fsencode(word) for word in [script, *arguments]]
     sys.argv = [""]  # The user's files must not take our flags for their own.
-    code = program.main(len(words), (ctypes.c_char_p * (len(words) + 1))(*words, None))
+    code = program.main(
+        len(c_arguments), (ctypes.c_char_p * (len(c_arguments) + 1))(*c_arguments, None)
+    )
     ctypes.CDLL(None).exit(code)  # The interpreter is never finalized, as in a checkout.
     raise AssertionError("exit has returned")
 

@@ -34,31 +34,31 @@ _CONTENTS = {
     "sim": "the backend `sim`",
     "cuda": "GPU kernels and the backend `nccl`",
 }
-_UNFIT = 3  # The builder's exit code where another attempt would not help.
+_PERMANENT_FAILURE = 3  # The builder's exit code where another attempt would not help.
 
 _lock = threading.RLock()
 _loaded: set[str] = set()
 _failures: dict[str, str] = {}
 
 
-class _Torch(NamedTuple):
+class _TorchInstallation(NamedTuple):
     folder: Path
     version: str
     cuda: str | None
 
 
 @functools.cache
-def _torch() -> _Torch | None:
+def _torch() -> _TorchInstallation | None:
     """Describes this environment's torch without importing it, which takes seconds."""
     spec = importlib.util.find_spec("torch")
     folder = Path(spec.origin).parent if spec and spec.origin else None
     if folder is None or not (folder / "version.py").exists():
         return None
     facts = runpy.run_path(str(folder / "version.py"))
-    return _Torch(folder, facts["__version__"], facts.get("cuda"))
+    return _TorchInstallation(folder, facts["__version__"], facts.get("cuda"))
 
 
-def _torch_for(part: str) -> _Torch:
+def _torch_for(part: str) -> _TorchInstallation:
     torch = _torch()
     if torch is None:
         raise Error(f"the part {part} needs torch, and {sys.executable} has none; install it")
@@ -70,7 +70,7 @@ def _torch_for(part: str) -> _Torch:
     return torch
 
 
-def _wanted(part: str) -> dict[str, str]:
+def _required_versions(part: str) -> dict[str, str]:
     """Returns what the part must be built for."""
     if part == "sim":
         return {}
@@ -78,46 +78,49 @@ def _wanted(part: str) -> dict[str, str]:
     return {"torch": _torch_for(part).version, "python": python}
 
 
-def _cached(part: str) -> Path:
+def _cache_folder(part: str) -> Path:
     cache = Path(os.environ.get("XDG_CACHE_HOME") or os.path.expanduser("~/.cache")).absolute()
-    name = "-".join([part, *(key + value for key, value in _wanted(part).items())])
+    name = "-".join([part, *(key + value for key, value in _required_versions(part).items())])
     return cache / "starling/parts" / (_installation.NATIVE / "sources.id").read_text() / name
 
 
 def _find(part: str) -> Path | None:
-    for folder in [_installation.NATIVE / part, _cached(part)]:
+    for folder in [_installation.NATIVE / part, _cache_folder(part)]:
         record = folder / "built_for.json"
-        if record.exists() and _wanted(part).items() <= json.loads(record.read_text()).items():
+        if (
+            record.exists()
+            and _required_versions(part).items() <= json.loads(record.read_text()).items()
+        ):
             return folder
     return None
 
 
-def _say(text: str) -> None:
+def _log(text: str) -> None:
     print(f"starling: {text}", file=sys.stderr, flush=True)
 
 
 @contextlib.contextmanager
-def _exclusively(folder: Path) -> Iterator[None]:
+def _build_lock(folder: Path) -> Iterator[None]:
     folder.parent.mkdir(parents=True, exist_ok=True)
     with open(f"{folder}.lock", "w") as lock:
         try:
             fcntl.lockf(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except (BlockingIOError, PermissionError):
-            _say(f"waiting for another process that builds {folder}")
+            _log(f"waiting for another process that builds {folder}")
             fcntl.lockf(lock, fcntl.LOCK_EX)
         yield
 
 
 def _run_builder(part: str, folder: Path) -> None:
     """Makes `folder`, whole or not at all. An OSError means that another machine may succeed."""
-    _say(f"building the part {part} ({_CONTENTS[part]}), which takes a few minutes, once")
+    _log(f"building the part {part} ({_CONTENTS[part]}), which takes a few minutes, once")
     with tempfile.TemporaryDirectory(dir=folder.parent) as scratch:
-        sources, made = Path(scratch, "sources"), Path(scratch, part)
+        sources, output = Path(scratch, "sources"), Path(scratch, part)
         shutil.unpack_archive(_installation.NATIVE / "sources.tar.gz", sources)
         command = [sys.executable, "-B", str(sources / "tools/wheel/parts.py"), part]
-        command += [f"--base={_installation.NATIVE}", f"--out={made}"]
+        command += [f"--base={_installation.NATIVE}", f"--out={output}"]
         command += [] if part == "sim" else [f"--torch={_torch_for(part).folder}"]
-        ended = subprocess.run(
+        builder = subprocess.run(
             command,
             env=os.environ | {"PYTHONPATH": str(sources / "third_party/conda")},
             stdin=subprocess.DEVNULL,
@@ -125,20 +128,20 @@ def _run_builder(part: str, folder: Path) -> None:
             text=True,
             check=False,
         )
-        reason = ended.stdout.strip() or f"its builder ended with code {ended.returncode}"
-        if ended.returncode == _UNFIT:
+        reason = builder.stdout.strip() or f"its builder ended with code {builder.returncode}"
+        if builder.returncode == _PERMANENT_FAILURE:
             raise Error(f"the part {part} cannot be built: {reason}")
-        if ended.returncode != 0:
+        if builder.returncode != 0:
             raise OSError(reason)
         shutil.rmtree(folder, ignore_errors=True)
-        made.rename(folder)
+        output.rename(folder)
 
 
 def _build(part: str) -> Path:
     """Returns the part's folder. Of several processes that need it, one builds it."""
-    folder = _cached(part)
+    folder = _cache_folder(part)
     try:
-        with _exclusively(folder):
+        with _build_lock(folder):
             if _find(part) is None:
                 _run_builder(part, folder)
     except OSError as error:
@@ -204,7 +207,7 @@ def describe(part: str) -> str:
         return str(error)
     if part in _failures:
         return _failures[part]
-    purpose = f" for torch {_wanted(part)['torch']}" if _wanted(part) else ""
+    purpose = f" for torch {_required_versions(part)['torch']}" if _required_versions(part) else ""
     if folder is None:
         return f"not built{purpose}; a run that needs it builds it, or `starling build {part}`"
     return f"built{purpose}, in {folder}"
@@ -238,7 +241,7 @@ _LOAD = ctypes.CFUNCTYPE(ctypes.c_void_p, ctypes.c_char_p, ctypes.c_bool)(_load_
 _DESCRIBE = ctypes.CFUNCTYPE(ctypes.c_void_p, ctypes.c_char_p)(_describe_for_program)
 
 
-def offer_to(program: ctypes.CDLL) -> None:
+def register_loader(program: ctypes.CDLL) -> None:
     torch = _torch()
     release = re.match(r"\d+\.\d+\.\d+", torch.version) if torch else None
     program.StarlingSetUpParts(_LOAD, _DESCRIBE, release[0].encode() if release else b"")
@@ -249,11 +252,15 @@ def main(arguments: list[str]) -> int:
     parser = argparse.ArgumentParser(
         prog="starling build",
         description="Compiles optional parts beforehand, which a run otherwise does on first need.",
-        epilog="Parts: " + "; ".join(f"{part}, {what}" for part, what in _CONTENTS.items()) + ".",
+        epilog="Parts: "
+        + "; ".join(f"{part}, {contents}" for part, contents in _CONTENTS.items())
+        + ".",
     )
     parser.add_argument("parts", nargs="+", choices=list(_CONTENTS), metavar="PART")
-    asked = parser.parse_args(arguments).parts
-    parts = [part for part in _CONTENTS if part in asked or (part == "torch" and "cuda" in asked)]
+    requested = parser.parse_args(arguments).parts
+    parts = [
+        part for part in _CONTENTS if part in requested or (part == "torch" and "cuda" in requested)
+    ]
     missing = [part for part in parts if _find(part) is None]  # refuses before anything is built
     for part in missing:
         _build(part)

@@ -28,9 +28,9 @@ def check(part: Part, *, unbiased: bool = False, quiet: bool = False) -> dict[st
     config = part._as_config()["config"]
     with tempfile.TemporaryDirectory(prefix="starling-") as folder:
         file = Path(folder, "outcomes.json")
-        words = ["check", config["file"] or "", config["make"], f"--outcomes={file}"]
-        ended = _program.call(words + ["--unbiased"] * unbiased, quiet)
+        arguments = ["check", config["file"] or "", config["make"], f"--outcomes={file}"]
+        outcome = _program.call(arguments + ["--unbiased"] * unbiased, quiet)
         if not file.exists():
-            raise ended.error()
+            raise outcome.error()
         outcomes: dict[str, str] = json.loads(file.read_text())
     return outcomes

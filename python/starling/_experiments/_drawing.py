@@ -74,7 +74,7 @@ def _artist(element: ElementTree.Element, text_colour: str) -> Any:
         )
     thickness = float(element.get("stroke-width", 1))
     dashes = [float(length) / thickness for length in element.get("stroke-dasharray", "").split()]
-    look: dict[str, Any] = {
+    style: dict[str, Any] = {
         "facecolor": element.get("fill", "none"),
         "edgecolor": element.get("stroke", "none"),
         "alpha": float(element.attrib["fill-opacity"]) if element.get("fill-opacity") else None,
@@ -84,16 +84,16 @@ def _artist(element: ElementTree.Element, text_colour: str) -> Any:
     }
     if tag == "line":
         x1, y1, x2, y2 = numbers("x1", "y1", "x2", "y2")
-        return patches.Polygon([(x1, y1), (x2, y2)], closed=False, **look)
+        return patches.Polygon([(x1, y1), (x2, y2)], closed=False, **style)
     if tag in ("polyline", "polygon"):
         points = [tuple(map(float, point.split(","))) for point in element.attrib["points"].split()]
-        return patches.Polygon(points, closed=tag == "polygon", **look)
+        return patches.Polygon(points, closed=tag == "polygon", **style)
     if tag == "circle":
         x, y, radius = numbers("cx", "cy", "r")
-        return patches.Circle((x, y), radius, **look)
+        return patches.Circle((x, y), radius, **style)
     if tag == "rect":
         x, y, width, height = numbers("x", "y", "width", "height")
-        return patches.Rectangle((x, y), width, height, **look)
+        return patches.Rectangle((x, y), width, height, **style)
     raise ValueError(f"this is no figure of a report: it has the element <{tag}>")
 
 

@@ -66,7 +66,7 @@ class _Output:
         self._live = not quiet and (
             sys.stdout.isatty() or type(sys.stdout).__module__.startswith("ipykernel")
         )
-        self._open_width = 0  # of a progress line that the next one replaces
+        self._progress_width = 0  # of a progress line that the next one replaces
         # Progress is shown when its line arrives, which keeps it in order with the other lines.
         self._announced: dict[str, tuple[int, int]] = {}
 
@@ -88,18 +88,18 @@ class _Output:
         return b""
 
     def add(self, line: str) -> None:
-        step = self._announced.pop(line, None)
-        if not step:
+        progress = self._announced.pop(line, None)
+        if not progress:
             self.last_lines.append(line)
         if self._quiet:
             return
-        if step and self._live:
-            filled = 10 * min(step) // max(step[1], 1)
+        if progress and self._live:
+            filled = 10 * min(progress) // max(progress[1], 1)
             text = f"[{'#' * filled:.<10}] {line}"
             if sys.stdout.isatty():
                 text = text[: shutil.get_terminal_size().columns - 1]
-            print("\r" + text.ljust(self._open_width), end="", flush=True)
-            self._open_width = len(text)
+            print("\r" + text.ljust(self._progress_width), end="", flush=True)
+            self._progress_width = len(text)
         else:
             self.end_line()
             shown = line.encode(errors="surrogateescape").decode(errors="replace")
@@ -107,13 +107,13 @@ class _Output:
             print(shown.encode(encoding, "replace").decode(encoding), flush=True)
 
     def end_line(self) -> None:
-        if self._open_width:
+        if self._progress_width:
             print(flush=True)
-        self._open_width = 0
+        self._progress_width = 0
 
 
-def _environment(events: int) -> dict[str, str]:
-    variables = dict(os.environ, STARLING_EVENTS_FD=str(events))
+def _environment(events_fd: int) -> dict[str, str]:
+    variables = dict(os.environ, STARLING_EVENTS_FD=str(events_fd))
     variables[_parts.WITHOUT_FILE_VARIABLE] = " ".join(_parts.without_file)
     variables.pop("BUILD_WORKING_DIRECTORY", None)  # Paths are relative to os.getcwd().
     variables.setdefault("PYTHONUNBUFFERED", "1")
@@ -125,25 +125,25 @@ def _environment(events: int) -> dict[str, str]:
 
 
 class _Child:
-    def __init__(self, words: list[str], output: _Output) -> None:
-        command = [*_installation.command(), *words]
-        reading, writing = os.pipe()
-        self.events = open(reading, "rb", buffering=0)
+    def __init__(self, arguments: list[str], output: _Output) -> None:
+        command = [*_installation.command(), *arguments]
+        read_fd, write_fd = os.pipe()
+        self.events = open(read_fd, "rb", buffering=0)
         try:
-            os.set_blocking(reading, False)
+            os.set_blocking(read_fd, False)
             self.process = subprocess.Popen(
                 [sys.executable, "-ISc", _DETACH, str(os.getpid()), *command],
-                env=_environment(writing),
+                env=_environment(write_fd),
                 stdin=subprocess.DEVNULL,
                 stdout=subprocess.PIPE,
                 stderr=subprocess.PIPE,
-                pass_fds=[writing],
+                pass_fds=[write_fd],
             )
         except BaseException:
             self.events.close()
             raise
         finally:
-            os.close(writing)
+            os.close(write_fd)
         self._output = output
         self._selector = selectors.PollSelector()
         self._unfinished: dict[int, bytes] = {}
@@ -181,7 +181,7 @@ class _Child:
         return code
 
 
-def call(words: list[str], quiet: bool = True) -> Outcome:
+def call(arguments: list[str], quiet: bool = True) -> Outcome:
     """Runs the program to its end.
 
     The first KeyboardInterrupt lets it write a checkpoint, the second ends it at once, and the
@@ -189,7 +189,7 @@ def call(words: list[str], quiet: bool = True) -> Outcome:
     """
     output = _Output(quiet)
     try:
-        child = _Child(words, output)
+        child = _Child(arguments, output)
     except (OSError, ValueError) as error:
         raise ConfigError(f"cannot start starling with these arguments: {error}") from None
     interrupts = 0

@@ -16,9 +16,9 @@ from starling._plugins._attribute_state import AttributeState
 from starling._plugins._worker import Generators, Worker
 
 Memory = tuple[memoryview, str]  # of the engine, and the name of its type
-Streams = tuple[int, int]  # the seeds of this worker and of all workers
+Seeds = tuple[int, int]  # the seeds of this worker and of all workers
 
-_TYPES = {"F32": torch.float32, "F64": torch.float64, "U8": torch.uint8}
+_DTYPES = {"F32": torch.float32, "F64": torch.float64, "U8": torch.uint8}
 _LONGEST_PERIOD = 65536  # A generator of matrices may never end.
 
 
@@ -55,7 +55,7 @@ def _refuse(method: Callable[..., Any], problem: str) -> NoReturn:
 
 
 def _view(memory: Memory) -> torch.Tensor:
-    return torch.frombuffer(memory[0], dtype=_TYPES[memory[1]])
+    return torch.frombuffer(memory[0], dtype=_DTYPES[memory[1]])
 
 
 class AlgorithmAdapter:
@@ -75,9 +75,11 @@ class AlgorithmAdapter:
         facts["gathers"] = algorithm.gathers is True
         facts["keeps_average"] = algorithm.keeps_average is not False
         # It is not inherited, because a subclass may give its clients more to do or to keep.
-        own = vars(type(algorithm)).get("per_client_state")
-        are_names = isinstance(own, tuple) and all(isinstance(name, str) for name in own)
-        facts["per_client_state"] = own if are_names else None
+        state_names = vars(type(algorithm)).get("per_client_state")
+        are_names = isinstance(state_names, tuple) and all(
+            isinstance(name, str) for name in state_names
+        )
+        facts["per_client_state"] = state_names if are_names else None
         vectors = algorithm.vectors
         if not isinstance(vectors, int | float) or not 0 <= vectors < math.inf:
             raise TypeError(f"vectors is {vectors!r}; it must be a number of at least 0")
@@ -93,13 +95,13 @@ class AlgorithmAdapter:
         g: Memory,
         layout: Sequence[tuple[str, Sequence[int], int]],
         services: Mapping[str, Callable[..., Any]],
-        streams: Streams,
+        seeds: Seeds,
     ) -> list[tuple[str, int, int]]:
         """Returns the name, address and number of elements of each state."""
-        own = vars(self._algorithm)
-        if "_starling_started" in own:
+        attributes = vars(self._algorithm)
+        if "_starling_started" in attributes:
             raise ValueError("every worker needs its own object, so `make` must call the class")
-        own["_starling_started"] = True
+        attributes["_starling_started"] = True
         w = self._worker = Worker(
             rank=rank,
             workers=workers,
@@ -111,16 +113,18 @@ class AlgorithmAdapter:
             _needs_topology=self._algorithm.needs_topology,
             _gathers=self._algorithm.gathers is True,
         )
-        self._memory = [(n, t, t.data_ptr(), t.shape) for n, t in (("w.x", w.x), ("w.g", w.g))]
+        self._fixed_tensors = [
+            (n, t, t.data_ptr(), t.shape) for n, t in (("w.x", w.x), ("w.g", w.g))
+        ]
         self._attributes: AttributeState | None = None
         AttributeState.count_start()
-        self._call("start", -1, math.nan, False, streams)
+        self._call("start", -1, math.nan, False, seeds)
         AttributeState.count_start()
         for name, state in w._states.items():
             if state.dtype != w.x.dtype or state.shape not in ((), w.x.shape):
                 _refuse(self._algorithm.start, f"state {name!r} has changed its type or shape")
-            self._memory.append((f"state {name!r}", state, state.data_ptr(), state.shape))
-        own["_starling_frozen"] = (
+            self._fixed_tensors.append((f"state {name!r}", state, state.data_ptr(), state.shape))
+        attributes["_starling_frozen"] = (
             "but attributes are fixed after start(); make it with w.state() in start() and change "
             "it in place"
         )
@@ -128,11 +132,11 @@ class AlgorithmAdapter:
             self._attributes = AttributeState(self._algorithm, w)
         return [(name, state.data_ptr(), state.numel()) for name, state in w._states.items()]
 
-    def begin(self, step: int, lr: float, mixes: bool, streams: Streams) -> None:
-        self._call("begin", step, lr, mixes, streams)
+    def begin(self, step: int, lr: float, mixes: bool, seeds: Seeds) -> None:
+        self._call("begin", step, lr, mixes, seeds)
 
-    def step(self, step: int, lr: float, mixes: bool, streams: Streams) -> None:
-        self._call("step", step, lr, mixes, streams)
+    def step(self, step: int, lr: float, mixes: bool, seeds: Seeds) -> None:
+        self._call("step", step, lr, mixes, seeds)
         w = self._worker
         if any(mixer._vector is not None for mixer in w._mixers):
             _refuse(self._algorithm.step, "an exchange has begun, and step() does not end() it")
@@ -157,8 +161,8 @@ class AlgorithmAdapter:
             "generator=w.random or w.shared_random",
         )
 
-    def _call(self, method: str, step: int, lr: float, mixes: bool, streams: Streams) -> None:
-        self._worker._enter(method, step, lr, mixes, streams)
+    def _call(self, method: str, step: int, lr: float, mixes: bool, seeds: Seeds) -> None:
+        self._worker._enter(method, step, lr, mixes, seeds)
         function = getattr(self._algorithm, method)
         attributes = self._attributes
         if attributes:
@@ -168,7 +172,7 @@ class AlgorithmAdapter:
                 function(self._worker)
         finally:
             self._worker._leave()
-        for name, tensor, address, shape in self._memory:
+        for name, tensor, address, shape in self._fixed_tensors:
             if tensor.data_ptr() != address or tensor.shape != shape:
                 _refuse(function, f"{name} has got other memory; change it in place, as by copy_()")
         if attributes:
@@ -237,7 +241,7 @@ class PartitionAdapter:
             if set(shares) != set(range(workers)):
                 self.refuse(f"the keys of the dict must be the workers, 0 to {workers - 1}")
             shares = [shares[worker] for worker in range(workers)]
-        shares = self._first(shares, workers + 1, "the result")
+        shares = self._take_at_most(shares, workers + 1, "the result")
         if len(shares) != workers:
             found = len(shares) if len(shares) < workers else "more"
             self.refuse(f"expected a list of indices for each of {workers} workers, not {found}")
@@ -257,35 +261,35 @@ class PartitionAdapter:
     def refuse(self, problem: str) -> NoReturn:
         _refuse(self._partition.assign, problem)
 
-    def _first(self, values: Any, most: int, what: str) -> list[Any]:
+    def _take_at_most(self, values: Any, limit: int, subject: str) -> list[Any]:
         """Returns at most `most` values, because a generator may never end."""
         if not hasattr(values, "__iter__") or getattr(values, "ndim", None) == 0:
-            self.refuse(f"{what} must be a list, not {type(values).__name__}")
-        return list(itertools.islice(values, most))
+            self.refuse(f"{subject} must be a list, not {type(values).__name__}")
+        return list(itertools.islice(values, limit))
 
     def _indices(self, share: Any, worker: int, examples: int) -> Any:
-        whose = f"worker {worker}'s indices"
+        subject = f"worker {worker}'s indices"
         if not getattr(share, "ndim", 0):
-            share = self._first(share, examples + 1, whose)
+            share = self._take_at_most(share, examples + 1, subject)
         try:
             indices = numpy.asarray(share)
         except (TypeError, ValueError, RuntimeError):
-            self.refuse(f"{whose} are no flat list of integers")
+            self.refuse(f"{subject} are no flat list of integers")
         if indices.size == 0:
             self.refuse(f"worker {worker} gets no example, and every worker needs one")
         if indices.ndim != 1:
-            self.refuse(f"{whose} have shape {list(indices.shape)}; they must be a flat list")
+            self.refuse(f"{subject} have shape {list(indices.shape)}; they must be a flat list")
         if indices.dtype.kind not in "iu":
             advice = {"b": "; use numpy.flatnonzero(mask)", "f": "; use astype(int)"}
             self.refuse(
-                f"{whose} are {indices.dtype}, not integers{advice.get(indices.dtype.kind, '')}"
+                f"{subject} are {indices.dtype}, not integers{advice.get(indices.dtype.kind, '')}"
             )
         indices = numpy.sort(indices)
         for index in int(indices[0]), int(indices[-1]):
             if not 0 <= index < examples:
-                self.refuse(f"{whose} include {index}; training examples are 0 to {examples - 1}")
+                self.refuse(f"{subject} include {index}; training examples are 0 to {examples - 1}")
         if (repeated := indices[1:][indices[1:] == indices[:-1]]).size:
-            self.refuse(f"{whose} include {repeated[0]} twice")
+            self.refuse(f"{subject} include {repeated[0]} twice")
         return indices.astype(numpy.int64)
 
 
@@ -297,11 +301,13 @@ class CompressorAdapter:
     def __init__(self, compressor: _parts.Compressor) -> None:
         self._compressor = compressor
         # By the type and shape of a tensor, those of its message's parts.
-        self._forms: dict[tuple[Any, ...], list[tuple[torch.dtype, list[int], int]]] = {}
+        self._specs: dict[tuple[Any, ...], list[tuple[torch.dtype, list[int], int]]] = {}
         vars(compressor)["_starling_frozen"] = f"but {_KEEPS_NO_STATE}"
         self._shared = _shared_state.SharedState(compressor)
-        self._first = self._shared.snapshot()
-        self._outcomes: dict[tuple[Any, ...], bytes] = {}  # of the trials, by the keys of _forms
+        self._initial_snapshot = self._shared.snapshot()
+        self._trial_digests: dict[
+            tuple[Any, ...], bytes
+        ] = {}  # of the trials, by the keys of _forms
         self._calls = itertools.count(1)
 
     def try_encode(self, shape: list[int], type_name: str) -> int:
@@ -310,20 +316,20 @@ class CompressorAdapter:
         if not sum(part.numel() for part in parts):
             _refuse(self._compressor.encode, f"the message for shape {shape} is empty")
         if not torch.equal(_packed(parts), _packed(again)):
-            self._refuse_state(self._compressor.encode, self._changed())
+            self._refuse_state(self._compressor.encode, self._changed_paths())
             _refuse(self._compressor.encode, _NOT_REPEATABLE + "random.own or random.shared")
-        self._forms[(type_name, *shape)] = _form_of(parts)
+        self._specs[(type_name, *shape)] = _specs_of(parts)
         return len(_packed(parts))
 
     def try_decode(self, shape: list[int], type_name: str) -> None:
         message = _packed(self._trial(shape, type_name))
         first, second = (self._decode(shape, type_name, message, 0) for _ in range(2))
         if not torch.equal(_packed([first]), _packed([second])):
-            self._refuse_state(self._compressor.decode, self._changed())
+            self._refuse_state(self._compressor.decode, self._changed_paths())
             _refuse(self._compressor.decode, _NOT_REPEATABLE + "random.shared")
-        is_first = not self._outcomes  # Later, other workers may be calling it too.
-        self._outcomes[(type_name, *shape)] = _digest(message, first)
-        if is_first and self._changed():
+        is_first = not self._trial_digests  # Later, other workers may be calling it too.
+        self._trial_digests[(type_name, *shape)] = _digest(message, first)
+        if is_first and self._changed_paths():
             # Equal calls leave scratch memory and caches as they were, unlike a counter.
             before = self._shared.snapshot()
             self._repeat_trial(shape, type_name)
@@ -334,31 +340,33 @@ class CompressorAdapter:
             self._repeat_trial(shape, type_name)
 
     def encode(
-        self, shape: list[int], values: Memory, shared: int, own: int, message: Memory
+        self, shape: list[int], values: Memory, shared_seed: int, own_seed: int, message: Memory
     ) -> None:
         # A copy, because the engine still needs the values.
-        parts = self._encode(_view(values).view(shape).clone(), Generators(shared, own))
-        found, expected = _form_of(parts), self._forms[(values[1], *shape)]
+        parts = self._encode(_view(values).view(shape).clone(), Generators(shared_seed, own_seed))
+        found, expected = _specs_of(parts), self._specs[(values[1], *shape)]
         if found != expected:
             _refuse(
                 self._compressor.encode,
-                f"it returns {_text(found)} now and {_text(expected)} for other values of shape "
+                f"it returns {_describe(found)} now and {_describe(expected)} for other values of shape "
                 f"{shape}; the size of a message must not depend on the values",
             )
         _view(message).copy_(_packed(parts))
         calls = next(self._calls)
         if calls & (calls - 1) == 0:  # State may take effect late.
             prefix = "self" if _shared_state.in_own_loop() else ""
-            if any(path.startswith(prefix) for path in self._changed()):
+            if any(path.startswith(prefix) for path in self._changed_paths()):
                 self._repeat_trial(shape, values[1])
 
     def add(
-        self, shape: list[int], message: Memory, weight: float, shared: int, out: Memory
+        self, shape: list[int], message: Memory, weight: float, shared_seed: int, out: Memory
     ) -> None:
-        _view(out).add_(self._decode(shape, out[1], _view(message), shared) * weight)
+        _view(out).add_(self._decode(shape, out[1], _view(message), shared_seed) * weight)
 
-    def _changed(self) -> list[str]:
-        return _shared_state.changes(self._first, self._shared.snapshot(), with_growth=True)
+    def _changed_paths(self) -> list[str]:
+        return _shared_state.changes(
+            self._initial_snapshot, self._shared.snapshot(), with_growth=True
+        )
 
     def _refuse_state(self, method: Callable[..., Any], changed: list[str]) -> None:
         if changed:
@@ -367,17 +375,20 @@ class CompressorAdapter:
     def _repeat_trial(self, shape: list[int], type_name: str) -> None:
         """Refuses a compressor whose earlier calls have changed the outcome of the trial."""
         key, parts = (type_name, *shape), self._trial(shape, type_name)
-        if _form_of(parts) == self._forms[key]:
+        if _specs_of(parts) == self._specs[key]:
             message = _packed(parts)
-            if _digest(message, self._decode(shape, type_name, message, 0)) == self._outcomes[key]:
+            if (
+                _digest(message, self._decode(shape, type_name, message, 0))
+                == self._trial_digests[key]
+            ):
                 return
-        self._refuse_state(self._compressor.encode, self._changed())
+        self._refuse_state(self._compressor.encode, self._changed_paths())
 
     def _trial(
         self, shape: list[int], type_name: str, seed: int = 0, scale: float = 1
     ) -> list[torch.Tensor]:
         generator = torch.Generator().manual_seed(seed)
-        values = torch.randn(shape, dtype=_TYPES[type_name], generator=generator, device="cpu")
+        values = torch.randn(shape, dtype=_DTYPES[type_name], generator=generator, device="cpu")
         return self._encode(values.mul_(scale), Generators(shared=0, own=1))
 
     def _encode(self, values: torch.Tensor, random: Generators) -> list[torch.Tensor]:
@@ -394,24 +405,24 @@ class CompressorAdapter:
         return parts
 
     def _decode(
-        self, shape: list[int], type_name: str, message: torch.Tensor, shared: int
+        self, shape: list[int], type_name: str, message: torch.Tensor, shared_seed: int
     ) -> torch.Tensor:
         """Returns the flat tensor that `message` stands for."""
-        form = self._forms[(type_name, *shape)]
-        pieces = message.split([size for _, _, size in form])
+        specs = self._specs[(type_name, *shape)]
+        pieces = message.split([size for _, _, size in specs])
         # The copies are aligned, and the user's to change.
         parts = [
             piece.clone().view(dtype).view(extent) if size else piece.new_empty(extent, dtype=dtype)
-            for piece, (dtype, extent, size) in zip(pieces, form, strict=True)
+            for piece, (dtype, extent, size) in zip(pieces, specs, strict=True)
         ]
         with torch.no_grad():
-            values = self._compressor.decode(parts, torch.Size(shape), Generators(shared))
+            values = self._compressor.decode(parts, torch.Size(shape), Generators(shared_seed))
         if not isinstance(values, torch.Tensor) or list(values.shape) != shape:
             found = list(values.shape) if torch.is_tensor(values) else type(values).__name__
             _refuse(
                 self._compressor.decode, f"it must return a tensor of shape {shape}, not {found}"
             )
-        return values.detach().to("cpu", _TYPES[type_name]).reshape(-1)
+        return values.detach().to("cpu", _DTYPES[type_name]).reshape(-1)
 
 
 _NOT_REPEATABLE = (
@@ -428,12 +439,12 @@ def _digest(*tensors: torch.Tensor) -> bytes:
     return hashlib.sha256(_packed(list(tensors)).numpy().data).digest()
 
 
-def _form_of(parts: list[torch.Tensor]) -> list[tuple[torch.dtype, list[int], int]]:
+def _specs_of(parts: list[torch.Tensor]) -> list[tuple[torch.dtype, list[int], int]]:
     return [(part.dtype, list(part.shape), part.numel() * part.element_size()) for part in parts]
 
 
-def _text(form: list[tuple[torch.dtype, list[int], int]]) -> str:
-    return ", ".join(f"{dtype} {shape}" for dtype, shape, _ in form)
+def _describe(specs: list[tuple[torch.dtype, list[int], int]]) -> str:
+    return ", ".join(f"{dtype} {shape}" for dtype, shape, _ in specs)
 
 
 def _packed(parts: list[torch.Tensor]) -> torch.Tensor:

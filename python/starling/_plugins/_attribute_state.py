@@ -26,20 +26,20 @@ from starling._plugins._worker import Worker
 _FORMAT = 1
 _ADVICE = "keep state in w.state(), or compute it from w.step"
 # Shared state is compared before and after so many first steps, and as many first mixings.
-_WATCHED = 3
+_WATCHED_STEPS = 3
 
 
-def _listed(paths: Iterable[str]) -> str:
+def _summarize(paths: Iterable[str]) -> str:
     names = list(dict.fromkeys(paths))
     return ", ".join(names[:3]) + f" and {len(names) - 3} more" * (len(names) > 3)
 
 
-def _wholes(paths: Iterable[str]) -> list[str]:
+def _container_paths(paths: Iterable[str]) -> list[str]:
     """Leaves out the keys of shared containers, so that all workers give the same warning."""
     return [path.partition("[")[0] for path in paths]
 
 
-def _is_scripts(path: str) -> bool:
+def _is_script_variable(path: str) -> bool:
     return path.startswith(_shared_state.GLOBAL) and _shared_state.in_own_loop()
 
 
@@ -114,18 +114,22 @@ class AttributeState:
         self._step = -1  # the last one that the objects have seen
         self._has_gap = False  # Steps are missing, and nobody has been told yet.
         # Those that have been watched. The baselines need none, and may have many clients.
-        self._steps = self._mixings = _WATCHED * (type(algorithm).__module__ == "starling.methods")
+        self._watched_steps = self._watched_mixings = _WATCHED_STEPS * (
+            type(algorithm).__module__ == "starling.methods"
+        )
         self._shared_changes: dict[str, int] = {}  # the first step that has changed each path
         self._unsaved_shared: list[str] = []  # the paths that have changed in several steps
-        self._has_told_of_resume = False
+        self._has_warned_of_resume = False
         self._before: tuple[int, _shared_state.Snapshot] | None = None
-        self._settled: _shared_state.Snapshot | None = None  # once caches are filled
+        self._latest_snapshot: _shared_state.Snapshot | None = None  # once caches are filled
 
     def before(self, step: int, mixes: bool) -> None:
         """Is called before each `begin` and `step` of the algorithm."""
         if step > 0 > self._step:
             self._has_gap = self._may_change
-        if self._steps < _WATCHED or (mixes and self._mixings < _WATCHED):
+        if self._watched_steps < _WATCHED_STEPS or (
+            mixes and self._watched_mixings < _WATCHED_STEPS
+        ):
             self._before = AttributeState.starts, self._shared.snapshot()
 
     def after(self, step: int, mixes: bool, ends_step: bool) -> None:
@@ -134,40 +138,45 @@ class AttributeState:
         if self._before is None:
             return
         (starts, before), self._before = self._before, None
-        self._settled = self._shared.snapshot()
+        self._latest_snapshot = self._shared.snapshot()
         if starts == AttributeState.starts:
             # What changes in one step only may be a cache that was filled for other tensors.
-            self._unsaved_shared += _wholes(
+            self._unsaved_shared += _container_paths(
                 path
-                for path in _shared_state.changes(before, self._settled)
-                if self._shared_changes.setdefault(path, step) != step and not _is_scripts(path)
+                for path in _shared_state.changes(before, self._latest_snapshot)
+                if self._shared_changes.setdefault(path, step) != step
+                and not _is_script_variable(path)
             )
         if not ends_step:
             return
-        self._steps += 1
-        self._mixings += mixes
-        _, _, lost, iterators = self._encode()
+        self._watched_steps += 1
+        self._watched_mixings += mixes
+        _, _, unsaved, iterators = self._encode()
         self._warn_of_resume(iterators)
-        self._warn_of_losses([*lost, *_wholes(self._shared_changes)])
+        self._warn_of_unsaved([*unsaved, *_container_paths(self._shared_changes)])
         if self._has_gap:
             self._warn_of_gap([*self._changed_storages(), *self._changed_objects()])
 
     def save(self) -> bytes:
         """Returns nothing if there is nothing that could be state."""
-        encoder, objects, lost, iterators = self._encode()
+        encoder, objects, unsaved, iterators = self._encode()
         changed = self._changed_storages()
-        if self._settled is not None:
-            shared = _shared_state.changes(self._settled, self._shared.snapshot(), with_growth=True)
-            lost += _wholes([*self._shared_changes, *(p for p in shared if not _is_scripts(p))])
+        if self._latest_snapshot is not None:
+            shared = _shared_state.changes(
+                self._latest_snapshot, self._shared.snapshot(), with_growth=True
+            )
+            unsaved += _container_paths(
+                [*self._shared_changes, *(p for p in shared if not _is_script_variable(p))]
+            )
         self._warn_of_resume(iterators)
-        self._warn_of_losses(lost)
+        self._warn_of_unsaved(unsaved)
         self._warn_of_gap([*changed, *objects])
-        if not (self._may_change or objects or lost or iterators):
+        if not (self._may_change or objects or unsaved or iterators):
             return b""
         header = {
             "format": _FORMAT,
             "step": self._step,
-            "lost": lost,
+            "lost": unsaved,
             "iterators": iterators,
             **({"shared": self._unsaved_shared[:1]} if self._unsaved_shared else {}),
             "arguments": self._arguments,
@@ -189,7 +198,7 @@ class AttributeState:
             header = json.loads(saved[:end])
             if header["format"] != _FORMAT:
                 raise ValueError(f"format {header['format']}")
-            obstacle = self._obstacle(header["iterators"], header.get("shared", []))
+            obstacle = self._resume_obstacle(header["iterators"], header.get("shared", []))
             if not obstacle:
                 with torch.no_grad():
                     self._fill(header, memoryview(saved)[end + 1 :])
@@ -201,16 +210,18 @@ class AttributeState:
         if obstacle:
             raise ValueError(f"the run cannot be resumed, because {obstacle}")
         self._step = header["step"]
-        self._warn_of_losses(header["lost"])
+        self._warn_of_unsaved(header["lost"])
 
     def _fill(self, header: Mapping[str, Any], data: memoryview) -> None:
-        new = [Storage(torch.empty(0, device=device)) for device, _ in header["new_storages"]]
+        new_storages = [
+            Storage(torch.empty(0, device=device)) for device, _ in header["new_storages"]
+        ]
         sizes = [size for _, size in header["new_storages"]]
         if sum(sizes) + sum(size for _, _, size, _ in header["storages"]) != len(data):
             raise ValueError("their length is wrong")
-        for path, first_size, size, has_changed in header["storages"]:
+        for path, initial_size, size, has_changed in header["storages"]:
             values, data = data[:size], data[size:]
-            fits = path in self._digests and self._sizes[path] == first_size
+            fits = path in self._digests and self._sizes[path] == initial_size
             if has_changed and not fits:
                 raise ValueError(path)
             # Constants follow new arguments. Equal ones may lie in memory that is read-only.
@@ -220,11 +231,11 @@ class AttributeState:
                 and hashlib.sha256(values).digest() != self._digests[path]
             ):
                 self._storages[path].write(values)
-        for storage, size in zip(new, sizes, strict=True):
+        for storage, size in zip(new_storages, sizes, strict=True):
             storage.write(data[:size])
             data = data[size:]
         known = {p: value for p, (value, _) in self._objects.items()}
-        decoder = Decoder(known, self._storages, new, self._admit)
+        decoder = Decoder(known, self._storages, new_storages, self._admit)
         for path, (kind, record) in header["objects"].items():
             value, content = self._objects[path]
             if content is None or type(value).__name__ != kind:
@@ -243,30 +254,30 @@ class AttributeState:
     def _changed_objects(self) -> list[str]:
         return [
             path
-            for path, (value, first) in self._objects.items()
-            if first is not None and not first.is_same(_contents.content_of(value))
+            for path, (value, initial) in self._objects.items()
+            if initial is not None and not initial.is_same(_contents.content_of(value))
         ]
 
     def _encode(self) -> tuple[Encoder, dict[str, Any], list[str], list[str]]:
         """Returns the changed objects' records, the paths without one, and those of iterators."""
         changed = self._changed_objects()
         iterators = [path for path in changed if _contents.is_iterator(self._objects[path][0])]
-        lost: list[str] = []
+        unsaved: list[str] = []
         while True:  # After a failure the numbers of new objects must start again.
             encoder, records = Encoder(self._paths, self._storages), {}
             try:
                 for path in changed:
-                    if path not in lost and path not in iterators:
+                    if path not in unsaved and path not in iterators:
                         records[path] = encoder.content(self._objects[path][0])
             except UnsavableError as error:
-                (iterators if error.is_iterator else lost).append(path)
+                (iterators if error.is_iterator else unsaved).append(path)
             except RecursionError:
-                lost.append(path)
+                unsaved.append(path)
             else:
-                return encoder, records, lost, iterators
+                return encoder, records, unsaved, iterators
 
     @staticmethod
-    def _obstacle(iterators: list[str], shared: list[str]) -> str:
+    def _resume_obstacle(iterators: list[str], shared: list[str]) -> str:
         """Returns why a resume would be wrong, or an empty text."""
         if iterators:
             return (
@@ -280,15 +291,15 @@ class AttributeState:
         return ""
 
     def _warn_of_resume(self, iterators: list[str]) -> None:
-        obstacle = self._obstacle(iterators, self._unsaved_shared)
-        if obstacle and not self._has_told_of_resume:
-            self._has_told_of_resume = True
+        obstacle = self._resume_obstacle(iterators, self._unsaved_shared)
+        if obstacle and not self._has_warned_of_resume:
+            self._has_warned_of_resume = True
             self._warn(f"the run cannot be resumed, because {obstacle}")
 
-    def _warn_of_losses(self, paths: list[str]) -> None:
-        if paths and not self._has_told_of_resume:
+    def _warn_of_unsaved(self, paths: list[str]) -> None:
+        if paths and not self._has_warned_of_resume:
             self._warn(
-                f"checkpoints cannot hold the changes of {_listed(paths)}. Unless that is only a "
+                f"checkpoints cannot hold the changes of {_summarize(paths)}. Unless that is only a "
                 f"cache or a log, a resume is not exact; {_ADVICE}"
             )
 
@@ -296,7 +307,7 @@ class AttributeState:
         if self._has_gap and changed:
             self._has_gap = False
             self._warn(
-                f"the run resumes without the earlier values of {_listed(changed)}. Unless that is "
+                f"the run resumes without the earlier values of {_summarize(changed)}. Unless that is "
                 f"only scratch memory or a cache, the resume is not exact; {_ADVICE}"
             )
 

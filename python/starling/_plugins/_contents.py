@@ -35,33 +35,41 @@ ATOMS = (
 SCALARS = frozenset((type(None), bool, int, float, str))  # JSON has them
 
 # Objects of these modules belong to the process or to the engine, and are no state of a method.
-_RESOURCES = tuple(
+_RESOURCE_MODULES = tuple(
     "_thread. asyncio. concurrent. logging. matplotlib. mlflow. multiprocessing. socket. "
     "starling._ subprocess. tempfile. tensorboard threading. torch._dynamo. torch.cuda. "
     "torch.distributed. torch.profiler. torch.utils.tensorboard. tqdm. typing. wandb. "
     "weakref.".split()
 )
-_HANDLES = (type, types.ModuleType, io.IOBase, threading.Thread, logging.Logger, logging.Handler)
+_RESOURCE_TYPES = (
+    type,
+    types.ModuleType,
+    io.IOBase,
+    threading.Thread,
+    logging.Logger,
+    logging.Handler,
+)
 
 
 @dataclasses.dataclass
 class Content:
     """The objects that an object refers to, in lists by their role, and its `plain` values."""
 
-    parts: dict[str, list[Any]] = dataclasses.field(default_factory=dict)
-    plain: Any = None
+    references: dict[str, list[Any]] = dataclasses.field(default_factory=dict)
+    raw_state: Any = None
 
     def is_same(self, other: "Content") -> bool:
-        if self.plain != other.plain or self.parts.keys() != other.parts.keys():
+        if self.raw_state != other.raw_state or self.references.keys() != other.references.keys():
             return False
         return all(
-            len(mine) == len(other.parts[role]) and all(map(operator.is_, mine, other.parts[role]))
-            for role, mine in self.parts.items()
+            len(objects) == len(other.references[role])
+            and all(map(operator.is_, objects, other.references[role]))
+            for role, objects in self.references.items()
         )
 
     def children(self) -> Iterator[tuple[str, Any]]:
         """Yields the objects that are no atoms, each with what follows its owner in a path."""
-        for role, values in self.parts.items():
+        for role, values in self.references.items():
             if not set(map(type, values)) <= SCALARS:
                 for label, value in zip(self.labels(role), values, strict=True):
                     if not isinstance(value, ATOMS):
@@ -69,12 +77,12 @@ class Content:
 
     def labels(self, role: str) -> Iterable[str]:
         if role == "attributes":
-            return (f".{name}" for name in self.parts["names"])
+            return (f".{name}" for name in self.references["names"])
         if role == "values":
-            keys = enumerate(self.parts["keys"])
+            keys = enumerate(self.references["keys"])
             return (f"[{key!r}]" if _is_literal(key) else f"[#{i}]" for i, key in keys)
         prefix = "" if role == "entries" else f".{role}"
-        count = len(self.parts[role])
+        count = len(self.references[role])
         return [prefix] if prefix and count == 1 else (f"{prefix}[{i}]" for i in range(count))
 
 
@@ -86,7 +94,9 @@ def is_resource(value: Any) -> bool:
     """Returns whether `value` is code, a file, a lock or the like, which nobody looks into."""
     if isinstance(value, Part):
         return False
-    return isinstance(value, _HANDLES) or f"{type(value).__module__}.".startswith(_RESOURCES)
+    return isinstance(value, _RESOURCE_TYPES) or f"{type(value).__module__}.".startswith(
+        _RESOURCE_MODULES
+    )
 
 
 def is_iterator(value: Any) -> bool:
@@ -114,11 +124,13 @@ def _slots(value: Any) -> dict[str, Any]:
 
 
 def _attributes(value: Any) -> dict[str, Any]:
-    found = dict(vars(value)) if type(value).__dictoffset__ else {}
+    attributes = dict(vars(value)) if type(value).__dictoffset__ else {}
     for name, slot in _slots(value).items():
         with contextlib.suppress(AttributeError):  # It is not set.
-            found[name] = slot.__get__(value)
-    return {name: item for name, item in found.items() if not str(name).startswith("_starling_")}
+            attributes[name] = slot.__get__(value)
+    return {
+        name: item for name, item in attributes.items() if not str(name).startswith("_starling_")
+    }
 
 
 def _dict_type(value: Any) -> Any:
@@ -129,23 +141,23 @@ def _as_text(state: Any) -> str:
     return json.dumps(state, default=lambda values: values.tolist())
 
 
-def _of_iterator(value: Any, content: Content) -> None:
-    held = gc.get_referents(value)
+def _read_iterator(value: Any, content: Content) -> None:
+    referents = gc.get_referents(value)
     if isinstance(value, types.GeneratorType):
         frame = value.gi_frame
-        content.parts["locals"] = list(frame.f_locals.values()) if frame else []
-        held = [item for item in held if is_iterator(item)]  # those of its `for` loops
-        content.plain = frame and frame.f_lasti
+        content.references["locals"] = list(frame.f_locals.values()) if frame else []
+        referents = [item for item in referents if is_iterator(item)]  # those of its `for` loops
+        content.raw_state = frame and frame.f_lasti
     elif isinstance(value, itertools.count):
-        content.plain = repr(value)
+        content.raw_state = repr(value)
     else:
-        content.plain = operator.length_hint(value, -1)
-    content.parts["source"] = held
+        content.raw_state = operator.length_hint(value, -1)
+    content.references["source"] = referents
 
 
-def _of_function(value: types.FunctionType, content: Content) -> None:
-    content.parts["closure"] = list(value.__closure__ or ())
-    content.parts["defaults"] = [
+def _read_function(value: types.FunctionType, content: Content) -> None:
+    content.references["closure"] = list(value.__closure__ or ())
+    content.references["defaults"] = [
         *(value.__defaults__ or ()),
         *(value.__kwdefaults__ or {}).values(),
     ]
@@ -154,54 +166,54 @@ def _of_function(value: types.FunctionType, content: Content) -> None:
 def content_of(value: Any) -> Content:
     """Returns what `value` holds, apart from the memory of a dense tensor or an array."""
     content = Content()
-    parts = content.parts
+    references = content.references
     attributes = _attributes(value)
-    parts["names"], parts["attributes"] = list(attributes), list(attributes.values())
+    references["names"], references["attributes"] = list(attributes), list(attributes.values())
     if isinstance(value, dict):
         items = list(_dict_type(value).items(value))
-        parts["keys"], parts["values"] = [k for k, _ in items], [v for _, v in items]
+        references["keys"], references["values"] = [k for k, _ in items], [v for _, v in items]
         if isinstance(value, collections.defaultdict):
-            parts["default_factory"] = [value.default_factory]
+            references["default_factory"] = [value.default_factory]
     elif isinstance(value, list | tuple | set | frozenset | collections.deque):
-        parts["entries"] = list(value)
-        content.plain = value.maxlen if isinstance(value, collections.deque) else None
+        references["entries"] = list(value)
+        content.raw_state = value.maxlen if isinstance(value, collections.deque) else None
     elif isinstance(value, torch.Tensor):
-        parts["grad"] = [value.grad if value.is_leaf else None]
+        references["grad"] = [value.grad if value.is_leaf else None]
         if is_dense(value):
-            content.plain = [value.data_ptr(), str(value.dtype), value.shape, value.stride()]
+            content.raw_state = [value.data_ptr(), str(value.dtype), value.shape, value.stride()]
         else:
-            content.plain = _torch_internals.version(value)
+            content.raw_state = _torch_internals.version(value)
     elif isinstance(value, numpy.ndarray):
         if value.dtype == object:
-            parts["entries"] = list(value.flat)
+            references["entries"] = list(value.flat)
     elif isinstance(value, bytearray | array.array):
-        content.plain = bytes(value).hex()
+        content.raw_state = bytes(value).hex()
     elif isinstance(value, torch.Generator):
-        content.plain = _as_text(value.get_state())
+        content.raw_state = _as_text(value.get_state())
     elif isinstance(value, random.Random) and not isinstance(value, random.SystemRandom):
-        content.plain = _as_text(value.getstate())
+        content.raw_state = _as_text(value.getstate())
     elif isinstance(value, numpy.random.RandomState):
-        content.plain = _as_text(value.get_state(legacy=False))
+        content.raw_state = _as_text(value.get_state(legacy=False))
     elif isinstance(value, numpy.random.BitGenerator):
-        content.plain = _as_text(value.state)
+        content.raw_state = _as_text(value.state)
     elif isinstance(value, numpy.random.Generator):
-        parts["bit_generator"] = [value.bit_generator]
+        references["bit_generator"] = [value.bit_generator]
     elif isinstance(value, types.CellType):
-        parts["cell_contents"] = []
+        references["cell_contents"] = []
         with contextlib.suppress(ValueError):  # It is empty.
-            parts["cell_contents"] = [value.cell_contents]
+            references["cell_contents"] = [value.cell_contents]
     elif isinstance(value, types.FunctionType):
-        _of_function(value, content)
+        _read_function(value, content)
     elif isinstance(value, types.MethodType | types.BuiltinMethodType | types.MethodWrapperType):
-        parts["__self__"] = [value.__self__]
+        references["__self__"] = [value.__self__]
     elif isinstance(value, functools.partial):
-        parts["arguments"] = [value.func, *value.args, *value.keywords.values()]
+        references["arguments"] = [value.func, *value.args, *value.keywords.values()]
     elif is_iterator(value):
-        _of_iterator(value, content)
+        _read_iterator(value, content)
     return content
 
 
-def _put_attributes(value: Any, attributes: dict[str, Any]) -> None:
+def _restore_attributes(value: Any, attributes: dict[str, Any]) -> None:
     slots = _slots(value)
     for name in _attributes(value).keys() - attributes.keys():
         if name in slots:
@@ -215,50 +227,54 @@ def _put_attributes(value: Any, attributes: dict[str, Any]) -> None:
             vars(value)[name] = item
 
 
-def put(value: Any, content: Content) -> None:
+def restore(value: Any, content: Content) -> None:
     """Gives `value` the content that an object of its type had, apart from a tensor's data."""
-    parts, plain = content.parts, content.plain
-    _put_attributes(value, dict(zip(parts["names"], parts["attributes"], strict=True)))
+    references, raw_state = content.references, content.raw_state
+    _restore_attributes(
+        value, dict(zip(references["names"], references["attributes"], strict=True))
+    )
     if isinstance(value, dict):
         kind = _dict_type(value)
         kind.clear(value)
-        for key, item in zip(parts["keys"], parts["values"], strict=True):
+        for key, item in zip(references["keys"], references["values"], strict=True):
             kind.__setitem__(value, key, item)
         if isinstance(value, collections.defaultdict):
-            [value.default_factory] = parts["default_factory"]
+            [value.default_factory] = references["default_factory"]
     elif isinstance(value, list):
-        list.__init__(value, parts["entries"])
+        list.__init__(value, references["entries"])
     elif isinstance(value, set):
-        set.__init__(value, parts["entries"])
+        set.__init__(value, references["entries"])
     elif isinstance(value, collections.deque):
-        collections.deque.__init__(value, parts["entries"], plain)
+        collections.deque.__init__(value, references["entries"], raw_state)
     elif isinstance(value, torch.Tensor):
         if value.is_leaf:
-            [value.grad] = parts["grad"]
+            [value.grad] = references["grad"]
     elif isinstance(value, numpy.ndarray):
-        for i, item in enumerate(parts.get("entries", ())):
+        for i, item in enumerate(references.get("entries", ())):
             value[numpy.unravel_index(i, value.shape)] = item
     elif isinstance(value, bytearray):
-        value[:] = bytes.fromhex(plain)
+        value[:] = bytes.fromhex(raw_state)
     elif isinstance(value, array.array):
-        value[:] = array.array(value.typecode, bytes.fromhex(plain))
+        value[:] = array.array(value.typecode, bytes.fromhex(raw_state))
     elif isinstance(value, torch.Generator):
-        value.set_state(torch.tensor(json.loads(plain), dtype=torch.uint8, device="cpu"))
-    elif isinstance(value, random.Random) and plain is not None:
-        version, words, gaussian = json.loads(plain)
+        value.set_state(torch.tensor(json.loads(raw_state), dtype=torch.uint8, device="cpu"))
+    elif isinstance(value, random.Random) and raw_state is not None:
+        version, words, gaussian = json.loads(raw_state)
         value.setstate((version, tuple(words), gaussian))
     elif isinstance(value, numpy.random.RandomState):
-        value.set_state(json.loads(plain))
+        value.set_state(json.loads(raw_state))
     elif isinstance(value, numpy.random.BitGenerator):
-        value.state = json.loads(plain)
-    elif isinstance(value, types.CellType) and parts["cell_contents"]:
-        [value.cell_contents] = parts["cell_contents"]
+        value.state = json.loads(raw_state)
+    elif isinstance(value, types.CellType) and references["cell_contents"]:
+        [value.cell_contents] = references["cell_contents"]
 
 
-def empty(kind: Any) -> Any:
+def new_empty(kind: Any) -> Any:
     """Returns an object for `put` to fill. Raises TypeError if `kind` hides what it holds."""
-    is_of_process = issubclass(kind, _HANDLES) or f"{kind.__module__}.".startswith(_RESOURCES)
-    if is_of_process and not issubclass(kind, Part):  # Its __del__ may close or delete things.
+    is_resource_type = issubclass(kind, _RESOURCE_TYPES) or f"{kind.__module__}.".startswith(
+        _RESOURCE_MODULES
+    )
+    if is_resource_type and not issubclass(kind, Part):  # Its __del__ may close or delete things.
         raise TypeError(kind)
     if kind in (torch.Generator, numpy.random.RandomState, bytearray):
         return kind()

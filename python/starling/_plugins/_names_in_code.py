@@ -20,24 +20,24 @@ def _mentioned(code: CodeType) -> Iterator[str]:
             yield from _mentioned(constant)
 
 
-def _method_call(node: ast.AST, names: tuple[str, ...]) -> ast.AST | None:
+def _receiver_of(node: ast.AST, names: tuple[str, ...]) -> ast.AST | None:
     """Returns the object whose method `node` calls, if that has one of `names`."""
     if isinstance(node, ast.Call) and isinstance(node.func, ast.Attribute):
         return node.func.value if node.func.attr in names else None
     return None
 
 
-def _written(node: ast.AST) -> ast.AST | None:
+def _write_target(node: ast.AST) -> ast.AST | None:
     """Returns the `log` of `log.append(x)`, `log[i] += x` and `log[i].append(x)`."""
     target: ast.AST | None = None
     if isinstance(node, ast.Expr):
-        target = _method_call(node.value, _APPENDS)
+        target = _receiver_of(node.value, _APPENDS)
     elif isinstance(getattr(node, "ctx", None), ast.Store):
         target = node
     while target is not None:
         if isinstance(target, ast.Subscript):
             target = target.value
-        elif (owner := _method_call(target, ("setdefault",))) is not None:
+        elif (owner := _receiver_of(target, ("setdefault",))) is not None:
             target = owner
         else:
             break
@@ -52,7 +52,7 @@ def names_in(code: CodeType) -> tuple[frozenset[str], frozenset[str]]:
         nodes = list(ast.walk(ast.parse(textwrap.dedent(inspect.getsource(code)))))
     except Exception:  # The source is missing, has been edited, or is a part of a statement.
         return mentioned, frozenset()
-    targets = {id(_written(node)) for node in nodes}
+    targets = {id(_write_target(node)) for node in nodes}
     read: set[str] = set()
     written: set[str] = set()
     for node in nodes:

@@ -29,12 +29,12 @@ _BY_TEXT: dict[str, Any] = {
     for kind in (complex, fractions.Fraction, decimal.Decimal, pathlib.PosixPath, torch.device)
 }
 _BY_BOUNDS: dict[str, Any] = {"range": range, "slice": slice}
-_PLAIN = (
+_TRUSTED_TYPES = (
     *(bool, bytearray, dict, float, frozenset, int, list, object, set, str, tuple),
     *(collections.Counter, collections.OrderedDict, collections.defaultdict, collections.deque),
     *(types.SimpleNamespace, random.Random, numpy.random.RandomState, torch.Generator, torch.Size),
 )
-_PLAIN_PACKAGES = ("numpy.random.", "torch.nn.modules.", "torch.optim.")  # only their classes
+_TRUSTED_PACKAGES = ("numpy.random.", "torch.nn.modules.", "torch.optim.")  # only their classes
 
 
 class UnsavableError(Exception):
@@ -45,7 +45,7 @@ class UnsavableError(Exception):
         self.is_iterator = _contents.is_iterator(value)
 
 
-def _named(module: str, name: str) -> Any:
+def _look_up(module: str, name: str) -> Any:
     found: Any = sys.modules.get(module)
     for word in name.split("."):
         found = getattr(found, word, None)
@@ -58,9 +58,9 @@ def _torch_type(name: str) -> Any:
     return found
 
 
-def _is_plain(code: Any) -> bool:
+def _is_trusted(code: Any) -> bool:
     return isinstance(code, type) and (
-        code in _PLAIN or code.__module__.startswith(_PLAIN_PACKAGES)
+        code in _TRUSTED_TYPES or code.__module__.startswith(_TRUSTED_PACKAGES)
     )
 
 
@@ -76,10 +76,10 @@ class Encoder:
 
     def content(self, value: Any) -> dict[str, Any]:
         content = _contents.content_of(value)
-        record: dict[str, Any] = {"plain": content.plain, "parts": {}}
+        record: dict[str, Any] = {"plain": content.raw_state, "parts": {}}
         if isinstance(value, torch.Tensor):
             record["plain"], record["data"] = None, self._tensor(value)
-        for role, items in content.parts.items():
+        for role, items in content.references.items():
             record["parts"][role] = [self.value(item) for item in items]
         return record
 
@@ -106,7 +106,7 @@ class Encoder:
         if _contents.is_resource(value) or _contents.is_iterator(value):
             raise UnsavableError(value)
         try:
-            _contents.empty(kind)
+            _contents.new_empty(kind)
         except TypeError:
             raise UnsavableError(value) from None
         return ["object", number, self.value(kind), self.content(value)]
@@ -136,21 +136,21 @@ class Encoder:
         if callable(value):
             module = getattr(value, "__module__", None) or ""
             for name in getattr(value, "__qualname__", ""), getattr(value, "__name__", ""):
-                if _named(module, name) is value:
+                if _look_up(module, name) is value:
                     return ["named", module, name]
         return None
 
-    def _place(self, storage: Storage, address: int, unit: int) -> tuple[str | int, int]:
+    def _locate(self, storage: Storage, address: int, item_size: int) -> tuple[str | int, int]:
         """Returns the path or number of the storage that holds `address`, and the offset in it."""
         key = device, first, size = storage.device, storage.address, storage.size
         for path, its_device, begin, end in self._known:
             is_inside = begin <= first < first + size <= end and device == its_device
-            if is_inside and (address - begin) % unit == 0:
-                return path, (address - begin) // unit
+            if is_inside and (address - begin) % item_size == 0:
+                return path, (address - begin) // item_size
         if key not in self._addresses or not size:
             self._addresses[key] = len(self.new_storages)
             self.new_storages.append(storage)
-        return self._addresses[key], (address - first) // unit
+        return self._addresses[key], (address - first) // item_size
 
     def _tensor(self, tensor: torch.Tensor) -> list[Any]:
         if tensor.layout == torch.sparse_coo:
@@ -158,9 +158,11 @@ class Encoder:
             return ["sparse", *map(self._tensor, parts), list(tensor.shape), tensor.is_coalesced()]
         if not _contents.is_dense(tensor):
             raise UnsavableError(tensor)
-        storage, unit = Storage(tensor), tensor.element_size()
-        place = self._place(storage, storage.address + int(tensor.storage_offset()) * unit, unit)
-        return [str(tensor.dtype), *place, list(tensor.shape), list(tensor.stride())]
+        storage, item_size = Storage(tensor), tensor.element_size()
+        location = self._locate(
+            storage, storage.address + int(tensor.storage_offset()) * item_size, item_size
+        )
+        return [str(tensor.dtype), *location, list(tensor.shape), list(tensor.stride())]
 
     def _array(self, values: Any) -> list[Any]:
         if not values.nbytes:
@@ -169,8 +171,8 @@ class Encoder:
             values = values.copy()
         storage = Storage.of(values)
         assert storage is not None
-        place = self._place(storage, values.ctypes.data, 1)
-        return [self.value(values.dtype), values.shape, [*place, values.strides]]
+        location = self._locate(storage, values.ctypes.data, 1)
+        return [self.value(values.dtype), values.shape, [*location, values.strides]]
 
 
 class Decoder:
@@ -180,13 +182,13 @@ class Decoder:
         self,
         known: Mapping[str, Any],
         storages: Mapping[str, Storage],
-        new: Sequence[Storage],
+        new_storages: Sequence[Storage],
         admit: Callable[[str, Any], None],
     ) -> None:
         self._known, self._admit = known, admit
-        self._storages: dict[str | int, Storage] = dict(enumerate(new))
+        self._storages: dict[str | int, Storage] = dict(enumerate(new_storages))
         self._storages.update(storages.items())
-        self._made: dict[int, Any] = {}
+        self._decoded: dict[int, Any] = {}
 
     def fill(self, value: Any, record: Mapping[str, Any]) -> None:
         """Gives a known object the content of `record`."""
@@ -196,22 +198,22 @@ class Decoder:
                 value.copy_(data)
             elif _geometry(value) != _geometry(data):
                 value.data = data
-        self._put(value, record)
+        self._restore(value, record)
 
-    def _put(self, value: Any, record: Mapping[str, Any]) -> None:
-        parts = {role: list(map(self.value, items)) for role, items in record["parts"].items()}
-        _contents.put(value, Content(parts, record["plain"]))
+    def _restore(self, value: Any, record: Mapping[str, Any]) -> None:
+        references = {role: list(map(self.value, items)) for role, items in record["parts"].items()}
+        _contents.restore(value, Content(references, record["plain"]))
 
     def value(self, record: Any) -> Any:
         match record:
             case ["known", path]:
                 return self._known[path]
             case ["again", number]:
-                return self._made[number]
+                return self._decoded[number]
             case ["named", module, name]:
-                if not callable(found := _named(module, name)):
+                if not callable(found := _look_up(module, name)):
                     raise LookupError(f"{module}.{name}")
-                if not _is_plain(found):
+                if not _is_trusted(found):
                     self._admit(f"{module}.{name}", found)
                 return found
             case ["text", kind, text]:
@@ -234,37 +236,37 @@ class Decoder:
                     kind(items) if kind in (frozenset, torch.Size) else tuple.__new__(kind, items)
                 )
             case ["tensor", number, is_parameter, needs_grad, content]:
-                made = self._tensor(content["data"])
-                made = torch.nn.Parameter(made, requires_grad=False) if is_parameter else made
-                self._made[number] = made.requires_grad_(needs_grad)
-                self._put(made, content)
-            case ["array", number, dtype, shape, place]:
-                self._made[number] = self._array(self.value(dtype), shape, place)
+                tensor = self._tensor(content["data"])
+                tensor = torch.nn.Parameter(tensor, requires_grad=False) if is_parameter else tensor
+                self._decoded[number] = tensor.requires_grad_(needs_grad)
+                self._restore(tensor, content)
+            case ["array", number, dtype, shape, location]:
+                self._decoded[number] = self._array(self.value(dtype), shape, location)
             case ["generator", number, bits]:
-                self._made[number] = numpy.random.Generator(self.value(bits))
+                self._decoded[number] = numpy.random.Generator(self.value(bits))
             case ["object", number, kind, content]:
-                self._made[number] = _contents.empty(self.value(kind))
-                self._put(self._made[number], content)
+                self._decoded[number] = _contents.new_empty(self.value(kind))
+                self._restore(self._decoded[number], content)
             case list() | dict():
                 raise ValueError("an entry is of no known kind")
             case _:
                 return record
-        return self._made[number]
+        return self._decoded[number]
 
     def _tensor(self, record: Sequence[Any]) -> torch.Tensor:
         if record[0] == "sparse":
             _, indices, values, shape, is_coalesced = record
-            made = torch.sparse_coo_tensor(self._tensor(indices), self._tensor(values), shape)
-            return made.coalesce() if is_coalesced else made
+            tensor = torch.sparse_coo_tensor(self._tensor(indices), self._tensor(values), shape)
+            return tensor.coalesce() if is_coalesced else tensor
         dtype, storage, offset, shape, stride = record
         return self._storages[storage].view(_torch_type(dtype), offset, shape, stride)
 
-    def _array(self, dtype: Any, shape: Sequence[int], place: Sequence[Any] | None) -> Any:
+    def _array(self, dtype: Any, shape: Sequence[int], location: Sequence[Any] | None) -> Any:
         if dtype.hasobject:
             raise TypeError("an array holds objects")
-        if place is None:
+        if location is None:
             return numpy.empty(shape, dtype)
-        storage, offset, strides = place
+        storage, offset, strides = location
         memory = self._storages[storage].view(torch.uint8).numpy()
         return numpy.ndarray(shape, dtype, memory, offset, strides)
 

@@ -38,30 +38,30 @@ class Part(metaclass=_RecordsCall):
     """An object that stands in a config for its file and the call that made it."""
 
     def __setattr__(self, name: str, value: Any) -> None:
-        own = vars(self)
+        attributes = vars(self)
         # `self.m += g` assigns the same tensor again.
-        if "_starling_call" in own and getattr(self, name, own) is not value:
-            if "_starling_frozen" in own:
-                raise AttributeError(f"self.{name} is assigned, {own['_starling_frozen']}")
-            own["_starling_changed"] = name
+        if "_starling_call" in attributes and getattr(self, name, attributes) is not value:
+            if "_starling_frozen" in attributes:
+                raise AttributeError(f"self.{name} is assigned, {attributes['_starling_frozen']}")
+            attributes["_starling_changed"] = name
         super().__setattr__(name, value)
 
     def _as_config(self) -> dict[str, Any]:
-        kind, own = type(self), vars(self)
-        if "_starling_changed" in own:
+        part_class, attributes = type(self), vars(self)
+        if "_starling_changed" in attributes:
             raise ConfigError(
-                f"{kind.__name__}.{own['_starling_changed']} was assigned after construction, but "
+                f"{part_class.__name__}.{attributes['_starling_changed']} was assigned after construction, but "
                 "workers build their own objects from the constructor's arguments; pass it there"
             )
-        arguments, options = own["_starling_call"]
-        words = [_literal(value, kind) for value in arguments]
-        words += [f"{name}={_literal(value, kind)}" for name, value in options.items()]
-        is_built_in = kind.__module__ == "starling.methods"
-        file = None if is_built_in else _importable_file(kind)
+        arguments, options = attributes["_starling_call"]
+        literals = [_literal(value, part_class) for value in arguments]
+        literals += [f"{name}={_literal(value, part_class)}" for name, value in options.items()]
+        is_built_in = part_class.__module__ == "starling.methods"
+        file = None if is_built_in else _importable_file(part_class)
         if file is None and not is_built_in:
-            without_file[kind.__name__] = kind
-        make = f"{kind.__qualname__ if file else kind.__name__}({', '.join(words)})"
-        if is_built_in and kind.__name__ in without_file:
+            without_file[part_class.__name__] = part_class
+        make = f"{part_class.__qualname__ if file else part_class.__name__}({', '.join(literals)})"
+        if is_built_in and part_class.__name__ in without_file:
             make = "methods." + make
         return {"name": "python", "config": {"file": file, "make": make}}
 
@@ -160,7 +160,7 @@ class Partition(Part):
         raise NotImplementedError("define assign(self, examples, labels, groups, workers, random)")
 
 
-def _literal(value: Any, kind: type) -> str:
+def _literal(value: Any, part_class: type) -> str:
     """Returns an expression that evaluates to an argument of `kind` in any file."""
     if getattr(value, "ndim", None) == 0:  # a scalar of NumPy or torch
         value = value.item()
@@ -169,27 +169,30 @@ def _literal(value: Any, kind: type) -> str:
     if value is None or type(value) in (bool, int, float, str):
         return repr(value)
     if type(value) in (list, tuple):
-        items = ", ".join(_literal(item, kind) for item in value)
+        items = ", ".join(_literal(item, part_class) for item in value)
         return f"[{items}]" if type(value) is list else f"({items}{',' * (len(value) == 1)})"
     if isinstance(value, Mapping):
-        pairs = (f"{_literal(key, kind)}: {_literal(item, kind)}" for key, item in value.items())
+        pairs = (
+            f"{_literal(key, part_class)}: {_literal(item, part_class)}"
+            for key, item in value.items()
+        )
         return "{" + ", ".join(pairs) + "}"
     raise ConfigError(
-        f"the arguments of {kind.__name__} become part of the config, so they must be numbers, "
+        f"the arguments of {part_class.__name__} become part of the config, so they must be numbers, "
         f"strings, or lists, tuples and dicts of them, not a {type(value).__name__}"
     )
 
 
-def _importable_file(kind: type) -> str | None:
+def _importable_file(part_class: type) -> str | None:
     """Returns the file from which another process can import `kind`, if there is one."""
-    found: Any = sys.modules.get(kind.__module__)
+    found: Any = sys.modules.get(part_class.__module__)
     file = getattr(found, "__file__", None)
-    for name in kind.__qualname__.split("."):
+    for name in part_class.__qualname__.split("."):
         found = getattr(found, name, None)
     # By name, because a module may have been reloaded since the object was made.
     if not file or not file.endswith(".py") or not isinstance(found, type):
         return None
-    if kind.__module__ == "__main__" and not _is_under_main_guard(file):
+    if part_class.__module__ == "__main__" and not _is_under_main_guard(file):
         return None
     return os.path.abspath(file)
 

@@ -22,7 +22,7 @@ Snapshot = dict[str, Any]  # something comparable for each path, and None for wh
 GLOBAL = "the variable "
 
 # A method may name a whole data set. Of larger objects only a sample is compared.
-_MOST_BYTES, _MOST_ENTRIES = 1 << 18, 1000
+_MAX_BYTES, _MAX_ENTRIES = 1 << 18, 1000
 _GENERATED = ("__repr__", "__eq__", "__hash__")  # by dataclasses, and they read every field
 _DESCRIPTORS = (staticmethod, classmethod, property, functools.cached_property)
 _in_own_loop = False
@@ -32,8 +32,8 @@ def changes(before: Snapshot, after: Snapshot, with_growth: bool = False) -> lis
     """Returns the paths that differ. Filling what was empty or absent counts only `with_growth`."""
     return [
         path
-        for path, mark in after.items()
-        if mark != before.get(path) and (with_growth or before.get(path) is not None)
+        for path, fingerprint in after.items()
+        if fingerprint != before.get(path) and (with_growth or before.get(path) is not None)
     ]
 
 
@@ -47,15 +47,15 @@ def in_own_loop() -> bool:
     return _in_own_loop
 
 
-def _mark(value: Any, content: _contents.Content) -> Any:
+def _fingerprint(value: Any, content: _contents.Content) -> Any:
     if isinstance(value, torch.Tensor | numpy.ndarray):
         storage = Storage.of(value)
         if storage is None:
-            return content.plain
-        return storage.digest(step=storage.size // _MOST_BYTES | 1) or None
+            return content.raw_state
+        return storage.digest(step=storage.size // _MAX_BYTES | 1) or None
     if isinstance(value, list | tuple | collections.deque):
         return len(value) or None
-    return type(value).__name__, content.plain
+    return type(value).__name__, content.raw_state
 
 
 class SharedState:
@@ -67,12 +67,14 @@ class SharedState:
         engine: Memory that the engine saves.
     """
 
-    def __init__(self, part: Any, code: Iterable[Any] = (), engine: Iterable[Storage] = ()) -> None:
-        self._home = type(part).__module__
+    def __init__(
+        self, part: Any, code: Iterable[Any] = (), engine_storages: Iterable[Storage] = ()
+    ) -> None:
+        self._part_module = type(part).__module__
         self._roots = [("", item) for item in (type(part), *code)]
         if isinstance(part, _parts.Compressor):
             self._roots.append(("self", part))
-        self._engine = list(engine)
+        self._engine_storages = list(engine_storages)
         self._read: set[str] = set()
         self._written: set[str] = set()
         known = -1
@@ -82,30 +84,30 @@ class SharedState:
         self.ids = set(map(id, reached))
 
     def snapshot(self) -> Snapshot:
-        found: Snapshot = {}
+        fingerprints: Snapshot = {}
         for path, value, content in self._walk():
             if isinstance(value, _contents.ATOMS):
                 # Not repr() of an int, which has a limit on digits.
-                found[path] = value if value is None or type(value) is int else repr(value)
-            elif content is not None and not self._is_engines(value):
-                found[path] = _mark(value, content)
-        return found
+                fingerprints[path] = value if value is None or type(value) is int else repr(value)
+            elif content is not None and not self._is_engine_memory(value):
+                fingerprints[path] = _fingerprint(value, content)
+        return fingerprints
 
     def owns(self, code: Any) -> bool:
         """Returns whether the user has written a class or function, or the part names it."""
-        return id(code) in self.ids or self._is_users(getattr(code, "__module__", None))
+        return id(code) in self.ids or self._is_user_module(getattr(code, "__module__", None))
 
-    def _is_engines(self, value: Any) -> bool:
+    def _is_engine_memory(self, value: Any) -> bool:
         storage = Storage.of(value)
-        return storage is not None and any(known.holds(storage) for known in self._engine)
+        return storage is not None and any(known.holds(storage) for known in self._engine_storages)
 
-    def _is_users(self, module: str | None) -> bool:
-        if module in (self._home, "__main__"):
+    def _is_user_module(self, module: str | None) -> bool:
+        if module in (self._part_module, "__main__"):
             return True
         file = getattr(sys.modules.get(module or ""), "__dict__", {}).get("__file__")
         if not file or not file.endswith(".py") or f"{module}.".startswith("starling."):
             return False
-        if f"{module}.".startswith(self._home.partition(".")[0] + "."):
+        if f"{module}.".startswith(self._part_module.partition(".")[0] + "."):
             return True
         from starling_interpreter import libraries  # It exists once the engine has run Python.
 
@@ -124,42 +126,42 @@ class SharedState:
             seen[id(value)] = value
             content = None
             if isinstance(value, (type, types.FunctionType, types.ModuleType, *_DESCRIPTORS)):
-                queue.extend(self._of_code(value))
+                queue.extend(self._reachable_from_code(value))
             elif not self._belongs_to_others(path, value):
                 content = _contents.content_of(value)
                 queue.append(("", type(value)))
-                queue.extend((path + label, item) for label, item in self._inside(content))
+                queue.extend((path + label, item) for label, item in self._children(content))
             yield path, value, content
 
     def _belongs_to_others(self, path: str, value: Any) -> bool:
         if isinstance(value, _parts.Algorithm):
             return "_starling_started" in vars(value)
         # A script saves its own model and optimizer.
-        is_scripts = isinstance(value, torch.nn.Module | torch.optim.Optimizer)
-        return _contents.is_resource(value) or (is_scripts and path.startswith(GLOBAL))
+        is_saved_by_script = isinstance(value, torch.nn.Module | torch.optim.Optimizer)
+        return _contents.is_resource(value) or (is_saved_by_script and path.startswith(GLOBAL))
 
-    def _inside(self, content: _contents.Content) -> Iterator[tuple[str, Any]]:
-        for role, values in content.parts.items():
+    def _children(self, content: _contents.Content) -> Iterator[tuple[str, Any]]:
+        for role, values in content.references.items():
             if role in ("names", "keys"):
                 continue
             for _, label, value in zip(
-                range(_MOST_ENTRIES), content.labels(role), values, strict=False
+                range(_MAX_ENTRIES), content.labels(role), values, strict=False
             ):
                 if label[1:] in self._read or label[1:] not in self._written:
                     yield label, value
 
-    def _of_code(self, value: Any) -> Iterator[tuple[str, Any]]:
+    def _reachable_from_code(self, value: Any) -> Iterator[tuple[str, Any]]:
         if isinstance(value, _DESCRIPTORS):
             yield from (("", getattr(value, name, None)) for name in ("__func__", "fget", "func"))
         elif isinstance(value, types.FunctionType):
             yield "", vars(value).get("__wrapped__")
-            if self._is_users(value.__globals__.get("__name__")):
-                yield from self._of_function(value)
+            if self._is_user_module(value.__globals__.get("__name__")):
+                yield from self._reachable_from_function(value)
         elif isinstance(value, types.ModuleType):
-            if self._is_users(vars(value).get("__name__")):
+            if self._is_user_module(vars(value).get("__name__")):
                 for name in sorted(self._read & vars(value).keys()):
                     yield f"{GLOBAL}{value.__name__}.{name}", vars(value)[name]
-        elif self._is_users(value.__module__):
+        elif self._is_user_module(value.__module__):
             yield from (("", base) for base in value.__bases__)
             for name, item in list(vars(value).items()):
                 if isinstance(item, (types.FunctionType, *_DESCRIPTORS)):
@@ -168,7 +170,7 @@ class SharedState:
                 elif name in self._read and not name.startswith("__"):
                     yield f"{value.__name__}.{name}", item
 
-    def _of_function(self, function: types.FunctionType) -> Iterator[tuple[str, Any]]:
+    def _reachable_from_function(self, function: types.FunctionType) -> Iterator[tuple[str, Any]]:
         code = function.__code__
         read, written = names_in(code)
         self._read |= read
@@ -177,8 +179,8 @@ class SharedState:
             if not name.startswith("__"):
                 yield GLOBAL + name, function.__globals__[name]
         content = _contents.content_of(function)
-        for name, cell in zip(code.co_freevars, content.parts["closure"], strict=True):
+        for name, cell in zip(code.co_freevars, content.references["closure"], strict=True):
             if name in read:
                 yield GLOBAL + name, cell
-        for number, default in enumerate(content.parts["defaults"]):
+        for number, default in enumerate(content.references["defaults"]):
             yield f"default argument {number} of {function.__qualname__}", default

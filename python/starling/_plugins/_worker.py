@@ -123,14 +123,14 @@ class Gatherer(_Channel):
 
     def end(self) -> Messages:
         """Waits for the exchange, and returns what has arrived."""
-        w, own = self._worker, self._end()
+        w, vector = self._worker, self._end()
         if not w.mixes:
-            return Messages([w.rank], own.new_ones(1), own.clone()[None])
+            return Messages([w.rank], vector.new_ones(1), vector.clone()[None])
         senders, weights = zip(*w._services["messages"](self._index), strict=True)
-        values = own.new_empty(len(senders), len(own))
+        values = vector.new_empty(len(senders), len(vector))
         for number, row in enumerate(values):
             w._services["read"](self._index, number, row.data_ptr())
-        return Messages(list(senders), own.new_tensor(weights), values)
+        return Messages(list(senders), vector.new_tensor(weights), values)
 
 
 class Worker:
@@ -175,13 +175,11 @@ class Worker:
             hint = f"; change it in place, as with w.{name}.copy_(...)" * (name in ("x", "g"))
             raise AttributeError(f"w.{name} cannot be assigned{hint}")
 
-    def _enter(
-        self, method: str, step: int, lr: float, mixes: bool, streams: Sequence[int]
-    ) -> None:
-        own = vars(self)
-        if own.get("step") != step:  # begin() and step() share the generators.
-            own["_generators"] = Generators(shared=streams[1], own=streams[0])
-        own.update(step=step, lr=lr, mixes=mixes, _method=method)
+    def _enter(self, method: str, step: int, lr: float, mixes: bool, seeds: Sequence[int]) -> None:
+        attributes = vars(self)
+        if attributes.get("step") != step:  # begin() and step() share the generators.
+            attributes["_generators"] = Generators(shared=seeds[1], own=seeds[0])
+        attributes.update(step=step, lr=lr, mixes=mixes, _method=method)
 
     def _leave(self) -> None:
         vars(self)["_method"] = None
@@ -296,9 +294,9 @@ class Worker:
             for name, shape, offset in self._layout
         }
 
-    def _only_in(self, what: str, *methods: str) -> None:
+    def _only_in(self, operation: str, *methods: str) -> None:
         if self._method not in methods:
-            raise ValueError(f"{what} belongs in {' or '.join(m + '()' for m in methods)}")
+            raise ValueError(f"{operation} belongs in {' or '.join(m + '()' for m in methods)}")
 
     def _open(self, kind: str, channel: _C, weights: Sequence[float] = ()) -> _C:
         self._only_in("making a mixer or averager", "start")

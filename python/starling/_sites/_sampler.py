@@ -18,8 +18,8 @@ def check_count(name: str, value: Any, least: int = 1) -> None:
         raise ConfigError(f"{name} is a whole number of at least {least}, not {value!r}")
 
 
-def has_jumped(before: int | None, step: int) -> bool:
-    return before is None or step - before not in (0, 1)
+def has_jumped(previous_step: int | None, step: int) -> bool:
+    return previous_step is None or step - previous_step not in (0, 1)
 
 
 @dataclasses.dataclass
@@ -40,8 +40,8 @@ class EpochBatchSampler:
         self.epoch = epoch
 
     def __len__(self) -> int:
-        whole, rest = divmod(self.examples, self.batch_size * self.num_processes)
-        return whole + bool(rest and not self.drop_last)
+        full_batches, remainder = divmod(self.examples, self.batch_size * self.num_processes)
+        return full_batches + bool(remainder and not self.drop_last)
 
     def __iter__(self) -> Iterator[list[int]]:
         order = numpy.arange(self.examples)
@@ -51,10 +51,10 @@ class EpochBatchSampler:
         # Sites begin at 0, 1/2, 1/4, 3/4 and so on, which spreads them however many will come.
         bits = f"{self.site:b}"
         order = numpy.roll(order, -(self.examples * int(bits[::-1], 2) >> len(bits)))
-        size, of_site = self.batch_size, self.batch_size * self.num_processes
+        size, site_batch_size = self.batch_size, self.batch_size * self.num_processes
         if self.num_processes > 1:  # All need a last batch.
-            order = numpy.resize(order, len(self) * of_site)
-        for start in range(self.process * size, len(self) * of_site, of_site):
+            order = numpy.resize(order, len(self) * site_batch_size)
+        for start in range(self.process * size, len(self) * site_batch_size, site_batch_size):
             yield order[start : start + size].tolist()
 
 
@@ -115,15 +115,15 @@ class Sampler:
                 "no step. To resume the order of the data, train with starling.Optimizer, whose "
                 "state_dict() saves the step under every method"
             )
-        first, skip = divmod(self._handle.step * self._per_step, len(self._epoch_sampler))
-        passes = (
+        first_epoch, skip = divmod(self._handle.step * self._per_step, len(self._epoch_sampler))
+        epochs = (
             dataclasses.replace(self._epoch_sampler, epoch=epoch)
-            for epoch in itertools.count(first)
+            for epoch in itertools.count(first_epoch)
         )
-        return itertools.islice(itertools.chain.from_iterable(passes), skip, None)
+        return itertools.islice(itertools.chain.from_iterable(epochs), skip, None)
 
     def __iter__(self) -> Iterator[list[int]]:
-        return self._restarting(self._from_this_step)
+        return self._restart_on_jump(self._from_this_step)
 
     def follow(self, loader: Iterable[Any]) -> Iterator[Any]:
         """Yields the batches of a loader that has this sampler.
@@ -133,12 +133,12 @@ class Sampler:
         """
         if getattr(loader, "batch_sampler", None) is not self:
             raise ConfigError("follow() takes a DataLoader with this sampler as its batch_sampler")
-        return self._restarting(loader.__iter__)
+        return self._restart_on_jump(loader.__iter__)
 
-    def _restarting(self, start: Any) -> Iterator[Any]:
-        before = None
+    def _restart_on_jump(self, start: Any) -> Iterator[Any]:
+        previous_step = None
         while True:
-            if has_jumped(before, step := self._handle.step):
+            if has_jumped(previous_step, step := self._handle.step):
                 batches = start()
-            before = step
+            previous_step = step
             yield next(batches)

@@ -46,8 +46,8 @@ class Site:
         return self._models[-1] if self._models else None
 
     def attach(self, model: DataParallel) -> None:
-        others = [one for one in self._models if one is not model]
-        self._models = [one for one in others if not TrainingHandle(one).has_ended]
+        others = [other for other in self._models if other is not model]
+        self._models = [other for other in others if not TrainingHandle(other).has_ended]
         self._models.append(model)
         for term, value in self._terms.items():
             TrainingHandle(model).require_equal(term, value)
