@@ -37,7 +37,7 @@ _MODULES: dict[str, str] = {
     "train": "runs",
 }
 
-# Without these, so that help() and `import *` work where their frameworks are not installed.
+# __all__ omits these, so that help() and `import *` work without their frameworks.
 _ADAPTERS = ("accelerate", "fabric", "hf", "lightning")
 __all__ = ["ConfigError", "Error", "RunError", *(n for n in _MODULES if n not in _ADAPTERS)]
 

@@ -25,7 +25,7 @@ _NEEDS_ESCAPE = re.compile('[\x00-\x1f\x7f"\\\\\ud800-\udfff]')
 
 
 class Source(NamedTuple):
-    """Where the engine finds a config. Exactly one of the two is not None."""
+    """A config as text, or as the name of a file or recipe. Exactly one of the two is set."""
 
     text: str | None
     file_or_recipe: str | None
@@ -76,14 +76,15 @@ def value(item: Any, path: str) -> str:
     if isinstance(item, Mapping):
         return " ".join(["{", *_fields(item, path + "."), "}"])
     if isinstance(item, list | tuple | range):
-        return "[" + ", ".join(value(entry, f"{path}[{i}]") for i, entry in enumerate(item)) + "]"
+        entries = (value(entry, f"{path}[{i}]") for i, entry in enumerate(item))
+        return "[" + ", ".join(entries) + "]"
     raise ConfigError(
         f"{path}: expected a number, string, bool, path, list, dict or one of Starling's parts, "
         f"got {'None' if item is None else 'a ' + type(item).__name__}"
     )
 
 
-def bare_value(item: Any, path: str) -> str:
+def bare_value(item: object, path: str) -> str:
     """Like `value`, but a word has no quotes. The values of a sweep's axes label its results."""
     return str(item) if isinstance(item, str) and _WORD.fullmatch(item) else value(item, path)
 

@@ -1,4 +1,4 @@
-"""The exceptions of the package. Each carries the engine's own sentence."""
+"""The exceptions of the package. Each carries the engine's own message."""
 
 
 class Error(Exception):

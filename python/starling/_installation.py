@@ -1,4 +1,4 @@
-"""Finds the program, and loads that of a wheel with the Open MPI of this machine.
+"""Locates the native program `starling`, and loads a wheel's copy with this machine's Open MPI.
 
 tools/wheel/contents.py lays the wheel out. In a checkout the program is an executable.
 """
@@ -36,7 +36,7 @@ def script() -> str:
 
 
 def command() -> list[str]:
-    """Returns the words that start the program."""
+    """Returns the command line that starts the program."""
     if is_installed():
         return [sys.executable, script()]
     return [str(Path(__file__).parents[2] / "experiments" / "starling")]
@@ -45,7 +45,7 @@ def command() -> list[str]:
 def _load_mpi() -> None:
     """Loads the Open MPI of the first mpirun, else the system's, if there is one.
 
-    As a global library it goes before the program's stand-in, which refuses.
+    Loaded globally, its symbols take precedence over the program's MPI stub, which only fails.
     """
     scripts = sysconfig.get_path("scripts")
     mpirun = shutil.which("mpirun", path=os.pathsep.join([*os.get_exec_path(), scripts]))

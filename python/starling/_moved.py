@@ -1,12 +1,11 @@
-"""Keeps the module names that pickles and saved attributes of releases give for our classes."""
+"""Aliases for the modules of earlier releases, which pickles and saved attributes still name."""
 
 import functools
 import importlib
 import sys
 import types
-from typing import Any
 
-# By a release's module: the one of today, and the classes.
+# Maps each old module to its current name and its classes.
 _MOVED = {
     "_data_parallel": ("_loop._data_parallel", "DataParallel"),
     "_optimizer": ("_loop._optimizer", "Optimizer"),
@@ -16,13 +15,14 @@ _MOVED = {
 }
 
 
-def _find(module: str, classes: str, name: str) -> Any:
+def _find(module: str, classes: str, name: str) -> type:
     if name not in classes.split():  # Libraries that search all modules must not import torch.
         raise AttributeError(name)
     return getattr(importlib.import_module(f"starling.{module}"), name.lstrip("_"))
 
 
 def forward() -> None:
-    for released, place in _MOVED.items():
-        module = sys.modules[f"starling.{released}"] = types.ModuleType(f"starling.{released}")
-        vars(module)["__getattr__"] = functools.partial(_find, *place)
+    for old_name, (new_name, classes) in _MOVED.items():
+        module = types.ModuleType(f"starling.{old_name}")
+        vars(module)["__getattr__"] = functools.partial(_find, new_name, classes)
+        sys.modules[module.__name__] = module

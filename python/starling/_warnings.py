@@ -12,6 +12,8 @@ _SKIPPED_PACKAGES = {"contextlib", "starling", "threading", "torch"}
 
 
 class Line(NamedTuple):
+    """The source location to which a warning is attributed."""
+
     file: str
     number: int
     module: dict[str, Any]  # its globals
@@ -31,7 +33,7 @@ def callers() -> Iterator[types.FrameType]:
 
 
 def script_line() -> Line | None:
-    """Returns None at exit, and in a thread of autograd."""
+    """Returns the script's current line, or None at exit and in an autograd thread."""
     frame = next((caller for caller in callers() if package_of(caller) not in FRAMEWORKS), None)
     return Line(frame.f_code.co_filename, frame.f_lineno, frame.f_globals) if frame else None
 
@@ -41,7 +43,7 @@ def warn(text: str, line: Line | None = None) -> None:
 
 
 def show(text: str, line: Line | None = None) -> None:
-    """Python shows it once for each line, and a filter on the start of its text silences it."""
+    """Issues a UserWarning, which Python shows once per line and can filter by its first words."""
     file, number, module = line or script_line() or Line("starling", 0, globals())
     registry = module.setdefault("__warningregistry__", {})
     name = str(module.get("__name__"))

@@ -5,7 +5,7 @@ import functools
 import inspect
 import os
 from collections.abc import Iterable, Iterator
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import torch
 from torch.nn.parallel import DistributedDataParallel
@@ -20,6 +20,9 @@ from starling._loop._training_mixin import TrainingMixin
 from starling._sites import _loaders
 from starling._sites._site import Site
 
+if TYPE_CHECKING:
+    from accelerate import Accelerator
+
 _TESTED = "accelerate 1.16"
 _NEEDS = [
     ("accelerate:Accelerator.__init__", "_optimizers", "save_state() will fail"),
@@ -29,14 +32,16 @@ _NEEDS = [
 
 @contextlib.contextmanager
 def _in_place_of_ddp(wrappers: list[DataParallel], **options: Any) -> Iterator[None]:
-    """Inside, a framework's DistributedDataParallel is a DataParallel, and is added to `made`."""
+    """Makes a framework construct DataParallel instead of DDP, and appends each to `wrappers`."""
 
     class Substitute(type):
+        """A metaclass whose class constructs DataParallel, but acts as DDP in isinstance()."""
+
         def __call__(cls, *arguments: Any, **ddp_options: Any) -> DataParallel:
             wrappers.append(DataParallel(*arguments, **{**ddp_options, **options}))
             return wrappers[-1]
 
-        def __instancecheck__(cls, instance: Any) -> bool:
+        def __instancecheck__(cls, instance: object) -> bool:
             return isinstance(instance, DistributedDataParallel)
 
     substitute = Substitute("DistributedDataParallel", (), {})
@@ -49,7 +54,10 @@ def _in_place_of_ddp(wrappers: list[DataParallel], **options: Any) -> Iterator[N
 
 @contextlib.contextmanager
 def _averaged_for(call: str, runs: Iterable[TrainingMixin]) -> Iterator[None]:
-    """Names the script's `call` in an error. Under DDP one process may make it alone."""
+    """Enters averaged() of all runs, and names the script's `call` if that fails.
+
+    Under DDP one process may make such a call alone, but averaging needs all of them.
+    """
     with contextlib.ExitStack() as stack:
         try:
             for run in runs:
@@ -62,7 +70,10 @@ def _averaged_for(call: str, runs: Iterable[TrainingMixin]) -> Iterator[None]:
         yield
 
 
-def _warn_if_dispatched(accelerator: Any, loader: Any, runs: Iterable[TrainingMixin]) -> bool:
+def _warn_if_dispatched(
+    accelerator: "Accelerator", loader: object, runs: Iterable[TrainingMixin]
+) -> bool:
+    """Warns if process 0 dispatches batches during local steps, and returns whether it does."""
     if not any(kind.__name__ == "DataLoaderDispatcher" for kind in type(loader).__mro__):
         return False
     has_local_steps = any(TrainingHandle(run).facts.every_steps > 1 for run in runs)
@@ -75,32 +86,38 @@ def _warn_if_dispatched(accelerator: Any, loader: Any, runs: Iterable[TrainingMi
     return has_local_steps
 
 
-def _watch_loaders(accelerator: Any, wrappers: list[DataParallel]) -> None:
-    """Only backward() tells which loader is for training, and it may be prepared at any time."""
-    original_backward, has_warned = accelerator.backward, False
+def _watch_loaders(accelerator: "Accelerator", wrappers: list[DataParallel]) -> None:
+    """Patches backward() to warn of an unsuitable training loader.
+
+    Only backward() tells which loader is for training, and it may be prepared at any time.
+    """
+    original_backward = accelerator.backward
+    has_warned = False
 
     @functools.wraps(original_backward)
     def backward(*arguments: Any, **options: Any) -> Any:
         nonlocal has_warned
         loader = accelerator.gradient_state.active_dataloader
-        has_warned = has_warned or _warn_if_dispatched(accelerator, loader, wrappers)
-        if loader is not None and (site := accelerator._starling_site):
+        if not has_warned:
+            has_warned = _warn_if_dispatched(accelerator, loader, wrappers)
+        site = accelerator._starling_site
+        if loader is not None and site:
             _loaders.warn_of_same_examples(site, [loader], ", prepared with the model or later")
         return original_backward(*arguments, **options)
 
     accelerator.backward = backward
 
 
-def _prepare_for_site(accelerator: Any, site: Site) -> None:
-    original_prepare_loader, original_prepare_scheduler = (
-        accelerator.prepare_data_loader,
-        accelerator.prepare_scheduler,
-    )
-    if (seed := accelerator.dataloader_config.data_seed) is None:
+def _prepare_for_site(accelerator: "Accelerator", site: Site) -> None:
+    original_prepare_loader = accelerator.prepare_data_loader
+    original_prepare_scheduler = accelerator.prepare_scheduler
+    seed = accelerator.dataloader_config.data_seed
+    if seed is None:
         seed = _worker_mesh.gather(torch.initial_seed, accelerator.device)[0]
 
     def prepare_data_loader(*arguments: Any, **options: Any) -> Any:
-        loader, state = original_prepare_loader(*arguments, **options), accelerator.gradient_state
+        loader = original_prepare_loader(*arguments, **options)
+        state = accelerator.gradient_state
         return _loaders.for_script(loader, site, seed, state.num_steps, state.sync_with_dataloader)
 
     def prepare_scheduler(*arguments: Any, **options: Any) -> Any:
@@ -113,14 +130,16 @@ def _prepare_for_site(accelerator: Any, site: Site) -> None:
     )
 
 
-def _check_wrapped(accelerator: Any, model: torch.nn.Module) -> None:
-    """Accelerate returns a model as it is if it has prepared it before."""
+def _check_wrapped(accelerator: "Accelerator", model: torch.nn.Module) -> None:
+    """Refuses a trained model that is not in DataParallel.
+
+    Accelerate returns a model as it is if it has prepared it before.
+    """
     modules = [*accelerator._starling_wrappers, *model.modules()]
-    wrapped_ids = {
-        id(p) for one in modules if isinstance(one, DataParallel) for p in one.parameters()
-    }
+    wrappers = [module for module in modules if isinstance(module, DataParallel)]
+    wrapped_ids = {id(p) for wrapper in wrappers for p in wrapper.parameters()}
     unwrapped_ids = {id(p) for p in model.parameters() if p.requires_grad} - wrapped_ids
-    groups = [group for one in accelerator._optimizers for group in one.param_groups]
+    groups = [group for optimizer in accelerator._optimizers for group in optimizer.param_groups]
     in_ddp = any(type(module) is DistributedDataParallel for module in model.modules())
     problem = (
         f"Accelerate has returned a {type(model).__name__} without starling.DataParallel, so the "
@@ -133,51 +152,55 @@ def _check_wrapped(accelerator: Any, model: torch.nn.Module) -> None:
         _warnings.warn(f"{problem}. If it is not to be trained, call its requires_grad_(False)")
 
 
-def _worker_file(accelerator: Any, folder: str) -> str:
+def _worker_file(accelerator: "Accelerator", folder: str) -> str:
     return os.path.join(folder, f"starling_{accelerator.process_index}.pt")
 
 
-def _states_of_process_0(folder: str, count: int) -> list[Any]:
-    files = [os.path.join(folder, f"optimizer{f'_{i}' if i else ''}.bin") for i in range(count)]
+def _states_of_process_0(folder: str, count: int) -> list[dict[str, Any]]:
+    names = [f"optimizer_{i}.bin" if i else "optimizer.bin" for i in range(count)]
+    files = [os.path.join(folder, name) for name in names]
     return [torch.load(file, map_location="cpu", weights_only=True) for file in files]
 
 
-def _load_worker_file(accelerator: Any, folder: str) -> None:
-    if (states := _worker_files.read_own(file := _worker_file(accelerator, folder))) is None:
+def _load_worker_file(accelerator: "Accelerator", folder: str) -> None:
+    file = _worker_file(accelerator, folder)
+    states = _worker_files.read_own(file)
+    if states is None:
         return
     rank0_states = _states_of_process_0(folder, len(states))
-    worker_steps, rank0_steps = _worker_files.steps_in(states), _worker_files.steps_in(rank0_states)
+    worker_steps = _worker_files.steps_in(states)
+    rank0_steps = _worker_files.steps_in(rank0_states)
     if worker_steps != rank0_steps:
         _worker_files.warn_of_steps(file, worker_steps, rank0_steps, "It is ignored")
-        states = rank0_states  # Workers compare their loads by number, so none may leave one out.
+        # Workers match their loads by counting them, so none may skip one.
+        states = rank0_states
     for optimizer, state in zip(accelerator._optimizers, states, strict=True):
         unwrapped_optimizer(optimizer).load_state_dict(state)
 
 
-def _checkpoint_each_worker(accelerator: Any, wrappers: list[DataParallel]) -> None:
-    """Accelerate saves only what process 0 has."""
+def _checkpoint_each_worker(accelerator: "Accelerator", wrappers: list[DataParallel]) -> None:
+    """Adds each worker's state to save_state() and load_state(), which cover only process 0."""
     loaded_folders: list[str] = []
-    original_save, original_load = accelerator.save_state, accelerator.load_state
+    original_save = accelerator.save_state
+    original_load = accelerator.load_state
     save_stack: contextlib.ExitStack | None = None
 
     def wrappers_to_average() -> list[DataParallel]:
-        return (
-            wrappers
-            if any(TrainingHandle(wrapper).has_worker_state for wrapper in wrappers)
-            else []
-        )
+        if any(TrainingHandle(wrapper).has_worker_state for wrapper in wrappers):
+            return wrappers
+        return []
 
-    def save(_: Any, weights: list[dict[str, Any]], folder: str) -> None:
+    def save(_: object, weights: list[dict[str, Any]], folder: str) -> None:
         if not wrappers_to_average():
             return
         if save_stack is None:  # The call has not come through save_state below.
             with _averaged_for("accelerator.save_state()", wrappers):
                 for state_dict in weights:  # They share the models' memory.
-                    copies: dict[Any, torch.Tensor] = {}  # so that tied weights stay tied
+                    # Tied weights share one copy, so that they stay tied.
+                    copies: dict[tuple[int, torch.Size], torch.Tensor] = {}
                     for name, tensor in state_dict.items():
-                        state_dict[name] = copies.setdefault(
-                            (tensor.data_ptr(), tensor.shape), tensor.clone()
-                        )
+                        key = tensor.data_ptr(), tensor.shape
+                        state_dict[name] = copies.setdefault(key, tensor.clone())
         states = [optimizer.state_dict() for optimizer in accelerator._optimizers]
         file = _worker_file(accelerator, folder)
         with contextlib.ExitStack() as hook_stack:
@@ -210,7 +233,9 @@ def _checkpoint_each_worker(accelerator: Any, wrappers: list[DataParallel]) -> N
         accelerator.save_state = save_state
 
 
-def prepare(accelerator: Any, *objects: Any, method: _config.Config, **options: Any) -> Any:
+def prepare(
+    accelerator: "Accelerator", *objects: Any, method: _config.Config, **options: Any
+) -> Any:
     """Takes the place of `accelerator.prepare`, and puts models into `starling.DataParallel`.
 
         model, optimizer, loader = starling.accelerate.prepare(
@@ -234,10 +259,12 @@ def prepare(accelerator: Any, *objects: Any, method: _config.Config, **options: 
         )
     _torch_internals.expect(_NEEDS, _TESTED)
     if not hasattr(accelerator, "_starling_wrappers"):
-        accelerator._starling_wrappers, accelerator._starling_site = [], None
+        accelerator._starling_wrappers = []
+        accelerator._starling_site = None
         _checkpoint_each_worker(accelerator, accelerator._starling_wrappers)
         _watch_loaders(accelerator, accelerator._starling_wrappers)
-    if (site := Site.of(options)) and not accelerator._starling_site:
+    site = Site.of(options)
+    if site and not accelerator._starling_site:
         accelerator._starling_site = site
         _prepare_for_site(accelerator, site)
     first_new = len(accelerator._starling_wrappers)
@@ -246,7 +273,8 @@ def prepare(accelerator: Any, *objects: Any, method: _config.Config, **options: 
     if site:
         for wrapper in accelerator._starling_wrappers[first_new:]:
             accelerator._starling_site.attach(wrapper)
-    for result in prepared if len(objects) != 1 else [prepared]:
+    results = [prepared] if len(objects) == 1 else prepared
+    for result in results:
         if isinstance(result, torch.nn.Module):
             _check_wrapped(accelerator, result)
     return prepared

@@ -29,6 +29,8 @@ from typing import IO, NamedTuple, NoReturn
 
 
 class File(NamedTuple):
+    """One downloadable file of a dataset, with its checksums."""
+
     name: str
     # It must have one of these. "gunzip+sha256" is of the contents, which recompressing keeps.
     checksums: tuple[str, ...]
@@ -37,6 +39,8 @@ class File(NamedTuple):
 
 
 class Dataset(NamedTuple):
+    """A public dataset: its files, their sources and the folder that they go to."""
+
     summary: str
     folder: str
     urls: tuple[str, ...]  # of folders that have the files, in order of preference
@@ -118,14 +122,15 @@ class FetchError(Exception):
 
 
 class _UsageError(Exception):
-    pass
+    """Raised for a wrong command line, which ends with exit code 2."""
 
 
 class _Progress:
-    """One line that is redrawn on a terminal, and elsewhere a line every few seconds."""
+    """A download's progress line, redrawn on a terminal and else printed every few seconds."""
 
     def __init__(self, name: str, total: int | None) -> None:
-        self._name, self._total = name, total
+        self._name = name
+        self._total = total
         self._live = sys.stderr.isatty()
         self._shown = time.monotonic()
 
@@ -136,7 +141,9 @@ class _Progress:
         total = f" of {self._total / 1e6:.2f}" if self._total else ""
         text = f"{self._name}: {done / 1e6:.2f}{total} MB"
         end = "" if self._live and not last else "\n"
-        print("\r" * self._live + text, end=end, file=sys.stderr, flush=True)
+        if self._live:
+            text = "\r" + text
+        print(text, end=end, file=sys.stderr, flush=True)
 
 
 def _has_checksum(path: Path, file: File) -> bool:
@@ -266,12 +273,17 @@ def _missing(dataset: Dataset, folder: Path) -> list[File]:
 
 def _searched_directories() -> list[Path]:
     """Returns where runs look, as data/data_directory.cc has it."""
-    data, cache = os.environ.get("STARLING_DATA"), os.environ.get("XDG_CACHE_HOME", "")
-    if not cache.startswith("/"):
-        cache = os.environ.get("HOME", "") + "/.cache" if os.environ.get("HOME") else ""
-    return [
-        Path(directory) for directory in (data, cache and cache + "/starling/datasets") if directory
-    ]
+    directories = []
+    data = os.environ.get("STARLING_DATA")
+    if data:
+        directories.append(Path(data))
+    cache = os.environ.get("XDG_CACHE_HOME", "")
+    home = os.environ.get("HOME")
+    if cache.startswith("/"):
+        directories.append(Path(cache + "/starling/datasets"))
+    elif home:
+        directories.append(Path(home + "/.cache/starling/datasets"))
+    return directories
 
 
 def _default_directory(dataset: Dataset) -> Path:
@@ -321,7 +333,7 @@ def fetch(name: str, directory: Path | None = None, mirror: str = "", retries: i
 
 
 class _Parser(argparse.ArgumentParser):
-    """Speaks like the program's other subcommands."""
+    """An ArgumentParser whose errors read like those of the program's other subcommands."""
 
     def error(self, message: str) -> NoReturn:
         raise _UsageError(f"{message}; `starling fetch --help` lists the datasets and flags")

@@ -4,8 +4,8 @@ import contextlib
 import functools
 import math
 import os
-from collections.abc import Iterator
-from typing import Any, TypeVar, cast
+from collections.abc import Callable, Iterable, Iterator
+from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 import torch
 import transformers
@@ -20,6 +20,12 @@ from starling._sites._elastic_loop import ElasticLoop, refuse
 from starling._sites._site import Site
 from starling.accelerate import _averaged_for, _in_place_of_ddp, _warn_if_dispatched
 from starling.accelerate import prepare as prepare
+
+if TYPE_CHECKING:
+    from torch.utils.data import DataLoader
+    from transformers import TrainerControl, TrainerState, TrainingArguments
+    from transformers.trainer_jit_checkpoint import CheckpointManager
+    from transformers.trainer_utils import PredictionOutput, TrainOutput
 
 _T = TypeVar("_T")
 _TESTED = "transformers 5.27"
@@ -52,28 +58,39 @@ _NEEDS = [
 
 
 class _StarlingCallback(transformers.TrainerCallback):
-    """Unlike the Trainer's methods, these calls do not depend on a subclass."""
+    """A TrainerCallback that stops all workers in one step, and averages them at the end.
+
+    It is a callback because a subclass of the Trainer cannot override these calls.
+    """
 
     def __init__(self, trainer: "Trainer") -> None:
         self._trainer = trainer
 
-    def on_train_begin(self, *_: Any, train_dataloader: Any = None, **__: Any) -> None:
+    def on_train_begin(self, *_: object, train_dataloader: object = None, **__: object) -> None:
         trainer = self._trainer
         if trainer._site_loop is None:
             _warn_if_dispatched(trainer.accelerator, train_dataloader, [trainer._optimizer()])
         for callback in trainer.callback_handler.callbacks:
-            # That of enable_jit_checkpoint saves wherever its own process notices the signal.
+            # enable_jit_checkpoint's callback would save whenever its own process sees the signal.
             if (manager := getattr(callback, "jit_manager", None)) is not None:
                 callback.on_step_end = functools.partial(self._save_on_signal, manager)
                 for event in "on_step_begin", "on_pre_optimizer_step", "on_epoch_end":
                     setattr(callback, event, lambda *_, **__: None)
 
-    def _save_on_signal(self, manager: Any, args: Any, state: Any, control: Any, **_: Any) -> None:
+    def _save_on_signal(
+        self,
+        manager: "CheckpointManager",
+        args: "TrainingArguments",
+        state: "TrainerState",
+        control: "TrainerControl",
+        **_: object,
+    ) -> None:
         trainer = self._trainer
         stopper = trainer._site_loop.elastic_loop if trainer._site_loop else trainer._optimizer()
         if not (stopper and stopper.should_stop(lambda: manager.is_checkpoint_requested)):
             return
-        control.should_save, control.should_training_stop = False, True
+        control.should_save = False
+        control.should_training_stop = True
         # The manager marks the folder as incomplete, and processes would race to remove that mark.
         if args.should_save:
             manager.execute_jit_checkpoint()
@@ -82,34 +99,46 @@ class _StarlingCallback(transformers.TrainerCallback):
         trainer.accelerator.wait_for_everyone()
         manager.is_checkpoint_requested = False
 
-    def on_step_end(self, args: Any, state: Any, control: Any, **_: Any) -> None:
+    def on_step_end(
+        self,
+        args: "TrainingArguments",
+        state: "TrainerState",
+        control: "TrainerControl",
+        **_: object,
+    ) -> None:
         site_loop = self._trainer._site_loop
-        if site_loop and site_loop.elastic_loop and not args.enable_jit_checkpoint:
-            if site_loop.elastic_loop.should_stop(
-                False
-            ):  # A callback or another site may have asked.
-                control.should_save, control.should_training_stop = args.save_strategy != "no", True
+        if not site_loop or not site_loop.elastic_loop or args.enable_jit_checkpoint:
+            return
+        # A callback or another site may have requested the stop.
+        if site_loop.elastic_loop.should_stop(requested=False):
+            control.should_save = args.save_strategy != "no"
+            control.should_training_stop = True
 
-    def on_train_end(self, *_: Any, **__: Any) -> None:
-        own = self._trainer.starling
-        if isinstance(own, Optimizer) and not self._trainer._options.get("legacy"):
-            own.average()
+    def on_train_end(self, *_: object, **__: object) -> None:
+        run = self._trainer.starling
+        if isinstance(run, Optimizer) and not self._trainer._options.get("legacy"):
+            run.average()
 
 
 class _StepJumpError(Exception):
-    """Leaves the Trainer's epoch, because the site goes on at another step."""
+    """Raised to break out of the Trainer's epoch when the site must continue at another step."""
 
 
 class _SiteLoop:
-    """Runs the Trainer's epochs from wherever the run is, as if it had resumed there."""
+    """The Trainer's loop over epochs with site=, where a job may join a run at any step.
+
+    It starts each epoch at the run's current step, as if the Trainer had resumed there.
+    """
 
     def __init__(self, trainer: "Trainer", site: Site) -> None:
-        self._trainer, self.site = trainer, site
+        self._trainer = trainer
+        self.site = site
         self.elastic_loop: ElasticLoop | None = None
-        skips, is_legacy = trainer.args.ignore_data_skip, trainer._options.pop("legacy", False)
-        refuse({"ignore_data_skip, because batches follow the step": skips, "legacy": is_legacy})
+        is_legacy = trainer._options.pop("legacy", False)
+        refuse({"ignore_data_skip, because batches follow the step": trainer.args.ignore_data_skip})
+        refuse({"legacy": is_legacy})
 
-    def wrap(self, prepare_model: Any) -> Any:
+    def wrap(self, prepare_model: Callable[..., torch.nn.Module]) -> torch.nn.Module:
         trainer = self._trainer
         wrappers: list[DataParallel] = []
         # After an evaluate() or another Trainer, Accelerate would return the model as it is.
@@ -122,23 +151,25 @@ class _SiteLoop:
             self.site.attach(wrappers[0])
         return model
 
-    def prepare_loader(self, loader: Any) -> Any:
+    def prepare_loader(self, loader: Iterable[object]) -> "DataLoader[Any]":
         args = self._trainer.args
         seed = args.seed if args.data_seed is None else args.data_seed
         self._batches_per_step = args.gradient_accumulation_steps
         self._batches, self._batches_per_epoch = _loaders.for_trainer(
             loader, self.site, seed, self._batches_per_step, args.max_steps
         )
-        return _loaders.loader_proxy(
+        proxy = _loaders.loader_proxy(
             self._batches.loader, __len__=lambda _: self._batches_per_epoch
         )
+        return cast("DataLoader[Any]", proxy)
 
     def _eval_schedule(self) -> tuple[int, float] | None:
-        """Returns their interval and their delay, in steps."""
-        args, steps_per_epoch = (
-            self._trainer.args,
-            math.ceil(self._batches_per_epoch / self._batches_per_step),
-        )
+        """Returns the interval and the delay of evaluations, in steps.
+
+        Sites compare this value, so it must remain a plain tuple.
+        """
+        args = self._trainer.args
+        steps_per_epoch = math.ceil(self._batches_per_epoch / self._batches_per_step)
         if args.eval_strategy == "epoch":
             return steps_per_epoch, float(args.eval_delay * steps_per_epoch)
         steps = self._trainer.state.eval_steps
@@ -147,26 +178,31 @@ class _SiteLoop:
     def averaged(self, evaluates: bool) -> contextlib.AbstractContextManager[None]:
         if self.elastic_loop is None:
             return contextlib.nullcontext()
-        step, schedule = self._trainer.state.global_step, self._eval_schedule()
-        is_due = schedule and step % schedule[0] == 0 and step >= schedule[1]
+        step = self._trainer.state.global_step
+        schedule = self._eval_schedule()
+        is_due = False
+        if schedule is not None:
+            interval, delay = schedule
+            is_due = step % interval == 0 and step >= delay
         only_for_stop = self._trainer.control.should_training_stop and not is_due
         return self.elastic_loop.averaged(evaluates, only_for_stop)
 
-    def _batches_until_jump(self, elastic_loop: ElasticLoop) -> Iterator[Any]:
+    def _batches_until_jump(self, elastic_loop: ElasticLoop) -> Iterator[object]:
         while elastic_loop.begin_step() == self._trainer.state.global_step:
             yield next(self._batches.following)
         raise _StepJumpError
 
-    def run(self, run_epoch: Any, epoch_arguments: dict[str, Any]) -> None:
-        trainer, state = self._trainer, self._trainer.state
-        refuse(
-            {
-                f"a model that Accelerate has not put into DDP: {_LAUNCH_ADVICE}": not trainer.starling
-            }
-        )
-        steps = state.global_step, state.max_steps
+    def run(self, run_epoch: Callable[..., object], epoch_arguments: dict[str, Any]) -> None:
+        trainer = self._trainer
+        state = self._trainer.state
+        cause = f"a model that Accelerate has not put into DDP: {_LAUNCH_ADVICE}"
+        refuse({cause: not trainer.starling})
         self.elastic_loop = ElasticLoop(
-            self.site, *steps, self._eval_schedule(), [trainer.lr_scheduler]
+            self.site,
+            state.global_step,
+            state.max_steps,
+            self._eval_schedule(),
+            [trainer.lr_scheduler],
         )
         try:
             self._run_epochs(self.elastic_loop, run_epoch, epoch_arguments)
@@ -177,23 +213,35 @@ class _SiteLoop:
             self.elastic_loop.leave()
 
     def _run_epochs(
-        self, elastic_loop: ElasticLoop, run_epoch: Any, epoch_arguments: dict[str, Any]
+        self,
+        elastic_loop: ElasticLoop,
+        run_epoch: Callable[..., object],
+        epoch_arguments: dict[str, Any],
     ) -> None:
-        trainer, state = self._trainer, self._trainer.state
-        checkpoint, must_seek = epoch_arguments["resume_from_checkpoint"] or _NO_FOLDER, True
-        while (step := elastic_loop.begin_step()) is not None:
+        trainer = self._trainer
+        state = self._trainer.state
+        checkpoint = epoch_arguments["resume_from_checkpoint"] or _NO_FOLDER
+        must_seek = True
+        while True:
+            step = elastic_loop.begin_step()
+            if step is None:
+                return
             epoch, batch = _loaders.place_of(step, self._batches_per_step, self._batches_per_epoch)
-            if (skipped := step - state.global_step) or must_seek:
+            skipped = step - state.global_step
+            if skipped or must_seek:
                 self._batches.seek(epoch * self._batches_per_epoch + batch)
             trainer._globalstep_last_logged += skipped  # Mean losses are over the steps made here.
             trainer._initial_global_step += skipped
             state.__dict__.update(global_step=step, epoch=epoch + batch / self._batches_per_epoch)
             epoch_arguments.update(
-                epoch=epoch, epochs_trained=epoch, steps_trained_in_current_epoch=batch
+                epoch=epoch,
+                epochs_trained=epoch,
+                steps_trained_in_current_epoch=batch,
+                resume_from_checkpoint=checkpoint,
+                train_dataloader=self._batches_until_jump(elastic_loop),
             )
-            epoch_arguments.update(resume_from_checkpoint=checkpoint)
-            epoch_arguments.update(train_dataloader=self._batches_until_jump(elastic_loop))
-            checkpoint, must_seek = _NO_FOLDER, False
+            checkpoint = _NO_FOLDER
+            must_seek = False
             with contextlib.suppress(_StepJumpError):
                 run_epoch(**epoch_arguments)
                 if trainer.control.should_training_stop:
@@ -202,7 +250,9 @@ class _SiteLoop:
 
 
 class Trainer(transformers.Trainer):
-    """Takes the arguments of `transformers.Trainer`, and those below. Start it with torchrun.
+    """A `transformers.Trainer` that trains with one of Starling's methods.
+
+    It takes the arguments of its base class, and those below. Start it with torchrun.
 
     During training `evaluate`, `predict` and `save_model` use the average of the workers' models.
     A checkpoint holds that average, and a file with each worker's own state. `train` ends with the
@@ -241,15 +291,22 @@ class Trainer(transformers.Trainer):
         **options: Any,
     ) -> None:
         super().__init__(*arguments, **options)
-        own = {"set": set, "legacy": legacy, "site": site, "run_name": run_name}
-        self._configure_method(
-            method, {**own, "own_sampler": own_sampler, "steps_per_epoch": steps_per_epoch}
-        )
+        starling_options = {
+            "set": set,
+            "legacy": legacy,
+            "site": site,
+            "run_name": run_name,
+            "own_sampler": own_sampler,
+            "steps_per_epoch": steps_per_epoch,
+        }
+        self._configure_method(method, starling_options)
 
     def _configure_method(self, method: _config.Config, options: dict[str, Any]) -> None:
-        self._method, self._options = method, options
+        self._method = method
+        self._options = options
         _torch_internals.expect(_NEEDS, _TESTED)
-        if site := Site.of(options, has_epochs=True):
+        site = Site.of(options, has_epochs=True)
+        if site:
             self._site_loop = _SiteLoop(self, site)
         self._refuse_unsupported()
         self.callback_handler.callbacks.insert(0, _StarlingCallback(self))
@@ -275,15 +332,16 @@ class Trainer(transformers.Trainer):
         self._bypass_ddp()
 
     def _bypass_ddp(self) -> None:
-        original_prepare, original_no_sync = (
-            self.accelerator.prepare_model,
-            self.accelerator.no_sync,
-        )
+        original_prepare = self.accelerator.prepare_model
+        original_no_sync = self.accelerator.no_sync
 
-        # Accelerate's only switch against DistributedDataParallel is the one for evaluation.
+        # evaluation_mode is the only way to keep Accelerate from wrapping a model in DDP.
         def prepare_model(
-            model: Any, device_placement: Any = None, evaluation_mode: bool = False, **_: Any
-        ) -> Any:
+            model: torch.nn.Module,
+            device_placement: bool | None = None,
+            evaluation_mode: bool = False,
+            **_: object,
+        ) -> torch.nn.Module:
             if self._site_loop and model is self.model and not evaluation_mode:
                 return self._site_loop.wrap(original_prepare)
             placement = False if model is self.model else device_placement
@@ -295,8 +353,9 @@ class Trainer(transformers.Trainer):
         )
 
     def _optimizer(self) -> Any:
-        """Returns Starling's optimizer around whichever one the Trainer has, or at a site that."""
-        optimizer, inner = self.starling, unwrapped_optimizer(self.optimizer)
+        """Returns Starling's wrapper of the Trainer's optimizer, or at a site the bare one."""
+        optimizer = self.starling
+        inner = unwrapped_optimizer(self.optimizer)
         if self._site_loop:
             return inner
         if optimizer is not None and (
@@ -305,7 +364,8 @@ class Trainer(transformers.Trainer):
             return optimizer
         if optimizer is not None:
             optimizer.close()
-        self.starling = optimizer = Optimizer(self.model, self._method, inner, **self._options)
+        optimizer = Optimizer(self.model, self._method, inner, **self._options)
+        self.starling = optimizer
         if self.optimizer is inner:
             self.optimizer = optimizer
         elif self._options.get("legacy"):  # The torch optimizer's own step() would not mix.
@@ -316,46 +376,50 @@ class Trainer(transformers.Trainer):
         return optimizer
 
     def create_optimizer(self, *arguments: Any, **options: Any) -> torch.optim.Optimizer:
-        # A second train() goes on with the optimizer, unless it has a new model.
+        # A second train() keeps the optimizer, unless it has a new model.
         if self.starling is None or self.optimizer is None:
             super().create_optimizer(*arguments, **options)
             self._optimizer()
         return self.optimizer
 
-    def train(self, *arguments: Any, **options: Any) -> Any:
-        again = "a second train(); make a new Trainer, and resume from a checkpoint"
-        refuse({again: self._site_loop and self.starling})
+    def train(self, *arguments: Any, **options: Any) -> "TrainOutput":
+        cause = "a second train(); make a new Trainer, and resume from a checkpoint"
+        refuse({cause: self._site_loop and self.starling})
         return super().train(*arguments, **options)
 
-    def set_initial_training_values(self, args: Any, dataloader: Any, *more: Any) -> Any:
+    def set_initial_training_values(
+        self, args: "TrainingArguments", dataloader: "DataLoader[Any]", *more: Any
+    ) -> Any:
         loader = self._site_loop.prepare_loader(dataloader) if self._site_loop else dataloader
         return super().set_initial_training_values(args, loader, *more)
 
     def _run_epoch(self, *arguments: Any, **epoch_arguments: Any) -> Any:
         run_epoch = functools.partial(super()._run_epoch, *arguments)
-        return (
-            self._site_loop.run(run_epoch, epoch_arguments)
-            if self._site_loop
-            else run_epoch(**epoch_arguments)
-        )
+        if not self._site_loop:
+            return run_epoch(**epoch_arguments)
+        self._site_loop.run(run_epoch, epoch_arguments)
+        return None
 
-    def get_resumed_dataloader(self, dataloader: Any, num_batches: int) -> Any:
-        plain = super().get_resumed_dataloader
-        return dataloader if self._site_loop else plain(dataloader, num_batches)
+    def get_resumed_dataloader(
+        self, dataloader: "DataLoader[Any]", num_batches: int
+    ) -> "DataLoader[Any]":
+        if self._site_loop:
+            return dataloader
+        return super().get_resumed_dataloader(dataloader, num_batches)
 
     def _load_rng_state(self, checkpoint: str | None) -> None:
         super()._load_rng_state(None if checkpoint == _NO_FOLDER else checkpoint)
 
-    def _averaged(self, call: str) -> contextlib.AbstractContextManager[Any]:
+    def _averaged(self, call: str) -> contextlib.AbstractContextManager[None]:
         if self._site_loop:
             return self._site_loop.averaged(evaluates=call != "save_model")
         return _averaged_for(f"trainer.{call}()", [] if self.starling is None else [self.starling])
 
-    def evaluate(self, *arguments: Any, **options: Any) -> Any:
+    def evaluate(self, *arguments: Any, **options: Any) -> dict[str, float]:
         with self._averaged("evaluate"):
             return super().evaluate(*arguments, **options)
 
-    def predict(self, *arguments: Any, **options: Any) -> Any:
+    def predict(self, *arguments: Any, **options: Any) -> "PredictionOutput":
         with self._averaged("predict"):
             return super().predict(*arguments, **options)
 
@@ -368,7 +432,8 @@ class Trainer(transformers.Trainer):
         # All workers have this model now. Push-sum would still average its own numerators.
         if isinstance(self.starling, Optimizer):
             self.starling.close()
-            self.optimizer, self.starling = TrainingHandle(self.starling).inner_optimizer, None
+            self.optimizer = TrainingHandle(self.starling).inner_optimizer
+            self.starling = None
 
     def _worker_file(self, folder: str) -> str:
         return os.path.join(folder, f"starling_{self.args.process_index}.pt")
@@ -383,7 +448,7 @@ class Trainer(transformers.Trainer):
         }
         with _worker_files.replacing(self._worker_file(output_dir), state):
             pass
-        # Rank 0 deletes older checkpoints next, which must wait until this one is whole.
+        # Rank 0 deletes older checkpoints next, which must wait until this one is complete.
         self.accelerator.wait_for_everyone()
 
     def _load_optimizer_and_scheduler(self, checkpoint: str | None) -> None:
@@ -398,9 +463,11 @@ class Trainer(transformers.Trainer):
                 "from its weights, load the model with from_pretrained"
             )
         state = _worker_files.read_own(file)
-        if os.path.exists(state_file := os.path.join(checkpoint, "trainer_state.json")):
+        state_file = os.path.join(checkpoint, "trainer_state.json")
+        if os.path.exists(state_file):
             step = transformers.TrainerState.load_from_json(state_file).global_step
-            if (worker_step := state.get("global_step", step)) != step:
+            worker_step = state.get("global_step", step)
+            if worker_step != step:
                 _worker_files.warn_of_steps(
                     file, [worker_step], [step], "Prefer another checkpoint"
                 )

@@ -4,7 +4,7 @@ import contextlib
 import os
 import re
 import signal
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from inspect import signature
 from typing import TYPE_CHECKING, Any, cast
 
@@ -17,7 +17,10 @@ from starling._sites._elastic_loop import ElasticLoop, refuse
 from starling._sites._site import Site
 
 if TYPE_CHECKING:
-    from lightning.pytorch import LightningModule
+    from pathlib import Path
+
+    from lightning.pytorch import LightningModule, Trainer
+    from lightning.pytorch.loops.fetchers import _DataFetcher
 
 try:
     from lightning.pytorch.strategies import DDPStrategy
@@ -42,16 +45,18 @@ _NEEDS = [
 ]
 
 
-def _resolve_hpc_checkpoint(path: Any) -> Any:
-    """Lightning takes a file hpc_ckpt_1.ckpt.worker2 of release 36e5f7e9 for hpc_ckpt_12.ckpt."""
+def _resolve_hpc_checkpoint(path: "str | Path") -> "str | Path":
+    """Returns the latest Slurm checkpoint if Lightning has misread its version, or else `path`.
+
+    Lightning takes a file hpc_ckpt_1.ckpt.worker2 of release 36e5f7e9 for hpc_ckpt_12.ckpt.
+    """
     folder, requested_name = os.path.split(str(path))
-    if not (match := re.fullmatch(r"hpc_ckpt_(\d+)\.ckpt", requested_name)):
+    match = re.fullmatch(r"hpc_ckpt_(\d+)\.ckpt", requested_name)
+    if not match:
         return path
     filesystem, inner_path = _worker_files.located(path)
-    names = [
-        os.path.basename(name)
-        for name in filesystem.glob(os.path.dirname(inner_path) + "/hpc_ckpt_*")
-    ]
+    files = filesystem.glob(os.path.dirname(inner_path) + "/hpc_ckpt_*")
+    names = [os.path.basename(file) for file in files]
     versions = {name: int("0" + re.sub(r"\D", "", name)) for name in names}
     checkpoints = [name for name in names if name.endswith(".ckpt")]
     if requested_name in checkpoints or not checkpoints or int(match[1]) != max(versions.values()):
@@ -60,14 +65,17 @@ def _resolve_hpc_checkpoint(path: Any) -> Any:
 
 
 class _DeferredSignalHandlers:
-    """Puts off Lightning's handlers until all workers are after the same step.
+    """Lightning's signal handlers, deferred until all workers have finished the same step.
 
     It takes the place of Lightning's check for SIGTERM, which is a collective before each batch.
     """
 
-    def __init__(self, trainer: Any, model: DataParallel) -> None:
-        self._trainer, self._model = trainer, model
-        self._connector, self._epoch_loop = trainer._signal_connector, trainer.fit_loop.epoch_loop
+    def __init__(self, trainer: "Trainer", model: DataParallel) -> None:
+        self._trainer = trainer
+        self._model = model
+        # These two are untyped because their methods are replaced.
+        self._connector: Any = trainer._signal_connector
+        self._epoch_loop: Any = trainer.fit_loop.epoch_loop
         self._requeue = self._connector._slurm_sigusr_handler_fn
         self._terminate = self._epoch_loop._broadcast_sigterm_tensor
         self._received: set[str] = set()
@@ -79,8 +87,7 @@ class _DeferredSignalHandlers:
         return self._trainer.strategy.reduce_boolean_decision(action in self._received, all=False)
 
     def _before_batch(self) -> None:
-        trainer = self._trainer
-        if self._epoch_loop.batch_progress.current.ready % trainer.accumulate_grad_batches:
+        if self._epoch_loop.batch_progress.current.ready % self._trainer.accumulate_grad_batches:
             return
         if self._model.should_stop(self.has_pending()):
             self.run_pending()
@@ -89,12 +96,11 @@ class _DeferredSignalHandlers:
         return bool(self._received)
 
     def run_pending(self) -> bool:
-        """Returns whether a signal was the cause of the stop."""
-        trainer = self._trainer
-        if requeues := self._received_on_any_rank(
-            "requeue"
-        ):  # Training goes on until Slurm ends it.
-            number = getattr(trainer.strategy.cluster_environment, "requeue_signal", signal.SIGUSR1)
+        """Runs the deferred handlers, and returns whether a signal caused the stop."""
+        requeues = self._received_on_any_rank("requeue")
+        if requeues:  # Training continues until Slurm ends it.
+            environment = getattr(self._trainer.strategy, "cluster_environment", None)
+            number = getattr(environment, "requeue_signal", signal.SIGUSR1)
             self._requeue(number, None)
             self._received.discard("requeue")
         if self._received_on_any_rank("terminate"):
@@ -104,49 +110,57 @@ class _DeferredSignalHandlers:
 
     def close(self) -> None:
         self._connector.received_sigterm |= "terminate" in self._received
-        del self._connector._sigterm_notifier_fn, self._connector._slurm_sigusr_handler_fn
+        del self._connector._sigterm_notifier_fn
+        del self._connector._slurm_sigusr_handler_fn
         del self._epoch_loop._broadcast_sigterm_tensor
 
 
-def _set_counts(tracker: Any, count: int, begun: int = 0) -> None:
+def _set_counts(tracker: object, completed: int, in_progress: bool = False) -> None:
+    """Sets all counters of one of Lightning's progress trackers."""
+    started = completed + 1 if in_progress else completed
     for name in vars(tracker):
-        setattr(tracker, name, count + begun * (name in ("ready", "started")))
+        setattr(tracker, name, started if name in ("ready", "started") else completed)
 
 
 class _SiteLoop:
-    """Sets the counters of Lightning's loops to wherever the run is, before each step."""
+    """A patch of Lightning's fit loop with site=, where a job may join a run at any step.
 
-    def __init__(self, trainer: Any, site: Site) -> None:
-        self._trainer, self._site, self._batches_per_step = (
-            trainer,
-            site,
-            trainer.accumulate_grad_batches,
-        )
-        self._fit_loop, self._epoch_loop = trainer.fit_loop, trainer.fit_loop.epoch_loop
+    Before each step it sets Lightning's progress counters to the run's current step.
+    """
+
+    def __init__(self, trainer: "Trainer", site: Site) -> None:
+        self._trainer = trainer
+        self._site = site
+        self._batches_per_step = trainer.accumulate_grad_batches
+        # Lightning's types allow for a loop without data: no fetcher, and infinitely many batches.
+        self._fit_loop: Any = trainer.fit_loop
+        self._epoch_loop = trainer.fit_loop.epoch_loop
         self._batches: list[_loaders.SeekableBatches] = []
         self._has_sought = False
         self.elastic_loop: ElasticLoop | None = None
-        module, callback_names = (
-            trainer.lightning_module,
-            {type(callback).__name__ for callback in trainer.callbacks},
-        )
+        module = trainer.lightning_module
+        # Lightning's connectors set these attributes, so the Trainer's type lacks them.
+        callbacks = trainer.callbacks  # type: ignore[attr-defined]
+        reloads = trainer.reload_dataloaders_every_n_epochs  # type: ignore[attr-defined]
+        callback_names = {type(callback).__name__ for callback in callbacks}
         unsupported = {
             "manual optimization": not module.automatic_optimization,
             "dataloader_iter": "dataloader_iter" in signature(module.training_step).parameters,
             "GradientAccumulationScheduler": "GradientAccumulationScheduler" in callback_names,
-            "reload_dataloaders_every_n_epochs": trainer.reload_dataloaders_every_n_epochs,
+            "reload_dataloaders_every_n_epochs": reloads,
         }
-        refuse(
-            {f"{k}, under which a step's batches are unknown": v for k, v in unsupported.items()}
-        )
+        for feature, is_on in unsupported.items():
+            refuse({f"{feature}, under which a step's batches are unknown": is_on})
         refuse({"a second fit(); make a new Trainer, and resume from a checkpoint": site.model})
 
     def patch_loops(self, signals: _DeferredSignalHandlers) -> None:
-        self._signals, self._plain = signals, (self._fit_loop.run, self._epoch_loop.advance)
+        self._signals = signals
+        self._original_run = self._fit_loop.run
+        self._original_advance = self._epoch_loop.advance
         vars(self._fit_loop).update(run=self._run)
         vars(self._epoch_loop).update(advance=self._advance, _broadcast_sigterm_tensor=lambda: None)
 
-    def prepare_loader(self, loader: Any) -> Any:
+    def prepare_loader(self, loader: Iterable[object]) -> object:
         batches, count = _loaders.for_trainer(
             loader,
             self._site,
@@ -156,71 +170,82 @@ class _SiteLoop:
         )
         self._batches.append(batches)
 
-        def iterate(_: Any) -> Iterator[Any]:
+        def iterate(_: object) -> Iterator[object]:
             while True:
                 yield next(batches.following)
 
         return _loaders.loader_proxy(batches.loader, __len__=lambda _: count, __iter__=iterate)
 
-    def _schedule(self) -> tuple[Any, ...]:
-        """Returns what decides the steps of validations and of epochs' schedulers."""
-        trainer, per_step, batches = (
-            self._trainer,
-            self._batches_per_step,
-            self._fit_loop.max_batches,
-        )
+    def _schedule(self) -> tuple[object, ...]:
+        """Returns the settings that decide in which steps validation and epoch schedulers run.
+
+        Sites compare this value, so it must remain a plain tuple.
+        """
+        trainer = self._trainer
+        per_step = self._batches_per_step
+        batches = self._fit_loop.max_batches
         by_epoch = any(config.interval == "epoch" for config in trainer.lr_scheduler_configs)
         validations = None
         if trainer.enable_validation:
-            every_batches, every_epochs = trainer.val_check_batch, trainer.check_val_every_n_epoch
+            every_batches = trainer.val_check_batch
+            every_epochs = trainer.check_val_every_n_epoch
             refuse(
                 {"a val_check_interval in time, because sites validate together": not every_batches}
             )
+            assert every_batches is not None
             validations = every_batches / per_step, every_epochs
             by_epoch |= bool(every_epochs or batches % per_step)
         return validations, by_epoch and batches / per_step
 
     def _run(self) -> None:
-        trainer, fit = self._trainer, self._fit_loop
-        fit.setup_data()
+        trainer = self._trainer
+        self._fit_loop.setup_data()
         if self._batches:
-            steps = trainer.global_step, trainer.estimated_stepping_batches
+            total = trainer.estimated_stepping_batches
             schedulers = [config.scheduler for config in trainer.lr_scheduler_configs]
-            self.elastic_loop = ElasticLoop(self._site, *steps, self._schedule(), schedulers)
-            # A checkpoint counts an epoch that was cut short as complete, so only its step holds.
-            fit.on_iteration_done()
+            self.elastic_loop = ElasticLoop(
+                self._site, trainer.global_step, total, self._schedule(), schedulers
+            )
+            # A checkpoint counts an epoch that was cut short as complete, so use only its step.
+            self._fit_loop.on_iteration_done()
             self._epoch_loop.restarting = False
             self._set_progress(trainer.global_step, in_epoch=False)
-        self._plain[0]()
+        self._original_run()
 
     def _set_progress(self, step: int, in_epoch: bool) -> None:
-        fit, loop = self._fit_loop, self._epoch_loop
+        fit = self._fit_loop
+        loop = self._epoch_loop
         epoch, batch = _loaders.place_of(step, self._batches_per_step, fit.max_batches)
         for tracker in fit.epoch_progress.total, fit.epoch_progress.current:
             _set_counts(tracker, epoch, in_epoch)
         _set_counts(loop.batch_progress.total, epoch * fit.max_batches + batch)
         _set_counts(loop.batch_progress.current, batch)
         _set_counts(loop.automatic_optimization.optim_progress.optimizer.step.total, step)
-        loop._batches_that_stepped, fit._data_fetcher.fetched = step, batch
+        loop._batches_that_stepped = step
+        fit._data_fetcher.fetched = batch
 
-    def _advance(self, fetcher: Any) -> None:
-        trainer, progress = self._trainer, self._epoch_loop.batch_progress
+    def _advance(self, fetcher: "_DataFetcher") -> None:
+        trainer = self._trainer
+        progress = self._epoch_loop.batch_progress
         assert self.elastic_loop is not None
         if progress.current.ready % self._batches_per_step == 0:
-            if (step := self.elastic_loop.begin_step()) is None:
+            step = self.elastic_loop.begin_step()
+            if step is None:
                 vars(trainer).update(should_stop=True)
                 raise StopIteration
-            must_seek, self._has_sought = step != trainer.global_step or not self._has_sought, True
+            must_seek = step != trainer.global_step or not self._has_sought
+            self._has_sought = True
             self._set_progress(step, in_epoch=True)
-            for batches in self._batches if must_seek else ():
-                batches.seek(progress.total.ready)
+            if must_seek:
+                for batches in self._batches:
+                    batches.seek(progress.total.ready)
         try:
-            self._plain[1](fetcher)
+            self._original_advance(fetcher)
         except StopIteration:
             refuse({"a hook that ends an epoch early, because epochs follow the step": True})
-        if not self._epoch_loop._should_accumulate() and self.elastic_loop.should_stop(
-            self._signals.has_pending
-        ):
+        if self._epoch_loop._should_accumulate():
+            return
+        if self.elastic_loop.should_stop(self._signals.has_pending):
             if not self._signals.run_pending():
                 vars(trainer).update(should_stop=True)
 
@@ -228,7 +253,8 @@ class _SiteLoop:
         if self.elastic_loop is None:
             return contextlib.nullcontext()
         only_for_stop = False
-        if evaluates and self._trainer.should_stop:  # which makes Lightning validate
+        if evaluates and self._trainer.should_stop:
+            # should_stop makes Lightning validate, so ask whether it would have done so anyway.
             vars(self._trainer).update(should_stop=False)
             only_for_stop = not self._epoch_loop._should_check_val_fx(self._fit_loop._data_fetcher)
             vars(self._trainer).update(should_stop=True)
@@ -244,7 +270,7 @@ class _SiteLoop:
 
 
 class Strategy(DDPStrategy):
-    """Takes the place of `strategy="ddp"`.
+    """A Lightning strategy that trains with a Starling method, in place of `strategy="ddp"`.
 
         Trainer(strategy=starling.lightning.Strategy("methods/diloco"), devices=4)
 
@@ -273,18 +299,20 @@ class Strategy(DDPStrategy):
 
     def setup_environment(self) -> None:
         super().setup_environment()
-        # Not in setup(), before which the script's own may ask for the number of batches.
-        if self._site and (trainer := self._connected_module.trainer).state.fn == "fit":
-            self._site_loop = _SiteLoop(trainer, self._site)
+        # setup() is too late: the module's setup hook runs first, and may ask for the batch count.
+        if self._site:
+            trainer = self._connected_module.trainer
+            if trainer.state.fn == "fit":
+                self._site_loop = _SiteLoop(trainer, self._site)
 
-    def setup(self, trainer: Any) -> None:
+    def setup(self, trainer: "Trainer") -> None:
         super().setup(trainer)
         if self._site and self._site_loop:
             model = cast(DataParallel, self.model)
             self._site.attach(model)
             self._signals = _DeferredSignalHandlers(trainer, model)
             self._site_loop.patch_loops(self._signals)
-        # Where a name is missing, a warning has said so, and Lightning's handlers stay as they are.
+        # If Lightning lacks one of _NEEDS, the user has been warned and its handlers stay in place.
         elif isinstance(self.model, DataParallel) and self.world_size > 1:
             with contextlib.suppress(AttributeError):
                 self._signals = _DeferredSignalHandlers(trainer, self.model)
@@ -293,14 +321,14 @@ class Strategy(DDPStrategy):
         return DataParallel(model, device_ids=self.determine_ddp_device_ids(), **self._ddp_kwargs)
 
     def pre_backward(self, closure_loss: torch.Tensor) -> None:
-        pass  # That of DDPStrategy prepares DDP's reducer.
+        pass  # DDPStrategy would prepare DDP's reducer here.
 
-    def process_dataloader(self, dataloader: Any) -> Any:
+    def process_dataloader(self, dataloader: object) -> object:
         if self._site_loop and self._connected_module.trainer.training:
-            return self._site_loop.prepare_loader(dataloader)
+            return self._site_loop.prepare_loader(cast(Iterable[object], dataloader))
         return dataloader
 
-    def _averaged(self, evaluates: bool = False) -> contextlib.AbstractContextManager[Any]:
+    def _averaged(self, evaluates: bool = False) -> contextlib.AbstractContextManager[object]:
         if self._site_loop:
             return self._site_loop.averaged(evaluates)
         if isinstance(self.model, DataParallel):  # Only fit() wraps the model.
@@ -321,7 +349,8 @@ class Strategy(DDPStrategy):
 
     def teardown(self) -> None:
         self._in_validation.close()
-        site_loop, self._site_loop = self._site_loop, None
+        site_loop = self._site_loop
+        self._site_loop = None
         if site_loop is not None:
             site_loop.close()
         if self._signals is not None:
@@ -336,13 +365,16 @@ class Strategy(DDPStrategy):
         return state
 
     def save_checkpoint(
-        self, checkpoint: dict[str, Any], filepath: Any, storage_options: Any = None
+        self, checkpoint: dict[str, Any], filepath: "str | Path", storage_options: object = None
     ) -> None:
         super().save_checkpoint(checkpoint, filepath, storage_options)
-        io = self.checkpoint_io
-        _worker_files.save(io, checkpoint, filepath, self.global_rank, storage_options)
+        _worker_files.save(
+            self.checkpoint_io, checkpoint, filepath, self.global_rank, storage_options
+        )
 
-    def load_checkpoint(self, checkpoint_path: Any, *arguments: Any, **options: Any) -> Any:
+    def load_checkpoint(
+        self, checkpoint_path: "str | Path", *arguments: Any, **options: Any
+    ) -> dict[str, Any]:
         load = super().load_checkpoint
         return _worker_files.load(
             lambda path: load(path, *arguments, **options),
@@ -350,6 +382,6 @@ class Strategy(DDPStrategy):
             self.global_rank,
         )
 
-    def remove_checkpoint(self, filepath: Any) -> None:
+    def remove_checkpoint(self, filepath: "str | Path") -> None:
         super().remove_checkpoint(filepath)
         _worker_files.remove(self.checkpoint_io, filepath, self.global_rank)

@@ -107,7 +107,8 @@ class Scaffold(FedAvg):
     def start(self, w: Worker) -> None:
         super().start(w)
         self.average_variates = w.averager(self.weights)
-        self.c, self.own_c = w.state("c"), w.state("own_c")
+        self.c = w.state("c")
+        self.own_c = w.state("own_c")
         self.gradients = w.state("gradients")  # their sum in this round
 
     def local_gradient(self, w: Worker) -> torch.Tensor:
@@ -154,14 +155,16 @@ class FedAdam(FedAvg):
 
     def start(self, w: Worker) -> None:
         super().start(w)
-        self.m, self.v = w.state("m"), w.state("v")
+        self.m = w.state("m")
+        self.v = w.state("v")
         self.rounds = w.state("rounds", scalar=True)
 
     def server_step(self, w: Worker, update: torch.Tensor) -> torch.Tensor:
         self.rounds += 1
         self.m.lerp_(update, 1 - self.beta1)
         self.v.lerp_(update.square(), 1 - self.beta2)
-        lr, t = self.server_lr, float(self.rounds) + 1
+        lr = self.server_lr
+        t = float(self.rounds) + 1
         if self.bias_correction:
             lr *= math.sqrt(1 - self.beta2**t) / (1 - self.beta1**t)
         return lr * self.m / (self.v.sqrt() + self.tau)
@@ -169,7 +172,7 @@ class FedAdam(FedAvg):
 
 @dataclasses.dataclass(kw_only=True)
 class RobustRule(Algorithm):
-    """Local steps, then `aggregate` of the messages in place of their mean.
+    """The base of Byzantine-robust methods: local steps, then `aggregate` in place of the mean.
 
     Args:
         server: If True, the rule takes the updates of all workers, as a server would. Otherwise
@@ -237,7 +240,9 @@ class TrimmedMean(RobustRule):
 
 @dataclasses.dataclass
 class Krum(RobustRule):
-    """Of n messages, that closest to its n - f - 2 nearest ones (Blanchard et al., NeurIPS 2017).
+    """The Krum aggregation rule (Blanchard et al., NeurIPS 2017).
+
+    Of n messages, it selects the one that is closest to its n - f - 2 nearest neighbours.
 
     Args:
         f: How many of the messages may be Byzantine.
@@ -300,7 +305,7 @@ def _trimmed_mean(values: torch.Tensor, cut: int) -> torch.Tensor:
     return values.sort(0).values[cut : len(values) - cut].mean(0)
 
 
-def _expect(method: Algorithm, name: str, holds: bool, what: str) -> None:
+def _expect(method: Algorithm, name: str, holds: bool, requirement: str) -> None:
     if not holds:
         found = getattr(method, name)
-        raise ValueError(f"{type(method).__name__}: {name} is {found!r}, but must be {what}")
+        raise ValueError(f"{type(method).__name__}: {name} is {found!r}, but must be {requirement}")

@@ -69,6 +69,8 @@ class Figure:
 
 
 class _Results:
+    """The base of Run, Arms and Sweep: a result directory with plots and a notebook display."""
+
     _MARKER_FILE = "config.textproto"  # the file that every such directory has
 
     def __init__(self, path: StrPath) -> None:
@@ -129,6 +131,8 @@ class _Results:
 
 
 class _TrainingResults(_Results):
+    """The base of Run and Arms: a directory of `starling train`, which has a status."""
+
     @property
     def status(self) -> str:
         """`running`, `done`, `diverged`, `failed` or `interrupted`."""
@@ -171,7 +175,9 @@ class Run(_TrainingResults):
         with tempfile.TemporaryDirectory() as folder:
             file = Path(folder, "model.safetensors")
             arguments = ["export", f"--run_dir={self.path}", f"--out={file}"]
-            outcome = _program.call(arguments + ([] if worker is None else [f"--worker={worker}"]))
+            if worker is not None:
+                arguments.append(f"--worker={worker}")
+            outcome = _program.call(arguments)
             if outcome.code != 0:
                 raise outcome.error()
             return _safetensors.read(file)
@@ -201,7 +207,8 @@ class Run(_TrainingResults):
     def _records(self, of_workers: bool) -> "pandas.DataFrame":
         import pandas
 
-        jsonl, csv = self.path / "metrics.jsonl", self.path / "metrics.csv"
+        jsonl = self.path / "metrics.jsonl"
+        csv = self.path / "metrics.csv"
         keys = ["step", "worker", "epoch", "wall_s"]
         if jsonl.exists():
             lines = _whole_lines(jsonl).splitlines()
@@ -363,8 +370,10 @@ def _numbers_html(runs: Mapping[str, Run]) -> str:
         if any(summary.get(key) is not None for summary in summaries.values())
     ]
 
-    def cell(value: Any) -> str:
-        text = f"{value:.5g}" if isinstance(value, float) else "" if value is None else str(value)
+    def cell(value: object) -> str:
+        if value is None:
+            return "<td></td>"
+        text = f"{value:.5g}" if isinstance(value, float) else str(value)
         return f"<td>{html.escape(text)}</td>"
 
     rows = ["<th></th>" + "".join(f"<th>{key}</th>" for key in keys)]

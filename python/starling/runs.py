@@ -121,7 +121,9 @@ def sweep(
             fields[field] = [_axis(*axis) for axis in _items(keyword, mapping)]
     if arms is not None:
         fields["arm"] = [_arm(*arm) for arm in _items("arms", arms)]
-    for name, space in _items("arm_tune", {} if arm_tune is None else arm_tune):
+    if arm_tune is None:
+        arm_tune = {}
+    for name, space in _items("arm_tune", arm_tune):
         if arms is None or name not in arms:
             raise ConfigError(f"arm_tune has {name!r}, which is not in arms")
         arm = fields["arm"][list(arms).index(name)]
@@ -134,7 +136,8 @@ def sweep(
         definition = config
         assignments += _config.assignments(fields)
     else:
-        definition = {"base_file" if source.text is None else "base": config, **fields}
+        base_field = "base_file" if source.text is None else "base"
+        definition = {base_field: config, **fields}
     arguments = _flags(
         {
             "sweep_dir": sweep_dir,
@@ -154,7 +157,7 @@ def sweep(
     return Sweep(outcome.directory)
 
 
-def _flags(flags: Mapping[str, Any]) -> list[str]:
+def _flags(flags: Mapping[str, object]) -> list[str]:
     for name in ("dry_run", "help"):
         if flags.get(name):
             raise ConfigError(f"{name} makes no run to return; use `starling train --{name}`")
@@ -165,13 +168,13 @@ def _flags(flags: Mapping[str, Any]) -> list[str]:
     ]
 
 
-def _items(keyword: str, mapping: Any) -> Iterable[tuple[str, Any]]:
+def _items(keyword: str, mapping: object) -> Iterable[tuple[str, Any]]:
     if not isinstance(mapping, Mapping):
         raise ConfigError(f"{keyword} is a dict, not {mapping!r}")
     return mapping.items()
 
 
-def _axis(path: str, values: Any) -> dict[str, Any]:
+def _axis(path: str, values: object) -> dict[str, Any]:
     if isinstance(values, Mapping):
         return {"path": path, **values}
     if isinstance(values, str) or not isinstance(values, Iterable):
@@ -179,7 +182,7 @@ def _axis(path: str, values: Any) -> dict[str, Any]:
     return {"path": path, "values": [_config.bare_value(value, path) for value in values]}
 
 
-def _arm(name: str, variant: Any) -> dict[str, Any]:
+def _arm(name: str, variant: Overrides | StrPath) -> dict[str, Any]:
     if isinstance(variant, str | os.PathLike):
         return {"name": name, "base_file": variant}
     return {"name": name, "set": _config.assignments(variant)}

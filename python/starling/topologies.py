@@ -12,7 +12,7 @@ if TYPE_CHECKING:
 
 
 def topology(
-    which: Any,
+    which: object,
     workers: int,
     *,
     workers_per_node: int | None = None,

@@ -16,7 +16,8 @@ def _write_new(target: Path, content: bytes) -> None:
     with target.open("xb", buffering=0) as file:
         try:
             while content:
-                content = content[file.write(content) :]
+                written = file.write(content)
+                content = content[written:]
         except OSError:
             target.unlink()  # The next call would keep half a file as one that the user changed.
             raise
@@ -39,7 +40,8 @@ def main(arguments: list[str]) -> int:
     for source in sorted(_installation.EXAMPLES.iterdir()):
         if source.is_dir():  # pip compiles the scripts into __pycache__.
             continue
-        target, content = folder / source.name, source.read_bytes()
+        target = folder / source.name
+        content = source.read_bytes()
         if not os.path.lexists(target):
             _write_new(target, content)
             copied.append(source.name)

@@ -26,12 +26,15 @@ from starling._errors import ConfigError, Error
 from starling._gpu import _peaks
 from starling._loop._optimizer import Optimizer
 
-_STEPS, _EVERY_STEPS, _TIMED_STEPS = 6, 3, 6
+_STEPS = 6
+_EVERY_STEPS = 3
+_TIMED_STEPS = 6
 # A method agrees if the GPU's weights differ from the CPU's by at most this share of their change.
 _TOLERANCE = 1e-3
 _TIMEOUT_SECONDS = 120
 # The timed model grows until DDP's step takes so long.
-_STEP_SECONDS, _WIDTHS = 0.01, (64, 256, 1024, 2048, 4096)
+_STEP_SECONDS = 0.01
+_WIDTHS = (64, 256, 1024, 2048, 4096)
 _VARIABLES = (
     "CUDA_VISIBLE_DEVICES",
     "HIP_VISIBLE_DEVICES",
@@ -47,7 +50,8 @@ def _device() -> torch.device:
     for kind in "cuda", "xpu":
         module = getattr(torch, kind, None)
         if module is not None and module.is_available():
-            local_rank, count = int(os.environ.get("LOCAL_RANK", 0)), module.device_count()
+            local_rank = int(os.environ.get("LOCAL_RANK", 0))
+            count = module.device_count()
             if int(os.environ.get("LOCAL_WORLD_SIZE", 1)) > count:
                 raise Error(f"each process needs a GPU of its own, and this machine has {count}")
             module.set_device(local_rank)
@@ -61,7 +65,9 @@ def _model(width: int, layers: int, dtype: torch.dtype) -> nn.Module:
     return nn.Sequential(*(layer for block in blocks for layer in block)).to(dtype)
 
 
-def _training_loop(model: nn.Module, optimizer: Any, rows: int) -> Callable[[int], None]:
+def _training_loop(
+    model: nn.Module, optimizer: torch.optim.Optimizer, rows: int
+) -> Callable[[int], None]:
     first = next(model.parameters())
     random = torch.Generator().manual_seed(dist.get_rank())
     batch = torch.randn(rows, first.shape[1], generator=random).to(first.device, first.dtype)
@@ -77,7 +83,8 @@ def _training_loop(model: nn.Module, optimizer: Any, rows: int) -> Callable[[int
 
 def shortened(recipe: str) -> dict[str, Any]:
     """Returns settings with which a few steps hold every phase of a recipe."""
-    text, settings = re.sub("#.*", "", _engine.recipes()[recipe]), {}
+    text = re.sub("#.*", "", _engine.recipes()[recipe])
+    settings = {}
     if re.search(r"every_steps: ([4-9]|\d\d)", text):
         settings["mixing.every_steps"] = _EVERY_STEPS
     if re.search('start_step:|"powersgd"', text):
@@ -87,13 +94,18 @@ def shortened(recipe: str) -> dict[str, Any]:
     return settings
 
 
-def _make_optimizer(model: nn.Module, recipe: str, inner: Any = None) -> Optimizer:
+def _make_optimizer(
+    model: nn.Module, recipe: str, inner: torch.optim.Optimizer | None = None
+) -> Optimizer:
     settings = {"mixing.timeout_seconds": _TIMEOUT_SECONDS, **shortened(recipe)}
     return Optimizer(model, recipe, inner, set=settings)
 
 
 def _weight_change(recipe: str, device: torch.device) -> torch.Tensor:
-    """Trains in float64, where rounding does not change which entries a compressor chooses."""
+    """Returns the change of a small model's weights over a few steps.
+
+    It trains in float64, where rounding does not change which entries a compressor chooses.
+    """
     model = _model(24, 3, torch.float64)
     start = nn.utils.parameters_to_vector(model.parameters()).detach()
     optimizer = _make_optimizer(model.to(device), recipe)
@@ -110,9 +122,12 @@ def _max_over_ranks(number: float, device: torch.device) -> float:
     return float(tensor)
 
 
-def _step_seconds(model: nn.Module, optimizer: Any, device: torch.device) -> float:
+def _step_seconds(
+    model: nn.Module, optimizer: torch.optim.Optimizer, device: torch.device
+) -> float:
     """Returns the time of a step in the slowest process."""
-    train, times = _training_loop(model, optimizer, 256), []
+    train = _training_loop(model, optimizer, 256)
+    times = []
     train(_EVERY_STEPS)
     for _ in range(_TIMED_STEPS // _EVERY_STEPS):
         _max_over_ranks(0, device)  # All start together, with nothing left in the stream.
@@ -134,12 +149,14 @@ def _timed_model(device: torch.device) -> tuple[nn.Module, float]:
 
 
 def _time_method(recipe: str, model: nn.Module, device: torch.device) -> _Report:
-    """Takes DDP's optimizer, unless the method needs Starling's."""
-    model, kind = copy.deepcopy(model), "torch.optim.AdamW"
+    """Times a method with the same optimizer as DDP, unless it needs Starling's."""
+    model = copy.deepcopy(model)
+    kind = "torch.optim.AdamW"
     try:
         optimizer = _make_optimizer(model, recipe, torch.optim.AdamW(model.parameters(), 1e-4))
     except ConfigError:
-        optimizer, kind = _make_optimizer(model, recipe), "the recipe's"
+        optimizer = _make_optimizer(model, recipe)
+        kind = "the recipe's"
     try:
         return {"step_seconds": _step_seconds(model, optimizer, device), "timed_optimizer": kind}
     finally:
@@ -174,9 +191,15 @@ def _table_row(result: _Report, ddp_seconds: float) -> str:
     return f"{result['status']:8} {columns}"
 
 
-def _check_methods(report: _Report, recipes: list[str], device: torch.device, log: Any) -> None:
-    """`say` prints a line, and writes the report, so that a crash leaves it behind."""
-    report["machine"] = machine = _machine(device)
+def _check_methods(
+    report: _Report, recipes: list[str], device: torch.device, log: Callable[[str | None], None]
+) -> None:
+    """Compares and times each recipe, and fills in `report`.
+
+    `log` prints a line and writes the report, so that the report survives a crash.
+    """
+    machine = _machine(device)
+    report["machine"] = machine
     log(f"{machine['processes']} x {machine['gpu']}, torch {machine['torch']}")
     log(f"\n{_peaks.table()}\n")
     model, ddp_seconds = _timed_model(device)
@@ -210,7 +233,8 @@ def main(arguments: list[str]) -> int:
     recipes = [name for name in _engine.recipes() if name.startswith("methods/")]
     if unknown := set(options.method or ()) - set(recipes):
         parser.error(f"{min(unknown)} is no method recipe, such as methods/diloco")
-    device, is_rank0 = _device(), int(os.environ.get("RANK", 0)) == 0
+    device = _device()
+    is_rank0 = int(os.environ.get("RANK", 0)) == 0
     report: _Report = {"passed": False}
 
     def log(line: str | None) -> None:
@@ -220,9 +244,8 @@ def main(arguments: list[str]) -> int:
             print(line, flush=True)
 
     log(None)
-    warnings.simplefilter(
-        "ignore"
-    )  # They are about convergence, on a model that is not the user's.
+    # The warnings are about convergence, on a model that is not the user's.
+    warnings.simplefilter("ignore")
     is_single_process = "RANK" not in os.environ
     try:
         backend = dist.Backend.default_device_backend_map[device.type]

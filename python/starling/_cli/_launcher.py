@@ -39,9 +39,8 @@ def _run_installed(arguments: list[str]) -> NoReturn:
             os.putenv(name, os.environ.pop(name))
     c_arguments = [os.fsencode(word) for word in [script, *arguments]]
     sys.argv = [""]  # The user's files must not take our flags for their own.
-    code = program.main(
-        len(c_arguments), (ctypes.c_char_p * (len(c_arguments) + 1))(*c_arguments, None)
-    )
+    argv = (ctypes.c_char_p * (len(c_arguments) + 1))(*c_arguments, None)
+    code = program.main(len(c_arguments), argv)
     ctypes.CDLL(None).exit(code)  # The interpreter is never finalized, as in a checkout.
     raise AssertionError("exit has returned")
 
@@ -55,18 +54,19 @@ def main() -> NoReturn:
     arguments = sys.argv[1:]
     if arguments[:1] == ["help"] and arguments[1:2] in (["build"], ["doctor"], ["examples"]):
         arguments = [*arguments[1:], "--help"]  # The program knows nothing of their flags.
-    if arguments[:1] == ["fetch"]:  # which needs no torch
+    subcommand = arguments[0] if arguments else None
+    if subcommand == "fetch":  # It needs no torch.
         from starling import fetch
 
         sys.exit(fetch.main(arguments[1:]))
     try:
-        if arguments[:1] == ["doctor"] and {"--gpu", "--gpu=true"} & set(arguments):
+        if subcommand == "doctor" and {"--gpu", "--gpu=true"} & set(arguments):
             from starling._cli import _gpu_doctor
 
             sys.exit(_gpu_doctor.main(arguments[1:]))
-        if _installation.is_installed() and arguments[:1] == ["build"]:
+        if _installation.is_installed() and subcommand == "build":
             sys.exit(_optional_parts.main(arguments[1:]))
-        if _installation.is_installed() and arguments[:1] == ["examples"]:
+        if _installation.is_installed() and subcommand == "examples":
             sys.exit(_examples.main(arguments[1:]))
         if _installation.is_installed():
             _run_installed(arguments)

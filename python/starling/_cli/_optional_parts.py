@@ -42,6 +42,8 @@ _failures: dict[str, str] = {}
 
 
 class _TorchInstallation(NamedTuple):
+    """The location, version and CUDA version of this environment's torch."""
+
     folder: Path
     version: str
     cuda: str | None
@@ -112,14 +114,16 @@ def _build_lock(folder: Path) -> Iterator[None]:
 
 
 def _run_builder(part: str, folder: Path) -> None:
-    """Makes `folder`, whole or not at all. An OSError means that another machine may succeed."""
+    """Builds `folder` atomically. An OSError means that another machine may succeed."""
     _log(f"building the part {part} ({_CONTENTS[part]}), which takes a few minutes, once")
     with tempfile.TemporaryDirectory(dir=folder.parent) as scratch:
-        sources, output = Path(scratch, "sources"), Path(scratch, part)
+        sources = Path(scratch, "sources")
+        output = Path(scratch, part)
         shutil.unpack_archive(_installation.NATIVE / "sources.tar.gz", sources)
         command = [sys.executable, "-B", str(sources / "tools/wheel/parts.py"), part]
         command += [f"--base={_installation.NATIVE}", f"--out={output}"]
-        command += [] if part == "sim" else [f"--torch={_torch_for(part).folder}"]
+        if part != "sim":
+            command.append(f"--torch={_torch_for(part).folder}")
         builder = subprocess.run(
             command,
             env=os.environ | {"PYTHONPATH": str(sources / "third_party/conda")},
@@ -156,7 +160,7 @@ def _build(part: str) -> Path:
 
 
 def _open(part: str, folder: Path) -> None:
-    # The loader takes a library that is loaded already for every later one of its name.
+    # Load the dependencies first: the dynamic loader reuses a loaded library of the same name.
     try:
         if part == "torch":
             try:
@@ -215,7 +219,7 @@ def describe(part: str) -> str:
 
 @functools.cache
 def _c_text(text: str) -> "ctypes.Array[ctypes.c_char]":
-    """The cache keeps the text alive, as core/part_loader.h asks."""
+    """Returns a C string that the cache keeps alive, as core/part_loader.h requires."""
     return ctypes.create_string_buffer(os.fsencode(text))
 
 
@@ -248,7 +252,7 @@ def register_loader(program: ctypes.CDLL) -> None:
 
 
 def main(arguments: list[str]) -> int:
-    """The verb `build`."""
+    """Runs `starling build`, and returns the exit code."""
     parser = argparse.ArgumentParser(
         prog="starling build",
         description="Compiles optional parts beforehand, which a run otherwise does on first need.",

@@ -29,7 +29,9 @@ def check(part: Part, *, unbiased: bool = False, quiet: bool = False) -> dict[st
     with tempfile.TemporaryDirectory(prefix="starling-") as folder:
         file = Path(folder, "outcomes.json")
         arguments = ["check", config["file"] or "", config["make"], f"--outcomes={file}"]
-        outcome = _program.call(arguments + ["--unbiased"] * unbiased, quiet)
+        if unbiased:
+            arguments.append("--unbiased")
+        outcome = _program.call(arguments, quiet)
         if not file.exists():
             raise outcome.error()
         outcomes: dict[str, str] = json.loads(file.read_text())

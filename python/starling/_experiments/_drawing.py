@@ -8,8 +8,11 @@ import io
 import re
 import sys
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 from xml.etree import ElementTree
+
+if TYPE_CHECKING:
+    from matplotlib.artist import Artist
 
 # The fonts are TrueType, because publishers refuse Type 3. A report knows its PDF files by their
 # creator (experiments/report/report.cc).
@@ -36,11 +39,12 @@ def redraw(svg: str, kind: str) -> bytes:
     with matplotlib.style.context(["default", _STYLE]):
         try:
             root = ElementTree.fromstring(svg)
-            width, height = float(root.attrib["width"]), float(root.attrib["height"])
+            width = float(root.attrib["width"])
+            height = float(root.attrib["height"])
             figure = Figure((width / 72, height / 72))
             flipped = Affine2D().scale(1 / width, -1 / height).translate(0, 1) + figure.transFigure
             for order, element in enumerate(root):
-                if element.get("width") != "100%":  # The ground is white anyway.
+                if element.get("width") != "100%":  # The background is white anyway.
                     artist = _artist(element, root.get("fill", "black"))
                     artist.set(transform=flipped, zorder=order)
                     figure.add_artist(artist)
@@ -51,7 +55,7 @@ def redraw(svg: str, kind: str) -> bytes:
     return file.getvalue()
 
 
-def _artist(element: ElementTree.Element, text_colour: str) -> Any:
+def _artist(element: ElementTree.Element, text_colour: str) -> "Artist":
     from matplotlib import patches
     from matplotlib.text import Text
 

@@ -22,7 +22,7 @@ from starling._errors import ConfigError, Error, RunError
 from starling._plugins import _parts
 
 # In a process group of its own, the child gets a terminal's or Jupyter's interrupt only from us: a
-# second one would end it without a checkpoint. It stops in order if we die, as in a kernel restart.
+# second one would end it without a checkpoint. It stops cleanly if we die, as in a kernel restart.
 _DETACH = """
 import ctypes, os, signal, sys
 os.setpgid(0, 0)
@@ -38,7 +38,7 @@ _USAGE_EXIT_CODE = 2
 
 
 class Outcome(NamedTuple):
-    """How the program has ended."""
+    """The exit code, result directory and output of a finished child process."""
 
     code: int  # negative for a signal
     directory: Path | None  # of the results that it has reported
@@ -94,7 +94,8 @@ class _Output:
         if self._quiet:
             return
         if progress and self._live:
-            filled = 10 * min(progress) // max(progress[1], 1)
+            step, total = progress
+            filled = 10 * min(step, total) // max(total, 1)
             text = f"[{'#' * filled:.<10}] {line}"
             if sys.stdout.isatty():
                 text = text[: shutil.get_terminal_size().columns - 1]
@@ -118,13 +119,16 @@ def _environment(events_fd: int) -> dict[str, str]:
     variables.pop("BUILD_WORKING_DIRECTORY", None)  # Paths are relative to os.getcwd().
     variables.setdefault("PYTHONUNBUFFERED", "1")
     # The user's files run in this Python, also if its environment was never activated.
-    python_folder, path = os.path.dirname(sys.executable), os.environ.get("PATH", os.defpath)
+    python_folder = os.path.dirname(sys.executable)
+    path = os.environ.get("PATH", os.defpath)
     if shutil.which("python3", path=path) != os.path.join(python_folder, "python3"):
         variables["PATH"] = python_folder + os.pathsep + path
     return variables
 
 
 class _Child:
+    """The program's child process, with the pipes for its output and its events."""
+
     def __init__(self, arguments: list[str], output: _Output) -> None:
         command = [*_installation.command(), *arguments]
         read_fd, write_fd = os.pipe()
@@ -165,7 +169,7 @@ class _Child:
                 break
             for key, _ in ready:
                 chunk = os.read(key.fd, 1 << 16)
-                self._read_events()  # which the program sends before the lines that they announce
+                self._read_events()  # The program sends them before the lines that they announce
                 # The events of worker processes come among their text.
                 text = self._output.take_events(self._unfinished.pop(key.fd, b"") + chunk)
                 *lines, rest = text.split(b"\n")
@@ -173,7 +177,8 @@ class _Child:
                     self._unfinished[key.fd] = rest
                 else:
                     self._selector.unregister(key.fileobj)
-                    lines += [rest] if rest else []
+                    if rest:
+                        lines.append(rest)
                 for line in lines:
                     self._output.add(os.fsdecode(line))
         code = self.process.wait()
@@ -207,6 +212,9 @@ def call(arguments: list[str], quiet: bool = True) -> Outcome:
             raise
     output.end_line()
     if interrupts:
-        where = f"starling.load({str(output.directory)!r}) has the results so far"
-        raise KeyboardInterrupt(*([where] if output.directory else []))
+        if output.directory:
+            raise KeyboardInterrupt(
+                f"starling.load({str(output.directory)!r}) has the results so far"
+            )
+        raise KeyboardInterrupt
     return Outcome(code, output.directory, "\n".join(output.last_lines), output.errors)

@@ -23,7 +23,8 @@ def read(path: Path) -> dict[str, torch.Tensor]:
     """Returns the tensors by name, each with memory of its own."""
     tensors = {}
     with path.open("rb") as file:
-        header = json.loads(file.read(int.from_bytes(file.read(8), "little")))
+        header_size = int.from_bytes(file.read(8), "little")
+        header = json.loads(file.read(header_size))
         header.pop("__metadata__", None)
         start = file.tell()
         for name, entry in header.items():

@@ -6,7 +6,8 @@ import itertools
 import math
 import os
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from typing import Any, NoReturn
+from types import ModuleType
+from typing import TYPE_CHECKING, Any, NoReturn
 
 import numpy
 import torch
@@ -15,24 +16,33 @@ from starling._plugins import _parts, _shared_state
 from starling._plugins._attribute_state import AttributeState
 from starling._plugins._worker import Generators, Worker
 
-Memory = tuple[memoryview, str]  # of the engine, and the name of its type
+if TYPE_CHECKING:
+    from numpy.typing import NDArray
+
+# The engine passes these two as plain tuples.
+Memory = tuple[memoryview, str]  # a buffer of the engine, and the name of its dtype
 Seeds = tuple[int, int]  # the seeds of this worker and of all workers
+# The dtype, shape and byte count of a tensor in a message. A plain tuple is cheaper per encode().
+_TensorSpec = tuple[torch.dtype, list[int], int]
 
 _DTYPES = {"F32": torch.float32, "F64": torch.float64, "U8": torch.uint8}
 _LONGEST_PERIOD = 65536  # A generator of matrices may never end.
 
 
-def made_here(make: str, methods: Any) -> Any:
+def made_here(make: str, methods: ModuleType) -> object:
     """Returns the value of `make` if its class is in `methods` or has no file, or else None."""
     hidden = os.environ.get(_parts.WITHOUT_FILE_VARIABLE, "").split()
     classes = {name: getattr(methods, name) for name in methods.__all__ if name not in hidden}
     classes |= _parts.without_file
-    known = make.partition("(")[0].strip() in {*classes, *(f"methods.{n}" for n in methods.__all__)}
-    return eval(make, {"methods": methods, **classes}) if known else None
+    known_names = {*classes, *(f"methods.{name}" for name in methods.__all__)}
+    class_name = make.partition("(")[0].strip()
+    if class_name not in known_names:
+        return None
+    return eval(make, {"methods": methods, **classes})
 
 
 def adapt(
-    part: Any, make: str
+    part: object, make: str
 ) -> "AlgorithmAdapter | TopologyAdapter | CompressorAdapter | PartitionAdapter":
     if isinstance(part, _parts.Algorithm):
         return AlgorithmAdapter(part)
@@ -47,7 +57,7 @@ def adapt(
     raise TypeError(f"{make} is no starling.Algorithm, Topology, Compressor or Partition")
 
 
-def _refuse(method: Callable[..., Any], problem: str) -> NoReturn:
+def _refuse(method: Callable[..., object], problem: str) -> NoReturn:
     """Raises an error that the engine reports at the first line of the user's `method`."""
     error = ValueError(problem)
     vars(error)["blamed_code"] = getattr(inspect.unwrap(method), "__code__", None)
@@ -55,16 +65,19 @@ def _refuse(method: Callable[..., Any], problem: str) -> NoReturn:
 
 
 def _view(memory: Memory) -> torch.Tensor:
-    return torch.frombuffer(memory[0], dtype=_DTYPES[memory[1]])
+    buffer, type_name = memory
+    return torch.frombuffer(buffer, dtype=_DTYPES[type_name])
 
 
 class AlgorithmAdapter:
+    """The engine's interface to a user's Algorithm, which checks each call for misuse."""
+
     kind = "algorithm"
 
     def __init__(self, algorithm: _parts.Algorithm) -> None:
         self._algorithm = algorithm
 
-    def facts(self) -> dict[str, Any]:
+    def facts(self) -> dict[str, object]:
         algorithm = self._algorithm
         names = "needs_topology needs_symmetric needs_static takes_compressor own_local_rule"
         facts = {name: getattr(algorithm, name) for name in names.split()}
@@ -102,7 +115,7 @@ class AlgorithmAdapter:
         if "_starling_started" in attributes:
             raise ValueError("every worker needs its own object, so `make` must call the class")
         attributes["_starling_started"] = True
-        w = self._worker = Worker(
+        w = Worker(
             rank=rank,
             workers=workers,
             dry_run=dry_run,
@@ -113,8 +126,11 @@ class AlgorithmAdapter:
             _needs_topology=self._algorithm.needs_topology,
             _gathers=self._algorithm.gathers is True,
         )
+        self._worker = w
+        # The engine points into these tensors, so their addresses and shapes must not change.
         self._fixed_tensors = [
-            (n, t, t.data_ptr(), t.shape) for n, t in (("w.x", w.x), ("w.g", w.g))
+            ("w.x", w.x, w.x.data_ptr(), w.x.shape),
+            ("w.g", w.g, w.g.data_ptr(), w.g.shape),
         ]
         self._attributes: AttributeState | None = None
         AttributeState.count_start()
@@ -180,6 +196,8 @@ class AlgorithmAdapter:
 
 
 class TopologyAdapter:
+    """The engine's interface to a user's Topology, which validates its mixing matrices."""
+
     kind = "topology"
 
     def __init__(self, topology: _parts.Topology) -> None:
@@ -220,6 +238,8 @@ class TopologyAdapter:
 
 
 class PartitionAdapter:
+    """The engine's interface to a user's Partition, which validates each worker's indices."""
+
     kind = "partition"
 
     def __init__(self, partition: _parts.Partition) -> None:
@@ -262,12 +282,12 @@ class PartitionAdapter:
         _refuse(self._partition.assign, problem)
 
     def _take_at_most(self, values: Any, limit: int, subject: str) -> list[Any]:
-        """Returns at most `most` values, because a generator may never end."""
+        """Returns at most `limit` values, because a generator may never end."""
         if not hasattr(values, "__iter__") or getattr(values, "ndim", None) == 0:
             self.refuse(f"{subject} must be a list, not {type(values).__name__}")
         return list(itertools.islice(values, limit))
 
-    def _indices(self, share: Any, worker: int, examples: int) -> Any:
+    def _indices(self, share: Any, worker: int, examples: int) -> "NDArray[numpy.int64]":
         subject = f"worker {worker}'s indices"
         if not getattr(share, "ndim", 0):
             share = self._take_at_most(share, examples + 1, subject)
@@ -288,31 +308,34 @@ class PartitionAdapter:
         for index in int(indices[0]), int(indices[-1]):
             if not 0 <= index < examples:
                 self.refuse(f"{subject} include {index}; training examples are 0 to {examples - 1}")
-        if (repeated := indices[1:][indices[1:] == indices[:-1]]).size:
+        repeated = indices[1:][indices[1:] == indices[:-1]]
+        if repeated.size:
             self.refuse(f"{subject} include {repeated[0]} twice")
         return indices.astype(numpy.int64)
 
 
 class CompressorAdapter:
-    """A message is the bytes of the tensors that `encode` returns, one after the other."""
+    """The engine's interface to a user's Compressor, which checks that it keeps no state.
+
+    A message is the concatenated bytes of the tensors that `encode` returns.
+    """
 
     kind = "compressor"
 
     def __init__(self, compressor: _parts.Compressor) -> None:
         self._compressor = compressor
-        # By the type and shape of a tensor, those of its message's parts.
-        self._specs: dict[tuple[Any, ...], list[tuple[torch.dtype, list[int], int]]] = {}
+        # The layout of a message, keyed by the input's (type name, *shape).
+        self._specs: dict[tuple[object, ...], list[_TensorSpec]] = {}
         vars(compressor)["_starling_frozen"] = f"but {_KEEPS_NO_STATE}"
         self._shared = _shared_state.SharedState(compressor)
         self._initial_snapshot = self._shared.snapshot()
-        self._trial_digests: dict[
-            tuple[Any, ...], bytes
-        ] = {}  # of the trials, by the keys of _forms
+        self._trial_digests: dict[tuple[object, ...], bytes] = {}  # keyed like _specs
         self._calls = itertools.count(1)
 
     def try_encode(self, shape: list[int], type_name: str) -> int:
-        """Learns the form of messages for such a tensor, and returns their length in bytes."""
-        parts, again = (self._trial(shape, type_name) for _ in range(2))
+        """Learns the layout of messages for such a tensor, and returns their length in bytes."""
+        parts = self._trial(shape, type_name)
+        again = self._trial(shape, type_name)
         if not sum(part.numel() for part in parts):
             _refuse(self._compressor.encode, f"the message for shape {shape} is empty")
         if not torch.equal(_packed(parts), _packed(again)):
@@ -323,7 +346,8 @@ class CompressorAdapter:
 
     def try_decode(self, shape: list[int], type_name: str) -> None:
         message = _packed(self._trial(shape, type_name))
-        first, second = (self._decode(shape, type_name, message, 0) for _ in range(2))
+        first = self._decode(shape, type_name, message, 0)
+        second = self._decode(shape, type_name, message, 0)
         if not torch.equal(_packed([first]), _packed([second])):
             self._refuse_state(self._compressor.decode, self._changed_paths())
             _refuse(self._compressor.decode, _NOT_REPEATABLE + "random.shared")
@@ -335,52 +359,55 @@ class CompressorAdapter:
             self._repeat_trial(shape, type_name)
             changed = _shared_state.changes(before, self._shared.snapshot())
             self._refuse_state(self._compressor.encode, changed)
-            # Other values show what remembers its inputs, such as a running maximum.
+            # Different inputs reveal state that depends on them, such as a running maximum.
             self._trial(shape, type_name, seed=1, scale=16)
             self._repeat_trial(shape, type_name)
 
     def encode(
         self, shape: list[int], values: Memory, shared_seed: int, own_seed: int, message: Memory
     ) -> None:
+        _, type_name = values
         # A copy, because the engine still needs the values.
         parts = self._encode(_view(values).view(shape).clone(), Generators(shared_seed, own_seed))
-        found, expected = _specs_of(parts), self._specs[(values[1], *shape)]
+        found = _specs_of(parts)
+        expected = self._specs[(type_name, *shape)]
         if found != expected:
             _refuse(
                 self._compressor.encode,
-                f"it returns {_describe(found)} now and {_describe(expected)} for other values of shape "
-                f"{shape}; the size of a message must not depend on the values",
+                f"it returns {_describe(found)} now and {_describe(expected)} for other values of "
+                f"shape {shape}; the size of a message must not depend on the values",
             )
         _view(message).copy_(_packed(parts))
         calls = next(self._calls)
-        if calls & (calls - 1) == 0:  # State may take effect late.
+        # State may take effect late, so check again whenever the count is a power of two.
+        if calls & (calls - 1) == 0:
             prefix = "self" if _shared_state.in_own_loop() else ""
             if any(path.startswith(prefix) for path in self._changed_paths()):
-                self._repeat_trial(shape, values[1])
+                self._repeat_trial(shape, type_name)
 
     def add(
         self, shape: list[int], message: Memory, weight: float, shared_seed: int, out: Memory
     ) -> None:
-        _view(out).add_(self._decode(shape, out[1], _view(message), shared_seed) * weight)
+        _, type_name = out
+        _view(out).add_(self._decode(shape, type_name, _view(message), shared_seed) * weight)
 
     def _changed_paths(self) -> list[str]:
         return _shared_state.changes(
             self._initial_snapshot, self._shared.snapshot(), with_growth=True
         )
 
-    def _refuse_state(self, method: Callable[..., Any], changed: list[str]) -> None:
+    def _refuse_state(self, method: Callable[..., object], changed: list[str]) -> None:
         if changed:
             _refuse(method, f"it changes {changed[0]} from call to call, but {_KEEPS_NO_STATE}")
 
     def _repeat_trial(self, shape: list[int], type_name: str) -> None:
         """Refuses a compressor whose earlier calls have changed the outcome of the trial."""
-        key, parts = (type_name, *shape), self._trial(shape, type_name)
+        key = (type_name, *shape)
+        parts = self._trial(shape, type_name)
         if _specs_of(parts) == self._specs[key]:
             message = _packed(parts)
-            if (
-                _digest(message, self._decode(shape, type_name, message, 0))
-                == self._trial_digests[key]
-            ):
+            digest = _digest(message, self._decode(shape, type_name, message, 0))
+            if digest == self._trial_digests[key]:
                 return
         self._refuse_state(self._compressor.encode, self._changed_paths())
 
@@ -394,8 +421,9 @@ class CompressorAdapter:
     def _encode(self, values: torch.Tensor, random: Generators) -> list[torch.Tensor]:
         with torch.no_grad():
             result = self._compressor.encode(values, random)
+        returned = result if isinstance(result, tuple | list) else [result]
         parts = []
-        for part in result if isinstance(result, tuple | list) else [result]:
+        for part in returned:
             if not isinstance(part, torch.Tensor) or part.layout != torch.strided:
                 _refuse(
                     self._compressor.encode,
@@ -410,7 +438,7 @@ class CompressorAdapter:
         """Returns the flat tensor that `message` stands for."""
         specs = self._specs[(type_name, *shape)]
         pieces = message.split([size for _, _, size in specs])
-        # The copies are aligned, and the user's to change.
+        # Cloning aligns each piece, and lets the user change it.
         parts = [
             piece.clone().view(dtype).view(extent) if size else piece.new_empty(extent, dtype=dtype)
             for piece, (dtype, extent, size) in zip(pieces, specs, strict=True)
@@ -439,11 +467,11 @@ def _digest(*tensors: torch.Tensor) -> bytes:
     return hashlib.sha256(_packed(list(tensors)).numpy().data).digest()
 
 
-def _specs_of(parts: list[torch.Tensor]) -> list[tuple[torch.dtype, list[int], int]]:
+def _specs_of(parts: list[torch.Tensor]) -> list[_TensorSpec]:
     return [(part.dtype, list(part.shape), part.numel() * part.element_size()) for part in parts]
 
 
-def _describe(specs: list[tuple[torch.dtype, list[int], int]]) -> str:
+def _describe(specs: list[_TensorSpec]) -> str:
     return ", ".join(f"{dtype} {shape}" for dtype, shape, _ in specs)
 
 

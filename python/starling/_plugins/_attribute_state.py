@@ -1,4 +1,4 @@
-"""Saves what an algorithm's attributes hold beside its `w.state`.
+"""Checkpoints the state that an algorithm keeps in its attributes instead of `w.state`.
 
 A resumed run builds the algorithm again and calls `start`, which gives the same objects as the
 first time. A checkpoint holds those that have changed since, by their paths from `self`, and the
@@ -13,13 +13,14 @@ import json
 import types
 import warnings
 from collections.abc import Iterable, Mapping
-from typing import Any
+from typing import Any, NamedTuple
 
 import torch
 
 from starling._plugins import _contents, _shared_state
 from starling._plugins._contents import Content
 from starling._plugins._object_codec import Decoder, Encoder, UnsavableError
+from starling._plugins._parts import Algorithm
 from starling._plugins._storages import Storage
 from starling._plugins._worker import Worker
 
@@ -29,9 +30,28 @@ _ADVICE = "keep state in w.state(), or compute it from w.step"
 _WATCHED_STEPS = 3
 
 
+class _TrackedObject(NamedTuple):
+    """An object that an algorithm can reach, with its content when it was found."""
+
+    value: object
+    content: Content | None  # None for shared objects and resources
+
+
+class _EncodedChanges(NamedTuple):
+    """The serialized objects that changed since `start`, and the paths that cannot be saved."""
+
+    encoder: Encoder
+    records: dict[str, Any]
+    unsaved: list[str]
+    iterators: list[str]  # Unlike `unsaved`, these prevent a resume.
+
+
 def _summarize(paths: Iterable[str]) -> str:
     names = list(dict.fromkeys(paths))
-    return ", ".join(names[:3]) + f" and {len(names) - 3} more" * (len(names) > 3)
+    text = ", ".join(names[:3])
+    if len(names) > 3:
+        text += f" and {len(names) - 3} more"
+    return text
 
 
 def _container_paths(paths: Iterable[str]) -> list[str]:
@@ -43,9 +63,9 @@ def _is_script_variable(path: str) -> bool:
     return path.startswith(_shared_state.GLOBAL) and _shared_state.in_own_loop()
 
 
-def _walk(roots: Mapping[str, Any], shared: set[int]) -> dict[str, tuple[Any, Content | None]]:
-    """Returns the objects by their shortest paths. Those that are not its own have no content."""
-    found: dict[str, tuple[Any, Content | None]] = {}
+def _walk(roots: Mapping[str, object], shared: set[int]) -> dict[str, _TrackedObject]:
+    """Returns the objects that are reachable from `roots`, by their shortest paths."""
+    found: dict[str, _TrackedObject] = {}
     seen: set[int] = set()
     queue = collections.deque(roots.items())
     while queue:
@@ -56,17 +76,17 @@ def _walk(roots: Mapping[str, Any], shared: set[int]) -> dict[str, tuple[Any, Co
         while path in found:  # Two keys may look alike.
             path += "'"
         if id(value) in shared or _contents.is_resource(value):
-            found[path] = value, None
+            found[path] = _TrackedObject(value, None)
             continue
         content = _contents.content_of(value)
-        found[path] = value, content
+        found[path] = _TrackedObject(value, content)
         queue.extend((path + label, child) for label, child in content.children())
         queue.append((path + ".__class__", type(value)))
     return found
 
 
 class AttributeState:
-    """The objects that an algorithm has after `start`, and what becomes of them."""
+    """A tracker that saves and restores the changes to an algorithm's attributes after `start`."""
 
     starts = 0  # of all algorithms in this process, which may set class attributes
 
@@ -74,7 +94,7 @@ class AttributeState:
     def count_start(cls) -> None:
         cls.starts += 1
 
-    def __init__(self, algorithm: Any, w: Worker) -> None:
+    def __init__(self, algorithm: Algorithm, w: Worker) -> None:
         self._name = type(algorithm).__name__
         self._arguments = repr(vars(algorithm).get("_starling_call"))
         vectors = {"w.x": w.x, "w.g": w.g, **{f"w.state({n!r})": v for n, v in w._states.items()}}
@@ -91,7 +111,7 @@ class AttributeState:
         self._shared = _shared_state.SharedState(algorithm, code, self._storages.values())
         self._objects = _walk(roots, self._shared.ids - set(map(id, roots.values())))
         self._paths = {id(value): path for path, (value, _) in self._objects.items()}
-        self._digests: dict[str, bytes] = {}  # of its own storages
+        self._digests: dict[str, bytes] = {}  # of the storages that the algorithm owns
         addresses = set()
         for path, (value, content) in self._objects.items():
             storage = Storage.of(value) if content is not None else None
@@ -103,20 +123,21 @@ class AttributeState:
                 self._storages[path] = storage
                 self._digests[path] = storage.digest()
         self._sizes = {path: storage.size for path, storage in self._storages.items()}
-        self._may_change = any(
+        has_mutable_objects = any(
             content is not None and path not in roots and not isinstance(value, tuple)
             for path, (value, content) in self._objects.items()
-        ) or any(
+        )
+        self._may_change = has_mutable_objects or any(
             isinstance(item, functools.cached_property)
             for kind in type(algorithm).__mro__
             for item in vars(kind).values()
         )
         self._step = -1  # the last one that the objects have seen
-        self._has_gap = False  # Steps are missing, and nobody has been told yet.
-        # Those that have been watched. The baselines need none, and may have many clients.
-        self._watched_steps = self._watched_mixings = _WATCHED_STEPS * (
-            type(algorithm).__module__ == "starling.methods"
-        )
+        self._has_gap = False  # The run resumed without its attributes, and has not yet warned.
+        # The built-in methods need no watching, and may have many clients.
+        is_built_in = type(algorithm).__module__ == "starling.methods"
+        self._watched_steps = _WATCHED_STEPS if is_built_in else 0
+        self._watched_mixings = self._watched_steps
         self._shared_changes: dict[str, int] = {}  # the first step that has changed each path
         self._unsaved_shared: list[str] = []  # the paths that have changed in several steps
         self._has_warned_of_resume = False
@@ -125,7 +146,7 @@ class AttributeState:
 
     def before(self, step: int, mixes: bool) -> None:
         """Is called before each `begin` and `step` of the algorithm."""
-        if step > 0 > self._step:
+        if step > 0 and self._step < 0:
             self._has_gap = self._may_change
         if self._watched_steps < _WATCHED_STEPS or (
             mixes and self._watched_mixings < _WATCHED_STEPS
@@ -137,20 +158,20 @@ class AttributeState:
         self._step = step
         if self._before is None:
             return
-        (starts, before), self._before = self._before, None
+        starts, before = self._before
+        self._before = None
         self._latest_snapshot = self._shared.snapshot()
         if starts == AttributeState.starts:
             # What changes in one step only may be a cache that was filled for other tensors.
-            self._unsaved_shared += _container_paths(
-                path
-                for path in _shared_state.changes(before, self._latest_snapshot)
-                if self._shared_changes.setdefault(path, step) != step
-                and not _is_script_variable(path)
-            )
+            for path in _shared_state.changes(before, self._latest_snapshot):
+                first_step = self._shared_changes.setdefault(path, step)
+                if first_step != step and not _is_script_variable(path):
+                    self._unsaved_shared += _container_paths([path])
         if not ends_step:
             return
         self._watched_steps += 1
-        self._watched_mixings += mixes
+        if mixes:
+            self._watched_mixings += 1
         _, _, unsaved, iterators = self._encode()
         self._warn_of_resume(iterators)
         self._warn_of_unsaved([*unsaved, *_container_paths(self._shared_changes)])
@@ -158,16 +179,15 @@ class AttributeState:
             self._warn_of_gap([*self._changed_storages(), *self._changed_objects()])
 
     def save(self) -> bytes:
-        """Returns nothing if there is nothing that could be state."""
+        """Returns a JSON header and the storages' bytes, or b"" if nothing could be state."""
         encoder, objects, unsaved, iterators = self._encode()
         changed = self._changed_storages()
         if self._latest_snapshot is not None:
             shared = _shared_state.changes(
                 self._latest_snapshot, self._shared.snapshot(), with_growth=True
             )
-            unsaved += _container_paths(
-                [*self._shared_changes, *(p for p in shared if not _is_script_variable(p))]
-            )
+            unsaved += _container_paths(self._shared_changes)
+            unsaved += _container_paths(path for path in shared if not _is_script_variable(path))
         self._warn_of_resume(iterators)
         self._warn_of_unsaved(unsaved)
         self._warn_of_gap([*changed, *objects])
@@ -185,14 +205,14 @@ class AttributeState:
                 for path in self._digests
             ],
             "new_storages": [[str(s.device), s.size] for s in encoder.new_storages],
-            "objects": {p: [type(self._objects[p][0]).__name__, objects[p]] for p in objects},
+            "objects": {p: [type(self._objects[p].value).__name__, objects[p]] for p in objects},
         }
         storages = [*(self._storages[path] for path in self._digests), *encoder.new_storages]
         data = [storage.read() for storage in storages if storage.size]
         return b"".join([json.dumps(header).encode(), b"\n", *data])
 
     def load(self, saved: bytes) -> None:
-        """Takes the result of `save`, before the first step."""
+        """Restores the result of `save`, before the first step."""
         try:
             end = saved.index(b"\n")
             header = json.loads(saved[:end])
@@ -220,11 +240,13 @@ class AttributeState:
         if sum(sizes) + sum(size for _, _, size, _ in header["storages"]) != len(data):
             raise ValueError("their length is wrong")
         for path, initial_size, size, has_changed in header["storages"]:
-            values, data = data[:size], data[size:]
+            values = data[:size]
+            data = data[size:]
             fits = path in self._digests and self._sizes[path] == initial_size
             if has_changed and not fits:
                 raise ValueError(path)
-            # Constants follow new arguments. Equal ones may lie in memory that is read-only.
+            # A constant is restored only if the constructor's arguments are the same and its bytes
+            # differ. One with equal bytes may lie in read-only memory.
             if has_changed or (
                 fits
                 and header["arguments"] == self._arguments
@@ -242,7 +264,7 @@ class AttributeState:
                 raise ValueError(path)
             decoder.fill(value, record)
 
-    def _admit(self, name: str, code: Any) -> None:
+    def _admit(self, name: str, code: object) -> None:
         from starling_interpreter import trust  # It exists once the engine has run Python.
 
         if not self._shared.owns(code):
@@ -258,23 +280,26 @@ class AttributeState:
             if initial is not None and not initial.is_same(_contents.content_of(value))
         ]
 
-    def _encode(self) -> tuple[Encoder, dict[str, Any], list[str], list[str]]:
-        """Returns the changed objects' records, the paths without one, and those of iterators."""
+    def _encode(self) -> _EncodedChanges:
         changed = self._changed_objects()
-        iterators = [path for path in changed if _contents.is_iterator(self._objects[path][0])]
+        iterators = [path for path in changed if _contents.is_iterator(self._objects[path].value)]
         unsaved: list[str] = []
         while True:  # After a failure the numbers of new objects must start again.
-            encoder, records = Encoder(self._paths, self._storages), {}
+            encoder = Encoder(self._paths, self._storages)
+            records = {}
             try:
                 for path in changed:
                     if path not in unsaved and path not in iterators:
-                        records[path] = encoder.content(self._objects[path][0])
+                        records[path] = encoder.content(self._objects[path].value)
             except UnsavableError as error:
-                (iterators if error.is_iterator else unsaved).append(path)
+                if error.is_iterator:
+                    iterators.append(path)
+                else:
+                    unsaved.append(path)
             except RecursionError:
                 unsaved.append(path)
             else:
-                return encoder, records, unsaved, iterators
+                return _EncodedChanges(encoder, records, unsaved, iterators)
 
     @staticmethod
     def _resume_obstacle(iterators: list[str], shared: list[str]) -> str:
@@ -299,16 +324,16 @@ class AttributeState:
     def _warn_of_unsaved(self, paths: list[str]) -> None:
         if paths and not self._has_warned_of_resume:
             self._warn(
-                f"checkpoints cannot hold the changes of {_summarize(paths)}. Unless that is only a "
-                f"cache or a log, a resume is not exact; {_ADVICE}"
+                f"checkpoints cannot hold the changes of {_summarize(paths)}. Unless that is only "
+                f"a cache or a log, a resume is not exact; {_ADVICE}"
             )
 
     def _warn_of_gap(self, changed: list[str]) -> None:
         if self._has_gap and changed:
             self._has_gap = False
             self._warn(
-                f"the run resumes without the earlier values of {_summarize(changed)}. Unless that is "
-                f"only scratch memory or a cache, the resume is not exact; {_ADVICE}"
+                f"the run resumes without the earlier values of {_summarize(changed)}. Unless "
+                f"that is only scratch memory or a cache, the resume is not exact; {_ADVICE}"
             )
 
     def _warn(self, text: str) -> None:

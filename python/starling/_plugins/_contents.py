@@ -53,7 +53,11 @@ _RESOURCE_TYPES = (
 
 @dataclasses.dataclass
 class Content:
-    """The objects that an object refers to, in lists by their role, and its `plain` values."""
+    """A shallow snapshot of one Python object.
+
+    `references` lists the objects that it refers to by their role, such as "attributes" or "keys".
+    `raw_state` is whatever else it holds, such as a random generator's state.
+    """
 
     references: dict[str, list[Any]] = dataclasses.field(default_factory=dict)
     raw_state: Any = None
@@ -67,8 +71,8 @@ class Content:
             for role, objects in self.references.items()
         )
 
-    def children(self) -> Iterator[tuple[str, Any]]:
-        """Yields the objects that are no atoms, each with what follows its owner in a path."""
+    def children(self) -> Iterator[tuple[str, object]]:
+        """Yields each referenced object that is not an atom, with a path suffix such as ".x"."""
         for role, values in self.references.items():
             if not set(map(type, values)) <= SCALARS:
                 for label, value in zip(self.labels(role), values, strict=True):
@@ -83,15 +87,17 @@ class Content:
             return (f"[{key!r}]" if _is_literal(key) else f"[#{i}]" for i, key in keys)
         prefix = "" if role == "entries" else f".{role}"
         count = len(self.references[role])
-        return [prefix] if prefix and count == 1 else (f"{prefix}[{i}]" for i in range(count))
+        if prefix and count == 1:
+            return [prefix]
+        return (f"{prefix}[{i}]" for i in range(count))
 
 
-def _is_literal(key: Any) -> bool:
+def _is_literal(key: object) -> bool:
     return all(map(_is_literal, key)) if type(key) is tuple else isinstance(key, ATOMS)
 
 
-def is_resource(value: Any) -> bool:
-    """Returns whether `value` is code, a file, a lock or the like, which nobody looks into."""
+def is_resource(value: object) -> bool:
+    """Returns whether `value` is code, a file, a lock or the like, which is never inspected."""
     if isinstance(value, Part):
         return False
     return isinstance(value, _RESOURCE_TYPES) or f"{type(value).__module__}.".startswith(
@@ -99,8 +105,8 @@ def is_resource(value: Any) -> bool:
     )
 
 
-def is_iterator(value: Any) -> bool:
-    """Returns whether `value` has a position that Python lets nobody set."""
+def is_iterator(value: object) -> bool:
+    """Returns whether `value` is a built-in iterator, whose position cannot be restored."""
     return isinstance(value, Iterator) and not hasattr(value, "__dict__") and not _slots(value)
 
 
@@ -113,7 +119,7 @@ def is_dense(value: Any) -> bool:
     )
 
 
-def _slots(value: Any) -> dict[str, Any]:
+def _slots(value: object) -> dict[str, types.MemberDescriptorType]:
     return {
         name: slot
         for kind in type(value).__mro__
@@ -123,7 +129,7 @@ def _slots(value: Any) -> dict[str, Any]:
     }
 
 
-def _attributes(value: Any) -> dict[str, Any]:
+def _attributes(value: object) -> dict[str, Any]:
     attributes = dict(vars(value)) if type(value).__dictoffset__ else {}
     for name, slot in _slots(value).items():
         with contextlib.suppress(AttributeError):  # It is not set.
@@ -133,15 +139,15 @@ def _attributes(value: Any) -> dict[str, Any]:
     }
 
 
-def _dict_type(value: Any) -> Any:
+def _dict_type(value: object) -> Any:
     return collections.OrderedDict if isinstance(value, collections.OrderedDict) else dict
 
 
-def _as_text(state: Any) -> str:
+def _as_text(state: object) -> str:
     return json.dumps(state, default=lambda values: values.tolist())
 
 
-def _read_iterator(value: Any, content: Content) -> None:
+def _read_iterator(value: object, content: Content) -> None:
     referents = gc.get_referents(value)
     if isinstance(value, types.GeneratorType):
         frame = value.gi_frame
@@ -168,10 +174,12 @@ def content_of(value: Any) -> Content:
     content = Content()
     references = content.references
     attributes = _attributes(value)
-    references["names"], references["attributes"] = list(attributes), list(attributes.values())
+    references["names"] = list(attributes)
+    references["attributes"] = list(attributes.values())
     if isinstance(value, dict):
         items = list(_dict_type(value).items(value))
-        references["keys"], references["values"] = [k for k, _ in items], [v for _, v in items]
+        references["keys"] = [k for k, _ in items]
+        references["values"] = [v for _, v in items]
         if isinstance(value, collections.defaultdict):
             references["default_factory"] = [value.default_factory]
     elif isinstance(value, list | tuple | set | frozenset | collections.deque):
@@ -213,7 +221,7 @@ def content_of(value: Any) -> Content:
     return content
 
 
-def _restore_attributes(value: Any, attributes: dict[str, Any]) -> None:
+def _restore_attributes(value: object, attributes: dict[str, Any]) -> None:
     slots = _slots(value)
     for name in _attributes(value).keys() - attributes.keys():
         if name in slots:
@@ -229,7 +237,8 @@ def _restore_attributes(value: Any, attributes: dict[str, Any]) -> None:
 
 def restore(value: Any, content: Content) -> None:
     """Gives `value` the content that an object of its type had, apart from a tensor's data."""
-    references, raw_state = content.references, content.raw_state
+    references = content.references
+    raw_state = content.raw_state
     _restore_attributes(
         value, dict(zip(references["names"], references["attributes"], strict=True))
     )
@@ -270,10 +279,9 @@ def restore(value: Any, content: Content) -> None:
 
 
 def new_empty(kind: Any) -> Any:
-    """Returns an object for `put` to fill. Raises TypeError if `kind` hides what it holds."""
-    is_resource_type = issubclass(kind, _RESOURCE_TYPES) or f"{kind.__module__}.".startswith(
-        _RESOURCE_MODULES
-    )
+    """Returns an object for `restore` to fill. Raises TypeError if `kind` hides what it holds."""
+    in_resource_module = f"{kind.__module__}.".startswith(_RESOURCE_MODULES)
+    is_resource_type = issubclass(kind, _RESOURCE_TYPES) or in_resource_module
     if is_resource_type and not issubclass(kind, Part):  # Its __del__ may close or delete things.
         raise TypeError(kind)
     if kind in (torch.Generator, numpy.random.RandomState, bytearray):
@@ -285,7 +293,7 @@ def new_empty(kind: Any) -> Any:
     base = next((base for base in bases if issubclass(kind, base)), None)
     if base is not None:
         return base.__new__(kind)
-    # A class written in Python has attributes, and no other room than an object's header for them.
+    # A class written in Python keeps all its state in a __dict__ or in slots.
     if kind is not object and not kind.__dictoffset__ and not hasattr(kind, "__slots__"):
         raise TypeError(kind)
     return object.__new__(kind)

@@ -12,7 +12,7 @@ def tensor(doubles: bytearray, shape: list[int], dtype: str) -> torch.Tensor:
     return values.view(shape).to(getattr(torch, dtype))
 
 
-def score(function: Any, outputs: torch.Tensor, targets: torch.Tensor) -> float:
+def score(function: object, outputs: torch.Tensor, targets: torch.Tensor) -> float:
     if not callable(function):
         raise TypeError(
             f"its function is {type(function).__name__}, and must take (outputs, targets)"
@@ -34,7 +34,8 @@ def score(function: Any, outputs: torch.Tensor, targets: torch.Tensor) -> float:
 def _number(value: Any) -> float:
     shape = getattr(value, "shape", None)
     if shape is not None and all(extent == 1 for extent in shape):
-        value, shape = value.item(), None
+        value = value.item()
+        shape = None
     if isinstance(value, numbers.Real):
         return float(value)
     found = type(value).__name__ + ("" if shape is None else f" of shape {list(shape)}")

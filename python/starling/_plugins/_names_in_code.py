@@ -1,4 +1,4 @@
-"""Which variables and attributes a function reads, and which it only writes to, as to a log."""
+"""Static analysis of which names a function reads, and which it only writes, as with a log."""
 
 import ast
 import functools
@@ -60,5 +60,9 @@ def names_in(code: CodeType) -> tuple[frozenset[str], frozenset[str]]:
             name = node.id if isinstance(node, ast.Name) else node.attr
             # `torch.log` reads no attribute `log` of the method.
             is_foreign = getattr(getattr(node, "value", None), "id", None) in _LIBRARIES
-            (written if is_foreign or id(node) in targets else read).add(name)
-    return mentioned - (written - read), frozenset(written - read)
+            if is_foreign or id(node) in targets:
+                written.add(name)
+            else:
+                read.add(name)
+    only_written = frozenset(written - read)
+    return mentioned - only_written, only_written

@@ -1,7 +1,7 @@
 """Writes Python objects as JSON and raw memory, and reads them back.
 
 Reading makes tensors, arrays and plain values, and asks its caller about any other class or
-function. Objects that both sides know go by their paths.
+function. Objects that exist both when saving and when loading are referred to by their paths.
 """
 
 import collections
@@ -23,7 +23,7 @@ from starling._plugins import _contents
 from starling._plugins._contents import Content
 from starling._plugins._storages import Storage
 
-# The atoms that their text describes.
+# Immutable types that can be rebuilt from their str().
 _BY_TEXT: dict[str, Any] = {
     kind.__name__: kind
     for kind in (complex, fractions.Fraction, decimal.Decimal, pathlib.PosixPath, torch.device)
@@ -38,47 +38,54 @@ _TRUSTED_PACKAGES = ("numpy.random.", "torch.nn.modules.", "torch.optim.")  # on
 
 
 class UnsavableError(Exception):
-    """An object holds something that Python gives no access to."""
+    """Raised for an object whose state Python does not expose, so that it cannot be saved."""
 
-    def __init__(self, value: Any) -> None:
+    def __init__(self, value: object) -> None:
         super().__init__(type(value).__name__)
         self.is_iterator = _contents.is_iterator(value)
 
 
-def _look_up(module: str, name: str) -> Any:
-    found: Any = sys.modules.get(module)
+def _look_up(module: str, name: str) -> object:
+    found: object = sys.modules.get(module)
     for word in name.split("."):
         found = getattr(found, word, None)
     return found
 
 
-def _torch_type(name: str) -> Any:
-    if not isinstance(found := vars(torch)[name.removeprefix("torch.")], torch.dtype):
+def _torch_type(name: str) -> torch.dtype:
+    dtype = vars(torch)[name.removeprefix("torch.")]
+    if not isinstance(dtype, torch.dtype):
         raise TypeError(name)
-    return found
+    return dtype
 
 
-def _is_trusted(code: Any) -> bool:
+def _is_trusted(code: object) -> bool:
     return isinstance(code, type) and (
         code in _TRUSTED_TYPES or code.__module__.startswith(_TRUSTED_PACKAGES)
     )
 
 
 class Encoder:
-    """`paths` are those of the known objects, by their ids. `storages` are known too."""
+    """A serializer of Python objects into JSON records, which preserves aliases and views.
+
+    `paths` maps the ids of the objects that the Decoder will already have to their paths, and
+    `storages` is the memory that it will have. Other memory is collected in `new_storages`.
+    """
 
     def __init__(self, paths: Mapping[int, str], storages: Mapping[str, Storage]) -> None:
         self._paths = paths
         self._known = [(p, s.device, s.address, s.address + s.size) for p, s in storages.items()]
-        self._numbers: dict[int, tuple[int, Any]] = {}  # It keeps the objects, and so their ids.
+        # It keeps the objects alive, so that their ids are not reused.
+        self._numbers: dict[int, tuple[int, object]] = {}
         self._addresses: dict[tuple[torch.device, int, int], int] = {}
         self.new_storages: list[Storage] = []
 
-    def content(self, value: Any) -> dict[str, Any]:
+    def content(self, value: object) -> dict[str, Any]:
         content = _contents.content_of(value)
         record: dict[str, Any] = {"plain": content.raw_state, "parts": {}}
         if isinstance(value, torch.Tensor):
-            record["plain"], record["data"] = None, self._tensor(value)
+            record["plain"] = None
+            record["data"] = self._tensor(value)
         for role, items in content.references.items():
             record["parts"][role] = [self.value(item) for item in items]
         return record
@@ -90,8 +97,10 @@ class Encoder:
         if id(value) in self._paths:
             return ["known", self._paths[id(value)]]
         if id(value) in self._numbers:
-            return ["again", self._numbers[id(value)][0]]
-        if (record := self._immutable(value)) is not None:
+            number, _ = self._numbers[id(value)]
+            return ["again", number]
+        record = self._immutable(value)
+        if record is not None:
             return record
         number = len(self._numbers)
         self._numbers[id(value)] = number, value
@@ -142,9 +151,11 @@ class Encoder:
 
     def _locate(self, storage: Storage, address: int, item_size: int) -> tuple[str | int, int]:
         """Returns the path or number of the storage that holds `address`, and the offset in it."""
-        key = device, first, size = storage.device, storage.address, storage.size
-        for path, its_device, begin, end in self._known:
-            is_inside = begin <= first < first + size <= end and device == its_device
+        first = storage.address
+        size = storage.size
+        key = storage.device, first, size
+        for path, device, begin, end in self._known:
+            is_inside = begin <= first < first + size <= end and storage.device == device
             if is_inside and (address - begin) % item_size == 0:
                 return path, (address - begin) // item_size
         if key not in self._addresses or not size:
@@ -158,13 +169,13 @@ class Encoder:
             return ["sparse", *map(self._tensor, parts), list(tensor.shape), tensor.is_coalesced()]
         if not _contents.is_dense(tensor):
             raise UnsavableError(tensor)
-        storage, item_size = Storage(tensor), tensor.element_size()
-        location = self._locate(
-            storage, storage.address + int(tensor.storage_offset()) * item_size, item_size
-        )
+        storage = Storage(tensor)
+        item_size = tensor.element_size()
+        address = storage.address + int(tensor.storage_offset()) * item_size
+        location = self._locate(storage, address, item_size)
         return [str(tensor.dtype), *location, list(tensor.shape), list(tensor.stride())]
 
-    def _array(self, values: Any) -> list[Any]:
+    def _array(self, values: "numpy.ndarray[Any, Any]") -> list[Any]:
         if not values.nbytes:
             return [self.value(values.dtype), values.shape, None]
         if Storage.of(values) is None:
@@ -176,19 +187,23 @@ class Encoder:
 
 
 class Decoder:
-    """Raises LookupError, TypeError, ValueError or RuntimeError for data that do not fit."""
+    """A deserializer of the Encoder's records.
+
+    It raises LookupError, TypeError, ValueError or RuntimeError for data that do not fit.
+    """
 
     def __init__(
         self,
-        known: Mapping[str, Any],
+        known: Mapping[str, object],
         storages: Mapping[str, Storage],
         new_storages: Sequence[Storage],
-        admit: Callable[[str, Any], None],
+        admit: Callable[[str, object], None],
     ) -> None:
-        self._known, self._admit = known, admit
+        self._known = known
+        self._admit = admit
         self._storages: dict[str | int, Storage] = dict(enumerate(new_storages))
         self._storages.update(storages.items())
-        self._decoded: dict[int, Any] = {}
+        self._decoded: dict[int, object] = {}
 
     def fill(self, value: Any, record: Mapping[str, Any]) -> None:
         """Gives a known object the content of `record`."""
@@ -200,7 +215,7 @@ class Decoder:
                 value.data = data
         self._restore(value, record)
 
-    def _restore(self, value: Any, record: Mapping[str, Any]) -> None:
+    def _restore(self, value: object, record: Mapping[str, Any]) -> None:
         references = {role: list(map(self.value, items)) for role, items in record["parts"].items()}
         _contents.restore(value, Content(references, record["plain"]))
 
@@ -211,7 +226,8 @@ class Decoder:
             case ["again", number]:
                 return self._decoded[number]
             case ["named", module, name]:
-                if not callable(found := _look_up(module, name)):
+                found = _look_up(module, name)
+                if not callable(found):
                     raise LookupError(f"{module}.{name}")
                 if not _is_trusted(found):
                     self._admit(f"{module}.{name}", found)
@@ -231,13 +247,15 @@ class Decoder:
             case ["member", kind, name]:
                 return self.value(kind).__members__[name]
             case ["tuple", kind, items]:
-                kind, items = self.value(kind), list(map(self.value, items))
-                return (
-                    kind(items) if kind in (frozenset, torch.Size) else tuple.__new__(kind, items)
-                )
+                kind = self.value(kind)
+                items = list(map(self.value, items))
+                if kind in (frozenset, torch.Size):
+                    return kind(items)
+                return tuple.__new__(kind, items)
             case ["tensor", number, is_parameter, needs_grad, content]:
                 tensor = self._tensor(content["data"])
-                tensor = torch.nn.Parameter(tensor, requires_grad=False) if is_parameter else tensor
+                if is_parameter:
+                    tensor = torch.nn.Parameter(tensor, requires_grad=False)
                 self._decoded[number] = tensor.requires_grad_(needs_grad)
                 self._restore(tensor, content)
             case ["array", number, dtype, shape, location]:
@@ -261,7 +279,9 @@ class Decoder:
         dtype, storage, offset, shape, stride = record
         return self._storages[storage].view(_torch_type(dtype), offset, shape, stride)
 
-    def _array(self, dtype: Any, shape: Sequence[int], location: Sequence[Any] | None) -> Any:
+    def _array(
+        self, dtype: "numpy.dtype[Any]", shape: Sequence[int], location: Sequence[Any] | None
+    ) -> "numpy.ndarray[Any, Any]":
         if dtype.hasobject:
             raise TypeError("an array holds objects")
         if location is None:
@@ -271,5 +291,5 @@ class Decoder:
         return numpy.ndarray(shape, dtype, memory, offset, strides)
 
 
-def _geometry(tensor: torch.Tensor) -> tuple[Any, ...]:
+def _geometry(tensor: torch.Tensor) -> tuple[object, ...]:
     return tensor.data_ptr(), tensor.dtype, tensor.shape, tensor.stride()

@@ -28,6 +28,8 @@ WITHOUT_FILE_VARIABLE = "STARLING_CLASSES_WITHOUT_FILE"
 
 
 class _RecordsCall(abc.ABCMeta):
+    """A metaclass that records the constructor's arguments on each instance."""
+
     def __call__(cls, *arguments: Any, **options: Any) -> Any:
         part = super().__call__(*arguments, **options)
         vars(part)["_starling_call"] = arguments, options
@@ -35,9 +37,12 @@ class _RecordsCall(abc.ABCMeta):
 
 
 class Part(metaclass=_RecordsCall):
-    """An object that stands in a config for its file and the call that made it."""
+    """The base class of plug-ins written in Python.
 
-    def __setattr__(self, name: str, value: Any) -> None:
+    In a config, an instance stands for its source file and the constructor call that made it.
+    """
+
+    def __setattr__(self, name: str, value: object) -> None:
         attributes = vars(self)
         # `self.m += g` assigns the same tensor again.
         if "_starling_call" in attributes and getattr(self, name, attributes) is not value:
@@ -47,11 +52,13 @@ class Part(metaclass=_RecordsCall):
         super().__setattr__(name, value)
 
     def _as_config(self) -> dict[str, Any]:
-        part_class, attributes = type(self), vars(self)
+        part_class = type(self)
+        attributes = vars(self)
         if "_starling_changed" in attributes:
             raise ConfigError(
-                f"{part_class.__name__}.{attributes['_starling_changed']} was assigned after construction, but "
-                "workers build their own objects from the constructor's arguments; pass it there"
+                f"{part_class.__name__}.{attributes['_starling_changed']} was assigned after "
+                "construction, but workers build their own objects from the constructor's "
+                "arguments; pass it there"
             )
         arguments, options = attributes["_starling_call"]
         literals = [_literal(value, part_class) for value in arguments]
@@ -161,7 +168,7 @@ class Partition(Part):
 
 
 def _literal(value: Any, part_class: type) -> str:
-    """Returns an expression that evaluates to an argument of `kind` in any file."""
+    """Returns an expression that evaluates to an argument of `part_class` in any file."""
     if getattr(value, "ndim", None) == 0:  # a scalar of NumPy or torch
         value = value.item()
     if type(value) is float and not math.isfinite(value):
@@ -170,7 +177,9 @@ def _literal(value: Any, part_class: type) -> str:
         return repr(value)
     if type(value) in (list, tuple):
         items = ", ".join(_literal(item, part_class) for item in value)
-        return f"[{items}]" if type(value) is list else f"({items}{',' * (len(value) == 1)})"
+        if type(value) is list:
+            return f"[{items}]"
+        return f"({items},)" if len(value) == 1 else f"({items})"
     if isinstance(value, Mapping):
         pairs = (
             f"{_literal(key, part_class)}: {_literal(item, part_class)}"
@@ -178,14 +187,14 @@ def _literal(value: Any, part_class: type) -> str:
         )
         return "{" + ", ".join(pairs) + "}"
     raise ConfigError(
-        f"the arguments of {part_class.__name__} become part of the config, so they must be numbers, "
-        f"strings, or lists, tuples and dicts of them, not a {type(value).__name__}"
+        f"the arguments of {part_class.__name__} become part of the config, so they must be "
+        f"numbers, strings, or lists, tuples and dicts of them, not a {type(value).__name__}"
     )
 
 
 def _importable_file(part_class: type) -> str | None:
-    """Returns the file from which another process can import `kind`, if there is one."""
-    found: Any = sys.modules.get(part_class.__module__)
+    """Returns the file from which another process can import `part_class`, if there is one."""
+    found: object = sys.modules.get(part_class.__module__)
     file = getattr(found, "__file__", None)
     for name in part_class.__qualname__.split("."):
         found = getattr(found, name, None)
@@ -198,12 +207,13 @@ def _importable_file(part_class: type) -> str | None:
 
 
 def _is_under_main_guard(script: str) -> bool:
-    """Returns whether importing the running script would leave out the line that it is at."""
+    """Returns whether the script is executing inside its `if __name__ == "__main__":` block."""
     frame: FrameType | None = sys._getframe()
     line = 0
     while frame is not None:
         if frame.f_code.co_name == "<module>" and frame.f_globals.get("__name__") == "__main__":
-            line = frame.f_lineno if frame.f_globals.get("__file__") == script else line
+            if frame.f_globals.get("__file__") == script:
+                line = frame.f_lineno
         frame = frame.f_back
     try:
         statements = ast.parse("".join(linecache.getlines(script))).body

@@ -1,4 +1,4 @@
-"""Watches what no worker owns: class attributes, global variables, and all of a compressor.
+"""Detects changes to state that no worker owns: class attributes, globals and compressors.
 
 The workers of a process and the dry runs share these objects, so no checkpoint can hold them.
 Constants, caches, and logs that the method never reads are harmless.
@@ -18,11 +18,12 @@ from starling._plugins import _contents, _parts
 from starling._plugins._names_in_code import names_in
 from starling._plugins._storages import Storage
 
-Snapshot = dict[str, Any]  # something comparable for each path, and None for what is still empty
+Snapshot = dict[str, object]  # a fingerprint for each path, or None for what is still empty
 GLOBAL = "the variable "
 
 # A method may name a whole data set. Of larger objects only a sample is compared.
-_MAX_BYTES, _MAX_ENTRIES = 1 << 18, 1000
+_MAX_BYTES = 1 << 18
+_MAX_ENTRIES = 1000
 _GENERATED = ("__repr__", "__eq__", "__hash__")  # by dataclasses, and they read every field
 _DESCRIPTORS = (staticmethod, classmethod, property, functools.cached_property)
 _in_own_loop = False
@@ -47,31 +48,35 @@ def in_own_loop() -> bool:
     return _in_own_loop
 
 
-def _fingerprint(value: Any, content: _contents.Content) -> Any:
+def _fingerprint(value: object, content: _contents.Content) -> object:
     if isinstance(value, torch.Tensor | numpy.ndarray):
         storage = Storage.of(value)
         if storage is None:
             return content.raw_state
-        return storage.digest(step=storage.size // _MAX_BYTES | 1) or None
+        odd_stride = (storage.size // _MAX_BYTES) | 1
+        return storage.digest(step=odd_stride) or None
     if isinstance(value, list | tuple | collections.deque):
         return len(value) or None
     return type(value).__name__, content.raw_state
 
 
 class SharedState:
-    """What the code of a part can reach by name.
+    """The globals, class attributes and closures that a plug-in's code can reach by name.
 
     Args:
         part: The part. It is watched itself if it is a compressor.
         code: Further classes and functions that it uses.
-        engine: Memory that the engine saves.
+        engine_storages: Memory that the engine saves.
     """
 
     def __init__(
-        self, part: Any, code: Iterable[Any] = (), engine_storages: Iterable[Storage] = ()
+        self,
+        part: _parts.Part,
+        code: Iterable[object] = (),
+        engine_storages: Iterable[Storage] = (),
     ) -> None:
         self._part_module = type(part).__module__
-        self._roots = [("", item) for item in (type(part), *code)]
+        self._roots: list[tuple[str, object]] = [("", item) for item in (type(part), *code)]
         if isinstance(part, _parts.Compressor):
             self._roots.append(("self", part))
         self._engine_storages = list(engine_storages)
@@ -93,11 +98,11 @@ class SharedState:
                 fingerprints[path] = _fingerprint(value, content)
         return fingerprints
 
-    def owns(self, code: Any) -> bool:
+    def owns(self, code: object) -> bool:
         """Returns whether the user has written a class or function, or the part names it."""
         return id(code) in self.ids or self._is_user_module(getattr(code, "__module__", None))
 
-    def _is_engine_memory(self, value: Any) -> bool:
+    def _is_engine_memory(self, value: object) -> bool:
         storage = Storage.of(value)
         return storage is not None and any(known.holds(storage) for known in self._engine_storages)
 
@@ -113,9 +118,9 @@ class SharedState:
 
         return not libraries.include(file)
 
-    def _walk(self) -> Iterator[tuple[str, Any, _contents.Content | None]]:
+    def _walk(self) -> Iterator[tuple[str, object, _contents.Content | None]]:
         queue = collections.deque(self._roots)
-        seen: dict[int, Any] = {}
+        seen: dict[int, object] = {}
         while queue:
             path, value = queue.popleft()
             if isinstance(value, _contents.ATOMS):
@@ -133,24 +138,25 @@ class SharedState:
                 queue.extend((path + label, item) for label, item in self._children(content))
             yield path, value, content
 
-    def _belongs_to_others(self, path: str, value: Any) -> bool:
+    def _belongs_to_others(self, path: str, value: object) -> bool:
         if isinstance(value, _parts.Algorithm):
             return "_starling_started" in vars(value)
         # A script saves its own model and optimizer.
         is_saved_by_script = isinstance(value, torch.nn.Module | torch.optim.Optimizer)
         return _contents.is_resource(value) or (is_saved_by_script and path.startswith(GLOBAL))
 
-    def _children(self, content: _contents.Content) -> Iterator[tuple[str, Any]]:
+    def _children(self, content: _contents.Content) -> Iterator[tuple[str, object]]:
         for role, values in content.references.items():
             if role in ("names", "keys"):
                 continue
             for _, label, value in zip(
                 range(_MAX_ENTRIES), content.labels(role), values, strict=False
             ):
-                if label[1:] in self._read or label[1:] not in self._written:
+                name = label[1:]  # without an attribute's dot
+                if name in self._read or name not in self._written:
                     yield label, value
 
-    def _reachable_from_code(self, value: Any) -> Iterator[tuple[str, Any]]:
+    def _reachable_from_code(self, value: Any) -> Iterator[tuple[str, object]]:
         if isinstance(value, _DESCRIPTORS):
             yield from (("", getattr(value, name, None)) for name in ("__func__", "fget", "func"))
         elif isinstance(value, types.FunctionType):
@@ -170,7 +176,9 @@ class SharedState:
                 elif name in self._read and not name.startswith("__"):
                     yield f"{value.__name__}.{name}", item
 
-    def _reachable_from_function(self, function: types.FunctionType) -> Iterator[tuple[str, Any]]:
+    def _reachable_from_function(
+        self, function: types.FunctionType
+    ) -> Iterator[tuple[str, object]]:
         code = function.__code__
         read, written = names_in(code)
         self._read |= read

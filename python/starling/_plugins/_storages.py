@@ -11,7 +11,10 @@ from starling._plugins import _contents
 
 
 class Storage:
-    """One allocation, which it keeps alive. A tensor's may still move, when it is resized."""
+    """The untyped memory behind a tensor or a NumPy array, which this object keeps alive.
+
+    Its address may still change, when a tensor is resized.
+    """
 
     def __init__(self, tensor: torch.Tensor) -> None:
         has_untyped = hasattr(tensor, "untyped_storage")  # since torch 2.0
@@ -47,7 +50,7 @@ class Storage:
         return torch.empty(0, dtype=dtype, device=self.device).set_(self._storage, *geometry)
 
     def read(self, step: int = 1) -> memoryview:
-        """Returns the bytes, or every so many of them. They may still be those of the tensors."""
+        """Returns every `step`-th byte. The result may alias the tensor's memory."""
         values = self.view(torch.uint8)[::step].cpu().contiguous()
         # Not numpy(), after which torch refuses to resize the storage.
         window = (ctypes.c_char * len(values)).from_address(values.data_ptr())

@@ -1,4 +1,4 @@
-"""What the engine hands to algorithms and compressors in Python."""
+"""The objects through which algorithms and compressors in Python use the engine."""
 
 from __future__ import annotations
 
@@ -15,10 +15,11 @@ from starling._torch_internals import version
 
 
 class Generators:
-    """The random numbers of one message."""
+    """The random generators with which a compressor encodes and decodes one message."""
 
     def __init__(self, shared: int, own: int | None = None) -> None:
-        self._shared, self._own = shared, own
+        self._shared = shared
+        self._own = own
 
     @functools.cached_property
     def shared(self) -> torch.Generator:
@@ -34,7 +35,7 @@ class Generators:
 
 
 class _Channel:
-    """Carries one vector per step."""
+    """The base of Mixer and Gatherer: an asynchronous exchange of one vector per step."""
 
     def __init__(self, worker: Worker, index: int) -> None:
         # Weak, so that the state is freed as soon as the engine drops the algorithm.
@@ -52,12 +53,15 @@ class _Channel:
         address = w._address(vector)
         if w._method == "begin" and address == w.g.data_ptr():
             raise ValueError("w.g is not computed yet in begin()")
-        self._last_step, self._vector, self._version = w.step, vector, version(vector)
+        self._version = version(vector)
+        self._last_step = w.step
+        self._vector = vector
         if w.mixes:
             w._services["begin"](self._index, address)
 
     def _end(self) -> torch.Tensor:
-        w, vector = self._worker, self._vector
+        w = self._worker
+        vector = self._vector
         w._only_in("end()", "begin", "step")
         if vector is None:
             raise ValueError("end() needs a begin() before it")
@@ -123,7 +127,8 @@ class Gatherer(_Channel):
 
     def end(self) -> Messages:
         """Waits for the exchange, and returns what has arrived."""
-        w, vector = self._worker, self._end()
+        w = self._worker
+        vector = self._end()
         if not w.mixes:
             return Messages([w.rank], vector.new_ones(1), vector.clone()[None])
         senders, weights = zip(*w._services["messages"](self._index), strict=True)
@@ -170,15 +175,18 @@ class Worker:
     def __init__(self, **attributes: Any) -> None:
         vars(self).update(attributes, _states={}, _mixers=[], _updated_in=-1, _method=None)
 
-    def __setattr__(self, name: str, value: Any) -> None:
+    def __setattr__(self, name: str, value: object) -> None:
         if getattr(self, name, self) is not value:  # `w.x -= d` assigns the same tensor again.
-            hint = f"; change it in place, as with w.{name}.copy_(...)" * (name in ("x", "g"))
+            hint = ""
+            if name in ("x", "g"):
+                hint = f"; change it in place, as with w.{name}.copy_(...)"
             raise AttributeError(f"w.{name} cannot be assigned{hint}")
 
     def _enter(self, method: str, step: int, lr: float, mixes: bool, seeds: Sequence[int]) -> None:
         attributes = vars(self)
         if attributes.get("step") != step:  # begin() and step() share the generators.
-            attributes["_generators"] = Generators(shared=seeds[1], own=seeds[0])
+            own_seed, shared_seed = seeds
+            attributes["_generators"] = Generators(shared=shared_seed, own=own_seed)
         attributes.update(step=step, lr=lr, mixes=mixes, _method=method)
 
     def _leave(self) -> None:
@@ -247,7 +255,8 @@ class Worker:
         ):
             raise ValueError(f"expected {self.workers} positive weights, one for each worker")
         total = math.fsum(shares)
-        shares = [share * self.workers / total for share in shares]  # A narrow type holds those.
+        # Scale them to a mean of 1, so that a low-precision dtype can hold them.
+        shares = [share * self.workers / total for share in shares]
         if buffers:
             self._services["average_buffers"](shares or [1.0] * self.workers)
         return self._open("averager", Mixer(self, len(self._mixers), averages=True), shares)

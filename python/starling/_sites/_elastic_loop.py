@@ -1,12 +1,12 @@
-"""Takes a framework's own loop through steps(), and decides when its sites average.
+"""Drives DataParallel.steps() from a framework's training loop, and decides when sites average.
 
 A site that averages alone is out of the run. So sites average only for an evaluation and at the
 end, and at most once per step. A checkpoint, which a site may write alone, asks no other site.
 """
 
 import contextlib
-from collections.abc import Callable, Iterator
-from typing import Any
+from collections.abc import Callable, Generator, Iterable, Iterator
+from typing import TYPE_CHECKING, cast
 
 import torch
 
@@ -16,9 +16,11 @@ from starling._errors import ConfigError
 from starling._loop._handle import TrainingHandle
 from starling._sites._site import Site
 
-_departed_models: list[
-    Any
-] = []  # Wrappers that have left their run, and still hold the site's ports.
+if TYPE_CHECKING:
+    from starling._loop._data_parallel import DataParallel
+
+# Wrappers that have left their run, and still hold the site's ports.
+_departed_models: "list[DataParallel]" = []
 
 
 def refuse(causes: dict[str, object]) -> None:
@@ -28,31 +30,40 @@ def refuse(causes: dict[str, object]) -> None:
 
 
 class ElasticLoop:
-    """`events` says in which steps the framework does what all sites must do together."""
+    """A site's step loop in a run whose members change, advanced by a framework's trainer.
+
+    `schedule` describes the steps in which the framework does something that all sites must do
+    together, such as an evaluation. Sites must agree on it and on `total`.
+    """
 
     def __init__(
-        self, site: Site, first_step: int, total: Any, schedule: Any, share: list[Any]
+        self, site: Site, first_step: int, total: float, schedule: object, share: Iterable[object]
     ) -> None:
         assert site.model is not None
-        self._site, self._model, self._total = site, site.model, total
+        self._site = site
+        self._model = site.model
+        self._total = total
         self._current_step: int | None = None  # the latest step, while this site is in the run
         self._average: list[torch.Tensor] = []  # on the host, until the next step
-        self._average_step, self._is_inside_averaged = -1, False
+        self._average_step = -1
+        self._is_inside_averaged = False
         self._handle = TrainingHandle(site.model)
         is_timed = self._handle.facts.sync_seconds is not None
         refuse({"train.sync_seconds here, because a site could skip an evaluation": is_timed})
         site.require_equal(Term.SCHEDULE, (total, schedule))
-        self._steps: Any = None
+        self._steps: Generator[int, None, None] | None = None
         if first_step >= total:
             return
         while _departed_models:
             _departed_models.pop().close()
         site.after_load()
-        self._steps = self._model.steps(total, share=share)
+        steps = self._model.steps(cast(int, total), share=share)  # Lightning's may be infinite.
+        self._steps = cast(Generator[int, None, None], steps)
         if site.step != first_step:
             raise ConfigError(
-                f"the trainer is at step {first_step} and the method at step {site.step}. Resume from a "
-                "checkpoint of this site, or load only the weights into the model of a new trainer"
+                f"the trainer is at step {first_step} and the method at step {site.step}. "
+                "Resume from a checkpoint of this site, or load only the weights into the model "
+                "of a new trainer"
             )
 
     def begin_step(self) -> int | None:
@@ -61,7 +72,8 @@ class ElasticLoop:
             return None
         if self._current_step != self._site.step:
             self._average = []
-            step, self._current_step = next(self._steps, None), self._site.step
+            step = next(self._steps, None)
+            self._current_step = self._site.step
             return step
         return self._current_step
 
@@ -86,7 +98,10 @@ class ElasticLoop:
 
     @contextlib.contextmanager
     def averaged(self, evaluates: bool = False, only_for_stop: bool = False) -> Iterator[None]:
-        """`is_alone` says that this site evaluates only because it stops."""
+        """Loads the sites' average into the model, if it is cached or all sites compute it now.
+
+        `only_for_stop` says that this site evaluates only because it stops, so the others do not.
+        """
         if self._current_step is None or self._is_inside_averaged:
             yield
             return
@@ -98,7 +113,8 @@ class ElasticLoop:
                 self._load_tensors(self._average)
             elif (evaluates and not only_for_stop) or self._is_run_ending():
                 stack.enter_context(self._model.averaged())
-                self._average, self._average_step = self._copy_to_host(), self._site.step
+                self._average = self._copy_to_host()
+                self._average_step = self._site.step
             elif evaluates:
                 self._warn_of_local_model()
             self._is_inside_averaged = True
@@ -121,15 +137,22 @@ class ElasticLoop:
         with self.averaged(evaluates=True, only_for_stop=True):
             pass
         if self._site.step >= self._total:
+            assert self._steps is not None
             next(self._steps, None)  # It raises if this site was dropped.
         if self._average:
             self._load_tensors(self._average)
-        self._handle.mark_averaged()  # There is nobody left to ask.
+        self._handle.mark_averaged()  # No site remains to average with.
         self.leave(wait=True)
 
     def leave(self, wait: bool = False) -> None:
-        """The others go on at once, and unlike after close() the state can still be saved."""
-        steps, self._steps, self._current_step, self._average = self._steps, None, None, []
+        """Leaves the run, so that the other sites continue at once.
+
+        Unlike after close(), the state can still be saved.
+        """
+        steps = self._steps
+        self._steps = None
+        self._current_step = None
+        self._average = []
         if steps is None:
             return
         steps.close()

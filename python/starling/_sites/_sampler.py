@@ -1,9 +1,9 @@
-"""Which examples a process reads, as a function of the seed, its site and the step."""
+"""Batch samplers whose order is a function of the seed, the site and the step."""
 
 import dataclasses
 import itertools
-from collections.abc import Iterable, Iterator, Sized
-from typing import Any
+from collections.abc import Callable, Iterable, Iterator, Sized
+from typing import TypeVar
 
 import numpy
 
@@ -12,8 +12,10 @@ from starling._errors import ConfigError
 from starling._loop._handle import TrainingHandle
 from starling._loop._training_mixin import TrainingMixin
 
+_Batch = TypeVar("_Batch")
 
-def check_count(name: str, value: Any, least: int = 1) -> None:
+
+def check_count(name: str, value: object, least: int = 1) -> None:
     if isinstance(value, bool) or not isinstance(value, int | numpy.integer) or value < least:
         raise ConfigError(f"{name} is a whole number of at least {least}, not {value!r}")
 
@@ -24,7 +26,10 @@ def has_jumped(previous_step: int | None, step: int) -> bool:
 
 @dataclasses.dataclass
 class EpochBatchSampler:
-    """A process's batches in its site's pass over all examples. Accelerate reads the fields."""
+    """A batch sampler for one process's share of an epoch, in which its site reads all examples.
+
+    Accelerate reads the fields.
+    """
 
     examples: int
     batch_size: int
@@ -41,21 +46,27 @@ class EpochBatchSampler:
 
     def __len__(self) -> int:
         full_batches, remainder = divmod(self.examples, self.batch_size * self.num_processes)
-        return full_batches + bool(remainder and not self.drop_last)
+        if remainder and not self.drop_last:
+            return full_batches + 1
+        return full_batches
 
     def __iter__(self) -> Iterator[list[int]]:
         order = numpy.arange(self.examples)
-        if self.shuffle:  # NumPy keeps this generator's stream, and sites' versions may differ.
+        if self.shuffle:
+            # RandomState's stream is the same in all versions of NumPy, in which sites may differ.
             key = [*divmod(int(self.seed) % 2**64, 2**32), self.epoch]
             numpy.random.RandomState(key).shuffle(order)
         # Sites begin at 0, 1/2, 1/4, 3/4 and so on, which spreads them however many will come.
         bits = f"{self.site:b}"
-        order = numpy.roll(order, -(self.examples * int(bits[::-1], 2) >> len(bits)))
-        size, site_batch_size = self.batch_size, self.batch_size * self.num_processes
-        if self.num_processes > 1:  # All need a last batch.
+        offset = (self.examples * int(bits[::-1], 2)) >> len(bits)
+        order = numpy.roll(order, -offset)
+        site_batch_size = self.batch_size * self.num_processes
+        if self.num_processes > 1:  # Pad the epoch, so that every process has a last batch.
             order = numpy.resize(order, len(self) * site_batch_size)
-        for start in range(self.process * size, len(self) * site_batch_size, site_batch_size):
-            yield order[start : start + size].tolist()
+        for start in range(
+            self.process * self.batch_size, len(self) * site_batch_size, site_batch_size
+        ):
+            yield order[start : start + self.batch_size].tolist()
 
 
 class Sampler:
@@ -100,9 +111,15 @@ class Sampler:
         check_count("batches_per_step", batches_per_step)
         check_count("seed", seed, least=0)
         self._handle = TrainingHandle(run)
-        place = run.worker, self._handle.rank_in_worker, self._handle.processes_in_worker
         self._epoch_sampler = EpochBatchSampler(
-            len(dataset), batch_size, *place, seed, shuffle, drop_last
+            examples=len(dataset),
+            batch_size=batch_size,
+            site=run.worker,
+            process=self._handle.rank_in_worker,
+            num_processes=self._handle.processes_in_worker,
+            seed=seed,
+            shuffle=shuffle,
+            drop_last=drop_last,
         )
         self._per_step = batches_per_step
         if not len(self._epoch_sampler):
@@ -125,7 +142,7 @@ class Sampler:
     def __iter__(self) -> Iterator[list[int]]:
         return self._restart_on_jump(self._from_this_step)
 
-    def follow(self, loader: Iterable[Any]) -> Iterator[Any]:
+    def follow(self, loader: Iterable[_Batch]) -> Iterator[_Batch]:
         """Yields the batches of a loader that has this sampler.
 
         When the site goes on at another step, it drops those that the loader has read ahead.
@@ -135,10 +152,11 @@ class Sampler:
             raise ConfigError("follow() takes a DataLoader with this sampler as its batch_sampler")
         return self._restart_on_jump(loader.__iter__)
 
-    def _restart_on_jump(self, start: Any) -> Iterator[Any]:
+    def _restart_on_jump(self, start: Callable[[], Iterator[_Batch]]) -> Iterator[_Batch]:
         previous_step = None
         while True:
-            if has_jumped(previous_step, step := self._handle.step):
+            step = self._handle.step
+            if has_jumped(previous_step, step):
                 batches = start()
             previous_step = step
             yield next(batches)

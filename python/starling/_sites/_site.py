@@ -12,9 +12,14 @@ from starling._sites._sampler import check_count
 
 
 class Site:
-    """A script may make its loaders and schedulers before or after its model."""
+    """An adapter's record of its site: the rank, the data options and the wrapped models.
 
-    def __init__(self, folder: Any, own_sampler: bool, steps_per_epoch: int | None) -> None:
+    It exists apart from the model, because a script may make its loaders and schedulers first.
+    """
+
+    def __init__(
+        self, folder: str | os.PathLike[str], own_sampler: bool, steps_per_epoch: int | None
+    ) -> None:
         if not isinstance(folder, str | os.PathLike):
             raise ConfigError(f"site is a folder that `starling sites` wrote, not {folder!r}")
         if not isinstance(own_sampler, bool):
@@ -22,13 +27,14 @@ class Site:
         if steps_per_epoch is not None:
             check_count("steps_per_epoch", steps_per_epoch)
         self.rank = _engine.read_site(os.fsencode(folder))[0]
-        self.own_sampler, self.steps_per_epoch = own_sampler, steps_per_epoch
+        self.own_sampler = own_sampler
+        self.steps_per_epoch = steps_per_epoch
         self._models: list[DataParallel] = []
         self._terms: dict[Term, object] = {}
 
     @classmethod
     def of(cls, options: dict[str, Any], has_epochs: bool = False) -> "Site | None":
-        """Takes out of `options` those that DataParallel does not know."""
+        """Returns the Site that `options` ask for, and pops those that DataParallel lacks."""
         own_sampler = options.pop("own_sampler", False)
         steps_per_epoch = options.pop("steps_per_epoch", None) if has_epochs else None
         if options.get("site") is not None:
