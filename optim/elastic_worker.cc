@@ -52,23 +52,24 @@ absl::Status ElasticWorker::SetMembers(const Faults::Change& change, Engine* eng
   return engine->RestoreMembers(membership_);
 }
 
-absl::Status ElasticWorker::Give(const Turn::Gift& gift, Engine* engine, Loop* loop) {
+absl::Status ElasticWorker::SendState(const StepAction::Transfer& transfer, Engine* engine,
+                                      Loop* loop) {
   const bool catches_up = engine->algorithm()->catch_up() != nullptr;
   const auto give_of_loop = [&](char kind, Loop::Part part) -> absl::Status {
-    ItemWriter writer(members_, gift.worker, kind);
+    ItemWriter writer(members_, transfer.worker, kind);
     RETURN_IF_ERROR(loop->Save(part, &writer));
     return writer.Finish();
   };
-  if (gift.begins) {
-    ItemWriter state(members_, gift.worker, kStateItem);
+  if (transfer.begins) {
+    ItemWriter state(members_, transfer.worker, kStateItem);
     if (!catches_up) RETURN_IF_ERROR(state.Visit("parameters", engine->x()));
     RETURN_IF_ERROR(VisitTakenState(engine, &state));
     RETURN_IF_ERROR(state.Finish());
-    if (gift.with_frozen) RETURN_IF_ERROR(give_of_loop(kLoopItem, Loop::Part::kFrozen));
+    if (transfer.with_frozen) RETURN_IF_ERROR(give_of_loop(kLoopItem, Loop::Part::kFrozen));
   }
-  if (!gift.ends) return absl::OkStatus();
+  if (!transfer.ends) return absl::OkStatus();
   RETURN_IF_ERROR(give_of_loop(kLastItem, LastPartOf(engine->algorithm())));
-  return members_->Admit(gift.worker);
+  return members_->Admit(transfer.worker);
 }
 
 absl::Status ElasticWorker::Load(char kind, StateVisitor* reader, Loop* loop) {
@@ -88,39 +89,41 @@ absl::Status ElasticWorker::Load(char kind, StateVisitor* reader, Loop* loop) {
 absl::StatusOr<std::optional<int64_t>> ElasticWorker::BeforeStep(
     int64_t step, const std::function<int64_t(int64_t)>& boundary_after, Loop* loop) {
   while (true) {
-    ASSIGN_OR_RETURN(const Turn turn, TakeTurn(step, boundary_after(step), loop));
-    if (turn.kind == Turn::kStep) return step;
-    if (turn.kind == Turn::kLeave) return std::nullopt;
-    if (turn.kind == Turn::kDownload) step = turn.change->at_step();
+    ASSIGN_OR_RETURN(const StepAction action, RunNextAction(step, boundary_after(step), loop));
+    if (action.kind == StepAction::kStep) return step;
+    if (action.kind == StepAction::kLeave) return std::nullopt;
+    if (action.kind == StepAction::kDownload) step = action.change->at_step();
   }
 }
 
-absl::StatusOr<Turn> ElasticWorker::TakeTurn(int64_t step, int64_t boundary, Loop* loop) {
+absl::StatusOr<StepAction> ElasticWorker::RunNextAction(int64_t step, int64_t boundary,
+                                                        Loop* loop) {
   while (true) {
-    ASSIGN_OR_RETURN(Turn turn, members_->Next(step, boundary));
-    if (turn.kind == Turn::kStep || turn.kind == Turn::kLeave) return turn;
+    ASSIGN_OR_RETURN(StepAction action, members_->Next(step, boundary));
+    if (action.kind == StepAction::kStep || action.kind == StepAction::kLeave) return action;
     ASSIGN_OR_RETURN(Engine * engine, loop->GetEngine(/*anew=*/false));
     RETURN_IF_ERROR(engine->Quiesce());
-    if (turn.kind == Turn::kApply) {
-      ASSIGN_OR_RETURN(Standing standing, loop->Describe());
-      standing.step = step;
-      members_->Apply(standing);
-    } else if (turn.kind == Turn::kChange) {
-      if (!IsNeutral(*turn.change)) RETURN_IF_ERROR(SetMembers(*turn.change, engine));
-      for (const Turn::Gift& gift : turn.gifts) RETURN_IF_ERROR(Give(gift, engine, loop));
-      return turn;
-    } else if (turn.kind == Turn::kDownload) {
+    if (action.kind == StepAction::kRequestJoin) {
+      ASSIGN_OR_RETURN(JoinState join_state, loop->Describe());
+      join_state.step = step;
+      members_->RequestJoin(join_state);
+    } else if (action.kind == StepAction::kChange) {
+      if (!IsNeutral(*action.change)) RETURN_IF_ERROR(SetMembers(*action.change, engine));
+      for (const StepAction::Transfer& transfer : action.transfers)
+        RETURN_IF_ERROR(SendState(transfer, engine, loop));
+      return action;
+    } else if (action.kind == StepAction::kDownload) {
       for (ItemReader reader(members_);;) {
         ASSIGN_OR_RETURN(const std::optional<char> kind, reader.NextRecord());
         if (!kind) break;
         const absl::Status status = Load(*kind, &reader, loop);
         if (!reader.is_cut_short()) RETURN_IF_ERROR(status);
       }
-      ASSIGN_OR_RETURN(turn.change, members_->Enter());
-      if (turn.change == nullptr) continue;
+      ASSIGN_OR_RETURN(action.change, members_->Enter());
+      if (action.change == nullptr) continue;
       ASSIGN_OR_RETURN(engine, loop->GetEngine(/*anew=*/false));
-      RETURN_IF_ERROR(SetMembers(*turn.change, engine));
-      return turn;
+      RETURN_IF_ERROR(SetMembers(*action.change, engine));
+      return action;
     }
   }
 }

@@ -39,7 +39,7 @@ class ElasticWorker {
     virtual absl::Status BeginDownload() { return absl::OkStatus(); }
 
     // All processes of a site call it together.
-    virtual absl::StatusOr<Standing> Describe() = 0;
+    virtual absl::StatusOr<JoinState> Describe() = 0;
 
     // Save and load what the engine does not hold, such as counters and a scheduler. The frozen
     // parameters are a part of their own, because a joiner can have them early.
@@ -58,7 +58,7 @@ class ElasticWorker {
       int64_t step, const std::function<int64_t(int64_t)>& boundary_after, Loop* loop);
 
   // The same, but returns after each change: as kChange, or as kDownload if it has joined with it.
-  absl::StatusOr<Turn> TakeTurn(int64_t step, int64_t boundary, Loop* loop);
+  absl::StatusOr<StepAction> RunNextAction(int64_t step, int64_t boundary, Loop* loop);
 
   // Says who takes part until the next change. The caller tells the engine.
   void Assume(absl::Span<const int> workers);
@@ -74,7 +74,7 @@ class ElasticWorker {
 
  private:
   absl::Status SetMembers(const Faults::Change& change, Engine* engine);
-  absl::Status Give(const Turn::Gift& gift, Engine* engine, Loop* loop);
+  absl::Status SendState(const StepAction::Transfer& transfer, Engine* engine, Loop* loop);
   absl::Status Load(char kind, StateVisitor* reader, Loop* loop);
 
   Members* const members_;

@@ -78,9 +78,9 @@ std::map<std::string, ElasticMethod> Methods() {
   return all;
 }
 
-RosterOptions OptionsFor(const ElasticMethod& method, std::vector<int> sites, int shards) {
+MembershipOptions OptionsFor(const ElasticMethod& method, std::vector<int> sites, int shards) {
   const auto algorithm = CreateFromText<Algorithm>(method.algorithm, method.config).value();
-  RosterOptions options = TestSites::Options(std::move(sites), shards);
+  MembershipOptions options = TestSites::Options(std::move(sites), shards);
   options.gossips = method.topology != nullptr;
   options.rules.interval = method.mixing.every_steps;
   options.rules.catches_up = algorithm->catch_up() != nullptr;
@@ -104,11 +104,12 @@ void ExpectReplay(const ElasticMethod& method, const TestSites& sites, int witne
     const auto body = [&](Communicator* world) -> absl::Status {
       const int site = world->rank();
       ASSIGN_OR_RETURN(const auto members, MakeReplayedMembers(history, world, shard));
-      const auto goes_on = [&](int64_t step) { return step < live.end; };
-      const auto note = [&](const MadeStep& made) {
+      const auto should_continue = [&](int64_t step) { return step < live.end; };
+      const auto note = [&](const CompletedStep& made) {
         digests[site * shards + shard][made.step] = made.own_digest;
       };
-      return RunElasticLoop(method, {site, shard, members.get(), &sums[site], goes_on, note, {}});
+      return RunElasticLoop(method,
+                            {site, shard, members.get(), &sums[site], should_continue, note, {}});
     };
     // A worker keeps its core while it waits for its siblings, so each needs one.
     const auto backend =
@@ -123,7 +124,7 @@ void ExpectReplay(const ElasticMethod& method, const TestSites& sites, int witne
   }
   for (const TestJob& job : sites.jobs()) {
     for (int shard = 0; shard < shards && !job.is_killed; ++shard) {
-      const std::vector<MadeStep>& steps = job.shards[shard].steps;
+      const std::vector<CompletedStep>& steps = job.shards[shard].steps;
       for (auto made = steps.rbegin(); made != steps.rend(); ++made) {
         ASSERT_EQ(digests[job.site * shards + shard][made->step], made->own_digest)
             << "site " << job.site << " in step " << made->step << " of "
@@ -164,13 +165,13 @@ TEST_P(ElasticMethodTest, GoesThroughADeathAReturnAndAJoinAndReplays) {
     TestSites sites(OptionsFor(method_, {0, 1, 2}, /*shards=*/1 + run), seed, LoopOf(method_));
     if (!sites.AwaitMembers({0, 1, 2}, 4)) return false;
     sites.Plan(1, {seed % 16});
-    if (!sites.AwaitDeath(1) || !sites.AwaitMembers({0, 2})) return false;
+    if (!sites.AwaitCrash(1) || !sites.AwaitMembers({0, 2})) return false;
     sites.Start(1);
     if (!sites.AwaitMembers({0, 1, 2})) return false;
     sites.Plan(0, {seed % 13, /*in_change=*/true});  // the donor
     sites.Start(3);
-    if (!sites.AwaitDeath(0) || !EndsAndReplays(method_, &sites, {1, 2, 3})) return false;
-    EXPECT_EQ(Entrances(sites.job(2)), 1);
+    if (!sites.AwaitCrash(0) || !EndsAndReplays(method_, &sites, {1, 2, 3})) return false;
+    EXPECT_EQ(JoinCount(sites.job(2)), 1);
     return true;
   });
 }
@@ -193,10 +194,10 @@ TEST(ElasticWorkerTest, TheJoinerOrItsDonorDiesAtEveryMessageOfAJoin) {
         if (message >= 48) return false;  // A DiLoCo donor sends ever more while it is fed from.
         TestSites sites(OptionsFor(method, {0, 1}, 1), TestSeed() + message, LoopOf(method));
         if (!sites.AwaitMembers({0, 1})) return false;
-        const PlannedDeath death{message, /*in_change=*/true};
+        const PlannedCrash death{message, /*in_change=*/true};
         if (victim == 0) sites.Plan(0, death);
         sites.Start(2, victim == 2 ? std::optional(death) : std::nullopt);
-        return sites.AwaitDeath(victim) && EndsAndReplays(method, &sites, {0, 1, 2}) &&
+        return sites.AwaitCrash(victim) && EndsAndReplays(method, &sites, {0, 1, 2}) &&
                LastMembers(sites.job(victim)).size() < 3;
       });
       std::cout << runs << " deaths\n";
@@ -233,14 +234,14 @@ TEST(ElasticDownloadTest, BeginsAnewIfTheDonorDiesInTheMiddleOfARecord) {
   for (const int message : {12, 16, 20}) {
     TestSites sites(OptionsFor(method, {0, 1}, 1), /*seed=*/0, [&](const TestProcess& process) {
       ElasticMethod own = method;
-      own.before_gift = [&] {
+      own.before_transfer = [&] {
         if (process.site == 0) process.plan({message});
       };
       return RunElasticLoop(own, process);
     });
     ASSERT_TRUE(sites.AwaitMembers({0, 1}));
     sites.Start(2);
-    ASSERT_TRUE(sites.AwaitDeath(0) && sites.AwaitMembers({1, 2}) && sites.Finish());
+    ASSERT_TRUE(sites.AwaitCrash(0) && sites.AwaitMembers({1, 2}) && sites.Finish());
     ExpectEqualStates(sites);
   }
 }
@@ -259,7 +260,7 @@ TEST(ElasticWorkerTest, ALateSiteRejoinsAndThatReplays) {
       if (site == 2 && step == 8) released.wait();
       return 1;
     };
-    RosterOptions options = OptionsFor(method, {0, 1, 2}, 2);
+    MembershipOptions options = OptionsFor(method, {0, 1, 2}, 2);
     options.grace = absl::Seconds(1);
     options.rules.min_workers = 2;
     TestSites sites(options, TestSeed(), LoopOf(method));

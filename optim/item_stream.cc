@@ -45,7 +45,7 @@ absl::StatusOr<int64_t> ItemWriter::Move(Buffer bytes) {
   if (item_.size() == kItemBytes) {
     std::string full(1, kContinuedItem);
     full.swap(item_);  // GCC 12 warns wrongly about bounds when a string of known size is moved.
-    RETURN_IF_ERROR(members_->Give(worker_, std::move(full)));
+    RETURN_IF_ERROR(members_->SendItem(worker_, std::move(full)));
     item_.reserve(kItemBytes);
   }
   const auto used = static_cast<int64_t>(item_.size());
@@ -57,7 +57,7 @@ absl::StatusOr<int64_t> ItemWriter::Move(Buffer bytes) {
 absl::StatusOr<std::optional<char>> ItemReader::NextRecord() {
   if (!std::exchange(is_cut_short_, false)) {
     if (item_ && used_ < item_->size()) return StateMisfitError();
-    ASSIGN_OR_RETURN(item_, members_->Take());
+    ASSIGN_OR_RETURN(item_, members_->ReceiveItem());
   }
   if (!item_) return std::nullopt;
   if (item_->front() == kContinuedItem) return StateMisfitError();
@@ -68,7 +68,7 @@ absl::StatusOr<std::optional<char>> ItemReader::NextRecord() {
 absl::StatusOr<int64_t> ItemReader::Move(Buffer bytes) {
   if (!is_cut_short_ && used_ == item_->size()) {
     if (used_ < kItemBytes) return StateMisfitError();  // Only a full item is continued.
-    ASSIGN_OR_RETURN(item_, members_->Take());
+    ASSIGN_OR_RETURN(item_, members_->ReceiveItem());
     used_ = 1;
     is_cut_short_ = !item_ || item_->front() != kContinuedItem;
   }

@@ -33,7 +33,7 @@ class ItemWriter final : public ItemStream {
   ItemWriter(Members* members, int worker, char kind)
       : members_(members), worker_(worker), item_(1, kind) {}
 
-  absl::Status Finish() { return members_->Give(worker_, std::move(item_)); }
+  absl::Status Finish() { return members_->SendItem(worker_, std::move(item_)); }
 
  private:
   absl::StatusOr<int64_t> Move(Buffer bytes) override;

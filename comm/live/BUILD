@@ -8,12 +8,12 @@ starling_proto(
     deps = ["//comm:faults_proto"],
 )
 
-starling_library(name = "once_store")
+starling_library(name = "write_once_store")
 
 starling_library(
-    name = "once_directory",
+    name = "directory_store",
     deps = [
-        ":once_store",
+        ":write_once_store",
         "//comm/processes:names",
         "//core:status",
         "//core/files:file_io",
@@ -24,7 +24,7 @@ starling_library(
     name = "embedded_store",
     deps = [
         ":notes_cc_proto",
-        ":once_store",
+        ":write_once_store",
         "//comm/processes:network",
         "//comm/processes:sockets",
         "//core:status",
@@ -35,23 +35,23 @@ starling_library(
 )
 
 starling_library(
-    name = "ledger",
+    name = "membership_log",
     deps = [":notes_cc_proto"],
 )
 
 starling_library(
     name = "rules",
     deps = [
-        ":ledger",
+        ":membership_log",
         ":notes_cc_proto",
         "//comm/processes:network",
     ],
 )
 
 starling_library(
-    name = "reporter",
+    name = "job_report",
     deps = [
-        ":ledger",
+        ":membership_log",
         ":notes_cc_proto",
         ":rules",
     ],
@@ -66,10 +66,10 @@ starling_library(
     name = "decision",
     deps = [
         ":change_text",
-        ":ledger",
+        ":job_report",
         ":members",
+        ":membership_log",
         ":notes_cc_proto",
-        ":reporter",
         ":rules",
     ],
 )
@@ -77,9 +77,9 @@ starling_library(
 starling_library(
     name = "observer",
     deps = [
-        ":ledger",
+        ":membership_log",
         ":notes_cc_proto",
-        ":once_store",
+        ":write_once_store",
         "//comm/processes:names",
         "//core:status",
     ],
@@ -112,7 +112,7 @@ starling_library(
         "//comm/processes:knock",
         "//comm/processes:names",
         "//comm/processes:network",
-        "//comm/relay:loss_inquiry",
+        "//comm/relay:failure_detector",
         "//comm/relay:tunnel",
         "//comm/transport",
         "//core:status",
@@ -145,33 +145,33 @@ starling_library(
 )
 
 starling_library(
-    name = "roster",
+    name = "membership_agent",
     srcs = [
-        "roster.cc",
-        "roster_turns.cc",
-        "roster_waits.cc",
+        "membership_agent.cc",
+        "membership_agent_steps.cc",
+        "membership_agent_waits.cc",
     ],
     deps = [
         ":change_text",
         ":decision",
-        ":ledger",
+        ":job_report",
         ":link",
         ":members",
-        ":once_store",
-        ":reporter",
+        ":membership_log",
         ":rules",
+        ":write_once_store",
         "//core:status",
     ],
 )
 
 starling_library(
-    name = "all_or_nothing",
+    name = "atomic_collectives",
     deps = [
-        ":excuses",
         ":link",
         ":members",
-        ":roster",
+        ":membership_agent",
         ":rules",
+        ":wait_notices",
         "//comm:communicator",
         "//comm:streams",
         "//core:state",
@@ -180,7 +180,7 @@ starling_library(
 )
 
 starling_library(
-    name = "excuses",
+    name = "wait_notices",
     deps = [
         ":link",
         "//comm:streams",
@@ -188,10 +188,10 @@ starling_library(
 )
 
 starling_library(
-    name = "feeds",
+    name = "state_transfer",
     deps = [
         ":link",
-        ":roster",
+        ":membership_agent",
         "//comm:streams",
         "//core:status",
     ],
@@ -200,13 +200,13 @@ starling_library(
 starling_library(
     name = "live_members",
     deps = [
-        ":all_or_nothing",
-        ":excuses",
-        ":feeds",
+        ":atomic_collectives",
         ":link",
         ":members",
-        ":once_store",
-        ":roster",
+        ":membership_agent",
+        ":state_transfer",
+        ":wait_notices",
+        ":write_once_store",
         "//comm:streams",
         "//core:status",
     ],
@@ -250,15 +250,15 @@ starling_library(
     testonly = True,
     srcs = [],
     deps = [
-        ":once_store",
+        ":write_once_store",
         "//third_party/gtest",
     ],
 )
 
 starling_test(
-    name = "once_directory_test",
+    name = "directory_store_test",
     deps = [
-        ":once_directory",
+        ":directory_store",
         ":store_testing",
         "//core/files:file_io",
         "//core/files:test_files",
@@ -275,3 +275,15 @@ starling_test(
         "//core/files:test_files",
     ],
 )
+
+# Former labels of renamed libraries.
+[alias(name = old, actual = new) for old, new in {
+    "all_or_nothing": ":atomic_collectives",
+    "excuses": ":wait_notices",
+    "feeds": ":state_transfer",
+    "ledger": ":membership_log",
+    "once_store": ":write_once_store",
+    "once_directory": ":directory_store",
+    "reporter": ":job_report",
+    "roster": ":membership_agent",
+}.items()]

@@ -10,8 +10,8 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "comm/live/change_text.h"
+#include "comm/live/job_report.h"
 #include "comm/live/members.h"
-#include "comm/live/reporter.h"
 
 namespace starling {
 namespace {
@@ -22,83 +22,85 @@ constexpr char kOutOfStepRule[] =
 
 class Decision {
  public:
-  Decision(const Ledger& ledger, int64_t change, const ChangeRules& rules)
-      : ledger_(ledger),
+  Decision(const MembershipLog& log, int64_t change, const ChangeRules& rules)
+      : log_(log),
         change_(change),
         rules_(rules),
-        page_(ledger.page(change)),
-        last_(change > 0 ? *ledger.page(change - 1).entry : live::Entry::default_instance()),
-        run_(RunAfter(ledger, change - 1)),
-        is_given_up_(!rules.awaits_members || page_.words.count(kGiveUpWord) > 0),
-        reporters_(ReportersOf(ledger, change)) {
-    for (const auto& [job, shards] : page_.reports) newest_[job.first] = job.second;
-    const live::Alarm& alarm = *page_.alarm;
+        slot_(log.slot(change)),
+        last_(change > 0 ? *log.slot(change - 1).entry : live::Entry::default_instance()),
+        run_(RunAfter(log, change - 1)),
+        is_given_up_(!rules.awaits_members || slot_.published.count(kGiveUpKey) > 0),
+        job_reports_(JobReportsOf(log, change)) {
+    for (const auto& [job, shards] : slot_.reports) newest_[job.first] = job.second;
+    const live::Alarm& alarm = *slot_.alarm;
     suspects_.assign(alarm.suspect().begin(), alarm.suspect().end());
     if (!MayBeCutOff()) return;
     const auto lives = [this](int site) {  // also one that has joined and still downloads
-      return reporters_.count(site) > 0 && reporters_.at(site).job == last_.place().at(site).job();
+      return job_reports_.count(site) > 0 &&
+             job_reports_.at(site).job == last_.place().at(site).job();
     };
     is_in_doubt_ = !absl::c_all_of(suspects_, lives);
     if (!is_in_doubt_ && !Members(/*suspected=*/true).empty()) suspects_ = {alarm.by()};
   }
 
   std::optional<live::Entry> Make(const std::set<std::string>& gone, absl::Duration quiet,
-                                  Pending* pending) {
+                                  PendingDecision* pending) {
     if (is_in_doubt_ && quiet < rules_.silence / 8) return std::nullopt;
-    std::set<int> awaited = DropThoseWhoOweGreetings(gone);
+    std::set<int> awaited = DropJobsWithPendingProbes(gone);
     std::vector<int> survivors = Members(/*suspected=*/false);
     const bool needs_suspects = survivors.empty();
     if (needs_suspects) survivors = Members(/*suspected=*/true);
     awaited.merge(Missing(gone, needs_suspects));
     pending->awaited.assign(awaited.begin(), awaited.end());
-    const bool are_busy = page_.is_busy && survivors.empty();
+    const bool are_busy = slot_.is_busy && survivors.empty();
     if (!awaited.empty() && quiet < (are_busy ? rules_.timeout : rules_.silence))
       return std::nullopt;
     if (survivors.empty())
       return MayStart(quiet, pending) ? std::optional(StartRun()) : std::nullopt;
 
-    live::Entry goes_on = GoOn(survivors);
+    live::Entry continued = ContinueRun(survivors);
     const bool is_overtaken = IsOvertaken();
-    if (!is_overtaken && !AreOthersShutOut()) return goes_on;
+    if (!is_overtaken && !AreOthersShutOut()) return continued;
     entry_.Clear();
     for (const int site : last_.change().worker()) {
-      if (reporters_.count(site) > 0 && reporters_.at(site).is_member()) reporters_.erase(site);
+      if (job_reports_.count(site) > 0 && job_reports_.at(site).is_member())
+        job_reports_.erase(site);
     }
     StartRun();
     const bool is_better = entry_.change().worker_size() >= rules_.min_workers &&
-                           reporters_.at(Lead()).kind(run_) == StateKind::kOfRun;
-    return is_overtaken || is_better ? entry_ : goes_on;
+                           job_reports_.at(ChooseReferenceSite()).kind(run_) == StateKind::kOfRun;
+    return is_overtaken || is_better ? entry_ : continued;
   }
 
  private:
   // Such a job may have ended since it reported. Returns those that are worth waiting for.
-  std::set<int> DropThoseWhoOweGreetings(const std::set<std::string>& gone) {
-    std::set<int> debtors, awaited;
-    for (const auto& [site, reporter] : reporters_) {
-      for (const auto& other : reporters_) {
-        if (IsSuspect(site) || !reporter.OwesGreeting(other.second)) continue;
-        debtors.insert(site);
-        if (gone.count(reporter.job) == 0) awaited.insert(site);
+  std::set<int> DropJobsWithPendingProbes(const std::set<std::string>& gone) {
+    std::set<int> unfinished, awaited;
+    for (const auto& [site, job_report] : job_reports_) {
+      for (const auto& other : job_reports_) {
+        if (IsSuspect(site) || !job_report.HasPendingProbe(other.second)) continue;
+        unfinished.insert(site);
+        if (gone.count(job_report.job) == 0) awaited.insert(site);
       }
     }
-    for (const int site : debtors) reporters_.erase(site);
+    for (const int site : unfinished) job_reports_.erase(site);
     return awaited;
   }
 
   std::vector<int> Absent(absl::Span<const int> some, absl::Span<const int> more = {}) const {
     std::set<int> absent(some.begin(), some.end());
     absent.insert(more.begin(), more.end());
-    for (const auto& [site, reporter] : reporters_) absent.erase(site);
+    for (const auto& [site, job_report] : job_reports_) absent.erase(site);
     return {absent.begin(), absent.end()};
   }
 
   // Returns false while all sites may yet come, which is how a script repeats a run's last steps.
-  bool DropThoseWhoMissedTheEnd(absl::Duration quiet, Pending* pending) {
+  bool DropJobsThatMissedTheEnd(absl::Duration quiet, PendingDecision* pending) {
     std::vector<int> late;
-    for (const auto& [site, reporter] : reporters_) {
-      if (HasMissedEnd(*reporter.shards[0], run_)) {
+    for (const auto& [site, job_report] : job_reports_) {
+      if (HasMissedEnd(*job_report.shards[0], run_)) {
         late.push_back(site);
-      } else if (reporter.kind(run_) == StateKind::kOfRun) {
+      } else if (job_report.kind(run_) == StateKind::kOfRun) {
         return true;  // It goes on for more steps.
       }
     }
@@ -107,83 +109,86 @@ class Decision {
     if (run_.origin().name().empty() && absl::c_all_of(late, has_finished)) {
       pending->awaited = Absent(rules_.first_sites, run_.member());
       if (pending->awaited.empty()) return true;
-      if (quiet < rules_.start_patience) return false;
+      if (quiet < rules_.start_timeout) return false;
     }
-    for (const int site : late) reporters_.erase(site);
+    for (const int site : late) job_reports_.erase(site);
     pending->too_late = std::move(late);
     return true;
   }
 
-  // Returns whether a start from `lead` stands in for the run that the store knows.
-  bool Resumes(const Reporter& lead) const {
-    const std::string& name = lead.shards[0]->run_name();
+  // Returns whether a start from `reference` stands in for the run that the store knows.
+  bool Resumes(const JobReport& reference) const {
+    const std::string& name = reference.shards[0]->run_name();
     if (run_.member().empty() || name != run_.origin().name()) return false;
-    return !run_.has_ended_at() || !name.empty() || lead.kind(run_) == StateKind::kOfRun;
+    return !run_.has_ended_at() || !name.empty() || reference.kind(run_) == StateKind::kOfRun;
   }
 
-  // Returns what a start from `lead` would give up, and sets whom it would have to wait for.
-  std::string Sacrifice(const Reporter& lead, std::vector<int>* awaited) const {
-    const bool goes_back = lead.kind(run_) != StateKind::kOfRun || lead.step() < run_.reached();
-    *awaited = Resumes(lead) && goes_back ? Absent(run_.member()) : std::vector<int>();
+  // Returns what a start from `reference` would give up, and sets whom it would have to wait for.
+  std::string DescribeRollback(const JobReport& reference, std::vector<int>* awaited) const {
+    const bool goes_back =
+        reference.kind(run_) != StateKind::kOfRun || reference.step() < run_.reached();
+    *awaited = Resumes(reference) && goes_back ? Absent(run_.member()) : std::vector<int>();
     if (!awaited->empty()) {
       return absl::StrCat(SitesText(*awaited),
                           ", which may have a later state: the run would go back",
                           run_.reached() > 0 ? absl::StrCat(" from step ", run_.reached()) : "",
-                          " to step ", std::max<int64_t>(lead.step(), 0));
+                          " to step ", std::max<int64_t>(reference.step(), 0));
     }
-    for (const auto& [site, reporter] : reporters_) {
-      if (lead.kind(run_) > StateKind::kEmpty || reporter.kind(run_) != StateKind::kMadeAlone)
+    for (const auto& [site, job_report] : job_reports_) {
+      if (reference.kind(run_) > StateKind::kEmpty ||
+          job_report.kind(run_) != StateKind::kMadeAlone)
         continue;
       return absl::StrCat("a site with the run's model: the run would continue from step ",
-                          reporter.step(), " of site ", site, ", which that site has made alone");
+                          job_report.step(), " of site ", site, ", which that site has made alone");
     }
     return "";
   }
 
-  bool MayStart(absl::Duration quiet, Pending* pending) {
-    if (!DropThoseWhoMissedTheEnd(quiet, pending) || reporters_.empty()) return false;
-    const Reporter& lead = reporters_.at(Lead());
-    if (const std::string what = Sacrifice(lead, &pending->awaited);
+  bool MayStart(absl::Duration quiet, PendingDecision* pending) {
+    if (!DropJobsThatMissedTheEnd(quiet, pending) || job_reports_.empty()) return false;
+    const JobReport& reference = job_reports_.at(ChooseReferenceSite());
+    if (const std::string what = DescribeRollback(reference, &pending->awaited);
         !is_given_up_ && !what.empty()) {
       pending->without_limit =
           absl::StrCat(what, ". To accept that, run `starling store --site=FOLDER --give_up`");
       return false;
     }
-    pending->awaited = Resumes(lead) && !is_given_up_ ? Absent(rules_.first_sites, run_.known())
-                                                      : Absent(rules_.first_sites);
+    pending->awaited = Resumes(reference) && !is_given_up_
+                           ? Absent(rules_.first_sites, run_.known())
+                           : Absent(rules_.first_sites);
     if (pending->awaited.empty()) return true;
-    const int64_t step = StepToStartAt(lead);
-    if (static_cast<int>(reporters_.size()) < rules_.min_workers) return false;
+    const int64_t step = StepToStartAt(reference);
+    if (static_cast<int>(job_reports_.size()) < rules_.min_workers) return false;
     if (step < 0 && rules_.has_checkpoints) return false;
     // An empty store does not know who else may be further.
-    return quiet >= (step > 0 && change_ > 0 ? rules_.resume_patience : rules_.start_patience) ||
-           (page_.words.count(kGiveUpWord) > 0 && !NeedsAllAtStart());
+    return quiet >= (step > 0 && change_ > 0 ? rules_.resume_timeout : rules_.start_timeout) ||
+           (slot_.published.count(kGiveUpKey) > 0 && !NeedsAllAtStart());
   }
 
-  bool NeedsAllAtStart() const { return rules_.start_patience == absl::InfiniteDuration(); }
+  bool NeedsAllAtStart() const { return rules_.start_timeout == absl::InfiniteDuration(); }
 
   bool IsSuspect(int site) const { return absl::c_linear_search(suspects_, site); }
 
   // Returns whether the site that has raised the alarm may be the one whose network is broken: it
   // suspects several members, or was at odds with another living site that has not been back since.
   bool MayBeCutOff() const {
-    if (page_.alarm->cause() == live::Alarm::OUT_OF_STEP) return false;
-    const int by = page_.alarm->by();
+    if (slot_.alarm->cause() == live::Alarm::OUT_OF_STEP) return false;
+    const int by = slot_.alarm->by();
     const auto is_member = [this](int site) { return IsMemberBy(last_, site); };
     if (!is_member(by) || suspects_.empty() || !absl::c_all_of(suspects_, is_member)) return false;
     if (suspects_.size() > 1) return true;
     std::set<int> back;
     for (int64_t n = change_ - 1; n > 0; --n) {
-      const Ledger::Page& page = ledger_.page(n);
-      if (!page.alarm || !page.entry || page.entry->starts_run()) break;
-      for (const auto& [job, shards] : page.reports) {
+      const MembershipLog::Slot& slot = log_.slot(n);
+      if (!slot.alarm || !slot.entry || slot.entry->starts_run()) break;
+      for (const auto& [job, shards] : slot.reports) {
         const int other = job.first;
-        const bool has_parted = absl::c_linear_search(page.entry->change().lost(), other) &&
-                                shards.begin()->second.is_member();
-        if (!has_parted || back.count(other) > 0 || IsSuspect(other)) continue;
-        if (page.alarm->by() == by) return true;
+        const bool has_diverged = absl::c_linear_search(slot.entry->change().lost(), other) &&
+                                  shards.begin()->second.is_member();
+        if (!has_diverged || back.count(other) > 0 || IsSuspect(other)) continue;
+        if (slot.alarm->by() == by) return true;
       }
-      back.insert(page.entry->change().worker().begin(), page.entry->change().worker().end());
+      back.insert(slot.entry->change().worker().begin(), slot.entry->change().worker().end());
     }
     return false;
   }
@@ -191,7 +196,7 @@ class Decision {
   // A site that has trained with these members may be a little ahead of them, which does not count.
   bool IsOvertaken() const {
     return rules_.furthest_wins && absl::c_any_of(entry_.place(), [this](const auto& place) {
-             const Reporter& site = reporters_.at(place.first);
+             const JobReport& site = job_reports_.at(place.first);
              const live::Origin &own = site.shards[0]->origin(), &runs = run_.origin();
              const bool was_with_them =
                  !own.store().empty() && own.store() == runs.store() && own.start() == runs.start();
@@ -207,39 +212,39 @@ class Decision {
       return one.second.shards[0]->is_shut_out() && entry_.closed_port().count(one.second.job) > 0;
     };
     return rules_.furthest_wins && entry_.change().worker_size() < rules_.min_workers &&
-           absl::c_count_if(reporters_, is_shut_out) >= rules_.min_workers;
+           absl::c_count_if(job_reports_, is_shut_out) >= rules_.min_workers;
   }
 
-  std::tuple<StateKind, int64_t, bool> RankOf(const Reporter& site) const {
+  std::tuple<StateKind, int64_t, bool> RankOf(const JobReport& site) const {
     StateKind kind = site.kind(run_);
     if (kind == StateKind::kMadeAlone && is_given_up_) kind = StateKind::kEmpty;
-    return {kind, site.step(), !site.has_parted()};
+    return {kind, site.step(), !site.has_diverged()};
   }
 
   // Among the sites with the best state, the one that fits and reaches most others leads.
-  int Lead() const {
+  int ChooseReferenceSite() const {
     const auto is_worse = [this](auto& a, auto& b) { return RankOf(a.second) < RankOf(b.second); };
-    const auto best = RankOf(absl::c_max_element(reporters_, is_worse)->second);
-    int lead = -1;
+    const auto best = RankOf(absl::c_max_element(job_reports_, is_worse)->second);
+    int reference = -1;
     int64_t most = -1;
-    for (const auto& [site, reporter] : reporters_) {
-      if (most == static_cast<int64_t>(reporters_.size()) || RankOf(reporter) != best) continue;
-      const int64_t fitting = absl::c_count_if(reporters_, [&, site = site](const auto& one) {
-        return Misfit(one.first, site).empty() && ClosedPort(one.first, site).empty();
+    for (const auto& [site, job_report] : job_reports_) {
+      if (most == static_cast<int64_t>(job_reports_.size()) || RankOf(job_report) != best) continue;
+      const int64_t fitting = absl::c_count_if(job_reports_, [&, site = site](const auto& one) {
+        return Incompatibility(one.first, site).empty() && ClosedPort(one.first, site).empty();
       });
-      if (fitting > most) std::tie(lead, most) = std::pair(site, fitting);
+      if (fitting > most) std::tie(reference, most) = std::pair(site, fitting);
     }
-    return lead;
+    return reference;
   }
 
-  int64_t StepToStartAt(const Reporter& lead) const {
+  int64_t StepToStartAt(const JobReport& reference) const {
     const auto is_lost = [](const auto& one) { return one.second.step() < 0; };
-    const bool has_begun = rules_.has_checkpoints && absl::c_any_of(reporters_, is_lost);
-    return lead.step() == 0 && has_begun ? -1 : lead.step();
+    const bool has_begun = rules_.has_checkpoints && absl::c_any_of(job_reports_, is_lost);
+    return reference.step() == 0 && has_begun ? -1 : reference.step();
   }
 
   std::string ClosedPort(int site, int other) const {
-    const Reporter &a = reporters_.at(site), &b = reporters_.at(other);
+    const JobReport &a = job_reports_.at(site), &b = job_reports_.at(other);
     const std::string in = b.ClosedPortOf(a), out = a.ClosedPortOf(b);
     return absl::StrCat(in, in.empty() || out.empty() ? "" : ", and ", out);
   }
@@ -249,7 +254,7 @@ class Decision {
     for (const int other : *admitted) {
       const std::string closed = ClosedPort(site, other);
       if (closed.empty()) continue;
-      (*entry_.mutable_closed_port())[reporters_.at(site).job] = closed;
+      (*entry_.mutable_closed_port())[job_reports_.at(site).job] = closed;
       entry_.add_news(absl::StrCat("site ", site, " is not admitted: ", closed));
       return false;
     }
@@ -257,22 +262,22 @@ class Decision {
     return true;
   }
 
-  std::string Misfit(int site, int lead) const {
-    const Reporter &own = reporters_.at(site), &leads = reporters_.at(lead);
-    const std::string what = own.Disagreement(leads);
-    const std::string why =
-        rules_.misfit && site != lead
-            ? rules_.misfit(site, own.shards[0]->note(), lead, leads.shards[0]->note())
-            : "";
+  std::string Incompatibility(int site, int reference) const {
+    const JobReport &own = job_reports_.at(site), &of_reference = job_reports_.at(reference);
+    const std::string what = own.Disagreement(of_reference);
+    const std::string why = rules_.incompatibility && site != reference
+                                ? rules_.incompatibility(site, own.shards[0]->note(), reference,
+                                                         of_reference.shards[0]->note())
+                                : "";
     if (what.empty()) return why;
-    return absl::StrCat("site ", site, " and site ", lead, " differ in ", what,
+    return absl::StrCat("site ", site, " and site ", reference, " differ in ", what,
                         why.empty() ? "" : ": ", why);
   }
 
   std::vector<int> Members(bool suspected) const {
     std::vector<int> sites;
-    for (const auto& [site, reporter] : reporters_) {
-      if (reporter.is_member() && IsSuspect(site) == suspected) sites.push_back(site);
+    for (const auto& [site, job_report] : job_reports_) {
+      if (job_report.is_member() && IsSuspect(site) == suspected) sites.push_back(site);
     }
     return sites;
   }
@@ -281,77 +286,80 @@ class Decision {
     std::set<int> missing;
     for (const auto& [site, place] : last_.place()) {
       const bool is_replaced = newest_.count(site) > 0 && newest_.at(site) != place.job();
-      const auto done = static_cast<int>(ledger_.done({site, place.job()}).size());
+      const auto done = static_cast<int>(log_.done({site, place.job()}).size());
       if (is_replaced || gone.count(place.job()) > 0 || done == place.address_size()) continue;
-      if (reporters_.count(site) == 0 && (with_suspects || !IsSuspect(site))) missing.insert(site);
+      if (job_reports_.count(site) == 0 && (with_suspects || !IsSuspect(site)))
+        missing.insert(site);
     }
-    const live::Alarm& alarm = *page_.alarm;
-    if (alarm.applies() && reporters_.count(alarm.by()) == 0 && gone.count(alarm.job()) == 0) {
+    const live::Alarm& alarm = *slot_.alarm;
+    if (alarm.applies() && job_reports_.count(alarm.by()) == 0 && gone.count(alarm.job()) == 0) {
       missing.insert(alarm.by());
     }
     return missing;
   }
 
   live::Entry::Place* Place(int site) {
-    const Reporter& reporter = reporters_.at(site);
+    const JobReport& job_report = job_reports_.at(site);
     live::Entry::Place* const place = &(*entry_.mutable_place())[site];
-    place->set_job(reporter.job);
-    for (const live::Report* shard : reporter.shards) place->add_address(shard->address());
+    place->set_job(job_report.job);
+    for (const live::Report* shard : job_report.shards) place->add_address(shard->address());
     return place;
   }
 
-  // Returns whether `site` may take part beside `lead`.
-  bool Admits(int site, int lead) {
-    const Reporter& reporter = reporters_.at(site);
+  // Returns whether `site` may take part beside `reference`.
+  bool Admits(int site, int reference) {
+    const JobReport& job_report = job_reports_.at(site);
     const int64_t step = entry_.change().at_step();
     // Gossip lets a site get ahead by one mixing for each member between it and the slowest.
     const int64_t lead_in_steps = rules_.interval * (last_.change().worker_size() + 1);
-    std::string refusal = Misfit(site, lead);
-    if (refusal.empty() && reporter.kind(run_) == StateKind::kOfOtherRun &&
-        reporter.step() > step + lead_in_steps) {
+    std::string refusal = Incompatibility(site, reference);
+    if (refusal.empty() && job_report.kind(run_) == StateKind::kOfOtherRun &&
+        job_report.step() > step + lead_in_steps) {
       refusal = absl::StrCat(
-          "site ", site, " is at step ", reporter.step(),
+          "site ", site, " is at step ", job_report.step(),
           " of another run, and the others train at step ", step,
           ", so joining would discard its progress. Start it without the checkpoint to join them, "
           "or all sites under a new run_name to resume from it");
     }
-    if (const Reporter& leads = reporters_.at(lead); refusal.empty()) {
-      if (!reporter.NeedsLanesOf(leads)) return true;
-      (*entry_.mutable_lanes())[reporter.job] = leads.shards[0]->lanes().count();
+    if (const JobReport& of_reference = job_reports_.at(reference); refusal.empty()) {
+      if (!job_report.NeedsLanesOf(of_reference)) return true;
+      (*entry_.mutable_lanes())[job_report.job] = of_reference.shards[0]->lanes().count();
       return false;
     }
     // Members that answered another job's alarm may have stopped long ago, with settings that
     // nobody has any more. The site applies again, and is refused if they answer that.
-    const bool has_asked = page_.alarm->by() == site && page_.alarm->job() == reporter.job;
+    const bool has_asked = slot_.alarm->by() == site && slot_.alarm->job() == job_report.job;
     if (!entry_.starts_run() && !has_asked) return false;
-    (*entry_.mutable_refusal())[reporter.job] = refusal;
-    const std::string theirs = Misfit(lead, site);
-    if (rules_.misfit) entry_.add_news(theirs.empty() ? refusal : theirs);
+    (*entry_.mutable_refusal())[job_report.job] = refusal;
+    const std::string theirs = Incompatibility(reference, site);
+    if (rules_.incompatibility) entry_.add_news(theirs.empty() ? refusal : theirs);
     return false;
   }
 
   // Returns the download that `site` can go on with, or null.
-  const live::Entry::Place* Download(int site, const std::vector<int>& survivors) const {
+  const live::Entry::Place* ResumableDownload(int site, const std::vector<int>& survivors) const {
     const auto place = last_.place().find(site);
-    const bool goes_on = place != last_.place().end() && !IsMemberBy(last_, site) &&
-                         place->second.job() == reporters_.at(site).job &&
-                         absl::c_linear_search(survivors, place->second.donor());
-    return goes_on ? &place->second : nullptr;
+    const bool continued = place != last_.place().end() && !IsMemberBy(last_, site) &&
+                           place->second.job() == job_reports_.at(site).job &&
+                           absl::c_linear_search(survivors, place->second.donor());
+    return continued ? &place->second : nullptr;
   }
 
   void AddNewcomer(int site, const std::vector<int>& survivors, bool may_catch_up) {
-    const Reporter& reporter = reporters_.at(site);
-    const live::Entry::Place* const download = Download(site, survivors);
+    const JobReport& job_report = job_reports_.at(site);
+    const live::Entry::Place* const download = ResumableDownload(site, survivors);
     live::Entry::Place* const place = Place(site);
     place->set_donor(download != nullptr ? download->donor() : survivors[site % survivors.size()]);
     place->set_feed(download != nullptr ? download->feed() : change_);
-    for (const live::Report* shard : reporter.shards) {
+    for (const live::Report* shard : job_report.shards) {
       place->add_fed(download != nullptr && shard->feed() == place->feed() ? shard->fed() : 0);
     }
-    place->set_needs_frozen(!reporter.Equals(reporters_.at(place->donor()), &live::Report::frozen));
-    const auto& fed = ledger_.page(place->feed()).fed;
-    const auto own = fed.find({site, reporter.job});
-    if (may_catch_up && (own == fed.end() || own->second.size() < reporter.shards.size())) return;
+    place->set_needs_frozen(
+        !job_report.Equals(job_reports_.at(place->donor()), &live::Report::frozen));
+    const auto& caught_up = log_.slot(place->feed()).caught_up;
+    const auto own = caught_up.find({site, job_report.job});
+    if (may_catch_up && (own == caught_up.end() || own->second.size() < job_report.shards.size()))
+      return;
     Faults::Change::Join* const join = entry_.mutable_change()->add_join();
     join->set_worker(site);
     join->set_donor(place->donor());
@@ -373,18 +381,19 @@ class Decision {
       if (!absl::c_linear_search(run->known(), site)) run->add_known(site);
     }
     for (const int site : survivors) {
-      run->set_total(std::max(run->total(), reporters_.at(site).shards[0]->total()));
+      run->set_total(std::max(run->total(), job_reports_.at(site).shards[0]->total()));
     }
     if (run->total() > run->ended_at()) run->clear_ended_at();
     return entry_;
   }
 
   std::string WhyLost(int site) const {
-    const live::Alarm& alarm = *page_.alarm;
+    const live::Alarm& alarm = *slot_.alarm;
     const std::string& job = last_.place().at(site).job();
-    if (!ledger_.done({site, job}).empty() || last_.wish().count(site) > 0) return "has stopped";
+    if (!log_.done({site, job}).empty() || last_.wish().count(site) > 0) return "has stopped";
     if (newest_.count(site) > 0 && newest_.at(site) != job) return "was started again";
-    if (!IsSuspect(site)) return reporters_.count(site) > 0 ? "still downloads" : "does not answer";
+    if (!IsSuspect(site))
+      return job_reports_.count(site) > 0 ? "still downloads" : "does not answer";
     if (alarm.cause() == live::Alarm::OUT_OF_STEP) return "is out of step";
     if (!absl::c_linear_search(alarm.suspect(), site)) return "is cut off from the others";
     if (alarm.cause() == live::Alarm::LATE) return "was late";
@@ -392,7 +401,7 @@ class Decision {
   }
 
   void Explain() {
-    const live::Alarm& alarm = *page_.alarm;
+    const live::Alarm& alarm = *slot_.alarm;
     std::vector<std::string> reasons;
     for (const int site : entry_.change().lost()) {
       reasons.push_back(absl::StrCat("site ", site, " ", WhyLost(site)));
@@ -407,7 +416,7 @@ class Decision {
                                       : absl::StrJoin(reasons, ", and "));
   }
 
-  live::Entry GoOn(const std::vector<int>& survivors) {
+  live::Entry ContinueRun(const std::vector<int>& survivors) {
     Faults::Change* const change = entry_.mutable_change();
     change->set_cut(INT64_MAX);
     entry_.set_held(INT64_MAX);
@@ -415,7 +424,7 @@ class Decision {
     int64_t passed = INT64_MAX;
     for (const int site : survivors) {
       int shard = 0;
-      for (const live::Report* report : reporters_.at(site).shards) {
+      for (const live::Report* report : job_reports_.at(site).shards) {
         entry_.set_held(std::min(entry_.held(), report->held()));
         change->set_cut(std::min(change->cut(), report->cut()));
         if (report->wish() != 0) (*entry_.mutable_wish())[site] = report->wish();
@@ -435,36 +444,37 @@ class Decision {
     *entry_.mutable_run() = run_;
     Explain();
     std::vector<int> newcomers, admitted = survivors;
-    for (const auto& [site, reporter] : reporters_) {
-      if (reporter.is_member() || IsSuspect(site)) continue;
+    for (const auto& [site, job_report] : job_reports_) {
+      if (job_report.is_member() || IsSuspect(site)) continue;
       if (Admits(site, survivors[0]) && Connects(site, &admitted)) newcomers.push_back(site);
     }
     const bool train_on = static_cast<int>(survivors.size()) >= rules_.min_workers;
     return Finish(survivors, newcomers, rules_.catches_up && train_on);
   }
 
-  void BeginRunFrom(const Reporter& lead) {
-    const live::Report& report = *lead.shards[0];
-    const bool resumes = Resumes(lead);
+  void BeginRunFrom(const JobReport& reference) {
+    const live::Report& report = *reference.shards[0];
+    const bool resumes = Resumes(reference);
     live::Run* const run = entry_.mutable_run();
     live::Origin* const origin = run->mutable_origin();
-    if (origin->store().empty()) origin->set_store(lead.job);
+    if (origin->store().empty()) origin->set_store(reference.job);
     origin->set_name(report.run_name());
     if (report.origin().store() == origin->store() && report.origin().name() == origin->name() &&
-        lead.step() > 0) {
+        reference.step() > 0) {
       origin->set_run(report.origin().run());
     } else if (!resumes) {
       origin->set_run(change_);
     }
     if (!resumes) run->clear_known();
     run->clear_ended_at();
-    run->set_reached(lead.step());
+    run->set_reached(reference.step());
     run->clear_passed();
-    entry_.set_reason(absl::StrCat(lead.step() > 0 ? "the run resumes" : "the run starts",
-                                   " from the state of site ", lead.site));
-    if (!resumes || lead.step() >= run_.reached() || !rules_.furthest_wins) return;
+    entry_.set_reason(absl::StrCat(reference.step() > 0 ? "the run resumes" : "the run starts",
+                                   " from the state of site ", reference.site));
+    if (!resumes || reference.step() >= run_.reached() || !rules_.furthest_wins) return;
     entry_.add_news(absl::StrCat("the run had ", run_.has_ended_at() ? "ended at" : "reached",
-                                 " step ", run_.reached(), " and goes back to step ", lead.step(),
+                                 " step ", run_.reached(), " and goes back to step ",
+                                 reference.step(),
                                  ", the furthest state at hand; the steps since then are lost"));
   }
 
@@ -473,20 +483,20 @@ class Decision {
     entry_.set_reason("the run cannot start");
     *entry_.mutable_run() = run_;
     entry_.mutable_run()->mutable_origin()->set_start(change_);
-    const int lead = Lead();
-    const Reporter& latest = reporters_.at(lead);
+    const int reference = ChooseReferenceSite();
+    const JobReport& latest = job_reports_.at(reference);
     const int64_t step = StepToStartAt(latest);
     entry_.mutable_change()->set_at_step(step);
     entry_.mutable_change()->set_cut(ExchangeNumbers::FirstOf(std::max<int64_t>(step, 0)));
-    std::vector<int> survivors, newcomers, admitted = {lead};
-    for (const auto& [site, reporter] : reporters_) {
+    std::vector<int> survivors, newcomers, admitted = {reference};
+    for (const auto& [site, job_report] : job_reports_) {
       if (step < 0) {
-        (*entry_.mutable_refusal())[reporter.job] =
+        (*entry_.mutable_refusal())[job_report.job] =
             "all members were lost during this site's download; start again from a checkpoint";
-      } else if (Admits(site, lead) && (site == lead || Connects(site, &admitted))) {
-        const bool has_state = RankOf(reporter) == RankOf(latest) &&
-                               reporter.Equals(latest, &live::Report::state) &&
-                               reporter.Equals(latest, &live::Report::frozen);
+      } else if (Admits(site, reference) && (site == reference || Connects(site, &admitted))) {
+        const bool has_state = RankOf(job_report) == RankOf(latest) &&
+                               job_report.Equals(latest, &live::Report::state) &&
+                               job_report.Equals(latest, &live::Report::frozen);
         (has_state ? survivors : newcomers).push_back(site);
       }
     }
@@ -495,13 +505,13 @@ class Decision {
     const size_t left = rules_.first_sites.size() - entry_.refusal_size();
     if (rules_.has_checkpoints && !entry_.news().empty() &&
         static_cast<int>(left) < rules_.min_workers) {
-      for (const auto& [site, reporter] : reporters_) {
-        entry_.mutable_refusal()->insert({reporter.job, entry_.news(0)});
+      for (const auto& [site, job_report] : job_reports_) {
+        entry_.mutable_refusal()->insert({job_report.job, entry_.news(0)});
       }
       return entry_;
     }
     if (!entry_.lanes().empty()) {  // Those sites are back in a moment, and all start together.
-      entry_.set_reason(absl::StrCat("the sites take over the lanes of site ", lead));
+      entry_.set_reason(absl::StrCat("the sites take over the lanes of site ", reference));
       return entry_;
     }
     // Where nobody can join later, all try again.
@@ -513,15 +523,15 @@ class Decision {
     return Finish(survivors, newcomers, /*may_catch_up=*/false);
   }
 
-  const Ledger& ledger_;
+  const MembershipLog& log_;
   const int64_t change_;
   const ChangeRules& rules_;
-  const Ledger::Page& page_;
+  const MembershipLog::Slot& slot_;
   const live::Entry& last_;
   live::Run run_;
-  const bool is_given_up_;             // whatever the run would wait for without a limit
-  std::map<int, std::string> newest_;  // job, by site
-  std::map<int, Reporter> reporters_;  // by site
+  const bool is_given_up_;                // whatever the run would wait for without a limit
+  std::map<int, std::string> newest_;     // job, by site
+  std::map<int, JobReport> job_reports_;  // by site
   std::vector<int> suspects_;
   bool is_in_doubt_ = false;  // whether the suspects live
   live::Entry entry_;
@@ -529,12 +539,12 @@ class Decision {
 
 }  // namespace
 
-std::optional<live::Entry> Decide(const Ledger& ledger, int64_t change, const ChangeRules& rules,
-                                  const std::set<std::string>& gone, absl::Time now,
-                                  Pending* pending) {
+std::optional<live::Entry> Decide(const MembershipLog& log, int64_t change,
+                                  const ChangeRules& rules, const std::set<std::string>& gone,
+                                  absl::Time now, PendingDecision* pending) {
   *pending = {};
   std::optional<live::Entry> entry =
-      Decision(ledger, change, rules).Make(gone, now - ledger.page(change).last_news, pending);
+      Decision(log, change, rules).Make(gone, now - log.slot(change).last_update, pending);
   if (entry) entry->set_unix_ms(absl::ToUnixMillis(now));
   return entry;
 }

@@ -17,23 +17,23 @@
 #include <vector>
 
 #include "absl/time/time.h"
-#include "comm/live/ledger.h"
+#include "comm/live/membership_log.h"
 #include "comm/live/notes.pb.h"
 #include "comm/live/rules.h"
 
 namespace starling {
 
 // Why a change has no entry yet.
-struct Pending {
+struct PendingDecision {
   std::vector<int> awaited;
   std::string without_limit;  // what is waited for, if only that or the user can end the wait
   std::vector<int> too_late;  // sites whose run has ended
 };
 
 // Returns nothing while reports are to be waited for. `gone` has jobs whose ports are closed.
-std::optional<live::Entry> Decide(const Ledger& ledger, int64_t change, const ChangeRules& rules,
-                                  const std::set<std::string>& gone, absl::Time now,
-                                  Pending* pending);
+std::optional<live::Entry> Decide(const MembershipLog& log, int64_t change,
+                                  const ChangeRules& rules, const std::set<std::string>& gone,
+                                  absl::Time now, PendingDecision* pending);
 
 bool IsMemberBy(const live::Entry& entry, int site);
 

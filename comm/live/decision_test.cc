@@ -45,28 +45,28 @@ class DecisionTest : public testing::Test {
   template <typename Note>
   void Write(const std::string& key, const std::string& text, Note note = {}) {
     ASSERT_TRUE(google::protobuf::TextFormat::MergeFromString(text, &note)) << text;
-    ASSERT_EQ(ledger_.Add(key, note.SerializeAsString(), absl::UnixEpoch()), absl::OkStatus());
+    ASSERT_EQ(log_.Add(key, note.SerializeAsString(), absl::UnixEpoch()), absl::OkStatus());
   }
   void Alarm(const std::string& text) { Write<live::Alarm>("1.alarm", text); }
   void Report(int site, const std::string& text, const std::string& job = "j",
               const std::string& model = "a") {
     live::Report report;
     (*report.mutable_agreement())["the model"] = model;
-    Write(LedgerKey(1, "report", {site, absl::StrCat(job, site), 0}), "shards: 1 " + text, report);
+    Write(LogKey(1, "report", {site, absl::StrCat(job, site), 0}), "shards: 1 " + text, report);
   }
   void ReportMembers() {
     for (const int site : {0, 1, 2}) Report(site, "is_member: true promise: 10");
   }
   std::optional<live::Entry> After(int seconds, const std::set<std::string>& gone = {}) {
-    return Decide(ledger_, 1, rules_, gone, absl::FromUnixSeconds(seconds), &pending_);
+    return Decide(log_, 1, rules_, gone, absl::FromUnixSeconds(seconds), &pending_);
   }
 
-  Ledger ledger_;
+  MembershipLog log_;
   ChangeRules rules_;
-  Pending pending_;
+  PendingDecision pending_;
 };
 
-TEST_F(DecisionTest, TheCutIsTheFewestAveragesAndTheStepTheLatestPromise) {
+TEST_F(DecisionTest, TheCutIsTheFewestTransactionsAndTheStepTheLatestPromise) {
   Alarm("suspect: 1");
   Report(0, "is_member: true held: 5 cut: 9 promise: 6 waits: 3");
   Report(1, "is_member: true held: 1 promise: 9");
@@ -227,94 +227,94 @@ class RestartTest : public DecisionTest {
     rules_ = ChangeRules::OfSites(3, /*min_workers=*/1, /*timeout_seconds=*/600);
     Alarm("by: 0 job: 'k0' applies: true");
   }
-  void Apply(int site, int step, const std::string& origin = "",
-             const std::string& more = "total: 60") {
+  void RequestJoin(int site, int step, const std::string& origin = "",
+                   const std::string& more = "total: 60") {
     Report(site, absl::StrCat("step: ", step, " origin { store: 's' ", origin, " } ", more), "k");
   }
   void EndRun() {
     for (const int site : {0, 1, 2}) {
-      Write<live::Done>(LedgerKey(0, "done", {site, absl::StrCat("j", site), 0}),
+      Write<live::Done>(LogKey(0, "done", {site, absl::StrCat("j", site), 0}),
                         "step: 59 is_end: true");
     }
   }
   void Greet(int site, const std::string& job, const std::string& text) {
-    Write<live::Greetings>(LedgerKey(1, "greet0", {site, job, 0}), text);
+    Write<live::Greetings>(LogKey(1, "greet0", {site, job, 0}), text);
   }
-  void GiveUp() { ASSERT_TRUE(ledger_.Add(LedgerKey(1, kGiveUpWord), "1", {}).ok()); }
+  void GiveUp() { ASSERT_TRUE(log_.Add(LogKey(1, kGiveUpKey), "1", {}).ok()); }
 };
 
 TEST_F(RestartTest, ARunThatWouldGoBackWaitsForItsMembersAndThenSaysWhatIsLost) {
-  for (const int site : {0, 1}) Apply(site, 4);
+  for (const int site : {0, 1}) RequestJoin(site, 4);
   EXPECT_FALSE(After(1'000'000));
   EXPECT_THAT(pending_.without_limit, HasSubstr("site 2, which may have a later state"));
-  Apply(2, 0);
+  RequestJoin(2, 0);
   EXPECT_THAT(After(0).value().news(), ElementsAre(HasSubstr("step 5 and goes back to step 4")));
 }
 
 TEST_F(RestartTest, TheUserMayGiveTheRestUp) {
-  Apply(0, 4);
+  RequestJoin(0, 4);
   GiveUp();
   EXPECT_EQ(After(30).value().change().at_step(), 4);
 }
 
 TEST_F(RestartTest, ARunOfAnotherNameWaitsOnlyAsAtAFirstStart) {
-  Apply(0, 0, "", "run_name: 'next'");
+  RequestJoin(0, 0, "", "run_name: 'next'");
   EXPECT_FALSE(After(59));
   EXPECT_EQ(After(60).value().run().origin().run(), 1);
 }
 
 TEST_F(RestartTest, AStateMadeAloneOrInAnotherRunLosesToAnEarlierOne) {
-  Apply(0, 12, "parting: DROPPED");
-  Apply(1, 10, "run: 7");
-  Apply(2, 8);
+  RequestJoin(0, 12, "parting: DROPPED");
+  RequestJoin(1, 10, "run: 7");
+  RequestJoin(2, 8);
   EXPECT_EQ(After(0).value().change().at_step(), 8);
 }
 
 TEST_F(RestartTest, AStateMadeAloneIsNeitherUsedNorOverwrittenUnasked) {
-  Apply(0, 12, "parting: DROPPED");
-  for (const int site : {1, 2}) Apply(site, 0);
+  RequestJoin(0, 12, "parting: DROPPED");
+  for (const int site : {1, 2}) RequestJoin(site, 0);
   EXPECT_FALSE(After(1'000'000));
   GiveUp();
   EXPECT_EQ(After(0).value().change().at_step(), 12);
 }
 
 TEST_F(RestartTest, AStateThatLeftAnAverageWinsUnlessAnotherHasFinishedThat) {
-  Apply(0, 12, "parting: LEFT");
-  Apply(1, 8);
+  RequestJoin(0, 12, "parting: LEFT");
+  RequestJoin(1, 8);
   EXPECT_EQ(After(60).value().change().at_step(), 12);
-  Apply(2, 12);
+  RequestJoin(2, 12);
   EXPECT_EQ(After(0).value().place().at(0).donor(), 2);
 }
 
 TEST_F(RestartTest, OnlyAStateFromAnotherStartOvertakesTheMembers) {
   for (const int site : {1, 2}) Report(site, "is_member: true made: 9 promise: 10");
-  Apply(0, 12);
+  RequestJoin(0, 12);
   EXPECT_FALSE(After(0).value().starts_run());
-  Apply(3, 20, "start: 7");
+  RequestJoin(3, 20, "start: 7");
   EXPECT_EQ(After(0).value().change().at_step(), 20);
 }
 
 TEST_F(RestartTest, ASiteHearsOfTheEndUnlessAllRepeatIt) {
   EndRun();
-  Apply(0, 56);
+  RequestJoin(0, 56);
   EXPECT_FALSE(After(60));
   EXPECT_THAT(pending_.too_late, ElementsAre(0));
-  for (const int site : {1, 2}) Apply(site, 56);
+  for (const int site : {1, 2}) RequestJoin(site, 56);
   EXPECT_THAT(After(0).value().news(), ElementsAre(HasSubstr("had ended at step 60")));
 }
 
 TEST_F(RestartTest, AnEmptyStartOrALargerTotalFollowsTheEnd) {
   EndRun();
-  Apply(0, 0);
+  RequestJoin(0, 0);
   EXPECT_EQ(After(60).value().run().origin().run(), 1);
-  Apply(1, 60, "", "total: 90");
+  RequestJoin(1, 60, "", "total: 90");
   EXPECT_EQ(After(60).value().change().at_step(), 60);
   EXPECT_FALSE(After(60).value().run().has_ended_at());
 }
 
 TEST_F(RestartTest, AMemberThatNobodyReachesIsReplacedOnceItStallsTheRun) {
   Report(2, "greets: true is_member: true address: 'c:7475:node'");
-  for (const int site : {0, 1}) Apply(site, 4, "", "greets: true is_shut_out: true");
+  for (const int site : {0, 1}) RequestJoin(site, 4, "", "greets: true is_shut_out: true");
   Greet(0, "k0", "open: 'k1' closed: 'j2'");
   Greet(1, "k1", "open: 'k0' closed: 'j2'");
   EXPECT_FALSE(After(0));
@@ -342,13 +342,13 @@ TEST(RulesOfRunTest, AStepThatWasLeftCountsUnlessAllWhoStayedHadBegunIt) {
   EXPECT_EQ(KindOf(left, run), StateKind::kMadeAlone);
 }
 
-TEST(RulesOfRunTest, PausesDoubleUpToAMinuteAlsoIfEachTryTakesLong) {
-  RetryPauses pauses;
+TEST(RulesOfRunTest, BackoffDoublesUpToAMinuteAlsoIfEachTryTakesLong) {
+  RetryBackoff backoff;
   absl::Time now;
   for (const double seconds : {0., .5, 1., 2., 4., 8., 16., 32., 60., 60.}) {
-    EXPECT_EQ(pauses.AfterFailure(now += absl::Minutes(2)), absl::Seconds(seconds));
+    EXPECT_EQ(backoff.AfterFailure(now += absl::Minutes(2)), absl::Seconds(seconds));
   }
-  EXPECT_EQ(pauses.AfterFailure(now + absl::Hours(1)), absl::ZeroDuration());
+  EXPECT_EQ(backoff.AfterFailure(now + absl::Hours(1)), absl::ZeroDuration());
 }
 
 }  // namespace

@@ -83,9 +83,9 @@ class StoreServer {
   }
 
   absl::Status Serve(const SiteAddress& address, const Pass& pass,
-                     const std::function<bool(int)>& goes_on,
+                     const std::function<bool(int)>& should_continue,
                      const std::function<void(int)>& open_tunnel) {
-    zmq::socket_t door = OpenDoor(&context_);
+    zmq::socket_t authenticator = OpenDoor(&context_);
     socket_ = OpenReconnectingSocket(&context_, zmq::socket_type::router, kSiteSilence);
     socket_.set(zmq::sockopt::router_mandatory, true);
     AskForPass(&socket_, pass);
@@ -97,11 +97,11 @@ class StoreServer {
     socket_.bind(absl::StrCat("tcp://", address.host, ":", address.port));
     if (open_tunnel) open_tunnel(BoundPort(socket_));
     zmq_pollitem_t items[] = {
-        {door, 0, ZMQ_POLLIN, 0}, {events, 0, ZMQ_POLLIN, 0}, {socket_, 0, ZMQ_POLLIN, 0}};
+        {authenticator, 0, ZMQ_POLLIN, 0}, {events, 0, ZMQ_POLLIN, 0}, {socket_, 0, ZMQ_POLLIN, 0}};
     absl::Status status;
-    for (int connections = 0; status.ok() && goes_on(connections);) {
+    for (int connections = 0; status.ok() && should_continue(connections);) {
       if (zmq_poll(items, 3, 100) <= 0) continue;
-      if (items[0].revents != 0) AnswerDoor(&door, pass);
+      if (items[0].revents != 0) AnswerDoor(&authenticator, pass);
       if (items[1].revents != 0) {
         connections += ReadEvent(&events).kind == ZMQ_EVENT_ACCEPTED ? 1 : -1;
       }
@@ -124,7 +124,7 @@ class StoreServer {
     return added;
   }
 
-  std::string KeysLackedBy(const live::Keys& request) const {
+  std::string KeysMissingAt(const live::Keys& request) const {
     const size_t seen = std::find(marks_.begin(), marks_.end(), request.mark()) - marks_.begin();
     live::Keys answer;
     answer.set_is_whole(true);
@@ -149,29 +149,29 @@ class StoreServer {
     if (!request.ParseFromString(message.to_string())) return absl::OkStatus();
     const StoreKeys added = Add(request);
     if (!added.empty()) {
-      live::Keys news;
-      news.set_mark(marks_.back());
-      const std::string record = KeysText(added, news);
+      live::Keys update;
+      update.set_mark(marks_.back());
+      const std::string record = KeysText(added, update);
       const RecordHeader header{record.size(), ~record.size(), ChecksumOfRecord(record)};
       RETURN_IF_ERROR(file_->Append(
           std::string(reinterpret_cast<const char*>(&header), sizeof(header)) + record));
       RETURN_IF_ERROR(file_->Sync());
       for (auto other = clients_.begin(); other != clients_.end();) {
-        other = Tell(*other, record) ? std::next(other) : clients_.erase(other);
+        other = SendTo(*other, record) ? std::next(other) : clients_.erase(other);
       }
     }
     const std::string name = client.to_string();
     if (request.is_whole()) {
-      if (Tell(name, KeysLackedBy(request))) clients_.insert(name);
+      if (SendTo(name, KeysMissingAt(request))) clients_.insert(name);
     } else if (added.size() < request.key().size() && clients_.count(name) > 0) {
-      StoreKeys standing;  // The client may have skipped them.
-      for (const auto& [key, value] : request.key()) standing.emplace(key, keys_.at(key));
-      Tell(name, KeysText(standing));
+      StoreKeys stored;  // The client may have skipped them.
+      for (const auto& [key, value] : request.key()) stored.emplace(key, keys_.at(key));
+      SendTo(name, KeysText(stored));
     }
     return absl::OkStatus();
   }
 
-  bool Tell(const std::string& client, const std::string& text) {
+  bool SendTo(const std::string& client, const std::string& text) {
     return zmq_send(socket_.handle(), client.data(), client.size(), ZMQ_SNDMORE) >= 0 &&
            zmq_send(socket_.handle(), text.data(), text.size(), 0) >= 0;
   }
@@ -185,7 +185,7 @@ class StoreServer {
   zmq::socket_t socket_;
 };
 
-class StoreClient final : public OnceStore {
+class StoreClient final : public WriteOnceStore {
  public:
   StoreClient(const SiteAddress& address, const std::string& secret, bool is_tunneled)
       : place_(absl::StrCat(address.host, ":", address.port)),
@@ -206,10 +206,10 @@ class StoreClient final : public OnceStore {
     listener_ = std::move(listener);
     thread_ = std::thread([this] {
       try {
-        while (Converse()) {
+        while (RunConnection()) {
         }
       } catch (const zmq::error_t& error) {
-        listener_.on_trouble(absl::InternalError(absl::StrCat("the store: ", error.what())));
+        listener_.on_error(absl::InternalError(absl::StrCat("the store: ", error.what())));
       }
     });
   }
@@ -222,7 +222,7 @@ class StoreClient final : public OnceStore {
 
  private:
   // Returns whether to dial again. ZeroMQ gives up on a port at which a handshake has failed.
-  bool Converse() {
+  bool RunConnection() {
     constexpr absl::Duration kRedialAfter = absl::Seconds(10);
     zmq::socket_t socket =
         OpenReconnectingSocket(&context_, zmq::socket_type::dealer, kSiteSilence);
@@ -237,16 +237,16 @@ class StoreClient final : public OnceStore {
     bool is_connected = false, stops = false;
     std::string why = "does not answer";
     for (absl::Time heard = absl::Now(); !stops && absl::Now() - heard < kRedialAfter;) {
-      const bool has_news = zmq_poll(items, 3, 1000) > 0;
-      if (has_news && items[0].revents != 0) {
+      const bool has_event = zmq_poll(items, 3, 1000) > 0;
+      if (has_event && items[0].revents != 0) {
         const int kind = ReadEvent(&events).kind;
         if (kind == ZMQ_EVENT_DISCONNECTED) {
           why = is_connected ? "has ended" : "hangs up: it has other keys, or is another program";
         }
         is_connected = kind == ZMQ_EVENT_HANDSHAKE_SUCCEEDED;
-        if (is_connected) Greet(&socket);
+        if (is_connected) RequestSync(&socket);
       }
-      if (has_news && items[1].revents != 0) Receive(&socket);
+      if (has_event && items[1].revents != 0) Receive(&socket);
       eventfd_t ignored = 0;
       eventfd_read(wake_, &ignored);
       StoreKeys keys;
@@ -262,8 +262,7 @@ class StoreClient final : public OnceStore {
         heard = absl::Now();
         if (!keys.empty()) Send(&socket, keys);
       } else {
-        listener_.on_trouble(
-            absl::UnavailableError(absl::StrCat("the store at ", place_, " ", why)));
+        listener_.on_error(absl::UnavailableError(absl::StrCat("the store at ", place_, " ", why)));
       }
     }
     CloseWatched(&socket, &events);
@@ -286,12 +285,13 @@ class StoreClient final : public OnceStore {
   }
 
   // The recent keys go unasked, before others can decide them anew at a server that has lost them.
-  void Greet(zmq::socket_t* socket) const {
+  void RequestSync(zmq::socket_t* socket) const {
     live::Keys request;
     request.set_is_whole(true);
     request.set_mark(mark_);
-    if (listener_.ledger && !has_told_) request.set_ledger(*listener_.ledger);
-    Send(socket, listener_.ledger ? RecentKeys(known_, *listener_.ledger) : known_, request);
+    if (listener_.log_prefix && !has_notified_) request.set_ledger(*listener_.log_prefix);
+    Send(socket, listener_.log_prefix ? RecentKeys(known_, *listener_.log_prefix) : known_,
+         request);
   }
 
   void Receive(zmq::socket_t* socket) {
@@ -308,8 +308,8 @@ class StoreClient final : public OnceStore {
     }
     if (answer.is_whole() && !unconfirmed_.empty()) Send(socket, unconfirmed_);
     // The server of an earlier release answers with all keys.
-    const bool skips = !std::exchange(has_told_, true) && listener_.ledger;
-    listener_.on_keys(skips ? RecentKeys(keys, *listener_.ledger) : keys);
+    const bool skips = !std::exchange(has_notified_, true) && listener_.log_prefix;
+    listener_.on_keys(skips ? RecentKeys(keys, *listener_.log_prefix) : keys);
   }
 
   const std::string place_;
@@ -321,7 +321,7 @@ class StoreClient final : public OnceStore {
   StoreKeys known_;        // what stands, and else what this client has put
   StoreKeys unconfirmed_;  // those of them that the server may lack
   uint64_t mark_ = 0;
-  bool has_told_ = false;
+  bool has_notified_ = false;
 
   std::mutex mutex_;  // guards the next two
   StoreKeys unsent_;
@@ -333,12 +333,12 @@ class StoreClient final : public OnceStore {
 
 absl::Status ServeEmbeddedStore(const SiteAddress& address, const std::string& secret,
                                 const std::string& file,
-                                const std::function<bool(int clients)>& goes_on,
+                                const std::function<bool(int clients)>& should_continue,
                                 const std::function<void(int port)>& open_tunnel) {
   try {
     StoreServer server;
     RETURN_IF_ERROR(server.Load(file));
-    return server.Serve(address, {kStoreWord, secret}, goes_on, open_tunnel);
+    return server.Serve(address, {kStoreWord, secret}, should_continue, open_tunnel);
   } catch (const zmq::error_t& error) {
     return absl::FailedPreconditionError(absl::StrCat(
         "the store cannot listen at ", address.host, ":", address.port, ": ",
@@ -346,8 +346,8 @@ absl::Status ServeEmbeddedStore(const SiteAddress& address, const std::string& s
   }
 }
 
-std::unique_ptr<OnceStore> OpenEmbeddedStore(const SiteAddress& address, const std::string& secret,
-                                             bool is_tunneled) {
+std::unique_ptr<WriteOnceStore> OpenEmbeddedStore(const SiteAddress& address,
+                                                  const std::string& secret, bool is_tunneled) {
   return std::make_unique<StoreClient>(address, secret, is_tunneled);
 }
 

@@ -55,12 +55,12 @@ class EmbeddedStoreTest : public ::testing::Test {
     return clients_;
   }
 
-  std::unique_ptr<OnceStore> Client() const { return OpenEmbeddedStore(address_, secret_); }
+  std::unique_ptr<WriteOnceStore> Client() const { return OpenEmbeddedStore(address_, secret_); }
 
   // Leaves a file with one record for each key, and no client that knows them.
   void WriteRecords(const StoreKeys& keys) {
     Start();
-    HeardStore client(Client());
+    WatchedStore client(Client());
     for (const auto& [key, value] : keys) {
       client.Put(key, value);
       client.Await(key);
@@ -70,7 +70,7 @@ class EmbeddedStoreTest : public ::testing::Test {
 
   StoreKeys Reload() {
     Start();
-    StoreKeys keys = HeardStore(Client()).AwaitFirst();
+    StoreKeys keys = WatchedStore(Client()).AwaitFirst();
     Stop();
     return keys;
   }
@@ -86,12 +86,12 @@ class EmbeddedStoreTest : public ::testing::Test {
   std::future<absl::Status> server_;
 };
 
-TEST_F(EmbeddedStoreTest, TheFirstWriteStandsAndALateClientGetsAllAtOnce) {
+TEST_F(EmbeddedStoreTest, TheFirstWriteWinsAndALateClientGetsAllAtOnce) {
   Start();
-  HeardStore a(Client()), b(Client());
-  ExpectThatTheFirstWriteStands(&a, &b);
+  WatchedStore a(Client()), b(Client());
+  ExpectThatTheFirstWriteWins(&a, &b);
   EXPECT_EQ(AwaitClients(2), 2);
-  EXPECT_EQ(HeardStore(Client()).AwaitFirst(), a.keys());
+  EXPECT_EQ(WatchedStore(Client()).AwaitFirst(), a.keys());
   EXPECT_THAT(TryToServe().ToString(), HasSubstr("another program or run has the port"));
 }
 
@@ -108,7 +108,7 @@ TEST_F(EmbeddedStoreTest, AConnectionCountsFromTheMomentThePortOpens) {
       ASSERT_EQ(server_.wait_for(std::chrono::seconds(0)), std::future_status::timeout);
       std::this_thread::yield();
     }
-    HeardStore late(Client());
+    WatchedStore late(Client());
     late.AwaitFirst();
     EXPECT_EQ(AwaitClients(2), 2);
     close(early);
@@ -118,33 +118,33 @@ TEST_F(EmbeddedStoreTest, AConnectionCountsFromTheMomentThePortOpens) {
 
 TEST_F(EmbeddedStoreTest, WritesWaitForARestartAndClientsRefillALostFile) {
   Start();
-  HeardStore client(Client());
+  WatchedStore client(Client());
   client.Put("before", "1");
   client.Await("before");
   Stop();
-  EXPECT_TRUE(absl::IsUnavailable(client.AwaitTrouble()));
+  EXPECT_TRUE(absl::IsUnavailable(client.AwaitError()));
   client.Put("meanwhile", "2");
   std::filesystem::remove(file_);
   Start();
   EXPECT_EQ(client.Await("meanwhile"), "2");
-  EXPECT_EQ(HeardStore(Client()).AwaitFirst(), (StoreKeys{{"before", "1"}, {"meanwhile", "2"}}));
+  EXPECT_EQ(WatchedStore(Client()).AwaitFirst(), (StoreKeys{{"before", "1"}, {"meanwhile", "2"}}));
 }
 
-TEST_F(EmbeddedStoreTest, AJoinerReadsOnlyRecentPages) {
+TEST_F(EmbeddedStoreTest, AJoinerReadsOnlyRecentSlots) {
   Start();
-  ExpectThatAJoinerReadsOnlyRecentPages([this] { return Client(); });
+  ExpectThatAJoinerReadsOnlyRecentSlots([this] { return Client(); });
 }
 
 TEST_F(EmbeddedStoreTest, AClientThatReconnectsGetsJustWhatItHasMissed) {
   Start();
-  HeardStore(Client()).PutAndAwait({{"0.entry", ""}, {"1.entry", ""}, {HorizonKey(1), ""}});
-  HeardStore client(Client(), "");
+  WatchedStore(Client()).PutAndAwait({{"0.entry", ""}, {"1.entry", ""}, {HorizonKey(1), ""}});
+  WatchedStore client(Client(), "");
   StoreKeys expected = client.AwaitFirst();
   Stop();
   const SiteAddress elsewhere{"127.0.0.1", FreeStorePorts(1)};
   const StoreKeys missed = {{"0.done", ""}, {"2.entry", ""}, {"3.entry", ""}, {HorizonKey(3), ""}};
   StartAt(elsewhere);
-  HeardStore(OpenEmbeddedStore(elsewhere, secret_)).PutAndAwait(missed);
+  WatchedStore(OpenEmbeddedStore(elsewhere, secret_)).PutAndAwait(missed);
   Stop();
   Start();
   client.Await("3.entry");
@@ -152,18 +152,18 @@ TEST_F(EmbeddedStoreTest, AClientThatReconnectsGetsJustWhatItHasMissed) {
   EXPECT_EQ(client.keys(), expected);
 }
 
-TEST_F(EmbeddedStoreTest, ALedgersClientRefillsALostFileInParts) {
+TEST_F(EmbeddedStoreTest, ALogsClientRefillsALostFileInParts) {
   const StoreKeys keys = {{"0.entry", std::string(5 << 20, 'x')},
                           {"1.entry", "1"},
                           {"2.entry", "2"},
                           {HorizonKey(2), ""}};
   Start();
-  HeardStore client(Client(), "");
+  WatchedStore client(Client(), "");
   client.PutAndAwait(keys);
   Stop();
   std::filesystem::remove(file_);
   Start();
-  HeardStore reader(Client());
+  WatchedStore reader(Client());
   for (const auto& [key, value] : keys) EXPECT_TRUE(reader.Await(key) == value) << key;
 }
 
@@ -199,10 +199,10 @@ TEST_F(EmbeddedStoreTest, DamageBeforeTheLastRecordIsNamedAndLeftAlone) {
 
 TEST_F(EmbeddedStoreTest, AClientWithAnotherSecretWritesNothing) {
   Start();
-  HeardStore stranger(OpenEmbeddedStore(address_, NewSecret().value()));
+  WatchedStore stranger(OpenEmbeddedStore(address_, NewSecret().value()));
   stranger.Put("key", "value");
-  EXPECT_FALSE(stranger.AwaitTrouble("it has other keys").ok());
-  EXPECT_EQ(HeardStore(Client()).AwaitFirst(), StoreKeys());
+  EXPECT_FALSE(stranger.AwaitError("it has other keys").ok());
+  EXPECT_EQ(WatchedStore(Client()).AwaitFirst(), StoreKeys());
 }
 
 }  // namespace

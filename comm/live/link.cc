@@ -8,21 +8,21 @@
 namespace starling {
 
 void LiveLink::Close() {
-  HangUp();
-  Ring();
+  CloseConnections();
+  WakeWaiters();
 }
 
-void LiveLink::Ring() {
+void LiveLink::WakeWaiters() {
   const std::lock_guard<std::mutex> lock(mutex_);
-  ++rings_;
-  bell_.notify_all();
+  ++wakeups_;
+  wakeup_.notify_all();
 }
 
 std::unique_ptr<Work> LiveLink::Start(absl::Span<const Send> sends,
                                       absl::Span<const Receive> receives, ExchangeOptions options) {
   options.completed = [this, then = std::move(options.completed)] {
     if (then) then();
-    Ring();
+    WakeWaiters();
   };
   return Post(std::make_shared<Exchanging>(process_, sends, receives, options));
 }
@@ -31,11 +31,11 @@ bool LiveLink::AwaitBriefly(const std::function<bool()>& is_done) {
   const auto end = std::chrono::steady_clock::now() + std::chrono::milliseconds(25);
   std::unique_lock<std::mutex> lock(mutex_);
   while (true) {
-    const int64_t rings = rings_;
+    const int64_t wakeups = wakeups_;
     lock.unlock();
     if (is_done()) return true;
     lock.lock();
-    if (!bell_.wait_until(lock, end, [&] { return rings_ != rings; })) return false;
+    if (!wakeup_.wait_until(lock, end, [&] { return wakeups_ != wakeups; })) return false;
   }
 }
 

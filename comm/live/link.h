@@ -55,21 +55,21 @@ class LiveLink {
 
  private:
   virtual std::unique_ptr<Work> Post(const std::shared_ptr<Exchanging>& exchange) = 0;
-  virtual void HangUp() = 0;
+  virtual void CloseConnections() = 0;
   virtual Mailbox* mailbox() = 0;
   virtual std::chrono::steady_clock::time_point last_transfer() { return mailbox()->progress(); }
-  void Ring();
+  void WakeWaiters();
 
   const int process_, processes_;
   std::mutex mutex_;
-  std::condition_variable bell_;
-  int64_t rings_ = 0;
+  std::condition_variable wakeup_;
+  int64_t wakeups_ = 0;
 };
 
 // Makes the links of one process.
-class Links {
+class LinkFactory {
  public:
-  virtual ~Links() = default;
+  virtual ~LinkFactory() = default;
 
   virtual std::string address() const = 0;  // the same for all of them
 
@@ -81,9 +81,9 @@ class Links {
   // Returns whether the machine says that nothing listens at `address`. It may take a second.
   virtual bool IsRefused(const std::string& address) = 0;
 
-  // Returns for each address whether it has accepted a connection while `goes_on` allowed.
+  // Returns for each address whether it has accepted a connection while `should_continue` allowed.
   virtual std::vector<bool> Reach(const std::vector<std::string>& addresses,
-                                  const std::function<bool()>& goes_on) = 0;
+                                  const std::function<bool()>& should_continue) = 0;
 };
 
 // Gives a link group sums. Only one thread may use it.

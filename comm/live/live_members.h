@@ -6,19 +6,19 @@
 
 #include "comm/live/link.h"
 #include "comm/live/members.h"
-#include "comm/live/once_store.h"
-#include "comm/live/roster.h"
+#include "comm/live/membership_agent.h"
+#include "comm/live/write_once_store.h"
 
 namespace starling {
 
 class LiveMembers : public Members {
  public:
-  virtual Roster* roster() = 0;
+  virtual MembershipAgent* agent() = 0;
 };
 
-std::unique_ptr<LiveMembers> MakeLiveMembers(RosterOptions options,
-                                             std::unique_ptr<OnceStore> store,
-                                             std::unique_ptr<Links> links);
+std::unique_ptr<LiveMembers> MakeLiveMembers(MembershipOptions options,
+                                             std::unique_ptr<WriteOnceStore> store,
+                                             std::unique_ptr<LinkFactory> links);
 
 }  // namespace starling
 

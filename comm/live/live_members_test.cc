@@ -39,7 +39,7 @@ bool EndsWell(TestSites* sites, const std::vector<int>& members) {
   for (const int site : members) {
     const TestJob& job = sites->job(site);
     if (job.is_killed) continue;
-    EXPECT_EQ(Entrances(job), 1) << "site " << site;
+    EXPECT_EQ(JoinCount(job), 1) << "site " << site;
     for (size_t i = 0; i < job.shards[0].steps.size(); ++i) {
       EXPECT_EQ(job.shards[0].steps[i].digest, job.shards.back().steps.at(i).digest)
           << "the shards of site " << site << " have counted different sites";
@@ -51,7 +51,7 @@ bool EndsWell(TestSites* sites, const std::vector<int>& members) {
 class LiveMembersTest : public testing::TestWithParam<int> {
  protected:
   static int shards() { return GetParam(); }
-  static RosterOptions Options(std::vector<int> sites) {
+  static MembershipOptions Options(std::vector<int> sites) {
     return TestSites::Options(std::move(sites), shards());
   }
 
@@ -77,7 +77,7 @@ TEST_P(LiveMembersTest, TheStoreGetsNoRequestWithoutFailures) {
   EXPECT_EQ(sites.job(0).shards[0].history.size(), 1u);
 }
 
-TEST_P(LiveMembersTest, ASiteDiesAtEveryMessageOfAnAverage) {
+TEST_P(LiveMembersTest, ASiteDiesAtEveryMessageOfATransaction) {
   const int messages = shards() * (5 * 2 + shards() - 1);  // of a step: five to each peer
   AtEveryMessage([&](int number, uint64_t seed) {
     if (number >= 2 * messages) return false;
@@ -89,7 +89,7 @@ TEST_P(LiveMembersTest, ASiteDiesAtEveryMessageOfAnAverage) {
         process.plan({number / 2, /*in_change=*/false, /*is_whole=*/number % 4 < 2});
       });
     });
-    return sites.AwaitDeath(1) && EndsWell(&sites, {0, 2});
+    return sites.AwaitCrash(1) && EndsWell(&sites, {0, 2});
   });
 }
 
@@ -101,7 +101,7 @@ TEST_P(LiveMembersTest, ASecondSiteDiesAtEveryMessageOfTheChange) {
       if (!sites.AwaitMembers({0, 1, 2, 3})) return false;
       sites.Plan(0, {message, /*in_change=*/true, is_whole});
       sites.Plan(2, {static_cast<int>(seed * 7 % 16)});
-      return sites.AwaitDeath(0) && EndsWell(&sites, {1, 3}) &&
+      return sites.AwaitCrash(0) && EndsWell(&sites, {1, 3}) &&
              LastMembers(sites.job(0)).size() == 4;
     });
   }
@@ -113,10 +113,10 @@ TEST_P(LiveMembersTest, TheJoinerItsDonorOrAnotherSiteDiesAtEveryMessageOfAJoin)
     AtEveryMessage([&](int message, uint64_t seed) {
       TestSites sites(Options({0, 1, 2}), seed, Sum);
       if (!sites.AwaitMembers({0, 1, 2})) return false;
-      const PlannedDeath death{message, /*in_change=*/true};
-      if (victim != 3) sites.Plan(victim, death);
-      sites.Start(3, victim == 3 ? std::optional(death) : std::nullopt);
-      return sites.AwaitDeath(victim) && EndsWell(&sites, {0, 1, 2, 3}) &&
+      const PlannedCrash crash{message, /*in_change=*/true};
+      if (victim != 3) sites.Plan(victim, crash);
+      sites.Start(3, victim == 3 ? std::optional(crash) : std::nullopt);
+      return sites.AwaitCrash(victim) && EndsWell(&sites, {0, 1, 2, 3}) &&
              LastMembers(sites.job(victim)).size() < 4;
     });
   }
@@ -128,7 +128,7 @@ TEST_P(LiveMembersTest, ASiteReturnsWhileItsLossIsDecided) {
     TestSites sites(Options({0, 1, 2}), seed, Sum);
     if (!sites.AwaitMembers({0, 1, 2})) return false;
     sites.Plan(1, {message});
-    if (!sites.AwaitDeath(1)) return false;
+    if (!sites.AwaitCrash(1)) return false;
     sites.Start(1);
     return EndsWell(&sites, {0, 1, 2});
   });
@@ -137,15 +137,15 @@ TEST_P(LiveMembersTest, ASiteReturnsWhileItsLossIsDecided) {
 TEST_P(LiveMembersTest, ADonorDiesBetweenThePiecesOfALargeDownload) {
   TestSites sites(Options({0, 1}), 0, [](const TestProcess& process) {
     SummingLoop loop(process);
-    loop.ballast = 5 << 20;
-    loop.before_gift = [&] {
+    loop.padding_bytes = 5 << 20;
+    loop.before_transfer = [&] {
       if (process.site == 0) process.plan({2});  // after the size and the first piece
     };
     return loop.Run();
   });
   ASSERT_TRUE(sites.AwaitMembers({0, 1}));
   sites.Start(2);
-  EXPECT_TRUE(sites.AwaitDeath(0) && EndsWell(&sites, {1, 2}));
+  EXPECT_TRUE(sites.AwaitCrash(0) && EndsWell(&sites, {1, 2}));
 }
 
 TEST_P(LiveMembersTest, ASumOfSeveralSlicesIsRepeatedFromItsInput) {
@@ -158,12 +158,12 @@ TEST_P(LiveMembersTest, ASumOfSeveralSlicesIsRepeatedFromItsInput) {
         if (process.site == 1 && process.shard == 0 && loop.step() == 1) process.plan({message});
       });
     });
-    EXPECT_TRUE(sites.AwaitDeath(1) && EndsWell(&sites, {0, 2}));
+    EXPECT_TRUE(sites.AwaitCrash(1) && EndsWell(&sites, {0, 2}));
   }
 }
 
 TEST_P(LiveMembersTest, ALateSiteIsDroppedAndJoinsAgain) {
-  RosterOptions options = Options({0, 1, 2});
+  MembershipOptions options = Options({0, 1, 2});
   options.grace = absl::Milliseconds(500);
   options.rules.min_workers = 2;
   std::promise<void> go_on;
@@ -178,14 +178,14 @@ TEST_P(LiveMembersTest, ALateSiteIsDroppedAndJoinsAgain) {
   go_on.set_value();
   ASSERT_TRUE(go_on_without && sites.AwaitMembers({0, 1, 2}) && sites.Finish());
   ExpectEqualStates(sites);
-  EXPECT_GE(Entrances(sites.job(2)), 2);
+  EXPECT_GE(JoinCount(sites.job(2)), 2);
 }
 
 TEST_P(LiveMembersTest, TooFewSitesWaitForAnother) {
-  RosterOptions options = Options({0, 1});
+  MembershipOptions options = Options({0, 1});
   options.rules.min_workers = 2;
   std::atomic<bool> is_alone = false;
-  options.tell = [&](const std::string& news) {
+  options.notify = [&](const std::string& news) {
     if (news.find("members are site 0; lost: site 1") != std::string::npos) is_alone = true;
   };
   TestSites sites(options, 0, Sum);
@@ -194,13 +194,13 @@ TEST_P(LiveMembersTest, TooFewSitesWaitForAnother) {
   ASSERT_TRUE(sites.Await([&] { return is_alone.load(); }));
   sites.Start(3);
   ASSERT_TRUE(EndsWell(&sites, {0, 3}));
-  for (const MadeStep& step : sites.job(0).shards[0].steps) EXPECT_EQ(step.members.size(), 2u);
+  for (const CompletedStep& step : sites.job(0).shards[0].steps) EXPECT_EQ(step.members.size(), 2u);
 }
 
-TEST_P(LiveMembersTest, ChangesMayGoUntold) {
-  RosterOptions options = Options({0, 1});
-  options.tells_changes = false;
-  options.tell = [](const std::string& news) {
+TEST_P(LiveMembersTest, NotificationsOfChangesCanBeTurnedOff) {
+  MembershipOptions options = Options({0, 1});
+  options.notifies_changes = false;
+  options.notify = [](const std::string& news) {
     EXPECT_EQ(news.find("the members are"), std::string::npos) << news;
   };
   TestSites sites(options, 0, Sum);
@@ -234,7 +234,7 @@ TEST_P(LiveMembersTest, AllSitesStartAgainOverTheStoreOfAFinishedRun) {
   EXPECT_EQ(sites.job(1).shards[0].history.size(), 1u);
 }
 
-TEST_P(LiveMembersTest, TheOthersGoOnWhenASiteHasFinished) {
+TEST_P(LiveMembersTest, TheOthersContinueWhenASiteHasFinished) {
   TestSites sites(Options({0, 1, 2}), 1, Sum);
   ASSERT_TRUE(sites.AwaitMembers({0, 1, 2}));
   sites.EndEarly(0);
@@ -245,7 +245,7 @@ TEST_P(LiveMembersTest, TheOthersGoOnWhenASiteHasFinished) {
 TEST_P(LiveMembersTest, ASiteDiesAtEveryMessageOfTheLastStep) {
   AtEveryMessage([&](int message, uint64_t seed) {
     TestSites sites(Options({0, 1, 2}), seed, [&](TestProcess process) {
-      process.goes_on = [](int64_t step) { return step < 1; };
+      process.should_continue = [](int64_t step) { return step < 1; };
       return SummingLoop(process).Run([&] {
         if (process.site == 1 && process.shard == 0) process.plan({message});
       });
@@ -257,25 +257,25 @@ TEST_P(LiveMembersTest, ASiteDiesAtEveryMessageOfTheLastStep) {
   });
 }
 
-TEST_P(LiveMembersTest, WhileTheStoreIsAwayTrainingGoesOnAndChangesWait) {
+TEST_P(LiveMembersTest, WhileTheStoreIsDownTrainingContinuesAndChangesWait) {
   TestSites sites(Options({0, 1, 2}), 0, Sum);
   ASSERT_TRUE(sites.AwaitMembers({0, 1, 2}));
-  sites.store()->SetAway(true);
+  sites.store()->SetUnavailable(true);
   const int64_t requests = sites.store()->requests();
   sites.Start(3);
   ASSERT_TRUE(sites.Await([&] { return sites.store()->requests() == requests + shards(); }));
   ASSERT_TRUE(sites.AwaitMembers({0, 1, 2}, 10));
   sites.Kill(1);
   ASSERT_TRUE(sites.Await([&] { return sites.store()->requests() >= requests + 3 * shards(); }));
-  sites.store()->SetAway(false);
+  sites.store()->SetUnavailable(false);
   EXPECT_TRUE(EndsWell(&sites, {0, 2, 3}));
 }
 
 TEST_P(LiveMembersTest, ASiteBehindAClosedPortIsNoMemberUntilThatOpens) {
-  RosterOptions options = Options({0, 1});
-  options.rules.first_pause = absl::Milliseconds(50);
+  MembershipOptions options = Options({0, 1});
+  options.rules.first_backoff = absl::Milliseconds(50);
   std::atomic<bool> has_long_pauses = false;
-  options.tell = [&](const std::string& news) {
+  options.notify = [&](const std::string& news) {
     if (!absl::EndsWith(news, "It tries again in 0.1 s")) return;
     EXPECT_THAT(news,
                 testing::StartsWith("site 2 is not admitted: site 1 cannot connect to site 2 at"));
@@ -308,22 +308,23 @@ TEST_P(LiveMembersTest, AJoinerReadsFewKeysOfAnOldRunAndKnowsItsWholeHistory) {
 }
 
 TEST_P(LiveMembersTest, AnObserverSeesWhoIsAwaitedAndCanGiveItUp) {
-  RosterOptions options = Options({0, 1});
+  MembershipOptions options = Options({0, 1});
   options.rules.awaits_members = true;
   std::atomic<bool> waits = false;
-  options.tell = [&](const std::string& news) {
+  options.notify = [&](const std::string& news) {
     if (absl::StrContains(news, "for site 1, which may have a later state")) waits = true;
   };
   TestSites sites(options, 0, Sum);
   ASSERT_TRUE(sites.AwaitMembers({0, 1}));
   RunObserver observer(sites.ConnectToStore());
-  EXPECT_TRUE(absl::IsFailedPrecondition(observer.GiveUp(observer.Look(absl::Minutes(1)).value())));
+  EXPECT_TRUE(
+      absl::IsFailedPrecondition(observer.GiveUp(observer.Query(absl::Minutes(1)).value())));
   for (const int site : {0, 1}) sites.Kill(site);
   sites.Start(0);
   ASSERT_TRUE(sites.Await([&] { return waits.load(); }));
   RunView view;
-  while (view.pulses.empty()) view = observer.Look(absl::Milliseconds(100)).value();
-  EXPECT_THAT(view.pulses.at(0).awaited(), ElementsAre(1));
+  while (view.statuses.empty()) view = observer.Query(absl::Milliseconds(100)).value();
+  EXPECT_THAT(view.statuses.at(0).awaited(), ElementsAre(1));
   ASSERT_EQ(observer.GiveUp(view), absl::OkStatus());
   EXPECT_TRUE(sites.AwaitMembers({0}));
 }

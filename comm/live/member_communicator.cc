@@ -27,7 +27,7 @@ class StagedWork final : public AwaitedWork {
     if (Done() || collective_ == nullptr || collective_->gathers || values->place != Place::kHost) {
       return Wait();
     }
-    landings_.clear();
+    result_copies_.clear();
     *values = collective_->result;
     return Wait();
   }
@@ -44,31 +44,31 @@ class StagedWork final : public AwaitedWork {
                      comm_->TakeScratch(values.count, values.type, Place::kHost));
     const Buffer staged = memory_.back().buffer().Slice(0, values.count);
     if (is_sent) RETURN_IF_ERROR(Copy(values, staged));
-    if (is_received) landings_.emplace_back(staged, values);
+    if (is_received) result_copies_.emplace_back(staged, values);
     return staged;
   }
 
   absl::Status StartCollective(Members* members, absl::Span<const int> group, MessageKey key,
                                Buffer own, absl::Span<const Buffer> parts, bool measures,
-                               absl::Duration patience) {
+                               absl::Duration timeout) {
     collective_ = std::make_shared<Collective>();
     Collective& all = *collective_;
     all.gathers = !parts.empty();
     all.group.assign(group.begin(), group.end());
     all.key = key;
     all.measures = measures;
-    if (measures) all.patience = patience;
+    if (measures) all.timeout = timeout;
     const int64_t results = own.count * (all.gathers ? static_cast<int64_t>(group.size()) : 1);
     const int64_t copied = lends_ && own.place == Place::kHost ? 0 : own.count;
     ASSIGN_OR_RETURN(all.memory, comm_->TakeScratch(copied + results, own.type, Place::kHost));
     all.own = copied < own.count ? own : all.memory.buffer().Slice(0, copied);
     all.result = all.memory.buffer().Slice(copied, results);
     if (copied > 0) RETURN_IF_ERROR(Copy(own, all.own));
-    if (!all.gathers) landings_.emplace_back(all.result, own);
+    if (!all.gathers) result_copies_.emplace_back(all.result, own);
     for (size_t i = 0; i < parts.size(); ++i) {
       if (group[i] == comm_->rank()) continue;
-      landings_.emplace_back(all.result.Slice(static_cast<int64_t>(i) * own.count, own.count),
-                             parts[i]);
+      result_copies_.emplace_back(all.result.Slice(static_cast<int64_t>(i) * own.count, own.count),
+                                  parts[i]);
     }
     ASSIGN_OR_RETURN(work_, members->Start(collective_));
     return absl::OkStatus();
@@ -101,12 +101,12 @@ class StagedWork final : public AwaitedWork {
     lapsed_ = absl::IsCancelled(status);
     if (!lapsed_) RETURN_IF_ERROR(status);
     work_.reset();
-    for (const auto& [from, to] : landings_) {
+    for (const auto& [from, to] : result_copies_) {
       if (!lapsed_) RETURN_IF_ERROR(Copy(from, to));
     }
     if (collective_ != nullptr) {
       lost_ = collective_->lost;
-      const bool is_lent = !collective_->gathers && landings_.empty();
+      const bool is_lent = !collective_->gathers && result_copies_.empty();
       (is_lent ? lent_sum_ : memory_.emplace_back()) = std::move(collective_->memory);
     }
     for (Arena& memory : memory_) comm_->ReturnScratch(std::move(memory));
@@ -118,7 +118,7 @@ class StagedWork final : public AwaitedWork {
   std::vector<Arena> memory_;
   Arena lent_sum_;
   std::shared_ptr<Collective> collective_;
-  std::vector<std::pair<Buffer, Buffer>> landings_;
+  std::vector<std::pair<Buffer, Buffer>> result_copies_;
   std::vector<Arrival> arrivals_;
   std::vector<int> lost_;
   bool lapsed_ = false;

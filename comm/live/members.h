@@ -30,7 +30,7 @@ class ExchangeNumbers {
  public:
   static constexpr int64_t FirstOf(int64_t round) { return round << 20; }
 
-  int64_t Take(int64_t round) {
+  int64_t Allocate(int64_t round) {
     next = std::max(next, FirstOf(round));
     return next++;
   }
@@ -49,7 +49,7 @@ struct Collective {
   std::vector<int> lost;  // as in Work
   bool measures = false;  // It changes no worker's state, so a history does not count it.
   int64_t number = -1;    // of one that counts
-  absl::Duration patience = absl::ZeroDuration();  // if the members may be busy for longer
+  absl::Duration timeout = absl::ZeroDuration();  // if the members may be busy for longer
 
   // Whether a script or a trainer has called for it, and not the method. In a script's averaged(),
   // the key's round is one more than the steps that were made, and otherwise 0.
@@ -77,24 +77,24 @@ struct GossipExchange {
 };
 
 // What a process has when it applies.
-struct Standing {
+struct JoinState {
   int64_t step = 0;
   std::string state, frozen;  // digests, as in live::Report
   std::string note = "";
 };
 
 // What a process has to do before a step.
-struct Turn {
+struct StepAction {
   enum Kind {
     kStep,
-    kApply,     // Call Apply.
-    kDownload,  // Call Take and Enter.
-    kQuiesce,   // End the exchanges in flight.
-    kChange,    // Apply `change`, and Give what `gifts` say.
-    kLeave,     // A replayed worker does not return.
+    kRequestJoin,  // Call RequestJoin.
+    kDownload,     // Call ReceiveItem and Enter.
+    kQuiesce,      // End the exchanges in flight.
+    kChange,       // RequestJoin `change`, and SendItem what `transfers` say.
+    kLeave,        // A replayed worker does not return.
   };
   // A download consists of the state, the outer steps since, and what only the last step knows.
-  struct Gift {
+  struct Transfer {
     int worker = 0;
     bool begins = true, ends = true;
     bool with_frozen = true;
@@ -102,7 +102,7 @@ struct Turn {
 
   Kind kind = kStep;
   const Faults::Change* change = nullptr;
-  std::vector<Gift> gifts = {};
+  std::vector<Transfer> transfers = {};
 };
 
 // An item of a download that begins with this continues the record of the one before.
@@ -120,17 +120,18 @@ class Members {
   // Is called until it allows the step. Members change only before certain steps, which are the
   // same for all workers, and `boundary` is the first of them after `step`. If it is `step` itself,
   // live members allow no step, and wait for a change.
-  virtual absl::StatusOr<Turn> Next(int64_t step, int64_t boundary) = 0;
-  virtual void Apply(const Standing& standing) = 0;
+  virtual absl::StatusOr<StepAction> Next(int64_t step, int64_t boundary) = 0;
+  virtual void RequestJoin(const JoinState& join_state) = 0;
 
   // A donor gives items to a worker that downloads, and ends that with Admit.
   virtual std::vector<int> Downloaders() = 0;
-  virtual absl::Status Give(int worker, std::string item) = 0;
+  virtual absl::Status SendItem(int worker, std::string item) = 0;
   virtual absl::Status Admit(int worker) = 0;
 
-  // Take returns the next item, or nothing when Enter is due. The items may begin anew at any time.
-  // Enter returns the change that makes this worker a member, or null if Next has to be asked.
-  virtual absl::StatusOr<std::optional<std::string>> Take() = 0;
+  // ReceiveItem returns the next item, or nothing when Enter is due. The items may begin anew at
+  // any time. Enter returns the change that makes this worker a member, or null if Next has to be
+  // asked.
+  virtual absl::StatusOr<std::optional<std::string>> ReceiveItem() = 0;
   virtual absl::StatusOr<const Faults::Change*> Enter() = 0;
 
   // Whether the others count this worker.

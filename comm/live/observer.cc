@@ -14,59 +14,61 @@ namespace starling {
 namespace {
 
 // A store that reports no trouble may still be sending a long history.
-constexpr absl::Duration kTroublePatience = absl::Seconds(5), kReadingPatience = absl::Minutes(2);
+constexpr absl::Duration kStoreErrorTimeout = absl::Seconds(5),
+                         kStoreReadTimeout = absl::Minutes(2);
 
 bool HaveAllAnswered(const RunView& view) {
   const auto is_accounted_for = [&](int site, const std::string& job) {
-    return view.pulses.count(site) > 0 || !view.ledger.done({site, job}).empty();
+    return view.statuses.count(site) > 0 || !view.log.done({site, job}).empty();
   };
-  for (const auto& [job, shards] : view.ledger.page(view.changes).reports) {
+  for (const auto& [job, shards] : view.log.slot(view.changes).reports) {
     if (!is_accounted_for(job.first, job.second)) return false;
   }
   if (view.changes == 0) return true;
-  const Ledger::Page& last = view.ledger.page(view.changes - 1);
+  const MembershipLog::Slot& last = view.log.slot(view.changes - 1);
   return absl::c_all_of(last.reports, [&](const auto& report) {
     const auto& [site, job] = report.first;
-    const bool goes_on = last.entry->place().count(site) + last.entry->closed_port().count(job) > 0;
-    return !goes_on || is_accounted_for(site, job);
+    const bool should_continue =
+        last.entry->place().count(site) + last.entry->closed_port().count(job) > 0;
+    return !should_continue || is_accounted_for(site, job);
   });
 }
 
 std::pair<bool, int64_t> RecencyOf(const RunView& view) {
-  return {!view.pulses.empty(),
-          view.changes == 0 ? -1 : view.ledger.page(view.changes - 1).entry->unix_ms()};
+  return {!view.statuses.empty(),
+          view.changes == 0 ? -1 : view.log.slot(view.changes - 1).entry->unix_ms()};
 }
 
 }  // namespace
 
-RunObserver::RunObserver(std::unique_ptr<OnceStore> store) : store_(std::move(store)) {
-  OnceStore::Listener listener;
+RunObserver::RunObserver(std::unique_ptr<WriteOnceStore> store) : store_(std::move(store)) {
+  WriteOnceStore::Listener listener;
   listener.on_keys = [this](const StoreKeys& keys) {
     const std::lock_guard<std::mutex> lock(mutex_);
     keys_.insert(keys.begin(), keys.end());
     has_keys_ = true;
-    trouble_.clear();
-    news_.notify_all();
+    error_.clear();
+    wakeup_.notify_all();
   };
-  listener.on_trouble = [this](const absl::Status& trouble) {
+  listener.on_error = [this](const absl::Status& error) {
     const std::lock_guard<std::mutex> lock(mutex_);
-    trouble_ = std::string(trouble.message());
-    news_.notify_all();
+    error_ = std::string(error.message());
+    wakeup_.notify_all();
   };
   store_->Listen(std::move(listener));
 }
 
-bool RunObserver::Await(absl::Duration patience, const std::function<bool()>& is_done) {
+bool RunObserver::Await(absl::Duration timeout, const std::function<bool()>& is_done) {
   std::unique_lock<std::mutex> lock(mutex_);
-  return news_.wait_for(lock, absl::ToChronoMilliseconds(patience), is_done);
+  return wakeup_.wait_for(lock, absl::ToChronoMilliseconds(timeout), is_done);
 }
 
 absl::Status RunObserver::AwaitStore(const std::function<bool()>& is_done) {
-  Await(kReadingPatience, [&] { return is_done() || !trouble_.empty(); });
-  if (Await(kTroublePatience, is_done)) return absl::OkStatus();
+  Await(kStoreReadTimeout, [&] { return is_done() || !error_.empty(); });
+  if (Await(kStoreErrorTimeout, is_done)) return absl::OkStatus();
   const std::lock_guard<std::mutex> lock(mutex_);
   return absl::UnavailableError(
-      absl::StrCat(trouble_.empty() ? "the store does not answer" : trouble_,
+      absl::StrCat(error_.empty() ? "the store does not answer" : error_,
                    ". If no site trains, `starling store` starts the store"));
 }
 
@@ -76,27 +78,27 @@ absl::StatusOr<RunView> RunObserver::ViewOf(const std::string& prefix) {
   view.prefix = prefix;
   for (const auto& [key, value] : keys_) {
     if (!absl::StartsWith(key, prefix)) continue;
-    RETURN_IF_ERROR(view.ledger.Add(key.substr(prefix.size()), value, absl::Now()));
+    RETURN_IF_ERROR(view.log.Add(key.substr(prefix.size()), value, absl::Now()));
   }
-  while (const auto entry = view.ledger.EntryFrom(view.changes)) view.changes = *entry + 1;
+  while (const auto entry = view.log.EntryFrom(view.changes)) view.changes = *entry + 1;
   return view;
 }
 
-absl::StatusOr<RunView> RunObserver::Look(absl::Duration patience) {
+absl::StatusOr<RunView> RunObserver::Query(absl::Duration timeout) {
   RETURN_IF_ERROR(AwaitStore([this] { return has_keys_; }));
   ASSIGN_OR_RETURN(const std::string id, RandomWord());
   std::vector<RunView> views;
-  for (const char* prefix : {"", kTrainLedger}) {
+  for (const char* prefix : {"", kTrainLogPrefix}) {
     ASSIGN_OR_RETURN(views.emplace_back(), ViewOf(prefix));
     if (!HaveAllAnswered(views.back())) store_->Put(absl::StrCat(prefix, kAskPrefix, id), "1");
   }
-  Await(patience, [&] {
+  Await(timeout, [&] {
     for (RunView& view : views) {
       const std::string start = absl::StrCat(view.prefix, kAnswerPrefix, id, ".");
       for (auto key = keys_.lower_bound(start);
            key != keys_.end() && absl::StartsWith(key->first, start); ++key) {
         if (live::Pulse pulse; pulse.ParseFromString(key->second))
-          view.pulses[pulse.site()] = pulse;
+          view.statuses[pulse.site()] = pulse;
       }
     }
     return absl::c_all_of(views, HaveAllAnswered);
@@ -106,12 +108,12 @@ absl::StatusOr<RunView> RunObserver::Look(absl::Duration patience) {
 
 absl::Status RunObserver::GiveUp(const RunView& view) {
   const auto is_member = [](const auto& pulse) { return pulse.second.role() == "member"; };
-  if (!view.ledger.page(view.changes).alarm || view.pulses.empty() ||
-      absl::c_any_of(view.pulses, is_member)) {
+  if (!view.log.slot(view.changes).alarm || view.statuses.empty() ||
+      absl::c_any_of(view.statuses, is_member)) {
     return absl::FailedPreconditionError(
         "no site waits to start or resume a run; `starling status` shows what the sites do");
   }
-  const std::string key = view.prefix + LedgerKey(view.changes, kGiveUpWord);
+  const std::string key = view.prefix + LogKey(view.changes, kGiveUpKey);
   store_->Put(key, "1");
   return AwaitStore([&] { return keys_.count(key) > 0; });
 }

@@ -13,42 +13,42 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
-#include "comm/live/ledger.h"
+#include "comm/live/membership_log.h"
 #include "comm/live/notes.pb.h"
-#include "comm/live/once_store.h"
+#include "comm/live/write_once_store.h"
 
 namespace starling {
 
 struct RunView {
   std::string prefix;  // of the ledger's keys
-  Ledger ledger;
-  int64_t changes = 0;                // the number of the page that has no entry yet
-  std::map<int, live::Pulse> pulses;  // of the sites that have answered
+  MembershipLog log;
+  int64_t changes = 0;                  // the number of the page that has no entry yet
+  std::map<int, live::Pulse> statuses;  // of the sites that have answered
 };
 
 // Both calls return UNAVAILABLE if the store does not answer.
 class RunObserver {
  public:
-  explicit RunObserver(std::unique_ptr<OnceStore> store);
+  explicit RunObserver(std::unique_ptr<WriteOnceStore> store);
 
-  // Asks the sites where they stand, and gives those that should be running `patience` to answer.
+  // Asks the sites where they stand, and gives those that should be running `timeout` to answer.
   // Of the ledgers of loops and of `train` it returns the one in use, or else the one used last.
-  absl::StatusOr<RunView> Look(absl::Duration patience);
+  absl::StatusOr<RunView> Query(absl::Duration timeout);
 
   // Lets the sites that wait to start do so. Returns FAILED_PRECONDITION if there are none.
   absl::Status GiveUp(const RunView& view);
 
  private:
-  bool Await(absl::Duration patience, const std::function<bool()>& is_done);
+  bool Await(absl::Duration timeout, const std::function<bool()>& is_done);
   absl::Status AwaitStore(const std::function<bool()>& is_done);
   absl::StatusOr<RunView> ViewOf(const std::string& prefix);
 
   std::mutex mutex_;
-  std::condition_variable news_;
+  std::condition_variable wakeup_;
   StoreKeys keys_;
   bool has_keys_ = false;
-  std::string trouble_;
-  const std::unique_ptr<OnceStore> store_;  // last, so that its threads end first
+  std::string error_;
+  const std::unique_ptr<WriteOnceStore> store_;  // last, so that its threads end first
 };
 
 }  // namespace starling

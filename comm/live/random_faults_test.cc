@@ -45,17 +45,17 @@ class Scripts {
   Scripts(bool is_train, int shards) : is_train_(is_train), shards_(shards) {}
 
   absl::Status Run(const TestProcess& process) {
-    Roster* const roster = static_cast<LiveMembers*>(process.members)->roster();
-    const std::string& job = roster->options().name.job;
+    MembershipAgent* const agent = static_cast<LiveMembers*>(process.members)->agent();
+    const std::string& job = agent->options().name.job;
     SummingLoop loop(process);
     {
       const std::lock_guard<std::mutex> lock(mutex_);
       const Saved saved = loaded_.emplace(job, disks_[process.site]).first->second[process.shard];
       loop.Load(saved.step, saved.state);
-      if (!is_train_) roster->SetOrigin(saved.origin);
+      if (!is_train_) agent->SetOrigin(saved.origin);
     }
-    loop.after_average = [&] {
-      const Saved now{loop.step() + 1, loop.state(), roster->origin(), process.members->IsMember()};
+    loop.after_transaction = [&] {
+      const Saved now{loop.step() + 1, loop.state(), agent->origin(), process.members->IsMember()};
       if (is_train_ && !now.is_member) return absl::AbortedError("dropped");
       Note(process, job, now);
       return absl::OkStatus();
@@ -98,7 +98,7 @@ class Scripts {
   using Files = std::map<int, Saved>;  // by shard
 
   void Note(const TestProcess& process, const std::string& job, const Saved& now) {
-    const bool lives = process.goes_on(0);
+    const bool lives = process.should_continue(0);
     const std::lock_guard<std::mutex> lock(mutex_);
     const auto line = std::pair(now.origin.start(), now.step);
     if (now.is_member) {
@@ -133,25 +133,25 @@ class FaultSchedule {
                [this](const TestProcess& one) { return scripts_.Run(one); }) {}
 
   void Run() {
-    bool goes_on = Settle();
-    for (int faults = 0; faults < 8 && goes_on; ++faults) {
+    bool should_continue = Settle();
+    for (int faults = 0; faults < 8 && should_continue; ++faults) {
       // Some strike while the last one is still being repaired.
-      goes_on = Inject() && (random_.Below(3) == 0 || Settle());
+      should_continue = Inject() && (random_.Below(3) == 0 || Settle());
     }
-    if (goes_on && Settle()) sites_.Finish();
+    if (should_continue && Settle()) sites_.Finish();
     scripts_.ExpectNoUsurper();
   }
 
  private:
-  RosterOptions Options(bool is_train) {
-    RosterOptions options = TestSites::Options(ranks_, shards_);
+  MembershipOptions Options(bool is_train) {
+    MembershipOptions options = TestSites::Options(ranks_, shards_);
     ChangeRules& rules = options.rules;
     rules.furthest_wins = rules.awaits_members = true;
     rules.has_checkpoints = is_train;
     rules.min_workers = 1 + static_cast<int>(random_.Below(2));
     rules.silence = kScheduleSilence;
     options.finishes_step = !is_train;
-    options.tell = [this](const std::string& news) {
+    options.notify = [this](const std::string& news) {
       words_ += absl::StrContains(news, " has waited ");
     };
     return options;
@@ -208,17 +208,19 @@ class FaultSchedule {
       if (random_.Below(2) == 0 && !AwaitStepsOrWords(/*restarts=*/false)) return false;
     }
     return Settle() && sites_.Await([&] {
-      const std::vector<MadeStep>& steps = sites_.job(ranks_[0]).shards[0].steps;
-      const auto has_all = [&](const MadeStep& one) { return one.members.size() == ranks_.size(); };
+      const std::vector<CompletedStep>& steps = sites_.job(ranks_[0]).shards[0].steps;
+      const auto has_all = [&](const CompletedStep& one) {
+        return one.members.size() == ranks_.size();
+      };
       EXPECT_GE(absl::c_find_if(steps, has_all)->step, newest);
       return true;
     });
   }
 
   bool Endure() {
-    const bool goes_on = AwaitStepsOrWords(/*restarts=*/true);
+    const bool should_continue = AwaitStepsOrWords(/*restarts=*/true);
     sites_.Heal();
-    return goes_on;
+    return should_continue;
   }
 
   bool AwaitStepsOrWords(bool restarts) {
@@ -238,11 +240,12 @@ class FaultSchedule {
     constexpr int kSteps = 6;
     std::map<const TestJob*, size_t> before;
     const auto trains_with_all = [&](int site) {
-      const std::vector<MadeStep>& steps = sites_.job(site).shards[0].steps;
+      const std::vector<CompletedStep>& steps = sites_.job(site).shards[0].steps;
       return steps.size() >=
                  before.emplace(&sites_.job(site), steps.size()).first->second + kSteps &&
-             std::all_of(steps.end() - kSteps, steps.end(),
-                         [&](const MadeStep& one) { return one.members.size() == ranks_.size(); });
+             std::all_of(steps.end() - kSteps, steps.end(), [&](const CompletedStep& one) {
+               return one.members.size() == ranks_.size();
+             });
     };
     return Supervise([&] { return absl::c_all_of(ranks_, trains_with_all); });
   }

@@ -51,7 +51,7 @@ class ReplayedMembers final : public Members {
     if (collective->measures) {
       options.traffic = Traffic::kMeasurement;
     } else {
-      key = {kAllOrNothingStream, sums_.Take(step_), 0, 0};
+      key = {kAllOrNothingStream, sums_.Allocate(step_), 0, 0};
       lost = Lost(key.round);
     }
     std::unique_ptr<Work> work;
@@ -73,14 +73,14 @@ class ReplayedMembers final : public Members {
                          : world_->AllReduceSum(gossip.group, gossip.key, gossip.values, options));
     if (gossip.traffic != Traffic::kTraining) return work;
     return std::make_unique<ReplayedWork>(std::move(work), [this, round = gossip.key.round] {
-      return Lapses(waits_.Take(round)) ? absl::CancelledError("the members change")
-                                        : absl::OkStatus();
+      return Lapses(waits_.Allocate(round)) ? absl::CancelledError("the members change")
+                                            : absl::OkStatus();
     });
   }
 
   void EndOfStep() override {}
 
-  absl::StatusOr<Turn> Next(int64_t step, int64_t) override {
+  absl::StatusOr<StepAction> Next(int64_t step, int64_t) override {
     step_ = step;
     if (!std::exchange(has_begun_, true)) {
       is_in_ = absl::c_linear_search(changes_[0].worker(), worker_) &&
@@ -90,15 +90,16 @@ class ReplayedMembers final : public Members {
       while (next_ < changes_.size() && JoinOf(changes_[next_], worker_) == nullptr) ++next_;
       int64_t comes = 0;
       if (next_ < changes_.size()) RETURN_IF_ERROR(Call(next_, worker_, &comes));
-      return Turn{comes != 0 ? Turn::kDownload : Turn::kLeave};
+      return StepAction{comes != 0 ? StepAction::kDownload : StepAction::kLeave};
     }
     if (next_ == 0 && step != changes_[0].at_step()) {
       return absl::InvalidArgumentError(
           absl::StrCat("the history begins at step ", changes_[0].at_step(), ", and worker ",
                        worker_, " is at step ", step, "; load the checkpoint that its site had"));
     }
-    if (next_ == changes_.size() || changes_[next_].at_step() > step) return Turn{Turn::kStep};
-    if (!std::exchange(is_quiet_, true)) return Turn{Turn::kQuiesce};
+    if (next_ == changes_.size() || changes_[next_].at_step() > step)
+      return StepAction{StepAction::kStep};
+    if (!std::exchange(is_quiet_, true)) return StepAction{StepAction::kQuiesce};
     is_quiet_ = false;
     const Faults::Change& change = changes_[next_];
     if (absl::c_linear_search(change.lost(), worker_)) {
@@ -107,20 +108,20 @@ class ReplayedMembers final : public Members {
     }
     ++next_;
     waits_ = {};
-    Turn turn{Turn::kChange, &change};
+    StepAction action{StepAction::kChange, &change};
     for (const Faults::Change::Join& join : change.join()) {
       if (join.donor() != worker_) continue;
       int64_t comes = 1;
       RETURN_IF_ERROR(Call(next_ - 1, join.worker(), &comes));
-      turn.gifts.push_back({join.worker()});
+      action.transfers.push_back({join.worker()});
     }
-    return turn;
+    return action;
   }
 
-  void Apply(const Standing&) override {}
+  void RequestJoin(const JoinState&) override {}
   std::vector<int> Downloaders() override { return {}; }
 
-  absl::Status Give(int worker, std::string item) override {
+  absl::Status SendItem(int worker, std::string item) override {
     auto size = static_cast<int64_t>(item.size());
     RETURN_IF_ERROR(Move(worker, {&size, 1, DType::kI64}, /*sends=*/true));
     return Move(worker, {item.data(), size, DType::kByte}, /*sends=*/true);
@@ -131,7 +132,7 @@ class ReplayedMembers final : public Members {
     return Move(worker, {&end, 1, DType::kI64}, /*sends=*/true);
   }
 
-  absl::StatusOr<std::optional<std::string>> Take() override {
+  absl::StatusOr<std::optional<std::string>> ReceiveItem() override {
     const int donor = JoinOf(changes_[next_], worker_)->donor();
     int64_t size = 0;
     RETURN_IF_ERROR(Move(donor, {&size, 1, DType::kI64}, /*sends=*/false));
@@ -163,9 +164,9 @@ class ReplayedMembers final : public Members {
   }
 
  private:
-  std::vector<int> Lost(int64_t average) const {
+  std::vector<int> Lost(int64_t transaction) const {
     std::vector<int> lost;
-    for (size_t n = next_; n < changes_.size() && changes_[n].cut() <= average; ++n) {
+    for (size_t n = next_; n < changes_.size() && changes_[n].cut() <= transaction; ++n) {
       lost.insert(lost.end(), changes_[n].lost().begin(), changes_[n].lost().end());
     }
     return lost;

@@ -8,7 +8,7 @@ namespace starling {
 namespace {
 
 // In units of the first pause, so by default a minute and five minutes.
-constexpr int kLongestPause = 120, kTimeToForgive = 600;
+constexpr int kLongestPause = 120, kBackoffResetTime = 600;
 
 // Numbers of runs mean nothing in another store, as after new folders.
 bool IsOfOtherRun(const live::Report& applicant, const live::Run& run) {
@@ -32,8 +32,8 @@ ChangeRules ChangeRules::OfSites(int sites, int min_workers, double timeout_seco
   return rules;
 }
 
-absl::Duration RetryPauses::AfterFailure(absl::Time now) {
-  const bool is_first = now - std::exchange(failed_, now) > kTimeToForgive * first_;
+absl::Duration RetryBackoff::AfterFailure(absl::Time now) {
+  const bool is_first = now - std::exchange(failed_, now) > kBackoffResetTime * first_;
   pause_ = is_first ? absl::ZeroDuration() : std::clamp(2 * pause_, first_, kLongestPause * first_);
   return pause_;
 }
@@ -51,16 +51,16 @@ std::vector<int> SitesOutOfStep(const std::map<int, uint64_t>& calls) {
   return others;
 }
 
-live::Run RunAfter(const Ledger& ledger, int64_t change) {
+live::Run RunAfter(const MembershipLog& log, int64_t change) {
   if (change < 0) return {};
-  const live::Entry& entry = *ledger.page(change).entry;
+  const live::Entry& entry = *log.slot(change).entry;
   live::Run run = entry.run();
   if (!entry.has_run()) {  // A release has written it.
     *run.mutable_member() = entry.change().worker();
     run.set_reached(entry.change().at_step());
   }
   for (const auto& [site, place] : entry.place()) {
-    for (const auto& [shard, done] : ledger.done({site, place.job()})) {
+    for (const auto& [shard, done] : log.done({site, place.job()})) {
       if (!entry.has_run()) return {};  // which did not tell a stop from the end
       run.set_reached(std::max(run.reached(), done.step() + 1));
       run.set_passed(std::max(run.passed(), done.step() + 1));

@@ -12,7 +12,7 @@
 #include <vector>
 
 #include "absl/time/time.h"
-#include "comm/live/ledger.h"
+#include "comm/live/membership_log.h"
 #include "comm/live/notes.pb.h"
 #include "comm/processes/network.h"
 
@@ -27,18 +27,18 @@ struct ChangeRules {
   int64_t interval = 1;     // steps from one mixing to the next
   bool catches_up = false;  // whether a site can download while the others train
 
-  absl::Duration silence = kSiteSilence;               // after which a missing report means a loss
-  absl::Duration timeout = absl::Seconds(600);         // the same while the members are busy
-  absl::Duration start_patience = absl::Seconds(60);   // after which min_workers start a run
-  absl::Duration resume_patience = absl::Seconds(60);  // the same from a state after step 0
-  absl::Duration between_knocks = absl::Milliseconds(250);  // at the ports of missing sites
-  absl::Duration first_pause = absl::Milliseconds(500);     // of RetryPauses
+  absl::Duration silence = kSiteSilence;              // after which a missing report means a loss
+  absl::Duration timeout = absl::Seconds(600);        // the same while the members are busy
+  absl::Duration start_timeout = absl::Seconds(60);   // after which min_workers start a run
+  absl::Duration resume_timeout = absl::Seconds(60);  // the same from a state after step 0
+  absl::Duration probe_interval = absl::Milliseconds(250);  // at the ports of missing sites
+  absl::Duration first_backoff = absl::Milliseconds(500);   // of RetryBackoff
 
   // After so long a site says what it waits for, and stops waiting if it wants to leave.
   absl::Duration long_wait = absl::Seconds(10);
 
   // Returns how long a port may take to accept a connection.
-  absl::Duration greeting() const { return std::min(long_wait, silence / 3); }
+  absl::Duration reachability_timeout() const { return std::min(long_wait, silence / 3); }
 
   // Whether a site applies with the step of its checkpoint, or with -1 if it has lost that. The run
   // then never starts anew in its place. With `furthest_wins` it starts again from a state that is
@@ -52,15 +52,16 @@ struct ChangeRules {
   bool awaits_members = false;
 
   // Returns why two sites cannot train together, by their notes, or "". May be null.
-  std::function<std::string(int site, const std::string& note, int lead, const std::string& leads)>
-      misfit = nullptr;
+  std::function<std::string(int site, const std::string& note, int reference,
+                            const std::string& of_reference)>
+      incompatibility = nullptr;
 };
 
 // Each try of a site that keeps failing costs the members a change, so the pauses between them
 // double.
-class RetryPauses {
+class RetryBackoff {
  public:
-  explicit RetryPauses(const ChangeRules& rules = {}) : first_(rules.first_pause) {}
+  explicit RetryBackoff(const ChangeRules& rules = {}) : first_(rules.first_backoff) {}
 
   // Returns no pause for the first failure after a long time without any.
   absl::Duration AfterFailure(absl::Time now);
@@ -77,7 +78,7 @@ class RetryPauses {
 std::vector<int> SitesOutOfStep(const std::map<int, uint64_t>& calls);
 
 // Returns what the ledger knows of the run after entry number `change`, which may be -1.
-live::Run RunAfter(const Ledger& ledger, int64_t change);
+live::Run RunAfter(const MembershipLog& log, int64_t change);
 
 // What a state is worth when a run starts. Within a kind the later step wins.
 enum class StateKind {

@@ -1,4 +1,4 @@
-// What the tests of all forms of OnceStore share.
+// What the tests of all forms of WriteOnceStore share.
 #ifndef COMM_LIVE_STORE_TESTING_H_
 #define COMM_LIVE_STORE_TESTING_H_
 
@@ -17,32 +17,32 @@
 
 #include "absl/status/status.h"
 #include "absl/strings/str_cat.h"
-#include "comm/live/once_store.h"
+#include "comm/live/write_once_store.h"
 #include "gtest/gtest.h"
 
 namespace starling {
 
 // A store, and what its listener has heard. A wait that lasts a minute fails the test.
-class HeardStore {
+class WatchedStore {
  public:
-  explicit HeardStore(std::unique_ptr<OnceStore> store,
-                      std::optional<std::string> ledger = std::nullopt)
+  explicit WatchedStore(std::unique_ptr<WriteOnceStore> store,
+                        std::optional<std::string> log_prefix = std::nullopt)
       : store_(std::move(store)) {
-    OnceStore::Listener listener;
-    listener.ledger = std::move(ledger);
+    WriteOnceStore::Listener listener;
+    listener.log_prefix = std::move(log_prefix);
     listener.on_keys = [this](const StoreKeys& keys) {
       const std::lock_guard<std::mutex> lock(mutex_);
       if (!first_) first_ = keys;
       for (const auto& [key, value] : keys) {
         EXPECT_EQ(keys_.emplace(key, value).first->second, value) << key << " has changed";
       }
-      trouble_ = absl::OkStatus();
-      news_.notify_all();
+      error_ = absl::OkStatus();
+      wakeup_.notify_all();
     };
-    listener.on_trouble = [this](const absl::Status& trouble) {
+    listener.on_error = [this](const absl::Status& error) {
       const std::lock_guard<std::mutex> lock(mutex_);
-      trouble_ = trouble;
-      news_.notify_all();
+      error_ = error;
+      wakeup_.notify_all();
     };
     store_->Listen(std::move(listener));
   }
@@ -69,33 +69,33 @@ class HeardStore {
     return first_.value_or(StoreKeys());
   }
 
-  absl::Status AwaitTrouble(const std::string& words = "") {
-    const auto lock = Until(
-        [&] { return !trouble_.ok() && trouble_.ToString().find(words) != std::string::npos; });
-    return trouble_;
+  absl::Status AwaitError(const std::string& words = "") {
+    const auto lock =
+        Until([&] { return !error_.ok() && error_.ToString().find(words) != std::string::npos; });
+    return error_;
   }
 
-  void AwaitEndOfTrouble() {
-    Until([&] { return trouble_.ok(); });
+  void AwaitRecovery() {
+    Until([&] { return error_.ok(); });
   }
 
  private:
   std::unique_lock<std::mutex> Until(const std::function<bool()>& condition) {
     std::unique_lock<std::mutex> lock(mutex_);
-    EXPECT_TRUE(news_.wait_for(lock, std::chrono::minutes(1), condition)) << trouble_;
+    EXPECT_TRUE(wakeup_.wait_for(lock, std::chrono::minutes(1), condition)) << error_;
     return lock;
   }
 
   std::mutex mutex_;
-  std::condition_variable news_;
+  std::condition_variable wakeup_;
   std::optional<StoreKeys> first_;
   StoreKeys keys_;
-  absl::Status trouble_;
-  std::unique_ptr<OnceStore> store_;  // last, so that its threads end first
+  absl::Status error_;
+  std::unique_ptr<WriteOnceStore> store_;  // last, so that its threads end first
 };
 
 // `a` and `b` are clients of one store.
-inline void ExpectThatTheFirstWriteStands(HeardStore* a, HeardStore* b) {
+inline void ExpectThatTheFirstWriteWins(WatchedStore* a, WatchedStore* b) {
   const std::string bytes("\0\xff\n", 3);
   a->Put("bytes", bytes);
   EXPECT_EQ(b->Await("bytes"), bytes);
@@ -114,34 +114,35 @@ inline void ExpectThatTheFirstWriteStands(HeardStore* a, HeardStore* b) {
 }
 
 // `open` makes clients of a store that has no ledger yet.
-inline void ExpectThatAJoinerReadsOnlyRecentPages(
-    const std::function<std::unique_ptr<OnceStore>()>& open) {
-  HeardStore writer(open());
-  for (const std::string ledger : {"train-", ""}) {
-    EXPECT_EQ(HeardStore(open(), ledger).AwaitFirst(), StoreKeys());
-    StoreKeys pages, recent = {{ledger + HorizonKey(19), "1 7"}};
-    for (int page = 0; page < 22; ++page) {
+inline void ExpectThatAJoinerReadsOnlyRecentSlots(
+    const std::function<std::unique_ptr<WriteOnceStore>()>& open) {
+  WatchedStore writer(open());
+  for (const std::string log_prefix : {"train-", ""}) {
+    EXPECT_EQ(WatchedStore(open(), log_prefix).AwaitFirst(), StoreKeys());
+    StoreKeys slots, recent = {{log_prefix + HorizonKey(19), "1 7"}};
+    for (int slot = 0; slot < 22; ++slot) {
       for (const char* rest : {".entry", ".report.0.a.0"}) {
-        const std::string key = absl::StrCat(ledger, page, rest);
-        pages[key] = "first";
-        if (page == 1 || page == 7 || page >= 19) recent[key] = "first";
+        const std::string key = absl::StrCat(log_prefix, slot, rest);
+        slots[key] = "first";
+        if (slot == 1 || slot == 7 || slot >= 19) recent[key] = "first";
       }
     }
-    writer.PutAndAwait(pages);
-    writer.PutAndAwait({{ledger + "status.0", ""}, {ledger + "20", ""}, {ledger + "from.x", ""}});
-    EXPECT_EQ(HeardStore(open(), ledger).AwaitFirst(), pages);
+    writer.PutAndAwait(slots);
+    writer.PutAndAwait(
+        {{log_prefix + "status.0", ""}, {log_prefix + "20", ""}, {log_prefix + "from.x", ""}});
+    EXPECT_EQ(WatchedStore(open(), log_prefix).AwaitFirst(), slots);
 
-    writer.PutAndAwait({{ledger + HorizonKey(9), "2"}});
+    writer.PutAndAwait({{log_prefix + HorizonKey(9), "2"}});
     writer.PutAndAwait(recent);
-    HeardStore joiner(open(), ledger);
+    WatchedStore joiner(open(), log_prefix);
     EXPECT_EQ(joiner.AwaitFirst(), recent);
     for (const char* name : {"0.done", "22.alarm", "status.1"}) {
-      writer.Put(ledger + name, "later");
-      recent[ledger + name] = joiner.Await(ledger + name);
+      writer.Put(log_prefix + name, "later");
+      recent[log_prefix + name] = joiner.Await(log_prefix + name);
     }
     EXPECT_EQ(joiner.keys(), recent);
   }
-  HeardStore hasty(open(), "");
+  WatchedStore hasty(open(), "");
   hasty.PutAndAwait({{"3.entry", "second"}, {"status.2", ""}});
   EXPECT_EQ(hasty.Await("3.entry"), "first");
   EXPECT_EQ(hasty.keys().count("4.entry"), 0);

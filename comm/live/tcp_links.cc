@@ -32,7 +32,7 @@
 #include "comm/processes/connection_watch.h"
 #include "comm/processes/knock.h"
 #include "comm/processes/names.h"
-#include "comm/relay/loss_inquiry.h"
+#include "comm/relay/failure_detector.h"
 #include "comm/relay/tunnel.h"
 #include "comm/transport/transport.h"
 #include "core/memory/thread_room.h"
@@ -72,7 +72,7 @@ constexpr int kThreadsOfLink = 3;  // the same: two are ZeroMQ's
 
 // Raises the soft limit on open files, which is mostly 1,024. Returns a message if this process
 // still cannot open `wanted` more, and otherwise "".
-std::string MakeRoomForFiles(int64_t wanted) {
+std::string RaiseFileLimit(int64_t wanted) {
   constexpr rlim_t kAmple = 1 << 16;  // Some programs visit every descriptor below the limit.
   rlimit limit{};
   if (getrlimit(RLIMIT_NOFILE, &limit) != 0 || limit.rlim_cur >= kAmple) return "";
@@ -92,9 +92,10 @@ std::string MakeRoomForFiles(int64_t wanted) {
                       "; raise the hard limit, which `ulimit -Hn` shows");
 }
 
-class TcpLinks final : public Links {
+class TcpLinkFactory final : public LinkFactory {
  public:
-  TcpLinks(const TcpLinkOptions& options, int listener) : options_(options), listener_(listener) {
+  TcpLinkFactory(const TcpLinkOptions& options, int listener)
+      : options_(options), listener_(listener) {
     char machine[HOST_NAME_MAX + 1] = "";
     gethostname(machine, sizeof(machine) - 1);
     address_ = absl::StrCat(options.address.host, ":", options.address.port, ":", machine);
@@ -102,7 +103,7 @@ class TcpLinks final : public Links {
     tunnel_ = std::make_unique<Tunnel>(options.relay, options.network.secret, address_,
                                        options.address.port);
   }
-  ~TcpLinks() override { close(listener_); }
+  ~TcpLinkFactory() override { close(listener_); }
 
   std::string address() const override { return address_; }
   absl::StatusOr<std::shared_ptr<LiveLink>> Open(int64_t change,
@@ -111,18 +112,18 @@ class TcpLinks final : public Links {
   bool IsRefused(const std::string& address) override {
     if (IsRelayed(address)) return false;  // Only a tunnel may be gone.
     const LinkAddress other(address);
-    return KnockAt(HostOf(other), other.port) == PortState::kClosed;
+    return ProbePort(HostOf(other), other.port) == PortState::kClosed;
   }
 
   std::vector<bool> Reach(const std::vector<std::string>& addresses,
-                          const std::function<bool()>& goes_on) override {
-    if (tunnel_ != nullptr) return ReachAtRelay(addresses, goes_on);
+                          const std::function<bool()>& should_continue) override {
+    if (tunnel_ != nullptr) return ReachAtRelay(addresses, should_continue);
     std::vector<SiteAddress> ports;
     for (const std::string& address : addresses) {
       const LinkAddress other(address);
       ports.push_back({HostOf(other), other.port});
     }
-    return ConnectToAll(ports, goes_on);
+    return ConnectToAll(ports, should_continue);
   }
 
   Tunnel* tunnel() const { return tunnel_.get(); }
@@ -147,9 +148,9 @@ class TcpLinks final : public Links {
   }
 
   // Only warns, because near sites use few of their streams.
-  void MakeRoomForPeers(int64_t peers) const {
+  void RaiseFileLimitForPeers(int64_t peers) const {
     const int stripes = options_.encrypts ? StreamsFor(absl::Seconds(1)) : 0;
-    const std::string lack = MakeRoomForFiles(peers * 2 * (1 + stripes));
+    const std::string lack = RaiseFileLimit(peers * 2 * (1 + stripes));
     if (!lack.empty() && !has_warned_.exchange(true)) {
       std::fprintf(stderr, "starling: %s\n", lack.c_str());
     }
@@ -162,18 +163,18 @@ class TcpLinks final : public Links {
   }
 
   std::vector<bool> ReachAtRelay(const std::vector<std::string>& addresses,
-                                 const std::function<bool()>& goes_on) const {
+                                 const std::function<bool()>& should_continue) const {
     std::vector<std::future<bool>> answers(addresses.size());
     for (size_t i = 0; i < answers.size(); ++i) {
-      answers[i] =
-          std::async(std::launch::async, [&, i] { return tunnel_->Reach(addresses[i], goes_on); });
+      answers[i] = std::async(std::launch::async,
+                              [&, i] { return tunnel_->Reach(addresses[i], should_continue); });
     }
     std::vector<bool> are_open(answers.size());
     for (size_t i = 0; i < answers.size(); ++i) are_open[i] = answers[i].get();
     return are_open;
   }
 
-  PortState KnockAt(const std::string& host, int port) const {
+  PortState ProbePort(const std::string& host, int port) const {
     return Knock(host, port, options_.network.secret, absl::Milliseconds(500));
   }
 
@@ -191,7 +192,7 @@ class TcpLinks final : public Links {
     const std::lock_guard<std::mutex> lock(mutex_);
     for (const std::string& host : hosts) {
       if (chosen_.count(other.host) > 0) break;
-      const PortState state = KnockAt(host, other.port);
+      const PortState state = ProbePort(host, other.port);
       if (state != PortState::kNoAnswer && state != PortState::kClosed) chosen_[other.host] = host;
     }
     return chosen_.count(other.host) > 0 ? chosen_[other.host] : hosts[0];
@@ -209,12 +210,12 @@ class TcpLinks final : public Links {
 
 class TcpLink final : public LiveLink {
  public:
-  TcpLink(const TcpLinks* links, const TcpLinkOptions& options, std::function<void(int)> lost)
+  TcpLink(const TcpLinkFactory* links, const TcpLinkOptions& options, std::function<void(int)> lost)
       : LiveLink(options.process, options.processes),
         links_(links),
         lost_(std::move(lost)),
         relayed_(options.processes),
-        inquiry_(links->tunnel(), std::min(kTimeToReopen, options.heartbeat)),
+        detector_(links->tunnel(), std::min(kTimeToReopen, options.heartbeat)),
         transport_(
             options.process, options.processes, [this](int process) { OnEnd(process); },
             NetworkOf(options)) {
@@ -225,7 +226,7 @@ class TcpLink final : public LiveLink {
 
   void Connect(const std::vector<std::string>& addresses,
                const std::vector<int>& watched) override {
-    links_->MakeRoomForPeers(static_cast<int64_t>(watched.size()));
+    links_->RaiseFileLimitForPeers(static_cast<int64_t>(watched.size()));
     std::vector<std::string> numeric(addresses.size());
     for (const int process : watched) {
       numeric[process] = links_->EndpointOf(addresses[process]).value_or("");
@@ -240,34 +241,34 @@ class TcpLink final : public LiveLink {
  private:
   void OnEnd(int process) {
     if (relayed_[process].empty()) return lost_(process);
-    inquiry_.Begin(relayed_[process],
-                   [this, process](bool is_lost) { lost_(is_lost ? process : -1); });
+    detector_.Begin(relayed_[process],
+                    [this, process](bool is_lost) { lost_(is_lost ? process : -1); });
   }
 
   std::unique_ptr<Work> Post(const std::shared_ptr<Exchanging>& exchange) override {
     transport_.Post(exchange);
     return std::make_unique<TcpWork>(&transport_, &slots_, exchange);
   }
-  void HangUp() override {
+  void CloseConnections() override {
     transport_.Close();
-    inquiry_.Stop();
+    detector_.Stop();
   }
   Mailbox* mailbox() override { return transport_.mailbox(); }
   std::chrono::steady_clock::time_point last_transfer() override {
     return transport_.last_transfer();
   }
 
-  const TcpLinks* const links_;
+  const TcpLinkFactory* const links_;
   const std::function<void(int)> lost_;
   std::vector<std::string> relayed_;  // by process: its name at the relay, or ""
-  LossInquiry inquiry_;
+  RelayFailureDetector detector_;
   ComputeSlots slots_{2};  // Waiting gives one back before it takes one, so none ever lacks.
   TcpTransport transport_;
 };
 
-absl::StatusOr<std::shared_ptr<LiveLink>> TcpLinks::Open(int64_t change,
-                                                         std::function<void(int)> lost) {
-  if (const std::string lack = MakeRoomForFiles(kFilesOfLink); !lack.empty()) {
+absl::StatusOr<std::shared_ptr<LiveLink>> TcpLinkFactory::Open(int64_t change,
+                                                               std::function<void(int)> lost) {
+  if (const std::string lack = RaiseFileLimit(kFilesOfLink); !lack.empty()) {
     return absl::ResourceExhaustedError(lack);
   }
   RETURN_IF_ERROR(CheckRoomForThreads(kThreadsOfLink));
@@ -289,7 +290,7 @@ absl::StatusOr<std::shared_ptr<LiveLink>> TcpLinks::Open(int64_t change,
 
 }  // namespace
 
-absl::StatusOr<std::unique_ptr<Links>> OpenTcpLinks(TcpLinkOptions options) {
+absl::StatusOr<std::unique_ptr<LinkFactory>> OpenTcpLinks(TcpLinkOptions options) {
   if (!options.relay.empty()) {
     options.network.listen_host = kTunnelHost;
     options.address.port = 0;
@@ -320,7 +321,7 @@ absl::StatusOr<std::unique_ptr<Links>> OpenTcpLinks(TcpLinkOptions options) {
   getsockname(listener, reinterpret_cast<sockaddr*>(&address), &size);
   options.address.port = ntohs(address.sin_port);
   std::move(closes).Cancel();
-  return std::make_unique<TcpLinks>(options, listener);
+  return std::make_unique<TcpLinkFactory>(options, listener);
 }
 
 }  // namespace starling

@@ -29,7 +29,7 @@ struct TcpLinkOptions {
 };
 
 // Returns FAILED_PRECONDITION if the port cannot be had.
-absl::StatusOr<std::unique_ptr<Links>> OpenTcpLinks(TcpLinkOptions options);
+absl::StatusOr<std::unique_ptr<LinkFactory>> OpenTcpLinks(TcpLinkOptions options);
 
 }  // namespace starling
 

@@ -22,6 +22,11 @@ starling_library(
 )
 
 starling_library(
-    name = "loss_inquiry",
+    name = "failure_detector",
     deps = [":tunnel"],
 )
+
+# Former labels of renamed libraries.
+[alias(name = old, actual = new) for old, new in {
+    "loss_inquiry": ":failure_detector",
+}.items()]

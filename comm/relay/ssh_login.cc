@@ -22,11 +22,11 @@
 namespace starling {
 namespace {
 
-constexpr absl::Duration kSshPatience = absl::Seconds(40), kSshTick = absl::Milliseconds(10);
+constexpr absl::Duration kSshTimeout = absl::Seconds(40), kSshTick = absl::Milliseconds(10);
 
 // A death signal reaches one process, so a shell passes it on to its own process group. Slurm warns
 // every process of a job, which then still needs its tunnels to leave the run.
-constexpr char kSshKeeper[] =
+constexpr char kSshSupervisor[] =
     R"(trap '' HUP INT TERM USR1 USR2; end() { rm -rf "$0"; kill -s KILL 0; }; trap end ALRM; )"
     R"(command -v ssh >/dev/null || { echo no ssh in PATH; end; }; ssh "$@" & wait; end)";
 
@@ -57,9 +57,9 @@ std::string PlaceForControlSocket() {
 }  // namespace
 
 SshLogin::~SshLogin() {
-  if (keeper_) {
-    keeper_->SignalGroup(SIGKILL);
-    keeper_->Wait();
+  if (supervisor_) {
+    supervisor_->SignalGroup(SIGKILL);
+    supervisor_->Wait();
   }
   std::error_code ignored;
   if (!folder_.empty()) std::filesystem::remove_all(folder_, ignored);
@@ -86,26 +86,27 @@ absl::Status SshLogin::Open() {
   folder_ = folder;
   if (pipe2(output_, O_CLOEXEC | O_NONBLOCK) != 0) return FileError(errno, "start", "ssh");
   ASSIGN_OR_RETURN(
-      keeper_,
-      Subprocess::Start({"/bin/sh", "-c", kSshKeeper, folder_, "-N", "-S", control_socket(),
+      supervisor_,
+      Subprocess::Start({"/bin/sh", "-c", kSshSupervisor, folder_, "-N", "-S", control_socket(),
                          "-oControlMaster=yes", "-oControlPersist=no", "-oBatchMode=yes",
                          "-oClearAllForwardings=yes", "-oCompression=no", "-oLogLevel=ERROR",
                          "-oConnectTimeout=20", "-oServerAliveInterval=5",
                          "-oServerAliveCountMax=6", "--", destination_},
                         ChildOptions(SIGALRM)));
-  const absl::Time end = absl::Now() + kSshPatience;
+  const absl::Time end = absl::Now() + kSshTimeout;
   for (; access(control_socket().c_str(), F_OK) != 0; absl::SleepFor(kSshTick)) {
     RETURN_IF_ERROR(Check());
     if (stop_ || absl::Now() > end) return Failure("the login hangs, perhaps at a prompt");
   }
   ReadOutput();
-  said_.clear();  // Warnings of a login that has worked explain no later failure.
+  output_tail_.clear();  // Warnings of a login that has worked explain no later failure.
   return absl::OkStatus();
 }
 
 absl::Status SshLogin::Check() {
   ReadOutput();
-  return keeper_ && !keeper_->Poll() ? absl::OkStatus() : Failure("the connection has ended");
+  return supervisor_ && !supervisor_->Poll() ? absl::OkStatus()
+                                             : Failure("the connection has ended");
 }
 
 absl::Status SshLogin::Forward(const std::string& flag) {
@@ -122,7 +123,7 @@ absl::Status SshLogin::Control(const std::vector<std::string>& words) {
                                       control_socket()};
   command.insert(command.end(), words.begin(), words.end());
   ASSIGN_OR_RETURN(Subprocess child, Subprocess::Start(command, ChildOptions(SIGKILL)));
-  for (const absl::Time end = absl::Now() + kSshPatience; !child.Poll(); absl::SleepFor(kSshTick)) {
+  for (const absl::Time end = absl::Now() + kSshTimeout; !child.Poll(); absl::SleepFor(kSshTick)) {
     ReadOutput();
     if (stop_ || absl::Now() > end) child.SignalGroup(SIGKILL);
   }
@@ -137,19 +138,20 @@ absl::Status SshLogin::Control(const std::vector<std::string>& words) {
 void SshLogin::ReadOutput() {
   char text[400];
   for (ssize_t count = 0; (count = read(output_[0], text, sizeof(text))) > 0;) {
-    said_.append(text, count);
-    if (said_.size() > sizeof(text)) said_.erase(0, said_.size() - sizeof(text));
+    output_tail_.append(text, count);
+    if (output_tail_.size() > sizeof(text))
+      output_tail_.erase(0, output_tail_.size() - sizeof(text));
   }
 }
 
 absl::Status SshLogin::Failure(const char* if_silent) {
   ReadOutput();
-  const std::string said =
-      absl::StrJoin(absl::StrSplit(said_, absl::ByAnyChar("\r\n"), absl::SkipEmpty()), " ");
+  const std::string output =
+      absl::StrJoin(absl::StrSplit(output_tail_, absl::ByAnyChar("\r\n"), absl::SkipEmpty()), " ");
   const std::string text =
-      absl::StrCat("`ssh ", destination_, "`: ", said.empty() ? if_silent : "\"" + said + "\"");
+      absl::StrCat("`ssh ", destination_, "`: ", output.empty() ? if_silent : "\"" + output + "\"");
   for (const auto& [sign, advice] : kSshAdvice) {
-    if (absl::StrContains(said, sign)) return absl::FailedPreconditionError(text + " " + advice);
+    if (absl::StrContains(output, sign)) return absl::FailedPreconditionError(text + " " + advice);
   }
   return absl::UnavailableError(text);
 }

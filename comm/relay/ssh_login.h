@@ -43,8 +43,8 @@ class SshLogin {
   const std::atomic<bool>& stop_;
   std::string folder_;
   int output_[2] = {-1, -1};  // a pipe for all children
-  std::string said_;          // the end of what came through it
-  std::optional<Subprocess> keeper_;
+  std::string output_tail_;   // the end of what came through it
+  std::optional<Subprocess> supervisor_;
 };
 
 }  // namespace starling

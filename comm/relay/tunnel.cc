@@ -37,14 +37,14 @@ std::string HashForRelay(const std::string& text) {
 sockaddr_in TunnelAddress(int port) { return {AF_INET, htons(port), {htonl(INADDR_LOOPBACK)}, {}}; }
 
 // ZeroMQ speaks first, so a byte proves the whole path.
-bool IsGreetedAt(int port, const std::function<bool()>& goes_on) {
+bool RespondsAt(int port, const std::function<bool()>& should_continue) {
   pollfd item{socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0), POLLIN, 0};
   if (item.fd < 0) return false;
   const absl::Cleanup closer = [&] { close(item.fd); };
   const sockaddr_in to = TunnelAddress(port);
   const int result = connect(item.fd, reinterpret_cast<const sockaddr*>(&to), sizeof(to));
   if (result != 0 && errno != EINPROGRESS) return false;
-  while (poll(&item, 1, 50) <= 0 && goes_on()) {
+  while (poll(&item, 1, 50) <= 0 && should_continue()) {
   }
   char byte = 0;
   return recv(item.fd, &byte, 1, 0) == 1;
@@ -57,11 +57,11 @@ Tunnel::Tunnel(std::string relay, std::string secret, std::string name, int port
       secret_(std::move(secret)),
       name_(std::move(name)),
       port_(port),
-      trouble_(absl::StrCat("`ssh ", relay_, "` has not logged in yet")) {
+      error_(absl::StrCat("`ssh ", relay_, "` has not logged in yet")) {
   sigset_t all, before;  // The process may take its signals with sigwait.
   sigfillset(&all);
   pthread_sigmask(SIG_BLOCK, &all, &before);
-  thread_ = std::thread([this] { Keep(); });
+  thread_ = std::thread([this] { ReconnectLoop(); });
   pthread_sigmask(SIG_SETMASK, &before, nullptr);
 }
 
@@ -70,9 +70,9 @@ Tunnel::~Tunnel() {
     const std::lock_guard<std::mutex> lock(mutex_);
     stop_ = true;
   }
-  news_.notify_all();
+  wakeup_.notify_all();
   thread_.join();
-  for (const auto& [name, entrance] : entrances_) close(entrance.reservation);
+  for (const auto& [name, forward] : forwards_) close(forward.reservation);
 }
 
 std::string Tunnel::Folder() const { return "/tmp/starling-relay-" + HashForRelay(secret_); }
@@ -83,18 +83,18 @@ std::string Tunnel::FileOf(const std::string& name) const {
 
 absl::Status Tunnel::status() const {
   const std::lock_guard<std::mutex> lock(mutex_);
-  return {code_, trouble_};
+  return {code_, error_};
 }
 
 absl::Status Tunnel::AwaitFirstTry() const {
   std::unique_lock<std::mutex> lock(mutex_);
-  news_.wait(lock, [this] { return has_tried(); });
-  return {code_, trouble_};
+  wakeup_.wait(lock, [this] { return has_tried(); });
+  return {code_, error_};
 }
 
 absl::StatusOr<int> Tunnel::Reserve(const std::string& name) {
   const std::lock_guard<std::mutex> lock(mutex_);
-  if (entrances_.count(name) > 0) return entrances_.at(name).port;
+  if (forwards_.count(name) > 0) return forwards_.at(name).port;
   sockaddr_in address = TunnelAddress(0);
   socklen_t size = sizeof(address);
   const int reservation = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0), yes = 1;
@@ -105,67 +105,67 @@ absl::StatusOr<int> Tunnel::Reserve(const std::string& name) {
   }
   setsockopt(reservation, SOL_SOCKET, SO_REUSEADDR, &yes, sizeof(yes));
   getsockname(reservation, reinterpret_cast<sockaddr*>(&address), &size);
-  has_new_entrance_ = true;
-  news_.notify_all();
-  return (entrances_[name] = {reservation, ntohs(address.sin_port), false}).port;
+  has_new_forward_ = true;
+  wakeup_.notify_all();
+  return (forwards_[name] = {reservation, ntohs(address.sin_port), false}).port;
 }
 
 absl::StatusOr<int> Tunnel::PortTo(const std::string& name) {
   ASSIGN_OR_RETURN(const int port, Reserve(name));
   std::unique_lock<std::mutex> lock(mutex_);
-  news_.wait_for(lock, std::chrono::seconds(5), [&] {
-    return code_ != absl::StatusCode::kOk || entrances_.at(name).is_forwarded;
+  wakeup_.wait_for(lock, std::chrono::seconds(5), [&] {
+    return code_ != absl::StatusCode::kOk || forwards_.at(name).is_forwarded;
   });
   return port;
 }
 
-bool Tunnel::IsGreetedSoonAt(int port) const {
+bool Tunnel::RespondsSoonAt(int port) const {
   const absl::Time end = absl::Now() + absl::Seconds(4);
-  return IsGreetedAt(port, [&] { return !stop_ && absl::Now() < end; });
+  return RespondsAt(port, [&] { return !stop_ && absl::Now() < end; });
 }
 
 bool Tunnel::Answers(const std::string& name) {
   const absl::StatusOr<int> port = PortTo(name);
-  return port.ok() && IsGreetedSoonAt(*port);
+  return port.ok() && RespondsSoonAt(*port);
 }
 
-bool Tunnel::Reach(const std::string& name, const std::function<bool()>& goes_on) {
+bool Tunnel::Reach(const std::string& name, const std::function<bool()>& should_continue) {
   const absl::StatusOr<int> port = PortTo(name);
-  for (int tries = 1; port.ok() && goes_on(); ++tries) {
+  for (int tries = 1; port.ok() && should_continue(); ++tries) {
     // A connection to a file that is replaced meanwhile would stay silent.
     const absl::Time end = absl::Now() + absl::Seconds(5);
-    if (IsGreetedAt(*port, [&] { return goes_on() && absl::Now() < end; })) return true;
+    if (RespondsAt(*port, [&] { return should_continue() && absl::Now() < end; })) return true;
     // The relay logs each failure.
-    for (int i = std::min(tries, 20); i > 0 && goes_on(); --i)
+    for (int i = std::min(tries, 20); i > 0 && should_continue(); --i)
       absl::SleepFor(absl::Milliseconds(50));
   }
   return false;
 }
 
-void Tunnel::Keep() {
+void Tunnel::ReconnectLoop() {
   for (absl::Duration pause; !stop_;) {
-    const absl::Status end = Hold();
+    const absl::Status end = RunConnection();
     pause = status().ok()              ? kFirstRedial
             : absl::IsUnavailable(end) ? std::clamp(2 * pause, kFirstRedial, kLastRedial)
                                        : kRedialIfDenied;
-    if (!stop_) Note(end);
+    if (!stop_) SetStatus(end);
     Pause(pause);
   }
 }
 
 // Returns why the connection has ended.
-absl::Status Tunnel::Hold() {
+absl::Status Tunnel::RunConnection() {
   {
     const std::lock_guard<std::mutex> lock(mutex_);
-    for (auto& [name, entrance] : entrances_) entrance.is_forwarded = false;
+    for (auto& [name, forward] : forwards_) forward.is_forwarded = false;
   }
   SshLogin login(relay_, &stop_);
   RETURN_IF_ERROR(login.Open());
-  if (!name_.empty()) RETURN_IF_ERROR(Offer(&login));
+  if (!name_.empty()) RETURN_IF_ERROR(OpenRemoteForward(&login));
   for (absl::Time checked = absl::Now(); !stop_;) {
     RETURN_IF_ERROR(login.Check());
-    RETURN_IF_ERROR(ForwardEntrances(&login));
-    Note(absl::OkStatus());
+    RETURN_IF_ERROR(OpenLocalForwards(&login));
+    SetStatus(absl::OkStatus());
     if (!name_.empty() && absl::Now() - checked > kBetweenFileChecks) {
       if (absl::IsFailedPrecondition(login.Run("test -S " + FileOf(name_)))) {
         return absl::UnavailableError(absl::StrCat(relay_, " has lost ", FileOf(name_)));
@@ -173,18 +173,19 @@ absl::Status Tunnel::Hold() {
       checked = absl::Now();
     }
     std::unique_lock<std::mutex> lock(mutex_);
-    news_.wait_for(lock, std::chrono::milliseconds(100),
-                   [this] { return stop_ || has_new_entrance_; });
+    wakeup_.wait_for(lock, std::chrono::milliseconds(100),
+                     [this] { return stop_ || has_new_forward_; });
   }
   return absl::OkStatus();
 }
 
-absl::Status Tunnel::Offer(SshLogin* login) {
+absl::Status Tunnel::OpenRemoteForward(SshLogin* login) {
   ASSIGN_OR_RETURN(const int own, Reserve(name_));
-  RETURN_IF_ERROR(ForwardEntrances(login));
+  RETURN_IF_ERROR(OpenLocalForwards(login));
   // Taking the name of a store that lives on another node would split its clients.
-  for (; !stop_ && IsGreetedSoonAt(own); Pause(kLastRedial)) {
-    Note(absl::UnavailableError(absl::StrCat("another process is the ", name_, " at ", relay_)));
+  for (; !stop_ && RespondsSoonAt(own); Pause(kLastRedial)) {
+    SetStatus(
+        absl::UnavailableError(absl::StrCat("another process is the ", name_, " at ", relay_)));
   }
   if (stop_) return absl::CancelledError();
   RETURN_IF_ERROR(login->Run(absl::Substitute(
@@ -194,36 +195,36 @@ absl::Status Tunnel::Offer(SshLogin* login) {
   return login->Forward(absl::StrCat("-R", FileOf(name_), ":", kTunnelHost, ":", port_));
 }
 
-absl::Status Tunnel::ForwardEntrances(SshLogin* login) {
+absl::Status Tunnel::OpenLocalForwards(SshLogin* login) {
   std::unique_lock<std::mutex> lock(mutex_);
-  has_new_entrance_ = false;
-  for (auto& [name, entrance] : entrances_) {  // None is ever erased.
-    if (entrance.is_forwarded) continue;
+  has_new_forward_ = false;
+  for (auto& [name, forward] : forwards_) {  // None is ever erased.
+    if (forward.is_forwarded) continue;
     lock.unlock();
     RETURN_IF_ERROR(
-        login->Forward(absl::StrCat("-L", kTunnelHost, ":", entrance.port, ":", FileOf(name))));
+        login->Forward(absl::StrCat("-L", kTunnelHost, ":", forward.port, ":", FileOf(name))));
     lock.lock();
-    entrance.is_forwarded = true;
+    forward.is_forwarded = true;
   }
   return absl::OkStatus();
 }
 
-void Tunnel::Note(const absl::Status& status) {
+void Tunnel::SetStatus(const absl::Status& status) {
   const std::lock_guard<std::mutex> lock(mutex_);
-  trouble_ = std::string(status.message());
-  if (has_stood_ && !name_.empty() && status.ok() != (code_ == absl::StatusCode::kOk)) {
+  error_ = std::string(status.message());
+  if (was_connected_ && !name_.empty() && status.ok() != (code_ == absl::StatusCode::kOk)) {
     std::fprintf(stderr, "starling: the tunnel of %s %s%s\n", name_.c_str(),
-                 status.ok() ? "is open again" : "has broken: ", trouble_.c_str());
+                 status.ok() ? "is open again" : "has broken: ", error_.c_str());
   }
-  code_ = has_stood_ && !status.ok() ? absl::StatusCode::kUnavailable : status.code();
-  has_stood_ |= status.ok();
+  code_ = was_connected_ && !status.ok() ? absl::StatusCode::kUnavailable : status.code();
+  was_connected_ |= status.ok();
   has_tried_ = true;
-  news_.notify_all();
+  wakeup_.notify_all();
 }
 
 void Tunnel::Pause(absl::Duration time) {
   std::unique_lock<std::mutex> lock(mutex_);
-  news_.wait_for(lock, absl::ToChronoMilliseconds(time), [this] { return stop_.load(); });
+  wakeup_.wait_for(lock, absl::ToChronoMilliseconds(time), [this] { return stop_.load(); });
 }
 
 }  // namespace starling

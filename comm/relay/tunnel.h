@@ -45,12 +45,13 @@ class Tunnel {
   // whether or not anybody has that name.
   absl::StatusOr<int> PortTo(const std::string& name);
 
-  // Returns whether `name` has greeted a connection. Reach tries again as long as `goes_on` allows.
+  // Returns whether `name` has greeted a connection. Reach tries again as long as `should_continue`
+  // allows.
   bool Answers(const std::string& name);
-  bool Reach(const std::string& name, const std::function<bool()>& goes_on);
+  bool Reach(const std::string& name, const std::function<bool()>& should_continue);
 
  private:
-  struct Entrance {
+  struct LocalForward {
     int reservation, port;  // A bound socket keeps the port while no ssh listens at it.
     bool is_forwarded;
   };
@@ -58,14 +59,14 @@ class Tunnel {
   std::string Folder() const;
   std::string FileOf(const std::string& name) const;
   absl::StatusOr<int> Reserve(const std::string& name);
-  bool IsGreetedSoonAt(int port) const;
+  bool RespondsSoonAt(int port) const;
 
   // These are the thread's.
-  void Keep();
-  absl::Status Hold();
-  absl::Status Offer(SshLogin* login);
-  absl::Status ForwardEntrances(SshLogin* login);
-  void Note(const absl::Status& status);
+  void ReconnectLoop();
+  absl::Status RunConnection();
+  absl::Status OpenRemoteForward(SshLogin* login);
+  absl::Status OpenLocalForwards(SshLogin* login);
+  void SetStatus(const absl::Status& status);
   void Pause(absl::Duration time);
 
   const std::string relay_, secret_, name_;
@@ -73,11 +74,11 @@ class Tunnel {
   std::atomic<bool> stop_{false}, has_tried_{false};
 
   mutable std::mutex mutex_;  // guards what follows
-  mutable std::condition_variable news_;
-  std::map<std::string, Entrance> entrances_;  // by name
+  mutable std::condition_variable wakeup_;
+  std::map<std::string, LocalForward> forwards_;  // by name
   absl::StatusCode code_ = absl::StatusCode::kUnavailable;
-  std::string trouble_;
-  bool has_stood_ = false, has_new_entrance_ = false;
+  std::string error_;
+  bool was_connected_ = false, has_new_forward_ = false;
   std::thread thread_;
 };
 

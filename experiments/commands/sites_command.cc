@@ -142,7 +142,7 @@ struct StatusOptions {
 absl::StatusOr<int> PrintStatus(const StatusOptions& options, const Call&) {
   ASSIGN_OR_RETURN(const SiteFolder site, SiteOfFlag(options.site));
   ASSIGN_OR_RETURN(auto store, OpenStoreInUse(site));
-  ASSIGN_OR_RETURN(const RunView view, RunObserver(std::move(store)).Look(kTimeToAnswer));
+  ASSIGN_OR_RETURN(const RunView view, RunObserver(std::move(store)).Query(kTimeToAnswer));
   std::fputs((options.json ? StatusJson(view) : StatusText(view)).c_str(), stdout);
   return 0;
 }
@@ -150,7 +150,7 @@ absl::StatusOr<int> PrintStatus(const StatusOptions& options, const Call&) {
 absl::StatusOr<int> GiveUp(const SiteFolder& site) {
   ASSIGN_OR_RETURN(auto store, OpenStoreInUse(site));
   RunObserver observer(std::move(store));
-  ASSIGN_OR_RETURN(const RunView view, observer.Look(kTimeToAnswer));
+  ASSIGN_OR_RETURN(const RunView view, observer.Query(kTimeToAnswer));
   RETURN_IF_ERROR(observer.GiveUp(view));
   std::printf(
       "The run continues from the furthest state at hand, as soon as it has min_workers sites.\n");

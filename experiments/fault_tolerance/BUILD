@@ -19,12 +19,12 @@ starling_proto(
 starling_library(
     name = "deployment",
     deps = [
-        ":keep_worker",
         ":run_notes_cc_proto",
-        "//comm/live:once_directory",
-        "//comm/live:once_store",
+        ":worker_supervisor",
+        "//comm/live:directory_store",
         "//comm/live:rules",
         "//comm/live:tcp_links",
+        "//comm/live:write_once_store",
         "//comm/processes:meeting_place",
         "//comm/processes:names",
         "//core:status",
@@ -56,7 +56,7 @@ starling_library(
 )
 
 starling_library(
-    name = "own_checkpoints",
+    name = "local_checkpoints",
     deps = [
         ":elastic_job",
         "//core:status",
@@ -75,7 +75,7 @@ starling_library(
     name = "session",
     deps = [
         ":elastic_job",
-        ":own_checkpoints",
+        ":local_checkpoints",
         ":run_notes_cc_proto",
         "//comm/live:live_members",
         "//comm/live:tcp_links",
@@ -96,7 +96,7 @@ starling_library(
     name = "live_monitor",
     deps = [
         "//comm:streams",
-        "//comm/live:roster",
+        "//comm/live:membership_agent",
         "//core:clock",
         "//core:status",
         "//experiments/monitor",
@@ -109,7 +109,7 @@ starling_library(
     deps = [
         ":elastic_job",
         ":live_monitor",
-        ":own_checkpoints",
+        ":local_checkpoints",
         ":run_notes_cc_proto",
         "//core:status",
         "//core/files:file_io",
@@ -174,7 +174,7 @@ starling_library(
 )
 
 starling_library(
-    name = "keep_worker",
+    name = "worker_supervisor",
     deps = [
         "//core:status",
         "//core/files:file_io",
@@ -188,9 +188,9 @@ starling_library(
 )
 
 starling_test(
-    name = "keep_worker_test",
+    name = "worker_supervisor_test",
     deps = [
-        ":keep_worker",
+        ":worker_supervisor",
         "//core:status",
         "//core/files:file_io",
         "//core/files:test_files",
@@ -202,10 +202,10 @@ starling_library(
     name = "fault_tolerance",
     deps = [
         ":elastic_job",
-        ":keep_worker",
         ":live_participant",
         ":restarting_participant",
         ":session",
+        ":worker_supervisor",
         "//comm/live:rules",
         "//core:events",
         "//core:status",
@@ -217,3 +217,9 @@ starling_library(
         "//experiments/training/history:elastic_trainer",
     ],
 )
+
+# Former labels of renamed libraries.
+[alias(name = old, actual = new) for old, new in {
+    "keep_worker": ":worker_supervisor",
+    "own_checkpoints": ":local_checkpoints",
+}.items()]

@@ -6,12 +6,12 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
-#include "comm/live/once_directory.h"
+#include "comm/live/directory_store.h"
 #include "comm/live/rules.h"
 #include "comm/processes/meeting_place.h"
 #include "comm/processes/names.h"
 #include "core/status.h"
-#include "experiments/fault_tolerance/keep_worker.h"
+#include "experiments/fault_tolerance/worker_supervisor.h"
 #include "experiments/launch/launch.h"
 #include "experiments/record/era_log.h"
 #include "experiments/sites/etcd/founding.h"
@@ -44,14 +44,14 @@ class SharedDeployment final : public Deployment {
 
   absl::StatusOr<int> Supervise(const std::string& directory,
                                 const std::vector<std::string>& command) const override {
-    return KeepWorker(Launch()->rank, directory, command);
+    return SuperviseWorker(Launch()->rank, directory, command);
   }
 
   absl::StatusOr<Access> Open(const Plan& plan, const std::string& directory) const override {
     const std::string folder = WorkersDirectory(directory);
     Access access;
     ASSIGN_OR_RETURN(access.link.network.secret, ReadOrMakeSecret(folder, Launch()->rank));
-    ASSIGN_OR_RETURN(access.store, OpenOnceDirectory(folder + "/store"));
+    ASSIGN_OR_RETURN(access.store, OpenDirectoryStore(folder + "/store"));
     access.link.encrypts = false;
     // On a single machine nobody else needs to reach them.
     const bool is_local = Launch()->local_size == plan.config.workers();
@@ -143,7 +143,7 @@ class SiteDeployment final : public Deployment {
     RETURN_IF_ERROR(RecallClusterFromRun(site_, directory));
     const std::vector<std::filesystem::path> made = MissingForLock(directory, site_.worker);
     ASSIGN_OR_RETURN(const auto store, OpenSiteStore(site_, {ProgramFile()}, /*may_start=*/true));
-    absl::StatusOr<int> code = KeepWorker(site_.worker, directory, command);
+    absl::StatusOr<int> code = SuperviseWorker(site_.worker, directory, command);
     std::error_code not_empty;  // A site that was refused leaves nothing behind.
     for (const std::filesystem::path& path : made) std::filesystem::remove(path, not_empty);
     return code;

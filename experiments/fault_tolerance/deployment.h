@@ -9,8 +9,8 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
-#include "comm/live/once_store.h"
 #include "comm/live/tcp_links.h"
+#include "comm/live/write_once_store.h"
 #include "experiments/fault_tolerance/run_notes.pb.h"
 #include "experiments/launch/run_place.h"
 #include "experiments/plan/plan.h"
@@ -22,7 +22,7 @@ namespace starling {
 class Deployment {
  public:
   struct Access {
-    std::unique_ptr<OnceStore> store;
+    std::unique_ptr<WriteOnceStore> store;
     Network network;
     TcpLinkOptions link;  // with the address and the secret
   };
@@ -41,7 +41,7 @@ class Deployment {
   virtual absl::StatusOr<Network> FixedNetwork(const Plan& plan) const = 0;
   virtual void SayThatStartWaits(const std::string& directory) const = 0;
 
-  // Calls KeepWorker, and meanwhile runs what has to outlive the worker.
+  // Calls SuperviseWorker, and meanwhile runs what has to outlive the worker.
   virtual absl::StatusOr<int> Supervise(const std::string& directory,
                                         const std::vector<std::string>& command) const = 0;
   virtual absl::StatusOr<Access> Open(const Plan& plan, const std::string& directory) const = 0;

@@ -9,10 +9,10 @@
 #include "comm/live/rules.h"
 #include "core/events.h"
 #include "core/status.h"
-#include "experiments/fault_tolerance/keep_worker.h"
 #include "experiments/fault_tolerance/live_participant.h"
 #include "experiments/fault_tolerance/restarting_participant.h"
 #include "experiments/fault_tolerance/session.h"
+#include "experiments/fault_tolerance/worker_supervisor.h"
 #include "experiments/launch/launch.h"
 #include "experiments/plan/resolve_experiment.h"
 #include "experiments/training/history/elastic_trainer.h"
@@ -20,7 +20,7 @@
 namespace starling {
 namespace {
 
-absl::StatusOr<ElasticOutcome> MissEnd(const ElasticJob& job, const RunEnd& end) {
+absl::StatusOr<ElasticOutcome> HandleMissedEnd(const ElasticJob& job, const RunEnd& end) {
   const auto status = static_cast<RunStatus>(end.status());
   const absl::Status failure(static_cast<absl::StatusCode>(end.code()), end.error());
   RETURN_IF_ERROR(job.deployment->NoteMissedEnd(*job.plan(), job.place.directory, end, failure));
@@ -31,7 +31,7 @@ absl::StatusOr<ElasticOutcome> MissEnd(const ElasticJob& job, const RunEnd& end)
 // Makes one try. The result is absent if another one is to follow.
 absl::StatusOr<std::optional<ElasticOutcome>> TryToTrain(ElasticJob* job, bool is_live,
                                                          absl::Status* why) {
-  Session session(job, is_live);
+  MembershipSession session(job, is_live);
   absl::StatusOr<RunResult> result;
   bool survives = false;
   if (is_live) {
@@ -46,9 +46,9 @@ absl::StatusOr<std::optional<ElasticOutcome>> TryToTrain(ElasticJob* job, bool i
     if (result->goes_on && !job->stopper->requested()) return std::nullopt;
     return ElasticOutcome{*std::move(result)};
   }
-  if (job->deployment->has_own_user() || !session.has_been_placed())
+  if (job->deployment->has_own_user() || !session.was_admitted())
     SetLead(true);  // Nobody else tells the user.
-  if (session.end()) return MissEnd(*job, *session.end());
+  if (session.end()) return HandleMissedEnd(*job, *session.end());
   if (session.has_given_up()) {
     Complain(result.status());
     return ElasticOutcome{std::nullopt, kResumableExitCode};
@@ -86,7 +86,7 @@ absl::StatusOr<ElasticOutcome> TrainThroughFailures(ElasticJob job) {
   const CheckpointDirectory checkpoints(job.place.directory);
   std::vector<int64_t> saved = checkpoints.Steps();
   int tries = 0;  // since the last checkpoint
-  std::optional<RetryPauses> pauses(std::in_place);
+  std::optional<RetryBackoff> backoff(std::in_place);
   absl::Duration pause;
   for (;;) {
     job.stopper->set_can_end_now(true);
@@ -104,8 +104,8 @@ absl::StatusOr<ElasticOutcome> TrainThroughFailures(ElasticJob job) {
       WriteFailure(*job.plan(), failure, job.place.directory);
       return failure;
     }
-    if (!is_live && tries <= 2) pauses.emplace();  // There all start again at each change.
-    pause = pauses->AfterFailure(absl::Now());
+    if (!is_live && tries <= 2) backoff.emplace();  // There all start again at each change.
+    pause = backoff->AfterFailure(absl::Now());
   }
 }
 

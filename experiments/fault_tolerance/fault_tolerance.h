@@ -3,7 +3,7 @@
 // The workers agree on their members through a store (session.h). Most methods then go on without a
 // lost worker at once, and admit one that returns (live_participant.h). The others go back to their
 // latest checkpoint (restarting_participant.h). No process ends because another one has. With
-// min_workers a parent starts a worker again that was killed (keep_worker.h).
+// min_workers a parent starts a worker again that was killed (worker_supervisor.h).
 #ifndef EXPERIMENTS_FAULT_TOLERANCE_FAULT_TOLERANCE_H_
 #define EXPERIMENTS_FAULT_TOLERANCE_FAULT_TOLERANCE_H_
 

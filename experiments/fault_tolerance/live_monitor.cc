@@ -11,15 +11,16 @@
 namespace starling {
 namespace {
 
-constexpr size_t kMailBytes = 60 << 10;  // The transport copies so much at once.
-constexpr double kMailSeconds = 0.02, kSignSeconds = 0.5;
+constexpr size_t kReportBatchBytes = 60 << 10;  // The transport copies so much at once.
+constexpr double kReportBatchSeconds = 0.02, kHeartbeatSeconds = 0.5;
 
 }  // namespace
 
-LiveMonitor::LiveMonitor(Plan* plan, Progress* progress, Roster* roster, MonitorOptions options)
+LiveMonitor::LiveMonitor(Plan* plan, Progress* progress, MembershipAgent* agent,
+                         MonitorOptions options)
     : Monitor(plan, progress, {}, std::move(options)),
-      roster_(roster),
-      worker_(roster->options().name.site) {
+      agent_(agent),
+      worker_(agent->options().name.site) {
   options_.timeline = [this](const std::string& events) {
     const std::lock_guard<std::mutex> lock(trace_mutex_);
     if (static_cast<int64_t>(trace_.size()) < kTimelineBytes / plan_->config.workers())
@@ -39,57 +40,57 @@ absl::Status LiveMonitor::Report(int worker, int64_t step, const StepReport& rep
     reports_.push_back(Encode(worker, step, report));
     report_seconds_.push_back(clock_.wall_seconds());
   }
-  return WallClock().NowSeconds() < next_mail_ ? absl::OkStatus() : PassMail();
+  return WallClock().NowSeconds() < next_exchange_ ? absl::OkStatus() : ExchangeReports();
 }
 
-absl::Status LiveMonitor::PassMail() {
+absl::Status LiveMonitor::ExchangeReports() {
   const double now = WallClock().NowSeconds();
-  next_mail_ = now + kMailSeconds;
-  const Roster::Era era = roster_->Now();
-  if (era.link == nullptr || !era.is_applied) return absl::OkStatus();
-  if (link_ != era.link) {
+  next_exchange_ = now + kReportBatchSeconds;
+  const MembershipAgent::View view = agent_->CurrentView();
+  if (view.link == nullptr || !view.is_applied) return absl::OkStatus();
+  if (link_ != view.link) {
     inboxes_.clear();
     sent_ = 0;
-    link_ = era.link;
+    link_ = view.link;
   }
   // Between two mixings no other message shows that a slow worker lives.
-  if (plan_->config.mixing().every_steps() > 1 && now >= next_sign_) {
-    next_sign_ = now + kSignSeconds;
-    for (const int other : era.entry->change().worker()) {
+  if (plan_->config.mixing().every_steps() > 1 && now >= next_heartbeat_) {
+    next_heartbeat_ = now + kHeartbeatSeconds;
+    for (const int other : view.entry->change().worker()) {
       if (other != worker_) link_->Start({{other, {kProgressStream}, {}}}, {});
     }
   }
-  for (const int other : era.entry->change().worker()) {
-    if (writes_ && other != worker_) RETURN_IF_ERROR(TakeMail(other, &inboxes_[other]));
+  for (const int other : view.entry->change().worker()) {
+    if (writes_ && other != worker_) RETURN_IF_ERROR(ReceiveReports(other, &inboxes_[other]));
   }
-  RunMessage::Steps mail;
-  for (size_t bytes = 0; mailed_ < reports_.size(); ++mailed_) {
-    bytes += reports_[mailed_].ByteSizeLong() + 4;
-    if (bytes > kMailBytes) break;
-    *mail.add_step() = reports_[mailed_];
+  RunMessage::Steps batch;
+  for (size_t bytes = 0; sent_reports_ < reports_.size(); ++sent_reports_) {
+    bytes += reports_[sent_reports_].ByteSizeLong() + 4;
+    if (bytes > kReportBatchBytes) break;
+    *batch.add_step() = reports_[sent_reports_];
   }
-  std::string bytes = mail.SerializeAsString();
+  std::string bytes = batch.SerializeAsString();
   const Buffer message{bytes.data(), static_cast<int64_t>(bytes.size()), DType::kByte};
   if (!bytes.empty()) link_->Start({{coordinator_, {kReportStream, sent_++}, message}}, {});
   return absl::OkStatus();
 }
 
-absl::Status LiveMonitor::TakeMail(int worker, Inbox* inbox) {
-  inbox->bytes.resize(kMailBytes);
+absl::Status LiveMonitor::ReceiveReports(int worker, Inbox* inbox) {
+  inbox->bytes.resize(kReportBatchBytes);
   for (;; inbox->next = nullptr) {
     if (inbox->next == nullptr) {
-      const Buffer room{inbox->bytes.data(), kMailBytes, DType::kByte};
+      const Buffer room{inbox->bytes.data(), kReportBatchBytes, DType::kByte};
       inbox->next = link_->Start({}, {{worker, {kReportStream, inbox->taken++}, room}});
     }
     if (!inbox->next->Done() || !inbox->next->Wait().ok()) return absl::OkStatus();
-    RunMessage::Steps mail;
-    mail.ParseFromArray(inbox->bytes.data(), static_cast<int>(inbox->next->arrivals()[0].count));
-    for (const RunMessage::Step& report : mail.step()) RETURN_IF_ERROR(Take(report));
+    RunMessage::Steps batch;
+    batch.ParseFromArray(inbox->bytes.data(), static_cast<int>(inbox->next->arrivals()[0].count));
+    for (const RunMessage::Step& report : batch.step()) RETURN_IF_ERROR(Take(report));
   }
 }
 
 absl::Status LiveMonitor::Take(const RunMessage::Step& report) {
-  if (report.step() != WantedOf(report.worker())) return absl::OkStatus();
+  if (report.step() != NextReportStepOf(report.worker())) return absl::OkStatus();
   return Monitor::Report(report.worker(), report.step(), Decode(report));
 }
 
@@ -120,7 +121,7 @@ void LiveMonitor::TakeOver(std::vector<std::unique_ptr<MetricSink>> sinks,
   writes_ = true;
 }
 
-int64_t LiveMonitor::WantedOf(int worker) const {
+int64_t LiveMonitor::NextReportStepOf(int worker) const {
   return outcome_.steps() + static_cast<int64_t>(reported_[worker].size());
 }
 
@@ -154,7 +155,7 @@ absl::Status LiveMonitor::CompleteUpTo(int64_t step, const std::vector<std::stri
   }
   backdated_.reset();
   for (auto& ahead : reported_) ahead.clear();  // A lost worker may have made further steps.
-  ForgetJournal();
+  ClearJournal();
   return absl::OkStatus();
 }
 
@@ -164,11 +165,11 @@ void LiveMonitor::SetTotals(const RunMessage::Totals& totals) {
   OnMessage(totals.worker(), message.SerializeAsString());
 }
 
-void LiveMonitor::ForgetJournal() {
+void LiveMonitor::ClearJournal() {
   reports_.clear();
   report_seconds_.clear();
   measurements_.clear();
-  mailed_ = 0;
+  sent_reports_ = 0;
 }
 
 }  // namespace starling

@@ -17,7 +17,7 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
-#include "comm/live/roster.h"
+#include "comm/live/membership_agent.h"
 #include "experiments/monitor/monitor.h"
 
 namespace starling {
@@ -25,7 +25,7 @@ namespace starling {
 class LiveMonitor final : public Monitor {
  public:
   // Nothing is owned. `plan` gets the history of the run.
-  LiveMonitor(Plan* plan, Progress* progress, Roster* roster, MonitorOptions options);
+  LiveMonitor(Plan* plan, Progress* progress, MembershipAgent* agent, MonitorOptions options);
 
   bool has_processes() const override { return true; }
   absl::Status Report(int worker, int64_t step, const StepReport& report) override;
@@ -33,10 +33,12 @@ class LiveMonitor final : public Monitor {
   absl::Status ReportEvaluation(int64_t step, Split split, const Evaluation& evaluation) override;
 
   // A stop is a wish of the roster, and Stop follows when the members have agreed on its step.
-  void RequestStop(StopReason reason) override { roster_->Wish(static_cast<int>(reason) + 1); }
+  void RequestStop(StopReason reason) override {
+    agent_->RequestStop(static_cast<int>(reason) + 1);
+  }
   void Stop(StopReason reason) { Monitor::RequestStop(reason); }
 
-  void Abandon() { roster_->Stop(); }  // The run then starts again from a checkpoint.
+  void Abandon() { agent_->Stop(); }  // The run then starts again from a checkpoint.
 
   // Makes this the coordinator's monitor, which goes on from the last snapshot.
   void TakeOver(std::vector<std::unique_ptr<MetricSink>> sinks,
@@ -44,7 +46,7 @@ class LiveMonitor final : public Monitor {
   void SetCoordinator(int worker) { coordinator_ = worker; }
   bool writes() const { return writes_; }
 
-  int64_t WantedOf(int worker) const;  // the step of its next report
+  int64_t NextReportStepOf(int worker) const;  // the step of its next report
   std::string ReportsFrom(int64_t step) const;
   std::string TakeTrace();
 
@@ -52,7 +54,7 @@ class LiveMonitor final : public Monitor {
   absl::Status CompleteUpTo(int64_t step, const std::vector<std::string>& reports);
   void SetTotals(const RunMessage::Totals& totals);
 
-  void ForgetJournal();
+  void ClearJournal();
 
  private:
   struct Measurement {
@@ -70,10 +72,10 @@ class LiveMonitor final : public Monitor {
 
   absl::Status Record(const Measurement& measurement);
   absl::Status Take(const RunMessage::Step& report);
-  absl::Status PassMail();
-  absl::Status TakeMail(int worker, Inbox* inbox);
+  absl::Status ExchangeReports();
+  absl::Status ReceiveReports(int worker, Inbox* inbox);
 
-  Roster* const roster_;
+  MembershipAgent* const agent_;
   const int worker_;
   int coordinator_ = -1;
   bool writes_ = false;
@@ -82,12 +84,12 @@ class LiveMonitor final : public Monitor {
   std::vector<RunMessage::Step> reports_;
   std::vector<double> report_seconds_;     // on the run's clock
   std::vector<Measurement> measurements_;  // that this monitor has not recorded
-  size_t mailed_ = 0;                      // of the reports
+  size_t sent_reports_ = 0;                // of the reports
 
   std::shared_ptr<LiveLink> link_;
   int64_t sent_ = 0;              // letters, on that link
   std::map<int, Inbox> inboxes_;  // by worker
-  double next_mail_ = 0, next_sign_ = 0;
+  double next_exchange_ = 0, next_heartbeat_ = 0;
 
   std::mutex trace_mutex_;
   std::string trace_;

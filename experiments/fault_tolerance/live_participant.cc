@@ -40,13 +40,13 @@ absl::Status LiveParticipant::Connect() {
 }
 
 absl::Status LiveParticipant::Agree() {
-  const live::Entry& entry = session_->roster()->EntryOf(entry_);
+  const live::Entry& entry = session_->agent()->EntryOf(entry_);
   const auto has_state = [&](int worker) { return !entry.place().at(worker).has_donor(); };
   const int worker = Launch()->rank;
   const bool coordinates =
       entry.starts_run() && worker == *absl::c_find_if(entry.change().worker(), has_state);
   SetLead(coordinates);
-  const OwnCheckpoints& own = session_->checkpoints();
+  const LocalCheckpoints& own = session_->checkpoints();
   const std::string& directory = job_.place.directory;
   const std::vector<int64_t> steps = CheckpointDirectory(directory).Steps();
   if (has_state(worker) && (steps.empty() ? -1 : steps[0]) != own.latest_step) {
@@ -87,7 +87,7 @@ absl::Status LiveParticipant::Agree() {
     if (record_->directory() != nullptr)
       PublishHangReport(page, record_->directory(), options_.progress);
   };
-  auto monitor = std::make_unique<LiveMonitor>(job_.plan(), options_.progress, session_->roster(),
+  auto monitor = std::make_unique<LiveMonitor>(job_.plan(), options_.progress, session_->agent(),
                                                std::move(options));
   live_monitor_ = monitor.get();
   monitor_ = std::move(monitor);

@@ -15,11 +15,12 @@
 
 namespace starling {
 
-// Run returns an error if this worker is dropped. Session::MayTryAgain tells that from a failure.
+// Run returns an error if this worker is dropped. MembershipSession::MayTryAgain tells that from a
+// failure.
 class LiveParticipant final : public Participant {
  public:
   // Neither is owned.
-  LiveParticipant(const ElasticJob* job, Session* session)
+  LiveParticipant(const ElasticJob* job, MembershipSession* session)
       : Participant(job->plan(), nullptr, job->options), job_(*job), session_(session) {}
 
  private:
@@ -30,7 +31,7 @@ class LiveParticipant final : public Participant {
   absl::StatusOr<RunResult> End(absl::Status status, RunResult result) override;
 
   const ElasticJob& job_;
-  Session* const session_;
+  MembershipSession* const session_;
   int64_t entry_ = 0;                        // that has named this worker
   std::optional<std::vector<int>> writers_;  // as for LiveTrainer
   LiveMonitor* live_monitor_ = nullptr;

@@ -8,7 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "core/files/file_io.h"
 #include "core/status.h"
-#include "experiments/fault_tolerance/own_checkpoints.h"
+#include "experiments/fault_tolerance/local_checkpoints.h"
 #include "experiments/launch/launch.h"
 #include "experiments/plan/plan_text.h"
 #include "experiments/record/checkpoints/go_back.h"
@@ -67,7 +67,7 @@ absl::Status LiveRecord::Start(bool coordinates, const std::vector<std::string>&
 }
 
 absl::Status LiveRecord::Join(std::vector<std::string> accepted) {
-  const bool keeps = resume_ && LiesOnTheWay(resume_->manifest, plan_->config.faults());
+  const bool keeps = resume_ && IsInHistory(resume_->manifest, plan_->config.faults());
   const int64_t kept = keeps ? resume_->manifest.step : -1;
   if (!resume_) resume_ = ResumePoint{path_, {}};
   resume_->manifest.changes = std::move(accepted);
@@ -142,14 +142,15 @@ absl::Status LiveRecord::Collect(int64_t step, RecordHello own, Collectives* all
   own.set_writes(monitor_->writes());
   own.set_trace(monitor_->TakeTrace());
   for (int worker = 0; own.writes() && worker < plan_->config.workers(); ++worker) {
-    own.add_wanted(monitor_->WantedOf(worker));
+    own.add_wanted(monitor_->NextReportStepOf(worker));
   }
   if (keeps_copy_ && serial_ <= 1) *own.mutable_logs() = files_.DescribeLogs();
-  ASSIGN_OR_RETURN(const std::vector<std::string> said, all->GatherBytes(own.SerializeAsString()));
-  hellos_.assign(said.size(), {});
-  for (size_t i = 0; i < said.size(); ++i) {
+  ASSIGN_OR_RETURN(const std::vector<std::string> gathered,
+                   all->GatherBytes(own.SerializeAsString()));
+  hellos_.assign(gathered.size(), {});
+  for (size_t i = 0; i < gathered.size(); ++i) {
     RecordHello& hello = hellos_[i];
-    hello.ParseFromString(said[i]);
+    hello.ParseFromString(gathered[i]);
     awaits_change_ |= hello.is_changing();
     failure_.Update({static_cast<absl::StatusCode>(hello.code()), hello.error()});
   }
@@ -174,7 +175,7 @@ absl::Status LiveRecord::Collect(int64_t step, RecordHello own, Collectives* all
     Faults::Change* const change =
         plan_->config.mutable_faults()->mutable_change(unlogged_[n].index);
     for (const int lost : change->lost())
-      change->add_reported_until(std::min(step, monitor_->WantedOf(lost)));
+      change->add_reported_until(std::min(step, monitor_->NextReportStepOf(lost)));
   }
   RETURN_IF_ERROR(monitor_->CompleteUpTo(step, reports));
   for (; logged_ < unlogged_.size(); ++logged_) RETURN_IF_ERROR(Log(unlogged_[logged_]));
@@ -185,7 +186,8 @@ absl::Status LiveRecord::Collect(int64_t step, RecordHello own, Collectives* all
   return absl::OkStatus();
 }
 
-absl::Status LiveRecord::Share(int64_t step, RecordSnapshot* snapshot, Collectives* all) {
+absl::Status LiveRecord::ReplicateSnapshot(int64_t step, RecordSnapshot* snapshot,
+                                           Collectives* all) {
   if (all->leads()) {
     ASSIGN_OR_RETURN(const auto positions, monitor_->Settle(step));
     snapshot->mutable_positions()->insert(positions.begin(), positions.end());
@@ -212,10 +214,10 @@ absl::Status LiveRecord::Share(int64_t step, RecordSnapshot* snapshot, Collectiv
                    all->GatherBytes(all->leads() ? snapshot->SerializeAsString() : ""));
   if (!snapshot->ParseFromString(shared[coordinator_]))
     return absl::DataLossError("the coordinator's record is too large");
-  return Keep(*snapshot);
+  return ApplySnapshot(*snapshot);
 }
 
-absl::Status LiveRecord::Keep(const RecordSnapshot& snapshot) {
+absl::Status LiveRecord::ApplySnapshot(const RecordSnapshot& snapshot) {
   serial_ = hellos_[coordinator_].serial() + 1;
   positions_ = {snapshot.positions().begin(), snapshot.positions().end()};
   logs_ = snapshot.logs().result();
@@ -223,7 +225,7 @@ absl::Status LiveRecord::Keep(const RecordSnapshot& snapshot) {
   logged_ = 0;
   proposed_.reset();
   if (!monitor_->writes()) {
-    monitor_->ForgetJournal();
+    monitor_->ClearJournal();
     ItemVisitor state(snapshot.monitor());
     RETURN_IF_ERROR(monitor_->VisitState(&state));
     if (keeps_copy_) RETURN_IF_ERROR(files_.Apply(snapshot.logs()));

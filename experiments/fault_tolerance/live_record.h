@@ -1,9 +1,10 @@
 // The record of a run with live members, as one of them keeps it.
 //
 // One member is the coordinator, and stays so until it is lost. After each change and around each
-// checkpoint, all members Collect what it lacks, and then Share a snapshot: its monitor, the new
-// lines of its logs, and the checkpoint's manifest. That is all or nothing, so it also commits the
-// checkpoint. Any member that has the latest snapshot can take the coordinator's place.
+// checkpoint, all members Collect what it lacks, and then ReplicateSnapshot a snapshot: its
+// monitor, the new lines of its logs, and the checkpoint's manifest. That is all or nothing, so it
+// also commits the checkpoint. Any member that has the latest snapshot can take the coordinator's
+// place.
 //
 // Each site writes the snapshot into its own directory. In a shared one only the coordinator
 // writes.
@@ -48,7 +49,7 @@ class LiveRecord {
   // All members call these after `step` steps. They return UNAVAILABLE in all if a change has to be
   // applied first, and `awaits_change` then says so.
   absl::Status Collect(int64_t step, RecordHello own, Collectives* all);
-  absl::Status Share(int64_t step, RecordSnapshot* snapshot, Collectives* all);
+  absl::Status ReplicateSnapshot(int64_t step, RecordSnapshot* snapshot, Collectives* all);
   bool awaits_change() const { return awaits_change_; }
 
   void Propose(const SavedStep& saved) { proposed_ = saved; }  // for the next snapshot
@@ -73,7 +74,7 @@ class LiveRecord {
   absl::Status OpenDirectory();
   absl::Status TakeOver();
   absl::Status Log(const Unlogged& unlogged);
-  absl::Status Keep(const RecordSnapshot& snapshot);
+  absl::Status ApplySnapshot(const RecordSnapshot& snapshot);
 
   const ElasticJob& job_;
   Plan* const plan_;

@@ -22,13 +22,13 @@ absl::Status DroppedError() {
 
 }  // namespace
 
-LiveTrainer::LiveTrainer(const ElasticJob* job, Session* session, Communicator* comm,
+LiveTrainer::LiveTrainer(const ElasticJob* job, MembershipSession* session, Communicator* comm,
                          LiveMonitor* monitor, LiveRecord* record, RunStart start,
                          CommitStep commit, std::optional<std::vector<int>> writers)
     : ElasticTrainer(job->plan(), comm, session->members(), monitor, std::move(start),
                      std::move(commit)),
       job_(*job),
-      roster_(session->roster()),
+      agent_(session->agent()),
       live_monitor_(monitor),
       record_(record),
       has_state_(writers.has_value()),
@@ -74,7 +74,7 @@ absl::Status LiveTrainer::NoteChange(bool joins) {
     RETURN_IF_ERROR(record_->Join({run_.accepted().begin(), run_.accepted().end()}));
     job_.stopper->set_can_end_now(false);
   }
-  const live::Entry& entry = roster_->EntryOf(roster_->LastApplied());
+  const live::Entry& entry = agent_->EntryOf(agent_->LastApplied());
   Faults::Change change = entry.change();
   change.clear_lost();  // The entry of a start does not know who wrote the checkpoint.
   for (const int worker : run_.member()) {
@@ -118,7 +118,7 @@ absl::Status LiveTrainer::NoteChange(bool joins) {
 
 absl::Status LiveTrainer::Collect(int64_t step) {
   RecordHello own;
-  own.set_is_changing(roster_->IsChanging());
+  own.set_is_changing(agent_->IsChanging());
   if (const absl::Status failure = source_->failure(); !failure.ok()) {
     own.set_code(static_cast<int>(failure.code()));
     own.set_error(absl::StrCat("worker ", comm_->rank(), ": ",
@@ -128,10 +128,10 @@ absl::Status LiveTrainer::Collect(int64_t step) {
   return record_->Collect(step, std::move(own), &collectives_);
 }
 
-absl::Status LiveTrainer::Share(int64_t step, RecordSnapshot snapshot) {
+absl::Status LiveTrainer::ReplicateSnapshot(int64_t step, RecordSnapshot snapshot) {
   snapshot.set_saved_step(saved_step_);
   snapshot.set_every_steps(checkpointer_->every_steps());
-  RETURN_IF_ERROR(record_->Share(step, &snapshot, &collectives_));
+  RETURN_IF_ERROR(record_->ReplicateSnapshot(step, &snapshot, &collectives_));
   saved_step_ = snapshot.saved_step();
   checkpointer_->Adopt(saved_step_, snapshot.every_steps(), step);
   if (snapshot.has_end()) end_ = snapshot.end();
@@ -145,7 +145,7 @@ absl::Status LiveTrainer::Save(int64_t step, Checkpointer::When when) {
   RETURN_IF_ERROR(engine_->Quiesce());
   RETURN_IF_ERROR(Collect(step));
   RETURN_IF_ERROR(Trainer::Save(step, when));
-  return members_->IsMember() ? Share(step) : DroppedError();
+  return members_->IsMember() ? ReplicateSnapshot(step) : DroppedError();
 }
 
 absl::StatusOr<TrainedState> LiveTrainer::Finish(int64_t step) {
@@ -166,12 +166,13 @@ absl::StatusOr<TrainedState> LiveTrainer::Finish(int64_t step) {
     snapshot.mutable_end()->set_status(static_cast<int>(result.status));
     snapshot.mutable_end()->set_summary(SummaryJson(*plan_, result));
   }
-  RETURN_IF_ERROR(Share(step, std::move(snapshot)));
+  RETURN_IF_ERROR(ReplicateSnapshot(step, std::move(snapshot)));
   return state;
 }
 
-absl::StatusOr<std::optional<TrainedState>> LiveTrainer::AfterTurn(int64_t step, bool has_changed) {
-  if (has_changed && roster_->origin().parting() == live::Origin::LEFT) {
+absl::StatusOr<std::optional<TrainedState>> LiveTrainer::AfterAction(int64_t step,
+                                                                     bool has_changed) {
+  if (has_changed && agent_->origin().parting() == live::Origin::LEFT) {
     if (step >= plan_->steps || ends_at_target_) {  // One site's model is not the run's result.
       members_->Leave(/*waits=*/false);
       return DroppedError();
@@ -180,7 +181,7 @@ absl::StatusOr<std::optional<TrainedState>> LiveTrainer::AfterTurn(int64_t step,
   }
   if (has_changed || step % kSnapshotSteps == 0) {
     RETURN_IF_ERROR(Collect(step));
-    RETURN_IF_ERROR(Share(step));
+    RETURN_IF_ERROR(ReplicateSnapshot(step));
   }
   RETURN_IF_ERROR(CatchUpOnDuties(step));
   if (step >= plan_->steps || ends_at_target_ || run_.has_stop()) return Finish(step);
@@ -204,16 +205,16 @@ absl::StatusOr<TrainedState> LiveTrainer::RunSteps() {
   }
   int64_t step = has_state_ ? start_.step() : INT64_MAX - 1;
   for (bool may_step = false;;) {
-    ASSIGN_OR_RETURN(const Turn turn, TakeTurn(&step, may_step));
-    if (!has_state_ && turn.kind != Turn::kDownload) members_->Leave(/*waits=*/false);
+    ASSIGN_OR_RETURN(const StepAction action, RunNextAction(&step, may_step));
+    if (!has_state_ && action.kind != StepAction::kDownload) members_->Leave(/*waits=*/false);
     if (!members_->IsMember()) return DroppedError();
-    if (turn.change != nullptr) {
-      RETURN_IF_ERROR(NoteChange(/*joins=*/turn.kind == Turn::kDownload));
+    if (action.change != nullptr) {
+      RETURN_IF_ERROR(NoteChange(/*joins=*/action.kind == StepAction::kDownload));
     } else {
       monitor_->Enter(comm_->rank(), step);  // which looks at train.max_seconds
       ASSIGN_OR_RETURN(step, Lap(step));
     }
-    const auto ended = AfterTurn(step, /*has_changed=*/turn.change != nullptr);
+    const auto ended = AfterAction(step, /*has_changed=*/action.change != nullptr);
     if (ended.ok() && *ended) return **ended;
     average_->Release();
     const bool is_cut_short =

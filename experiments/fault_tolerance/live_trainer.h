@@ -25,8 +25,8 @@ class LiveTrainer final : public ElasticTrainer {
  public:
   // Nothing is owned. `writers` are those of the checkpoint that this worker goes on from, or all
   // at step 0. They are absent if it joins.
-  LiveTrainer(const ElasticJob* job, Session* session, Communicator* comm, LiveMonitor* monitor,
-              LiveRecord* record, RunStart start, CommitStep commit,
+  LiveTrainer(const ElasticJob* job, MembershipSession* session, Communicator* comm,
+              LiveMonitor* monitor, LiveRecord* record, RunStart start, CommitStep commit,
               std::optional<std::vector<int>> writers);
 
   // How the run has ended, as the coordinator has told it. Absent if this worker has left alone.
@@ -42,13 +42,13 @@ class LiveTrainer final : public ElasticTrainer {
   absl::Status NoteChange(bool joins);
 
   // Does what is due after `step` steps. Returns a state if this worker's part ends there.
-  absl::StatusOr<std::optional<TrainedState>> AfterTurn(int64_t step, bool has_changed);
+  absl::StatusOr<std::optional<TrainedState>> AfterAction(int64_t step, bool has_changed);
   absl::StatusOr<TrainedState> Finish(int64_t step);
   absl::Status Collect(int64_t step);
-  absl::Status Share(int64_t step, RecordSnapshot snapshot = {});
+  absl::Status ReplicateSnapshot(int64_t step, RecordSnapshot snapshot = {});
 
   const ElasticJob& job_;
-  Roster* const roster_;
+  MembershipAgent* const agent_;
   LiveMonitor* const live_monitor_;
   LiveRecord* const record_;
   bool has_state_;

@@ -20,7 +20,7 @@
 namespace starling {
 namespace {
 
-constexpr char kChannelWord[] = "channel";
+constexpr char kChannelKey[] = "channel";
 
 bool HasCheckpoint(const WorkerNote& note, const WorkerNote::Checkpoint& wanted) {
   return absl::c_any_of(note.checkpoint(), [&](const WorkerNote::Checkpoint& one) {
@@ -30,7 +30,7 @@ bool HasCheckpoint(const WorkerNote& note, const WorkerNote::Checkpoint& wanted)
 
 }  // namespace
 
-RestartingParticipant::RestartingParticipant(const ElasticJob* job, Session* session)
+RestartingParticipant::RestartingParticipant(const ElasticJob* job, MembershipSession* session)
     : GroupParticipant(job->plan(), {}, job->options),
       job_(*job),
       session_(session),
@@ -98,20 +98,20 @@ absl::Status RestartingParticipant::OpenChannel() {
   const int size = static_cast<int>(workers.size());
   const SiteAddress lead = network.sites.empty() ? SiteAddress() : network.sites[workers[0]];
   const int port = network.sites.empty() ? 0 : lead.port + kControlPort;
-  Roster* const roster = session_->roster();
+  MembershipAgent* const agent = session_->agent();
   SetLead(workers[0] == Launch()->rank);
   if (IsLead()) {
     ASSIGN_OR_RETURN(const std::string word, RandomWord());
     ASSIGN_OR_RETURN(gathering_.channel,
                      ControlChannel::ListenAt(network.listen_host, port, word, size, network));
-    roster->Say(entry_, kChannelWord, port > 0 ? word : gathering_.channel->address());
+    agent->Publish(entry_, kChannelKey, port > 0 ? word : gathering_.channel->address());
     return absl::OkStatus();
   }
   const absl::Time end = absl::Now() + gathering_.patience;
-  for (; !roster->Heard(entry_, kChannelWord); roster->Pause()) {
+  for (; !agent->PublishedValue(entry_, kChannelKey); agent->Pause()) {
     if (absl::Now() > end) return absl::UnavailableError("the first worker was lost");
   }
-  absl::StatusOr<std::string> address = *roster->Heard(entry_, kChannelWord);
+  absl::StatusOr<std::string> address = *agent->PublishedValue(entry_, kChannelKey);
   if (port > 0) address = ControlChannel::KnownAddress(lead.host, port, *address, size);
   RETURN_IF_ERROR(address.status());
   const auto process = static_cast<int>(absl::c_find(workers, Launch()->rank) - workers.begin());
@@ -168,7 +168,7 @@ absl::Status RestartingParticipant::GoToCheckpoint(ProcessGroup* group) {
     ASSIGN_OR_RETURN(const auto directory, job_.deployment->TakeRecord(path));
     RETURN_IF_ERROR(directory->SetStatus(RunStatus::kRunning));
     const auto& own = session_->checkpoints().usable;
-    const bool has_forked = !own.empty() && own[0].step <= step && !LiesOnTheWay(own[0], history);
+    const bool has_forked = !own.empty() && own[0].step <= step && !IsInHistory(own[0], history);
     RETURN_IF_ERROR(GoBackTo(path, step == 0 || has_forked  ? -1
                                    : holds(group->worker()) ? step
                                                             : step - 1));
@@ -190,10 +190,9 @@ absl::StatusOr<TrainedState> RestartingParticipant::Train(Communicator* comm) {
            entry.change().join().empty();
   };
   const Repeater watch([&, seen = entry_]() mutable {
-    Roster* const roster = session_->roster();
-    const int64_t latest = roster->Now().change;
-    while (seen < latest && roster->LastStart() == entry_ &&
-           only_refuses(roster->EntryOf(seen + 1)))
+    MembershipAgent* const agent = session_->agent();
+    const int64_t latest = agent->CurrentView().change;
+    while (seen < latest && agent->LastStart() == entry_ && only_refuses(agent->EntryOf(seen + 1)))
       ++seen;
     if (seen == latest) return absl::Milliseconds(200);
     monitor_->RequestStop(StopReason::kNextEra);
@@ -204,7 +203,7 @@ absl::StatusOr<TrainedState> RestartingParticipant::Train(Communicator* comm) {
 
 absl::Status RestartingParticipant::Commit(const SavedStep& saved) {
   // A lead that was frozen may wake up and find that all have written their files.
-  if (session_->roster()->LastStart() == entry_) return GroupParticipant::Commit(saved);
+  if (session_->agent()->LastStart() == entry_) return GroupParticipant::Commit(saved);
   return absl::UnavailableError("the other workers have continued without this one");
 }
 

@@ -23,7 +23,7 @@ namespace starling {
 class RestartingParticipant final : public GroupParticipant {
  public:
   // Neither is owned.
-  RestartingParticipant(const ElasticJob* job, Session* session);
+  RestartingParticipant(const ElasticJob* job, MembershipSession* session);
 
   bool Survives(const absl::Status& status) const override;
 
@@ -38,7 +38,7 @@ class RestartingParticipant final : public GroupParticipant {
   absl::Status GoToCheckpoint(ProcessGroup* group);
 
   const ElasticJob& job_;
-  Session* const session_;
+  MembershipSession* const session_;
   int64_t entry_ = 0;
   WorkerNote::Checkpoint checkpoint_;
   Gathering gathering_;

@@ -22,9 +22,10 @@
 namespace starling {
 namespace {
 
-constexpr char kEndWord[] = "end";
+constexpr char kEndKey[] = "end";
 
-std::string MisfitOfNotes(int site, const std::string& bytes, int lead, const std::string& leads) {
+std::string IncompatibilityOfNotes(int site, const std::string& bytes, int lead,
+                                   const std::string& leads) {
   WorkerNote note, other;
   note.ParseFromString(bytes);  // Misfit says so if they are of another version.
   other.ParseFromString(leads);
@@ -41,43 +42,43 @@ std::string MisfitOfNotes(int site, const std::string& bytes, int lead, const st
 }  // namespace
 
 // A change of members may wait for a slow one until the timeout.
-Session::Session(ElasticJob* job, bool is_live)
+MembershipSession::MembershipSession(ElasticJob* job, bool is_live)
     : job_(job),
       is_live_(is_live),
-      patience_(std::max(absl::Minutes(10),
-                         2 * absl::Seconds(job->job->config.mixing().timeout_seconds()))) {}
+      timeout_(std::max(absl::Minutes(10),
+                        2 * absl::Seconds(job->job->config.mixing().timeout_seconds()))) {}
 
-RosterOptions Session::RosterOptionsOfJob() {
+MembershipOptions MembershipSession::MembershipOptionsOfJob() {
   const Plan& plan = *job_->plan();
-  RosterOptions options;
+  MembershipOptions options;
   options.name = {Launch()->rank,
                   absl::StrFormat("%016xw%d", absl::ToUnixNanos(absl::Now()), Launch()->rank)};
   options.workers_per_node = plan.config.workers_per_node();
   options.gossips = plan.facts.needs_topology;
-  options.interruption = [this] { return Look(); };
-  options.tells_changes = false;  // The coordinator does.
-  options.tell = [this](const std::string& news) {
+  options.interruption = [this] { return CheckWhileWaiting(); };
+  options.notifies_changes = false;  // The coordinator does.
+  options.notify = [this](const std::string& news) {
     if (!HasListener()) return;
     job_->options.progress->Finish();
     std::fprintf(stderr, "%s\n", news.c_str());
   };
-  options.wish_to_leave = 1 + static_cast<int>(StopReason::kSiteLeaves);
-  options.ledger = kTrainLedger;
+  options.leave_reason = 1 + static_cast<int>(StopReason::kSiteLeaves);
+  options.log_prefix = kTrainLogPrefix;
   options.run_name = job_->run_name();
   ChangeRules& rules = options.rules = ChangeRules::OfSites(
       plan.config.workers(), job_->min_workers(), plan.config.mixing().timeout_seconds());
   rules.silence = network_.silence;
-  rules.resume_patience = absl::Seconds(5);
+  rules.resume_timeout = absl::Seconds(5);
   // The plan of private data needs every worker's description.
   if (HasWorkerPlaceholder(plan.config.dataset()) && own_.usable.empty()) {
-    rules.start_patience = absl::InfiniteDuration();
+    rules.start_timeout = absl::InfiniteDuration();
   }
   rules.awaits_stragglers = true;  // The default timeout is shorter than many an interval.
   rules.has_checkpoints = true;
   rules.furthest_wins = is_live_;
   // Otherwise an absent worker has no checkpoint that the others would use and lack.
   rules.awaits_members &= is_live_ && job_->deployment->has_own_disk();
-  rules.misfit = MisfitOfNotes;
+  rules.incompatibility = IncompatibilityOfNotes;
   // Members change at any step, and a download has no outer step that began after it.
   const auto algorithm = MakePlugin<Algorithm>(plan.config.algorithm(), {}, {});
   rules.catches_up = is_live_ && algorithm.ok() && (*algorithm)->catch_up() != nullptr &&
@@ -85,7 +86,7 @@ RosterOptions Session::RosterOptionsOfJob() {
   return options;
 }
 
-absl::Status Session::Open() {
+absl::Status MembershipSession::Open() {
   const Experiment& config = job_->plan()->config;
   ASSIGN_OR_RETURN(auto access, job_->deployment->Open(*job_->plan(), job_->place.directory));
   auto& [store, network, link] = access;
@@ -100,14 +101,14 @@ absl::Status Session::Open() {
       SilenceOf(config, std::min(kSiteSilence, absl::Seconds(config.mixing().timeout_seconds())));
   ASSIGN_OR_RETURN(auto links, OpenTcpLinks(link));
   if (!config.has_min_workers()) {
-    ASSIGN_OR_RETURN(doorbell_, links->Open(-1, [](int) {}));
+    ASSIGN_OR_RETURN(key_check_link_, links->Open(-1, [](int) {}));
     keys_.emplace(&network_);
   }
-  members_ = MakeLiveMembers(RosterOptionsOfJob(), std::move(store), std::move(links));
+  members_ = MakeLiveMembers(MembershipOptionsOfJob(), std::move(store), std::move(links));
   return absl::OkStatus();
 }
 
-WorkerNote Session::Note() const {
+WorkerNote MembershipSession::Note() const {
   Experiment config = job_->job->config;
   *config.mutable_faults() = HistoryUpTo(nullptr, config);
   WorkerNote note;
@@ -123,44 +124,44 @@ WorkerNote Session::Note() const {
   return note;
 }
 
-void Session::UpdateNote() { roster()->SetNote(Note().SerializeAsString()); }
+void MembershipSession::UpdateNote() { agent()->SetNote(Note().SerializeAsString()); }
 
-std::map<int, WorkerNote> Session::NotesOf(int64_t entry) {
+std::map<int, WorkerNote> MembershipSession::NotesOf(int64_t entry) {
   std::map<int, WorkerNote> notes;
-  for (const auto& [worker, bytes] : roster()->NotesOf(entry)) notes[worker].ParseFromString(bytes);
+  for (const auto& [worker, bytes] : agent()->NotesOf(entry)) notes[worker].ParseFromString(bytes);
   return notes;
 }
 
-absl::StatusOr<int64_t> Session::Enter() {
-  ASSIGN_OR_RETURN(own_, FindOwnCheckpoints(*job_));
+absl::StatusOr<int64_t> MembershipSession::Enter() {
+  ASSIGN_OR_RETURN(own_, FindLocalCheckpoints(*job_));
   RETURN_IF_ERROR(Open());
-  RETURN_IF_ERROR(roster()->AwaitStore());
+  RETURN_IF_ERROR(agent()->AwaitStore());
   has_store_ = true;
-  doorbell_ = nullptr;
-  RETURN_IF_ERROR(LookForEnd(/*is_member=*/false));
+  key_check_link_ = nullptr;
+  RETURN_IF_ERROR(CheckForEnd(/*is_member=*/false));
 
-  Standing standing;
+  JoinState join_state;
   const CheckpointManifest* const latest = own_.usable.empty() ? nullptr : &own_.usable[0];
   const bool has_state =
       latest != nullptr && latest->checksums.count(WorkerFile(Launch()->rank)) > 0;
-  standing.step = has_state ? latest->step : own_.latest_step < 0 ? 0 : -1;
-  if (has_state) standing.state = absl::StrCat(MarkOf(*latest).state);
+  join_state.step = has_state ? latest->step : own_.latest_step < 0 ? 0 : -1;
+  if (has_state) join_state.state = absl::StrCat(MarkOf(*latest).state);
   // Other frozen weights are those that the model is built with.
   const bool has_weights = job_->job->config.train().has_init_from() ||
                            (latest != nullptr && latest->fingerprints.count("train.init_from") > 0);
-  standing.frozen = has_weights ? "from a file" : "";
-  standing.note = Note().SerializeAsString();
+  join_state.frozen = has_weights ? "from a file" : "";
+  join_state.note = Note().SerializeAsString();
   if (has_state && WasSavedAlone(job_->place.directory, *latest)) {
     live::Origin origin;
     origin.set_parting(live::Origin::LEFT);
-    roster()->SetOrigin(origin);
+    agent()->SetOrigin(origin);
   }
-  members_->Apply(standing);
-  for (;; roster()->Pause()) {
-    if (const absl::Status status = roster()->Poll(); !status.ok()) {
+  members_->RequestJoin(join_state);
+  for (;; agent()->Pause()) {
+    if (const absl::Status status = agent()->Poll(); !status.ok()) {
       if (!absl::IsInvalidArgument(status)) return status;
       // An entry without a step refuses all, because none has an intact checkpoint.
-      const live::Entry* const entry = roster()->Now().entry;
+      const live::Entry* const entry = agent()->CurrentView().entry;
       if (entry == nullptr || entry->change().at_step() >= 0) {
         return absl::FailedPreconditionError(status.message());
       }
@@ -170,21 +171,23 @@ absl::StatusOr<int64_t> Session::Enter() {
                                      " has begun, but no worker has its files of a checkpoint; "
                                      "restore them, or name another directory"));
     }
-    const Roster::Era era = roster()->Now();
-    const bool starts = era.role == Roster::Role::kMember;
-    if (era.role == Roster::Role::kDropped) return absl::AbortedError("the others have continued");
-    if (!starts && (era.role != Roster::Role::kLearner || (!is_live_ && !era.entry->starts_run())))
+    const MembershipAgent::View view = agent()->CurrentView();
+    const bool starts = view.role == MembershipAgent::Role::kMember;
+    if (view.role == MembershipAgent::Role::kDropped)
+      return absl::AbortedError("the others have continued");
+    if (!starts &&
+        (view.role != MembershipAgent::Role::kLearner || (!is_live_ && !view.entry->starts_run())))
       continue;
-    has_been_placed_ = true;
+    was_admitted_ = true;
     RETURN_IF_ERROR(job_->deployment->NoteAdmission(*job_->plan(), job_->place.directory));
     keys_.reset();
-    return starts ? roster()->LastStart() : era.change;
+    return starts ? agent()->LastStart() : view.change;
   }
 }
 
-absl::Status Session::LookForEnd(bool is_member) {
-  const int64_t start = roster()->LastStart();
-  const std::optional<std::string> bytes = roster()->Heard(start, kEndWord);
+absl::Status MembershipSession::CheckForEnd(bool is_member) {
+  const int64_t start = agent()->LastStart();
+  const std::optional<std::string> bytes = agent()->PublishedValue(start, kEndKey);
   const bool is_first_look = !job_->earlier_end;
   if (is_first_look) job_->earlier_end = bytes ? start : -1;
   RunEnd end;
@@ -203,28 +206,28 @@ absl::Status Session::LookForEnd(bool is_member) {
   return absl::AbortedError("the run has ended");
 }
 
-absl::Status Session::Look() {
-  const Roster::Era era = roster()->Now();
-  const bool is_member = era.role == Roster::Role::kMember;
-  if (has_store_) RETURN_IF_ERROR(LookForEnd(is_member));
+absl::Status MembershipSession::CheckWhileWaiting() {
+  const MembershipAgent::View view = agent()->CurrentView();
+  const bool is_member = view.role == MembershipAgent::Role::kMember;
+  if (has_store_) RETURN_IF_ERROR(CheckForEnd(is_member));
   if (keys_) RETURN_IF_ERROR(keys_->Look(Launch()->rank));
   // Too few members have saved a checkpoint. Time in which this process was suspended is no
   // waiting.
-  const bool lacks_store = !has_store_ || (is_member && era.link == nullptr);
+  const bool lacks_store = !has_store_ || (is_member && view.link == nullptr);
   const bool waits =
       lacks_store ||
-      (is_member ? era.is_applied && era.entry->change().worker_size() < job_->min_workers()
-                 : era.role != Roster::Role::kLearner);
+      (is_member ? view.is_applied && view.entry->change().worker_size() < job_->min_workers()
+                 : view.role != MembershipAgent::Role::kLearner);
   const absl::Time now = absl::Now();
-  waited_ = waits ? waited_ + std::min(now - looked_, absl::Seconds(1)) : absl::ZeroDuration();
-  looked_ = now;
-  if (!has_been_placed_ && waited_ > absl::Seconds(10) && !std::exchange(has_told_, true)) {
+  waited_ = waits ? waited_ + std::min(now - last_check_, absl::Seconds(1)) : absl::ZeroDuration();
+  last_check_ = now;
+  if (!was_admitted_ && waited_ > absl::Seconds(10) && !std::exchange(has_notified_, true)) {
     job_->deployment->SayThatStartWaits(job_->place.directory);
   }
   if (!has_given_up()) return absl::OkStatus();
-  const std::string obstacle = roster()->ObstacleToAdmission();
+  const std::string obstacle = agent()->ObstacleToAdmission();
   return absl::AbortedError(absl::StrCat(
-      "worker ", Launch()->rank, " has waited ", absl::FormatDuration(patience_), " for ",
+      "worker ", Launch()->rank, " has waited ", absl::FormatDuration(timeout_), " for ",
       lacks_store ? "the store: its sites are down or cut off, or the run has ended"
       : !obstacle.empty()
           ? obstacle
@@ -232,7 +235,7 @@ absl::Status Session::Look() {
       "; start it again to resume from the latest checkpoint"));
 }
 
-void Session::End(RunStatus status, const std::string& summary) {
+void MembershipSession::End(RunStatus status, const std::string& summary) {
   RunEnd end;
   end.set_run_name(job_->run_name());
   end.set_status(static_cast<int>(status));
@@ -242,33 +245,35 @@ void Session::End(RunStatus status, const std::string& summary) {
     end.set_manifest(ReadFile(checkpoints.Path(steps[0], kCheckpointManifestFile)).value_or(""));
   }
   if (status != RunStatus::kInterrupted) {
-    roster()->Say(roster()->LastStart(), kEndWord, end.SerializeAsString());
-    roster()->NoteEnd();
+    agent()->Publish(agent()->LastStart(), kEndKey, end.SerializeAsString());
+    agent()->NoteEnd();
   }
   members_->Leave(/*waits=*/true);
 }
 
-void Session::Fail(const absl::Status& reason) {
+void MembershipSession::Fail(const absl::Status& reason) {
   RunEnd end;
   end.set_status(static_cast<int>(RunStatus::kFailed));
   end.set_code(static_cast<int>(reason.code()));
   end.set_error(std::string(reason.message()));
-  const int64_t start = roster()->LastStart();
+  const int64_t start = agent()->LastStart();
   // An error that only follows from another worker's must not be the first.
   const absl::Time says = absl::Now() + absl::Seconds(absl::IsAborted(reason) ? 2 : 0);
-  while (!roster()->Heard(start, kEndWord) && absl::Now() < says + network_.silence) {
-    if (absl::Now() >= says) roster()->Say(start, kEndWord, end.SerializeAsString());
-    roster()->Pause();
+  while (!agent()->PublishedValue(start, kEndKey) && absl::Now() < says + network_.silence) {
+    if (absl::Now() >= says) agent()->Publish(start, kEndKey, end.SerializeAsString());
+    agent()->Pause();
   }
   members_->Leave(/*waits=*/false);
 }
 
-bool Session::MayTryAgain(const absl::Status& status) {
+bool MembershipSession::MayTryAgain(const absl::Status& status) {
   if (members_ == nullptr || end_ || has_given_up()) return false;
-  const Roster::Role role = roster()->Now().role;
-  if (has_been_placed_ && role != Roster::Role::kMember && role != Roster::Role::kLearner)
+  const MembershipAgent::Role role = agent()->CurrentView().role;
+  if (was_admitted_ && role != MembershipAgent::Role::kMember &&
+      role != MembershipAgent::Role::kLearner)
     return true;
-  return role != Roster::Role::kMember && (absl::IsAborted(status) || absl::IsUnavailable(status));
+  return role != MembershipAgent::Role::kMember &&
+         (absl::IsAborted(status) || absl::IsUnavailable(status));
 }
 
 }  // namespace starling

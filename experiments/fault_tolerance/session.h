@@ -15,24 +15,24 @@
 #include "comm/live/live_members.h"
 #include "comm/processes/key_check.h"
 #include "experiments/fault_tolerance/elastic_job.h"
-#include "experiments/fault_tolerance/own_checkpoints.h"
+#include "experiments/fault_tolerance/local_checkpoints.h"
 #include "experiments/fault_tolerance/run_notes.pb.h"
 
 namespace starling {
 
 // The training thread uses it.
-class Session {
+class MembershipSession {
  public:
   // With `is_live`, workers join without a restart of the others.
-  Session(ElasticJob* job, bool is_live);
+  MembershipSession(ElasticJob* job, bool is_live);
 
   // Waits until an entry names this worker, and returns its number.
   absl::StatusOr<int64_t> Enter();
 
   // These are valid after that.
   LiveMembers* members() { return members_.get(); }
-  Roster* roster() { return members_->roster(); }
-  const OwnCheckpoints& checkpoints() const { return own_; }
+  MembershipAgent* agent() { return members_->agent(); }
+  const LocalCheckpoints& checkpoints() const { return own_; }
   const Network& network() const { return network_; }
   std::map<int, WorkerNote> NotesOf(int64_t entry);
   void UpdateNote();  // once the plan is complete
@@ -46,27 +46,28 @@ class Session {
 
   // Why this one has ended, if the run is over or nobody has come.
   const std::optional<RunEnd>& end() const { return end_; }
-  bool has_been_placed() const { return has_been_placed_; }
-  bool has_given_up() const { return waited_ > patience_; }
+  bool was_admitted() const { return was_admitted_; }
+  bool has_given_up() const { return waited_ > timeout_; }
 
  private:
   absl::Status Open();
-  RosterOptions RosterOptionsOfJob();
+  MembershipOptions MembershipOptionsOfJob();
   WorkerNote Note() const;
-  absl::Status Look();
-  absl::Status LookForEnd(bool is_member);
+  absl::Status CheckWhileWaiting();
+  absl::Status CheckForEnd(bool is_member);
 
   ElasticJob* const job_;
   const bool is_live_;
-  const absl::Duration patience_;
-  OwnCheckpoints own_;
+  const absl::Duration timeout_;
+  LocalCheckpoints own_;
   Network network_;
-  std::shared_ptr<LiveLink> doorbell_;  // answers other sites' checks of keys until the store does
+  std::shared_ptr<LiveLink>
+      key_check_link_;  // answers other sites' checks of keys until the store does
   std::optional<KeyCheck> keys_;
   std::unique_ptr<LiveMembers> members_;
   std::optional<RunEnd> end_;
-  bool has_store_ = false, has_been_placed_ = false, has_told_ = false;
-  absl::Time looked_ = absl::Now();
+  bool has_store_ = false, was_admitted_ = false, has_notified_ = false;
+  absl::Time last_check_ = absl::Now();
   absl::Duration waited_;
 };
 

@@ -9,7 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/synchronization/notification.h"
 #include "absl/time/clock.h"
-#include "comm/live/once_directory.h"
+#include "comm/live/directory_store.h"
 #include "core/status.h"
 #include "experiments/sites/etcd/once_etcd.h"
 #include "experiments/sites/etcd/presence.h"
@@ -21,22 +21,22 @@ namespace starling {
 namespace {
 
 // A client, and what keeps its server running.
-struct TendedStore final : OnceStore {
+struct TendedStore final : WriteOnceStore {
   void Listen(Listener listener) override { client->Listen(std::move(listener)); }
   void Put(const std::string& key, const std::string& value) override { client->Put(key, value); }
 
   std::unique_ptr<MemberStarter> starter;
   std::unique_ptr<Presence> presence;
-  std::unique_ptr<OnceStore> client;
+  std::unique_ptr<WriteOnceStore> client;
 };
 
-struct ServedStore final : OnceStore {
+struct ServedStore final : WriteOnceStore {
   ~ServedStore() override {
     client = nullptr;
     ends = absl::ToUnixNanos(absl::Now() + absl::Seconds(3));  // The others may need the last keys.
   }
   void Listen(Listener listener) override {
-    listener.on_trouble = [this, tell = listener.on_trouble](const absl::Status& trouble) {
+    listener.on_error = [this, tell = listener.on_error](const absl::Status& trouble) {
       const bool has_failed =
           server.valid() && server.wait_for(std::chrono::seconds(0)) == std::future_status::ready;
       tell(has_failed ? server.get() : trouble);
@@ -48,12 +48,12 @@ struct ServedStore final : OnceStore {
   std::atomic<int64_t> ends{INT64_MAX};
   absl::Notification has_tried;
   std::shared_future<absl::Status> server;  // Its destructor waits.
-  std::unique_ptr<OnceStore> client;
+  std::unique_ptr<WriteOnceStore> client;
 };
 
 }  // namespace
 
-absl::StatusOr<std::unique_ptr<OnceStore>> OpenStoreOfAllSites(const SiteFolder& site) {
+absl::StatusOr<std::unique_ptr<WriteOnceStore>> OpenStoreOfAllSites(const SiteFolder& site) {
   auto store = std::make_unique<ServedStore>();
   if (site.worker == 0) {
     bool serves = false;
@@ -77,7 +77,7 @@ absl::StatusOr<std::unique_ptr<OnceStore>> OpenStoreOfAllSites(const SiteFolder&
   return store;
 }
 
-absl::StatusOr<std::unique_ptr<OnceStore>> OpenStoreInUse(const SiteFolder& site) {
+absl::StatusOr<std::unique_ptr<WriteOnceStore>> OpenStoreInUse(const SiteFolder& site) {
   ASSIGN_OR_RETURN(const bool is_served, IsStoreServedAt(site, kControlPort));
   if (is_served) return DialStoreAt(site, kControlPort);
   return OpenSiteStore(site, {}, /*may_start=*/false);
@@ -92,10 +92,9 @@ std::string SharedStoreFolder(const SiteFolder& site) {
                       absl::BytesToHexString({reinterpret_cast<const char*>(digest), 8}));
 }
 
-absl::StatusOr<std::unique_ptr<OnceStore>> OpenSiteStore(const SiteFolder& site,
-                                                         const std::vector<std::string>& program,
-                                                         bool may_start) {
-  if (site.has_shared_store()) return OpenOnceDirectory(SharedStoreFolder(site));
+absl::StatusOr<std::unique_ptr<WriteOnceStore>> OpenSiteStore(
+    const SiteFolder& site, const std::vector<std::string>& program, bool may_start) {
+  if (site.has_shared_store()) return OpenDirectoryStore(SharedStoreFolder(site));
   auto store = std::make_unique<TendedStore>();
   if (site.store == kEmbeddedStore) {
     if (may_start) store->starter = MemberStarter::OpenEmbedded(site, program);

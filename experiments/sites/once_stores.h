@@ -1,4 +1,5 @@
-// Opens the OnceStore that a site's folder names: etcd, the embedded store or a shared directory.
+// Opens the WriteOnceStore that a site's folder names: etcd, the embedded store or a shared
+// directory.
 #ifndef EXPERIMENTS_SITES_ONCE_STORES_H_
 #define EXPERIMENTS_SITES_ONCE_STORES_H_
 
@@ -7,7 +8,7 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
-#include "comm/live/once_store.h"
+#include "comm/live/write_once_store.h"
 #include "experiments/sites/site.h"
 
 namespace starling {
@@ -19,16 +20,15 @@ namespace starling {
 //
 // Returns FAILED_PRECONDITION if etcd is needed and is missing or too old, INVALID_ARGUMENT if a
 // certificate is damaged, and the error of a directory that cannot be written.
-absl::StatusOr<std::unique_ptr<OnceStore>> OpenSiteStore(const SiteFolder& site,
-                                                         const std::vector<std::string>& program,
-                                                         bool may_start);
+absl::StatusOr<std::unique_ptr<WriteOnceStore>> OpenSiteStore(
+    const SiteFolder& site, const std::vector<std::string>& program, bool may_start);
 
 // Opens a store for a run that needs all sites, and so no store that outlives one: an embedded one
 // at site 0's second port, which that site serves as long as the result lives.
-absl::StatusOr<std::unique_ptr<OnceStore>> OpenStoreOfAllSites(const SiteFolder& site);
+absl::StatusOr<std::unique_ptr<WriteOnceStore>> OpenStoreOfAllSites(const SiteFolder& site);
 
 // Opens that store if site 0 serves it now, and otherwise the folder's. It starts nothing.
-absl::StatusOr<std::unique_ptr<OnceStore>> OpenStoreInUse(const SiteFolder& site);
+absl::StatusOr<std::unique_ptr<WriteOnceStore>> OpenStoreInUse(const SiteFolder& site);
 
 // Returns the subfolder of a shared directory that belongs to these sites.
 std::string SharedStoreFolder(const SiteFolder& site);

@@ -27,7 +27,7 @@ namespace {
 
 using ::testing::HasSubstr;
 
-std::unique_ptr<OnceStore> OpenClient(const SiteFolder& site) {
+std::unique_ptr<WriteOnceStore> OpenClient(const SiteFolder& site) {
   return OpenSiteStore(site, {}, /*may_start=*/false).value();
 }
 
@@ -35,10 +35,10 @@ TEST(SiteStores, RunsThatShareADirectoryHaveFoldersOfTheirOwn) {
   const std::string shared = NewDirectory();
   const auto one = WriteSiteFolders(NewDirectory(), {"a", "b"}, shared).value();
   const auto other = WriteSiteFolders(NewDirectory(), {"a", "b"}, shared).value();
-  HeardStore a(OpenClient(one[0])), b(OpenClient(one[1]));
+  WatchedStore a(OpenClient(one[0])), b(OpenClient(one[1]));
   a.Put("key", "a's");
   EXPECT_EQ(b.Await("key"), "a's");
-  EXPECT_EQ(HeardStore(OpenClient(other[0])).AwaitFirst(), StoreKeys());
+  EXPECT_EQ(WatchedStore(OpenClient(other[0])).AwaitFirst(), StoreKeys());
 }
 
 class OnceEtcdTest : public ::testing::Test {
@@ -79,13 +79,13 @@ class OnceEtcdTest : public ::testing::Test {
   }
 
   // etcd compacts between a listener's first reading and its watch.
-  void ExpectThatCompactionHidesNoKey(HeardStore* writer) {
+  void ExpectThatCompactionHidesNoKey(WatchedStore* writer) {
     const auto etcd = EtcdClient::Open(sites_[0]).value();
     absl::Notification has_heard;
     bool is_first = true;
-    OnceStore::Listener listener;
-    listener.ledger = "";
-    listener.on_trouble = [](const absl::Status&) {};
+    WriteOnceStore::Listener listener;
+    listener.log_prefix = "";
+    listener.on_error = [](const absl::Status&) {};
     listener.on_keys = [&](const StoreKeys& keys) {
       EXPECT_EQ(keys.count("4.entry"), 0);
       if (keys.count("0.missed") > 0 && !has_heard.HasBeenNotified()) has_heard.Notify();
@@ -106,16 +106,16 @@ class OnceEtcdTest : public ::testing::Test {
 
 // One case, since a cluster takes seconds to start.
 TEST_F(OnceEtcdTest, TheFirstWriteStandsThroughTheLossOfMembers) {
-  HeardStore first(OpenClient(sites_[0])), added(OpenClient(sites_[3]));
-  ExpectThatTheFirstWriteStands(&first, &added);
+  WatchedStore first(OpenClient(sites_[0])), added(OpenClient(sites_[3]));
+  ExpectThatTheFirstWriteWins(&first, &added);
   constexpr int kMoreThanAPage = 1100;
   for (int i = 0; i < kMoreThanAPage; ++i) first.Put(absl::StrCat("many", i), absl::StrCat(i));
   for (int i = 0; i < kMoreThanAPage; ++i) first.Await(absl::StrCat("many", i));
-  EXPECT_EQ(HeardStore(OpenClient(sites_[1])).AwaitFirst(), first.keys());
+  EXPECT_EQ(WatchedStore(OpenClient(sites_[1])).AwaitFirst(), first.keys());
 
-  ExpectThatAJoinerReadsOnlyRecentPages([this] { return OpenClient(sites_[0]); });
+  ExpectThatAJoinerReadsOnlyRecentSlots([this] { return OpenClient(sites_[0]); });
   ExpectThatCompactionHidesNoKey(&first);
-  HeardStore joiner(OpenClient(sites_[0]), "");
+  WatchedStore joiner(OpenClient(sites_[0]), "");
   joiner.AwaitFirst();
 
   Kill(0);  // which all watch
@@ -126,17 +126,17 @@ TEST_F(OnceEtcdTest, TheFirstWriteStandsThroughTheLossOfMembers) {
 
   Kill(1);
   first.Put("without a quorum", "later");
-  EXPECT_THAT(first.AwaitTrouble().ToString(), HasSubstr("UNAVAILABLE: etcd has no quorum"));
+  EXPECT_THAT(first.AwaitError().ToString(), HasSubstr("UNAVAILABLE: etcd has no quorum"));
   Start(0);
   EXPECT_EQ(added.Await("without a quorum"), "later");
-  first.AwaitEndOfTrouble();
+  first.AwaitRecovery();
 
   std::vector<std::string> addresses;
   for (const SiteAddress& site : sites_[0].network.sites) {
     addresses.push_back(absl::StrCat(site.host, ":", site.port));
   }
-  HeardStore stranger(OpenClient(WriteSiteFolders(NewDirectory(), addresses).value()[0]));
-  EXPECT_THAT(stranger.AwaitTrouble().ToString(), HasSubstr("not of the same `starling sites`"));
+  WatchedStore stranger(OpenClient(WriteSiteFolders(NewDirectory(), addresses).value()[0]));
+  EXPECT_THAT(stranger.AwaitError().ToString(), HasSubstr("not of the same `starling sites`"));
 }
 
 }  // namespace

@@ -20,7 +20,7 @@ namespace {
 std::vector<const live::Entry*> EntriesOfRun(const RunView& view, const live::Run& run) {
   std::vector<const live::Entry*> entries;
   for (int64_t n = run.origin().run(); n < view.changes; ++n) {
-    const auto& entry = view.ledger.page(n).entry;
+    const auto& entry = view.log.slot(n).entry;
     if (entry && entry->run().origin().run() == run.origin().run()) entries.push_back(&*entry);
   }
   return entries;
@@ -28,24 +28,25 @@ std::vector<const live::Entry*> EntriesOfRun(const RunView& view, const live::Ru
 
 // Adds the run's sites that have not answered. Their step is -1 if it is unknown.
 std::map<int, live::Pulse> PulsesOfRun(const RunView& view, const live::Run& run) {
-  std::map<int, live::Pulse> pulses = view.pulses;
+  std::map<int, live::Pulse> statuses = view.statuses;
   const auto add = [&](int site, const char* role, int64_t step) {
-    if (pulses.count(site) > 0) return;
-    pulses[site].set_role(role);
-    pulses[site].set_step(step);
+    if (statuses.count(site) > 0) return;
+    statuses[site].set_role(role);
+    statuses[site].set_step(step);
   };
-  if (view.changes == 0) return pulses;
-  for (const auto& [site, place] : view.ledger.page(view.changes - 1).entry->place()) {
-    const auto& done = view.ledger.done({site, place.job()});
+  if (view.changes == 0) return statuses;
+  for (const auto& [site, place] : view.log.slot(view.changes - 1).entry->place()) {
+    const auto& done = view.log.done({site, place.job()});
     done.empty() ? add(site, "silent", -1) : add(site, "stopped", done.begin()->second.step() + 1);
   }
   for (const int site : run.known()) add(site, "absent", -1);
-  return pulses;
+  return statuses;
 }
 
 std::string StateOfRun(const RunView& view, const live::Run& run) {
   const auto has = [&](const char* role) {
-    return absl::c_any_of(view.pulses, [&](const auto& one) { return one.second.role() == role; });
+    return absl::c_any_of(view.statuses,
+                          [&](const auto& one) { return one.second.role() == role; });
   };
   if (has("member")) return "running";
   if (has("applying")) return "waiting to start";
@@ -73,7 +74,7 @@ std::vector<int> JoinersOf(const live::Entry& entry) {
 }  // namespace
 
 std::string StatusJson(const RunView& view) {
-  const live::Run run = RunAfter(view.ledger, view.changes - 1);
+  const live::Run run = RunAfter(view.log, view.changes - 1);
   Json json = {{"run_name", run.origin().name()},
                {"state", StateOfRun(view, run)},
                {"members", JsonListOf(run.member())},
@@ -100,14 +101,14 @@ std::string StatusJson(const RunView& view) {
 }
 
 std::string StatusText(const RunView& view) {
-  const live::Run run = RunAfter(view.ledger, view.changes - 1);
+  const live::Run run = RunAfter(view.log, view.changes - 1);
   const std::string& name = run.origin().name();
   std::string text =
       absl::StrCat("run", name.empty() ? "" : absl::StrCat(" \"", name, "\""), ": ",
                    StateOfRun(view, run), "\nmembers: ", SitesText(run.member()), "\n");
-  const std::map<int, live::Pulse> pulses = PulsesOfRun(view, run);
-  if (!pulses.empty()) text += "\nsite  role             step  waits\n";
-  for (const auto& [site, pulse] : pulses) {
+  const std::map<int, live::Pulse> statuses = PulsesOfRun(view, run);
+  if (!statuses.empty()) text += "\nsite  role             step  waits\n";
+  for (const auto& [site, pulse] : statuses) {
     absl::StrAppendFormat(&text, "%4d  %-11s %9s", site, pulse.role(),
                           pulse.step() < 0 ? "-" : absl::StrCat(pulse.step()));
     if (!pulse.waits_for().empty()) {

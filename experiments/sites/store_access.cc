@@ -17,15 +17,15 @@ namespace {
 std::string StoreNameAt(int offset) { return offset == kStoreClientPort ? "store" : "train-store"; }
 
 // Site 0 takes this way too, because its store may live on another node.
-class RelayedStore final : public OnceStore {
+class RelayedStore final : public WriteOnceStore {
  public:
   RelayedStore(SiteFolder site, int offset) : site_(std::move(site)), offset_(offset) {}
 
   void Listen(Listener listener) override {
     tunnel_ = std::make_unique<Tunnel>(site_.relay, site_.network.secret);
     const absl::StatusOr<int> port = tunnel_->PortTo(StoreNameAt(offset_));
-    if (!port.ok()) return listener.on_trouble(port.status());
-    listener.on_trouble = [this, tell = listener.on_trouble](const absl::Status& trouble) {
+    if (!port.ok()) return listener.on_error(port.status());
+    listener.on_error = [this, tell = listener.on_error](const absl::Status& trouble) {
       if (!absl::IsUnavailable(trouble)) return tell(trouble);
       if (!tunnel_->has_tried()) return;  // A slow login is no trouble yet.
       absl::Status why = tunnel_->status();
@@ -45,7 +45,7 @@ class RelayedStore final : public OnceStore {
   const SiteFolder site_;
   const int offset_;
   std::unique_ptr<Tunnel> tunnel_;
-  std::unique_ptr<OnceStore> client_;
+  std::unique_ptr<WriteOnceStore> client_;
 };
 
 }  // namespace
@@ -69,7 +69,7 @@ absl::Status ServeStoreAt(const SiteFolder& site, int offset, const std::string&
   return refusal;
 }
 
-std::unique_ptr<OnceStore> DialStoreAt(const SiteFolder& site, int offset) {
+std::unique_ptr<WriteOnceStore> DialStoreAt(const SiteFolder& site, int offset) {
   if (site.has_relay()) return std::make_unique<RelayedStore>(site, offset);
   SiteAddress address = site.StoreAddress(0);
   address.port += offset - kStoreClientPort;

@@ -58,7 +58,7 @@ class NoisyLoop final : public ElasticWorker::Loop {
       while (!Mixes(step - 1 - in_flight)) ++step;
       return step;
     };
-    for (int64_t step = 0; process_.goes_on(step); ++step) {
+    for (int64_t step = 0; process_.should_continue(step); ++step) {
       ASSIGN_OR_RETURN(const auto next, elastic_.BeforeStep(step, boundary_after, this));
       if (!next) break;
       step = *next;
@@ -104,21 +104,21 @@ class NoisyLoop final : public ElasticWorker::Loop {
     worker.sum_over_shards = [this](double* squares, double* tokens) {
       for (double* const value : {squares, tokens}) {
         if (value == nullptr) continue;
-        ASSIGN_OR_RETURN(*value, process_.siblings->Add(process_.shard, *value));
+        ASSIGN_OR_RETURN(*value, process_.local_peers->Add(process_.shard, *value));
       }
       return absl::OkStatus();
     };
     return worker;
   }
 
-  absl::StatusOr<Standing> Describe() override {
+  absl::StatusOr<JoinState> Describe() override {
     has_applied_ = true;
-    RETURN_IF_ERROR(process_.siblings->Add(process_.shard, 0).status());
+    RETURN_IF_ERROR(process_.local_peers->Add(process_.shard, 0).status());
     ASSIGN_OR_RETURN(const uint64_t digest, DigestOfX());
-    return Standing{0, absl::StrCat(digest), ""};
+    return JoinState{0, absl::StrCat(digest), ""};
   }
   absl::Status Save(Part, StateVisitor* writer) override {
-    if (method_.before_gift) method_.before_gift();
+    if (method_.before_transfer) method_.before_transfer();
     std::string ballast = method_.ballast;
     return writer->VisitBytes("ballast", &ballast);
   }
@@ -141,7 +141,7 @@ class NoisyLoop final : public ElasticWorker::Loop {
   }
 
   absl::Status Step(int64_t step) {
-    RETURN_IF_ERROR(process_.siblings->Add(process_.shard, 0).status());  // as FSDP's all-gather
+    RETURN_IF_ERROR(process_.local_peers->Add(process_.shard, 0).status());  // as FSDP's all-gather
     StepInfo info;
     info.step = step;
     info.mixes = Mixes(step);
@@ -171,7 +171,7 @@ class NoisyLoop final : public ElasticWorker::Loop {
   }
 
   absl::Status Note(int64_t step, bool is_mixed) {
-    MadeStep made{step, elastic_.membership().living(), 0, std::exchange(is_first_, false)};
+    CompletedStep made{step, elastic_.membership().living(), 0, std::exchange(is_first_, false)};
     ASSIGN_OR_RETURN(made.own_digest, DigestOfX());
     if (method_.is_shared && is_mixed) {
       made.digest = made.own_digest;

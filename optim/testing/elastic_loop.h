@@ -32,7 +32,7 @@ struct ElasticMethod {
   std::function<void()> on_fed_step = nullptr;  // A donor has passed on an outer step.
   std::function<void(int site, Engine*)> on_entrance = nullptr;
   std::function<void(int site, const AverageOutcome&)> after_step = nullptr;
-  std::function<void()> before_gift = nullptr;
+  std::function<void()> before_transfer = nullptr;
   std::string ballast = "";  // that a joiner has to get beside the state
 };
 

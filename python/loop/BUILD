@@ -56,7 +56,7 @@ starling_library(
 )
 
 starling_library(
-    name = "wire_communicator",
+    name = "torch_communicator",
     deps = [
         ":loop_plan",
         "//comm:communicator",
@@ -68,7 +68,7 @@ starling_library(
 )
 
 starling_library(
-    name = "share_communicator",
+    name = "splitting_communicator",
     deps = [
         "//comm:communicator",
         "//comm/live:members",
@@ -95,7 +95,7 @@ starling_library(
     name = "loop_members",
     deps = [
         ":loop_plan",
-        ":wire_communicator",
+        ":torch_communicator",
         "//comm:streams",
         "//comm/live:member_communicator",
         "//comm/live:members",
@@ -112,8 +112,8 @@ starling_library(
         ":loop_members",
         ":loop_optimizer",
         ":loop_plan",
-        ":share_communicator",
-        ":wire_communicator",
+        ":splitting_communicator",
+        ":torch_communicator",
         "//core:buffer",
         "//core:state",
         "//core:status",
@@ -138,7 +138,7 @@ starling_library(
     name = "python_calls",
     target_compatible_with = PYTHON_ONLY,
     deps = [
-        ":wire_communicator",
+        ":torch_communicator",
         "//core:buffer",
         "//core:status",
         "//core/memory:thread_room",
@@ -252,3 +252,9 @@ exports_files(
     ],
     visibility = ["//python/release_tests:__pkg__"],
 )
+
+# Former labels of renamed libraries.
+[alias(name = old, actual = new) for old, new in {
+    "wire_communicator": ":torch_communicator",
+    "share_communicator": ":splitting_communicator",
+}.items()]

@@ -160,25 +160,25 @@ py::dict FactsOf(const LoopPlan& plan) {
   return facts;
 }
 
-// `siblings` is a starling._comm._siblings.Siblings.
-Replicas ReplicasOf(const LoopPlan& plan, py::handle siblings) {
-  Replicas replicas;
-  if (siblings.is_none()) return replicas;
-  replicas.position = siblings.attr("rank").cast<int>();
-  replicas.count = siblings.attr("count").cast<int>();
-  replicas.broadcast = [siblings](Buffer values, int source) {
+// `group` is a starling._comm._siblings.Siblings.
+IntraWorkerReplicas ReplicasOf(const LoopPlan& plan, py::handle group) {
+  IntraWorkerReplicas replicas;
+  if (group.is_none()) return replicas;
+  replicas.position = group.attr("rank").cast<int>();
+  replicas.count = group.attr("count").cast<int>();
+  replicas.broadcast = [group](Buffer values, int source) {
     return InPython(
-        [&] { siblings.attr("broadcast")(DeviceFunction("view")(ToPython(values)), source); });
+        [&] { group.attr("broadcast")(DeviceFunction("view")(ToPython(values)), source); });
   };
   if (!plan.members) return replicas;
-  replicas.any = [siblings](bool* flag) {
-    return InPython([&] { *flag = siblings.attr("any")(*flag).cast<bool>(); });
+  replicas.any = [group](bool* flag) {
+    return InPython([&] { *flag = group.attr("any")(*flag).cast<bool>(); });
   };
   return replicas;
 }
 
 std::unique_ptr<LoopWorker> StartWorker(const std::shared_ptr<LoopPlan>& plan, int rank,
-                                        uintptr_t x, uintptr_t g, py::handle wire,
+                                        uintptr_t x, uintptr_t g, py::handle transport,
                                         py::handle inner_step, py::handle sum_over_shards,
                                         py::handle replicas) {
   const auto inner = [inner_step](int64_t offset, Buffer values, Buffer gradient) {
@@ -187,9 +187,9 @@ std::unique_ptr<LoopWorker> StartWorker(const std::shared_ptr<LoopPlan>& plan, i
   LoopWorker::Peers peers;
   peers.replicas = ReplicasOf(*plan, replicas);
   if (plan->members) {
-    peers.members = wire.cast<LoopMembers*>();
+    peers.members = transport.cast<LoopMembers*>();
   } else {
-    peers.wire = MakePythonWire(wire);
+    peers.transport = MakePythonTransport(transport);
   }
   if (!sum_over_shards.is_none()) {
     peers.sum_over_shards = [sum_over_shards](double* squares, double* tokens) {

@@ -18,11 +18,12 @@ LoopMembers::LoopMembers(std::shared_ptr<const LoopPlan> plan, int rank,
       elastic_(members_.get(), plan_->config.workers(), plan_->topology.get()) {}
 
 absl::StatusOr<std::unique_ptr<LoopMembers>> LoopMembers::Replay(
-    const std::shared_ptr<const LoopPlan>& plan, int rank, int shard, std::unique_ptr<Wire> wire) {
-  auto world = std::make_unique<WireCommunicator>(rank, *plan, wire.get());
+    const std::shared_ptr<const LoopPlan>& plan, int rank, int shard,
+    std::unique_ptr<TorchTransport> transport) {
+  auto world = std::make_unique<TorchCommunicator>(rank, *plan, transport.get());
   ASSIGN_OR_RETURN(auto members, MakeReplayedMembers(plan->members->history, world.get(), shard));
   auto replay = std::make_unique<LoopMembers>(plan, rank, std::move(members));
-  replay->wire_ = std::move(wire);
+  replay->transport_ = std::move(transport);
   replay->world_ = std::move(world);
   return replay;
 }

@@ -15,7 +15,7 @@
 #include "core/buffer.h"
 #include "optim/elastic_worker.h"
 #include "python/loop/loop_plan.h"
-#include "python/loop/wire_communicator.h"
+#include "python/loop/torch_communicator.h"
 
 namespace starling {
 
@@ -23,9 +23,10 @@ class LoopMembers {
  public:
   LoopMembers(std::shared_ptr<const LoopPlan> plan, int rank, std::unique_ptr<Members> members);
 
-  // Follows the plan's history. `wire` connects this shard of all workers.
+  // Follows the plan's history. `transport` connects this shard of all workers.
   static absl::StatusOr<std::unique_ptr<LoopMembers>> Replay(
-      const std::shared_ptr<const LoopPlan>& plan, int rank, int shard, std::unique_ptr<Wire> wire);
+      const std::shared_ptr<const LoopPlan>& plan, int rank, int shard,
+      std::unique_ptr<TorchTransport> transport);
 
   Members* members() const { return members_.get(); }
   ElasticWorker* elastic() { return &elastic_; }
@@ -42,8 +43,8 @@ class LoopMembers {
   int64_t BoundaryAfter(int64_t step);
 
   const std::shared_ptr<const LoopPlan> plan_;
-  std::unique_ptr<Wire> wire_;  // of a replay
-  std::unique_ptr<WireCommunicator> world_;
+  std::unique_ptr<TorchTransport> transport_;  // of a replay
+  std::unique_ptr<TorchCommunicator> world_;
   const std::unique_ptr<Members> members_;
   MemberCommunicator between_steps_;
   ElasticWorker elastic_;

@@ -39,13 +39,13 @@ absl::StatusOr<std::unique_ptr<LoopWorker>> LoopWorker::Start(
     worker->comm_ = std::make_unique<MemberCommunicator>(
         rank, plan->config.workers(), place, members == nullptr ? nullptr : members->members());
   } else {
-    worker->wire_ = std::move(peers.wire);
-    worker->comm_ = std::make_unique<WireCommunicator>(rank, *plan, worker->wire_.get());
+    worker->transport_ = std::move(peers.transport);
+    worker->comm_ = std::make_unique<TorchCommunicator>(rank, *plan, worker->transport_.get());
   }
   Communicator* comm = worker->comm_.get();
   if (peers.replicas.count > 1) {
-    worker->shares_ = std::make_unique<ShareCommunicator>(comm, std::move(peers.replicas));
-    comm = worker->shares_.get();
+    worker->splitter_ = std::make_unique<SplittingCommunicator>(comm, std::move(peers.replicas));
+    comm = worker->splitter_.get();
   }
   ASSIGN_OR_RETURN(Engine::Parts parts, EnginePartsOf(*plan, comm, &plan->layout));
   parts.worker.sum_over_shards = std::move(peers.sum_over_shards);

@@ -22,8 +22,8 @@
 #include "python/loop/loop_members.h"
 #include "python/loop/loop_optimizer.h"
 #include "python/loop/loop_plan.h"
-#include "python/loop/share_communicator.h"
-#include "python/loop/wire_communicator.h"
+#include "python/loop/splitting_communicator.h"
+#include "python/loop/torch_communicator.h"
 
 namespace starling {
 
@@ -32,11 +32,11 @@ class LoopWorker {
   struct Peers {
     // One of these two carries the messages. Without either, the worker makes only LocalSteps.
     // `members` is not owned.
-    std::unique_ptr<Wire> wire;
+    std::unique_ptr<TorchTransport> transport;
     LoopMembers* members = nullptr;
 
     std::function<absl::Status(double* squares, double* tokens)> sum_over_shards;  // as in Worker
-    Replicas replicas;
+    IntraWorkerReplicas replicas;
   };
 
   // `x` and `g` are the caller's, and have the plan's layout, type and place.
@@ -86,9 +86,9 @@ class LoopWorker {
   double lr_max() const;
 
   const std::shared_ptr<const LoopPlan> plan_;
-  std::unique_ptr<Wire> wire_;
+  std::unique_ptr<TorchTransport> transport_;
   std::unique_ptr<Communicator> comm_;
-  std::unique_ptr<Communicator> shares_;  // in front of `comm_`, or null
+  std::unique_ptr<Communicator> splitter_;  // in front of `comm_`, or null
   AverageOutcome outcome_;
   std::map<std::string, double> logged_;
   std::unique_ptr<Engine> engine_;

@@ -26,28 +26,28 @@ namespace {
 
 namespace py = pybind11;
 
-std::string OriginText(Roster& roster) {
+std::string OriginText(MembershipAgent& agent) {
   google::protobuf::TextFormat::Printer printer;
   printer.SetSingleLineMode(true);
   std::string text;
-  printer.PrintToString(roster.origin(), &text);
+  printer.PrintToString(agent.origin(), &text);
   absl::StripTrailingAsciiWhitespace(&text);
   return text;
 }
 
-bool SetOriginText(Roster& roster, std::string text) {
+bool SetOriginText(MembershipAgent& agent, std::string text) {
   // A checkpoint may hold protobuf's text for debugging, which begins with a link.
   if (absl::StartsWith(text, "goo.gle/")) text.erase(0, text.find(' '));
   live::Origin origin;
   const bool parses = google::protobuf::TextFormat::ParseFromString(text, &origin);
-  if (parses) roster.SetOrigin(origin);
+  if (parses) agent.SetOrigin(origin);
   return parses;
 }
 
 // A starling._loop.checkpoints._hand_over.HandOver.
-class PythonHandOver final : public ElasticWorker::Loop {
+class PythonStateTransfer final : public ElasticWorker::Loop {
  public:
-  explicit PythonHandOver(py::handle loop) : loop_(loop) {}
+  explicit PythonStateTransfer(py::handle loop) : loop_(loop) {}
 
   absl::StatusOr<Engine*> GetEngine(bool anew) override {
     Engine* engine = nullptr;
@@ -56,13 +56,13 @@ class PythonHandOver final : public ElasticWorker::Loop {
     return engine;
   }
 
-  absl::StatusOr<Standing> Describe() override {
-    Standing standing;
+  absl::StatusOr<JoinState> Describe() override {
+    JoinState join_state;
     RETURN_IF_ERROR(InPython([&] {
-      standing.state = loop_.attr("digest_of_state")().cast<std::string>();
-      standing.frozen = loop_.attr("digest_of_frozen")().cast<std::string>();
+      join_state.state = loop_.attr("digest_of_state")().cast<std::string>();
+      join_state.frozen = loop_.attr("digest_of_frozen")().cast<std::string>();
     }));
-    return standing;
+    return join_state;
   }
 
   absl::Status BeginDownload() override {
@@ -96,18 +96,18 @@ class PythonHandOver final : public ElasticWorker::Loop {
 
 // A starling._loop.engine._departure.Departure. A signal's handler may raise in any call into
 // Python. Unlike InPython, this lets the engine finish its step then.
-class PythonDeparture {
+class PythonPreemptionHandler {
  public:
-  explicit PythonDeparture(py::handle departure) : departure_(departure) {}
+  explicit PythonPreemptionHandler(py::handle handler) : handler_(handler) {}
 
   absl::Status Call(const std::function<void(py::handle)>& body) {
     RETURN_IF_ERROR(InPython([&] {
       try {
         if (PyErr_CheckSignals() != 0) throw py::error_already_set();
-        body(departure_);
+        body(handler_);
       } catch (const py::error_already_set& error) {
         is_interrupted_ = true;
-        departure_.attr("interrupt")(error.value());
+        handler_.attr("interrupt")(error.value());
       }
     }));
     return is_interrupted_ ? absl::AbortedError("this site was interrupted, and has left the run")
@@ -115,12 +115,12 @@ class PythonDeparture {
   }
 
  private:
-  const py::handle departure_;
+  const py::handle handler_;
   bool is_interrupted_ = false;
 };
 
 std::unique_ptr<LoopMembers> OpenSite(const std::shared_ptr<LoopPlan>& plan, int rank,
-                                      py::handle departure, const py::kwargs& given) {
+                                      py::handle handler, const py::kwargs& given) {
   SiteRequest request;
   request.folder = given["folder"].cast<std::string>();
   request.job = given["job"].cast<std::string>();
@@ -133,8 +133,8 @@ std::unique_ptr<LoopMembers> OpenSite(const std::shared_ptr<LoopPlan>& plan, int
   request.run_name = given["run_name"].cast<std::string>();
   request.lanes.set_count(given["lanes"].cast<int>());
   request.lanes.set_settings(given["settings"].cast<std::string>());
-  const auto python = std::make_shared<PythonDeparture>(departure);
-  request.tell = [python](const std::string& text) {
+  const auto python = std::make_shared<PythonPreemptionHandler>(handler);
+  request.notify = [python](const std::string& text) {
     python->Call([&](py::handle self) { self.attr("tell")(text); }).IgnoreError();
   };
   request.interruption = [python] { return python->Call([](py::handle) {}); };
@@ -204,36 +204,37 @@ STARLING_BINDINGS(module) {
   module.def("open_site", &OpenSite, py::keep_alive<0, 3>());
   module.def(
       "replay",
-      [](const std::shared_ptr<LoopPlan>& plan, int rank, int shard, py::handle wire) {
+      [](const std::shared_ptr<LoopPlan>& plan, int rank, int shard, py::handle transport) {
         return ValueInEngine(
-            [&] { return LoopMembers::Replay(plan, rank, shard, MakePythonWire(wire)); });
+            [&] { return LoopMembers::Replay(plan, rank, shard, MakePythonTransport(transport)); });
       },
       py::keep_alive<0, 4>());
 
-  py::class_<Roster>(module, "Roster")
+  py::class_<MembershipAgent>(module, "Roster")
       .def("origin", &OriginText)
       .def("set_origin", &SetOriginText)
-      .def("has_parted",
-           [](Roster& roster) { return roster.origin().parting() != live::Origin::WITH_RUN; })
-      .def("lanes_of_run", &Roster::lanes_of_run)
-      .def("abandon", &Roster::Abandon)
-      .def("set_total", &Roster::SetTotal)
-      .def("stop_all", [](Roster& roster) { roster.Wish(1); })
-      .def("do_all_stop", &Roster::IsAnyWishApplied)
-      .def("failure", [](Roster& roster) { return std::string(roster.failure().message()); })
-      .def("waited", [](Roster& roster) { return absl::ToDoubleSeconds(roster.waited()); });
+      .def(
+          "has_parted",
+          [](MembershipAgent& agent) { return agent.origin().parting() != live::Origin::WITH_RUN; })
+      .def("lanes_of_run", &MembershipAgent::lanes_of_run)
+      .def("abandon", &MembershipAgent::Abandon)
+      .def("set_total", &MembershipAgent::SetTotal)
+      .def("stop_all", [](MembershipAgent& agent) { agent.RequestStop(1); })
+      .def("do_all_stop", &MembershipAgent::IsStopAgreed)
+      .def("failure", [](MembershipAgent& agent) { return std::string(agent.failure().message()); })
+      .def("waited", [](MembershipAgent& agent) { return absl::ToDoubleSeconds(agent.waited()); });
 
   py::class_<LoopMembers>(module, "LoopMembers")
       .def(
           "roster",
           [](LoopMembers& members) {
             auto* const live = dynamic_cast<LiveMembers*>(members.members());
-            return live == nullptr ? nullptr : live->roster();
+            return live == nullptr ? nullptr : live->agent();
           },
           py::return_value_policy::reference_internal)
       .def("before_step",
            [](LoopMembers& members, int64_t step, py::handle loop) {
-             PythonHandOver hand_over(loop);
+             PythonStateTransfer hand_over(loop);
              return ValueInEngine([&] { return members.BeforeStep(step, &hand_over); });
            })
       .def("sum",

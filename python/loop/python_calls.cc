@@ -22,21 +22,22 @@ namespace py = pybind11;
 // KeyboardInterrupt or torch's OutOfMemoryError.
 thread_local std::exception_ptr raised;
 
-py::list ListOf(const Wire::Messages& messages) {
+py::list ListOf(const TorchTransport::Messages& messages) {
   py::list list;
   for (const auto& [worker, buffer] : messages)
     list.append(py::make_tuple(worker, ToPython(buffer)));
   return list;
 }
 
-class PythonWire final : public Wire {
+class PythonTransport final : public TorchTransport {
  public:
-  explicit PythonWire(py::handle wire) : wire_(wire) {}
+  explicit PythonTransport(py::handle transport) : transport_(transport) {}
 
   absl::StatusOr<int64_t> Exchange(const Messages& sends, const Messages& receives) override {
     int64_t ticket = 0;
-    RETURN_IF_ERROR(InPython(
-        [&] { ticket = wire_.attr("exchange")(ListOf(sends), ListOf(receives)).cast<int64_t>(); }));
+    RETURN_IF_ERROR(InPython([&] {
+      ticket = transport_.attr("exchange")(ListOf(sends), ListOf(receives)).cast<int64_t>();
+    }));
     return ticket;
   }
 
@@ -45,18 +46,19 @@ class PythonWire final : public Wire {
     std::optional<int64_t> ticket;
     RETURN_IF_ERROR(InPython([&] {
       ticket =
-          wire_.attr("all_reduce")(std::vector<int>(group.begin(), group.end()), ToPython(values))
+          transport_
+              .attr("all_reduce")(std::vector<int>(group.begin(), group.end()), ToPython(values))
               .cast<std::optional<int64_t>>();
     }));
     return ticket;
   }
 
   absl::Status Wait(int64_t ticket) override {
-    return InPython([&] { wire_.attr("wait")(ticket); });
+    return InPython([&] { transport_.attr("wait")(ticket); });
   }
 
  private:
-  const py::handle wire_;
+  const py::handle transport_;
 };
 
 }  // namespace
@@ -98,6 +100,8 @@ py::tuple ToPython(Buffer buffer) {
   return py::make_tuple(AddressOf(buffer.data), buffer.count, std::string(DTypeName(buffer.type)));
 }
 
-std::unique_ptr<Wire> MakePythonWire(py::handle wire) { return std::make_unique<PythonWire>(wire); }
+std::unique_ptr<TorchTransport> MakePythonTransport(py::handle transport) {
+  return std::make_unique<PythonTransport>(transport);
+}
 
 }  // namespace starling

@@ -10,7 +10,7 @@
 
 #include "absl/status/status.h"
 #include "core/buffer.h"
-#include "python/loop/wire_communicator.h"
+#include "python/loop/torch_communicator.h"
 
 namespace starling {
 
@@ -24,8 +24,8 @@ uintptr_t AddressOf(const void* memory);
 void* MemoryAt(uintptr_t address);
 pybind11::tuple ToPython(Buffer buffer);
 
-// `wire` is a starling._comm._wire.Wire, which the caller keeps alive.
-std::unique_ptr<Wire> MakePythonWire(pybind11::handle wire);
+// `transport` is a starling._comm._wire.Wire, which the caller keeps alive.
+std::unique_ptr<TorchTransport> MakePythonTransport(pybind11::handle transport);
 
 }  // namespace starling
 

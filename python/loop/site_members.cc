@@ -63,7 +63,7 @@ absl::StatusOr<std::unique_ptr<LiveMembers>> OpenSiteMembers(const LoopPlan& pla
   }
   ASSIGN_OR_RETURN(const auto algorithm, MakePlugin<Algorithm>(plan.config.algorithm(), {}, {}));
   const MemberSettings& settings = *plan.members;
-  RosterOptions options;
+  MembershipOptions options;
   options.name = {site.worker, request.job, request.shard};
   options.shards = request.shards;
   options.lanes = request.lanes;
@@ -81,14 +81,15 @@ absl::StatusOr<std::unique_ptr<LiveMembers>> OpenSiteMembers(const LoopPlan& pla
   if (request.shard == 0) {  // The decision reads no other's note.
     for (const std::string& detail : request.details) options.note += MarkOfDetail(detail);
   }
-  options.rules.misfit = [details = std::move(request.details)](const auto&... sites_and_notes) {
+  options.rules.incompatibility = [details =
+                                       std::move(request.details)](const auto&... sites_and_notes) {
     return DetailOfOnlyOne(details, sites_and_notes...);
   };
-  options.tell = std::move(request.tell);
+  options.notify = std::move(request.notify);
   options.interruption = std::move(request.interruption);
   options.wants_to_leave = std::move(request.wants_to_leave);
   options.finishes_step = true;
-  options.cuts_gossip = true;  // torch.distributed asks as much of a loop's methods.
+  options.splits_gossip = true;  // torch.distributed asks as much of a loop's methods.
 
   TcpLinkOptions link;
   link.process = site.worker * request.shards + request.shard;

@@ -25,9 +25,9 @@ struct SiteRequest {
   // The fields and tensors behind `agreement`, in words, of which a refusal names one.
   std::vector<std::string> details;
 
-  // As in RosterOptions.
+  // As in MembershipOptions.
   std::map<std::string, std::string> agreement;
-  std::function<void(const std::string&)> tell;
+  std::function<void(const std::string&)> notify;
   std::function<absl::Status()> interruption;
   std::function<bool()> wants_to_leave;
   std::string run_name;

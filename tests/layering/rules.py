@@ -202,7 +202,7 @@ _DEPLOYMENT = "experiments/fault_tolerance/deployment."
 _TRAIN = "experiments/commands/train_command."
 # What tells a site from a shared directory -> who may name it, besides the deployment.
 _SIGNS_OF_A_SITE = {
-    r"SiteFolder|ReadSite|OpenSiteStore|OpenStoreOfAllSites|OpenOnceDirectory": (),
+    r"SiteFolder|ReadSite|OpenSiteStore|OpenStoreOfAllSites|OpenDirectoryStore": (),
     r"BecomeSite|InSharedDirectory": (_TRAIN,),
     # To these, --site is one of several launchers.
     r"kSiteLauncher": tuple("experiments/launch/%s." % n for n in ("launch", "jobs", "run_place")),

@@ -7,29 +7,29 @@ package(
 )
 
 starling_library(
-    name = "courier",
+    name = "delivery_queue",
     deps = ["//core/random"],
 )
 
 starling_library(
-    name = "life",
+    name = "process_liveness",
     srcs = [],
 )
 
 starling_library(
     name = "memory_store",
     deps = [
-        ":courier",
-        ":life",
-        "//comm/live:once_store",
+        ":delivery_queue",
+        ":process_liveness",
+        "//comm/live:write_once_store",
     ],
 )
 
 starling_library(
     name = "memory_links",
     deps = [
-        ":courier",
-        ":life",
+        ":delivery_queue",
+        ":process_liveness",
         "//comm:compute_slots",
         "//comm:exchanging",
         "//comm:mailbox",
@@ -42,15 +42,15 @@ starling_library(name = "shard_sum")
 starling_library(
     name = "test_sites",
     deps = [
-        ":courier",
-        ":life",
+        ":delivery_queue",
         ":memory_links",
         ":memory_store",
+        ":process_liveness",
         ":shard_sum",
         "//comm:faults_cc_proto",
         "//comm/live:live_members",
         "//comm/live:members",
-        "//comm/live:roster",
+        "//comm/live:membership_agent",
         "//third_party/gtest",
     ],
 )
@@ -67,3 +67,9 @@ starling_library(
         "//third_party/gtest",
     ],
 )
+
+# Former labels of renamed libraries.
+[alias(name = old, actual = new) for old, new in {
+    "courier": ":delivery_queue",
+    "life": ":process_liveness",
+}.items()]

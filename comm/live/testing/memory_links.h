@@ -10,19 +10,19 @@
 #include <utility>
 
 #include "comm/live/link.h"
-#include "comm/live/testing/courier.h"
-#include "comm/live/testing/life.h"
+#include "comm/live/testing/delivery_queue.h"
+#include "comm/live/testing/process_liveness.h"
 
 namespace starling {
 
 // Thread-safe. It must outlive its links and the courier.
 class MemoryNetwork {
  public:
-  // With `loses_mail`, what a link has sent does not arrive once that link is closed.
-  explicit MemoryNetwork(bool loses_mail) : loses_mail_(loses_mail) {}
+  // With `drops_in_flight`, what a link has sent does not arrive once that link is closed.
+  explicit MemoryNetwork(bool drops_in_flight) : drops_in_flight_(drops_in_flight) {}
 
-  std::unique_ptr<Links> Attach(const std::string& address, int process, int processes,
-                                ProcessLife* life, Courier* courier);
+  std::unique_ptr<LinkFactory> Attach(const std::string& address, int process, int processes,
+                                      ProcessLiveness* liveness, DeliveryQueue* queue);
 
   // Ends the life of the process at `address`, and closes its port.
   void Kill(const std::string& address);
@@ -32,23 +32,24 @@ class MemoryNetwork {
   void Heal();
 
   // Tells those who watch the process at `address` that its heartbeats are missing.
-  void Silence(const std::string& address);
+  void DropHeartbeats(const std::string& address);
 
  private:
   class Port;
   class Socket;
-  struct Line;
+  struct Endpoint;
   struct Host {
     int process = 0;
-    ProcessLife* life = nullptr;
-    std::shared_ptr<Line> line;  // of its latest link
+    ProcessLiveness* liveness = nullptr;
+    std::shared_ptr<Endpoint> endpoint;  // of its latest link
   };
 
   // These are called with the mutex held.
-  static void Cut(Line* line);
-  static void TellLoss(const std::shared_ptr<Line>& lost, const std::shared_ptr<Line>& watcher);
+  static void Disconnect(Endpoint* endpoint);
+  static void NotifyDisconnect(const std::shared_ptr<Endpoint>& lost,
+                               const std::shared_ptr<Endpoint>& watcher);
 
-  const bool loses_mail_;
+  const bool drops_in_flight_;
   std::mutex mutex_;
   std::map<std::string, Host> hosts_;
   std::set<std::pair<int, int>> blocked_;

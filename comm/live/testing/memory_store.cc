@@ -7,63 +7,64 @@
 
 namespace starling {
 
-class MemoryStore::Client final : public OnceStore {
+class MemoryStore::Client final : public WriteOnceStore {
  public:
-  Client(MemoryStore* store, const ProcessLife* life, Courier* courier)
-      : store_(store), life_(life), courier_(courier) {}
+  Client(MemoryStore* store, const ProcessLiveness* liveness, DeliveryQueue* queue)
+      : store_(store), liveness_(liveness), queue_(queue) {}
   ~Client() override {
     const std::lock_guard<std::mutex> lock(store_->mutex_);
-    store_->listening_.erase(life_);
+    store_->listening_.erase(liveness_);
   }
 
   void Listen(Listener listener) override {
     const std::lock_guard<std::mutex> lock(store_->mutex_);
     listener_ = std::move(listener);
-    store_->listening_[life_] = this;
+    store_->listening_[liveness_] = this;
     const StoreKeys& all = store_->keys_;
-    const StoreKeys first = listener_.ledger ? RecentKeys(all, *listener_.ledger) : all;
+    const StoreKeys first = listener_.log_prefix ? RecentKeys(all, *listener_.log_prefix) : all;
     store_->largest_reading_ = std::max(store_->largest_reading_, first.size());
-    Tell(first);
+    Notify(first);
   }
 
   void Put(const std::string& key, const std::string& value) override {
-    if (!life_->MaySend()) return;
+    if (!liveness_->MaySend()) return;
     const std::lock_guard<std::mutex> lock(store_->mutex_);
     ++store_->requests_;
-    if (!store_->is_away_) return store_->Write(key, value);
+    if (!store_->is_unavailable_) return store_->Write(key, value);
     store_->waiting_.emplace(key, value);
-    listener_.on_trouble(absl::UnavailableError("it is away"));
+    listener_.on_error(absl::UnavailableError("it is away"));
   }
 
-  void Tell(const StoreKeys& keys) {
-    courier_->Carry(store_, life_, [store = store_, life = life_, keys] {
+  void Notify(const StoreKeys& keys) {
+    queue_->Post(store_, liveness_, [store = store_, liveness = liveness_, keys] {
       const std::lock_guard<std::mutex> lock(store->mutex_);
-      const auto client = store->listening_.find(life);
-      if (client == store->listening_.end() || life->is_over) return;
+      const auto client = store->listening_.find(liveness);
+      if (client == store->listening_.end() || liveness->is_dead) return;
       client->second->listener_.on_keys(keys);
     });
   }
 
  private:
   MemoryStore* const store_;
-  const ProcessLife* const life_;
-  Courier* const courier_;
+  const ProcessLiveness* const liveness_;
+  DeliveryQueue* const queue_;
   Listener listener_;
 };
 
-std::unique_ptr<OnceStore> MemoryStore::Connect(const ProcessLife* life, Courier* courier) {
-  return std::make_unique<Client>(this, life, courier);
+std::unique_ptr<WriteOnceStore> MemoryStore::Connect(const ProcessLiveness* liveness,
+                                                     DeliveryQueue* queue) {
+  return std::make_unique<Client>(this, liveness, queue);
 }
 
 void MemoryStore::Write(const std::string& key, const std::string& value) {
   if (!keys_.emplace(key, value).second) return;
-  for (const auto& [life, client] : listening_) client->Tell({{key, value}});
+  for (const auto& [liveness, client] : listening_) client->Notify({{key, value}});
 }
 
-void MemoryStore::SetAway(bool is_away) {
+void MemoryStore::SetUnavailable(bool is_unavailable) {
   const std::lock_guard<std::mutex> lock(mutex_);
-  is_away_ = is_away;
-  if (is_away) return;
+  is_unavailable_ = is_unavailable;
+  if (is_unavailable) return;
   for (const auto& [key, value] : std::exchange(waiting_, {})) Write(key, value);
 }
 

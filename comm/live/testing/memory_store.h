@@ -9,19 +9,19 @@
 #include <string>
 #include <vector>
 
-#include "comm/live/once_store.h"
-#include "comm/live/testing/courier.h"
-#include "comm/live/testing/life.h"
+#include "comm/live/testing/delivery_queue.h"
+#include "comm/live/testing/process_liveness.h"
+#include "comm/live/write_once_store.h"
 
 namespace starling {
 
 // Thread-safe. It must outlive its clients and the courier.
 class MemoryStore {
  public:
-  std::unique_ptr<OnceStore> Connect(const ProcessLife* life, Courier* courier);
+  std::unique_ptr<WriteOnceStore> Connect(const ProcessLiveness* liveness, DeliveryQueue* queue);
 
   // While it is away, writes wait.
-  void SetAway(bool is_away);
+  void SetUnavailable(bool is_unavailable);
 
   int64_t requests();  // to write, so far
   std::vector<std::string> names();
@@ -34,8 +34,8 @@ class MemoryStore {
 
   std::mutex mutex_;
   StoreKeys keys_, waiting_;
-  std::map<const ProcessLife*, Client*> listening_;
-  bool is_away_ = false;
+  std::map<const ProcessLiveness*, Client*> listening_;
+  bool is_unavailable_ = false;
   size_t largest_reading_ = 0;
   int64_t requests_ = 0;
 };

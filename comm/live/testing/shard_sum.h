@@ -20,7 +20,7 @@ class ShardSum {
   absl::StatusOr<double> Add(int shard, double value);
 
   // Ends all waiting, now and later, with ABORTED.
-  void Break();
+  void Abort();
 
  private:
   std::mutex mutex_;
@@ -29,7 +29,7 @@ class ShardSum {
   size_t arrived_ = 0;
   int64_t sums_ = 0;
   double sum_ = 0;
-  bool is_broken_ = false;
+  bool is_aborted_ = false;
 };
 
 }  // namespace starling

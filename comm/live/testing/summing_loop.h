@@ -29,14 +29,14 @@ class SummingLoop {
         members_(process.members),
         comm_(process.site, TestSites::kRanks, Place::kHost, members_) {}
 
-  absl::Status Run(const std::function<void()>& before_average = [] {}) {
-    for (; process_.goes_on(step_); ++step_) {
+  absl::Status Run(const std::function<void()>& before_transaction = [] {}) {
+    for (; process_.should_continue(step_); ++step_) {
       RETURN_IF_ERROR(BeforeStep());
-      ASSIGN_OR_RETURN(const double steps, process_.siblings->Add(process_.shard, step_));
+      ASSIGN_OR_RETURN(const double steps, process_.local_peers->Add(process_.shard, step_));
       EXPECT_TRUE(steps == step_ || steps == 2 * step_) << "the shards are at different steps";
-      before_average();
-      RETURN_IF_ERROR(Average());
-      RETURN_IF_ERROR(after_average());
+      before_transaction();
+      RETURN_IF_ERROR(RunTransaction());
+      RETURN_IF_ERROR(after_transaction());
     }
     return absl::OkStatus();
   }
@@ -47,38 +47,38 @@ class SummingLoop {
   }
   int64_t step() const { return step_; }
   uint64_t state() const { return state_; }
-  bool is_first() const { return is_first_; }  // as in MadeStep
+  bool is_first() const { return is_first_; }  // as in CompletedStep
 
-  std::function<absl::Status()> after_average = [] { return absl::OkStatus(); };
+  std::function<absl::Status()> after_transaction = [] { return absl::OkStatus(); };
   size_t elements = TestSites::kRanks * kTensorPadding;  // of a sum
-  size_t ballast = 0;  // bytes that a download has besides the state
-  std::function<void()> before_gift = [] {};
+  size_t padding_bytes = 0;  // bytes that a download has besides the state
+  std::function<void()> before_transfer = [] {};
 
  private:
   absl::Status BeforeStep() {
     while (true) {
-      ASSIGN_OR_RETURN(const Turn turn, members_->Next(step_, step_ + 1));
-      if (turn.kind == Turn::kStep) return absl::OkStatus();
-      if (turn.kind == Turn::kApply) {
-        RETURN_IF_ERROR(process_.siblings->Add(process_.shard, -1).status());
-        members_->Apply({step_, absl::StrCat(state_), ""});
+      ASSIGN_OR_RETURN(const StepAction action, members_->Next(step_, step_ + 1));
+      if (action.kind == StepAction::kStep) return absl::OkStatus();
+      if (action.kind == StepAction::kRequestJoin) {
+        RETURN_IF_ERROR(process_.local_peers->Add(process_.shard, -1).status());
+        members_->RequestJoin({step_, absl::StrCat(state_), ""});
         is_first_ = true;
       }
-      if (turn.kind == Turn::kDownload) RETURN_IF_ERROR(Download());
-      if (turn.kind != Turn::kChange) continue;
-      group_.assign(turn.change->worker().begin(), turn.change->worker().end());
-      for (const Turn::Gift& gift : turn.gifts) {
-        before_gift();
-        const std::string item = absl::StrCat("s", std::string(ballast, ' '), state_);
-        RETURN_IF_ERROR(members_->Give(gift.worker, item));
-        RETURN_IF_ERROR(members_->Admit(gift.worker));
+      if (action.kind == StepAction::kDownload) RETURN_IF_ERROR(Download());
+      if (action.kind != StepAction::kChange) continue;
+      group_.assign(action.change->worker().begin(), action.change->worker().end());
+      for (const StepAction::Transfer& transfer : action.transfers) {
+        before_transfer();
+        const std::string item = absl::StrCat("s", std::string(padding_bytes, ' '), state_);
+        RETURN_IF_ERROR(members_->SendItem(transfer.worker, item));
+        RETURN_IF_ERROR(members_->Admit(transfer.worker));
       }
     }
   }
 
   absl::Status Download() {
     while (true) {
-      ASSIGN_OR_RETURN(const std::optional<std::string> item, members_->Take());
+      ASSIGN_OR_RETURN(const std::optional<std::string> item, members_->ReceiveItem());
       if (!item) break;
       EXPECT_TRUE(absl::SimpleAtoi(item->substr(1), &state_));
     }
@@ -92,7 +92,7 @@ class SummingLoop {
 
   double ValueOf(int site) const { return static_cast<double>((step_ + 1) << (4 * site)); }
 
-  absl::Status Average() {
+  absl::Status RunTransaction() {
     std::vector<double> sums(elements, ValueOf(process_.site));
     std::vector<double> gathered(group_.size(), ValueOf(process_.site));
     std::vector<Buffer> parts;

@@ -37,22 +37,22 @@ void MakeThreadsCheapForSanitizers() {
 
 }  // namespace
 
-RosterOptions TestSites::Options(std::vector<int> first_sites, int shards) {
-  RosterOptions options;
+MembershipOptions TestSites::Options(std::vector<int> first_sites, int shards) {
+  MembershipOptions options;
   options.shards = shards;
   options.rules.first_sites = std::move(first_sites);
-  options.rules.silence = options.rules.start_patience = options.rules.timeout;
-  options.rules.between_knocks = absl::Milliseconds(5);
-  options.rules.first_pause = absl::Milliseconds(1);
+  options.rules.silence = options.rules.start_timeout = options.rules.timeout;
+  options.rules.probe_interval = absl::Milliseconds(5);
+  options.rules.first_backoff = absl::Milliseconds(1);
   options.rules.long_wait = absl::Milliseconds(50);
   return options;
 }
 
-TestSites::TestSites(RosterOptions options, uint64_t seed, Loop loop)
+TestSites::TestSites(MembershipOptions options, uint64_t seed, Loop loop)
     : options_(std::move(options)),
       loop_(std::move(loop)),
-      network_(/*loses_mail=*/seed % 2 == 1),
-      courier_(seed) {
+      network_(/*drops_in_flight=*/seed % 2 == 1),
+      queue_(seed) {
   for (const int site : options_.rules.first_sites) Start(site);
 }
 
@@ -66,25 +66,25 @@ TestSites::~TestSites() {
   }
 }
 
-void TestSites::Start(int site, std::optional<PlannedDeath> death) {
+void TestSites::Start(int site, std::optional<PlannedCrash> crash) {
   const std::lock_guard<std::mutex> lock(mutex_);
   const std::string name = absl::StrCat("job", 10000 + jobs_.size());
   TestJob* const job = latest_[site] = &jobs_.emplace_back(site, name, options_.shards);
-  job->death = death;
+  job->crash = crash;
   job->writes_before = store_.requests();
   for (int shard = 0; shard < options_.shards; ++shard) {
-    ProcessLife* const life = &job->shards[shard].life;
-    life->before_message = [this, job, shard] { BeforeMessage(job, shard); };
-    RosterOptions options = options_;
+    ProcessLiveness* const liveness = &job->shards[shard].liveness;
+    liveness->before_message = [this, job, shard] { BeforeMessage(job, shard); };
+    MembershipOptions options = options_;
     options.name = {site, name, shard};
-    options.interruption = [life] {
-      return life->is_over ? absl::AbortedError("killed") : absl::OkStatus();
+    options.interruption = [liveness] {
+      return liveness->is_dead ? absl::AbortedError("killed") : absl::OkStatus();
     };
     auto links = network_.Attach(AddressOf(*job, shard), site * options.shards + shard,
-                                 kRanks * options.shards, life, &courier_);
+                                 kRanks * options.shards, liveness, &queue_);
     job->shards[shard].thread = std::thread([=, links = std::move(links)]() mutable {
       const auto members =
-          MakeLiveMembers(options, store_.Connect(life, &courier_), std::move(links));
+          MakeLiveMembers(options, store_.Connect(liveness, &queue_), std::move(links));
       Run(job, shard, members.get());
     });
   }
@@ -93,34 +93,34 @@ void TestSites::Start(int site, std::optional<PlannedDeath> death) {
 void TestSites::Run(TestJob* job, int shard, Members* members) {
   TestJob::Shard& own = job->shards[shard];
   TestProcess process{job->site, shard, members, &job->sum, nullptr, nullptr, nullptr};
-  process.plan = [&](PlannedDeath death) { Plan(job->site, death); };
-  process.goes_on = [&](int64_t step) {
+  process.plan = [&](PlannedCrash crash) { Plan(job->site, crash); };
+  process.should_continue = [&](int64_t step) {
     const std::lock_guard<std::mutex> lock(mutex_);
-    if (step >= job->end || own.life.is_over) return false;
+    if (step >= job->end || own.liveness.is_dead) return false;
     job->asked = std::max(job->asked, step);
     return true;
   };
-  process.note = [&](MadeStep step) {
+  process.note = [&](CompletedStep step) {
     if (!members->IsMember()) return;
     const std::lock_guard<std::mutex> lock(mutex_);
-    if (!own.life.is_over) own.steps.push_back(std::move(step));
-    news_.notify_all();
+    if (!own.liveness.is_dead) own.steps.push_back(std::move(step));
+    wakeup_.notify_all();
   };
   const absl::Status status = loop_(process);
-  members->Leave(/*waits=*/status.ok() && !own.life.is_over);
+  members->Leave(/*waits=*/status.ok() && !own.liveness.is_dead);
   std::vector<Faults::Change> history = members->History();
   const std::lock_guard<std::mutex> lock(mutex_);
   own.history = std::move(history);
   if (!status.ok() && !job->is_killed) own.error = status.ToString();
   own.has_ended = true;
-  news_.notify_all();
+  wakeup_.notify_all();
 }
 
 void TestSites::KillJob(TestJob* job) {
   job->is_killed = true;
   for (int shard = 0; shard < options_.shards; ++shard) network_.Kill(AddressOf(*job, shard));
-  job->sum.Break();
-  news_.notify_all();
+  job->sum.Abort();
+  wakeup_.notify_all();
 }
 
 void TestSites::Kill(int site) {
@@ -128,9 +128,9 @@ void TestSites::Kill(int site) {
   KillJob(latest_.at(site));
 }
 
-void TestSites::Plan(int site, PlannedDeath death) {
+void TestSites::Plan(int site, PlannedCrash crash) {
   const std::lock_guard<std::mutex> lock(mutex_);
-  latest_.at(site)->death = death;
+  latest_.at(site)->crash = crash;
   latest_.at(site)->writes_before = store_.requests();
 }
 
@@ -138,7 +138,7 @@ void TestSites::Freeze(int site) {
   const std::lock_guard<std::mutex> lock(mutex_);
   latest_.at(site)->is_frozen = true;
   for (int shard = 0; shard < options_.shards; ++shard)
-    network_.Silence(AddressOf(job(site), shard));
+    network_.DropHeartbeats(AddressOf(job(site), shard));
 }
 
 void TestSites::Block(int from, int to) {
@@ -151,18 +151,18 @@ void TestSites::Heal() {
   const std::lock_guard<std::mutex> lock(mutex_);
   network_.Heal();
   for (TestJob& job : jobs_) job.is_frozen = false;
-  news_.notify_all();
+  wakeup_.notify_all();
 }
 
 void TestSites::BeforeMessage(TestJob* job, int shard) {
   std::unique_lock<std::mutex> lock(mutex_);
-  news_.wait(lock, [&] { return !job->is_frozen || job->is_killed; });
-  if (!job->death || (job->death->in_change && store_.requests() == job->writes_before)) return;
-  if (job->death->message-- != 0) return;
-  if (job->death->is_whole) return KillJob(job);
+  wakeup_.wait(lock, [&] { return !job->is_frozen || job->is_killed; });
+  if (!job->crash || (job->crash->in_change && store_.requests() == job->writes_before)) return;
+  if (job->crash->message-- != 0) return;
+  if (job->crash->is_whole) return KillJob(job);
   job->is_killed = true;
   network_.Kill(AddressOf(*job, shard));
-  news_.notify_all();
+  wakeup_.notify_all();
 }
 
 void TestSites::EndEarly(int site) {
@@ -170,7 +170,7 @@ void TestSites::EndEarly(int site) {
   latest_.at(site)->end = latest_.at(site)->asked + 1;
 }
 
-std::string TestSites::Trouble() const {
+std::string TestSites::FirstError() const {
   for (const TestJob& job : jobs_) {
     for (const TestJob::Shard& shard : job.shards) {
       if (!shard.error.empty()) return absl::StrCat("site ", job.site, ": ", shard.error);
@@ -196,11 +196,11 @@ std::string TestSites::Describe() const {
 bool TestSites::Await(const std::function<bool()>& has_happened) {
   const auto end = std::chrono::steady_clock::now() + std::chrono::seconds(40);
   std::unique_lock<std::mutex> lock(mutex_);
-  while (Trouble().empty() && std::chrono::steady_clock::now() < end) {
+  while (FirstError().empty() && std::chrono::steady_clock::now() < end) {
     if (has_happened()) return true;
-    news_.wait_for(lock, std::chrono::milliseconds(10));  // Not all that happens is announced.
+    wakeup_.wait_for(lock, std::chrono::milliseconds(10));  // Not all that happens is announced.
   }
-  const std::string text = (Trouble().empty() ? "the sites hang" : Trouble()) + Describe();
+  const std::string text = (FirstError().empty() ? "the sites hang" : FirstError()) + Describe();
   lock.unlock();
   ADD_FAILURE() << text << "\nkeys: " << absl::StrJoin(store_.names(), " ");
   return false;
@@ -217,14 +217,14 @@ bool TestSites::AwaitMembers(const std::vector<int>& sites, int steps) {
         const size_t known = before.emplace(&shard, shard.steps.size()).first->second;
         have_stepped = have_stepped && shard.steps.size() >= known + steps &&
                        std::all_of(shard.steps.end() - steps, shard.steps.end(),
-                                   [&](const MadeStep& one) { return one.members == living; });
+                                   [&](const CompletedStep& one) { return one.members == living; });
       }
     }
     return have_stepped;
   });
 }
 
-bool TestSites::AwaitDeath(int site) {
+bool TestSites::AwaitCrash(int site) {
   return Await([&] { return job(site).is_killed; });
 }
 
@@ -235,10 +235,10 @@ bool TestSites::Finish() {
     for (const TestJob& job : jobs_) end = std::max(end, job.is_killed ? 0 : job.asked + 1);
     for (TestJob& job : jobs_) job.end = std::min(job.end, end);
   }
-  const auto is_over = [](const TestJob& job) {
+  const auto is_dead = [](const TestJob& job) {
     return job.is_killed || absl::c_all_of(job.shards, [](auto& one) { return one.has_ended; });
   };
-  if (!Await([&] { return absl::c_all_of(jobs_, is_over); })) return false;
+  if (!Await([&] { return absl::c_all_of(jobs_, is_dead); })) return false;
   const std::lock_guard<std::mutex> lock(mutex_);
   for (TestJob& job : jobs_) {
     if (job.is_killed) KillJob(&job);  // with the processes that have stayed behind
@@ -252,8 +252,9 @@ bool TestSites::Finish() {
   return true;
 }
 
-int Entrances(const TestJob& job) {
-  return absl::c_count_if(job.shards[0].steps, [](const MadeStep& one) { return one.is_first; });
+int JoinCount(const TestJob& job) {
+  return absl::c_count_if(job.shards[0].steps,
+                          [](const CompletedStep& one) { return one.is_first; });
 }
 
 std::vector<int> LastMembers(const TestJob& job) {
@@ -261,13 +262,13 @@ std::vector<int> LastMembers(const TestJob& job) {
 }
 
 void ExpectEqualStates(const TestSites& sites, size_t first_job) {
-  std::map<std::pair<size_t, int64_t>, const MadeStep*> first;  // by shard and step
+  std::map<std::pair<size_t, int64_t>, const CompletedStep*> first;  // by shard and step
   for (size_t number = first_job; number < sites.jobs().size(); ++number) {
     const TestJob& job = sites.jobs()[number];
     for (size_t shard = 0; shard < job.shards.size(); ++shard) {
-      for (const MadeStep& own : job.shards[shard].steps) {
+      for (const CompletedStep& own : job.shards[shard].steps) {
         if (own.digest == 0) continue;
-        const MadeStep& other = *first.emplace(std::pair(shard, own.step), &own).first->second;
+        const CompletedStep& other = *first.emplace(std::pair(shard, own.step), &own).first->second;
         ASSERT_TRUE(own.digest == other.digest && own.members == other.members)
             << "site " << job.site << " differs after step " << own.step;
       }
@@ -282,18 +283,18 @@ int TestSeed() {
 
 int ForEachUntilFalse(const std::function<bool(int)>& run) {
   std::atomic<int> next = 0, count = 0;
-  std::atomic<bool> goes_on = true;
+  std::atomic<bool> should_continue = true;
   std::vector<std::thread> threads(4);
   for (std::thread& thread : threads) {
     thread = std::thread([&] {
       MakeThreadsCheapForSanitizers();
-      while (goes_on && !testing::Test::HasFailure()) {
+      while (should_continue && !testing::Test::HasFailure()) {
         const int number = next++;
         SCOPED_TRACE(absl::StrCat("run ", number));
         if (run(number)) {
           ++count;
         } else {
-          goes_on = false;
+          should_continue = false;
         }
       }
     });

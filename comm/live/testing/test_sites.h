@@ -19,17 +19,17 @@
 #include "absl/status/status.h"
 #include "comm/faults.pb.h"
 #include "comm/live/members.h"
-#include "comm/live/roster.h"
-#include "comm/live/testing/courier.h"
-#include "comm/live/testing/life.h"
+#include "comm/live/membership_agent.h"
+#include "comm/live/testing/delivery_queue.h"
 #include "comm/live/testing/memory_links.h"
 #include "comm/live/testing/memory_store.h"
+#include "comm/live/testing/process_liveness.h"
 #include "comm/live/testing/shard_sum.h"
 
 namespace starling {
 
 // A step that a process has made as a member.
-struct MadeStep {
+struct CompletedStep {
   int64_t step = 0;
   std::vector<int> members;
   uint64_t digest = 0;      // of the state afterwards that all members share, or 0
@@ -37,7 +37,7 @@ struct MadeStep {
   uint64_t own_digest = 0;  // of the rest
 };
 
-struct PlannedDeath {
+struct PlannedCrash {
   int message = 0;         // in place of which it comes; writes to the store count too
   bool in_change = false;  // The count begins with the next change, and not at once.
   bool is_whole = true;    // Otherwise only the sender dies, and its siblings stay behind.
@@ -47,18 +47,18 @@ struct PlannedDeath {
 struct TestProcess {
   int site = 0, shard = 0;
   Members* members = nullptr;
-  ShardSum* siblings = nullptr;
-  std::function<bool(int64_t step)> goes_on;  // It is asked before Members::Next.
-  std::function<void(MadeStep)> note;
-  std::function<void(PlannedDeath)> plan;
+  ShardSum* local_peers = nullptr;
+  std::function<bool(int64_t step)> should_continue;  // It is asked before Members::Next.
+  std::function<void(CompletedStep)> note;
+  std::function<void(PlannedCrash)> plan;
 };
 
 // One start of a site.
 struct TestJob {
   struct Shard {
-    ProcessLife life;
+    ProcessLiveness liveness;
     std::thread thread;
-    std::vector<MadeStep> steps;
+    std::vector<CompletedStep> steps;
     std::vector<Faults::Change> history;
     std::string error;
     bool has_ended = false;
@@ -73,7 +73,7 @@ struct TestJob {
   bool is_killed = false, is_frozen = false;
   int64_t end = std::numeric_limits<int64_t>::max();  // the first step that it does not make
   int64_t asked = 0;                                  // the latest step that it has gone on to
-  std::optional<PlannedDeath> death;
+  std::optional<PlannedCrash> crash;
   int64_t writes_before = 0;  // that the store had when the death was planned
 };
 
@@ -83,16 +83,16 @@ class TestSites {
   using Loop = std::function<absl::Status(const TestProcess&)>;
 
   // Returns options under which only closed ports end a wait, and never the clock.
-  static RosterOptions Options(std::vector<int> first_sites, int shards);
+  static MembershipOptions Options(std::vector<int> first_sites, int shards);
 
   // Starts the first sites. Under odd seeds a link that closes loses what it has sent last.
-  TestSites(RosterOptions options, uint64_t seed, Loop loop);
+  TestSites(MembershipOptions options, uint64_t seed, Loop loop);
   ~TestSites();
 
   // These refer to a site's latest job.
-  void Start(int site, std::optional<PlannedDeath> death = {});
+  void Start(int site, std::optional<PlannedCrash> crash = {});
   void Kill(int site);
-  void Plan(int site, PlannedDeath death);
+  void Plan(int site, PlannedCrash crash);
 
   // A frozen job sends nothing, neither to its peers nor to the store. Heal ends both faults.
   void Freeze(int site);
@@ -106,14 +106,14 @@ class TestSites {
 
   // Waits until those of `sites` that live have made `steps` more steps as the only members.
   bool AwaitMembers(const std::vector<int>& sites, int steps = 2);
-  bool AwaitDeath(int site);
+  bool AwaitCrash(int site);
   bool Await(const std::function<bool()>& has_happened);
 
   // Lets all end at one step, and expects that none has skipped or repeated a step as a member.
   bool Finish();
 
   MemoryStore* store() { return &store_; }
-  std::unique_ptr<OnceStore> ConnectToStore() { return store_.Connect(&outsider_, &courier_); }
+  std::unique_ptr<WriteOnceStore> ConnectToStore() { return store_.Connect(&outsider_, &queue_); }
 
   // Only within Await, or after Finish.
   const std::deque<TestJob>& jobs() const { return jobs_; }
@@ -125,26 +125,26 @@ class TestSites {
 
   // These are called with the mutex held.
   void KillJob(TestJob* job);
-  std::string Trouble() const;
+  std::string FirstError() const;
   std::string Describe() const;
 
-  const RosterOptions options_;
+  const MembershipOptions options_;
   const Loop loop_;
   std::mutex mutex_;
-  std::condition_variable news_;
+  std::condition_variable wakeup_;
   std::deque<TestJob> jobs_;
   std::map<int, TestJob*> latest_;
-  ProcessLife outsider_{[] {}};
+  ProcessLiveness outsider_{[] {}};
   MemoryStore store_;
   MemoryNetwork network_;
-  Courier courier_;
+  DeliveryQueue queue_;
 };
 
 // Expects that any two members that have made a step had the same state after it.
 void ExpectEqualStates(const TestSites& sites, size_t first_job = 0);
 
 // Returns how often `job` has become a member.
-int Entrances(const TestJob& job);
+int JoinCount(const TestJob& job);
 
 // Returns the members of the last step that `job` has made.
 std::vector<int> LastMembers(const TestJob& job);

@@ -7,7 +7,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
-#include "comm/live/once_store.h"
+#include "comm/live/write_once_store.h"
 #include "core/files/file_lock.h"
 #include "core/status.h"
 #include "experiments/launch/launch.h"
@@ -47,7 +47,7 @@ absl::Status TryStore(const SiteFolder& site, const std::string& word,
   std::condition_variable news;
   std::set<int> missing(writers.begin(), writers.end());
   absl::Status trouble;
-  OnceStore::Listener listener;
+  WriteOnceStore::Listener listener;
   listener.on_keys = [&](const StoreKeys& keys) {
     const std::lock_guard<std::mutex> lock(mutex);
     for (const int writer : writers) {
@@ -56,7 +56,7 @@ absl::Status TryStore(const SiteFolder& site, const std::string& word,
     trouble = absl::OkStatus();
     news.notify_all();
   };
-  listener.on_trouble = [&](const absl::Status& status) {
+  listener.on_error = [&](const absl::Status& status) {
     const std::lock_guard<std::mutex> lock(mutex);
     trouble = status;
     news.notify_all();

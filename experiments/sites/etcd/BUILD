@@ -122,7 +122,7 @@ starling_library(
     deps = [
         ":etcd_client",
         ":founding",
-        "//comm/live:once_store",
+        "//comm/live:write_once_store",
         "//core:status",
         "//core/files:json",
         "//experiments/sites:repeater",

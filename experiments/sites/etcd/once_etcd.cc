@@ -73,7 +73,7 @@ absl::StatusOr<int64_t> RevisionIn(const Json& text) {
   return absl::DataLossError("etcd's revision is no number");
 }
 
-class OnceEtcd final : public OnceStore {
+class OnceEtcd final : public WriteOnceStore {
  public:
   OnceEtcd(SiteFolder site, std::unique_ptr<EtcdClient> reading,
            std::unique_ptr<EtcdClient> writing)
@@ -97,7 +97,7 @@ class OnceEtcd final : public OnceStore {
 
   void Put(const std::string& key, const std::string& value) override {
     const std::lock_guard<std::mutex> lock(mutex_);
-    if (standing_.count(key) == 0) unwritten_.emplace(key, value);
+    if (join_state_.count(key) == 0) unwritten_.emplace(key, value);
     wakeup_.notify_all();
   }
 
@@ -109,7 +109,7 @@ class OnceEtcd final : public OnceStore {
       const std::lock_guard<std::mutex> lock(mutex_);
       has_trouble_ = true;
     }
-    listener_.on_trouble(status);
+    listener_.on_error(status);
     return absl::IsUnavailable(status) ? absl::Milliseconds(200) : absl::Seconds(5);
   }
 
@@ -119,18 +119,18 @@ class OnceEtcd final : public OnceStore {
     const bool has_limit = !range.emplace("limit", absl::StrCat(kKeysPerPage)).second;
     try {
       while (true) {
-        ASSIGN_OR_RETURN(const Json page, reading_->Call("/v3/kv/range", range, kOncePatience));
+        ASSIGN_OR_RETURN(const Json slot, reading_->Call("/v3/kv/range", range, kOncePatience));
         if (*revision == 0) {
           // From now on this member must not bootstrap a cluster with a mere majority.
           RETURN_IF_ERROR(NoteClusterHasRun(site_));
-          ASSIGN_OR_RETURN(*revision, RevisionIn(page.at("header").at("revision")));
+          ASSIGN_OR_RETURN(*revision, RevisionIn(slot.at("header").at("revision")));
         }
-        const Json entries = page.value("kvs", Json::array());
+        const Json entries = slot.value("kvs", Json::array());
         for (const Json& entry : entries) {
           ASSIGN_OR_RETURN(const int64_t created, RevisionIn(entry.at("create_revision")));
           if (created <= *revision) AddOnceKey(entry, keys);
         }
-        if (has_limit || entries.empty() || !page.value("more", false)) return absl::OkStatus();
+        if (has_limit || entries.empty() || !slot.value("more", false)) return absl::OkStatus();
         std::string last;
         absl::Base64Unescape(entries.back().at("key").get<std::string>(), &last);
         range["key"] = absl::Base64Escape(last + '\0');
@@ -140,23 +140,23 @@ class OnceEtcd final : public OnceStore {
     }
   }
 
-  absl::Status ReadRecent(const std::string& ledger, int64_t* revision, StoreKeys* keys) {
-    Json highest = NumberedOnceKeys(ledger + kHorizonPrefix);
+  absl::Status ReadRecent(const std::string& log_prefix, int64_t* revision, StoreKeys* keys) {
+    Json highest = NumberedOnceKeys(log_prefix + kHorizonPrefix);
     highest.update({{"sort_order", "DESCEND"}, {"limit", "1"}});
     RETURN_IF_ERROR(ReadRange(highest, revision, keys));
-    const LedgerHorizon horizon = HighestHorizon(*keys, ledger);
-    if (horizon.page == 0) return ReadRange(NumberedOnceKeys(ledger), revision, keys);
-    const auto read = [&](int64_t page) {
-      const std::string name = absl::StrCat(ledger, page);
+    const LogHorizon horizon = HighestHorizon(*keys, log_prefix);
+    if (horizon.slot == 0) return ReadRange(NumberedOnceKeys(log_prefix), revision, keys);
+    const auto read = [&](int64_t slot) {
+      const std::string name = absl::StrCat(log_prefix, slot);
       return ReadRange(OnceKeysBetween(name + ".", name + "/"), revision, keys);
     };
     // Page numbers do not sort as text, so each page is a range, up to the first empty one.
-    int64_t next = horizon.page;
+    int64_t next = horizon.slot;
     for (size_t count = 0; count < keys->size();) {
       count = keys->size();
       RETURN_IF_ERROR(read(next++));
     }
-    for (const int64_t page : horizon.earlier) RETURN_IF_ERROR(read(page));
+    for (const int64_t slot : horizon.earlier) RETURN_IF_ERROR(read(slot));
     return absl::OkStatus();
   }
 
@@ -164,13 +164,13 @@ class OnceEtcd final : public OnceStore {
   absl::StatusOr<StoreKeys> CatchUp() {
     StoreKeys keys;
     int64_t revision = 0;
-    if (!listener_.ledger) {
+    if (!listener_.log_prefix) {
       RETURN_IF_ERROR(ReadRange(AllOnceKeys(), &revision, &keys));
     } else if (followed_ == 0) {
-      RETURN_IF_ERROR(ReadRecent(*listener_.ledger, &revision, &keys));
-      keys = RecentKeys(keys, *listener_.ledger);
+      RETURN_IF_ERROR(ReadRecent(*listener_.log_prefix, &revision, &keys));
+      keys = RecentKeys(keys, *listener_.log_prefix);
     } else {
-      RETURN_IF_ERROR(ReadRecent(*listener_.ledger, &revision, &keys));
+      RETURN_IF_ERROR(ReadRecent(*listener_.log_prefix, &revision, &keys));
       // No watch brings a key that stood before this client put it.
       for (const auto& [key, time] : Written()) {
         RETURN_IF_ERROR(ReadRange(OnceKeysBetween(key, key + '\0'), &revision, &keys));
@@ -222,7 +222,7 @@ class OnceEtcd final : public OnceStore {
       const std::lock_guard<std::mutex> lock(mutex_);
       if (are_all) has_trouble_ = false;
       for (const auto& [key, value] : keys) {
-        standing_.insert(key);
+        join_state_.insert(key);
         unwritten_.erase(key);
         written_.erase(key);
       }
@@ -268,7 +268,7 @@ class OnceEtcd final : public OnceStore {
   std::mutex mutex_;  // guards the next five
   StoreKeys unwritten_;
   std::map<std::string, absl::Time> written_;  // but not yet seen
-  std::set<std::string> standing_;
+  std::set<std::string> join_state_;
   bool has_trouble_ = false;
   bool stops_ = false;
   std::condition_variable wakeup_;
@@ -277,7 +277,7 @@ class OnceEtcd final : public OnceStore {
 
 }  // namespace
 
-absl::StatusOr<std::unique_ptr<OnceStore>> OpenOnceEtcd(const SiteFolder& site) {
+absl::StatusOr<std::unique_ptr<WriteOnceStore>> OpenOnceEtcd(const SiteFolder& site) {
   ASSIGN_OR_RETURN(auto reading, EtcdClient::Open(site));
   ASSIGN_OR_RETURN(auto writing, EtcdClient::Open(site));
   return std::make_unique<OnceEtcd>(site, std::move(reading), std::move(writing));

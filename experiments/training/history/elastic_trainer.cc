@@ -66,12 +66,13 @@ absl::Status ElasticTrainer::RestoreMembers(const std::vector<int>& workers, boo
   return have_changed ? engine_->RestoreMembers(elastic_.membership()) : absl::OkStatus();
 }
 
-absl::StatusOr<Turn> ElasticTrainer::TakeTurn(int64_t* step, bool may_step) {
-  ASSIGN_OR_RETURN(Turn turn, elastic_.TakeTurn(*step, may_step ? *step + 1 : *step, &loop_));
-  if (turn.change == nullptr) return turn;
-  *step = turn.change->at_step();
+absl::StatusOr<StepAction> ElasticTrainer::RunNextAction(int64_t* step, bool may_step) {
+  ASSIGN_OR_RETURN(StepAction action,
+                   elastic_.RunNextAction(*step, may_step ? *step + 1 : *step, &loop_));
+  if (action.change == nullptr) return action;
+  *step = action.change->at_step();
   collectives_.SetMembers(elastic_.membership().living());
-  return turn;
+  return action;
 }
 
 absl::Status ElasticTrainer::CatchUpOnDuties(int64_t step) {
@@ -102,7 +103,7 @@ absl::StatusOr<Engine*> ElasticTrainer::Loop::GetEngine(bool anew) {
   return trainer->engine_.get();
 }
 
-absl::StatusOr<Standing> ElasticTrainer::Loop::Describe() {
+absl::StatusOr<JoinState> ElasticTrainer::Loop::Describe() {
   return absl::AbortedError("the others have continued without this worker");
 }
 

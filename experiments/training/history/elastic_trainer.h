@@ -41,7 +41,7 @@ class ElasticTrainer : public Trainer {
   void AssumeMembers(const std::vector<int>& workers);  // which the engine knows already
 
   // As in ElasticWorker. A worker that joins gets a later `step`.
-  absl::StatusOr<Turn> TakeTurn(int64_t* step, bool may_step);
+  absl::StatusOr<StepAction> RunNextAction(int64_t* step, bool may_step);
 
   // Evaluates, measures and saves what is due after `step` steps, and has not been done.
   absl::Status CatchUpOnDuties(int64_t step);
@@ -65,7 +65,7 @@ class ElasticTrainer : public Trainer {
   struct Loop final : ElasticWorker::Loop {
     explicit Loop(ElasticTrainer* owner) : trainer(owner) {}
     absl::StatusOr<Engine*> GetEngine(bool anew) override;
-    absl::StatusOr<Standing> Describe() override;
+    absl::StatusOr<JoinState> Describe() override;
     absl::Status Save(Part part, StateVisitor* writer) override;
     absl::Status Load(Part part, StateVisitor* reader) override;
 

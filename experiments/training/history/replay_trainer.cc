@@ -50,7 +50,7 @@ class ReplayTrainer final : public ElasticTrainer {
       ASSIGN_OR_RETURN(state, Conclude(step));
     }
     members_->Leave(/*waits=*/true);
-    if (!is_in) RETURN_IF_ERROR(TakeTurn(&step, /*may_step=*/true).status());
+    if (!is_in) RETURN_IF_ERROR(RunNextAction(&step, /*may_step=*/true).status());
     return state;
   }
 
@@ -61,9 +61,9 @@ class ReplayTrainer final : public ElasticTrainer {
       const bool changes_first = next < changes.size() && changes[next].at_step() == step &&
                                  changes[next].precedes_evaluation();
       if (!changes_first) RETURN_IF_ERROR(CatchUpOnDuties(step));
-      ASSIGN_OR_RETURN(const Turn turn, TakeTurn(&step, /*may_step=*/true));
-      if (turn.kind == Turn::kLeave) return TrainedState();
-      if (turn.change != nullptr) {
+      ASSIGN_OR_RETURN(const StepAction action, RunNextAction(&step, /*may_step=*/true));
+      if (action.kind == StepAction::kLeave) return TrainedState();
+      if (action.change != nullptr) {
         ++agenda_.applied;
         continue;
       }

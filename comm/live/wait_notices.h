@@ -1,0 +1,54 @@
+// In gossip, a site that waits for a late neighbour makes its other neighbours wait in turn. It
+// tells them so, or they might name it in place of the one that is late. A site that waits in
+// averaged() says so too, because its neighbours may have passed that step without the call.
+#ifndef COMM_LIVE_WAIT_NOTICES_H_
+#define COMM_LIVE_WAIT_NOTICES_H_
+
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <optional>
+#include <utility>
+#include <vector>
+
+#include "comm/live/link.h"
+
+namespace starling {
+
+// Tells `peer` that this process waits in average number `transaction`, after so many `steps`.
+void AnnounceCall(LiveLink* link, int peer, int64_t transaction, int64_t steps);
+
+// One thread uses it, and destroys it only once the link is closed.
+class WaitNotices {
+ public:
+  WaitNotices(std::shared_ptr<LiveLink> link, std::vector<int> peers)
+      : link_(std::move(link)), peers_(std::move(peers)) {}
+
+  void SendToAll();  // to all peers
+
+  // Returns whether `peer` has made one since the last call.
+  bool HasNewFrom(int peer);
+
+  // Returns the steps that `peer` has announced for an average, if it has.
+  std::optional<int64_t> CallOf(int peer, int64_t transaction);
+
+  const std::vector<int>& peers() const { return peers_; }
+
+ private:
+  struct Inbox {
+    int64_t taken = 0;
+    std::unique_ptr<Work> next;
+    int64_t transaction = -1, steps = 0;
+    std::unique_ptr<Work> call;
+  };
+
+  const std::shared_ptr<LiveLink> link_;
+  const std::vector<int> peers_;
+  int64_t sent_ = 0;
+  std::vector<std::unique_ptr<Work>> sending_;
+  std::map<int, Inbox> inboxes_;
+};
+
+}  // namespace starling
+
+#endif  // COMM_LIVE_WAIT_NOTICES_H_

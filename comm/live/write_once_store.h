@@ -1,0 +1,60 @@
+// The store through which sites agree. Its one operation writes a key unless that exists, so it
+// needs no election, and it is idle while the members stay the same.
+#ifndef COMM_LIVE_WRITE_ONCE_STORE_H_
+#define COMM_LIVE_WRITE_ONCE_STORE_H_
+
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <optional>
+#include <set>
+#include <string>
+
+#include "absl/status/status.h"
+
+namespace starling {
+
+using StoreKeys = std::map<std::string, std::string>;
+
+// A ledger has the keys PREFIX + "PAGE.REST", with consecutive pages from 0. The key
+// PREFIX + HorizonKey(page) says that a new listener needs no earlier pages but those that its
+// value lists, separated by blanks. Horizon keys sort by their page.
+inline constexpr char kHorizonPrefix[] = "from.";
+std::string HorizonKey(int64_t slot);
+
+struct LogHorizon {
+  std::string key;  // empty if there is none
+  int64_t slot = 0;
+  std::set<int64_t> earlier;
+};
+LogHorizon HighestHorizon(const StoreKeys& keys, const std::string& log_prefix);
+
+// The highest horizon key of the prefix `log_prefix`, and the keys of the pages that are still
+// needed.
+StoreKeys RecentKeys(const StoreKeys& all, const std::string& log_prefix);
+
+class WriteOnceStore {
+ public:
+  // Both are called on the store's threads, until it is destroyed.
+  struct Listener {
+    // Gets every key that stands at least once. The first call has all that stand by then.
+    std::function<void(const StoreKeys& keys)> on_keys;
+
+    // Gets UNAVAILABLE while the store is out of reach, and another error if it will stay so.
+    std::function<void(const absl::Status& error)> on_error;
+
+    // With a prefix, the first call has only its RecentKeys, so that the cost of joining does not
+    // grow with the run's age. Later calls bring every key that is written later, of any name.
+    std::optional<std::string> log_prefix = std::nullopt;
+  };
+
+  virtual ~WriteOnceStore() = default;
+  virtual void Listen(Listener listener) = 0;  // once, before the first Put
+
+  // Does not wait for the network. It tries until the key has a value, be it another one.
+  virtual void Put(const std::string& key, const std::string& value) = 0;
+};
+
+}  // namespace starling
+
+#endif  // COMM_LIVE_WRITE_ONCE_STORE_H_

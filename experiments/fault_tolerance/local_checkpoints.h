@@ -1,0 +1,42 @@
+// The checkpoints with which a worker applies for a run that survives failures.
+#ifndef EXPERIMENTS_FAULT_TOLERANCE_LOCAL_CHECKPOINTS_H_
+#define EXPERIMENTS_FAULT_TOLERANCE_LOCAL_CHECKPOINTS_H_
+
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "absl/status/status.h"
+#include "absl/status/statusor.h"
+#include "experiments/fault_tolerance/elastic_job.h"
+#include "experiments/record/checkpoints/checkpoint_directory.h"
+
+namespace starling {
+
+struct LocalCheckpoints {
+  // Those that this worker can go on from, the latest first. A site checks its own files. In a
+  // shared directory all workers check all files, and take the latest checkpoint only, which may be
+  // without this worker.
+  std::vector<CheckpointManifest> usable;
+
+  int64_t latest_step = -1;        // of all that lie there
+  absl::Status damage;             // of the latest one that is passed over
+  std::vector<std::string> notes;  // about these
+};
+
+// Returns FAILED_PRECONDITION if they are of another experiment. It writes nothing.
+absl::StatusOr<LocalCheckpoints> FindLocalCheckpoints(const ElasticJob& job);
+
+// Returns the faults of `config` with the history that has led to `manifest`, which may be null.
+Faults HistoryUpTo(const CheckpointManifest* manifest, const Experiment& config);
+
+// Returns whether a run with the history `faults` has passed through the checkpoint.
+bool IsInHistory(const CheckpointManifest& manifest, const Faults& faults);
+
+// A site that has left without the others' agreement notes that before it saves `step`.
+absl::Status NoteSavingAlone(const std::string& directory, int64_t step);
+bool WasSavedAlone(const std::string& directory, const CheckpointManifest& manifest);
+
+}  // namespace starling
+
+#endif  // EXPERIMENTS_FAULT_TOLERANCE_LOCAL_CHECKPOINTS_H_
