@@ -17,13 +17,14 @@
 namespace starling {
 namespace {
 
-// The buckets of kCommitStream.
+// The phases of the commit protocol, as buckets of kCommitStream.
 constexpr int32_t kHasBegun = 0, kProcessPrepared = 1, kSitePrepared = 2;
 
 // A slice of a sum takes two round trips, so this keeps 3.5 Gbit/s busy over 150 ms.
 constexpr int64_t kBytesInFlight = 128 << 20;
 
-// Equal in processes that make the same call, as SitesOutOfStep takes it.
+// Returns a digest that is equal in processes that make the same call. Its lowest bit has the
+// meaning that SitesOutOfStep expects.
 uint64_t SignatureOf(const Collective& one) {
   const uint64_t digest = CombineDigests({one.key.stream, static_cast<uint64_t>(one.key.round),
                                           static_cast<uint64_t>(one.key.bucket),
@@ -33,6 +34,7 @@ uint64_t SignatureOf(const Collective& one) {
 
 }  // namespace
 
+// The handle with which the training thread waits for a transaction.
 class AtomicCollectives::TransactionWork final : public AwaitedWork {
  public:
   TransactionWork(AtomicCollectives* owner, std::shared_ptr<Transaction> transaction)
@@ -63,7 +65,7 @@ class AtomicCollectives::TransactionWork final : public AwaitedWork {
   const std::shared_ptr<Transaction> transaction_;
 };
 
-// One try over one link. It returns ABORTED or DEADLINE_EXCEEDED if another is to follow.
+// One attempt to run a transaction over one link. ABORTED and DEADLINE_EXCEEDED ask for a retry.
 class AtomicCollectives::Attempt {
  public:
   Attempt(AtomicCollectives* owner, Transaction* transaction, const MembershipAgent::View& view)
@@ -83,6 +85,7 @@ class AtomicCollectives::Attempt {
   }
 
  private:
+  // The values exchanged with one peer in a phase of the commit protocol.
   struct Vote {
     int process;
     uint64_t own, theirs;
@@ -138,7 +141,7 @@ class AtomicCollectives::Attempt {
     return absl::OkStatus();
   }
 
-  // The messages of different calls must not meet, since their sizes differ.
+  // Different calls get different keys, because the sizes of their messages differ.
   MessageKey NextKey() {
     const auto bucket = static_cast<int32_t>((SignatureOf(*first_) >> 34) + keys_++);
     return {kAllOrNothingStream, transaction_->number, bucket, 0};
@@ -186,7 +189,7 @@ class AtomicCollectives::Attempt {
     return absl::AbortedError("");
   }
 
-  // Names the sites that are late, and then waits for the change.
+  // Waits until all peers have begun the transaction or the link closes, and suspects late sites.
   void AwaitArrivals(const Collective& first) {
     using SteadyClock = std::chrono::steady_clock;
     const MembershipOptions& site = agent_->options();

@@ -1,9 +1,10 @@
-// Makes sums and gathers all or nothing, on a thread of its own.
+// Atomic commit for all-reduce and all-gather among members that may fail.
 //
-// A process that holds the results of an average tells its site's other processes, then the same
-// shard of the other sites, and uses them once all have told it. So if anybody has used an average,
-// everybody holds it. After a change, those below the cut stand, with the lost site's share. The
-// others are repeated among the survivors, from the kept input.
+// The collectives that are in flight together form a transaction. A process that holds its results
+// tells the other processes of its site, then the same shard of the other sites, and uses the
+// results once all have confirmed. So if any process has used a result, all hold it. After a
+// membership change, transactions below the cut keep their results, which include the failed site's
+// input. The survivors repeat the others from their saved input.
 #ifndef COMM_LIVE_ATOMIC_COLLECTIVES_H_
 #define COMM_LIVE_ATOMIC_COLLECTIVES_H_
 
@@ -23,18 +24,21 @@
 
 namespace starling {
 
-// The training thread uses it. The roster is not owned, and must be stopped before this ends.
+// Runs collectives as atomic transactions on a background thread. Only the training thread calls
+// it. `agent` is not owned, and must be stopped before this object is destroyed.
 class AtomicCollectives {
  public:
   explicit AtomicCollectives(MembershipAgent* agent);
   ~AtomicCollectives();
 
-  // Adds to the average that is open, or opens one. Its Wait, or Seal, closes that.
+  // Adds a collective to the open transaction, or opens one. Work::Wait or Seal closes it.
   std::unique_ptr<Work> Start(std::shared_ptr<Collective> collective);
   void Seal();
-  void Drain();  // Waits until all averages have ended, which they do once the roster has stopped.
+  // Waits until all transactions have ended, which is certain once the agent has stopped.
+  void Drain();
 
  private:
+  // A group of collectives that commit or are repeated together.
   struct Transaction {
     int64_t number = 0;
     std::vector<std::shared_ptr<Collective>> collectives;
@@ -47,13 +51,13 @@ class AtomicCollectives {
   void Run();
   absl::Status RunToCompletion(Transaction* transaction);
 
-  // Returns collective number `index` once it has begun, or null if the average has no more.
+  // Returns collective number `index` once it has begun, or null if the transaction has no more.
   Collective* AwaitCollective(Transaction* transaction, size_t index);
 
   MembershipAgent* const agent_;
-  std::unique_ptr<LinkCommunicator> comm_;  // the thread's
+  std::unique_ptr<LinkCommunicator> comm_;  // used only by the background thread
 
-  std::mutex mutex_;  // guards what follows, and all averages
+  std::mutex mutex_;  // guards what follows, and all transactions
   std::condition_variable begun_, ended_;
   std::deque<std::shared_ptr<Transaction>> queue_;
   bool stops_ = false;

@@ -1,4 +1,4 @@
-// Changes of members in words, as sites print them and `starling status` lists them.
+// Formats membership changes for the sites' messages and for `starling status`.
 #ifndef COMM_LIVE_CHANGE_TEXT_H_
 #define COMM_LIVE_CHANGE_TEXT_H_
 

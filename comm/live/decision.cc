@@ -20,6 +20,7 @@ constexpr char kOutOfStepRule[] =
     "all sites must make the same number of steps, and the same calls, such as averaged(), after "
     "the same steps";
 
+// Computes the proposed entry of one membership change from the log.
 class Decision {
  public:
   Decision(const MembershipLog& log, int64_t change, const ChangeRules& rules)
@@ -35,7 +36,7 @@ class Decision {
     const live::Alarm& alarm = *slot_.alarm;
     suspects_.assign(alarm.suspect().begin(), alarm.suspect().end());
     if (!MayBeCutOff()) return;
-    const auto lives = [this](int site) {  // also one that has joined and still downloads
+    const auto lives = [this](int site) {  // includes a joiner that still downloads
       return job_reports_.count(site) > 0 &&
              job_reports_.at(site).job == last_.place().at(site).job();
     };
@@ -73,7 +74,8 @@ class Decision {
   }
 
  private:
-  // Such a job may have ended since it reported. Returns those that are worth waiting for.
+  // Ignores jobs with unfinished reachability probes, which may have crashed since they reported.
+  // Returns the sites among them that are not known to be dead.
   std::set<int> DropJobsWithPendingProbes(const std::set<std::string>& gone) {
     std::set<int> unfinished, awaited;
     for (const auto& [site, job_report] : job_reports_) {
@@ -94,14 +96,15 @@ class Decision {
     return {absent.begin(), absent.end()};
   }
 
-  // Returns false while all sites may yet come, which is how a script repeats a run's last steps.
+  // Ignores applicants whose run has ended. Returns false while the remaining sites may still
+  // arrive, because a script that is restarted at all sites may repeat the run's last steps.
   bool DropJobsThatMissedTheEnd(absl::Duration quiet, PendingDecision* pending) {
     std::vector<int> late;
     for (const auto& [site, job_report] : job_reports_) {
       if (HasMissedEnd(*job_report.shards[0], run_)) {
         late.push_back(site);
       } else if (job_report.kind(run_) == StateKind::kOfRun) {
-        return true;  // It goes on for more steps.
+        return true;  // This site extends the run.
       }
     }
     if (late.empty() || !rules_.awaits_members) return true;
@@ -116,14 +119,15 @@ class Decision {
     return true;
   }
 
-  // Returns whether a start from `reference` stands in for the run that the store knows.
+  // Returns whether starting from `reference` resumes the run that the log records.
   bool Resumes(const JobReport& reference) const {
     const std::string& name = reference.shards[0]->run_name();
     if (run_.member().empty() || name != run_.origin().name()) return false;
     return !run_.has_ended_at() || !name.empty() || reference.kind(run_) == StateKind::kOfRun;
   }
 
-  // Returns what a start from `reference` would give up, and sets whom it would have to wait for.
+  // Describes the progress that starting from `reference` would lose, or returns "". Sets `awaited`
+  // to the absent members that may have a later state.
   std::string DescribeRollback(const JobReport& reference, std::vector<int>* awaited) const {
     const bool goes_back =
         reference.kind(run_) != StateKind::kOfRun || reference.step() < run_.reached();
@@ -160,7 +164,7 @@ class Decision {
     const int64_t step = StepToStartAt(reference);
     if (static_cast<int>(job_reports_.size()) < rules_.min_workers) return false;
     if (step < 0 && rules_.has_checkpoints) return false;
-    // An empty store does not know who else may be further.
+    // An empty log cannot tell which sites have a later state, so start_timeout applies to it.
     return quiet >= (step > 0 && change_ > 0 ? rules_.resume_timeout : rules_.start_timeout) ||
            (slot_.published.count(kGiveUpKey) > 0 && !NeedsAllAtStart());
   }
@@ -169,8 +173,8 @@ class Decision {
 
   bool IsSuspect(int site) const { return absl::c_linear_search(suspects_, site); }
 
-  // Returns whether the site that has raised the alarm may be the one whose network is broken: it
-  // suspects several members, or was at odds with another living site that has not been back since.
+  // Returns whether the site that raised the alarm may itself be partitioned: it suspects several
+  // members, or its earlier alarm removed a live site that has not rejoined.
   bool MayBeCutOff() const {
     if (slot_.alarm->cause() == live::Alarm::OUT_OF_STEP) return false;
     const int by = slot_.alarm->by();
@@ -193,7 +197,8 @@ class Decision {
     return false;
   }
 
-  // A site that has trained with these members may be a little ahead of them, which does not count.
+  // Returns whether a joiner has a later state than the members. A site that trained with these
+  // members may be slightly ahead of them, which does not count.
   bool IsOvertaken() const {
     return rules_.furthest_wins && absl::c_any_of(entry_.place(), [this](const auto& place) {
              const JobReport& site = job_reports_.at(place.first);
@@ -206,7 +211,8 @@ class Decision {
            });
   }
 
-  // Returns whether too few members stand still, while enough sites have long failed to reach them.
+  // Returns whether the members are too few to train, while enough other sites have long been
+  // unable to connect to them.
   bool AreOthersShutOut() const {
     const auto is_shut_out = [this](const auto& one) {
       return one.second.shards[0]->is_shut_out() && entry_.closed_port().count(one.second.job) > 0;
@@ -221,7 +227,8 @@ class Decision {
     return {kind, site.step(), !site.has_diverged()};
   }
 
-  // Among the sites with the best state, the one that fits and reaches most others leads.
+  // Returns the site from whose state the run starts. Among those with the best state, it is the
+  // one that is compatible with and connected to the most others.
   int ChooseReferenceSite() const {
     const auto is_worse = [this](auto& a, auto& b) { return RankOf(a.second) < RankOf(b.second); };
     const auto best = RankOf(absl::c_max_element(job_reports_, is_worse)->second);
@@ -336,7 +343,7 @@ class Decision {
     return false;
   }
 
-  // Returns the download that `site` can go on with, or null.
+  // Returns the download that `site` can continue with, or null.
   const live::Entry::Place* ResumableDownload(int site, const std::vector<int>& survivors) const {
     const auto place = last_.place().find(site);
     const bool continued = place != last_.place().end() && !IsMemberBy(last_, site) &&
@@ -420,7 +427,8 @@ class Decision {
     Faults::Change* const change = entry_.mutable_change();
     change->set_cut(INT64_MAX);
     entry_.set_held(INT64_MAX);
-    change->set_at_step(last_.change().at_step());  // which a site that is lost may have promised
+    // A failed site may have promised the previous change's step, and steps must not go back.
+    change->set_at_step(last_.change().at_step());
     int64_t passed = INT64_MAX;
     for (const int site : survivors) {
       int shard = 0;
@@ -500,8 +508,8 @@ class Decision {
         (has_state ? survivors : newcomers).push_back(site);
       }
     }
-    // Those who fit would wait in vain for one that has been turned away. In a loop they wait
-    // without a limit, so that it can be corrected and started again.
+    // Refuse all sites, because the compatible ones would wait in vain for a refused one. A user's
+    // loop keeps waiting instead, so that the refused site can be corrected and restarted.
     const size_t left = rules_.first_sites.size() - entry_.refusal_size();
     if (rules_.has_checkpoints && !entry_.news().empty() &&
         static_cast<int>(left) < rules_.min_workers) {
@@ -510,11 +518,12 @@ class Decision {
       }
       return entry_;
     }
-    if (!entry_.lanes().empty()) {  // Those sites are back in a moment, and all start together.
+    // Sites that must change their lanes apply again at once, and then all start together.
+    if (!entry_.lanes().empty()) {
       entry_.set_reason(absl::StrCat("the sites take over the lanes of site ", reference));
       return entry_;
     }
-    // Where nobody can join later, all try again.
+    // If an unreachable site could not join later, all sites retry.
     const bool lack_one =
         NeedsAllAtStart() ||
         (!rules_.furthest_wins && static_cast<int>(admitted.size()) < rules_.min_workers);
@@ -529,7 +538,7 @@ class Decision {
   const MembershipLog::Slot& slot_;
   const live::Entry& last_;
   live::Run run_;
-  const bool is_given_up_;                // whatever the run would wait for without a limit
+  const bool is_given_up_;                // whether the run may start without absent members
   std::map<int, std::string> newest_;     // job, by site
   std::map<int, JobReport> job_reports_;  // by site
   std::vector<int> suspects_;

@@ -1,12 +1,12 @@
-// Turns the reports of a change into its entry. Any process may propose one, and the store keeps
-// the first, so proposals need not be equal.
+// The rule that decides a membership change from the processes' reports. Any process may propose an
+// entry and the store keeps the first, so proposals need not be equal.
 //
-// The members that have reported, and are not suspected, stay. The cut is the fewest averages that
-// any of their processes holds, and the step is the latest that any has promised. Other sites that
-// have reported and reach them all join at that step, or first catch up beside the run. If no
-// member is left, the run starts from the site with the best state (rules.h).
+// Members that have reported and are not suspected survive. The cut follows the last transaction
+// that all their processes hold, and the change applies at the latest step that any has promised.
+// Other sites that have reported and can reach them all join at that step, or first catch up as
+// learners. If no member survives, the run starts from the site with the best state (rules.h).
 //
-// A site that cannot reach one peer after another, all of which live, is dropped in their place.
+// A site that suspects one live peer after another is taken to be partitioned, and is dropped.
 #ifndef COMM_LIVE_DECISION_H_
 #define COMM_LIVE_DECISION_H_
 
@@ -23,14 +23,15 @@
 
 namespace starling {
 
-// Why a change has no entry yet.
+// The reasons why a membership change cannot be decided yet.
 struct PendingDecision {
   std::vector<int> awaited;
-  std::string without_limit;  // what is waited for, if only that or the user can end the wait
+  std::string without_limit;  // describes a wait that has no timeout, if any
   std::vector<int> too_late;  // sites whose run has ended
 };
 
-// Returns nothing while reports are to be waited for. `gone` has jobs whose ports are closed.
+// Returns the entry to propose, or nothing while reports are outstanding. `gone` lists the jobs
+// whose ports have refused a liveness probe.
 std::optional<live::Entry> Decide(const MembershipLog& log, int64_t change,
                                   const ChangeRules& rules, const std::set<std::string>& gone,
                                   absl::Time now, PendingDecision* pending);

@@ -217,7 +217,7 @@ TEST_F(DecisionTest, NoRunStartsFromHalfADownload) {
   Report(0, "step: -1", "k");
   const live::Entry entry = After(30).value();
   EXPECT_THAT(entry.refusal().at("k0"), HasSubstr("start again from a checkpoint"));
-  EXPECT_LT(entry.change().at_step(), 0);  // by which `train` tells this from a misfit
+  EXPECT_LT(entry.change().at_step(), 0);  // `train` tells this from a mismatch by it
 }
 
 // The same run under the rules of sites, after all of its jobs have ended.

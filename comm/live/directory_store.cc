@@ -23,6 +23,7 @@
 namespace starling {
 namespace {
 
+// A WriteOnceStore that keeps one file per key, and polls the directory for new ones.
 class DirectoryStore final : public WriteOnceStore {
  public:
   DirectoryStore(std::string path, const std::string& word)
@@ -66,7 +67,7 @@ class DirectoryStore final : public WriteOnceStore {
           listener_.log_prefix && !has_notified_ ? absl::OkStatus() : Write(&pending);
       status.Update(Read());
       if (!status.ok()) listener_.on_error(absl::UnavailableError(status.message()));
-      if (status.ok() && has_error) listener_.on_keys({});  // which says that the trouble is over
+      if (status.ok() && has_error) listener_.on_keys({});  // signals the recovery
       has_error = !status.ok();
       lock.lock();
       wakeup_.wait_for(lock, std::exchange(pause_, kShortestPause),

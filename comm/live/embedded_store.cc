@@ -28,7 +28,7 @@ namespace {
 
 constexpr char kStoreWord[] = "store";
 
-// Precedes each record of the file.
+// The size and checksum that precede each record of the store's file.
 struct RecordHeader {
   uint64_t bytes;
   uint64_t not_bytes;  // its complement, or a damaged size would pass for a torn record
@@ -54,6 +54,7 @@ void SendStoreHeartbeats(zmq::socket_t* socket) {
   socket->set(zmq::sockopt::heartbeat_timeout, silence);
 }
 
+// The embedded store's server, which logs new keys to a file and then broadcasts them.
 class StoreServer {
  public:
   absl::Status Load(const std::string& path) {
@@ -185,6 +186,7 @@ class StoreServer {
   zmq::socket_t socket_;
 };
 
+// The embedded store's client, which reconnects and resynchronizes on a background thread.
 class StoreClient final : public WriteOnceStore {
  public:
   StoreClient(const SiteAddress& address, const std::string& secret, bool is_tunneled)
@@ -284,7 +286,8 @@ class StoreClient final : public WriteOnceStore {
     } while (key != keys.end());
   }
 
-  // The recent keys go unasked, before others can decide them anew at a server that has lost them.
+  // Asks for missed keys. It also sends the recent ones, so that a server that has lost them gets
+  // them back before another client writes different values.
   void RequestSync(zmq::socket_t* socket) const {
     live::Keys request;
     request.set_is_whole(true);
@@ -318,7 +321,7 @@ class StoreClient final : public WriteOnceStore {
   const int wake_ = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
   Listener listener_;
   zmq::context_t context_;
-  StoreKeys known_;        // what stands, and else what this client has put
+  StoreKeys known_;        // the stored keys, and this client's pending writes
   StoreKeys unconfirmed_;  // those of them that the server may lack
   uint64_t mark_ = 0;
   bool has_notified_ = false;

@@ -42,7 +42,8 @@ bool JobReport::Equals(const JobReport& other,
 std::string JobReport::Disagreement(const JobReport& reference) const {
   if (shards[0]->greets() != reference.shards[0]->greets()) return "the version of Starling";
   if (NeedsLanesOf(reference)) return "";
-  std::set<std::string> all;  // One may only follow from another.
+  // All are listed, because one difference may merely follow from another.
+  std::set<std::string> all;
   const auto compare = [&all](const live::Report& one, const live::Report& other) {
     for (const auto& [what, value] : one.agreement()) {
       const auto found = other.agreement().find(what);
@@ -112,7 +113,7 @@ std::map<std::string, std::string> AddressesToProbe(const MembershipLog& log, in
     addresses[other.job] = other.shards[own.shard]->address();
   }
   if (is_member || change == 0) return addresses;
-  // The members report only after the greetings.
+  // Members report only after the probes, so their addresses come from the previous entry.
   for (const auto& [site, place] : log.slot(change - 1).entry->place()) {
     if (job_reports.count(site) > 0 || !needs_probe(site, place.address_size())) continue;
     if (log.done({site, place.job()}).empty()) addresses[place.job()] = place.address(own.shard);

@@ -1,7 +1,7 @@
-// The jobs that have reported in a change, and which of them can connect to which.
+// The reports of a membership change grouped by job, with the results of reachability probes.
 //
-// A site that is no member and each other site greet each other: every process connects to the
-// port of the same shard there, and writes the outcome into the store.
+// A site that is not a member probes every other site and is probed by it: each process connects to
+// the port of the same shard at the other site, and writes the result to the store.
 #ifndef COMM_LIVE_JOB_REPORT_H_
 #define COMM_LIVE_JOB_REPORT_H_
 
@@ -16,12 +16,12 @@
 
 namespace starling {
 
-// A job of which all processes have reported.
+// The reports of all processes of one job in one membership change.
 struct JobReport {
   bool is_member() const;
   int64_t step() const;  // -1 unless all processes have the same
   StateKind kind(const live::Run& run) const;
-  bool has_diverged() const;  // as in live::Origin
+  bool has_diverged() const;  // whether it has finished an exchange alone
   bool Equals(const JobReport& other, const std::string& (live::Report::*digest)() const) const;
 
   // Returns in what this site's settings differ from those of `reference`, or "".
@@ -44,11 +44,12 @@ struct JobReport {
 // Returns each site's latest job, if that has reported and is not done.
 std::map<int, JobReport> JobReportsOf(const MembershipLog& log, int64_t change);
 
-// Returns by job the addresses that `own` has to greet in a change, which has an alarm.
+// Returns, by job, the addresses that `own` must probe. The change must have an alarm.
 std::map<std::string, std::string> AddressesToProbe(const MembershipLog& log, int64_t change,
                                                     const ProcessName& own, bool is_member);
 
-// Returns whether `shard` of all members and of the site that has raised the alarm have greeted.
+// Returns whether the applicant that raised the alarm and all members have probed one another on
+// `shard`.
 bool IsApplicantProbed(const MembershipLog& log, int64_t change, int shard);
 
 }  // namespace starling

@@ -1,5 +1,6 @@
-// One process's connections from one change of members to the next. Each change replaces them, so
-// that no message of an earlier attempt can arrive. Process number site * shards + shard is a rank.
+// The interface to a process's peer connections within one membership view. Each change replaces
+// the link, so that no message of an earlier view can arrive. A process has the rank site * shards
+// + shard.
 #ifndef COMM_LIVE_LINK_H_
 #define COMM_LIVE_LINK_H_
 
@@ -26,7 +27,8 @@ namespace starling {
 // transport never has to put it together from parts.
 inline constexpr int64_t kLinkPieceBytes = 256 << 10;
 
-// Thread-safe. It must outlive its exchanges, also once it is closed.
+// A process's connections to its peers in one membership view. Thread-safe. It must outlive its
+// exchanges, also once it is closed.
 class LiveLink {
  public:
   LiveLink(int process, int processes) : process_(process), processes_(processes) {}
@@ -45,11 +47,11 @@ class LiveLink {
   std::unique_ptr<Work> Start(absl::Span<const Send> sends, absl::Span<const Receive> receives,
                               ExchangeOptions options = {});
 
-  // Returns true as soon as `is_done` does, and false after a moment. It looks again whenever an
-  // exchange ends.
+  // Waits briefly for `is_done`, and returns its value. It is checked whenever an exchange ends.
   bool AwaitBriefly(const std::function<bool()>& is_done);
 
-  // Returns for how long since `begin` no transfer has advanced, or not even a heartbeat has come.
+  // Returns the time without progress since `begin`. Progress is a transfer of data, or with
+  // `counts_heartbeats` also a heartbeat.
   absl::Duration QuietSince(std::chrono::steady_clock::time_point begin,
                             bool counts_heartbeats = false);
 
@@ -66,27 +68,29 @@ class LiveLink {
   int64_t wakeups_ = 0;
 };
 
-// Makes the links of one process.
+// Owns a process's listening port, opens a link for each view, and probes other ports.
 class LinkFactory {
  public:
   virtual ~LinkFactory() = default;
 
-  virtual std::string address() const = 0;  // the same for all of them
+  virtual std::string address() const = 0;  // the same for all links
 
-  // Only links for the same `change` let each other in. Any thread calls `lost` with a process that
-  // cannot be reached, or with -1 if only a connection has ended, until the link is closed.
+  // Opens a link, which accepts connections only from links of the same `change`. Any thread calls
+  // `lost` with a process that cannot be reached, or with -1 if only a connection has ended, until
+  // the link is closed.
   virtual absl::StatusOr<std::shared_ptr<LiveLink>> Open(int64_t change,
                                                          std::function<void(int process)> lost) = 0;
 
-  // Returns whether the machine says that nothing listens at `address`. It may take a second.
+  // The liveness probe: returns whether `address` refuses connections. It may take a second.
   virtual bool IsRefused(const std::string& address) = 0;
 
-  // Returns for each address whether it has accepted a connection while `should_continue` allowed.
+  // The reachability probe: returns for each address whether it accepted a connection before
+  // `should_continue` returned false.
   virtual std::vector<bool> Reach(const std::vector<std::string>& addresses,
                                   const std::function<bool()>& should_continue) = 0;
 };
 
-// Gives a link group sums. Only one thread may use it.
+// A Communicator over a LiveLink, which adds collectives to it. Only one thread may use it.
 class LinkCommunicator final : public Communicator {
  public:
   // With one worker per node, a sum adds in the order of the ranks.

@@ -18,11 +18,13 @@
 namespace starling {
 namespace {
 
-// A download ends with an item of this and the history. All others begin with a letter.
+// The header of a state transfer's last item, which the membership history follows. Its leading
+// zero tells it from the other items, which begin with a letter.
 struct Admission {
   int64_t zero = 0, change = -1, averages = 0;
 };
 
+// A gossip exchange in flight, which suspects late neighbours and lapses if the members change.
 class LiveGossip final : public AwaitedWork {
  public:
   // Without a link it has lapsed already.
@@ -66,7 +68,7 @@ class LiveGossip final : public AwaitedWork {
   }
 
  private:
-  // The transport would hold a whole message before it hands that over.
+  // Splits a message, because the transport buffers a whole message before it delivers it.
   template <typename Message>
   void AddPieces(int site, MessageKey key, Buffer whole, std::vector<Message>* messages) const {
     const int64_t piece =
@@ -124,7 +126,8 @@ class LiveGossip final : public AwaitedWork {
     if (!sites.empty()) agent_->Suspect(comm_->link(), sites, live::Alarm::OUT_OF_STEP);
   }
 
-  // A site whose excuse is older than a quarter of the patience runs out of its own first.
+  // A wait notice doubles its sender's timeout. One from the first quarter of the timeout is
+  // ignored, because its sender will time out before this process does.
   void SuspectLateSites(absl::Duration quiet) {
     if (quiet > timeout_ / 2 && !std::exchange(has_sent_notice_, true)) notices_->SendToAll();
     std::vector<int> late;
@@ -150,6 +153,7 @@ class LiveGossip final : public AwaitedWork {
   std::set<int> waiting_sites_;
 };
 
+// Implements LiveMembers with an agent, atomic collectives, gossip and state transfer.
 class LiveMembersImpl final : public LiveMembers {
  public:
   LiveMembersImpl(MembershipOptions options, std::unique_ptr<WriteOnceStore> store,
@@ -273,10 +277,10 @@ class LiveMembersImpl final : public LiveMembers {
   StateReceiver receiver_{&agent_};
   std::shared_ptr<LinkCommunicator> gossip_;
   std::shared_ptr<WaitNotices> notices_;  // on the same link
-  int64_t change_ = -1;                   // that was applied last
+  int64_t change_ = -1;                   // the last applied change
   absl::Time download_began_;
   Admission admission_;
-  Faults history_;  // that came with it
+  Faults history_;  // received with `admission_`
   int64_t step_ = 0;
   ExchangeNumbers numbers_;  // of collectives
 };

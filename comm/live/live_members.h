@@ -1,4 +1,5 @@
-// Members that die, return and join while the others train.
+// The entry point of the membership protocol (README.md), with which sites fail, return and join
+// while the others train.
 #ifndef COMM_LIVE_LIVE_MEMBERS_H_
 #define COMM_LIVE_LIVE_MEMBERS_H_
 
@@ -11,6 +12,7 @@
 
 namespace starling {
 
+// The implementation of Members that runs the membership protocol with other sites.
 class LiveMembers : public Members {
  public:
   virtual MembershipAgent* agent() = 0;

@@ -55,7 +55,7 @@ class LiveMembersTest : public testing::TestWithParam<int> {
     return TestSites::Options(std::move(sites), shards());
   }
 
-  // `run` gets each message in turn, and says whether the death came within what it is to cover.
+  // `run` gets each message in turn, and says whether the crash came within what it is to cover.
   static void AtEveryMessage(const std::function<bool(int message, uint64_t seed)>& run) {
     const uint64_t seed = TestSeed();
     const int runs = ForEachUntilFalse([&](int k) { return run(k * kStride, seed + k); });
@@ -81,7 +81,7 @@ TEST_P(LiveMembersTest, ASiteDiesAtEveryMessageOfATransaction) {
   const int messages = shards() * (5 * 2 + shards() - 1);  // of a step: five to each peer
   AtEveryMessage([&](int number, uint64_t seed) {
     if (number >= 2 * messages) return false;
-    // The site plans its death itself, so that the count begins with an average.
+    // The site plans its crash itself, so that the count begins with a transaction.
     TestSites sites(Options({0, 1, 2}), seed, [&](const TestProcess& process) {
       int steps = 0;
       return SummingLoop(process).Run([&] {
@@ -300,7 +300,7 @@ TEST_P(LiveMembersTest, AJoinerReadsFewKeysOfAnOldRunAndKnowsItsWholeHistory) {
     sites.Start(1);
   }
   ASSERT_TRUE(EndsWell(&sites, {0, 1}));
-  // Fourteen pages with three keys of their own, and a report and a greeting of each process.
+  // Fourteen slots with three keys of their own, and a report and a probe result of each process.
   const size_t bound = 14 * (3 + 2 * 2 * shards());
   EXPECT_LE(sites.store()->largest_reading(), bound);
   EXPECT_GT(sites.store()->names().size(), 2 * bound);

@@ -14,7 +14,7 @@
 namespace starling {
 namespace {
 
-// Holds what an exchange has on the host, and brings its results to where they belong.
+// An exchange that stages device buffers in host memory, and copies the results back.
 class StagedWork final : public AwaitedWork {
  public:
   explicit StagedWork(Communicator* comm, bool lends = false) : comm_(comm), lends_(lends) {}
@@ -114,7 +114,7 @@ class StagedWork final : public AwaitedWork {
   }
 
   Communicator* const comm_;
-  const bool lends_;  // the input of a collective, in place of a copy
+  const bool lends_;  // whether a collective reads its input in place
   std::vector<Arena> memory_;
   Arena lent_sum_;
   std::shared_ptr<Collective> collective_;

@@ -1,4 +1,4 @@
-// The communicator of an engine whose workers are Members. It brings values to the host and back.
+// The adapter between the engine's Communicator interface and a changing group of workers.
 #ifndef COMM_LIVE_MEMBER_COMMUNICATOR_H_
 #define COMM_LIVE_MEMBER_COMMUNICATOR_H_
 
@@ -11,14 +11,15 @@
 
 namespace starling {
 
+// A Communicator that sends through Members, and stages device buffers in host memory.
 class MemberCommunicator final : public Communicator {
  public:
-  // `members` is not owned. It reads the input of a collective where that lies on the host, so
-  // whoever gives up on one calls Members::Leave before freeing that.
+  // `members` is not owned. It reads a collective's host input in place, so a caller that abandons
+  // a collective must call Members::Leave before it frees the input.
   MemberCommunicator(int rank, int size, Place place, Members* members);
 
-  // For a trainer, whose sums in kCollectivesStream measure. `world` gives the clock, and may be
-  // null.
+  // Constructs it for a trainer, whose all-reduces in kCollectivesStream are measurements. `world`
+  // gives the clock, and may be null.
   MemberCommunicator(int rank, int size, int workers_per_node, Members* members,
                      Communicator* world);
 
@@ -39,7 +40,7 @@ class MemberCommunicator final : public Communicator {
                                                   const ExchangeOptions& options) override;
 
  private:
-  // All of these are gossip.
+  // Treats every point-to-point exchange as gossip.
   absl::StatusOr<std::unique_ptr<Work>> StartExchange(absl::Span<const Send> sends,
                                                       absl::Span<const Receive> receives,
                                                       const ExchangeOptions& options) override;

@@ -1,9 +1,9 @@
-// The workers of a run whose members change while it trains, as one process sees them: live
-// (live_members.h), or by the history of such a run (replayed_members.h).
+// The interface to a group of workers whose membership changes during training. It is implemented
+// by the live protocol (live_members.h) and by a replay of its history (replayed_members.h).
 //
-// Sums and gathers are all or nothing. Those that are in flight together count as one average. If
-// any worker uses its result, all that stay use the same. Gossip needs no such agreement, and
-// lapses from the moment at which a worker hears of a change until that is applied.
+// All-reduces and all-gathers are atomic, and those in flight together form one transaction: if any
+// worker uses its result, all survivors use the same. Gossip needs no such agreement. It lapses,
+// which means that it is skipped, from when a worker learns of a change until it applies it.
 #ifndef COMM_LIVE_MEMBERS_H_
 #define COMM_LIVE_MEMBERS_H_
 
@@ -25,7 +25,8 @@
 
 namespace starling {
 
-// Numbers exchanges as Faults::Change does, so that a resumed run and its replay agree on them.
+// A counter that gives exchanges the sequence numbers of Faults::Change, so that a resumed run and
+// its replay agree on them.
 class ExchangeNumbers {
  public:
   static constexpr int64_t FirstOf(int64_t round) { return round << 20; }
@@ -38,18 +39,18 @@ class ExchangeNumbers {
   int64_t next = 0;
 };
 
-// A sum or a gather on the host, whose result has memory of its own, so that it can be repeated.
+// An all-reduce or all-gather in host memory. It is out of place, so that it can be repeated.
 struct Collective {
   bool gathers = false;
   std::vector<int> group;
   MessageKey key;
   Arena memory;
-  Buffer own;             // stays as it is
+  Buffer own;             // the input, which is never modified
   Buffer result;          // the sum, or the members' parts one after the other
   std::vector<int> lost;  // as in Work
   bool measures = false;  // It changes no worker's state, so a history does not count it.
-  int64_t number = -1;    // of one that counts
-  absl::Duration timeout = absl::ZeroDuration();  // if the members may be busy for longer
+  int64_t number = -1;    // the sequence number, unless it `measures`
+  absl::Duration timeout = absl::ZeroDuration();  // extends the default timeout
 
   // Whether a script or a trainer has called for it, and not the method. In a script's averaged(),
   // the key's round is one more than the steps that were made, and otherwise 0.
@@ -66,7 +67,7 @@ struct Collective {
   void EndAlone(int worker);
 };
 
-// An exchange of gossip on the host: messages, or else the sum of `values` over `group`.
+// A gossip exchange in host memory: point-to-point messages, or an all-reduce within `group`.
 struct GossipExchange {
   std::vector<Send> sends;
   std::vector<Receive> receives;
@@ -76,24 +77,25 @@ struct GossipExchange {
   Traffic traffic = Traffic::kTraining;
 };
 
-// What a process has when it applies.
+// A summary of the training state with which a process asks to join.
 struct JoinState {
   int64_t step = 0;
   std::string state, frozen;  // digests, as in live::Report
   std::string note = "";
 };
 
-// What a process has to do before a step.
+// The action that the training loop must take next, before it may make a step.
 struct StepAction {
   enum Kind {
     kStep,
     kRequestJoin,  // Call RequestJoin.
     kDownload,     // Call ReceiveItem and Enter.
     kQuiesce,      // End the exchanges in flight.
-    kChange,       // RequestJoin `change`, and SendItem what `transfers` say.
+    kChange,       // Apply `change`, and send the `transfers`.
     kLeave,        // A replayed worker does not return.
   };
-  // A download consists of the state, the outer steps since, and what only the last step knows.
+  // The part of a state transfer that a donor must send now. A whole transfer consists of the
+  // state, the outer steps since then, and what is known only at the joiner's admission.
   struct Transfer {
     int worker = 0;
     bool begins = true, ends = true;
@@ -108,6 +110,7 @@ struct StepAction {
 // An item of a download that begins with this continues the record of the one before.
 inline constexpr char kContinuedItem = 'c';
 
+// One process's handle on a changing group of workers, for exchanges, changes and state transfer.
 // One thread uses it. Work::Wait of gossip returns CANCELLED if it lapses.
 class Members {
  public:
@@ -117,13 +120,13 @@ class Members {
   virtual absl::StatusOr<std::unique_ptr<Work>> Start(const GossipExchange& gossip) = 0;
   virtual void EndOfStep() = 0;
 
-  // Is called until it allows the step. Members change only before certain steps, which are the
-  // same for all workers, and `boundary` is the first of them after `step`. If it is `step` itself,
-  // live members allow no step, and wait for a change.
+  // Returns the next action, and is called until that is kStep. Members change only before certain
+  // steps, which are the same for all workers, and `boundary` is the first of them after `step`. If
+  // it is `step` itself, live members allow no step, and wait for a change.
   virtual absl::StatusOr<StepAction> Next(int64_t step, int64_t boundary) = 0;
   virtual void RequestJoin(const JoinState& join_state) = 0;
 
-  // A donor gives items to a worker that downloads, and ends that with Admit.
+  // A donor sends items to each of its Downloaders, and ends a transfer with Admit.
   virtual std::vector<int> Downloaders() = 0;
   virtual absl::Status SendItem(int worker, std::string item) = 0;
   virtual absl::Status Admit(int worker) = 0;
@@ -134,7 +137,7 @@ class Members {
   virtual absl::StatusOr<std::optional<std::string>> ReceiveItem() = 0;
   virtual absl::StatusOr<const Faults::Change*> Enter() = 0;
 
-  // Whether the others count this worker.
+  // Returns whether this worker is currently a member.
   virtual bool IsMember() = 0;
 
   // Returns the changes since the run has started, with that start as the first.
@@ -145,7 +148,7 @@ class Members {
   virtual void Leave(bool waits) = 0;
 };
 
-// A Work whose only subject is its Wait, which runs once.
+// A base class for Work that completes only in Wait, whose result it caches.
 class AwaitedWork : public Work {
  public:
   bool Done() override { return result_.has_value(); }

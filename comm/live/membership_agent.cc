@@ -1,3 +1,4 @@
+// The background thread of MembershipAgent: alarms, probes, reports, proposals and adoption.
 #include "comm/live/membership_agent.h"
 
 #include <algorithm>
@@ -15,7 +16,7 @@
 namespace starling {
 namespace {
 
-// A process that joins reads at most the sum of these two, in pages.
+// A process that joins reads at most the sum of these two, in slots.
 constexpr int64_t kSlotsBetweenHorizons = 8, kSlotsKept = 4;
 
 }  // namespace
@@ -161,7 +162,8 @@ bool MembershipAgent::Advance(Lock* lock) {
   return true;
 }
 
-// A pause spares members that train. Sites that are shut out by too few must meet in one change.
+// Backing off spares training members needless changes. If they are too few to train, it is cut
+// short, because the sites that cannot reach them must all report in the same change.
 bool MembershipAgent::IsBackingOff() const {
   if (has_reported_ || absl::Now() >= next_try_) return false;
   const int members = latest().change().worker_size();
@@ -180,7 +182,7 @@ void MembershipAgent::ProbeReachability() {
     addresses.push_back(address);
   }
   if (jobs.empty()) return;
-  // Reports that come together share a key, but none waits for a port that drops packets.
+  // Probes are batched into one key, but a later batch does not wait for a port that drops packets.
   next_reachability_probe_ = absl::Now() + options_.rules.probe_interval;
   reachability_probes_.remove_if([](const std::future<void>& one) {
     return one.wait_for(std::chrono::seconds(0)) == std::future_status::ready;
@@ -203,7 +205,7 @@ void MembershipAgent::ProbeReachability() {
   reachability_probes_.push_back(std::async(std::launch::async, probe));
 }
 
-// A port that drops packets takes long to find, and the members train meanwhile.
+// Probing a port that drops packets is slow, so members keep training until the probes end.
 bool MembershipAgent::AwaitsProbes() const {
   return slot().alarm->applies() && !IsApplicantProbed(log_, change(), options_.name.shard) &&
          absl::Now() - slot().first_update < 1.5 * options_.rules.reachability_timeout();
@@ -222,7 +224,7 @@ std::optional<live::Alarm> MembershipAgent::WantedAlarm() const {
   if (is_done_) return std::nullopt;
   const live::Entry& entry = latest();
   if (role_ == Role::kLearner) {
-    // What a newcomer cannot reach says little about the members.
+    // A learner suspects nobody, because its connection failures say little about the members.
     const auto& caught_up = log_.slot(entry.place().at(options_.name.site).feed()).caught_up;
     const bool has_caught_up = !IsMemberBy(entry, options_.name.site) &&
                                caught_up.count(job()) > 0 &&
@@ -248,7 +250,8 @@ std::optional<live::Alarm> MembershipAgent::WantedAlarm() const {
   return alarm;
 }
 
-// Once one member is between two averages, the others lose little by freezing.
+// An alarm that is not urgent lets the transaction in flight finish. That ends once any member has
+// reported, because the others then lose little by suspending their exchanges.
 bool MembershipAgent::MayDeferReport() const {
   if (role_ != Role::kMember || !slot().alarm->is_calm()) return false;
   const auto is_member = [this](int site) { return IsMemberBy(latest(), site); };
@@ -338,7 +341,8 @@ void MembershipAgent::Propose() {
   ProbeLiveness(now);
 }
 
-// A second death raises no alarm, and would otherwise cost the whole silence.
+// Probes the ports of awaited sites. A crash during a change raises no second alarm, and would
+// otherwise be noticed only after `rules.silence`.
 void MembershipAgent::ProbeLiveness(absl::Time now) {
   for (auto probe = liveness_probes_.begin(); probe != liveness_probes_.end();) {
     const bool has_ended =

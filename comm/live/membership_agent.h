@@ -1,10 +1,8 @@
-// One process's part in the changes of members. Its own thread does the talking, however busy the
-// training thread is: it raises alarms, freezes the exchanges, reports, and adopts entries.
+// The per-process state machine of the membership protocol (README.md).
 //
-// Between an entry's cut and its step the survivors go on without the lost sites. At that step the
-// training thread applies the change (Next). membership_agent.cc has the own thread's part,
-// membership_agent_steps.cc that of the exchanges and steps, and membership_agent_waits.cc what a
-// process does while it waits.
+// A background thread raises alarms, suspends exchanges, reports and adopts entries, however busy
+// the training thread is. Between an entry's cut and its step, the survivors continue without the
+// failed sites. At that step the training thread applies the change in Next.
 #ifndef COMM_LIVE_MEMBERSHIP_AGENT_H_
 #define COMM_LIVE_MEMBERSHIP_AGENT_H_
 
@@ -36,6 +34,7 @@
 
 namespace starling {
 
+// The identity, settings and callbacks of a MembershipAgent.
 struct MembershipOptions {
   ProcessName name;
   int shards = 1;
@@ -43,60 +42,66 @@ struct MembershipOptions {
   ChangeRules rules;
   absl::Duration grace = absl::InfiniteDuration();
   bool gossips = false;
-  bool splits_gossip = false;  // into pieces, for which each message must be as long as its receive
+  // Whether gossip is sent in pieces. Each message must then be as long as its receive buffer.
+  bool splits_gossip = false;
   std::map<std::string, std::string> agreement;  // as in live::Report
-  bool notifies_changes = true;                  // whether the news include changes of members
+  bool notifies_changes = true;                  // whether `notify` reports membership changes
 
-  // The training thread calls both: the first with news for the user, and the second while it
-  // waits, which ends with its error.
+  // The training thread calls both. `notify` shows a message to the user. `interruption` is polled
+  // during waits, and an error from it ends the wait.
   std::function<void(const std::string&)> notify = [](const std::string&) {};
   std::function<absl::Status()> interruption = [] { return absl::OkStatus(); };
 
-  std::string note = "";  // for `rules.misfit`, where JoinState has none
+  std::string note = "";  // The input of `rules.incompatibility`, unless JoinState has a note.
   std::string run_name = "";
   std::string log_prefix = "";  // precedes each key in the store
 
-  // Whether a process that is out of the run for good ends its exchanges alone, so that its state
-  // can still be saved. Only Next then returns the error.
+  // Whether a process that is out of the run permanently ends its exchanges alone, so that its
+  // state can still be saved. Only Next then returns the error.
   bool finishes_step = false;
 
-  // Is asked during a long wait in which no data move. True ends this process's part in the run.
+  // Polled during a long wait without progress. If it returns true, this process leaves the run.
   std::function<bool()> wants_to_leave = [] { return false; };
 
-  // For a trainer that saves only as a member. If this RequestStop is held up by the store or by a
-  // late site, it decides by itself that it is the only member, and writes to the store no more.
+  // The reason of RequestStop that means that this site leaves, or 0. If the store or a late site
+  // blocks that request, the process makes itself the only member and stops writing to the store.
+  // This lets a trainer finish that saves only as a member.
   int leave_reason = 0;
 
   live::Lanes lanes = {};
 };
 
-// Thread-safe, but for what is marked as the training thread's.
+// Runs the membership protocol for one process. It is thread-safe, except for the methods that are
+// reserved for the training thread.
 class MembershipAgent {
  public:
+  // The process's state in the protocol.
   enum class Role {
-    kOutside,    // has yet to apply
+    kOutside,    // has not asked to join yet
     kApplicant,  // waits for an entry that names it
     kLearner,    // downloads the state
     kMember,
     kDropped,  // trains alone until all of its site's processes are at one step
   };
 
-  // What a report tells. It is written only through WhileOpen, so a report is the last word.
+  // The progress of exchanges and state transfer that a report contains. Results are recorded
+  // through WhileOpen, so none can be added after the report.
   struct Counters {
-    int64_t begun = 0, held = 0, ended = 0;  // averages
+    int64_t begun = 0, held = 0, ended = 0;  // transactions
     int64_t cut = 0;                         // as in live::Report
     ExchangeNumbers waits = {};              // for gossip, since the last change
     int64_t transfer_id = -1, received_pieces = 0;
-    bool is_overwritten = false;  // the state with which this process has applied
+    bool is_overwritten = false;  // whether the state that it asked to join with is gone
   };
 
+  // A snapshot of the current membership and of this process's role and link.
   struct View {
     Role role = Role::kOutside;
     std::shared_ptr<LiveLink> link;      // null during a change
     const live::Entry* entry = nullptr;  // the latest, which is number `change`
     int64_t change = -1;
     bool is_applied = false;  // whether the training thread has applied all entries
-    std::vector<int> lost;    // by those that it has not
+    std::vector<int> lost;    // the sites removed by entries that are not applied yet
     int64_t held = 0;
     bool is_in_transaction = false;
     absl::Duration grace;            // infinite while a newcomer may still be loading
@@ -127,14 +132,15 @@ class MembershipAgent {
   // Counts a wait for gossip over `link`, which may be null. Returns whether that is still open.
   bool CountWait(const LiveLink* link, int64_t round);
 
-  // Raises an alarm, if `link` is still open. Without suspects it is a roll call.
+  // Raises an alarm, if `link` is still open. Without suspects, it makes all members report, which
+  // reveals those that have failed.
   void Suspect(const LiveLink* link, const std::vector<int>& sites,
                live::Alarm::Cause cause = live::Alarm::LATE);
 
   void NoteLate(std::vector<int> sites);  // for which an exchange waits, if any
   void NoteAlone();  // An exchange that changes the state has ended without the members.
 
-  // The state's place in its run. Set it before RequestJoin, if the state was loaded.
+  // The run that the training state comes from. Set it before RequestJoin if the state was loaded.
   live::Origin origin();
   void SetOrigin(const live::Origin& origin);
 
@@ -142,37 +148,39 @@ class MembershipAgent {
   void SetTotal(int64_t total);
   void NoteEnd();
 
-  // Lets a learner of this process become a member.
+  // Records that a learner of this donor has caught up, so that it can become a member.
   void NoteCaughtUp(int64_t transfer_id, const ProcessName& learner);
 
-  // Makes a change as soon as this process is a member. That entry and all later ones tell
-  // `reason`, which is not 0, to all. Only the first one counts.
+  // Starts a change, once this process is a member, that announces `reason` to all members. Later
+  // entries repeat it. `reason` must not be 0, and only the first call counts.
   void RequestStop(int reason);
 
-  bool IsStopAgreed();  // which all members find from the same step on
+  bool IsStopAgreed();  // becomes true at the same step in all members
 
   // Returns whether a change may have cut off an exchange, and is not applied yet.
   bool IsChanging();
 
-  // Replace JoinState::note for later reports, and return those of the sites that an entry names.
+  // SetNote replaces JoinState::note in later reports. NotesOf returns the notes of an entry's
+  // sites.
   void SetNote(std::string note);
   std::map<int, std::string> NotesOf(int64_t change);
 
-  // Returns the number of the latest entry that starts a run, or -1. The first value that somebody
-  // says for a `name` about that run stands.
+  // LastStart returns the number of the latest entry that starts a run, or -1. Members can publish
+  // named values about that run, and the first value for a name wins.
   int64_t LastStart();
   void Publish(int64_t start, const char* name, const std::string& value);
   std::optional<std::string> PublishedValue(int64_t start, const char* name);
 
-  // Hangs up for good.
+  // Closes the link and the store permanently, and joins the background thread.
   void Stop();
-  void Abandon(const std::string& why);  // Ends all waits, and waits for nothing.
-  absl::Status failure();                // why this process is out of the run for good
-  std::optional<int> lanes_of_run();     // if that is because it has another count
+  void Abandon(const std::string& why);  // Fails all waits, without blocking.
+  absl::Status failure();                // why this process is out of the run permanently
+  std::optional<int> lanes_of_run();     // set if it failed for having other lanes than the run
 
-  // All that follows is the training thread's.
+  // Only the training thread may call the remaining methods.
 
-  // Returns the error that ends all waiting, and says now and then what is waited for.
+  // Must be called regularly during a wait. Notifies the user, and returns an error to end the
+  // wait.
   absl::Status Poll();
   absl::Status PollInStep();  // heeds `finishes_step`
   void EndWait(absl::Time begin);
@@ -180,9 +188,9 @@ class MembershipAgent {
   absl::Duration waited();            // in all waits that have ended
   void Pause();                       // until something has happened, or for a moment
 
-  // As in Members. Next leaves the gifts to its caller, and sets `entry` to the change's.
+  // As in Members. Next leaves the transfers to its caller, and sets `entry` to the change's.
   absl::StatusOr<StepAction> Next(int64_t step, int64_t boundary, int64_t* entry);
-  absl::Status AwaitStore();  // until all that stands in it is known
+  absl::Status AwaitStore();  // until all stored entries are adopted
   void RequestJoin(const JoinState& join_state);
   void Finish();
   std::vector<Faults::Change> History(int64_t last_entry = INT64_MAX);
@@ -204,7 +212,7 @@ class MembershipAgent {
   bool IsDone(int site) const;
   void OnKeys(const StoreKeys& keys);
 
-  // These are the thread's. Those that take the lock release it meanwhile.
+  // These run on the background thread. Those that take `lock` release it temporarily.
   void Run();
   bool Advance(Lock* lock);
   std::optional<live::Alarm> WantedAlarm() const;
@@ -229,13 +237,14 @@ class MembershipAgent {
   void NoteApplied();
   void BecomeMember(int64_t change, int64_t averages);
 
+  // A description of what this process is waiting for.
   struct Wait {
     std::string what;
     std::vector<int> sites = {};
     bool is_transfer = false;
   };
   Wait WhatIsAwaited() const;
-  bool CheckWait(absl::Time now);  // returns whether it is long, and no transfer
+  bool CheckWait(absl::Time now);  // returns whether the wait is long and stalled
   live::Pulse SiteStatus() const;
   void Fail(absl::StatusCode code, std::string message);
 
@@ -245,7 +254,7 @@ class MembershipAgent {
   // ThreadSanitizer must understand this, so threads share no absl::Status (comm/mailbox.h).
   std::mutex mutex_;
   std::condition_variable wakeup_;  // for all threads
-  bool has_work_ = false;           // for the roster's own
+  bool has_work_ = false;           // wakes the background thread
   absl::StatusCode failure_ = absl::StatusCode::kOk;
   std::string why_failed_, store_error_;
   std::optional<int> lanes_of_run_;
@@ -266,11 +275,11 @@ class MembershipAgent {
   int64_t total_ = 0;
   Counters counters_;
   int64_t step_ = -1, promise_ = 0;
-  int64_t applied_ = 0;     // entries
-  int64_t dropped_by_ = 0;  // an entry
+  int64_t applied_ = 0;     // the number of applied entries
+  int64_t dropped_by_ = 0;  // the entry that excluded this process
   int64_t settled_at_ = 0;  // the step from which newcomers count as late too
   bool is_quiet_ = false, is_done_ = false, is_end_ = false;
-  bool is_left_behind_ = false;  // by members that went on
+  bool is_left_behind_ = false;  // whether the members continued without it
 
   RetryBackoff backoff_{options_.rules};
   absl::Time next_try_ = absl::InfinitePast(), shut_out_since_ = absl::InfiniteFuture();

@@ -1,4 +1,4 @@
-// The part of MembershipAgent that exchanges and steps call.
+// The methods of MembershipAgent that exchanges and training steps call.
 #include <algorithm>
 #include <utility>
 
@@ -113,7 +113,8 @@ void MembershipAgent::Suspect(const LiveLink* link, const std::vector<int>& site
                               live::Alarm::Cause cause) {
   const Lock lock(mutex_);
   if (!is_open_ || link != link_.get()) return;
-  // The loss of a learner is a calm alarm, which would wait for an average that cannot end.
+  // A pending alarm about a learner must not hide this one. It is not urgent, so it would wait for
+  // a transaction that cannot end.
   const auto is_member = [this](int site) { return IsMemberBy(latest(), site); };
   if (is_alarmed_ && (suspects_.empty() || absl::c_any_of(suspects_, is_member))) return;
   cause_ = cause;
@@ -241,7 +242,7 @@ std::optional<StepAction> MembershipAgent::TryNext(int64_t step, int64_t boundar
   }
   if ((has_reported_ && step >= promise_) || boundary == step) return action;
   const live::Entry& applied = entry(applied_ - 1);
-  const bool is_last_step =  // in which a script hears of the wish to stop
+  const bool is_last_step =  // A script needs one more step to learn of a stop request.
       options_.finishes_step && !applied.wish().empty() && step == applied.change().at_step();
   if (applied.change().worker_size() < options_.rules.min_workers && !is_last_step) return action;
   step_ = step;
@@ -284,8 +285,9 @@ void MembershipAgent::Finish() {
   done.set_averages(counters_.begun);
   const std::string key = LogKey(change() - 1, "done", options_.name);
   Put(key, done.SerializeAsString());
-  // After an alarm nobody needs this site: all hold what it has used. Its other processes need this
-  // one's reports until they are done. They also hang up to freeze, so only a closed port counts.
+  // After an alarm no peer needs this site, because all hold the results that it has used. The
+  // site's other processes need this one's reports until they are done. They also disconnect in
+  // order to report, so only a closed port shows that one has crashed.
   const int own = options_.name.site;
   bool has_lost_local_peer = false;
   const auto may_leave = [&] {

@@ -1,4 +1,4 @@
-// The part of MembershipAgent that says what a process waits for, and ends a wait that is in vain.
+// The methods of MembershipAgent that report waits to the user and time them out.
 #include <algorithm>
 #include <utility>
 
@@ -48,7 +48,8 @@ MembershipAgent::Wait MembershipAgent::WhatIsAwaited() const {
 bool MembershipAgent::CheckWait(absl::Time now) {
   const auto has_nothing_to_give = [this](const auto& place) {
     if (place.second.has_donor() || !IsDone(place.first)) return place.second.has_donor();
-    // A member that has passed this site's admission has given all, and stays while that arrives.
+    // A member that has passed this site's admission has sent everything, and stays until it
+    // arrives.
     const int64_t step = log_.done({place.first, place.second.job()}).begin()->second.step();
     return !IsMemberBy(latest(), options_.name.site) || step < latest().change().at_step();
   };

@@ -1,17 +1,7 @@
-// The contents of the store, parsed. Change number n has the keys
+// The membership log: the store's keys, parsed into one slot per membership change. README.md lists
+// the keys.
 //
-//   n.alarm                     who is suspected, or who applies
-//   n.busy                      The members live, and report once their average has ended.
-//   n.report.SITE.JOB.SHARD     where each process has frozen, and where it listens from now on
-//   n.greetK.SITE.JOB.SHARD     to which ports it could connect in its attempt number K
-//   n.give_up                   The user lets the run resume without the sites that it waits for.
-//   n.entry                     the members that follow, the cut, and the step at which they begin
-//   n.fed.SITE.JOB.SHARD        The download that began with this change has caught up.
-//   n.WORD                      what a member says about the run that this change has started
-//   n.done.SITE.JOB.SHARD       A process has made its last step.
-//
-// A job is one start of a site. The names of a site's jobs sort by the time of that. Beside the
-// pages lie the horizons (write_once_store.h), and ask.ID and answer.ID.JOB for `starling status`.
+// A job is one incarnation of a site. The names of a site's jobs sort by their start time.
 #ifndef COMM_LIVE_MEMBERSHIP_LOG_H_
 #define COMM_LIVE_MEMBERSHIP_LOG_H_
 
@@ -30,10 +20,11 @@
 
 namespace starling {
 
-// A store may hold a ledger of loops, and one of `starling train` with this before each key.
+// The key prefix of the log of `starling train`. User loops have their own log, without a prefix.
 inline constexpr char kTrainLogPrefix[] = "train-";
 inline constexpr char kGiveUpKey[] = "give_up", kAskPrefix[] = "ask.", kAnswerPrefix[] = "answer.";
 
+// The identity of a process: its site, that site's incarnation, and its rank within the site.
 struct ProcessName {
   int site = 0;
   std::string job;  // letters and digits
@@ -43,12 +34,14 @@ struct ProcessName {
 std::string LogKey(int64_t change, const char* kind);
 std::string LogKey(int64_t change, const char* kind, const ProcessName& process);
 
+// A process's in-memory copy of the membership log.
 class MembershipLog {
  public:
   using JobName = std::pair<int, std::string>;  // with its site
   template <typename T>
   using ByShard = std::map<int, T>;
 
+  // All records of one membership change.
   struct Slot {
     std::optional<live::Alarm> alarm;
     bool is_busy = false;
@@ -69,12 +62,12 @@ class MembershipLog {
   // Returns the number of the first entry from `change` on that is known, if there is any.
   std::optional<int64_t> EntryFrom(int64_t change) const;
 
-  // References stay valid. One to an empty page does not see what is added later.
+  // References stay valid. One to an empty slot does not see what is added later.
   const Slot& slot(int64_t change) const;
   const ByShard<live::Done>& done(const JobName& job) const;
 
  private:
-  std::map<std::string, std::string> values_;  // empty but for entries
+  std::map<std::string, std::string> values_;  // only entries keep their value
   std::map<int64_t, Slot> slots_;
   std::map<JobName, ByShard<live::Done>> done_;
 };

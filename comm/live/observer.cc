@@ -13,7 +13,7 @@
 namespace starling {
 namespace {
 
-// A store that reports no trouble may still be sending a long history.
+// A store that reports no error may still be sending a long history.
 constexpr absl::Duration kStoreErrorTimeout = absl::Seconds(5),
                          kStoreReadTimeout = absl::Minutes(2);
 

@@ -1,4 +1,5 @@
-// Reads a store from outside its run, for `starling status` and `starling store --give_up`.
+// Access to a run's store from outside the run, for `starling status` and `starling store
+// --give_up`.
 #ifndef COMM_LIVE_OBSERVER_H_
 #define COMM_LIVE_OBSERVER_H_
 
@@ -19,23 +20,26 @@
 
 namespace starling {
 
+// A snapshot of a run: its membership log and the status of its sites.
 struct RunView {
-  std::string prefix;  // of the ledger's keys
+  std::string prefix;  // of the log's keys
   MembershipLog log;
-  int64_t changes = 0;                  // the number of the page that has no entry yet
+  int64_t changes = 0;                  // the number of the slot that has no entry yet
   std::map<int, live::Pulse> statuses;  // of the sites that have answered
 };
 
-// Both calls return UNAVAILABLE if the store does not answer.
+// A store client that inspects a run without joining it. Both calls return UNAVAILABLE if the store
+// does not answer.
 class RunObserver {
  public:
   explicit RunObserver(std::unique_ptr<WriteOnceStore> store);
 
-  // Asks the sites where they stand, and gives those that should be running `timeout` to answer.
-  // Of the ledgers of loops and of `train` it returns the one in use, or else the one used last.
+  // Asks the sites for their status, and waits up to `timeout` for those that should be running. Of
+  // the logs of loops and of `train`, it returns the one in use, or else the one used last.
   absl::StatusOr<RunView> Query(absl::Duration timeout);
 
-  // Lets the sites that wait to start do so. Returns FAILED_PRECONDITION if there are none.
+  // Lets waiting sites start without the absent ones. Returns FAILED_PRECONDITION if there are
+  // none.
   absl::Status GiveUp(const RunView& view);
 
  private:

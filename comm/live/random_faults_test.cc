@@ -123,6 +123,7 @@ class Scripts {
   std::set<uint64_t> entrances_, legitimate_ = {0};
 };
 
+// A random sequence of faults, applied to a set of test sites.
 class FaultSchedule {
  public:
   FaultSchedule(bool is_train, uint64_t seed)
@@ -165,7 +166,7 @@ class FaultSchedule {
         return Restart({site});
       case 1:
         return Restart({site, other});
-      case 2:  // The others have to have checkpoints, or only the user could let the run go on.
+      case 2:  // The others have to have checkpoints, or only the user could let the run continue.
         if (!Settle()) return false;
         sites_.Kill(site);
         scripts_.Wipe(site);

@@ -13,6 +13,7 @@
 namespace starling {
 namespace {
 
+// An exchange of a replay, whose outcome a callback decides once it has ended.
 class ReplayedWork final : public AwaitedWork {
  public:
   ReplayedWork(std::unique_ptr<Work> work, std::function<absl::Status()> then)
@@ -34,6 +35,7 @@ const Faults::Change::Join* JoinOf(const Faults::Change& change, int worker) {
   return join == change.join().end() ? nullptr : &*join;
 }
 
+// The implementation of Members that follows a recorded history.
 class ReplayedMembers final : public Members {
  public:
   ReplayedMembers(const Faults& history, Communicator* world, int shard, bool has_started)

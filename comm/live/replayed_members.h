@@ -1,4 +1,4 @@
-// Repeats the history of live members bitwise, over any communicator that connects all of them.
+// Bitwise replay of a recorded membership history, over any communicator that connects all workers.
 //
 // A lost worker computes until its change is applied, and the others ignore it from the cut on.
 #ifndef COMM_LIVE_REPLAYED_MEMBERS_H_

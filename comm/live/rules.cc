@@ -7,10 +7,10 @@
 namespace starling {
 namespace {
 
-// In units of the first pause, so by default a minute and five minutes.
+// These are multiples of the first backoff, so by default a minute and five minutes.
 constexpr int kLongestPause = 120, kBackoffResetTime = 600;
 
-// Numbers of runs mean nothing in another store, as after new folders.
+// Run numbers are comparable only within one store, and new site folders make a new store.
 bool IsOfOtherRun(const live::Report& applicant, const live::Run& run) {
   const live::Origin &own = applicant.origin(), &runs = run.origin();
   if (own.store().empty()) return false;
@@ -55,13 +55,14 @@ live::Run RunAfter(const MembershipLog& log, int64_t change) {
   if (change < 0) return {};
   const live::Entry& entry = *log.slot(change).entry;
   live::Run run = entry.run();
-  if (!entry.has_run()) {  // A release has written it.
+  if (!entry.has_run()) {  // An earlier release wrote this entry.
     *run.mutable_member() = entry.change().worker();
     run.set_reached(entry.change().at_step());
   }
   for (const auto& [site, place] : entry.place()) {
     for (const auto& [shard, done] : log.done({site, place.job()})) {
-      if (!entry.has_run()) return {};  // which did not tell a stop from the end
+      // That release did not distinguish a stop from the run's end.
+      if (!entry.has_run()) return {};
       run.set_reached(std::max(run.reached(), done.step() + 1));
       run.set_passed(std::max(run.passed(), done.step() + 1));
       if (done.is_end() && done.step() + 1 >= run.total()) run.set_ended_at(done.step() + 1);
@@ -75,7 +76,7 @@ StateKind KindOf(const live::Report& applicant, const live::Run& run) {
   const live::Origin::Parting parting = applicant.origin().parting();
   if (parting == live::Origin::DROPPED) return StateKind::kMadeAlone;
   if (IsOfOtherRun(applicant, run)) return StateKind::kOfOtherRun;
-  // If all have left in one average, one of them has to stand for the run.
+  // If all sites left during the same transaction, one of their states must count as the run's.
   const bool is_passed = parting == live::Origin::LEFT &&
                          (applicant.step() <= run.passed() || applicant.step() < run.reached());
   return is_passed ? StateKind::kMadeAlone : StateKind::kOfRun;

@@ -1,6 +1,6 @@
-// The rules of a run whose members change, for `starling train` and for loops alike: how long a
-// site is waited for, when it is tried again, which state wins, and when the run has ended.
-// decision.h applies them, and docs/faults.md lists the limits.
+// The policies of the membership protocol, for `starling train` and for loops alike: timeouts,
+// retries, which state a run resumes from, and when it has ended. decision.h applies them, and
+// docs/faults.md lists the limits.
 #ifndef COMM_LIVE_RULES_H_
 #define COMM_LIVE_RULES_H_
 
@@ -18,6 +18,7 @@
 
 namespace starling {
 
+// The timeouts and policies by which membership changes are decided.
 struct ChangeRules {
   // Returns the rules for `sites` with disks of their own, which join while the others train.
   static ChangeRules OfSites(int sites, int min_workers, double timeout_seconds);
@@ -27,11 +28,15 @@ struct ChangeRules {
   int64_t interval = 1;     // steps from one mixing to the next
   bool catches_up = false;  // whether a site can download while the others train
 
-  absl::Duration silence = kSiteSilence;              // after which a missing report means a loss
-  absl::Duration timeout = absl::Seconds(600);        // the same while the members are busy
-  absl::Duration start_timeout = absl::Seconds(60);   // after which min_workers start a run
-  absl::Duration resume_timeout = absl::Seconds(60);  // the same from a state after step 0
-  absl::Duration probe_interval = absl::Milliseconds(250);  // at the ports of missing sites
+  // A site whose report is missing for this long has failed.
+  absl::Duration silence = kSiteSilence;
+  // Replaces `silence` while the members are busy, and limits the wait for an exchange.
+  absl::Duration timeout = absl::Seconds(600);
+  // After this long, min_workers sites start a run without the others.
+  absl::Duration start_timeout = absl::Seconds(60);
+  // Replaces `start_timeout` if the run resumes from a step after 0.
+  absl::Duration resume_timeout = absl::Seconds(60);
+  absl::Duration probe_interval = absl::Milliseconds(250);  // between probes of ports
   absl::Duration first_backoff = absl::Milliseconds(500);   // of RetryBackoff
 
   // After so long a site says what it waits for, and stops waiting if it wants to leave.
@@ -57,8 +62,7 @@ struct ChangeRules {
       incompatibility = nullptr;
 };
 
-// Each try of a site that keeps failing costs the members a change, so the pauses between them
-// double.
+// Exponential backoff for attempts to join, each of which costs the members a change.
 class RetryBackoff {
  public:
   explicit RetryBackoff(const ChangeRules& rules = {}) : first_(rules.first_backoff) {}
@@ -72,18 +76,19 @@ class RetryBackoff {
   absl::Time failed_ = absl::InfinitePast();
 };
 
-// Takes by site what each is doing, as a number that is even if it trains. Returns all but the
-// largest group that does the same. Among equal groups one that trains stays, and then the lowest
-// rank's.
+// Returns the sites outside the largest group that makes the same call. `calls` has a signature for
+// each site, which is even if the site trains. In a tie a training group wins, and then the group
+// with the lowest rank.
 std::vector<int> SitesOutOfStep(const std::map<int, uint64_t>& calls);
 
-// Returns what the ledger knows of the run after entry number `change`, which may be -1.
+// Returns what the log knows of the run after entry number `change`, which may be -1.
 live::Run RunAfter(const MembershipLog& log, int64_t change);
 
-// What a state is worth when a run starts. Within a kind the later step wins.
+// The preference among training states when a run starts, from worst to best. Within a kind the
+// later step wins.
 enum class StateKind {
-  kLost,        // to damage, or to half a download
-  kMadeAlone,   // by a site that the run has gone on without
+  kLost,        // damaged, or partly overwritten by a download
+  kMadeAlone,   // by a site that the run has continued without
   kEmpty,       // of step 0
   kOfOtherRun,  // A run may branch off it, but never switches to it.
   kOfRun,       // or of unknown origin, as those of releases and of `starling train` are

@@ -10,8 +10,8 @@
 namespace starling {
 namespace {
 
-// An item is a piece with its size, and then its pieces. As many are in flight as have arrived in
-// this time, so that an average that begins soon has the link to itself.
+// An item is sent as its size, followed by its pieces. The send window is the number of pieces
+// acknowledged within this time, so that a transfer delays the next transaction only briefly.
 constexpr absl::Duration kTimeToDrain = absl::Milliseconds(500);
 constexpr size_t kFewestInFlight = 16, kMostInFlight = 160;
 
@@ -109,7 +109,7 @@ bool StateSender::SendPending(int site, Stream* stream, const MembershipAgent::V
     stream->acks.push_back(now);
   }
   while (!stream->acks.empty() && now - stream->acks[0] > kTimeToDrain) stream->acks.pop_front();
-  // An average waits for a site that is a member already.
+  // A transaction waits for a site that is a member already.
   const bool yields = view.is_in_transaction && !IsMemberBy(*view.entry, site);
   const size_t window =
       yields ? 1 : std::clamp(stream->acks.size(), kFewestInFlight, kMostInFlight);

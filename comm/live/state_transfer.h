@@ -1,5 +1,6 @@
-// The downloads of sites that join. A donor never waits for one. Items travel in pieces, which are
-// kept until they are acknowledged, so a download goes on after a change where it was.
+// State transfer from a member (the donor) to a joining site (the learner). The donor never blocks
+// on it. Items are sent in pieces that are kept until they are acknowledged, so a transfer resumes
+// where it was after a membership change.
 #ifndef COMM_LIVE_STATE_TRANSFER_H_
 #define COMM_LIVE_STATE_TRANSFER_H_
 
@@ -20,14 +21,14 @@
 
 namespace starling {
 
-// A donor's side. The training thread uses it. While there are downloads, a thread of its own sends
-// and frees their pieces, however long a step takes.
+// Sends a donor's state to its learners. Only the training thread calls it. A background thread
+// sends and frees the pieces, however long a step takes.
 class StateSender {
  public:
   explicit StateSender(MembershipAgent* agent) : agent_(agent) {}
-  ~StateSender();  // The roster must have stopped.
+  ~StateSender();  // The agent must have stopped.
 
-  // Begins the download that change number `transfer_id` has called for.
+  // Begins a transfer to `site`. `transfer_id` is the number of the change that has ordered it.
   void Open(int site, int64_t transfer_id);
 
   // These do nothing if a later change has ended the download.
@@ -37,18 +38,20 @@ class StateSender {
   std::vector<int> sites();  // that expect more items
 
  private:
+  // One message of an item.
   struct Piece {
     std::shared_ptr<const std::string> item;
     Buffer bytes;
     int64_t record;
     std::unique_ptr<Work> work;  // destroyed before the item
   };
+  // The send queue and flow control for one learner.
   struct Stream {
     int64_t number = 0;
     std::shared_ptr<LiveLink> link;
     std::deque<Piece> pieces;  // that are not acknowledged
     int64_t first = 0;         // the number of the first of them
-    size_t sent = 0;           // of them
+    size_t sent = 0;           // how many of them are in flight
     int64_t records = 0, state_bytes = 0, backlog = 0;
     std::deque<absl::Time> acks;  // the recent ones
     bool is_complete = false;
@@ -56,8 +59,8 @@ class StateSender {
 
   void Run();
 
-  // These send what is due, with the mutex held, and return whether any stream, or this one, goes
-  // on.
+  // These send what the window allows, with the mutex held. They return whether any stream, or the
+  // given one, is still active.
   bool SendPending();
   bool SendPending(int site, Stream* stream, const MembershipAgent::View& view);
 
@@ -68,16 +71,16 @@ class StateSender {
   std::thread thread_;
 };
 
-// A learner's side.
+// Receives and acknowledges a donor's state at a learner.
 class StateReceiver {
  public:
   explicit StateReceiver(MembershipAgent* agent) : agent_(agent) {}
 
-  // Returns nothing if this process is no learner any more.
+  // Waits for the next item. Returns nothing if this process is no longer a learner.
   absl::StatusOr<std::optional<std::string>> ReceiveItem();
 
  private:
-  // Returns whether the piece has arrived, and counts.
+  // Returns whether the piece arrived while the link was still open.
   absl::StatusOr<bool> Receive(const MembershipAgent::View& view, int donor, Buffer into,
                                bool ends_item);
 

@@ -1,4 +1,4 @@
-// What the tests of all forms of WriteOnceStore share.
+// Helpers and conformance checks for the tests of all WriteOnceStore implementations.
 #ifndef COMM_LIVE_STORE_TESTING_H_
 #define COMM_LIVE_STORE_TESTING_H_
 
@@ -22,7 +22,8 @@
 
 namespace starling {
 
-// A store, and what its listener has heard. A wait that lasts a minute fails the test.
+// A store client that records the keys and errors that its listener receives. A wait that lasts a
+// minute fails the test.
 class WatchedStore {
  public:
   explicit WatchedStore(std::unique_ptr<WriteOnceStore> store,
@@ -113,7 +114,7 @@ inline void ExpectThatTheFirstWriteWins(WatchedStore* a, WatchedStore* b) {
   EXPECT_EQ(a->Await("bytes"), bytes);
 }
 
-// `open` makes clients of a store that has no ledger yet.
+// `open` makes clients of a store that has no log yet.
 inline void ExpectThatAJoinerReadsOnlyRecentSlots(
     const std::function<std::unique_ptr<WriteOnceStore>()>& open) {
   WatchedStore writer(open());

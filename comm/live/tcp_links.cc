@@ -41,9 +41,9 @@
 namespace starling {
 namespace {
 
-// An address is "HOST:PORT:MACHINE". A process may be unable to reach its own site's public host,
-// so those of one machine recognize each other by the last word. At a relay, the whole address is a
-// process's name.
+// A parsed address of the form "HOST:PORT:MACHINE". A process may be unable to reach its own site's
+// public host, so those of one machine recognize each other by the last word. At a relay, the whole
+// address is a process's name.
 struct LinkAddress {
   explicit LinkAddress(const std::string& text) {
     std::vector<std::string> words = absl::StrSplit(text, absl::MaxSplits(':', 2));
@@ -63,7 +63,7 @@ Network NetworkOf(const TcpLinkOptions& options) {
   return network;
 }
 
-// Suffices to reopen a tunnel. The others stand still for so long when a site is killed.
+// This suffices to reopen a tunnel. The other sites stall for this long when one is killed.
 constexpr absl::Duration kTimeToReopen = absl::Seconds(10);
 
 // The descriptors of a link without connections. ZeroMQ aborts if it lacks some of them.
@@ -92,6 +92,7 @@ std::string RaiseFileLimit(int64_t wanted) {
                       "; raise the hard limit, which `ulimit -Hn` shows");
 }
 
+// A LinkFactory that listens on one TCP port, directly or behind a relay.
 class TcpLinkFactory final : public LinkFactory {
  public:
   TcpLinkFactory(const TcpLinkOptions& options, int listener)
@@ -110,7 +111,8 @@ class TcpLinkFactory final : public LinkFactory {
                                                  std::function<void(int)> lost) override;
 
   bool IsRefused(const std::string& address) override {
-    if (IsRelayed(address)) return false;  // Only a tunnel may be gone.
+    // A refusal through a relay may only mean that a tunnel is down.
+    if (IsRelayed(address)) return false;
     const LinkAddress other(address);
     return ProbePort(HostOf(other), other.port) == PortState::kClosed;
   }
@@ -208,6 +210,7 @@ class TcpLinkFactory final : public LinkFactory {
   std::unique_ptr<Tunnel> tunnel_;  // or null
 };
 
+// A LiveLink over TcpTransport.
 class TcpLink final : public LiveLink {
  public:
   TcpLink(const TcpLinkFactory* links, const TcpLinkOptions& options, std::function<void(int)> lost)

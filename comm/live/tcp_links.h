@@ -1,4 +1,4 @@
-// Links between sites: encrypted, over TcpTransport, with one port for each process.
+// The TCP implementation of links, with encryption and one port per process.
 #ifndef COMM_LIVE_TCP_LINKS_H_
 #define COMM_LIVE_TCP_LINKS_H_
 
@@ -12,13 +12,14 @@
 
 namespace starling {
 
+// The address, security settings and heartbeat timeout of a process's TCP links.
 struct TcpLinkOptions {
   int process = 0, processes = 1;
-  // At which the others reach this process. The host may be several addresses with commas between
-  // them, and with port 0 the system picks one.
+  // The address at which the others reach this process. The host may be several addresses with
+  // commas between them, and with port 0 the system picks one.
   SiteAddress address;
   Network network;       // with the secret; its sites are not used
-  bool encrypts = true;  // If not, the secret only keeps strangers out.
+  bool encrypts = true;  // If false, the secret only authenticates peers.
 
   // A process that answers no heartbeat for so long is lost.
   absl::Duration heartbeat = kSiteSilence;

@@ -7,7 +7,7 @@
 namespace starling {
 namespace {
 
-// Averages use the buckets 0 to 2.
+// Transactions use the buckets 0 to 2.
 MessageKey WaitNoticeKey(int64_t number) { return {kCommitStream, number, 3, 0}; }
 MessageKey CallKey(int64_t transaction) { return {kCommitStream, transaction, 4, 0}; }
 

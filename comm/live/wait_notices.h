@@ -1,6 +1,8 @@
-// In gossip, a site that waits for a late neighbour makes its other neighbours wait in turn. It
-// tells them so, or they might name it in place of the one that is late. A site that waits in
-// averaged() says so too, because its neighbours may have passed that step without the call.
+// Messages that keep a blocked gossip peer from being suspected.
+//
+// A site that waits for a late neighbour delays its other neighbours in turn. It notifies them, so
+// that they do not suspect it in place of the late one. A site that waits in averaged() announces
+// that too, because its neighbours may have passed that step without the call.
 #ifndef COMM_LIVE_WAIT_NOTICES_H_
 #define COMM_LIVE_WAIT_NOTICES_H_
 
@@ -15,26 +17,28 @@
 
 namespace starling {
 
-// Tells `peer` that this process waits in average number `transaction`, after so many `steps`.
+// Tells `peer` that this process waits in transaction number `transaction`, after so many `steps`.
 void AnnounceCall(LiveLink* link, int peer, int64_t transaction, int64_t steps);
 
-// One thread uses it, and destroys it only once the link is closed.
+// Sends and receives the notices by which a process says that it is alive but waiting. One thread
+// uses it, and destroys it only once the link is closed.
 class WaitNotices {
  public:
   WaitNotices(std::shared_ptr<LiveLink> link, std::vector<int> peers)
       : link_(std::move(link)), peers_(std::move(peers)) {}
 
-  void SendToAll();  // to all peers
+  void SendToAll();
 
-  // Returns whether `peer` has made one since the last call.
+  // Returns whether `peer` has sent a notice since the last call.
   bool HasNewFrom(int peer);
 
-  // Returns the steps that `peer` has announced for an average, if it has.
+  // Returns the steps that `peer` has announced for a transaction, if it has.
   std::optional<int64_t> CallOf(int peer, int64_t transaction);
 
   const std::vector<int>& peers() const { return peers_; }
 
  private:
+  // The pending receives from one peer.
   struct Inbox {
     int64_t taken = 0;
     std::unique_ptr<Work> next;

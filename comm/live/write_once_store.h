@@ -1,5 +1,5 @@
-// The store through which sites agree. Its one operation writes a key unless that exists, so it
-// needs no election, and it is idle while the members stay the same.
+// The interface to the key-value store through which sites reach consensus. Its only write is
+// put-if-absent, so the sites need no leader, and it is idle while the members stay the same.
 #ifndef COMM_LIVE_WRITE_ONCE_STORE_H_
 #define COMM_LIVE_WRITE_ONCE_STORE_H_
 
@@ -16,12 +16,13 @@ namespace starling {
 
 using StoreKeys = std::map<std::string, std::string>;
 
-// A ledger has the keys PREFIX + "PAGE.REST", with consecutive pages from 0. The key
-// PREFIX + HorizonKey(page) says that a new listener needs no earlier pages but those that its
-// value lists, separated by blanks. Horizon keys sort by their page.
+// A log has the keys PREFIX + "SLOT.REST", with consecutive slots from 0. The key PREFIX +
+// HorizonKey(slot) says that a new listener needs no earlier slots but those that its value lists,
+// separated by blanks. Horizon keys sort by their slot.
 inline constexpr char kHorizonPrefix[] = "from.";
 std::string HorizonKey(int64_t slot);
 
+// The point in a log from which a new client starts reading.
 struct LogHorizon {
   std::string key;  // empty if there is none
   int64_t slot = 0;
@@ -29,15 +30,16 @@ struct LogHorizon {
 };
 LogHorizon HighestHorizon(const StoreKeys& keys, const std::string& log_prefix);
 
-// The highest horizon key of the prefix `log_prefix`, and the keys of the pages that are still
+// The highest horizon key of the prefix `log_prefix`, and the keys of the slots that are still
 // needed.
 StoreKeys RecentKeys(const StoreKeys& all, const std::string& log_prefix);
 
+// A client of a key-value store in which the first write to each key wins.
 class WriteOnceStore {
  public:
-  // Both are called on the store's threads, until it is destroyed.
+  // The callbacks of a watch on the store. They run on its threads until it is destroyed.
   struct Listener {
-    // Gets every key that stands at least once. The first call has all that stand by then.
+    // Receives every stored key at least once. The first call has all that are stored by then.
     std::function<void(const StoreKeys& keys)> on_keys;
 
     // Gets UNAVAILABLE while the store is out of reach, and another error if it will stay so.
@@ -51,7 +53,7 @@ class WriteOnceStore {
   virtual ~WriteOnceStore() = default;
   virtual void Listen(Listener listener) = 0;  // once, before the first Put
 
-  // Does not wait for the network. It tries until the key has a value, be it another one.
+  // Writes asynchronously, and retries until the key has this or another client's value.
   virtual void Put(const std::string& key, const std::string& value) = 0;
 };
 

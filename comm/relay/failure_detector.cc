@@ -22,7 +22,7 @@ void RelayFailureDetector::Begin(const std::string& name, std::function<void(boo
 void RelayFailureDetector::Stop() {
   const std::lock_guard<std::mutex> lock(mutex_);
   stop_ = true;
-  probes_.clear();  // waits
+  probes_.clear();  // joins the probes
 }
 
 }  // namespace starling

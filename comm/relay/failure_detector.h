@@ -1,5 +1,5 @@
-// A connection through a relay also ends when either tunnel breaks. This finds out whether the
-// process at its other end is lost too.
+// Failure detection for peers behind a relay. A relayed connection also ends when either tunnel
+// breaks, so its end alone does not show that the peer has failed.
 #ifndef COMM_RELAY_FAILURE_DETECTOR_H_
 #define COMM_RELAY_FAILURE_DETECTOR_H_
 
@@ -15,10 +15,10 @@
 
 namespace starling {
 
-// Thread-safe.
+// Probes a disconnected peer to tell its crash from a broken tunnel. Thread-safe.
 class RelayFailureDetector {
  public:
-  // A process is lost if it does not answer within `timeout`, while `tunnel` stands.
+  // A process has failed if it does not answer within `timeout` while `tunnel` is connected.
   RelayFailureDetector(Tunnel* tunnel, absl::Duration timeout)
       : tunnel_(tunnel), timeout_(timeout) {}
   ~RelayFailureDetector() { Stop(); }
@@ -26,7 +26,7 @@ class RelayFailureDetector {
   // Calls `on_result` on another thread. Only the first call for a name counts.
   void Begin(const std::string& name, std::function<void(bool is_lost)> on_result);
 
-  void Stop();  // After it no verdict comes, and the tunnel may be destroyed.
+  void Stop();  // Afterwards no callback runs, and the tunnel may be destroyed.
 
  private:
   Tunnel* const tunnel_;

@@ -14,7 +14,8 @@
 
 namespace starling {
 
-// Errors quote ssh. They are FAILED_PRECONDITION if the user has to act, and else UNAVAILABLE.
+// An SSH control connection that forwards ports and runs commands on the relay. Errors quote ssh.
+// They are FAILED_PRECONDITION if the user has to act, and else UNAVAILABLE.
 class SshLogin {
  public:
   // All calls return soon after `*stop` becomes true.

@@ -1,4 +1,5 @@
-// Connects processes that accept no connections, through a machine with a default sshd.
+// SSH tunnels between processes that accept no inbound connections, through a relay with a default
+// sshd.
 //
 // A listener has a name, which stands for a socket file on that relay. A port would not do, because
 // sshd holds that of a vanished machine for hours, while a file can be replaced. A thread keeps one
@@ -27,7 +28,7 @@ inline constexpr char kTunnelHost[] = "127.0.0.1";  // of all ports below
 // ssh gives each stream a window of 2 MB, and these together fill that of its TCP connection.
 inline constexpr int kTunnelStreams = 8;
 
-// Thread-safe.
+// A self-reconnecting SSH tunnel through which a process reaches named peers. Thread-safe.
 class Tunnel {
  public:
   // Does not wait. `relay` is ssh's destination. Tunnels with the same `secret` share their names,
@@ -36,21 +37,23 @@ class Tunnel {
   Tunnel(std::string relay, std::string secret, std::string name = "", int port = 0);
   ~Tunnel();
 
-  // OK while it stands. Any error but UNAVAILABLE means that it never has, and the user must act.
+  // Returns OK while connected. Any error but UNAVAILABLE means that the tunnel has never been
+  // connected, and that the user must act.
   absl::Status status() const;
   absl::Status AwaitFirstTry() const;
   bool has_tried() const { return has_tried_; }
 
-  // Returns the local port that leads to `name` whenever the tunnel stands. It accepts connections
-  // whether or not anybody has that name.
+  // Returns the local port that leads to `name` whenever the tunnel is connected. It accepts
+  // connections whether or not anybody has that name.
   absl::StatusOr<int> PortTo(const std::string& name);
 
-  // Returns whether `name` has greeted a connection. Reach tries again as long as `should_continue`
+  // Returns whether `name` responds to a connection. Reach tries again as long as `should_continue`
   // allows.
   bool Answers(const std::string& name);
   bool Reach(const std::string& name, const std::function<bool()>& should_continue);
 
  private:
+  // A local port that ssh forwards to a peer's socket on the relay.
   struct LocalForward {
     int reservation, port;  // A bound socket keeps the port while no ssh listens at it.
     bool is_forwarded;
@@ -61,7 +64,7 @@ class Tunnel {
   absl::StatusOr<int> Reserve(const std::string& name);
   bool RespondsSoonAt(int port) const;
 
-  // These are the thread's.
+  // These run on the background thread.
   void ReconnectLoop();
   absl::Status RunConnection();
   absl::Status OpenRemoteForward(SshLogin* login);

@@ -23,6 +23,7 @@
 namespace starling {
 namespace {
 
+// The deployment in which all workers share the run directory, which also holds the store.
 class SharedDeployment final : public Deployment {
  public:
   bool has_own_disk() const override { return false; }
@@ -77,7 +78,7 @@ class SharedDeployment final : public Deployment {
 
   absl::Status NoteMissedEnd(const Plan&, const std::string&, const RunEnd&,
                              const absl::Status&) const override {
-    return absl::OkStatus();  // Those who were there have written it.
+    return absl::OkStatus();  // The workers that finished have recorded it.
   }
 };
 
@@ -109,6 +110,7 @@ absl::Status RefusalOfRelay(const Plan& plan) {
           : obstacle));
 }
 
+// The deployment in which each worker is a site with its own disk and user.
 class SiteDeployment final : public Deployment {
  public:
   explicit SiteDeployment(SiteFolder site) : site_(std::move(site)) {}
@@ -156,7 +158,7 @@ class SiteDeployment final : public Deployment {
     if (site_.has_relay()) {
       if (!ObstacleToLiveMembers(plan).empty()) return RefusalOfRelay(plan);
       access.link.relay = site_.relay;
-      access.network.sites.clear();  // They are no addresses to knock at.
+      access.network.sites.clear();  // Behind a relay these cannot be probed.
     }
     ASSIGN_OR_RETURN(access.store, plan.config.has_min_workers()
                                        ? OpenSiteStore(site_, {ProgramFile()}, /*may_start=*/false)
@@ -183,7 +185,7 @@ class SiteDeployment final : public Deployment {
     return RunDirectory::Open(directory);
   }
 
-  // A run that is done may go on for more steps, and another one may have begun since.
+  // A run that is done may continue for more steps, and another one may have begun since.
   absl::StatusOr<bool> HasEnded(const Plan& plan, const RunPlace& place, const RunEnd& end,
                                 int64_t latest_step) const override {
     const auto manifest = ParseManifest(end.manifest(), "");

@@ -1,4 +1,4 @@
-// All that depends on whether a process of `train` is a site or shares the run directory.
+// The two deployments of `starling train`: separate sites, or workers that share a run directory.
 #ifndef EXPERIMENTS_FAULT_TOLERANCE_DEPLOYMENT_H_
 #define EXPERIMENTS_FAULT_TOLERANCE_DEPLOYMENT_H_
 
@@ -18,9 +18,11 @@
 
 namespace starling {
 
+// The interface to storage, networking and supervision, which differ between deployments.
 // `directory` is always the run directory.
 class Deployment {
  public:
+  // The store client and network settings with which a worker reaches its peers.
   struct Access {
     std::unique_ptr<WriteOnceStore> store;
     Network network;

@@ -1,4 +1,4 @@
-// What `starling train` gives to a process that survives failures, and what it learns meanwhile.
+// The input of a fault-tolerant `starling train` process.
 #ifndef EXPERIMENTS_FAULT_TOLERANCE_ELASTIC_JOB_H_
 #define EXPERIMENTS_FAULT_TOLERANCE_ELASTIC_JOB_H_
 
@@ -19,6 +19,7 @@
 
 namespace starling {
 
+// A training job and the context that persists across a process's attempts to join its run.
 struct ElasticJob {
   const Job* job = nullptr;  // None of these is owned. The job's plan gets the run's history.
   const Deployment* deployment = nullptr;

@@ -104,7 +104,8 @@ absl::StatusOr<ElasticOutcome> TrainThroughFailures(ElasticJob job) {
       WriteFailure(*job.plan(), failure, job.place.directory);
       return failure;
     }
-    if (!is_live && tries <= 2) backoff.emplace();  // There all start again at each change.
+    // Here every change restarts all workers, so the first restarts are not failures.
+    if (!is_live && tries <= 2) backoff.emplace();
     pause = backoff->AfterFailure(absl::Now());
   }
 }

@@ -1,9 +1,10 @@
-// How `starling train` survives failures, with min_workers on backend "tcp" or with --site.
+// The entry points of fault-tolerant `starling train`, with min_workers on backend "tcp" or with
+// --site.
 //
-// The workers agree on their members through a store (session.h). Most methods then go on without a
-// lost worker at once, and admit one that returns (live_participant.h). The others go back to their
-// latest checkpoint (restarting_participant.h). No process ends because another one has. With
-// min_workers a parent starts a worker again that was killed (worker_supervisor.h).
+// The workers agree on their members through a store (session.h). Most methods then continue
+// without a lost worker at once, and admit one that returns (live_participant.h). The others go
+// back to their latest checkpoint (restarting_participant.h). No process ends because another one
+// has. With min_workers a parent starts a worker again that was killed (worker_supervisor.h).
 #ifndef EXPERIMENTS_FAULT_TOLERANCE_FAULT_TOLERANCE_H_
 #define EXPERIMENTS_FAULT_TOLERANCE_FAULT_TOLERANCE_H_
 
@@ -28,9 +29,10 @@ absl::StatusOr<std::optional<int>> SuperviseIfNeeded(const Deployment& deploymen
                                                      const RunPlaceOptions& place,
                                                      std::vector<std::string> command_line);
 
+// The result of a fault-tolerant run for one process.
 struct ElasticOutcome {
   std::optional<RunResult> result;  // absent if this worker was not there at the end
-  int exit_code = 0;                // in that case
+  int exit_code = 0;                // used if `result` is absent
 };
 
 absl::StatusOr<ElasticOutcome> TrainThroughFailures(ElasticJob job);

@@ -1,9 +1,9 @@
-// The monitor of a process whose run has live members.
+// Metric collection that survives the failure of the coordinator.
 //
-// Each member keeps its own reports and the common measurements since the last snapshot of the
-// record (live_record.h). It also mails its reports to the coordinator, whose monitor alone records
-// and shows them. Mail may be lost in a change. The coordinator then gets the rest from these
-// journals, and a new coordinator gets all of it.
+// Each member journals its own reports and the common measurements since the last snapshot of the
+// record (live_record.h). It also sends its reports to the coordinator, which alone records and
+// shows them. If a membership change loses some, the coordinator recovers them from the journals. A
+// new coordinator replays the journals in full.
 #ifndef EXPERIMENTS_FAULT_TOLERANCE_LIVE_MONITOR_H_
 #define EXPERIMENTS_FAULT_TOLERANCE_LIVE_MONITOR_H_
 
@@ -22,6 +22,7 @@
 
 namespace starling {
 
+// A Monitor that journals a member's metrics and forwards them to the current coordinator.
 class LiveMonitor final : public Monitor {
  public:
   // Nothing is owned. `plan` gets the history of the run.
@@ -32,7 +33,7 @@ class LiveMonitor final : public Monitor {
   absl::Status ReportConsensus(int64_t step, double distance) override;
   absl::Status ReportEvaluation(int64_t step, Split split, const Evaluation& evaluation) override;
 
-  // A stop is a wish of the roster, and Stop follows when the members have agreed on its step.
+  // RequestStop proposes a stop to the members, and Stop follows once they agree on its step.
   void RequestStop(StopReason reason) override {
     agent_->RequestStop(static_cast<int>(reason) + 1);
   }
@@ -40,13 +41,13 @@ class LiveMonitor final : public Monitor {
 
   void Abandon() { agent_->Stop(); }  // The run then starts again from a checkpoint.
 
-  // Makes this the coordinator's monitor, which goes on from the last snapshot.
+  // Makes this the coordinator's monitor, which continues from the last snapshot.
   void TakeOver(std::vector<std::unique_ptr<MetricSink>> sinks,
                 std::unique_ptr<DigestTrailWriter> digests);
   void SetCoordinator(int worker) { coordinator_ = worker; }
   bool writes() const { return writes_; }
 
-  int64_t NextReportStepOf(int worker) const;  // the step of its next report
+  int64_t NextReportStepOf(int worker) const;
   std::string ReportsFrom(int64_t step) const;
   std::string TakeTrace();
 
@@ -57,6 +58,7 @@ class LiveMonitor final : public Monitor {
   void ClearJournal();
 
  private:
+  // A journaled evaluation or consensus distance.
   struct Measurement {
     int64_t step = 0;
     double wall_seconds = 0, distance = 0;
@@ -64,6 +66,7 @@ class LiveMonitor final : public Monitor {
     std::optional<Evaluation> evaluation = std::nullopt;  // or else the distance
   };
 
+  // The pending receive of one worker's reports.
   struct Inbox {
     int64_t taken = 0;
     std::string bytes;
@@ -84,10 +87,10 @@ class LiveMonitor final : public Monitor {
   std::vector<RunMessage::Step> reports_;
   std::vector<double> report_seconds_;     // on the run's clock
   std::vector<Measurement> measurements_;  // that this monitor has not recorded
-  size_t sent_reports_ = 0;                // of the reports
+  size_t sent_reports_ = 0;                // how many of `reports_` were sent
 
   std::shared_ptr<LiveLink> link_;
-  int64_t sent_ = 0;              // letters, on that link
+  int64_t sent_ = 0;              // messages sent on `link_`
   std::map<int, Inbox> inboxes_;  // by worker
   double next_exchange_ = 0, next_heartbeat_ = 0;
 

@@ -18,6 +18,7 @@
 namespace starling {
 namespace {
 
+// A Backend that runs this process's worker over Members.
 class MemberBackend final : public Backend {
  public:
   MemberBackend(const Experiment& config, Members* members)

@@ -1,4 +1,4 @@
-// A process's part in a run whose members change while the others train.
+// Recovery without restart: the other workers keep training while one fails or joins.
 #ifndef EXPERIMENTS_FAULT_TOLERANCE_LIVE_PARTICIPANT_H_
 #define EXPERIMENTS_FAULT_TOLERANCE_LIVE_PARTICIPANT_H_
 
@@ -15,7 +15,8 @@
 
 namespace starling {
 
-// Run returns an error if this worker is dropped. MembershipSession::MayTryAgain tells that from a
+// The Participant that joins a run with live membership, trains, and records the result. Run
+// returns an error if this worker is dropped. MembershipSession::MayTryAgain tells that from a
 // failure.
 class LiveParticipant final : public Participant {
  public:
@@ -32,7 +33,7 @@ class LiveParticipant final : public Participant {
 
   const ElasticJob& job_;
   MembershipSession* const session_;
-  int64_t entry_ = 0;                        // that has named this worker
+  int64_t entry_ = 0;                        // the log entry that admitted this worker
   std::optional<std::vector<int>> writers_;  // as for LiveTrainer
   LiveMonitor* live_monitor_ = nullptr;
   std::optional<LiveRecord> record_;

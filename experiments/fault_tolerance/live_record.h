@@ -1,13 +1,11 @@
-// The record of a run with live members, as one of them keeps it.
+// Replication of a run's record (metrics, logs and checkpoint manifests) among its members.
 //
-// One member is the coordinator, and stays so until it is lost. After each change and around each
-// checkpoint, all members Collect what it lacks, and then ReplicateSnapshot a snapshot: its
-// monitor, the new lines of its logs, and the checkpoint's manifest. That is all or nothing, so it
-// also commits the checkpoint. Any member that has the latest snapshot can take the coordinator's
-// place.
+// One member is the coordinator until it fails. After each change and around each checkpoint,
+// Collect gathers what it lacks, and ReplicateSnapshot distributes its monitor, the new lines of
+// its logs and the checkpoint's manifest. That is atomic, so it also commits the checkpoint. Any
+// member with the latest snapshot can take over as coordinator.
 //
-// Each site writes the snapshot into its own directory. In a shared one only the coordinator
-// writes.
+// Each site writes the snapshot to its own directory. In a shared one only the coordinator writes.
 #ifndef EXPERIMENTS_FAULT_TOLERANCE_LIVE_RECORD_H_
 #define EXPERIMENTS_FAULT_TOLERANCE_LIVE_RECORD_H_
 
@@ -31,6 +29,7 @@
 
 namespace starling {
 
+// One member's replica of the run's metrics, logs and checkpoint manifests.
 class LiveRecord {
  public:
   // `resume` is the checkpoint that the run starts from, or for a worker that joins its own latest.
@@ -64,6 +63,7 @@ class LiveRecord {
   const std::optional<ResumePoint>& resume() const { return resume_; }
 
  private:
+  // An applied membership change that no snapshot contains yet.
   struct Unlogged {
     Faults::Change change;
     bool starts_run = false;

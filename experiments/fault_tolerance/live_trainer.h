@@ -1,7 +1,7 @@
-// Trains one worker of a run whose members change at any step, without a restart.
+// The training loop for a run whose members can change at any step without a restart.
 //
-// What the members do together between two steps fails in all of them if one is lost meanwhile.
-// None can have passed that step, so they apply the change there, and do it again.
+// A collective operation between two steps fails in all members if one fails meanwhile. None can
+// have passed that step, so they apply the change there and repeat the operation.
 #ifndef EXPERIMENTS_FAULT_TOLERANCE_LIVE_TRAINER_H_
 #define EXPERIMENTS_FAULT_TOLERANCE_LIVE_TRAINER_H_
 
@@ -21,9 +21,10 @@
 
 namespace starling {
 
+// A trainer that applies and records membership changes between its steps.
 class LiveTrainer final : public ElasticTrainer {
  public:
-  // Nothing is owned. `writers` are those of the checkpoint that this worker goes on from, or all
+  // Nothing is owned. `writers` are those of the checkpoint that this worker continues from, or all
   // at step 0. They are absent if it joins.
   LiveTrainer(const ElasticJob* job, MembershipSession* session, Communicator* comm,
               LiveMonitor* monitor, LiveRecord* record, RunStart start, CommitStep commit,

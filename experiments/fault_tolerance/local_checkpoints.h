@@ -1,4 +1,4 @@
-// The checkpoints with which a worker applies for a run that survives failures.
+// Finds and validates the checkpoints with which a worker can join a fault-tolerant run.
 #ifndef EXPERIMENTS_FAULT_TOLERANCE_LOCAL_CHECKPOINTS_H_
 #define EXPERIMENTS_FAULT_TOLERANCE_LOCAL_CHECKPOINTS_H_
 
@@ -13,15 +13,16 @@
 
 namespace starling {
 
+// The result of scanning a worker's run directory for checkpoints.
 struct LocalCheckpoints {
-  // Those that this worker can go on from, the latest first. A site checks its own files. In a
-  // shared directory all workers check all files, and take the latest checkpoint only, which may be
-  // without this worker.
+  // The checkpoints that this worker can resume from, the latest first. A site checks its own
+  // files. In a shared directory all workers check all files, and take the latest checkpoint only,
+  // which may be without this worker.
   std::vector<CheckpointManifest> usable;
 
-  int64_t latest_step = -1;        // of all that lie there
-  absl::Status damage;             // of the latest one that is passed over
-  std::vector<std::string> notes;  // about these
+  int64_t latest_step = -1;        // including unusable checkpoints
+  absl::Status damage;             // the error of the latest skipped checkpoint
+  std::vector<std::string> notes;  // messages about skipped checkpoints
 };
 
 // Returns FAILED_PRECONDITION if they are of another experiment. It writes nothing.

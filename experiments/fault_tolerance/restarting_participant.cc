@@ -202,7 +202,7 @@ absl::StatusOr<TrainedState> RestartingParticipant::Train(Communicator* comm) {
 }
 
 absl::Status RestartingParticipant::Commit(const SavedStep& saved) {
-  // A lead that was frozen may wake up and find that all have written their files.
+  // A coordinator that was frozen may wake up and find that all have written their files.
   if (session_->agent()->LastStart() == entry_) return GroupParticipant::Commit(saved);
   return absl::UnavailableError("the other workers have continued without this one");
 }
@@ -217,7 +217,7 @@ absl::StatusOr<RunResult> RestartingParticipant::End(absl::Status status, RunRes
   if (!ended.ok()) session_->Fail(ended.status());
   if (ended.ok() && IsLead()) session_->End(ended->status, SummaryJson(*plan_, *ended));
   if (!ended.ok() || IsLead() || ended->status == RunStatus::kInterrupted) return ended;
-  // If the lead is lost before it has written the result, the others must produce it again.
+  // If the coordinator is lost before it has written the result, the others must produce it again.
   for (int tenths = 0; tenths < 100; ++tenths, absl::SleepFor(absl::Milliseconds(100))) {
     if (RunDirectory::StatusAt(place_.directory) == RunStatusName(RunStatus::kRunning)) continue;
     session_->members()->Leave(/*waits=*/true);

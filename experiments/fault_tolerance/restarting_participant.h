@@ -1,7 +1,7 @@
-// A process's part in a run whose method cannot change its members in mid-step. The workers that
-// the store names form a fixed group, which trains from the furthest checkpoint that they can load.
-// When one is lost or returns, all end their part and begin another, in the same process. The run's
-// config gets that as faults.leave.
+// Recovery by checkpoint and restart, for methods that cannot change members in mid-step. The
+// admitted workers form a fixed group, which trains from the latest checkpoint that they can load.
+// When one fails or returns, all restart within their processes. The run's config records that as
+// faults.leave.
 #ifndef EXPERIMENTS_FAULT_TOLERANCE_RESTARTING_PARTICIPANT_H_
 #define EXPERIMENTS_FAULT_TOLERANCE_RESTARTING_PARTICIPANT_H_
 
@@ -19,7 +19,8 @@
 
 namespace starling {
 
-// Run returns an error, or a result that `goes_on`, if another part is to follow.
+// The Participant that trains in a fixed group until the membership changes. Run returns an error,
+// or a result with `goes_on`, if a restart must follow.
 class RestartingParticipant final : public GroupParticipant {
  public:
   // Neither is owned.

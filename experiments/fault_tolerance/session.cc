@@ -211,8 +211,8 @@ absl::Status MembershipSession::CheckWhileWaiting() {
   const bool is_member = view.role == MembershipAgent::Role::kMember;
   if (has_store_) RETURN_IF_ERROR(CheckForEnd(is_member));
   if (keys_) RETURN_IF_ERROR(keys_->Look(Launch()->rank));
-  // Too few members have saved a checkpoint. Time in which this process was suspended is no
-  // waiting.
+  // Members that are too few to train have saved a checkpoint, so they may time out. Time in which
+  // this process was suspended does not count.
   const bool lacks_store = !has_store_ || (is_member && view.link == nullptr);
   const bool waits =
       lacks_store ||

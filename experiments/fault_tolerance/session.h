@@ -1,5 +1,4 @@
-// One try of a process to be a member of a run: its store, its connections and its roster
-// (comm/live), and what it hears there of the run's end.
+// The connection of `starling train` to the membership protocol (comm/live).
 #ifndef EXPERIMENTS_FAULT_TOLERANCE_SESSION_H_
 #define EXPERIMENTS_FAULT_TOLERANCE_SESSION_H_
 
@@ -20,7 +19,8 @@
 
 namespace starling {
 
-// The training thread uses it.
+// One attempt of a process to join a run and stay a member. It owns the store client, the links and
+// the agent, and watches for the run's end. Only the training thread uses it.
 class MembershipSession {
  public:
   // With `is_live`, workers join without a restart of the others.
@@ -29,7 +29,7 @@ class MembershipSession {
   // Waits until an entry names this worker, and returns its number.
   absl::StatusOr<int64_t> Enter();
 
-  // These are valid after that.
+  // These are valid after Enter.
   LiveMembers* members() { return members_.get(); }
   MembershipAgent* agent() { return members_->agent(); }
   const LocalCheckpoints& checkpoints() const { return own_; }
@@ -61,8 +61,8 @@ class MembershipSession {
   const absl::Duration timeout_;
   LocalCheckpoints own_;
   Network network_;
-  std::shared_ptr<LiveLink>
-      key_check_link_;  // answers other sites' checks of keys until the store does
+  // Answers other sites' checks of keys until the store is reachable.
+  std::shared_ptr<LiveLink> key_check_link_;
   std::optional<KeyCheck> keys_;
   std::unique_ptr<LiveMembers> members_;
   std::optional<RunEnd> end_;

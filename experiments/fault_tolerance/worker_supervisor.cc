@@ -24,7 +24,8 @@ namespace {
 
 constexpr int kMostStarts = 12;
 
-// Makes sure that only one process keeps this worker. The result is null where files have no locks.
+// Makes sure that only one process supervises this worker. The result is null where files have no
+// locks.
 absl::StatusOr<std::unique_ptr<FileLock>> LockWorker(int worker, const std::string& run_directory) {
   std::error_code error;
   std::filesystem::create_directories(WorkersDirectory(run_directory), error);

@@ -1,7 +1,7 @@
-// Keeps a worker alive in a run that survives the loss of workers (min_workers).
+// The supervisor that restarts a crashed worker in a run with min_workers.
 //
-// Every worker of such a run has a parent process, which starts it again when it was killed or has
-// crashed. Since the parents go on, no launcher sees a death, and none ends the run.
+// It is the worker's parent process. Because it stays alive, the launcher sees no failure and does
+// not end the run.
 #ifndef EXPERIMENTS_FAULT_TOLERANCE_WORKER_SUPERVISOR_H_
 #define EXPERIMENTS_FAULT_TOLERANCE_WORKER_SUPERVISOR_H_
 
@@ -15,7 +15,7 @@ namespace starling {
 // The environment variable that holds a worker's number. Its parent does not have it.
 inline constexpr char kWorkerVariable[] = "STARLING_WORKER";
 
-// Returns the file whose lock SuperviseWorker holds, so that only one process keeps a worker.
+// Returns the lock file that ensures that a worker has only one supervisor.
 std::string WorkerLockFile(const std::string& run_directory, int worker);
 
 // Runs `command` as `worker` until it exits, and returns its exit code. A worker that is lost again

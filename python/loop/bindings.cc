@@ -1,5 +1,5 @@
-// LoopPlan and LoopWorker, which starling.Optimizer is made of. A buffer crosses into Python as
-// (address, count, type), so that nothing here needs LibTorch.
+// Python bindings of LoopPlan and LoopWorker, on which starling.Optimizer is built. A buffer
+// crosses into Python as (address, count, type), so that nothing here needs LibTorch.
 #include "python/engine/bindings.h"
 
 #include <pybind11/stl.h>
@@ -26,7 +26,8 @@ namespace {
 
 namespace py = pybind11;
 
-// Calls visit(name, buffer), or visit(name, bytes), whose result replaces the bytes.
+// A StateVisitor that forwards to a Python callable. Calls visit(name, buffer), or visit(name,
+// bytes), whose result replaces the bytes.
 class PythonVisitor final : public StateVisitor {
  public:
   explicit PythonVisitor(py::handle visit) : visit_(visit) {}
@@ -160,7 +161,7 @@ py::dict FactsOf(const LoopPlan& plan) {
   return facts;
 }
 
-// `group` is a starling._comm._siblings.Siblings.
+// `group` is an IntraWorkerGroup (starling/_comm/_intra_worker_group.py).
 IntraWorkerReplicas ReplicasOf(const LoopPlan& plan, py::handle group) {
   IntraWorkerReplicas replicas;
   if (group.is_none()) return replicas;
@@ -238,7 +239,7 @@ STARLING_BINDINGS(module) {
         InEngine([&] { return CheckSameMethod(saved, plan.config); });
       });
 
-  // A worker keeps its wire, or its LoopMembers, and its callbacks alive.
+  // A worker keeps its transport, or its LoopMembers, and its callbacks alive.
   py::class_<LoopWorker>(module, "LoopWorker")
       .def(py::init(&StartWorker), py::keep_alive<1, 6>(), py::keep_alive<1, 7>(),
            py::keep_alive<1, 8>(), py::keep_alive<1, 9>())

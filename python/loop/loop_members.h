@@ -1,5 +1,4 @@
-// The changing members of a training loop, live or replayed (starling/_loop/engine/_membership.py).
-// They outlast the loop's engines, which a resume or a download replaces.
+// Elastic membership for a user's training loop (starling/_loop/engine/_membership.py).
 #ifndef PYTHON_LOOP_LOOP_MEMBERS_H_
 #define PYTHON_LOOP_LOOP_MEMBERS_H_
 
@@ -19,6 +18,8 @@
 
 namespace starling {
 
+// Owns a loop's live or replayed Members, and applies their changes between steps. It outlives the
+// loop's engines, which a resume or a state transfer replaces.
 class LoopMembers {
  public:
   LoopMembers(std::shared_ptr<const LoopPlan> plan, int rank, std::unique_ptr<Members> members);

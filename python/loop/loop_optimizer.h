@@ -20,6 +20,7 @@ namespace starling {
 // Has the torch optimizer update `x`, a range of whole tensors that begins at `offset`.
 using InnerStep = std::function<absl::Status(int64_t offset, Buffer x, Buffer gradient)>;
 
+// An Optimizer that delegates to the user's torch optimizer or to a built-in one.
 class LoopOptimizer final : public Optimizer {
  public:
   // `own` is the config's optimizer, and `inner` replaces it if the plan says so.
@@ -28,7 +29,7 @@ class LoopOptimizer final : public Optimizer {
 
   void set_lrs(std::vector<double> by_group) { lrs_ = std::move(by_group); }
 
-  // Update, even if the plan defers it.
+  // Performs the update, even if the plan defers it.
   absl::Status Apply(const UpdateArgs& args);
 
   // Lets the step that has begun count, if no update has. Until then it may be begun again, skipped

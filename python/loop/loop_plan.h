@@ -15,6 +15,7 @@
 
 namespace starling {
 
+// The input of MakeLoopPlan: the method, the model's tensors and the loop's options.
 struct LoopRequest {
   // One of torch's param_groups. What it leaves open is the config's.
   struct Group {
@@ -40,6 +41,7 @@ struct LoopRequest {
   bool narrow_vectors = false;    // x and g have the type of mixing.precision.
 };
 
+// A validated method with its tensor layout, from which a LoopWorker is started.
 struct LoopPlan : MixingPlan {
   Layout layout;
   std::vector<int> group_of;  // by tensor

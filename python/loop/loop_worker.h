@@ -27,8 +27,10 @@
 
 namespace starling {
 
+// Owns one process's engine, optimizer and communicator, and exposes the phases of a step.
 class LoopWorker {
  public:
+  // The worker's connections to other workers and among its own processes.
   struct Peers {
     // One of these two carries the messages. Without either, the worker makes only LocalSteps.
     // `members` is not owned.

@@ -1,4 +1,4 @@
-// LoopMembers, for starling/_loop/engine/_membership.py.
+// Python bindings of LoopMembers and MembershipAgent, for starling/_loop/engine/_membership.py.
 #include <pybind11/stl.h>
 
 #include <cstdint>
@@ -44,7 +44,7 @@ bool SetOriginText(MembershipAgent& agent, std::string text) {
   return parses;
 }
 
-// A starling._loop.checkpoints._hand_over.HandOver.
+// An adapter for Python's StateTransfer (starling/_loop/checkpoints/_state_transfer.py).
 class PythonStateTransfer final : public ElasticWorker::Loop {
  public:
   explicit PythonStateTransfer(py::handle loop) : loop_(loop) {}
@@ -76,7 +76,7 @@ class PythonStateTransfer final : public ElasticWorker::Loop {
   }
 
  private:
-  // Python gets a function that visits bytes on the host, and returns whether to go on.
+  // Python gets a function that visits bytes on the host, and returns whether to continue.
   absl::Status Stream(const char* method, Part part, StateVisitor* visitor) {
     absl::Status status;
     const auto move = [&](uintptr_t address, int64_t bytes) {
@@ -94,8 +94,9 @@ class PythonStateTransfer final : public ElasticWorker::Loop {
   const py::handle loop_;
 };
 
-// A starling._loop.engine._departure.Departure. A signal's handler may raise in any call into
-// Python. Unlike InPython, this lets the engine finish its step then.
+// An adapter for Python's PreemptionHandler (starling/_loop/engine/_preemption.py). A signal's
+// handler may raise in any call into Python. Unlike InPython, this lets the engine finish its step
+// then.
 class PythonPreemptionHandler {
  public:
   explicit PythonPreemptionHandler(py::handle handler) : handler_(handler) {}
@@ -200,7 +201,7 @@ STARLING_BINDINGS(module) {
     return std::pair(site.worker, site.sites());
   });
 
-  // Members keep their callback or their wire alive.
+  // Members keep their callback or their transport alive.
   module.def("open_site", &OpenSite, py::keep_alive<0, 3>());
   module.def(
       "replay",

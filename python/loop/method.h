@@ -16,6 +16,7 @@
 
 namespace starling {
 
+// The input of ReadMethod: the config's source, its overrides and the job's shape.
 struct MethodRequest {
   std::optional<std::string> text;  // of a dict; if absent, `file_or_recipe` is read
   std::string file_or_recipe;
@@ -31,13 +32,14 @@ struct MethodRequest {
   int sites = 0;
 };
 
-// What a config says about members that change. The resolved one has none of these fields.
+// The config's settings for elastic membership, which are removed from the resolved config.
 struct MemberSettings {
   int min_workers = 1;
   std::optional<double> grace_seconds;
   Faults history;  // to replay, or empty
 };
 
+// A resolved method config, with the settings that the loop implements itself.
 struct LoopMethod {
   Experiment config;  // resolved
   TextLocations locations;
@@ -45,7 +47,8 @@ struct LoopMethod {
   std::optional<MemberSettings> members;  // at a site, and in a replay
 
   // train.sync_seconds. The config lacks it, because the steps that mix stay those of every_steps,
-  // and a worker whose time is up skips ahead to the next one (starling/_loop/stepping/_pace.py).
+  // and a worker whose time is up skips ahead to the next one
+  // (starling/_loop/stepping/_timed_interval.py).
   std::optional<double> sync_seconds;
 };
 

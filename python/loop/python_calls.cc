@@ -29,6 +29,7 @@ py::list ListOf(const TorchTransport::Messages& messages) {
   return list;
 }
 
+// A TorchTransport that calls Python's ProcessGroupCommunicator.
 class PythonTransport final : public TorchTransport {
  public:
   explicit PythonTransport(py::handle transport) : transport_(transport) {}

@@ -24,7 +24,7 @@ uintptr_t AddressOf(const void* memory);
 void* MemoryAt(uintptr_t address);
 pybind11::tuple ToPython(Buffer buffer);
 
-// `transport` is a starling._comm._wire.Wire, which the caller keeps alive.
+// `transport` is a Python ProcessGroupCommunicator, which the caller keeps alive.
 std::unique_ptr<TorchTransport> MakePythonTransport(pybind11::handle transport);
 
 }  // namespace starling

@@ -21,7 +21,7 @@ namespace {
 // Every change of members stores each site's note, so it has only a short mark of each detail.
 constexpr size_t kMarkBytes = 3;
 
-// The fewest that a site has at once: for its members, its averages, its link and its store.
+// A site needs at least these threads, for its agent, its collectives, its link and its store.
 constexpr int kThreadsOfSite = 6;
 
 std::string MarkOfDetail(const std::string& detail) {
@@ -89,7 +89,8 @@ absl::StatusOr<std::unique_ptr<LiveMembers>> OpenSiteMembers(const LoopPlan& pla
   options.interruption = std::move(request.interruption);
   options.wants_to_leave = std::move(request.wants_to_leave);
   options.finishes_step = true;
-  options.splits_gossip = true;  // torch.distributed asks as much of a loop's methods.
+  // torch.distributed also needs each message to be as long as its receive buffer.
+  options.splits_gossip = true;
 
   TcpLinkOptions link;
   link.process = site.worker * request.shards + request.shard;

@@ -15,6 +15,7 @@
 
 namespace starling {
 
+// The identity, settings and callbacks with which a loop's process joins the other sites.
 struct SiteRequest {
   std::string folder;
   std::string job;  // equal in the site's processes, as in ProcessName

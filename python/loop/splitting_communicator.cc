@@ -8,6 +8,7 @@
 
 namespace starling {
 
+// The exchange of one slice, after which the replicas broadcast their slices to one another.
 class SplittingCommunicator::SplitWork final : public AwaitedWork {
  public:
   SplitWork(SplittingCommunicator* comm, std::unique_ptr<Work> work, std::vector<Buffer> results,

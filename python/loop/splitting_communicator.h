@@ -1,5 +1,5 @@
-// Lets the processes of one worker, which all run the same engine on the same values, send each
-// message once between them. Each exchanges its share of it, and hands the result to the others.
+// Splits a worker's traffic among its processes. They all run the same engine on the same values,
+// so each message needs to be sent only once.
 #ifndef PYTHON_LOOP_SPLITTING_COMMUNICATOR_H_
 #define PYTHON_LOOP_SPLITTING_COMMUNICATOR_H_
 
@@ -15,13 +15,16 @@
 
 namespace starling {
 
-// All of them make the same calls in the same order.
+// The processes that replicate one worker, and their collectives. All of them must make the same
+// calls in the same order.
 struct IntraWorkerReplicas {
   int position = 0, count = 1;
   std::function<absl::Status(Buffer values, int source)> broadcast;
   std::function<absl::Status(bool* flag)> any;  // null if no exchange can lapse
 };
 
+// A Communicator that exchanges only this process's slice of each message, and broadcasts the
+// result within the worker.
 class SplittingCommunicator final : public Communicator {
  public:
   // `peers` reaches the processes at the same position in the other workers, and is not owned.

@@ -10,7 +10,8 @@
 namespace starling {
 namespace {
 
-// Is done only once it was waited for, because gloo does not tell sooner.
+// A torch.distributed operation in flight. It is done only after Wait, because gloo does not report
+// completion earlier.
 class TorchWork final : public Work {
  public:
   explicit TorchWork(std::function<absl::Status()> wait, std::vector<Arrival> arrivals = {})

@@ -1,4 +1,5 @@
-// A communicator over torch.distributed, whose calls are made in Python (starling/_comm/_wire.py).
+// A communicator over torch.distributed, whose calls are made in Python
+// (starling/_comm/_process_group_communicator.py).
 //
 // Keys never leave it: messages are matched by their order alone, as NCCL matches them, and the
 // plan's rehearsal has checked that order. Whatever an exchange sends is posted when it starts, so
@@ -21,7 +22,7 @@
 
 namespace starling {
 
-// Starts exchanges, and names each by a ticket.
+// The interface to torch.distributed's asynchronous operations, each identified by a ticket.
 class TorchTransport {
  public:
   using Messages = std::vector<std::pair<int, Buffer>>;  // with the worker at the other end
@@ -35,6 +36,7 @@ class TorchTransport {
   virtual absl::Status Wait(int64_t ticket) = 0;  // once for each ticket
 };
 
+// A Communicator that sends the engine's messages through a TorchTransport.
 class TorchCommunicator final : public Communicator {
  public:
   // `transport` is not owned.

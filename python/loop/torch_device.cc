@@ -15,6 +15,7 @@ Buffer Bytes(const void* data, int64_t count) {
   return {const_cast<void*>(data), count, DType::kByte, Place::kDevice};
 }
 
+// A Device that forwards its allocations and operations to torch.
 class TorchDevice final : public Device,
                           public MultipliesMatrices,
                           public Normalizes,
@@ -93,7 +94,8 @@ class TorchDevice final : public Device,
   }
 };
 
-// The name of each operation ends in the compressor's config, as JSON.
+// Compressor kernels that run as torch operations. The name of each operation ends in the
+// compressor's config, as JSON.
 class TorchKernels final : public CompressorKernels {
  public:
   explicit TorchKernels(const std::string& config)

@@ -15,6 +15,7 @@
 
 namespace starling {
 
+// The callbacks through which the device allocates memory and runs operations in torch.
 struct TorchOperations {
   absl::StatusOr<void*> (*allocate)(int64_t bytes);
   absl::StatusOr<void*> (*allocate_page_locked)(int64_t bytes);

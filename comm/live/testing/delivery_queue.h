@@ -1,5 +1,4 @@
-// Delivers on a thread of its own, as a network does: in order between two ends, and otherwise in
-// an order that the seed shuffles.
+// Simulated asynchronous message delivery for tests.
 #ifndef COMM_LIVE_TESTING_DELIVERY_QUEUE_H_
 #define COMM_LIVE_TESTING_DELIVERY_QUEUE_H_
 
@@ -12,6 +11,8 @@
 
 namespace starling {
 
+// Runs deliveries on a background thread: in FIFO order for each sender and receiver, and otherwise
+// in an order that the seed shuffles.
 class DeliveryQueue {
  public:
   explicit DeliveryQueue(uint64_t seed) : thread_([this, seed] { Run(seed); }) {}
@@ -20,6 +21,7 @@ class DeliveryQueue {
   void Post(const void* from, const void* to, std::function<void()> deliver);
 
  private:
+  // A message in transit.
   struct Delivery {
     const void *from, *to;
     std::function<void()> deliver;

@@ -45,6 +45,7 @@ void MemoryNetwork::Disconnect(Endpoint* endpoint) {
   }
 }
 
+// A LiveLink in memory.
 class MemoryNetwork::Socket final : public LiveLink {
  public:
   Socket(MemoryNetwork* network, const ProcessLiveness* liveness,
@@ -119,6 +120,7 @@ class MemoryNetwork::Socket final : public LiveLink {
   ComputeSlots slots_{2};
 };
 
+// A LinkFactory in memory.
 class MemoryNetwork::Port final : public LinkFactory {
  public:
   Port(MemoryNetwork* network, std::string address, int process, int processes,

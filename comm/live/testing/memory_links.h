@@ -1,4 +1,4 @@
-// Links in memory. As with TCP, a link that closes looks like a death to those who watch it.
+// In-memory links for tests. As with TCP, a link that closes looks like a crash to its peers.
 #ifndef COMM_LIVE_TESTING_MEMORY_LINKS_H_
 #define COMM_LIVE_TESTING_MEMORY_LINKS_H_
 
@@ -15,7 +15,8 @@
 
 namespace starling {
 
-// Thread-safe. It must outlive its links and the courier.
+// A simulated network with injectable crashes and partitions. It is thread-safe, and must outlive
+// its links and the delivery queue.
 class MemoryNetwork {
  public:
   // With `drops_in_flight`, what a link has sent does not arrive once that link is closed.
@@ -24,7 +25,7 @@ class MemoryNetwork {
   std::unique_ptr<LinkFactory> Attach(const std::string& address, int process, int processes,
                                       ProcessLiveness* liveness, DeliveryQueue* queue);
 
-  // Ends the life of the process at `address`, and closes its port.
+  // Crashes the process at `address`, and closes its port.
   void Kill(const std::string& address);
 
   // Process `from` loses its connection to `to`, and gets no new one until all is healed.
@@ -38,6 +39,7 @@ class MemoryNetwork {
   class Port;
   class Socket;
   struct Endpoint;
+  // A process that is attached to the network.
   struct Host {
     int process = 0;
     ProcessLiveness* liveness = nullptr;

@@ -7,6 +7,7 @@
 
 namespace starling {
 
+// One process's connection to the store.
 class MemoryStore::Client final : public WriteOnceStore {
  public:
   Client(MemoryStore* store, const ProcessLiveness* liveness, DeliveryQueue* queue)

@@ -15,12 +15,13 @@
 
 namespace starling {
 
-// Thread-safe. It must outlive its clients and the courier.
+// A simulated store server with injectable outages. It is thread-safe, and must outlive its clients
+// and the delivery queue.
 class MemoryStore {
  public:
   std::unique_ptr<WriteOnceStore> Connect(const ProcessLiveness* liveness, DeliveryQueue* queue);
 
-  // While it is away, writes wait.
+  // While the store is unavailable, writes are queued.
   void SetUnavailable(bool is_unavailable);
 
   int64_t requests();  // to write, so far

@@ -1,4 +1,4 @@
-// What the store and the links in memory know of a process. A dead one neither sends nor receives.
+// Crash injection for the in-memory store and links.
 #ifndef COMM_LIVE_TESTING_PROCESS_LIVENESS_H_
 #define COMM_LIVE_TESTING_PROCESS_LIVENESS_H_
 
@@ -7,6 +7,7 @@
 
 namespace starling {
 
+// The crash flag of a simulated process. A dead process neither sends nor receives.
 struct ProcessLiveness {
   // Precedes each message and each write to the store.
   bool MaySend() const {
@@ -14,7 +15,7 @@ struct ProcessLiveness {
     return !is_dead;
   }
 
-  std::function<void()> before_message;  // may end this life
+  std::function<void()> before_message;  // may crash the process
   std::atomic<bool> is_dead = false;
 };
 

@@ -1,4 +1,4 @@
-// Stands for the collectives inside a site, which hang unless all its processes make the same.
+// A test double for the collectives inside a site, which hang unless all its processes call them.
 #ifndef COMM_LIVE_TESTING_SHARD_SUM_H_
 #define COMM_LIVE_TESTING_SHARD_SUM_H_
 
@@ -11,7 +11,7 @@
 
 namespace starling {
 
-// Thread-safe.
+// A blocking all-reduce of one number among the threads of a simulated site.
 class ShardSum {
  public:
   explicit ShardSum(int shards) : values_(shards) {}

@@ -21,7 +21,8 @@
 
 namespace starling {
 
-// In each step a sum and a gather are one average. The state is a digest of all that have counted.
+// A test loop whose step is one transaction of an all-reduce and an all-gather. Its state is a
+// digest of the committed results.
 class SummingLoop {
  public:
   explicit SummingLoop(const TestProcess& process)

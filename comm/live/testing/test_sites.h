@@ -1,5 +1,5 @@
-// Sites whose processes are threads. They train without end while a test starts and kills them and
-// waits for what should follow, so no test depends on how fast they are.
+// A test harness that runs the sites' processes as threads. They train without end while a test
+// starts and kills them and waits for what should follow, so no test depends on how fast they are.
 #ifndef COMM_LIVE_TESTING_TEST_SITES_H_
 #define COMM_LIVE_TESTING_TEST_SITES_H_
 
@@ -37,13 +37,14 @@ struct CompletedStep {
   uint64_t own_digest = 0;  // of the rest
 };
 
+// A crash that is injected in place of a chosen message.
 struct PlannedCrash {
-  int message = 0;         // in place of which it comes; writes to the store count too
+  int message = 0;         // the index of that message; writes to the store count too
   bool in_change = false;  // The count begins with the next change, and not at once.
-  bool is_whole = true;    // Otherwise only the sender dies, and its siblings stay behind.
+  bool is_whole = true;    // Otherwise only the sending process crashes.
 };
 
-// What a training loop is given.
+// The identity, group and callbacks that a test's training loop gets.
 struct TestProcess {
   int site = 0, shard = 0;
   Members* members = nullptr;
@@ -53,8 +54,9 @@ struct TestProcess {
   std::function<void(PlannedCrash)> plan;
 };
 
-// One start of a site.
+// One incarnation of a simulated site.
 struct TestJob {
+  // One process of the job, and its results.
   struct Shard {
     ProcessLiveness liveness;
     std::thread thread;
@@ -72,11 +74,12 @@ struct TestJob {
   ShardSum sum;
   bool is_killed = false, is_frozen = false;
   int64_t end = std::numeric_limits<int64_t>::max();  // the first step that it does not make
-  int64_t asked = 0;                                  // the latest step that it has gone on to
+  int64_t asked = 0;                                  // the latest step that it has continued to
   std::optional<PlannedCrash> crash;
-  int64_t writes_before = 0;  // that the store had when the death was planned
+  int64_t writes_before = 0;  // that the store had when the crash was planned
 };
 
+// A simulated cluster whose sites a test starts, crashes, pauses and partitions.
 class TestSites {
  public:
   static constexpr int kRanks = 4;
