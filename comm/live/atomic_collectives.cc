@@ -45,7 +45,10 @@ class AtomicCollectives::TransactionWork final : public AwaitedWork {
     const absl::Time begin = absl::Now();
     MembershipAgent* const agent = owner_->agent_;
     std::unique_lock<std::mutex> lock(owner_->mutex_);
-    if (!std::exchange(transaction_->is_sealed, true)) owner_->begun_.notify_one();
+    if (!transaction_->is_sealed) {
+      transaction_->is_sealed = true;
+      owner_->begun_.notify_one();
+    }
     while (!owner_->ended_.wait_for(lock, std::chrono::milliseconds(50),
                                     [this] { return transaction_->has_ended; })) {
       lock.unlock();
@@ -88,7 +91,8 @@ class AtomicCollectives::Attempt {
   // The values exchanged with one peer in a phase of the commit protocol.
   struct Vote {
     int process;
-    uint64_t own, theirs;
+    uint64_t own;
+    uint64_t theirs;
     std::unique_ptr<Work> work;
   };
 
@@ -143,7 +147,8 @@ class AtomicCollectives::Attempt {
 
   // Different calls get different keys, because the sizes of their messages differ.
   MessageKey NextKey() {
-    const auto bucket = static_cast<int32_t>((SignatureOf(*first_) >> 34) + keys_++);
+    const auto bucket = static_cast<int32_t>((SignatureOf(*first_) >> 34) + keys_);
+    ++keys_;
     return {kAllOrNothingStream, transaction_->number, bucket, 0};
   }
 
@@ -155,7 +160,8 @@ class AtomicCollectives::Attempt {
   }
 
   absl::Status AwaitWorks(int64_t bytes_left) {
-    if (!std::exchange(have_arrived_, true)) {
+    if (!have_arrived_) {
+      have_arrived_ = true;
       AwaitArrivals(*first_);
       RETURN_IF_ERROR(AwaitPhase());
     }
@@ -232,7 +238,8 @@ class AtomicCollectives::Attempt {
   std::deque<Vote> votes_;
   const Collective* first_ = nullptr;
   bool have_arrived_ = false;
-  int64_t keys_ = 0, in_flight_ = 0;
+  int64_t keys_ = 0;
+  int64_t in_flight_ = 0;
   std::deque<std::pair<std::unique_ptr<Work>, int64_t>> works_;  // each with its bytes
 };
 
@@ -261,7 +268,10 @@ std::unique_ptr<Work> AtomicCollectives::Start(std::shared_ptr<Collective> colle
 
 void AtomicCollectives::Seal() {
   const std::lock_guard<std::mutex> lock(mutex_);
-  if (!queue_.empty() && !std::exchange(queue_.back()->is_sealed, true)) begun_.notify_one();
+  if (!queue_.empty() && !queue_.back()->is_sealed) {
+    queue_.back()->is_sealed = true;
+    begun_.notify_one();
+  }
 }
 
 void AtomicCollectives::Drain() {

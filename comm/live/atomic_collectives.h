@@ -42,7 +42,8 @@ class AtomicCollectives {
   struct Transaction {
     int64_t number = 0;
     std::vector<std::shared_ptr<Collective>> collectives;
-    bool is_sealed = false, has_ended = false;
+    bool is_sealed = false;
+    bool has_ended = false;
     std::string error;
   };
   class TransactionWork;
@@ -58,7 +59,8 @@ class AtomicCollectives {
   std::unique_ptr<LinkCommunicator> comm_;  // used only by the background thread
 
   std::mutex mutex_;  // guards what follows, and all transactions
-  std::condition_variable begun_, ended_;
+  std::condition_variable begun_;
+  std::condition_variable ended_;
   std::deque<std::shared_ptr<Transaction>> queue_;
   bool stops_ = false;
   std::thread thread_;

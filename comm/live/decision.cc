@@ -77,7 +77,8 @@ class Decision {
   // Ignores jobs with unfinished reachability probes, which may have crashed since they reported.
   // Returns the sites among them that are not known to be dead.
   std::set<int> DropJobsWithPendingProbes(const std::set<std::string>& gone) {
-    std::set<int> unfinished, awaited;
+    std::set<int> unfinished;
+    std::set<int> awaited;
     for (const auto& [site, job_report] : job_reports_) {
       for (const auto& other : job_reports_) {
         if (IsSuspect(site) || !job_report.HasPendingProbe(other.second)) continue;
@@ -202,7 +203,8 @@ class Decision {
   bool IsOvertaken() const {
     return rules_.furthest_wins && absl::c_any_of(entry_.place(), [this](const auto& place) {
              const JobReport& site = job_reports_.at(place.first);
-             const live::Origin &own = site.shards[0]->origin(), &runs = run_.origin();
+             const live::Origin& own = site.shards[0]->origin();
+             const live::Origin& runs = run_.origin();
              const bool was_with_them =
                  !own.store().empty() && own.store() == runs.store() && own.start() == runs.start();
              return place.second.has_donor() && !was_with_them &&
@@ -239,7 +241,10 @@ class Decision {
       const int64_t fitting = absl::c_count_if(job_reports_, [&, site = site](const auto& one) {
         return Incompatibility(one.first, site).empty() && ClosedPort(one.first, site).empty();
       });
-      if (fitting > most) std::tie(reference, most) = std::pair(site, fitting);
+      if (fitting > most) {
+        reference = site;
+        most = fitting;
+      }
     }
     return reference;
   }
@@ -251,8 +256,10 @@ class Decision {
   }
 
   std::string ClosedPort(int site, int other) const {
-    const JobReport &a = job_reports_.at(site), &b = job_reports_.at(other);
-    const std::string in = b.ClosedPortOf(a), out = a.ClosedPortOf(b);
+    const JobReport& a = job_reports_.at(site);
+    const JobReport& b = job_reports_.at(other);
+    const std::string in = b.ClosedPortOf(a);
+    const std::string out = a.ClosedPortOf(b);
     return absl::StrCat(in, in.empty() || out.empty() ? "" : ", and ", out);
   }
 
@@ -270,7 +277,8 @@ class Decision {
   }
 
   std::string Incompatibility(int site, int reference) const {
-    const JobReport &own = job_reports_.at(site), &of_reference = job_reports_.at(reference);
+    const JobReport& own = job_reports_.at(site);
+    const JobReport& of_reference = job_reports_.at(reference);
     const std::string what = own.Disagreement(of_reference);
     const std::string why = rules_.incompatibility && site != reference
                                 ? rules_.incompatibility(site, own.shards[0]->note(), reference,
@@ -451,7 +459,8 @@ class Decision {
     if (change->lost_size() > 0) run_.set_passed(std::max(run_.passed(), passed));
     *entry_.mutable_run() = run_;
     Explain();
-    std::vector<int> newcomers, admitted = survivors;
+    std::vector<int> newcomers;
+    std::vector<int> admitted = survivors;
     for (const auto& [site, job_report] : job_reports_) {
       if (job_report.is_member() || IsSuspect(site)) continue;
       if (Admits(site, survivors[0]) && Connects(site, &admitted)) newcomers.push_back(site);
@@ -496,7 +505,9 @@ class Decision {
     const int64_t step = StepToStartAt(latest);
     entry_.mutable_change()->set_at_step(step);
     entry_.mutable_change()->set_cut(ExchangeNumbers::FirstOf(std::max<int64_t>(step, 0)));
-    std::vector<int> survivors, newcomers, admitted = {reference};
+    std::vector<int> survivors;
+    std::vector<int> newcomers;
+    std::vector<int> admitted = {reference};
     for (const auto& [site, job_report] : job_reports_) {
       if (step < 0) {
         (*entry_.mutable_refusal())[job_report.job] =
@@ -505,7 +516,11 @@ class Decision {
         const bool has_state = RankOf(job_report) == RankOf(latest) &&
                                job_report.Equals(latest, &live::Report::state) &&
                                job_report.Equals(latest, &live::Report::frozen);
-        (has_state ? survivors : newcomers).push_back(site);
+        if (has_state) {
+          survivors.push_back(site);
+        } else {
+          newcomers.push_back(site);
+        }
       }
     }
     // Refuse all sites, because the compatible ones would wait in vain for a refused one. A user's

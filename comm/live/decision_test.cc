@@ -191,7 +191,8 @@ TEST_F(DecisionTest, ASiteThatReachesNoLivingPeerIsDroppedInTheirPlace) {
 }
 
 TEST_F(DecisionTest, ACheckpointThatIsFurtherThanTheMembersWins) {
-  rules_.has_checkpoints = rules_.furthest_wins = true;
+  rules_.has_checkpoints = true;
+  rules_.furthest_wins = true;
   Alarm("by: 3 applies: true");
   ReportMembers();
   Report(3, "step: 11");

@@ -51,8 +51,8 @@ class DirectoryStore final : public WriteOnceStore {
 
  private:
   using SteadyClock = std::chrono::steady_clock;
-  static constexpr SteadyClock::duration kShortestPause = std::chrono::milliseconds(20),
-                                         kLongestPause = std::chrono::seconds(1);
+  static constexpr SteadyClock::duration kShortestPause = std::chrono::milliseconds(20);
+  static constexpr SteadyClock::duration kLongestPause = std::chrono::seconds(1);
 
   void Run() {
     StoreKeys pending;
@@ -96,7 +96,10 @@ class DirectoryStore final : public WriteOnceStore {
     fstat(directory, &status);
     close(directory);
     const std::pair<int64_t, int64_t> stamp(status.st_mtim.tv_sec, status.st_mtim.tv_nsec);
-    if (std::exchange(stamp_, stamp) != stamp) changed_ = SteadyClock::now();
+    if (stamp_ != stamp) {
+      stamp_ = stamp;
+      changed_ = SteadyClock::now();
+    }
     return listed_ - changed_ < std::chrono::seconds(2) || !is_read_;
   }
 
@@ -125,18 +128,23 @@ class DirectoryStore final : public WriteOnceStore {
     }
     for (const auto& [key, value] : names) known_.insert(key);
     is_read_ = true;
-    if (!std::exchange(has_notified_, true) || !keys.empty()) listener_.on_keys(keys);
+    const bool is_first = !has_notified_;
+    has_notified_ = true;
+    if (is_first || !keys.empty()) listener_.on_keys(keys);
     return absl::OkStatus();
   }
 
-  const std::string path_, temporary_;
+  const std::string path_;
+  const std::string temporary_;
   Listener listener_;
 
   std::set<std::string> known_;
   std::pair<int64_t, int64_t> stamp_;
-  SteadyClock::time_point changed_, listed_;
+  SteadyClock::time_point changed_;
+  SteadyClock::time_point listed_;
   SteadyClock::duration pause_ = kShortestPause;
-  bool is_read_ = false, has_notified_ = false;
+  bool is_read_ = false;
+  bool has_notified_ = false;
 
   std::mutex mutex_;  // guards the next two
   StoreKeys unwritten_;

@@ -14,7 +14,8 @@ namespace {
 
 TEST(DirectoryStore, TheFirstWriteWinsAndALateClientGetsAllAtOnce) {
   const std::string path = NewDirectory() + "/new";
-  WatchedStore a(OpenDirectoryStore(path).value()), b(OpenDirectoryStore(path).value());
+  WatchedStore a(OpenDirectoryStore(path).value());
+  WatchedStore b(OpenDirectoryStore(path).value());
   ExpectThatTheFirstWriteWins(&a, &b);
   EXPECT_EQ(WatchedStore(OpenDirectoryStore(path).value()).AwaitFirst(), a.keys());
 }

@@ -141,7 +141,8 @@ class StoreServer {
   }
 
   absl::Status Answer() {
-    zmq::message_t client, message;
+    zmq::message_t client;
+    zmq::message_t message;
     if (!socket_.recv(client, zmq::recv_flags::dontwait)) return absl::OkStatus();
     do {
       (void)socket_.recv(message);
@@ -236,7 +237,8 @@ class StoreClient final : public WriteOnceStore {
     socket.connect("tcp://" + place_);
     zmq_pollitem_t items[] = {
         {events, 0, ZMQ_POLLIN, 0}, {socket, 0, ZMQ_POLLIN, 0}, {nullptr, wake_, ZMQ_POLLIN, 0}};
-    bool is_connected = false, stops = false;
+    bool is_connected = false;
+    bool stops = false;
     std::string why = "does not answer";
     for (absl::Time heard = absl::Now(); !stops && absl::Now() - heard < kRedialAfter;) {
       const bool has_event = zmq_poll(items, 3, 1000) > 0;
@@ -311,7 +313,8 @@ class StoreClient final : public WriteOnceStore {
     }
     if (answer.is_whole() && !unconfirmed_.empty()) Send(socket, unconfirmed_);
     // The server of an earlier release answers with all keys.
-    const bool skips = !std::exchange(has_notified_, true) && listener_.log_prefix;
+    const bool skips = !has_notified_ && listener_.log_prefix;
+    has_notified_ = true;
     listener_.on_keys(skips ? RecentKeys(keys, *listener_.log_prefix) : keys);
   }
 

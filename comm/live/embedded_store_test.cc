@@ -80,7 +80,8 @@ class EmbeddedStoreTest : public ::testing::Test {
   }
 
   const SiteAddress address_{"127.0.0.1", FreeStorePorts(1)};
-  const std::string secret_ = NewSecret().value(), file_ = NewDirectory() + "/keys";
+  const std::string secret_ = NewSecret().value();
+  const std::string file_ = NewDirectory() + "/keys";
   std::atomic<bool> stops_{false};
   std::atomic<int> clients_{0};
   std::future<absl::Status> server_;
@@ -88,7 +89,8 @@ class EmbeddedStoreTest : public ::testing::Test {
 
 TEST_F(EmbeddedStoreTest, TheFirstWriteWinsAndALateClientGetsAllAtOnce) {
   Start();
-  WatchedStore a(Client()), b(Client());
+  WatchedStore a(Client());
+  WatchedStore b(Client());
   ExpectThatTheFirstWriteWins(&a, &b);
   EXPECT_EQ(AwaitClients(2), 2);
   EXPECT_EQ(WatchedStore(Client()).AwaitFirst(), a.keys());

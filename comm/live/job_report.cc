@@ -59,7 +59,8 @@ std::string JobReport::Disagreement(const JobReport& reference) const {
 }
 
 bool JobReport::NeedsLanesOf(const JobReport& reference) const {
-  const live::Lanes &own = shards[0]->lanes(), &of_reference = reference.shards[0]->lanes();
+  const live::Lanes& own = shards[0]->lanes();
+  const live::Lanes& of_reference = reference.shards[0]->lanes();
   return !own.settings().empty() && own.settings() == of_reference.settings() &&
          own.count() != of_reference.count();
 }
@@ -93,7 +94,8 @@ std::map<int, JobReport> JobReportsOf(const MembershipLog& log, int64_t change) 
     job_reports.erase(job.first);
     if (static_cast<int>(shards.size()) != shards.begin()->second.shards()) continue;
     if (log.done(job).size() == shards.size()) continue;
-    JobReport& job_report = job_reports[job.first] = {&slot, job.first, job.second, {}};
+    JobReport& job_report = job_reports[job.first];
+    job_report = {&slot, job.first, job.second, {}};
     for (const auto& [shard, report] : shards) job_report.shards.push_back(&report);
   }
   return job_reports;

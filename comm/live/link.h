@@ -62,7 +62,8 @@ class LiveLink {
   virtual std::chrono::steady_clock::time_point last_transfer() { return mailbox()->progress(); }
   void WakeWaiters();
 
-  const int process_, processes_;
+  const int process_;
+  const int processes_;
   std::mutex mutex_;
   std::condition_variable wakeup_;
   int64_t wakeups_ = 0;

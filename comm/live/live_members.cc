@@ -21,7 +21,9 @@ namespace {
 // The header of a state transfer's last item, which the membership history follows. Its leading
 // zero tells it from the other items, which begin with a letter.
 struct Admission {
-  int64_t zero = 0, change = -1, averages = 0;
+  int64_t zero = 0;
+  int64_t change = -1;
+  int64_t averages = 0;
 };
 
 // A gossip exchange in flight, which suspects late neighbours and lapses if the members change.
@@ -129,7 +131,10 @@ class LiveGossip final : public AwaitedWork {
   // A wait notice doubles its sender's timeout. One from the first quarter of the timeout is
   // ignored, because its sender will time out before this process does.
   void SuspectLateSites(absl::Duration quiet) {
-    if (quiet > timeout_ / 2 && !std::exchange(has_sent_notice_, true)) notices_->SendToAll();
+    if (quiet > timeout_ / 2 && !has_sent_notice_) {
+      has_sent_notice_ = true;
+      notices_->SendToAll();
+    }
     std::vector<int> late;
     for (const auto& [site, work] : works_) {
       if (site == kAnyone || work->Done()) continue;
@@ -143,7 +148,8 @@ class LiveGossip final : public AwaitedWork {
   }
 
   MembershipAgent* const agent_;
-  const int64_t round_, step_;
+  const int64_t round_;
+  const int64_t step_;
   const std::shared_ptr<LinkCommunicator> comm_;
   const std::shared_ptr<WaitNotices> notices_;
   const absl::Duration timeout_;

@@ -107,7 +107,11 @@ class StagedWork final : public AwaitedWork {
     if (collective_ != nullptr) {
       lost_ = collective_->lost;
       const bool is_lent = !collective_->gathers && result_copies_.empty();
-      (is_lent ? lent_sum_ : memory_.emplace_back()) = std::move(collective_->memory);
+      if (is_lent) {
+        lent_sum_ = std::move(collective_->memory);
+      } else {
+        memory_.push_back(std::move(collective_->memory));
+      }
     }
     for (Arena& memory : memory_) comm_->ReturnScratch(std::move(memory));
     return absl::OkStatus();

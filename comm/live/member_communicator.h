@@ -27,7 +27,11 @@ class MemberCommunicator final : public Communicator {
   Colocation* colocation() override { return world_ == nullptr ? nullptr : world_->colocation(); }
 
   void Abort(const absl::Status& reason) override {
-    world_ == nullptr ? members_->Leave(/*waits=*/false) : world_->Abort(reason);
+    if (world_ == nullptr) {
+      members_->Leave(/*waits=*/false);
+    } else {
+      world_->Abort(reason);
+    }
   }
   void EndOfStep() override { members_->EndOfStep(); }
 

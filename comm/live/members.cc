@@ -9,8 +9,11 @@ std::vector<int> Collective::Ranks(int stride, int offset, absl::Span<const int>
   std::vector<int> ranks;
   lost.clear();
   for (const int worker : group) {
-    absl::c_linear_search(without, worker) ? lost.push_back(worker)
-                                           : ranks.push_back(worker * stride + offset);
+    if (absl::c_linear_search(without, worker)) {
+      lost.push_back(worker);
+    } else {
+      ranks.push_back(worker * stride + offset);
+    }
   }
   return ranks;
 }
@@ -20,15 +23,17 @@ absl::StatusOr<std::unique_ptr<Work>> Collective::Start(Communicator* comm, int 
                                                         MessageKey key,
                                                         const ExchangeOptions& options) {
   const std::vector<int> ranks = Ranks(stride, offset, without);
+  if (!gathers) {
+    ops::Copy(own, result);
+    return comm->AllReduceSum(ranks, key, result, options);
+  }
   std::vector<Buffer> parts;
-  for (size_t i = 0; gathers && i < group.size(); ++i) {
+  for (size_t i = 0; i < group.size(); ++i) {
     if (absl::c_linear_search(lost, group[i])) continue;
     const Buffer part = result.Slice(static_cast<int64_t>(i) * own.count, own.count);
     parts.push_back(group[i] * stride + offset == comm->rank() ? own : part);
   }
-  if (gathers) return comm->AllGather(ranks, key, parts, options);
-  ops::Copy(own, result);
-  return comm->AllReduceSum(ranks, key, result, options);
+  return comm->AllGather(ranks, key, parts, options);
 }
 
 void Collective::EndAlone(int worker) {

@@ -98,7 +98,8 @@ struct StepAction {
   // state, the outer steps since then, and what is known only at the joiner's admission.
   struct Transfer {
     int worker = 0;
-    bool begins = true, ends = true;
+    bool begins = true;
+    bool ends = true;
     bool with_frozen = true;
   };
 

@@ -55,7 +55,8 @@ void MembershipAgent::OnKeys(const StoreKeys& keys) {
   }
   horizon_ = std::max(horizon_, HighestHorizon(keys, options_.log_prefix).slot);
   store_error_.clear();
-  has_log_ = has_work_ = true;
+  has_log_ = true;
+  has_work_ = true;
   wakeup_.notify_all();
 }
 
@@ -174,7 +175,8 @@ bool MembershipAgent::IsBackingOff() const {
 void MembershipAgent::ProbeReachability() {
   if (absl::Now() < next_reachability_probe_) return;
   const std::string kind = absl::StrCat("greet", probed_jobs_.size());
-  std::vector<std::string> jobs, addresses;
+  std::vector<std::string> jobs;
+  std::vector<std::string> addresses;
   for (const auto& [job, address] :
        AddressesToProbe(log_, change(), options_.name, role_ == Role::kMember)) {
     if (!probed_jobs_.insert(job).second) continue;
@@ -195,7 +197,11 @@ void MembershipAgent::ProbeReachability() {
     const std::vector<bool> are_open = links_->Reach(addresses, should_continue);
     live::Greetings probe_results;
     for (size_t i = 0; i < jobs.size(); ++i) {
-      are_open[i] ? probe_results.add_open(jobs[i]) : probe_results.add_closed(jobs[i]);
+      if (are_open[i]) {
+        probe_results.add_open(jobs[i]);
+      } else {
+        probe_results.add_closed(jobs[i]);
+      }
     }
     const Lock lock(mutex_);
     next_reachability_probe_ = absl::InfinitePast();
@@ -308,7 +314,8 @@ void MembershipAgent::SuspendAndReport(Lock* lock) {
     if (process >= 0 && cause_ != live::Alarm::OUT_OF_STEP) {
       suspects_.insert(process / options_.shards);
     }
-    is_alarmed_ = has_work_ = true;
+    is_alarmed_ = true;
+    has_work_ = true;
     wakeup_.notify_all();
   });
   lock->lock();
@@ -393,7 +400,11 @@ void MembershipAgent::Adopt(const live::Entry& entry, Lock* lock) {
   const auto place = entry.place().find(options_.name.site);
   const bool is_named = place != entry.place().end() && place->second.job() == options_.name.job;
   if (failure_ != absl::StatusCode::kOk) return;
-  is_named&& has_reported_ ? Connect(entry, lock) : CloseLink(lock);
+  if (is_named && has_reported_) {
+    Connect(entry, lock);
+  } else {
+    CloseLink(lock);
+  }
   if (entry.starts_run()) {
     last_start_ = change_;
     history_.clear();
@@ -418,7 +429,10 @@ void MembershipAgent::Adopt(const live::Entry& entry, Lock* lock) {
   } else if (has_reported_) {
     HandleExclusion(entry);
   }
-  if (std::exchange(has_reported_, false)) MoveHorizon();
+  if (has_reported_) {
+    has_reported_ = false;
+    MoveHorizon();
+  }
   for (auto key = sent_.begin(); key != sent_.end();) {
     key = log_.Has(key->first) ? sent_.erase(key) : std::next(key);
   }

@@ -90,7 +90,8 @@ class MembershipAgent {
     int64_t begun = 0, held = 0, ended = 0;  // transactions
     int64_t cut = 0;                         // as in live::Report
     ExchangeNumbers waits = {};              // for gossip, since the last change
-    int64_t transfer_id = -1, received_pieces = 0;
+    int64_t transfer_id = -1;
+    int64_t received_pieces = 0;
     bool is_overwritten = false;  // whether the state that it asked to join with is gone
   };
 
@@ -256,7 +257,8 @@ class MembershipAgent {
   std::condition_variable wakeup_;  // for all threads
   bool has_work_ = false;           // wakes the background thread
   absl::StatusCode failure_ = absl::StatusCode::kOk;
-  std::string why_failed_, store_error_;
+  std::string why_failed_;
+  std::string store_error_;
   std::optional<int> lanes_of_run_;
 
   MembershipLog log_;
@@ -266,7 +268,9 @@ class MembershipAgent {
   StoreKeys sent_;
   absl::Time store_answered_;
   bool is_alone_ = false;
-  int64_t change_ = 0, last_start_ = -1, horizon_ = 0;
+  int64_t change_ = 0;
+  int64_t last_start_ = -1;
+  int64_t horizon_ = 0;
   std::vector<Faults::Change> history_;
 
   Role role_ = Role::kOutside;
@@ -274,22 +278,27 @@ class MembershipAgent {
   live::Origin origin_;
   int64_t total_ = 0;
   Counters counters_;
-  int64_t step_ = -1, promise_ = 0;
+  int64_t step_ = -1;
+  int64_t promise_ = 0;
   int64_t applied_ = 0;     // the number of applied entries
   int64_t dropped_by_ = 0;  // the entry that excluded this process
   int64_t settled_at_ = 0;  // the step from which newcomers count as late too
-  bool is_quiet_ = false, is_done_ = false, is_end_ = false;
+  bool is_quiet_ = false;
+  bool is_done_ = false;
+  bool is_end_ = false;
   bool is_left_behind_ = false;  // whether the members continued without it
 
   RetryBackoff backoff_{options_.rules};
-  absl::Time next_try_ = absl::InfinitePast(), shut_out_since_ = absl::InfiniteFuture();
+  absl::Time next_try_ = absl::InfinitePast();
+  absl::Time shut_out_since_ = absl::InfiniteFuture();
   std::string closed_port_;  // for which the last try has failed
   std::list<std::future<void>> reachability_probes_;
   absl::Time next_reachability_probe_ = absl::InfinitePast();
   std::set<std::string> probed_jobs_;  // jobs, in this change
 
   std::shared_ptr<LiveLink> link_;
-  bool is_open_ = false, has_reported_ = false;
+  bool is_open_ = false;
+  bool has_reported_ = false;
   bool is_alarmed_ = false;  // on this link
   std::set<int> suspects_;
   live::Alarm::Cause cause_ = live::Alarm::UNREACHABLE;
@@ -302,7 +311,8 @@ class MembershipAgent {
   std::vector<int> late_;
   absl::Duration waited_;
   absl::Time unlimited_until_ = absl::InfinitePast();  // when it last waited without a limit
-  absl::Time waits_since_ = absl::InfiniteFuture(), last_notified_ = absl::InfinitePast();
+  absl::Time waits_since_ = absl::InfiniteFuture();
+  absl::Time last_notified_ = absl::InfinitePast();
 
   std::unique_ptr<WriteOnceStore> store_;
   std::thread thread_;

@@ -20,7 +20,8 @@ void MembershipAgent::BecomeMember(int64_t change, int64_t averages) {
   promise_ = entry(change).change().at_step();
   step_ = promise_ - 1;
   origin_ = entry(change).run().origin();
-  is_quiet_ = is_left_behind_ = false;
+  is_quiet_ = false;
+  is_left_behind_ = false;
 }
 
 bool MembershipAgent::Enter(const LiveLink* link, int64_t change, int64_t averages,
@@ -35,7 +36,8 @@ bool MembershipAgent::Enter(const LiveLink* link, int64_t change, int64_t averag
 }
 
 void MembershipAgent::NoteApplied() {
-  const live::Entry& entry = this->entry(applied_++);
+  const live::Entry& entry = this->entry(applied_);
+  ++applied_;
   const Faults::Change& change = entry.change();
   counters_.waits = {};
   if (change.join_size() > 0 || entry.starts_run()) {
@@ -55,9 +57,11 @@ MembershipAgent::View MembershipAgent::CurrentView() {
   view.change = change() - 1;
   if (change() > 0) view.entry = &latest();
   view.is_applied = applied_ == change();
-  for (int64_t n = applied_; n < change() && role_ == Role::kMember; ++n) {
-    const auto& lost = entry(n).change().lost();
-    view.lost.insert(view.lost.end(), lost.begin(), lost.end());
+  if (role_ == Role::kMember) {
+    for (int64_t n = applied_; n < change(); ++n) {
+      const auto& lost = entry(n).change().lost();
+      view.lost.insert(view.lost.end(), lost.begin(), lost.end());
+    }
   }
   view.held = counters_.held;
   view.is_in_transaction = counters_.ended != counters_.begun;
@@ -119,7 +123,8 @@ void MembershipAgent::Suspect(const LiveLink* link, const std::vector<int>& site
   if (is_alarmed_ && (suspects_.empty() || absl::c_any_of(suspects_, is_member))) return;
   cause_ = cause;
   suspects_.insert(sites.begin(), sites.end());
-  is_alarmed_ = has_work_ = true;
+  is_alarmed_ = true;
+  has_work_ = true;
   wakeup_.notify_all();
 }
 
@@ -234,7 +239,10 @@ std::optional<StepAction> MembershipAgent::TryNext(int64_t step, int64_t boundar
   if (role_ != Role::kMember) return action;
   if (applied_ < change() && entry(applied_).change().at_step() <= step) {
     // What is in flight ends first, because it leaves out the lost sites only until then.
-    if (!std::exchange(is_quiet_, true)) return StepAction{StepAction::kQuiesce};
+    if (!is_quiet_) {
+      is_quiet_ = true;
+      return StepAction{StepAction::kQuiesce};
+    }
     is_quiet_ = false;
     *number = applied_;
     NoteApplied();

@@ -93,7 +93,8 @@ void MembershipAgent::ContinueAlone() {
   notifications_.push_back(absl::StrCat(
       "site ", options_.name.site,
       " was asked to stop and cannot agree on that with the others, so it saves alone"));
-  is_alone_ = is_alarmed_ = true;
+  is_alone_ = true;
+  is_alarmed_ = true;
   origin_.set_parting(live::Origin::LEFT);
   for (const auto& [key, value] : std::exchange(sent_, {})) Put(key, value);
 }

@@ -22,7 +22,9 @@ namespace starling {
 
 // The key prefix of the log of `starling train`. User loops have their own log, without a prefix.
 inline constexpr char kTrainLogPrefix[] = "train-";
-inline constexpr char kGiveUpKey[] = "give_up", kAskPrefix[] = "ask.", kAnswerPrefix[] = "answer.";
+inline constexpr char kGiveUpKey[] = "give_up";
+inline constexpr char kAskPrefix[] = "ask.";
+inline constexpr char kAnswerPrefix[] = "answer.";
 
 // The identity of a process: its site, that site's incarnation, and its rank within the site.
 struct ProcessName {
@@ -51,7 +53,8 @@ class MembershipLog {
     std::optional<live::Entry> entry;
     std::map<JobName, std::set<int>> caught_up;
     std::map<std::string, std::string> published;
-    absl::Time first_update = absl::InfiniteFuture(), last_update = absl::InfiniteFuture();
+    absl::Time first_update = absl::InfiniteFuture();
+    absl::Time last_update = absl::InfiniteFuture();
   };
 
   // Returns DATA_LOSS for a value that does not parse, or an entry that differs from a known one.

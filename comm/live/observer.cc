@@ -103,7 +103,7 @@ absl::StatusOr<RunView> RunObserver::Query(absl::Duration timeout) {
     }
     return absl::c_all_of(views, HaveAllAnswered);
   });
-  return std::move(views[RecencyOf(views[1]) > RecencyOf(views[0])]);
+  return std::move(RecencyOf(views[1]) > RecencyOf(views[0]) ? views[1] : views[0]);
 }
 
 absl::Status RunObserver::GiveUp(const RunView& view) {

@@ -120,7 +120,8 @@ class Scripts {
   std::map<std::string, Files> loaded_;  // by job
   std::map<std::tuple<std::string, int64_t, int64_t>, Files> written_;
   std::map<std::pair<int64_t, int64_t>, uint64_t> lines_;  // by start and step
-  std::set<uint64_t> entrances_, legitimate_ = {0};
+  std::set<uint64_t> entrances_;
+  std::set<uint64_t> legitimate_ = {0};
 };
 
 // A random sequence of faults, applied to a set of test sites.
@@ -147,7 +148,8 @@ class FaultSchedule {
   MembershipOptions Options(bool is_train) {
     MembershipOptions options = TestSites::Options(ranks_, shards_);
     ChangeRules& rules = options.rules;
-    rules.furthest_wins = rules.awaits_members = true;
+    rules.furthest_wins = true;
+    rules.awaits_members = true;
     rules.has_checkpoints = is_train;
     rules.min_workers = 1 + static_cast<int>(random_.Below(2));
     rules.silence = kScheduleSilence;
@@ -160,7 +162,8 @@ class FaultSchedule {
 
   bool Inject() {
     for (size_t i = 1; i < ranks_.size(); ++i) std::swap(ranks_[i], ranks_[random_.Below(i + 1)]);
-    const int site = ranks_[0], other = ranks_[1];
+    const int site = ranks_[0];
+    const int other = ranks_[1];
     switch (random_.Below(8)) {
       case 0:
         return Restart({site});

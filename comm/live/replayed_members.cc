@@ -84,7 +84,8 @@ class ReplayedMembers final : public Members {
 
   absl::StatusOr<StepAction> Next(int64_t step, int64_t) override {
     step_ = step;
-    if (!std::exchange(has_begun_, true)) {
+    if (!has_begun_) {
+      has_begun_ = true;
       is_in_ = absl::c_linear_search(changes_[0].worker(), worker_) &&
                JoinOf(changes_[0], worker_) == nullptr;
     }
@@ -101,7 +102,10 @@ class ReplayedMembers final : public Members {
     }
     if (next_ == changes_.size() || changes_[next_].at_step() > step)
       return StepAction{StepAction::kStep};
-    if (!std::exchange(is_quiet_, true)) return StepAction{StepAction::kQuiesce};
+    if (!is_quiet_) {
+      is_quiet_ = true;
+      return StepAction{StepAction::kQuiesce};
+    }
     is_quiet_ = false;
     const Faults::Change& change = changes_[next_];
     if (absl::c_linear_search(change.lost(), worker_)) {
@@ -146,7 +150,8 @@ class ReplayedMembers final : public Members {
 
   absl::StatusOr<const Faults::Change*> Enter() override {
     is_in_ = true;
-    sums_ = waits_ = {};
+    sums_ = {};
+    waits_ = {};
     return &changes_[next_++];
   }
 
@@ -203,12 +208,16 @@ class ReplayedMembers final : public Members {
 
   const std::vector<Faults::Change> changes_;
   Communicator* const world_;
-  const int worker_, shard_;
+  const int worker_;
+  const int shard_;
   const bool may_end_early_;  // A loop's backend cannot receive from kAnyone.
-  bool has_begun_ = false, is_in_ = true, is_quiet_ = false;
+  bool has_begun_ = false;
+  bool is_in_ = true;
+  bool is_quiet_ = false;
   size_t next_;  // the first change that is not applied
   int64_t step_ = 0;
-  ExchangeNumbers sums_, waits_;
+  ExchangeNumbers sums_;
+  ExchangeNumbers waits_;
   std::map<int, int64_t> moved_;  // messages of downloads, by peer and direction
 };
 

@@ -12,7 +12,8 @@ constexpr int kLongestPause = 120, kBackoffResetTime = 600;
 
 // Run numbers are comparable only within one store, and new site folders make a new store.
 bool IsOfOtherRun(const live::Report& applicant, const live::Run& run) {
-  const live::Origin &own = applicant.origin(), &runs = run.origin();
+  const live::Origin& own = applicant.origin();
+  const live::Origin& runs = run.origin();
   if (own.store().empty()) return false;
   return own.name() != applicant.run_name() ||
          (own.name() == runs.name() && own.store() == runs.store() && own.run() != runs.run());
@@ -33,7 +34,8 @@ ChangeRules ChangeRules::OfSites(int sites, int min_workers, double timeout_seco
 }
 
 absl::Duration RetryBackoff::AfterFailure(absl::Time now) {
-  const bool is_first = now - std::exchange(failed_, now) > kBackoffResetTime * first_;
+  const bool is_first = now - failed_ > kBackoffResetTime * first_;
+  failed_ = now;
   pause_ = is_first ? absl::ZeroDuration() : std::clamp(2 * pause_, first_, kLongestPause * first_);
   return pause_;
 }

@@ -46,9 +46,10 @@ struct ChangeRules {
   absl::Duration reachability_timeout() const { return std::min(long_wait, silence / 3); }
 
   // Whether a site applies with the step of its checkpoint, or with -1 if it has lost that. The run
-  // then never starts anew in its place. With `furthest_wins` it starts again from a state that is
-  // further than its members.
-  bool has_checkpoints = false, furthest_wins = false;
+  // then never starts anew in its place.
+  bool has_checkpoints = false;
+  // Whether the run starts again from an applicant's state that is later than the members'.
+  bool furthest_wins = false;
 
   // Whether a site that is late for an exchange is waited for as long as heartbeats arrive.
   bool awaits_stragglers = false;

@@ -13,7 +13,8 @@ namespace {
 // An item is sent as its size, followed by its pieces. The send window is the number of pieces
 // acknowledged within this time, so that a transfer delays the next transaction only briefly.
 constexpr absl::Duration kTimeToDrain = absl::Milliseconds(500);
-constexpr size_t kFewestInFlight = 16, kMostInFlight = 160;
+constexpr size_t kFewestInFlight = 16;
+constexpr size_t kMostInFlight = 160;
 
 // A site that lags by so many times the state never catches up, so the members wait for it.
 constexpr int64_t kLongestBacklog = 3;
@@ -35,7 +36,8 @@ void StateSender::Open(int site, int64_t transfer_id) {
   const std::lock_guard<std::mutex> lock(mutex_);
   streams_.erase(site);
   streams_[site].number = transfer_id;
-  if (std::exchange(is_running_, true)) return;
+  if (is_running_) return;
+  is_running_ = true;
   if (thread_.joinable()) thread_.join();
   thread_ = std::thread([this] { Run(); });
 }
@@ -62,7 +64,7 @@ void StateSender::SendItem(int site, std::string item, bool is_last) {
   const auto head =
       std::make_shared<const std::string>(reinterpret_cast<const char*>(&size), sizeof(size));
   const auto body = std::make_shared<const std::string>(std::move(item));
-  stream.records += body->front() != kContinuedItem;
+  if (body->front() != kContinuedItem) ++stream.records;
   stream.pieces.push_back({head, BytesOf(*head, 0), stream.records - 1, nullptr});
   for (int64_t offset = 0; offset < size; offset += kLinkPieceBytes) {
     stream.pieces.push_back({body, BytesOf(*body, offset), stream.records - 1, nullptr});
@@ -90,7 +92,8 @@ bool StateSender::SendPending(int site, Stream* stream, const MembershipAgent::V
   if (found == view.entry->place().end()) return false;
   const live::Entry::Place& place = found->second;
   if (!place.has_donor() || place.feed() != stream->number) return false;
-  const int shard = agent_->options().name.shard, process = agent_->ProcessOf(site);
+  const int shard = agent_->options().name.shard;
+  const int process = agent_->ProcessOf(site);
   std::deque<Piece>& pieces = stream->pieces;
   const auto drop_first = [&] {
     stream->backlog -= pieces.front().bytes.count;
@@ -157,7 +160,10 @@ absl::StatusOr<bool> StateReceiver::Receive(const MembershipAgent::View& view, i
         counters->received_pieces = next_ + 1;
         counters->is_overwritten |= ends_item;
       });
-  if (counts) view.link->Start({{donor, PieceKey(next_++, true), {}}}, {});
+  if (counts) {
+    view.link->Start({{donor, PieceKey(next_, true), {}}}, {});
+    ++next_;
+  }
   return counts;
 }
 
@@ -171,7 +177,8 @@ absl::StatusOr<std::optional<std::string>> StateReceiver::ReceiveItem() {
       continue;
     }
     const live::Entry::Place& place = view.entry->place().at(agent_->options().name.site);
-    if (std::exchange(transfer_id_, place.feed()) != place.feed()) {
+    if (transfer_id_ != place.feed()) {
+      transfer_id_ = place.feed();
       next_ = 0;
       item_.reset();
     }

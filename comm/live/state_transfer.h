@@ -52,7 +52,9 @@ class StateSender {
     std::deque<Piece> pieces;  // that are not acknowledged
     int64_t first = 0;         // the number of the first of them
     size_t sent = 0;           // how many of them are in flight
-    int64_t records = 0, state_bytes = 0, backlog = 0;
+    int64_t records = 0;
+    int64_t state_bytes = 0;
+    int64_t backlog = 0;
     std::deque<absl::Time> acks;  // the recent ones
     bool is_complete = false;
   };
@@ -85,7 +87,8 @@ class StateReceiver {
                                bool ends_item);
 
   MembershipAgent* const agent_;
-  int64_t transfer_id_ = -1, next_ = 0;
+  int64_t transfer_id_ = -1;
+  int64_t next_ = 0;
   std::optional<std::string> item_;  // once its size is known
   int64_t filled_ = 0;
 };

@@ -120,7 +120,8 @@ inline void ExpectThatAJoinerReadsOnlyRecentSlots(
   WatchedStore writer(open());
   for (const std::string log_prefix : {"train-", ""}) {
     EXPECT_EQ(WatchedStore(open(), log_prefix).AwaitFirst(), StoreKeys());
-    StoreKeys slots, recent = {{log_prefix + HorizonKey(19), "1 7"}};
+    StoreKeys slots;
+    StoreKeys recent = {{log_prefix + HorizonKey(19), "1 7"}};
     for (int slot = 0; slot < 22; ++slot) {
       for (const char* rest : {".entry", ".report.0.a.0"}) {
         const std::string key = absl::StrCat(log_prefix, slot, rest);

@@ -53,7 +53,8 @@ struct LinkAddress {
     if (!absl::SimpleAtoi(words[1], &port)) port = 0;
   }
 
-  std::string host, machine;
+  std::string host;
+  std::string machine;
   int port = 0;
 };
 
@@ -237,7 +238,11 @@ class TcpLink final : public LiveLink {
     }
     transport_.SetAddresses(numeric);
     for (const int process : watched) {
-      numeric[process].empty() ? lost_(process) : transport_.Connect(process);
+      if (numeric[process].empty()) {
+        lost_(process);
+      } else {
+        transport_.Connect(process);
+      }
     }
   }
 
@@ -308,7 +313,8 @@ absl::StatusOr<std::unique_ptr<LinkFactory>> OpenTcpLinks(TcpLinkOptions options
   address.sin_family = AF_INET;
   address.sin_port = htons(options.address.port);
   inet_pton(AF_INET, host.c_str(), &address.sin_addr);
-  const int listener = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0), yes = 1;
+  const int listener = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+  const int yes = 1;
   if (listener < 0) return failure(std::strerror(errno));
   absl::Cleanup closes = [listener] { close(listener); };
   setsockopt(listener, SOL_SOCKET, SO_REUSEADDR, &yes, sizeof(yes));

@@ -14,7 +14,8 @@ namespace starling {
 
 // The address, security settings and heartbeat timeout of a process's TCP links.
 struct TcpLinkOptions {
-  int process = 0, processes = 1;
+  int process = 0;
+  int processes = 1;
   // The address at which the others reach this process. The host may be several addresses with
   // commas between them, and with port 0 the system picks one.
   SiteAddress address;

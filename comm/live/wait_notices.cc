@@ -19,7 +19,8 @@ void AnnounceCall(LiveLink* link, int peer, int64_t transaction, int64_t steps) 
 
 std::optional<int64_t> WaitNotices::CallOf(int peer, int64_t transaction) {
   Inbox& inbox = inboxes_[peer];
-  if (std::exchange(inbox.transaction, transaction) != transaction) {
+  if (inbox.transaction != transaction) {
+    inbox.transaction = transaction;
     inbox.call.reset();
     inbox.call = link_->Start({}, {{peer, CallKey(transaction), {&inbox.steps, 1, DType::kI64}}});
   }

@@ -42,7 +42,8 @@ class WaitNotices {
   struct Inbox {
     int64_t taken = 0;
     std::unique_ptr<Work> next;
-    int64_t transaction = -1, steps = 0;
+    int64_t transaction = -1;
+    int64_t steps = 0;
     std::unique_ptr<Work> call;
   };
 

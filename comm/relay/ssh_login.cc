@@ -22,7 +22,8 @@
 namespace starling {
 namespace {
 
-constexpr absl::Duration kSshTimeout = absl::Seconds(40), kSshTick = absl::Milliseconds(10);
+constexpr absl::Duration kSshTimeout = absl::Seconds(40);
+constexpr absl::Duration kSshTick = absl::Milliseconds(10);
 
 // A death signal reaches one process, so a shell passes it on to its own process group. Slurm warns
 // every process of a job, which then still needs its tunnels to leave the run.
@@ -75,7 +76,8 @@ SubprocessOptions SshLogin::ChildOptions(int death_signal) const {
   options.variables = {"SSH_ASKPASS_REQUIRE=never"};
   options.death_signal = death_signal;
   options.empty_input = true;
-  options.output = options.errors = output_[1];
+  options.output = output_[1];
+  options.errors = output_[1];
   sigfillset(&options.unblocked);
   return options;
 }

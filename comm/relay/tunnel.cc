@@ -24,7 +24,8 @@
 namespace starling {
 namespace {
 
-constexpr absl::Duration kFirstRedial = absl::Milliseconds(250), kLastRedial = absl::Seconds(4);
+constexpr absl::Duration kFirstRedial = absl::Milliseconds(250);
+constexpr absl::Duration kLastRedial = absl::Seconds(4);
 constexpr absl::Duration kRedialIfDenied = absl::Minutes(1);     // Servers ban those who insist.
 constexpr absl::Duration kBetweenFileChecks = absl::Minutes(5);  // Somebody may clean /tmp.
 
@@ -97,7 +98,8 @@ absl::StatusOr<int> Tunnel::Reserve(const std::string& name) {
   if (forwards_.count(name) > 0) return forwards_.at(name).port;
   sockaddr_in address = TunnelAddress(0);
   socklen_t size = sizeof(address);
-  const int reservation = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0), yes = 1;
+  const int reservation = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+  const int yes = 1;
   if (reservation < 0 || bind(reservation, reinterpret_cast<sockaddr*>(&address), size) != 0) {
     const int error = errno;
     if (reservation >= 0) close(reservation);
@@ -107,7 +109,9 @@ absl::StatusOr<int> Tunnel::Reserve(const std::string& name) {
   getsockname(reservation, reinterpret_cast<sockaddr*>(&address), &size);
   has_new_forward_ = true;
   wakeup_.notify_all();
-  return (forwards_[name] = {reservation, ntohs(address.sin_port), false}).port;
+  const int port = ntohs(address.sin_port);
+  forwards_[name] = {reservation, port, false};
+  return port;
 }
 
 absl::StatusOr<int> Tunnel::PortTo(const std::string& name) {

@@ -72,16 +72,20 @@ class Tunnel {
   void SetStatus(const absl::Status& status);
   void Pause(absl::Duration time);
 
-  const std::string relay_, secret_, name_;
+  const std::string relay_;
+  const std::string secret_;
+  const std::string name_;
   const int port_;
-  std::atomic<bool> stop_{false}, has_tried_{false};
+  std::atomic<bool> stop_{false};
+  std::atomic<bool> has_tried_{false};
 
   mutable std::mutex mutex_;  // guards what follows
   mutable std::condition_variable wakeup_;
   std::map<std::string, LocalForward> forwards_;  // by name
   absl::StatusCode code_ = absl::StatusCode::kUnavailable;
   std::string error_;
-  bool was_connected_ = false, has_new_forward_ = false;
+  bool was_connected_ = false;
+  bool has_new_forward_ = false;
   std::thread thread_;
 };
 

@@ -12,7 +12,8 @@ namespace starling {
 namespace {
 
 constexpr size_t kReportBatchBytes = 60 << 10;  // The transport copies so much at once.
-constexpr double kReportBatchSeconds = 0.02, kHeartbeatSeconds = 0.5;
+constexpr double kReportBatchSeconds = 0.02;
+constexpr double kHeartbeatSeconds = 0.5;
 
 }  // namespace
 
@@ -71,7 +72,10 @@ absl::Status LiveMonitor::ExchangeReports() {
   }
   std::string bytes = batch.SerializeAsString();
   const Buffer message{bytes.data(), static_cast<int64_t>(bytes.size()), DType::kByte};
-  if (!bytes.empty()) link_->Start({{coordinator_, {kReportStream, sent_++}, message}}, {});
+  if (!bytes.empty()) {
+    link_->Start({{coordinator_, {kReportStream, sent_}, message}}, {});
+    ++sent_;
+  }
   return absl::OkStatus();
 }
 
@@ -80,7 +84,8 @@ absl::Status LiveMonitor::ReceiveReports(int worker, Inbox* inbox) {
   for (;; inbox->next = nullptr) {
     if (inbox->next == nullptr) {
       const Buffer room{inbox->bytes.data(), kReportBatchBytes, DType::kByte};
-      inbox->next = link_->Start({}, {{worker, {kReportStream, inbox->taken++}, room}});
+      inbox->next = link_->Start({}, {{worker, {kReportStream, inbox->taken}, room}});
+      ++inbox->taken;
     }
     if (!inbox->next->Done() || !inbox->next->Wait().ok()) return absl::OkStatus();
     RunMessage::Steps batch;

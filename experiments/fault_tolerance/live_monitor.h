@@ -61,7 +61,8 @@ class LiveMonitor final : public Monitor {
   // A journaled evaluation or consensus distance.
   struct Measurement {
     int64_t step = 0;
-    double wall_seconds = 0, distance = 0;
+    double wall_seconds = 0;
+    double distance = 0;
     Split split = Split::kValidation;
     std::optional<Evaluation> evaluation = std::nullopt;  // or else the distance
   };
@@ -92,7 +93,8 @@ class LiveMonitor final : public Monitor {
   std::shared_ptr<LiveLink> link_;
   int64_t sent_ = 0;              // messages sent on `link_`
   std::map<int, Inbox> inboxes_;  // by worker
-  double next_exchange_ = 0, next_heartbeat_ = 0;
+  double next_exchange_ = 0;
+  double next_heartbeat_ = 0;
 
   std::mutex trace_mutex_;
   std::string trace_;

@@ -136,7 +136,11 @@ absl::StatusOr<RunResult> LiveParticipant::End(absl::Status status, RunResult re
     // In a shared directory all write the same, because the coordinator may be lost right now.
     status.Update(RunDirectory::End(path, result.status, summary));
     if (status.ok()) {
-      end_ ? session_->End(result.status, summary) : session_->members()->Leave(/*waits=*/false);
+      if (end_) {
+        session_->End(result.status, summary);
+      } else {
+        session_->members()->Leave(/*waits=*/false);
+      }
       return result;
     }
   }

@@ -111,7 +111,8 @@ absl::Status LiveRecord::TakeOver() {
 absl::Status LiveRecord::Log(const Unlogged& unlogged) {
   const Faults::Change& change = unlogged.change;
   const int own = Launch()->rank;
-  std::map<int, WorkerEnd> noted = ReadEnds(path_), ends;
+  std::map<int, WorkerEnd> noted = ReadEnds(path_);
+  std::map<int, WorkerEnd> ends;
   if (unlogged.starts_run) ends = noted;
   for (const int lost : change.lost()) {
     if (unlogged.starts_run) continue;
@@ -141,8 +142,10 @@ absl::Status LiveRecord::Collect(int64_t step, RecordHello own, Collectives* all
   own.set_serial(serial_);
   own.set_writes(monitor_->writes());
   own.set_trace(monitor_->TakeTrace());
-  for (int worker = 0; own.writes() && worker < plan_->config.workers(); ++worker) {
-    own.add_wanted(monitor_->NextReportStepOf(worker));
+  if (own.writes()) {
+    for (int worker = 0; worker < plan_->config.workers(); ++worker) {
+      own.add_wanted(monitor_->NextReportStepOf(worker));
+    }
   }
   if (keeps_copy_ && serial_ <= 1) *own.mutable_logs() = files_.DescribeLogs();
   ASSIGN_OR_RETURN(const std::vector<std::string> gathered,

@@ -81,7 +81,8 @@ Faults HistoryUpTo(const CheckpointManifest* manifest, const Experiment& config)
 }
 
 bool IsInHistory(const CheckpointManifest& manifest, const Faults& faults) {
-  Experiment own = RecordedIn(manifest), run;
+  Experiment own = RecordedIn(manifest);
+  Experiment run;
   *run.mutable_faults() = faults;
   for (Experiment* config : {&own, &run}) KeepFaultsBefore(manifest.step, config);
   return google::protobuf::util::MessageDifferencer::Equals(own.faults(), run.faults());

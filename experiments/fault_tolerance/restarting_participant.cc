@@ -92,7 +92,8 @@ absl::Status RestartingParticipant::ChooseCheckpoint() {
 }
 
 absl::Status RestartingParticipant::OpenChannel() {
-  const Network& network = gathering_.network = session_->network();
+  gathering_.network = session_->network();
+  const Network& network = gathering_.network;
   gathering_.patience = absl::Seconds(3) + network.silence;
   const std::vector<int>& workers = gathering_.workers;
   const int size = static_cast<int>(workers.size());

@@ -26,7 +26,8 @@ constexpr char kEndKey[] = "end";
 
 std::string IncompatibilityOfNotes(int site, const std::string& bytes, int lead,
                                    const std::string& leads) {
-  WorkerNote note, other;
+  WorkerNote note;
+  WorkerNote other;
   note.ParseFromString(bytes);  // Misfit says so if they are of another version.
   other.ParseFromString(leads);
   std::string why = Misfit(lead, other.identity(), site, note.identity());
@@ -65,8 +66,9 @@ MembershipOptions MembershipSession::MembershipOptionsOfJob() {
   options.leave_reason = 1 + static_cast<int>(StopReason::kSiteLeaves);
   options.log_prefix = kTrainLogPrefix;
   options.run_name = job_->run_name();
-  ChangeRules& rules = options.rules = ChangeRules::OfSites(
-      plan.config.workers(), job_->min_workers(), plan.config.mixing().timeout_seconds());
+  ChangeRules& rules = options.rules;
+  rules = ChangeRules::OfSites(plan.config.workers(), job_->min_workers(),
+                               plan.config.mixing().timeout_seconds());
   rules.silence = network_.silence;
   rules.resume_timeout = absl::Seconds(5);
   // The plan of private data needs every worker's description.
@@ -221,7 +223,8 @@ absl::Status MembershipSession::CheckWhileWaiting() {
   const absl::Time now = absl::Now();
   waited_ = waits ? waited_ + std::min(now - last_check_, absl::Seconds(1)) : absl::ZeroDuration();
   last_check_ = now;
-  if (!was_admitted_ && waited_ > absl::Seconds(10) && !std::exchange(has_notified_, true)) {
+  if (!was_admitted_ && waited_ > absl::Seconds(10) && !has_notified_) {
+    has_notified_ = true;
     job_->deployment->SayThatStartWaits(job_->place.directory);
   }
   if (!has_given_up()) return absl::OkStatus();

@@ -66,7 +66,9 @@ class MembershipSession {
   std::optional<KeyCheck> keys_;
   std::unique_ptr<LiveMembers> members_;
   std::optional<RunEnd> end_;
-  bool has_store_ = false, was_admitted_ = false, has_notified_ = false;
+  bool has_store_ = false;
+  bool was_admitted_ = false;
+  bool has_notified_ = false;
   absl::Time last_check_ = absl::Now();
   absl::Duration waited_;
 };

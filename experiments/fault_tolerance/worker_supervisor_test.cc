@@ -36,7 +36,8 @@ TEST(SuperviseWorker, StartsAWorkerAgainThatWasLost) {
 }
 
 TEST(SuperviseWorker, StartsAProgramWithAnEqualsSignInItsPath) {
-  const std::string run = NewDirectory(), program = run + "/lr=0.1";
+  const std::string run = NewDirectory();
+  const std::string program = run + "/lr=0.1";
   std::filesystem::create_symlink("/bin/sh", program);
   EXPECT_EQ(SuperviseWorker(3, run, {program, "-c", "exit $STARLING_WORKER"}).value_or(-1), 3);
 }

@@ -123,7 +123,8 @@ std::shared_ptr<LoopPlan> MakePlan(const py::kwargs& given) {
 }
 
 py::dict FactsOf(const LoopPlan& plan) {
-  std::vector<int64_t> offsets, bucket_ends;
+  std::vector<int64_t> offsets;
+  std::vector<int64_t> bucket_ends;
   for (const TensorInfo& tensor : plan.layout.tensors) offsets.push_back(tensor.offset);
   for (const Range& bucket : plan.layout.buckets)
     bucket_ends.push_back(bucket.offset + bucket.count);

@@ -34,7 +34,8 @@ int64_t LoopMembers::BoundaryAfter(int64_t step) {
   int64_t mixing = std::max<int64_t>(step - in_flight, 0);
   while (!plan_->mixing_steps.MixingIn(mixing)) ++mixing;
   asked_ = step;
-  return boundary_ = mixing + in_flight + 1;
+  boundary_ = mixing + in_flight + 1;
+  return boundary_;
 }
 
 absl::StatusOr<std::optional<int64_t>> LoopMembers::BeforeStep(int64_t step,

@@ -27,7 +27,9 @@ absl::Status LoopOptimizer::Start(const Layout& layout, DType type, Place place)
 }
 
 void LoopOptimizer::CountStep() {
-  if (std::exchange(uncounted_, false) && !plan_.has_inner) own_->BeginStep();
+  if (!uncounted_) return;
+  uncounted_ = false;
+  if (!plan_.has_inner) own_->BeginStep();
 }
 
 absl::Status LoopOptimizer::Update(const UpdateArgs& args) {
@@ -51,11 +53,13 @@ absl::Status LoopOptimizer::Apply(const UpdateArgs& args) {
   // An algorithm may scale the rate that it is told, as qg_dsgdm does.
   const double told = lrs_[plan_.reference];
   const double factor = args.lr == told || told == 0 ? 1 : args.lr / told;
-  const int64_t begin = args.offset, end = begin + args.x.count;
+  const int64_t begin = args.offset;
+  const int64_t end = begin + args.x.count;
   auto run = std::partition_point(runs_.begin(), runs_.end(),
                                   [begin](const Run& one) { return one.end <= begin; });
   for (; run != runs_.end() && run->begin < end; ++run) {
-    const int64_t from = std::max(begin, run->begin), to = std::min(end, run->end);
+    const int64_t from = std::max(begin, run->begin);
+    const int64_t to = std::min(end, run->end);
     const auto cut = [&](Buffer all) {
       return all.count == 0 ? all : all.Slice(from - begin, to - from);
     };

@@ -47,7 +47,8 @@ class LoopOptimizer final : public Optimizer {
  private:
   // Adjacent tensors of one group.
   struct Run {
-    int64_t begin, end;
+    int64_t begin;
+    int64_t end;
     int group;
   };
 

@@ -153,7 +153,8 @@ std::vector<std::vector<int>> SubgroupsOf(const Topology* topology) {
       const int size = static_cast<int>(group.size());
       if (size == 1 || size == topology->size() || !groups.insert(group).second) continue;
       for (const int worker : group) {
-        if (++memberships[worker] > kMostGroupsOfAWorker) return {};
+        ++memberships[worker];
+        if (memberships[worker] > kMostGroupsOfAWorker) return {};
       }
     }
   }

@@ -19,7 +19,8 @@ namespace starling {
 struct LoopRequest {
   // One of torch's param_groups. What it leaves open is the config's.
   struct Group {
-    std::optional<double> lr, weight_decay;
+    std::optional<double> lr;
+    std::optional<double> weight_decay;
   };
 
   MethodRequest method;
@@ -50,7 +51,8 @@ struct LoopPlan : MixingPlan {
   bool has_inner = false;
   bool on_gpu = false;
   bool may_send_x = false;
-  bool offload = false, encodes_on_gpu = false;
+  bool offload = false;
+  bool encodes_on_gpu = false;
   std::optional<MemberSettings> members;
   std::optional<double> sync_seconds;          // as in LoopMethod
   std::unique_ptr<CompressorKernels> kernels;  // of the compressor on a GPU, or null

@@ -15,7 +15,8 @@ namespace {
 // An algorithm with its own update rule knows one learning rate, and each group's factor on it.
 absl::Status CheckRatios(const LoopPlan& plan, const std::vector<double>& lrs) {
   constexpr double kTolerance = 1e-6;  // schedulers round each group's rate by itself
-  const double first = plan.lrs[plan.reference], now = lrs[plan.reference];
+  const double first = plan.lrs[plan.reference];
+  const double now = lrs[plan.reference];
   for (size_t k = 0; k < lrs.size(); ++k) {
     const double expected = first > 0 ? now * plan.lrs[k] / first : now;
     if (std::abs(lrs[k] - expected) <= kTolerance * first) continue;
@@ -145,7 +146,8 @@ absl::Status LoopWorker::RestartOptimizer() {
 absl::Status LoopWorker::VisitState(StateVisitor* visitor) {
   RETURN_IF_ERROR(visitor->Visit("steps", AsBuffer(absl::MakeSpan(&steps_, 1))));
   RETURN_IF_ERROR(visitor->Visit("lr_max", AsBuffer(absl::MakeSpan(&earlier_lr_max_, 1))));
-  PrefixVisitor of_optimizer("optimizer/", visitor), of_algorithm("algorithm/", visitor);
+  PrefixVisitor of_optimizer("optimizer/", visitor);
+  PrefixVisitor of_algorithm("algorithm/", visitor);
   RETURN_IF_ERROR(optimizer_->VisitState(&of_optimizer));
   RETURN_IF_ERROR(engine_->algorithm()->VisitState(&of_algorithm));
   if (steps_ >= 0 && steps_ < plan_->steps) return absl::OkStatus();

@@ -24,7 +24,8 @@
 namespace starling {
 namespace {
 
-constexpr char kOnCpu[] = "torch.distributed (CPU)", kOnGpu[] = "torch.distributed";
+constexpr char kOnCpu[] = "torch.distributed (CPU)";
+constexpr char kOnGpu[] = "torch.distributed";
 
 [[maybe_unused]] const bool declared = [] {
   BackendFacts facts;
@@ -74,7 +75,8 @@ Problem NoEffect(absl::string_view path, absl::string_view substitute) {
 // Parses the fields that apply. Those of other plug-ins could not be parsed without LibTorch.
 absl::Status Parse(absl::string_view text, const std::string& origin, const MethodRequest& request,
                    LoopMethod* method) {
-  TextValue root, kept;
+  TextValue root;
+  TextValue kept;
   TextProblem syntax;
   if (!ParseTextTree(text, &root, &syntax)) return ParseText(text, origin, &method->config);
   const bool whole_run = !request.text.has_value();

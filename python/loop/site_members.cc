@@ -41,7 +41,8 @@ std::set<std::string> MarksIn(const std::string& note) {
 std::string DetailOfOnlyOne(const std::vector<std::string>& details, int site,
                             const std::string& note, int lead, const std::string& leads) {
   if (note.empty() || leads.empty() || note == leads) return "";
-  const std::set<std::string> of_site = MarksIn(note), of_lead = MarksIn(leads);
+  const std::set<std::string> of_site = MarksIn(note);
+  const std::set<std::string> of_lead = MarksIn(leads);
   for (const std::string& detail : details) {
     const std::string mark = MarkOfDetail(detail);
     if (of_site.count(mark) == of_lead.count(mark)) continue;
@@ -77,7 +78,8 @@ absl::StatusOr<std::unique_ptr<LiveMembers>> OpenSiteMembers(const LoopPlan& pla
   options.agreement["min_workers"] = absl::StrCat(settings.min_workers);
   options.agreement["workers, which with a topology is by default the number of sites"] =
       absl::StrCat(workers);
-  options.agreement["run_name"] = options.run_name = request.run_name;
+  options.agreement["run_name"] = request.run_name;
+  options.run_name = request.run_name;
   if (request.shard == 0) {  // The decision reads no other's note.
     for (const std::string& detail : request.details) options.note += MarkOfDetail(detail);
   }

@@ -19,7 +19,8 @@ namespace starling {
 struct SiteRequest {
   std::string folder;
   std::string job;  // equal in the site's processes, as in ProcessName
-  int shard = 0, shards = 1;
+  int shard = 0;
+  int shards = 1;
   std::string host;  // at which others reach this process, if that is not the folder's
   std::vector<std::string> program;  // the words that start `starling`
 

@@ -80,7 +80,8 @@ absl::StatusOr<std::unique_ptr<Work>> SplittingCommunicator::AllGather(
     absl::Span<const int> group, MessageKey key, absl::Span<const Buffer> parts,
     const ExchangeOptions& options) {
   if (options.traffic != Traffic::kTraining) return peers_->AllGather(group, key, parts, options);
-  std::vector<Buffer> shares, results;
+  std::vector<Buffer> shares;
+  std::vector<Buffer> results;
   for (size_t i = 0; i < parts.size(); ++i) {
     shares.push_back(OwnSlice(parts[i]));
     if (group[i] == rank()) {

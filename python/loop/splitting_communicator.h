@@ -18,7 +18,8 @@ namespace starling {
 // The processes that replicate one worker, and their collectives. All of them must make the same
 // calls in the same order.
 struct IntraWorkerReplicas {
-  int position = 0, count = 1;
+  int position = 0;
+  int count = 1;
   std::function<absl::Status(Buffer values, int source)> broadcast;
   std::function<absl::Status(bool* flag)> any;  // null if no exchange can lapse
 };

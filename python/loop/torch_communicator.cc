@@ -42,7 +42,8 @@ TorchCommunicator::TorchCommunicator(int rank, const LoopPlan& plan, TorchTransp
 
 absl::StatusOr<std::unique_ptr<Work>> TorchCommunicator::StartExchange(
     absl::Span<const Send> sends, absl::Span<const Receive> receives, const ExchangeOptions&) {
-  TorchTransport::Messages out, in;
+  TorchTransport::Messages out;
+  TorchTransport::Messages in;
   std::vector<Arrival> arrivals;
   for (const Send& send : sends) {
     if (send.data.count > 0) out.emplace_back(send.to, send.data);

@@ -139,7 +139,8 @@ class TorchKernels final : public CompressorKernels {
     return numbers;
   }
 
-  const std::string encode_, add_decoded_;
+  const std::string encode_;
+  const std::string add_decoded_;
 };
 
 absl::StatusOr<Device*> TheTorchDevice() {

@@ -23,7 +23,8 @@ class DeliveryQueue {
  private:
   // A message in transit.
   struct Delivery {
-    const void *from, *to;
+    const void* from;
+    const void* to;
     std::function<void()> deliver;
   };
 

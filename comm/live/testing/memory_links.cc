@@ -165,7 +165,8 @@ class MemoryNetwork::Port final : public LinkFactory {
  private:
   MemoryNetwork* const network_;
   const std::string address_;
-  const int process_, processes_;
+  const int process_;
+  const int processes_;
   DeliveryQueue* const queue_;
 };
 

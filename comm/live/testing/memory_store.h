@@ -34,7 +34,8 @@ class MemoryStore {
   void Write(const std::string& key, const std::string& value);  // with the mutex held
 
   std::mutex mutex_;
-  StoreKeys keys_, waiting_;
+  StoreKeys keys_;
+  StoreKeys waiting_;
   std::map<const ProcessLiveness*, Client*> listening_;
   bool is_unavailable_ = false;
   size_t largest_reading_ = 0;

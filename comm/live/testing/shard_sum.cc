@@ -9,7 +9,8 @@ absl::StatusOr<double> ShardSum::Add(int shard, double value) {
   std::unique_lock<std::mutex> lock(mutex_);
   const int64_t before = sums_;
   values_[shard] = value;
-  if (!is_aborted_ && ++arrived_ == values_.size()) {
+  if (!is_aborted_) ++arrived_;
+  if (!is_aborted_ && arrived_ == values_.size()) {
     sum_ = absl::c_accumulate(values_, 0.0);
     arrived_ = 0;
     ++sums_;

@@ -41,7 +41,8 @@ MembershipOptions TestSites::Options(std::vector<int> first_sites, int shards) {
   MembershipOptions options;
   options.shards = shards;
   options.rules.first_sites = std::move(first_sites);
-  options.rules.silence = options.rules.start_timeout = options.rules.timeout;
+  options.rules.silence = options.rules.timeout;
+  options.rules.start_timeout = options.rules.timeout;
   options.rules.probe_interval = absl::Milliseconds(5);
   options.rules.first_backoff = absl::Milliseconds(1);
   options.rules.long_wait = absl::Milliseconds(50);
@@ -69,7 +70,8 @@ TestSites::~TestSites() {
 void TestSites::Start(int site, std::optional<PlannedCrash> crash) {
   const std::lock_guard<std::mutex> lock(mutex_);
   const std::string name = absl::StrCat("job", 10000 + jobs_.size());
-  TestJob* const job = latest_[site] = &jobs_.emplace_back(site, name, options_.shards);
+  TestJob* const job = &jobs_.emplace_back(site, name, options_.shards);
+  latest_[site] = job;
   job->crash = crash;
   job->writes_before = store_.requests();
   for (int shard = 0; shard < options_.shards; ++shard) {
@@ -282,7 +284,8 @@ int TestSeed() {
 }
 
 int ForEachUntilFalse(const std::function<bool(int)>& run) {
-  std::atomic<int> next = 0, count = 0;
+  std::atomic<int> next = 0;
+  std::atomic<int> count = 0;
   std::atomic<bool> should_continue = true;
   std::vector<std::thread> threads(4);
   for (std::thread& thread : threads) {

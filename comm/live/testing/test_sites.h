@@ -46,7 +46,8 @@ struct PlannedCrash {
 
 // The identity, group and callbacks that a test's training loop gets.
 struct TestProcess {
-  int site = 0, shard = 0;
+  int site = 0;
+  int shard = 0;
   Members* members = nullptr;
   ShardSum* local_peers = nullptr;
   std::function<bool(int64_t step)> should_continue;  // It is asked before Members::Next.
@@ -72,7 +73,8 @@ struct TestJob {
   const std::string name;
   std::deque<Shard> shards;
   ShardSum sum;
-  bool is_killed = false, is_frozen = false;
+  bool is_killed = false;
+  bool is_frozen = false;
   int64_t end = std::numeric_limits<int64_t>::max();  // the first step that it does not make
   int64_t asked = 0;                                  // the latest step that it has continued to
   std::optional<PlannedCrash> crash;
