@@ -3,6 +3,8 @@ load("//third_party/pybind11:python_only.bzl", "PYTHON_ONLY")
 
 package(default_visibility = ["//:__subpackages__"])
 
+starling_library(name = "error_payloads", srcs = [])
+
 starling_library(
     name = "find_python",
     linkopts = ["-ldl"],
@@ -37,6 +39,7 @@ starling_library(
     target_compatible_with = PYTHON_ONLY,
     visibility = ["//visibility:public"],
     deps = [
+        ":error_payloads",
         ":find_python",
         ":sources",
         ":warm_up",
@@ -59,6 +62,7 @@ starling_test(
     tags = ["torch"],
     target_compatible_with = PYTHON_ONLY,
     deps = [
+        ":error_payloads",
         ":interpreter",
         ":skip_without_torch",
         "//core:status",

@@ -13,9 +13,11 @@
 #include <stdexcept>
 #include <utility>
 
+#include "absl/strings/cord.h"
 #include "absl/strings/string_view.h"
 #include "absl/strings/strip.h"
 #include "core/files/file_io.h"
+#include "core/python/error_payloads.h"
 #include "core/python/find_python.h"
 #include "core/python/sources.h"
 #include "core/python/warm_up.h"
@@ -119,8 +121,12 @@ absl::Status Catch(const std::function<void()>& body) {
       PyErr_SetInterrupt();  // The user's loop gets it again once the engine has returned.
       return absl::CancelledError("interrupted");
     }
-    return absl::InvalidArgumentError(
-        Helpers()["describe"](error.value(), trace).cast<std::string>());
+    absl::Status status =
+        absl::InvalidArgumentError(Helpers()["describe"](error.value(), trace).cast<std::string>());
+    if (error.matches(PyExc_FileNotFoundError)) {
+      status.SetPayload(kFileNotFoundPayload, absl::Cord());
+    }
+    return status;
   } catch (const std::exception& error) {
     return absl::InvalidArgumentError(error.what());
   }

@@ -7,6 +7,7 @@
 
 #include "core/files/file_io.h"
 #include "core/files/test_files.h"
+#include "core/python/error_payloads.h"
 #include "core/status.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
@@ -117,6 +118,14 @@ TEST(InterpreterTest, AnErrorOfTheEngineKeepsItsCodeAndPayloadAndGetsALine) {
     Evaluate(file, "call")(py::cpp_function([&] { CallEngine([&] { return lost; }); }));
   });
   EXPECT_EQ(status, WithContext(lost, "calls_back.py:2"));
+}
+
+TEST(InterpreterTest, AMissingFileIsMarkedByItsTypeAndNotByItsWording) {
+  const std::string file = UserFile("opens.py", "missing = __file__ + '.missing'\n");
+  EXPECT_TRUE(Number(file, "open(missing)").status().GetPayload(kFileNotFoundPayload));
+  const absl::Status other = Number(file, "int('FileNotFoundError')").status();
+  EXPECT_THAT(other.ToString(), HasSubstr("FileNotFoundError"));
+  EXPECT_FALSE(other.GetPayload(kFileNotFoundPayload));
 }
 
 TEST(InterpreterTest, StreamsGiveTheSameNumbersOnAnyThread) {

@@ -39,6 +39,7 @@ starling_library(
         "//core:status",
         "//core/config:plugin_ref_cc_proto",
         "//core/config:worker_placeholder",
+        "//core/python:error_payloads",
         "//data:dataset",
         "//data/formats:npy",
     ],

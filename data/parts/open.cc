@@ -6,9 +6,9 @@
 #include <string>
 #include <utility>
 
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "core/config/worker_placeholder.h"
+#include "core/python/error_payloads.h"
 #include "core/registry.h"
 #include "core/status.h"
 #include "data/formats/npy.h"
@@ -79,7 +79,7 @@ std::vector<std::string> NotesOn(const std::vector<DataPart>& parts, const Parts
 absl::Status WithWayForOneSite(const absl::Status& status) {
   const bool lacks_file = absl::IsNotFound(status)
                               ? !status.GetPayload(kNoArrayPayload)
-                              : absl::StrContains(status.message(), "FileNotFoundError");
+                              : status.GetPayload(kFileNotFoundPayload).has_value();
   if (!lacks_file) return status;
   return {
       status.code(),

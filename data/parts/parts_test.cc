@@ -137,6 +137,9 @@ TEST(PartsTest, OnlyAMissingFileSuggestsThatASiteHasOnlyItsOwn) {
   const std::string file = Write({bytes + header + "1"}, ".safetensors");
   EXPECT_THAT(error(file + ":x"), HasSubstr("has no array \"x\""));
   EXPECT_THAT(error(file + ":x"), Not(HasSubstr("needs the data of all workers")));
+  const std::string damaged = error(Write({"damaged"}, "FileNotFoundError.npy"));
+  EXPECT_THAT(damaged, HasSubstr("FileNotFoundError"));
+  EXPECT_THAT(damaged, Not(HasSubstr("needs the data of all workers")));
   EXPECT_THAT(error(testing::TempDir() + "/has no array {worker}.safetensors:x"),
               HasSubstr("needs the data of all workers"));
 }
