@@ -194,10 +194,17 @@ absl::StatusOr<Output> OpenOutput(const Deployment& deployment, const Job& job,
   return output;
 }
 
+// Returns whether one of the plan's notes is the algorithm's warning about its settings.
+bool AlgorithmWarns(const Plan& plan) {
+  return plan.facts.warning &&
+         !plan.facts.warning(plan.layout, static_cast<int>(plan.replicas.size())).empty();
+}
+
 int DryRun(const Jobs& jobs) {
   for (const Job& job : jobs.list) {
     if (!job.name.empty()) std::printf("# arm %s\n", job.name.c_str());
     for (const std::string& note : job.notes) std::printf("# note: %s\n", note.c_str());
+    if (AlgorithmWarns(*job.plan)) std::puts("# algorithm_warns: true");
     std::printf("%s\n", WithFormat(PrintText(job.config)).c_str());
     std::string plan = PlanText(*job.plan);
     plan.pop_back();

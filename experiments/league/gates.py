@@ -93,7 +93,8 @@ def _twins(config: Config, control: Config, twins: list[Config]) -> Iterator[str
 def _phases(row: Row, config: Config) -> Iterator[str]:
     steps = int(config["train.max_steps"])
     start = int(config.get("algorithm.config.start_step", 0))
-    interval = int(config["mixing.every_steps"]) * int(config.get("algorithm.config.fragments", 1))
+    fragments = int(config.get("algorithm.config.fragments", 1))
+    interval = int(config["mixing.every_steps"]) * fragments
     if (
         max(
             start,
@@ -109,7 +110,8 @@ def _phases(row: Row, config: Config) -> Iterator[str]:
         start + (steps - start) // interval < OUTER_STEPS or (steps - start) % interval
     ):
         yield f"{steps} steps with H {interval} do not end with outer step {OUTER_STEPS} or later"
-    if "fragments are uneven" in config["notes"]:
+    # With several fragments, DiLoCo warns of nothing but their sizes.
+    if fragments > 1 and "algorithm_warns" in config:
         yield "its fragments are empty or uneven"
 
 

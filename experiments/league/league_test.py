@@ -13,7 +13,7 @@ from unittest import mock
 
 from experiments.league import arrays, definition, divisions, gates, league, piece, store
 from experiments.league.definition import Division, Knob, Row, Task
-from experiments.league.program import Program
+from experiments.league.program import Program, flatten
 from tools import quick_start
 from tools.packages import needs
 
@@ -114,6 +114,10 @@ class RulesTest(Case):
         with self.assertRaisesRegex(SystemExit, "tiny, local_sgd.0: it tunes mixing.every_steps"):
             self.train(ours, "local_sgd")
         self.assertFalse(ours.runs.exists())
+
+    def test_a_warning_is_read_from_its_flag_and_not_from_a_note(self):
+        self.assertEqual(flatten("# note: the 4 fragments are uneven"), {})
+        self.assertEqual(flatten("# algorithm_warns: true"), {"algorithm_warns": "true"})
 
     def test_the_tier_for_gpus_is_accepted(self):
         # Starling plans C4 without its files, but reads CIFAR-10.

@@ -25,6 +25,8 @@ def flatten(text: str) -> dict[str, str]:
             path.append(line.split()[0])
         elif line == "}":
             path.pop()
+        elif line == "# algorithm_warns: true":
+            found["algorithm_warns"] = "true"
         elif field := re.match(r"(\w+): (.*)", line):
             names = [name for name in path if not name.startswith("[")]
             found[".".join([*names, field[1]])] = field[2].strip('"')
@@ -49,7 +51,7 @@ class Program:
         )
 
     def resolve(self, base: str, arms: Mapping[str, Sequence[str]]) -> dict[str, dict[str, str]]:
-        """Returns all fields of each arm with their defaults, and Starling's "notes" on it."""
+        """Returns all fields of each arm with their defaults, and the flag "algorithm_warns"."""
         with tempfile.NamedTemporaryFile("w", suffix=".textproto") as file:
             file.write("\n".join([base, *(arm(*named) for named in arms.items())]))
             file.flush()
@@ -57,10 +59,7 @@ class Program:
         if done.returncode != 0:
             raise Refused(done.stderr.strip())
         texts = re.split(r"^# arm .*$", done.stdout, flags=re.MULTILINE)[-len(arms) :]
-        return {
-            name: flatten(text) | {"notes": " ".join(re.findall(r"# note: (.*)", text))}
-            for name, text in zip(arms, texts, strict=True)
-        }
+        return {name: flatten(text) for name, text in zip(arms, texts, strict=True)}
 
     def sweep(self, text: str, directory: Path) -> None:
         """Runs a sweep, or what is left of it. Ends the program if that is stopped or fails."""
