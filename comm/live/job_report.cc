@@ -39,15 +39,17 @@ bool JobReport::Equals(const JobReport& other,
   });
 }
 
-std::string JobReport::Disagreement(const JobReport& reference) const {
+std::string JobReport::Disagreement(const JobReport& reference, const std::map<std::string, std::string>& descriptions) const {
   if (shards[0]->greets() != reference.shards[0]->greets()) return "the version of Starling";
   if (NeedsLanesOf(reference)) return "";
   // All are listed, because one difference may merely follow from another.
   std::set<std::string> all;
-  const auto compare = [&all](const live::Report& one, const live::Report& other) {
+  const auto compare = [&](const live::Report& one, const live::Report& other) {
     for (const auto& [what, value] : one.agreement()) {
       const auto found = other.agreement().find(what);
-      if (found == other.agreement().end() || found->second != value) all.insert(what);
+      if (found != other.agreement().end() && found->second == value) continue;
+      const auto description = descriptions.find(what);
+      all.insert(description == descriptions.end() ? what : description->second);
     }
   };
   for (size_t shard = 0; shard < std::min(shards.size(), reference.shards.size()); ++shard) {

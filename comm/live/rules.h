@@ -61,6 +61,9 @@ struct ChangeRules {
   std::function<std::string(int site, const std::string& note, int reference,
                             const std::string& of_reference)>
       incompatibility = nullptr;
+
+  // The words for a key of live::Report::agreement in a refusal, where those are not the key itself.
+  std::map<std::string, std::string> descriptions = {};
 };
 
 // Exponential backoff for attempts to join, each of which costs the members a change.

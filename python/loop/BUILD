@@ -6,8 +6,14 @@ load("//third_party/pybind11:python_only.bzl", "PYTHON_ONLY")
 package(default_visibility = ["//python:__subpackages__"])
 
 starling_library(
+    name = "flat_fields",
+    deps = ["//third_party/protobuf"],
+)
+
+starling_library(
     name = "method",
     deps = [
+        ":flat_fields",
         "//comm:backend_facts",
         "//core:buffer",
         "//core:status",

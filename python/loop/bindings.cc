@@ -144,7 +144,9 @@ py::dict FactsOf(const LoopPlan& plan) {
       plan.facts.needs_topology || plan.facts.exchange.starts == Moment::kStepBegin;
   facts["state_is_shared"] = plan.facts.state_is_shared;
   facts["every_steps"] = plan.config.mixing().every_steps();
-  facts["in_python"] = plan.config.algorithm().name() == "python";
+  facts["fields"] = MethodFields(plan.config);
+  facts["python_parts"] = PartsInPython(plan.config);
+  facts["precision"] = Mixing::Precision_Name(plan.config.mixing().precision());
   facts["workers"] = plan.config.workers();
   facts["has_topology"] = plan.facts.needs_topology;
   facts["has_members"] = plan.members.has_value();
@@ -237,7 +239,7 @@ STARLING_BINDINGS(module) {
              return step >= 0 && plan.mixing_steps.MixingIn(step).has_value();
            })
       .def("check_same_method", [](const LoopPlan& plan, const std::string& saved) {
-        InEngine([&] { return CheckSameMethod(saved, plan.config); });
+        InEngine([&] { return CheckSameMethod(saved, plan.config, plan.replicated); });
       });
 
   // A worker keeps its transport, or its LoopMembers, and its callbacks alive.

@@ -130,6 +130,7 @@ std::unique_ptr<LoopMembers> OpenSite(const std::shared_ptr<LoopPlan>& plan, int
   request.host = given["host"].cast<std::string>();
   request.program = given["program"].cast<std::vector<std::string>>();
   request.agreement = given["agreement"].cast<std::map<std::string, std::string>>();
+  request.descriptions = given["descriptions"].cast<std::map<std::string, std::string>>();
   request.details = given["details"].cast<std::vector<std::string>>();
   request.run_name = given["run_name"].cast<std::string>();
   request.lanes.set_count(given["lanes"].cast<int>());
@@ -211,7 +212,7 @@ STARLING_BINDINGS(module) {
       },
       py::keep_alive<0, 4>());
 
-  py::class_<MembershipAgent>(module, "Roster")
+  py::class_<MembershipAgent>(module, "MembershipAgent")
       .def("origin", &OriginText)
       .def("set_origin", &SetOriginText)
       .def(
@@ -227,7 +228,7 @@ STARLING_BINDINGS(module) {
 
   py::class_<LoopMembers>(module, "LoopMembers")
       .def(
-          "roster",
+          "agent",
           [](LoopMembers& members) {
             auto* const live = dynamic_cast<LiveMembers*>(members.members());
             return live == nullptr ? nullptr : live->agent();

@@ -20,6 +20,7 @@
 #include "experiments/plan/migration/upgrade.h"
 #include "experiments/plan/resolve_experiment.h"
 #include "experiments/recipes/recipes.h"
+#include "python/loop/flat_fields.h"
 
 namespace starling {
 namespace {
@@ -293,7 +294,30 @@ absl::StatusOr<LoopMethod> ReadMethod(const MethodRequest& request) {
 
 std::string MethodText(const Experiment& config) { return PrintText(WhatStateDependsOn(config)); }
 
-absl::Status CheckSameMethod(absl::string_view saved, const Experiment& config) {
+std::vector<std::string> MethodFields(const Experiment& config) {
+  std::vector<std::string> lines;
+  for (const FlatField& field : FlatFields(WhatStateDependsOn(config))) {
+    lines.push_back(absl::StrCat(field.path, ": ", field.value));
+  }
+  return lines;
+}
+
+std::vector<std::string> PartsInPython(const Experiment& config) {
+  std::vector<std::string> parts;
+  const auto add_if_in_python = [&parts](const char* kind, const PluginRef& plugin) {
+    const std::vector<FlatField> fields = FlatFields(plugin);
+    const bool is_in_python = std::any_of(fields.begin(), fields.end(), [](const FlatField& one) {
+      return one.descriptor->containing_type() == PluginRef::descriptor() && one.value == R"("python")";
+    });
+    if (is_in_python) parts.emplace_back(kind);
+  };
+  add_if_in_python("algorithm", config.algorithm());
+  add_if_in_python("compressor", config.mixing().compressor());
+  add_if_in_python("topology", config.topology());
+  return parts;
+}
+
+absl::Status CheckSameMethod(absl::string_view saved, const Experiment& config, bool replicated) {
   Experiment before;
   RETURN_IF_ERROR(ParseText(saved, "the saved method", &before));
   Resolve(&before);  // A later release may have more fields.
@@ -303,6 +327,7 @@ absl::Status CheckSameMethod(absl::string_view saved, const Experiment& config) 
     // The parameter groups hold the learning rates, and a part's source file may have moved.
     if (change.path == "optimizer.config.lr" || absl::EndsWith(change.path, ".file")) continue;
     if (change.path == "algorithm.config.reject_above") continue;
+    if (change.path == "mixing.precision" && replicated) continue;
     changes.push_back(change.text());
   }
   if (changes.empty()) return absl::OkStatus();

@@ -60,8 +60,15 @@ absl::StatusOr<LoopMethod> ReadMethod(const MethodRequest& request);
 // Returns the fields of a resolved config on which the meaning of saved state depends.
 std::string MethodText(const Experiment& config);
 
+// Returns the same fields as lines such as "mixing.every_steps: 5". Sites compare these lines.
+std::vector<std::string> MethodFields(const Experiment& config);
+
+// Returns those of "algorithm", "compressor" and "topology" that are or hold a plug-in in Python.
+std::vector<std::string> PartsInPython(const Experiment& config);
+
 // Returns INVALID_ARGUMENT unless state that was saved with the MethodText `saved` fits `config`.
-absl::Status CheckSameMethod(absl::string_view saved, const Experiment& config);
+// The state of a `replicated` method does not depend on the precision of its messages.
+absl::Status CheckSameMethod(absl::string_view saved, const Experiment& config, bool replicated);
 
 }  // namespace starling
 

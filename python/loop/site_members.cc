@@ -74,6 +74,7 @@ absl::StatusOr<std::unique_ptr<LiveMembers>> OpenSiteMembers(const LoopPlan& pla
   options.rules.catches_up = algorithm->catch_up() != nullptr;
   if (settings.grace_seconds) options.grace = absl::Seconds(*settings.grace_seconds);
   options.gossips = plan.facts.needs_topology;
+  options.rules.descriptions = std::move(request.descriptions);
   options.agreement = std::move(request.agreement);
   options.agreement["min_workers"] = absl::StrCat(settings.min_workers);
   options.agreement["workers, which with a topology is by default the number of sites"] =

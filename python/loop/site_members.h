@@ -27,6 +27,8 @@ struct SiteRequest {
   // The fields and tensors behind `agreement`, in words, of which a refusal names one.
   std::vector<std::string> details;
 
+  std::map<std::string, std::string> descriptions;  // as in ChangeRules
+
   // As in MembershipOptions.
   std::map<std::string, std::string> agreement;
   std::function<void(const std::string&)> notify;

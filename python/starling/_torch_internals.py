@@ -19,7 +19,7 @@ import types
 import warnings
 import zipfile
 from collections.abc import Callable, Iterator
-from typing import TYPE_CHECKING, Any, cast
+from typing import TYPE_CHECKING, Any, SupportsInt, cast
 
 import torch
 import torch.distributed as dist
@@ -375,7 +375,7 @@ def hear_collectives(listener: Callable[["dist.ProcessGroup"], None], listens: b
 
 def has_failed(group: "dist.ProcessGroup", device: torch.device) -> bool:
     backend = group._get_backend(device)
-    return hasattr(backend, "get_error") and int(backend.get_error()) != 0
+    return hasattr(backend, "get_error") and int(cast(SupportsInt, backend.get_error())) != 0
 
 
 def extend_timeout(

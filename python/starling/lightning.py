@@ -134,7 +134,7 @@ class _SiteLoop:
         self._batches_per_step = trainer.accumulate_grad_batches
         # Lightning's types allow for a loop without data: no fetcher, and infinitely many batches.
         self._fit_loop: Any = trainer.fit_loop
-        self._epoch_loop = trainer.fit_loop.epoch_loop
+        self._epoch_loop: Any = trainer.fit_loop.epoch_loop
         self._batches: list[_loaders.SeekableBatches] = []
         self._has_sought = False
         self.elastic_loop: ElasticLoop | None = None

@@ -25,7 +25,7 @@ from starling._loop.engine._state_reconciler import StateReconciler
 from starling._loop.engine._stepper import Phase, Stepper
 from starling._loop.model import _checks
 from starling._loop.model._hooks import not_compiled
-from starling._loop.model._optimizer_patch import OptimizerPatch
+from starling._loop.model._optimizer_patch import OptimizerPatch, StateDictMethods
 from starling._loop.model._parameters import checksum, ignored, local
 from starling._loop.stepping import _overlap, _steps
 from starling._loop.stepping._guards import StepGuards
@@ -37,7 +37,7 @@ _Loss = TypeVar("_Loss")
 class _TrainedParameter(NamedTuple):
     """A parameter that a closed training has trained."""
 
-    reference: weakref.ref[torch.Tensor]
+    reference: Callable[[], torch.Tensor | None]  # a weak one
     last_checksum: float | None  # None if the script had loaded other weights by then
 
 
@@ -174,13 +174,13 @@ class Training:
         were_buffers_trained = any(needs_mean) or len(parameters) < len(all_parameters)
         return dict(zip(parameters, needs_mean, strict=True)), were_buffers_trained
 
-    def run(self, base_state: _steps.TorchState | None = None) -> None:
+    def run(self, base_state: StateDictMethods | None = None) -> None:
         """Starts the engine. Without a torch optimizer, `base_state` saves and loads for it."""
         optimizer = self.session.optimizer
         self.mode.start()
         self.is_running = True
         # A training that only averages gradients has neither, and never saves or loads.
-        self._torch_state = cast(_steps.TorchState, optimizer or base_state)
+        self._torch_state = cast(StateDictMethods, optimizer or base_state)
         facts = self.session.facts
         if facts.workers > 1 and not facts.workers_are_equal:
             self._drift_check = ReplicaDriftCheck(self.stepper)

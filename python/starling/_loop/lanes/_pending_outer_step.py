@@ -43,8 +43,9 @@ class PendingOuterStep:
         """Starts to watch for requests. All ranks run `drain` if any requests it before `end`."""
         self._outer_step += 1
         self._wake.clear()
-        if self._stream is not None:
-            self._stream.wait_stream(_device.stream(self._device))
+        script_stream = _device.stream(self._device)
+        if self._stream is not None and script_stream is not None:
+            self._stream.wait_stream(script_stream)
         self._draining = self._thread.submit(self._watch, drain)
 
     def _watch(self, drain: Callable[[IntraWorkerGroup], None]) -> None:

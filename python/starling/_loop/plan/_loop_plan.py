@@ -147,6 +147,7 @@ class Plan:
             self.inner.keep_local()
         self.sum_over_shards = None
         if len(mesh.peer_groups) > 1 and self.facts.takes_tokens:
+            assert options.group is not None
             self.sum_over_shards = SumOverShards(options.group, parameters, self.facts.takes_norms)
 
     def _plan_in_engine(self) -> None:

@@ -2,7 +2,6 @@
 
 import math
 from collections.abc import Iterable, Iterator
-from typing import Any, Protocol
 
 import torch
 
@@ -12,16 +11,10 @@ from starling._loop.engine._elastic_membership import ElasticMembership
 from starling._loop.engine._session import Session
 from starling._loop.engine._state_reconciler import StateReconciler
 from starling._loop.engine._stepper import Stepper
+from starling._loop.model._optimizer_patch import StateDictMethods
 from starling._loop.stepping import _schedulers
 from starling._loop.stepping._mode import StepMode
 from starling._loop.stepping._timed_interval import TimedInterval
-
-
-class TorchState(Protocol):
-    """Saves and loads an optimizer's state as torch does, without Starling's part."""
-
-    def state_dict(self) -> dict[str, Any]: ...
-    def load_state_dict(self, state_dict: dict[str, Any]) -> None: ...
 
 
 def _next_step(
@@ -65,7 +58,7 @@ def steps(
     stepper: Stepper,
     reconciler: StateReconciler,
     mode: StepMode,
-    torch_state: TorchState,
+    torch_state: StateDictMethods,
     total: int,
     share: Iterable[object],
 ) -> Iterator[int]:

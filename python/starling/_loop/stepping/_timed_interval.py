@@ -30,6 +30,7 @@ class TimedInterval:
         if self._seconds is None:
             return
         if len(session.mesh.peer_groups) > 1:
+            assert session.options.group is not None
             self._sum_over_shards = SumOverShards(
                 session.options.group, session.parameters, takes_norms=False
             )
