@@ -39,7 +39,8 @@ bool JobReport::Equals(const JobReport& other,
   });
 }
 
-std::string JobReport::Disagreement(const JobReport& reference, const std::map<std::string, std::string>& descriptions) const {
+std::string JobReport::Disagreement(const JobReport& reference,
+                                    const std::map<std::string, std::string>& descriptions) const {
   if (shards[0]->greets() != reference.shards[0]->greets()) return "the version of Starling";
   if (NeedsLanesOf(reference)) return "";
   // All are listed, because one difference may merely follow from another.

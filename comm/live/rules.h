@@ -62,7 +62,8 @@ struct ChangeRules {
                             const std::string& of_reference)>
       incompatibility = nullptr;
 
-  // The words for a key of live::Report::agreement in a refusal, where those are not the key itself.
+  // The words for a key of live::Report::agreement in a refusal, where those are not the key
+  // itself.
   std::map<std::string, std::string> descriptions = {};
 };
 

@@ -149,7 +149,7 @@ py::dict FactsOf(const LoopPlan& plan) {
   facts["precision"] = Mixing::Precision_Name(plan.config.mixing().precision());
   facts["workers"] = plan.config.workers();
   facts["has_topology"] = plan.facts.needs_topology;
-  facts["has_members"] = plan.members.has_value();
+  facts["is_elastic"] = plan.members.has_value();
   facts["sync_seconds"] = plan.sync_seconds;
   facts["offloads"] = plan.offload && plan.on_gpu;
   facts["takes_tokens"] = plan.facts.takes_tokens;

@@ -18,7 +18,8 @@ std::unique_ptr<Message> ContentOfAny(const Message& message) {
   const auto* const any = dynamic_cast<const google::protobuf::Any*>(&message);
   if (any == nullptr) return nullptr;
   const std::string name = any->type_url().substr(any->type_url().rfind('/') + 1);
-  const auto* type = google::protobuf::DescriptorPool::generated_pool()->FindMessageTypeByName(name);
+  const auto* type =
+      google::protobuf::DescriptorPool::generated_pool()->FindMessageTypeByName(name);
   if (type == nullptr) return nullptr;
   std::unique_ptr<Message> content(
       google::protobuf::MessageFactory::generated_factory()->GetPrototype(type)->New());

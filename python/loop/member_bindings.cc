@@ -1,4 +1,4 @@
-// Python bindings of LoopMembers and MembershipAgent, for starling/_loop/engine/_membership.py.
+// Python bindings of elastic membership, for starling/_loop/engine/_elastic_membership.py.
 #include <pybind11/stl.h>
 
 #include <cstdint>
@@ -137,7 +137,7 @@ std::unique_ptr<LoopMembers> OpenSite(const std::shared_ptr<LoopPlan>& plan, int
   request.lanes.set_settings(given["settings"].cast<std::string>());
   const auto python = std::make_shared<PythonPreemptionHandler>(handler);
   request.notify = [python](const std::string& text) {
-    python->Call([&](py::handle self) { self.attr("tell")(text); }).IgnoreError();
+    python->Call([&](py::handle self) { self.attr("log")(text); }).IgnoreError();
   };
   request.interruption = [python] { return python->Call([](py::handle) {}); };
   request.wants_to_leave = [python] {

@@ -307,7 +307,8 @@ std::vector<std::string> PartsInPython(const Experiment& config) {
   const auto add_if_in_python = [&parts](const char* kind, const PluginRef& plugin) {
     const std::vector<FlatField> fields = FlatFields(plugin);
     const bool is_in_python = std::any_of(fields.begin(), fields.end(), [](const FlatField& one) {
-      return one.descriptor->containing_type() == PluginRef::descriptor() && one.value == R"("python")";
+      return one.descriptor->containing_type() == PluginRef::descriptor() &&
+             one.value == R"("python")";
     });
     if (is_in_python) parts.emplace_back(kind);
   };

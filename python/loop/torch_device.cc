@@ -25,7 +25,7 @@ class TorchDevice final : public Device,
   absl::Status UseCard(int) override { return absl::OkStatus(); }
   int CurrentCard() const override { return 0; }
   std::string Description() const override { return "the device of the model's parameters"; }
-  std::vector<CardLink> LinkFactory() const override { return {}; }
+  std::vector<CardLink> Links() const override { return {}; }
 
   absl::StatusOr<void*> Allocate(int64_t bytes) override { return torch.allocate(bytes); }
   void Free(void* memory) override { torch.free(memory); }

@@ -32,10 +32,10 @@ absl::StatusOr<PythonPart> PythonPart::Make(const PythonPartConfig& config,
   RETURN_IF_ERROR(RunPython(/*stream=*/0, [&] {
     const py::object adapters = py::module_::import("starling._plugins._adapters");
     // In the user's own process a class needs no file.
-    const py::object object =
-        config.file().empty()
-            ? adapters.attr("made_here")(config.make(), py::module_::import("starling.methods"))
-            : Evaluate(config.file(), config.make());
+    const py::object object = config.file().empty()
+                                  ? adapters.attr("evaluate_without_file")(
+                                        config.make(), py::module_::import("starling.methods"))
+                                  : Evaluate(config.file(), config.make());
     if (config.file().empty() && object.is_none()) return;
     part.adapter = Keep(adapters.attr("adapt")(object, config.make()));
     part.name = py::type::of(object).attr("__name__").cast<std::string>();

@@ -139,7 +139,7 @@ class BehaviourTest(unittest.TestCase):
     def test_grad_scaler_leaves_an_overflow_and_the_scale_to_the_optimizer(self):
         class Recording(internals.Unscaling):
             def step(self):
-                return [float(vars(self)[name]) for name in internals.OF_SCALER]
+                return [float(vars(self)[name]) for name in internals.SCALER_ATTRIBUTES]
 
         weight, scaler = nn.Parameter(torch.ones(1)), torch.amp.GradScaler("cpu", init_scale=8)
         scaler.scale(weight.sum() * torch.inf).backward()
@@ -193,7 +193,7 @@ class BehaviourTest(unittest.TestCase):
             group = internals.new_group_among([1, 2], "ours", None, None)
             self.assertIn(group, internals.process_groups())
             for listens in True, False:
-                internals.hear_collectives(heard.append, listens)
+                internals.set_collective_listener(heard.append, listens)
                 dist.all_reduce(torch.zeros(1), group=group)
                 dist.all_gather_into_tensor(torch.zeros(2), torch.zeros(1), group)
             self.assertEqual(heard, [group] * 2)
@@ -214,7 +214,9 @@ class BehaviourTest(unittest.TestCase):
                 return super().step()
 
             def state_dict(self):
-                seen.append((internals.in_distributed_checkpoint(), *internals.form_of_state()))
+                seen.append(
+                    (internals.in_distributed_checkpoint(), *internals.state_dict_options())
+                )
                 return super().state_dict()
 
         model, seen, options = net(), [], state_dict.StateDictOptions

@@ -32,7 +32,10 @@ if TYPE_CHECKING:
 CallArguments = tuple[tuple[Any, ...], dict[str, Any]]  # positional and keyword
 
 TESTED = "torch 2.7 and 2.16"
-OF_SCALER = ("grad_scale", "found_inf")  # what GradScaler sets on an optimizer during its step()
+SCALER_ATTRIBUTES = (
+    "grad_scale",
+    "found_inf",
+)  # what GradScaler sets on an optimizer during its step()
 IGNORED_BY_DDP = "_ddp_params_and_buffers_to_ignore"
 
 _CHECKPOINT = "torch.distributed.checkpoint"
@@ -50,7 +53,11 @@ _NEEDS = [
     ("torch:_C", "_storage_Use_Count", "the weights may be held twice"),
     ("torch._dynamo:OptimizedModule.__init__", "_orig_mod", "compiled models cannot resume"),
     ("torch.amp:GradScaler.step", "_step_supports_amp_scaling", "an overflow stops the training"),
-    ("torch.amp:GradScaler.step", " ".join(OF_SCALER), "GradScaler's gradients stay scaled"),
+    (
+        "torch.amp:GradScaler.step",
+        " ".join(SCALER_ATTRIBUTES),
+        "GradScaler's gradients stay scaled",
+    ),
     ("torch.autograd:Variable._execution_engine", "queue_callback", _FAILS),
     ("torch.distributed:ProcessGroup", "_get_backend", _FAILS),
     ("torch.distributed:ProcessGroup", "_get_sequence_number_for_group", "collectives go unseen"),
@@ -271,7 +278,7 @@ def end_of_step(optimizer: torch.optim.Optimizer, loss: object) -> CallArguments
 # DistributedDataParallel and process groups.
 
 
-class DdpInName(DistributedDataParallel):
+class ReducerlessDDP(DistributedDataParallel):
     """A DDP subclass without a reducer, for isinstance() checks and frameworks' private calls."""
 
     def _set_static_graph(self) -> None:
@@ -356,7 +363,7 @@ def _with_listeners(method: Callable[..., Any]) -> Callable[..., Any]:
     return torch.compiler.disable(call) if hasattr(torch, "compiler") else call
 
 
-def hear_collectives(listener: Callable[["dist.ProcessGroup"], None], listens: bool) -> None:
+def set_collective_listener(listener: Callable[["dist.ProcessGroup"], None], listens: bool) -> None:
     """Adds or removes a listener that gets the group of each collective that Python starts."""
     group_class = dist.ProcessGroup
     if listens:
@@ -442,7 +449,7 @@ def only_makes_state(optimizer: torch.optim.Optimizer | None) -> bool:
     return not (optimizer and optimizer.state) and _caller("_init_optim_state") is not None
 
 
-def form_of_state() -> tuple[bool, bool]:
+def state_dict_options() -> tuple[bool, bool]:
     """Returns whether the state that is asked for will be flattened, and is one for all ranks."""
     check()  # Scripts often import that package late.
     frame = _caller("_get_optim_state_dict")

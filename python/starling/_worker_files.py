@@ -48,7 +48,10 @@ def warn_of_steps(
 
 @contextlib.contextmanager
 def replacing(file: str, state: object) -> Iterator[None]:
-    """Replaces `file` atomically after the block. If that fails, `read_own` will say so."""
+    """Replaces `file` atomically after the block.
+
+    If that fails, `read_worker_state` will say so.
+    """
     try:
         with open(f"{file}.partial", "wb") as stream:
             torch.save(state, stream)
@@ -63,7 +66,7 @@ def replacing(file: str, state: object) -> Iterator[None]:
     os.replace(f"{file}.pending", file)
 
 
-def read_own(file: str) -> Any:
+def read_worker_state(file: str) -> Any:
     """Returns what `replacing` has saved, or None."""
     if os.path.exists(f"{file}.pending"):
         _warnings.warn(
@@ -73,7 +76,7 @@ def read_own(file: str) -> Any:
     return torch.load(file, map_location="cpu", weights_only=True) if os.path.exists(file) else None
 
 
-def located(path: "str | Path") -> tuple["AbstractFileSystem", str]:
+def filesystem_of(path: "str | Path") -> tuple["AbstractFileSystem", str]:
     """Returns fsspec's file system for `path`, and the path within it."""
     import fsspec  # Lightning brings it.
 
@@ -92,7 +95,7 @@ def _worker_paths(path: "str | Path", rank: int) -> list[str]:
 
 def _existing_paths(path: "str | Path", rank: int) -> list[str]:
     files = _worker_paths(path, rank) if rank > 0 else []
-    return [file for file in files if located(file)[0].exists(file)]
+    return [file for file in files if filesystem_of(file)[0].exists(file)]
 
 
 def save(

@@ -164,7 +164,7 @@ def _states_of_process_0(folder: str, count: int) -> list[dict[str, Any]]:
 
 def _load_worker_file(accelerator: "Accelerator", folder: str) -> None:
     file = _worker_file(accelerator, folder)
-    states = _worker_files.read_own(file)
+    states = _worker_files.read_worker_state(file)
     if states is None:
         return
     rank0_states = _states_of_process_0(folder, len(states))
@@ -263,7 +263,7 @@ def prepare(
         accelerator._starling_site = None
         _checkpoint_each_worker(accelerator, accelerator._starling_wrappers)
         _watch_loaders(accelerator, accelerator._starling_wrappers)
-    site = Site.of(options)
+    site = Site.from_options(options)
     if site and not accelerator._starling_site:
         accelerator._starling_site = site
         _prepare_for_site(accelerator, site)

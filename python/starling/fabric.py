@@ -76,7 +76,7 @@ class Strategy(DDPStrategy):
     ) -> None:
         _torch_internals.expect(_NEEDS, _TESTED)
         check_count("batches_per_step", batches_per_step)
-        self._site = Site.of(options)
+        self._site = Site.from_options(options)
         self._batches_per_step = batches_per_step
         self._unchecked_loaders: list[DataLoader[Any]] = []  # until the first step
         super().__init__(method=method, **options)
@@ -105,7 +105,11 @@ class Strategy(DDPStrategy):
     def process_dataloader(self, dataloader: DataLoader[Any]) -> DataLoader[Any]:
         if self._site:
             dataloader = _loaders.for_script(
-                dataloader, self._site, torch.initial_seed(), self._batches_per_step, is_cut=False
+                dataloader,
+                self._site,
+                torch.initial_seed(),
+                self._batches_per_step,
+                epoch_ends_step=False,
             )
             if self._site.step == 0:
                 self._unchecked_loaders.append(dataloader)

@@ -189,7 +189,7 @@ class _SiteLoop:
 
     def _batches_until_jump(self, elastic_loop: ElasticLoop) -> Iterator[object]:
         while elastic_loop.begin_step() == self._trainer.state.global_step:
-            yield next(self._batches.following)
+            yield next(self._batches.iterator)
         raise _StepJumpError
 
     def run(self, run_epoch: Callable[..., object], epoch_arguments: dict[str, Any]) -> None:
@@ -226,7 +226,9 @@ class _SiteLoop:
             step = elastic_loop.begin_step()
             if step is None:
                 return
-            epoch, batch = _loaders.place_of(step, self._batches_per_step, self._batches_per_epoch)
+            epoch, batch = _loaders.epoch_and_batch(
+                step, self._batches_per_step, self._batches_per_epoch
+            )
             skipped = step - state.global_step
             if skipped or must_seek:
                 self._batches.seek(epoch * self._batches_per_epoch + batch)
@@ -305,7 +307,7 @@ class Trainer(transformers.Trainer):
         self._method = method
         self._options = options
         _torch_internals.expect(_NEEDS, _TESTED)
-        site = Site.of(options, has_epochs=True)
+        site = Site.from_options(options, has_epochs=True)
         if site:
             self._site_loop = _SiteLoop(self, site)
         self._refuse_unsupported()
@@ -462,7 +464,7 @@ class Trainer(transformers.Trainer):
                 f"{file} is missing: resuming needs a checkpoint of starling.hf.Trainer; to start "
                 "from its weights, load the model with from_pretrained"
             )
-        state = _worker_files.read_own(file)
+        state = _worker_files.read_worker_state(file)
         state_file = os.path.join(checkpoint, "trainer_state.json")
         if os.path.exists(state_file):
             step = transformers.TrainerState.load_from_json(state_file).global_step

@@ -54,7 +54,7 @@ def _resolve_hpc_checkpoint(path: "str | Path") -> "str | Path":
     match = re.fullmatch(r"hpc_ckpt_(\d+)\.ckpt", requested_name)
     if not match:
         return path
-    filesystem, inner_path = _worker_files.located(path)
+    filesystem, inner_path = _worker_files.filesystem_of(path)
     files = filesystem.glob(os.path.dirname(inner_path) + "/hpc_ckpt_*")
     names = [os.path.basename(file) for file in files]
     versions = {name: int("0" + re.sub(r"\D", "", name)) for name in names}
@@ -74,8 +74,8 @@ class _DeferredSignalHandlers:
         self._trainer = trainer
         self._model = model
         # These two are untyped because their methods are replaced.
-        self._connector: Any = trainer._signal_connector
-        self._epoch_loop: Any = trainer.fit_loop.epoch_loop
+        self._connector = cast(Any, trainer._signal_connector)
+        self._epoch_loop = cast(Any, trainer.fit_loop.epoch_loop)
         self._requeue = self._connector._slurm_sigusr_handler_fn
         self._terminate = self._epoch_loop._broadcast_sigterm_tensor
         self._received: set[str] = set()
@@ -172,7 +172,7 @@ class _SiteLoop:
 
         def iterate(_: object) -> Iterator[object]:
             while True:
-                yield next(batches.following)
+                yield next(batches.iterator)
 
         return _loaders.loader_proxy(batches.loader, __len__=lambda _: count, __iter__=iterate)
 
@@ -215,7 +215,7 @@ class _SiteLoop:
     def _set_progress(self, step: int, in_epoch: bool) -> None:
         fit = self._fit_loop
         loop = self._epoch_loop
-        epoch, batch = _loaders.place_of(step, self._batches_per_step, fit.max_batches)
+        epoch, batch = _loaders.epoch_and_batch(step, self._batches_per_step, fit.max_batches)
         for tracker in fit.epoch_progress.total, fit.epoch_progress.current:
             _set_counts(tracker, epoch, in_epoch)
         _set_counts(loop.batch_progress.total, epoch * fit.max_batches + batch)
@@ -286,7 +286,7 @@ class Strategy(DDPStrategy):
 
     def __init__(self, method: _config.Config, **options: Any) -> None:
         _torch_internals.expect(_NEEDS, _TESTED)
-        self._site = Site.of(options, has_epochs=True)
+        self._site = Site.from_options(options, has_epochs=True)
         self._site_loop: _SiteLoop | None = None  # during fit()
         super().__init__(method=method, **options)
         self._in_validation = contextlib.ExitStack()

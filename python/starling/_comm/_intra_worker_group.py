@@ -38,7 +38,7 @@ def why_no_gloo(mesh: WorkerMesh) -> str:
 
     All processes of the mesh call it, and get the same answer.
     """
-    if len(mesh.own_ranks) == 1:
+    if len(mesh.worker_ranks) == 1:
         return ""
     # A process without an interface publishes no address, and a wait for that locks the store.
     failure = max(mesh.gather(_why_no_interface))
@@ -51,7 +51,7 @@ def why_no_gloo(mesh: WorkerMesh) -> str:
     def connect() -> None:
         try:
             group = dist.ProcessGroupGloo(
-                store, mesh.rank_in_worker, len(mesh.own_ranks), _NO_LIMIT
+                store, mesh.rank_in_worker, len(mesh.worker_ranks), _NO_LIMIT
             )
             groups.append(group)
             IntraWorkerGroup(group).any(False)  # gloo may connect lazily.
@@ -89,7 +89,7 @@ class IntraWorkerGroup:
         self.count: int = 1 if group is None else group.size()
 
     @classmethod
-    def of_script(
+    def from_script_group(
         cls, group: "dist.ProcessGroup | None", device: torch.device
     ) -> "IntraWorkerGroup":
         """Wraps the group of DDP or FSDP2. Use it only where the script makes no calls on that."""
@@ -100,12 +100,12 @@ class IntraWorkerGroup:
     @classmethod
     def on_host(cls, mesh: WorkerMesh) -> "IntraWorkerGroup":
         """Creates a new gloo group, which any thread may use and which can wait for days."""
-        if len(mesh.own_ranks) == 1:
+        if len(mesh.worker_ranks) == 1:
             return cls(None)
         store = mesh.new_worker_store().as_torch_store()
         try:
             return cls(
-                dist.ProcessGroupGloo(store, mesh.rank_in_worker, len(mesh.own_ranks), _NO_LIMIT)
+                dist.ProcessGroupGloo(store, mesh.rank_in_worker, len(mesh.worker_ranks), _NO_LIMIT)
             )
         except RuntimeError as error:
             raise RunError(

@@ -92,7 +92,7 @@ class ProcessGroupCommunicator(Communicator):
             self._timeouts = StreamTimeoutMonitor(self.progress, device, timeout, self._explain)
         with_margin = _duration(timeout + _BACKEND_MARGIN_SECONDS)
         self._script_groups: ScriptGroupTimeouts | None = None
-        if len(mesh.own_ranks) > 1 and mesh.workers > 1:
+        if len(mesh.worker_ranks) > 1 and mesh.workers > 1:
             self._script_groups = ScriptGroupTimeouts(self.progress, device, with_margin)
         # NCCL's watchdog counts from the posting of an exchange, also if nobody waits for it yet.
         group_timeout = _duration(math.inf) if self._timeouts else with_margin

@@ -24,7 +24,7 @@ class ScriptCollectiveCheck:
     """Warns once if the script runs a collective across workers in most steps."""
 
     def __init__(self, mesh: WorkerMesh, every_steps: int) -> None:
-        self._other_ranks = set(mesh.ranks) - set(mesh.own_ranks)
+        self._other_ranks = set(mesh.ranks) - set(mesh.worker_ranks)
         self._every_steps = every_steps
         self._idle_steps = 0 if mesh.is_first else -1  # until the next check; negative means never
         self._groups: list[dist.ProcessGroup] = []
@@ -93,7 +93,7 @@ class ScriptCollectiveCheck:
     def _set_intercepting(self, enabled: bool) -> None:
         if enabled != self._is_intercepting:
             self._is_intercepting = enabled
-            _torch_internals.hear_collectives(self._on_collective, enabled)
+            _torch_internals.set_collective_listener(self._on_collective, enabled)
 
     def close(self) -> None:
         self._set_intercepting(False)

@@ -31,11 +31,11 @@ class ScriptGroupTimeouts:
         self._device = device
         self._limit = limit
         self._barriers = itertools.count()
-        own_ranks = set(progress.mesh.own_ranks)
+        worker_ranks = set(progress.mesh.worker_ranks)
         # Each group's number of collectives at its last extension.
         self._extended_at: weakref.WeakKeyDictionary[dist.ProcessGroup, int]
         self._extended_at = weakref.WeakKeyDictionary(
-            {group: -1 for group in groups_of_script() if own_ranks.issuperset(ranks_of(group))}
+            {group: -1 for group in groups_of_script() if worker_ranks.issuperset(ranks_of(group))}
         )
 
     def extend_timeouts(self) -> None:
@@ -64,7 +64,7 @@ class ScriptGroupTimeouts:
 
         def has_ended() -> bool:
             nonlocal failure
-            if store.count(key) >= len(mesh.own_ranks):
+            if store.count(key) >= len(mesh.worker_ranks):
                 return True
             failure = store.get("failure")
             return bool(failure)

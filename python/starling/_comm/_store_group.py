@@ -32,7 +32,7 @@ class StoreIntraWorkerGroup(IntraWorkerGroup):
     def __init__(self, mesh: WorkerMesh, timeout: float) -> None:
         super().__init__(None)
         self.rank = mesh.rank_in_worker
-        self.count = len(mesh.own_ranks)
+        self.count = len(mesh.worker_ranks)
         self._store = mesh.new_worker_store()
         self._timeout = timeout + _HEARTBEAT_SECONDS
         self._calls = itertools.count()

@@ -141,7 +141,7 @@ class StreamTimeoutMonitor:
             self.has_undefined_values = is_waiting
         groups = [group for group in self._groups if group not in aborted]
         aborted.update(groups)
-        if is_waiting and len(self._progress.mesh.own_ranks) > 1:
+        if is_waiting and len(self._progress.mesh.worker_ranks) > 1:
             with_timeout(lambda: self._progress.store.add(self._undefined_values_key))
         # In parallel, because NCCL's abort of one communicator may wait for another's kernel.
         threads = [threading.Thread(target=group.abort, daemon=True) for group in groups]

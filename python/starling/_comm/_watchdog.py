@@ -65,7 +65,7 @@ class CommProgress:
         self.diagnosis = ""
         self.thread = threading.get_ident()  # in which the script's loop runs
 
-    def note_thread(self) -> None:
+    def record_thread(self) -> None:
         self.thread = threading.get_ident()
 
     def new_wait(self, workers: Sequence[int]) -> Wait:

@@ -131,10 +131,10 @@ class WorkerMesh:
             if among is not None:
                 message += f", and process_group has {self.ranks}"
             raise ConfigError(message)
-        self.own_ranks: tuple[int, ...] = ranks_by_process[self.rank]
+        self.worker_ranks: tuple[int, ...] = ranks_by_process[self.rank]
         self.workers = len(workers)
-        self.worker = workers.index(self.own_ranks)
-        self.rank_in_worker = self.own_ranks.index(self.rank)
+        self.worker = workers.index(self.worker_ranks)
+        self.rank_in_worker = self.worker_ranks.index(self.rank)
         # peer_groups[rank_in_worker][worker] is a global rank.
         self.peer_groups: list[tuple[int, ...]] = list(zip(*workers, strict=True))
         self.peer_ranks = self.peer_groups[self.rank_in_worker]
@@ -194,14 +194,14 @@ class WorkerMesh:
     def name(self, worker: int) -> str:
         """Returns how error messages refer to this process's peer in `worker`."""
         rank = self.peer_ranks[worker]
-        if rank != worker or len(self.own_ranks) > 1:
+        if rank != worker or len(self.worker_ranks) > 1:
             return f"worker {worker} (rank {rank})"
         return f"worker {worker}"
 
     def gather(self, make: Callable[[], _T]) -> list[_T]:
         return gather(make, self._device, self._among)
 
-    def agree(self, describe: Callable[[], Agreement]) -> None:
+    def check_agreement(self, describe: Callable[[], Agreement]) -> None:
         """Raises in all processes unless `describe` returns the same within each peer group."""
         answers = dict(zip(self.ranks, self.gather(describe), strict=True))
         for peer_ranks in self.peer_groups:

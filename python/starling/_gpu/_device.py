@@ -93,7 +93,7 @@ def use(device: torch.device, deterministic: bool) -> None:
     _matches_cpu_bitwise = deterministic or (_matches_cpu_bitwise and bool(_blocks))
 
 
-def lend(size: int, provide: _Provide) -> int:
+def register_provider(size: int, provide: _Provide) -> int:
     """Returns an address for the engine, until `free`. Each use of it calls `provide`."""
     address = next(_handles)
     _blocks[address] = size, provide
@@ -104,7 +104,7 @@ def address_of(tensor: torch.Tensor) -> int:
     """Returns the address by which `view` finds a flat tensor, until `free`."""
     if not is_gpu(tensor.device):
         return tensor.data_ptr()
-    return lend(len(tensor) * tensor.element_size(), lambda: tensor)
+    return register_provider(len(tensor) * tensor.element_size(), lambda: tensor)
 
 
 def synchronize(device: torch.device) -> None:

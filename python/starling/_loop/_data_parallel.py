@@ -54,7 +54,7 @@ def _call(module: torch.nn.Module, inputs: tuple[Any, ...], options: dict[str, A
     return module(*inputs, **options)
 
 
-class DataParallel(TrainingMixin, _torch_internals.DdpInName):
+class DataParallel(TrainingMixin, _torch_internals.ReducerlessDDP):
     """Trains `module` with one of Starling's methods, in the line that had DistributedDataParallel.
 
         model = starling.DataParallel(model, method="methods/diloco", device_ids=[rank])

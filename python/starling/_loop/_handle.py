@@ -41,7 +41,7 @@ class TrainingHandle:
 
     @property
     def processes_in_worker(self) -> int:
-        return len(self._trainings.base.session.mesh.own_ranks)
+        return len(self._trainings.base.session.mesh.worker_ranks)
 
     @property
     def inner_optimizer(self) -> torch.optim.Optimizer | None:

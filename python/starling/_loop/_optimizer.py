@@ -20,7 +20,7 @@ from starling._loop.engine._session import Session
 from starling._loop.model import _optimizer_patch
 from starling._loop.model._hooks import not_compiled
 from starling._loop.plan._options import Options
-from starling._torch_internals import OF_SCALER
+from starling._torch_internals import SCALER_ATTRIBUTES
 
 if TYPE_CHECKING:
     from torch.distributed import ProcessGroup
@@ -179,7 +179,7 @@ class Optimizer(TrainingMixin, _torch_internals.Unscaling):
 
     def __getattr__(self, name: str) -> Any:
         # Forwards extra methods, such as train() and eval() of schedule-free optimizers.
-        if self._inner is None or name.startswith("_") or name in OF_SCALER:
+        if self._inner is None or name.startswith("_") or name in SCALER_ATTRIBUTES:
             raise AttributeError(f"{type(self).__name__!r} object has no attribute {name!r}")
         if hasattr(self._inner, name):
             return getattr(self._inner, name)
@@ -193,7 +193,7 @@ class Optimizer(TrainingMixin, _torch_internals.Unscaling):
         """
         if self._step_proxy is not None:
             return self._step_proxy.step(closure)  # It decides whether the torch optimizer steps.
-        return self._training.step(closure, *map(vars(self).get, OF_SCALER))
+        return self._training.step(closure, *map(vars(self).get, SCALER_ATTRIBUTES))
 
     def zero_grad(self, *arguments: Any, **options: Any) -> None:
         """Resets the gradients, through the torch optimizer if there is one."""

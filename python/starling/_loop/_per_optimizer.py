@@ -35,7 +35,7 @@ class _PendingTraining:
     def __init__(self, optimizer: torch.optim.Optimizer, was_displaced: bool = False) -> None:
         self.optimizer = optimizer
         self._was_displaced = was_displaced
-        self._torch_state = OptimizerPatch(optimizer, self).plain
+        self._torch_state = OptimizerPatch(optimizer, self).unpatched
 
     def state_dict(self) -> dict[str, Any]:
         if not _torch_internals.in_distributed_checkpoint():  # Worker 0 may save alone.
@@ -120,7 +120,7 @@ class PerOptimizerTrainings(DataParallelTrainings):
     def _search(self) -> None:
         """Patches optimizers before their first step, which GradScaler might skip."""
         for optimizer in self._find_optimizers():
-            self.before_plain_step(optimizer)
+            self.before_unpatched_step(optimizer)
 
     def _find_frozen_optimizers(self) -> list[torch.optim.Optimizer]:
         """Also finds the optimizers that gc.freeze() has hidden from the collector."""
@@ -137,13 +137,13 @@ class PerOptimizerTrainings(DataParallelTrainings):
         if any(id(p) not in known for p in self.base.session.parameters.params):
             if gc.get_freeze_count() > _FROZEN_BY_PYTHON:
                 for optimizer in self._find_frozen_optimizers():
-                    self.before_plain_step(optimizer)
+                    self.before_unpatched_step(optimizer)
 
-    def before_plain_step(self, optimizer: torch.optim.Optimizer) -> None:
+    def before_unpatched_step(self, optimizer: torch.optim.Optimizer) -> None:
         if inner_optimizers := _wrapper_optimizers.inner_optimizers(optimizer):
             for inner in inner_optimizers:
                 if self in owners_of(inner):
-                    self.before_plain_step(inner)
+                    self.before_unpatched_step(inner)
             if OptimizerPatch.of(optimizer) is None:
                 patch = _wrapper_optimizers.WrapperOptimizerPatch(optimizer, _saved_state.KEY)
                 self.base.on_close(patch.release)
@@ -218,7 +218,7 @@ class PerOptimizerTrainings(DataParallelTrainings):
         if checksums and checksums == [*map(checksum, self.model.parameters())]:
             training.take_own_weights()
         if self._running:
-            self._running[0].mode.give_up_profile(_profile.ONE_OPTIMIZER)
+            self._running[0].mode.cancel_profile(_profile.ONE_OPTIMIZER)
         else:
             training.mode.set_profiler(self.base.mode.set_profiler(None))
         self._running.append(training)

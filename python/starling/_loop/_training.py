@@ -202,7 +202,7 @@ class Training:
 
     def _patch_optimizer(self, optimizer: torch.optim.Optimizer) -> None:
         patch = OptimizerPatch(optimizer, self)
-        self._torch_state = patch.plain
+        self._torch_state = patch.unpatched
         self._on_close.insert(0, patch.release)
 
     def _warn_of_missing_record(self) -> None:
@@ -226,7 +226,7 @@ class Training:
             if session.plan.inner:
                 session.plan.inner.step()
             return None
-        session.comm.progress.note_thread()
+        session.comm.progress.record_thread()
         if closure is not None:
             with torch.enable_grad():
                 loss = closure()
@@ -325,7 +325,7 @@ class Training:
         self.is_running = False
         with contextlib.ExitStack() as stack:
             stack.callback(
-                self.mode.give_up_profile, "training ended before all steps were recorded"
+                self.mode.cancel_profile, "training ended before all steps were recorded"
             )
             is_between_steps = self.stepper.phase in (Phase.IDLE, Phase.REDUCED)
             stack.callback(session.close, wait, is_between_steps)

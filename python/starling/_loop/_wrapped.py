@@ -55,7 +55,7 @@ def _on_unknown_step(optimizer: torch.optim.Optimizer) -> None:
     if optimizer not in _owner_cache or _owner_cache[optimizer].key != key:
         _owner_cache[optimizer] = _CachedOwners(key, owners_of(optimizer))
     for owner in _owner_cache[optimizer].owners:
-        owner.before_plain_step(optimizer)
+        owner.before_unpatched_step(optimizer)
 
 
 def _update_count(optimizer: torch.optim.Optimizer) -> int:
@@ -110,7 +110,7 @@ class DataParallelTrainings(Trainings):
             if self.model.training:  # Nothing would synchronize.
                 self.base.session.check_usable()
             return
-        self.base.session.comm.progress.note_thread()
+        self.base.session.comm.progress.record_thread()
         for training in self._running_in_forward():
             training.mode.on_forward_of_wrapper(syncs, self.model.training)
         self._unsynced_check.tick()
@@ -118,7 +118,7 @@ class DataParallelTrainings(Trainings):
     def _running_in_forward(self) -> list[Training]:
         return self._running
 
-    def before_plain_step(self, optimizer: torch.optim.Optimizer) -> None:
+    def before_unpatched_step(self, optimizer: torch.optim.Optimizer) -> None:
         """Runs before the step() of an optimizer that Starling has not patched."""
         raise NotImplementedError
 
@@ -163,12 +163,12 @@ class AllReduceTrainings(DataParallelTrainings):
             )
         return self.base
 
-    def before_plain_step(self, optimizer: torch.optim.Optimizer) -> None:
+    def before_unpatched_step(self, optimizer: torch.optim.Optimizer) -> None:
         base = self.base
         if base.stepper.phase is Phase.AVERAGED or _torch_internals.only_makes_state(optimizer):
             return
         assert isinstance(base.mode, GradientsOnlyMode)
-        base.mode.before_plain_step()
+        base.mode.before_unpatched_step()
         if optimizer in self._optimizers:
             return
         _inner_optimizer.check_dense(optimizer)

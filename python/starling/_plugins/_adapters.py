@@ -29,7 +29,7 @@ _DTYPES = {"F32": torch.float32, "F64": torch.float64, "U8": torch.uint8}
 _LONGEST_PERIOD = 65536  # A generator of matrices may never end.
 
 
-def made_here(make: str, methods: ModuleType) -> object:
+def evaluate_without_file(make: str, methods: ModuleType) -> object:
     """Returns the value of `make` if its class is in `methods` or has no file, or else None."""
     hidden = os.environ.get(_parts.WITHOUT_FILE_VARIABLE, "").split()
     classes = {name: getattr(methods, name) for name in methods.__all__ if name not in hidden}

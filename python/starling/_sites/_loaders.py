@@ -141,21 +141,21 @@ class SeekableBatches:
                 raise RunError(f"the training loader has given no batch in its pass {epoch}")
 
     def seek(self, position: int) -> None:
-        """Makes `following` an endless iterator from that batch on."""
+        """Makes `iterator` an endless iterator from that batch on."""
         if self.length:
-            self.following = self._epochs(*divmod(position, self.length))
+            self.iterator = self._epochs(*divmod(position, self.length))
         else:
-            self.following = itertools.islice(self._epochs(0, 0), position, None)
+            self.iterator = itertools.islice(self._epochs(0, 0), position, None)
 
     def close(self) -> None:
         """Ends the loader's workers, whose forks hold the site's sockets."""
-        self.following = iter(())
+        self.iterator = iter(())
         if self._skipping is not None:
             base = getattr(self.loader, "base_dataloader", self.loader)
             _torch_internals.drop_persistent_workers(base)
 
 
-def place_of(step: int, per_step: int, per_epoch: int) -> tuple[int, int]:
+def epoch_and_batch(step: int, per_step: int, per_epoch: int) -> tuple[int, int]:
     """Returns a step's epoch, and its first batch in that. An epoch's last step may be short."""
     epoch, steps = divmod(step, math.ceil(per_epoch / per_step))
     return epoch, steps * per_step
@@ -178,10 +178,11 @@ def for_trainer(
     return batches, count
 
 
-def for_script(loader: Any, site: Site, seed: int, per_step: int, is_cut: bool) -> Any:
+def for_script(loader: Any, site: Site, seed: int, per_step: int, epoch_ends_step: bool) -> Any:
     """Returns a loader that follows steps().
 
-    One that does not shuffle is returned as it is, because it may be for evaluation. `is_cut` says
+    One that does not shuffle is returned as it is, because it may be for evaluation.
+    `epoch_ends_step` says
     that the end of an epoch also ends a step.
     """
     epoch_sampler = _epoch_sampler_for(loader, site, seed)
@@ -195,7 +196,11 @@ def for_script(loader: Any, site: Site, seed: int, per_step: int, is_cut: bool) 
 
     def position() -> tuple[int, int]:
         step = site.step
-        return place_of(step, per_step, length) if is_cut else divmod(step * per_step, length)
+        return (
+            epoch_and_batch(step, per_step, length)
+            if epoch_ends_step
+            else divmod(step * per_step, length)
+        )
 
     def iterate(_loader: object) -> Iterator[Any]:
         nonlocal last_step, epoch, consumed

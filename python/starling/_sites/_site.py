@@ -33,7 +33,7 @@ class Site:
         self._terms: dict[Term, object] = {}
 
     @classmethod
-    def of(cls, options: dict[str, Any], has_epochs: bool = False) -> "Site | None":
+    def from_options(cls, options: dict[str, Any], has_epochs: bool = False) -> "Site | None":
         """Returns the Site that `options` ask for, and pops those that DataParallel lacks."""
         own_sampler = options.pop("own_sampler", False)
         steps_per_epoch = options.pop("steps_per_epoch", None) if has_epochs else None

@@ -127,7 +127,7 @@ def _check_record(
         "workers differ, so each process saves and loads its own, or all load that of worker 0"
     )
     try:
-        session.plan.of_engine.check_same_method(record["method"])
+        session.plan.engine_plan.check_same_method(record["method"])
         if of_other_shard or (of_other_worker and record["worker"] != 0):
             raise refusal
         if "tensors" in record:
@@ -169,7 +169,7 @@ def _inexact_reason(stepper: Stepper, record: Record) -> str:
     else:
         return ""
     kept = _engine_state.portable(entries, session.facts)
-    lost = [name.removeprefix("algorithm/") for name in _engine_state.others(entries, kept)]
+    lost = [name.removeprefix("algorithm/") for name in _engine_state.tensors_except(entries, kept)]
     if _engine_state.ANCHOR in kept:
         cause += ". The outer step's anchor and momentum are kept"
     if lost:
@@ -205,7 +205,7 @@ def load(
     if stepper.phase is Phase.AVERAGED:
         raise RunError("load_state_dict() was called inside averaged()")
     reconciler.check_before_joining("load_state_dict()")
-    if session.facts.has_members and not session.facts.has_topology:
+    if session.facts.is_elastic and not session.facts.has_topology:
         record = {**record, "workers": session.facts.workers}  # It is only an upper bound.
     loaded = _check_record(session, reconciler, record)
     session.membership.restore_origin(str(record.get(_saved_state.ORIGIN, "")))

@@ -76,7 +76,9 @@ def _record(
         LANES: session.next_lanes,
         "tensors": parameters.describe(),
         "weight_decays": session.plan.weight_decays,
-        "parameters": parameters.x if backup is None else on_host(backup.x, copy=backup.in_g),
+        "parameters": parameters.x
+        if backup is None
+        else on_host(backup.x, copy=backup.in_gradient_buffer),
         "buffers": parameters.buffers() if backup is None else backup.buffers,
         "engine": stepper.entries(),
         "bytes_sent": session.bytes_sent,
@@ -131,7 +133,7 @@ def state_dict(
     """Returns `torch_state`, the optimizer's own state_dict, with Starling's state added."""
     session = stepper.session
     # Rank 0's state is loaded into every process's, which must therefore have the same keys.
-    is_flattened, is_for_all = _torch_internals.form_of_state()
+    is_flattened, is_for_all = _torch_internals.state_dict_options()
     if is_flattened:
         _check_flattening(session)
         return torch_state
@@ -149,7 +151,7 @@ def state_dict(
     per_worker = {k: v for k, v in record.items() if k not in elsewhere}
     per_worker.update(steps=steps, engine={k: v for k, v in engine.items() if k not in names})
     if _torch_internals.in_distributed_checkpoint():
-        if stepper.tokens.count and not session.facts.has_members:
+        if stepper.tokens.count and not session.facts.is_elastic:
             _warnings.warn(
                 "torch.distributed.checkpoint will not restore what add_tokens() has counted since "
                 "the last outer step; for an exact resume, save right after one"

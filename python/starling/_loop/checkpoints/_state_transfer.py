@@ -162,7 +162,7 @@ def _state_of(shared_object: Any) -> Any:
     return shared_object.state_dict()
 
 
-def check_share(share: object, travels: bool) -> list[Any]:
+def check_share(share: object, is_sent: bool) -> list[Any]:
     if isinstance(share, Mapping) or not isinstance(share, Iterable):
         raise ConfigError(f"share is a list, such as [scheduler], not a {type(share).__name__}")
     objects = list(share)
@@ -175,7 +175,7 @@ def check_share(share: object, travels: bool) -> list[Any]:
         ):
             raise ConfigError(f"share takes dicts and objects with a state_dict(), not a {name}")
         # Releases sent any object with an older torch, so there StateTransfer only warns.
-        refuses = travels and torch.__version__ >= "2.4"
+        refuses = is_sent and torch.__version__ >= "2.4"
         if refuses and (unsendable := _unsendable_part(_state_of(shared_object), "state")):
             raise ConfigError(
                 f"the state of the {name} in share cannot be sent because of {unsendable}; it may "
@@ -263,7 +263,7 @@ class StateTransfer:
         return _LaneStateTransfer(self, lane)
 
     def change_lanes(self, count: int) -> None:
-        self._stepper.change_lanes(count, are_of_state=False)
+        self._stepper.change_lanes(count, keeps_pending_step=False)
         self._check_for_lanes()
 
     def _check_for_lanes(self) -> None:

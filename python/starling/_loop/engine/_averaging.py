@@ -18,7 +18,9 @@ class LocalModelBackup(NamedTuple):
     x: torch.Tensor
     buffers: dict[str, torch.Tensor]
     phase: Phase
-    in_g: bool  # whether x borrows the gradient buffer, which is zeroed when averaged() ends
+    in_gradient_buffer: (
+        bool  # whether x borrows the gradient buffer, which is zeroed when averaged() ends
+    )
 
 
 def _barrier(stepper: Stepper, reconciler: StateReconciler) -> None:
@@ -80,14 +82,14 @@ def averaged(stepper: Stepper, reconciler: StateReconciler) -> Iterator[LocalMod
     parameters = stepper.session.parameters
     x = parameters.x
     saved_x = x
-    in_g = not session.facts.workers_are_equal and _is_g_free(stepper)
-    if in_g:
+    in_gradient_buffer = not session.facts.workers_are_equal and _is_g_free(stepper)
+    if in_gradient_buffer:
         parameters.release_g()
         saved_x = parameters.g.data.copy_(x)
     elif not session.facts.workers_are_equal:
         saved_x = on_host(x, copy=True)
     buffers = on_host(parameters.buffers(), copy=True)
-    backup = LocalModelBackup(saved_x, buffers, stepper.phase, in_g)
+    backup = LocalModelBackup(saved_x, buffers, stepper.phase, in_gradient_buffer)
     stepper.enter(Phase.AVERAGED)
     try:
         _replace_by_average(stepper)
@@ -98,7 +100,7 @@ def averaged(stepper: Stepper, reconciler: StateReconciler) -> Iterator[LocalMod
             parameters.read()
             parameters.x.copy_(saved_x)
             parameters.write()
-            if in_g:
+            if in_gradient_buffer:
                 parameters.release_g()
                 saved_x.zero_()
         for name, buffer in parameters.buffers().items():

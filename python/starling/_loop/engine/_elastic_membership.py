@@ -31,7 +31,7 @@ _open: "weakref.WeakSet[ElasticMembership]" = weakref.WeakSet()
 def _leak_in_child() -> None:
     # A forked process lacks the threads for which the C++ destructors would wait.
     for membership in _open:
-        ctypes.pythonapi.Py_IncRef(ctypes.py_object(membership.of_engine))
+        ctypes.pythonapi.Py_IncRef(ctypes.py_object(membership.engine_members))
     _open.clear()
 
 
@@ -51,7 +51,7 @@ class ElasticMembership(Membership, Communicator):
         self.preemption = PreemptionHandler(self.progress)
         self._agent: Agent | None = None  # only at a live site, while it is open
         self._was_alone = False  # in the last call, because the others did not count this site
-        self._of_engine: Members | None = None
+        self._engine_members: Members | None = None
         self._comm: ProcessGroupCommunicator | None = None  # of a replay
         self._final_members: list[int] = []
         self._final_changes: list[dict[str, object]] = []
@@ -72,15 +72,15 @@ class ElasticMembership(Membership, Communicator):
 
     @property
     def peers(self) -> _engine.LoopMembers:
-        assert isinstance(self.of_engine, _engine.LoopMembers), "each lane has its own peers"
-        return self.of_engine
+        assert isinstance(self.engine_members, _engine.LoopMembers), "each lane has its own peers"
+        return self.engine_members
 
     def open(self, exchange_layout: ExchangeLayout, lanes: Lanes | None) -> None:
         mesh = self._mesh
         plan = self._plan
         device = self._plan.parameters.device
         process_lane = LanePlan(
-            mesh.rank_in_worker, mesh.rank_in_worker, plan.of_engine, plan.facts, []
+            mesh.rank_in_worker, mesh.rank_in_worker, plan.engine_plan, plan.facts, []
         )
         lane_plans = [lane.plan for lane in lanes.local] if lanes else [process_lane]
         members: list[_engine.LoopMembers] = []
@@ -98,21 +98,21 @@ class ElasticMembership(Membership, Communicator):
                 )
                 self._comm = comm
                 members += [
-                    _engine.replay(lane.of_engine, plan.worker, lane.number, comm)
+                    _engine.replay(lane.engine_plan, plan.worker, lane.number, comm)
                     for lane in lane_plans
                 ]
             else:
                 site_ranks = mesh.gather(open_site)
                 if len(set(site_ranks)) > 1:
                     raise ConfigError("the processes of a job have the folders of different sites")
-            on_abandon = None if self._options.site is None else self.preemption.follow
+            on_abandon = None if self._options.site is None else self.preemption.refresh_has_left
             combined: Members = LaneMembers(lanes, members, on_abandon) if lanes else members[0]
         except BaseException:
             for lane_members in members:
                 lane_members.leave(False)
             self.close(wait=False)
             raise
-        self._of_engine = combined
+        self._engine_members = combined
         self._agent = combined.agent()
         if self._agent is not None:
             self._agent.set_origin(self._origin)
@@ -132,7 +132,7 @@ class ElasticMembership(Membership, Communicator):
             )
         terms = exchange_layout.site_terms(self._agreement, lane.facts)
         return _engine.open_site(
-            lane.of_engine,
+            lane.engine_plan,
             self._plan.worker,
             self.preemption,
             folder=folder,
@@ -155,16 +155,16 @@ class ElasticMembership(Membership, Communicator):
             self._agent.set_total(total)
 
     @property
-    def of_engine(self) -> Members:
-        if self._of_engine is None:
+    def engine_members(self) -> Members:
+        if self._engine_members is None:
             raise RunError("this site has left the run")
-        return self._of_engine
+        return self._engine_members
 
     def before_step(self, step: int, transfer: ProcessTransfer) -> int | None:
         """Applies the changes that are due. Returns the step to make, or None after the run."""
         while True:
             try:
-                next_step = self.of_engine.before_step(step, transfer)
+                next_step = self.engine_members.before_step(step, transfer)
                 self.has_joined = True
                 return next_step
             except Error:
@@ -175,11 +175,11 @@ class ElasticMembership(Membership, Communicator):
 
     @property
     def members(self) -> list[int]:
-        return self._of_engine.living() if self._of_engine else self._final_members
+        return self._engine_members.living() if self._engine_members else self._final_members
 
     @property
     def has_been_dropped(self) -> bool:
-        return self._options.site is not None and not self.of_engine.is_member()
+        return self._options.site is not None and not self.engine_members.is_member()
 
     @property
     def failure(self) -> str:
@@ -187,7 +187,7 @@ class ElasticMembership(Membership, Communicator):
         return self._agent.failure() if self._agent else ""
 
     def _changes(self) -> list[dict[str, object]]:
-        return self._of_engine.history() if self._of_engine else self._final_changes
+        return self._engine_members.history() if self._engine_members else self._final_changes
 
     @property
     def history(self) -> dict[str, object]:
@@ -224,7 +224,7 @@ class ElasticMembership(Membership, Communicator):
         stops_alone = request.is_made and not request.all_sites
         is_due = stop_job(stops_alone or self.preemption.has_left)
         if is_due:
-            self.preemption.ask()
+            self.preemption.request_stop()
         return is_due
 
     def check_counted(self, steps: int, holds_average: Callable[[], bool]) -> None:
@@ -238,7 +238,9 @@ class ElasticMembership(Membership, Communicator):
         cause = self.failure or why
         text = f"the average is this site's own model, without the other sites: {cause}"
         # Inside the loop it can join again, and one that stops has to save what it has.
-        may_continue = self.is_in_loop or self.preemption.is_asked or self.preemption.has_left
+        may_continue = (
+            self.is_in_loop or self.preemption.is_stop_requested or self.preemption.has_left
+        )
         if self.has_joined and not may_continue:
             raise RunError(text)
         _warnings.warn(text)
@@ -247,7 +249,7 @@ class ElasticMembership(Membership, Communicator):
         self.preemption.raise_interruption()
 
     def leave(self, wait: bool) -> None:
-        self.of_engine.leave(wait)
+        self.engine_members.leave(wait)
 
     def metrics(self) -> dict[str, float]:
         values = super().metrics()
@@ -268,7 +270,7 @@ class ElasticMembership(Membership, Communicator):
         dtype = torch.float32 if values.dtype == torch.float32 else torch.float64
         staged = values.to("cpu", dtype).contiguous()
         is_double = dtype == torch.float64
-        members: Members = lane.members if lane else self.of_engine
+        members: Members = lane.members if lane else self.engine_members
         counted = members.sum(staged.data_ptr(), staged.numel(), is_double, round)
         self._was_alone = len(counted) == 1 and self.has_been_dropped
         if staged is not values:
@@ -315,20 +317,20 @@ class ElasticMembership(Membership, Communicator):
         assert not self.has_joined, "shards would make different numbers of calls"
 
     def abort(self) -> None:
-        if self._of_engine is not None:
-            self._of_engine.leave(False)
+        if self._engine_members is not None:
+            self._engine_members.leave(False)
         if self._comm is not None:
             self._comm.abort()
 
     def close(self, wait: bool) -> None:
         try:
-            if self._of_engine is not None:
-                self._of_engine.leave(wait)
+            if self._engine_members is not None:
+                self._engine_members.leave(wait)
         finally:
             _open.discard(self)
             self._final_members = self.members
             self._final_changes = self._changes()
-            self._of_engine = None
+            self._engine_members = None
             self._origin = self._agent.origin() if self._agent else ""
             self._agent = None
             if self._comm is not None:

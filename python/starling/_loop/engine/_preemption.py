@@ -72,7 +72,7 @@ _signals = _SignalListener()
 class PreemptionHandler:
     """Decides from signals and stop requests when a waiting site should leave the run.
 
-    The engine calls `tell`, `wants_to_leave` and `interrupt` while this process waits.
+    The engine calls `log`, `wants_to_leave` and `interrupt` while this process waits.
     """
 
     def __init__(self, progress: CommProgress) -> None:
@@ -86,7 +86,7 @@ class PreemptionHandler:
         self.has_left = False  # voluntarily
         self.is_in_loop = False
 
-    def tell(self, text: str) -> None:
+    def log(self, text: str) -> None:
         # All lanes report the same, so only the first prints. It runs outside the lanes' threads.
         if self._progress.mesh.rank == 0 and threading.current_thread().name != THREAD_NAME:
             print(f"starling: {text}\n", end="", file=sys.stderr, flush=True)  # one write
@@ -104,13 +104,13 @@ class PreemptionHandler:
 
     def _poll_signals(self) -> None:
         if _signals.take() & self._stopping_signals:
-            self.ask()
+            self.request_stop()
 
-    def ask(self) -> None:
+    def request_stop(self) -> None:
         self._asked_in = self._iteration
 
     @property
-    def is_asked(self) -> bool:
+    def is_stop_requested(self) -> bool:
         """Whether a stop is requested. That expires if the script trains a whole iteration more."""
         return self._iteration - self._asked_in <= 1
 
@@ -119,8 +119,8 @@ class PreemptionHandler:
         self._poll_signals()
         if callable(requested):
             self._requested = requested
-        elif requested and self.is_asked:
-            self.ask()
+        elif requested and self.is_stop_requested:
+            self.request_stop()
 
     def after_iteration(self) -> None:
         self._poll_signals()
@@ -134,13 +134,13 @@ class PreemptionHandler:
             self.has_left = self._progress.store.add("leaves", int(wants)) > 0
         return self.has_left
 
-    def follow(self) -> None:
+    def refresh_has_left(self) -> None:
         """Updates `has_left` from the site's other processes."""
         self._leave_if(False)
 
     def wants_to_leave(self) -> bool:
         self._poll_signals()
-        return self._leave_if(self.is_asked or bool(self._requested()))
+        return self._leave_if(self.is_stop_requested or bool(self._requested()))
 
     def interrupt(self, error: BaseException) -> None:
         """Leaves the run, and defers a signal handler's exception until the step is complete."""

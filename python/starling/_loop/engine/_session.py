@@ -68,8 +68,8 @@ class Session:
             self._use_plan(Plan(self.mesh, options, self.model, self.optimizer, groups()))
             return self.plan.agreement()
 
-        self.mesh.agree(plan)
-        membership_class = ElasticMembership if self.facts.has_members else FixedMembership
+        self.mesh.check_agreement(plan)
+        membership_class = ElasticMembership if self.facts.is_elastic else FixedMembership
         self.membership: Membership = membership_class(self.mesh, options, self.plan)
 
     def _use_plan(self, plan: Plan, lanes: int | None = None) -> None:
@@ -114,7 +114,7 @@ class Session:
             for group, lr in zip(self.groups(), self.facts.lrs, strict=True):
                 group.setdefault("lr", lr)
         # Sites must keep the lanes of their run, which other sites may have chosen.
-        if self.exchange_layout.lanes and not self.facts.has_members and self.options.lanes is None:
+        if self.exchange_layout.lanes and not self.facts.is_elastic and self.options.lanes is None:
             if not self._has_gloo():
                 self._use_plan(self.plan, WHOLE)
         self._open()
@@ -158,7 +158,7 @@ class Session:
         x, g = self.parameters.addresses
         plan = self.plan
         engine = _engine.LoopWorker(
-            plan.of_engine,
+            plan.engine_plan,
             plan.worker,
             x,
             g,
@@ -312,7 +312,7 @@ class Session:
             )
             return plans[0].agreement()
 
-        self.mesh.agree(plan)
+        self.mesh.check_agreement(plan)
         return plans[0]
 
     def restart_with(self, plan: Plan) -> None:

@@ -29,7 +29,7 @@ class LoadedWeights:
         self._x = record["parameters"].to("cpu", copy=True)
         self._buffers = {k: v.to("cpu", copy=True) for k, v in record["buffers"].items()}
         self._checksums_of_workers = checksums_of_workers
-        self.checksums = [checksum(part) for part in parameters.cut(self._x)]
+        self.checksums = [checksum(part) for part in parameters.views_of(self._x)]
 
     def is_of_model(self, checksums: list[float]) -> bool:
         """Returns whether each tensor of a model is some worker's, or the mean of all."""
@@ -166,10 +166,10 @@ class StateReconciler:
         stepper = self._stepper
         session = self._session
         lanes = session.next_lanes
-        if session.facts.has_members and len(session.mesh.peer_groups) > 1:
+        if session.facts.is_elastic and len(session.mesh.peer_groups) > 1:
             lanes = session.mesh.gather(lambda: session.next_lanes)[0]
         if lanes != session.exchange_layout.count:
-            stepper.change_lanes(lanes, are_of_state=lanes == session.next_lanes)
+            stepper.change_lanes(lanes, keeps_pending_step=lanes == session.next_lanes)
         rows = stepper.checked_barrier(
             Call.FIRST_STEP,
             stepper.steps,
@@ -190,7 +190,7 @@ class StateReconciler:
         if any(have_weights) and not all(have_weights):
             x = session.parameters.x
             # The shards of a site must make equally many calls.
-            chunks = [x] if session.facts.has_members else pieces(x)
+            chunks = [x] if session.facts.is_elastic else pieces(x)
             for piece in chunks:
                 weights = piece.to("cpu", copy=True) if self._has_weights else piece
                 session.comm.broadcast(weights, have_weights.index(1))
@@ -224,7 +224,9 @@ class StateReconciler:
         anchor = self._anchor()
         if anchor is None:
             return
-        parts = zip(parameters.cut(anchor), parameters.cut(parameters.x), changed, strict=True)
+        parts = zip(
+            parameters.views_of(anchor), parameters.views_of(parameters.x), changed, strict=True
+        )
         for start, weights, is_changed in parts:
             if is_changed:
                 start.copy_(weights)
@@ -236,7 +238,7 @@ class StateReconciler:
         session = self._session
         entries = stepper.entries()
         kept = on_host(_engine_state.portable(entries, session.facts), copy=True)
-        if _engine_state.ANCHOR not in kept and _engine_state.others(entries, kept):
+        if _engine_state.ANCHOR not in kept and _engine_state.tensors_except(entries, kept):
             session.comm.mean(session.parameters.x)  # Such state begins with equal workers.
             session.parameters.write()
         del entries  # They would keep the old engine's memory beside the new one's.
@@ -252,7 +254,7 @@ class StateReconciler:
 
     def _follow_new_weights(self, changed: list[bool]) -> None:
         stepper = self._stepper
-        if not _engine_state.others(stepper.entries(), ()):
+        if not _engine_state.tensors_except(stepper.entries(), ()):
             return
         self.check_before_joining("the model's load_state_dict()")
         stepper.checked_barrier(Call.NEW_WEIGHTS)
@@ -273,7 +275,7 @@ class StateReconciler:
         stepper = self._stepper
         session = self._session
         old = self._session.parameters
-        if session.facts.has_members:
+        if session.facts.is_elastic:
             raise ConfigError(
                 "with site= or a history, the trained parameters stay the same; unfreeze and add "
                 "them before Starling gets the model"
@@ -298,7 +300,7 @@ class StateReconciler:
         """Returns the state vectors to keep. If any is lost, workers restart from their mean."""
         session = self._session
         vectors = _engine_state.BY_TENSOR
-        lost = _engine_state.others(entries, vectors)
+        lost = _engine_state.tensors_except(entries, vectors)
         if not lost:
             return [name for name in vectors if name in entries]
         session.comm.mean(session.parameters.x)
@@ -316,10 +318,10 @@ class StateReconciler:
         for entry in kept:
             new_vector = fresh[entry]
             assert isinstance(new_vector, torch.Tensor)
-            parts = dict(zip(new.names, new.cut(new_vector), strict=True))
+            parts = dict(zip(new.names, new.views_of(new_vector), strict=True))
             vector = entries[entry]
             assert isinstance(vector, torch.Tensor)
-            for name, values in zip(old.names, old.cut(vector), strict=True):
+            for name, values in zip(old.names, old.views_of(vector), strict=True):
                 if name in parts:
                     parts[name].copy_(values)
         counters = {name: entries[name] for name in _engine_state.COUNTERS}

@@ -54,7 +54,7 @@ class Stepper:
     def __init__(self, session: Session) -> None:
         self.session = session
         facts = session.facts
-        self.tokens = TokenCounter(facts.takes_tokens, facts.takes_tokens and facts.has_members)
+        self.tokens = TokenCounter(facts.takes_tokens, facts.takes_tokens and facts.is_elastic)
         # The script's step: how many optimizer steps the run has made, those before a resume
         # included. Under plain all-reduce each backward pass is a step of the engine, and only the
         # first one of an optimizer step counts here.
@@ -244,7 +244,7 @@ class Stepper:
         )
         in_flight = [report for report in reports if report.numbers[0]]
         posted = max((report.steps + report.has_begun for report in in_flight), default=0)
-        is_unmatched = any(map(session.plan.of_engine.mixes_in, range(fewest, posted)))
+        is_unmatched = any(map(session.plan.engine_plan.mixes_in, range(fewest, posted)))
         if is_unmatched or session.facts.workers_are_equal:
             raise RunError(
                 f"the workers are out of step: {difference}, so not all have taken part in the "
@@ -256,15 +256,16 @@ class Stepper:
                 f"their models, but an exact resume needs states of one step. {advice}"
             )
 
-    def change_lanes(self, count: int, are_of_state: bool) -> None:
+    def change_lanes(self, count: int, keeps_pending_step: bool) -> None:
         """Restarts the engine with `count` lanes, and keeps its state. All processes call it.
 
-        A pending outer step is kept only if the state was made with these lanes (`are_of_state`).
+        A pending outer step is kept only if the state was made with these lanes
+        (`keeps_pending_step`).
         """
         session = self.session
         entries = on_host(self.entries(), copy=True)
         session.restart_in(count)
-        kept = entries if are_of_state else _engine_state.without_pending_step(entries)
+        kept = entries if keeps_pending_step else _engine_state.without_pending_step(entries)
         _engine_state.restore(session.engine, kept, whole=True)
 
     def restart(self, plan: _loop_plan.Plan | None = None) -> None:

@@ -30,7 +30,7 @@ class LanePlan(NamedTuple):
 
     number: int
     owner: int  # a rank within the worker
-    of_engine: _engine.LoopPlan
+    engine_plan: _engine.LoopPlan
     facts: Facts
     params: list[torch.Tensor]  # the parameters of which the lane has rows
 
@@ -64,7 +64,7 @@ class ExchangeLayout:
         self.count = shard_layout.processes if count is None else count
         if self.count == WHOLE or facts.workers == 1:
             return
-        if not self._why_no_resharding and (facts.has_members or facts.stays_in_flight):
+        if not self._why_no_resharding and (facts.is_elastic or facts.stays_in_flight):
             try:
                 self._plan_lanes()
             except ConfigError:
@@ -74,7 +74,7 @@ class ExchangeLayout:
                 self._plan_lanes()
         elif shard_layout.replicas is not None and facts.takes_shards:
             if not (facts.in_python or facts.stays_in_flight or options.legacy):
-                self.replicas = IntraWorkerGroup.of_script(
+                self.replicas = IntraWorkerGroup.from_script_group(
                     shard_layout.replicas, plan.parameters.device
                 )
 
@@ -83,7 +83,7 @@ class ExchangeLayout:
         facts = self._plan.facts
         options = self._options
         shard_layout = self.shard_layout
-        transfers_optimizer = facts.has_members and not facts.takes_tokens
+        transfers_optimizer = facts.is_elastic and not facts.takes_tokens
         obstacles = {
             f'algorithm "{facts.algorithm}" as configured': not facts.has_outer_step,
             "a model that is neither whole nor sharded by plain FSDP2": not shard_layout.is_regular,
@@ -162,7 +162,7 @@ class ExchangeLayout:
         why = self._why_no_resharding or 'lanes="whole"'
         # Like a Term's value, this key and its reasons are compared between releases.
         key = f"the number of processes or their sharding, which must be equal with {why}"
-        sharding = {key: digest(self.shard_layout.form)}
+        sharding = {key: digest(self.shard_layout.signature)}
         fixed_sharding = sharding if self._why_no_resharding else ""
         digest_without_lanes = digest([sorted(values.items()), fixed_sharding])
         if self._why_no_resharding or self.count == WHOLE:

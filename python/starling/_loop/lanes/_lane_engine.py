@@ -35,7 +35,7 @@ class LaneEngine:
         self._tokens = tokens
 
     def begin_step(self) -> None:
-        self._mixes = self._plan.of_engine.mixes_in(self._local_engine.steps())
+        self._mixes = self._plan.engine_plan.mixes_in(self._local_engine.steps())
 
     def bucket_ready(self, bucket: int) -> None:
         pass
@@ -45,11 +45,11 @@ class LaneEngine:
         plan = self._plan
         step = self._local_engine.steps()
         # LaneMembers pushes the state when the site asks to join, and nothing is loaded after that.
-        if self._may_be_edited and not plan.facts.has_members:
+        if self._may_be_edited and not plan.facts.is_elastic:
             self._lanes.push_state(local_engine)
         self._may_be_edited = False
         local_engine.local_step()
-        if self._mixes or plan.of_engine.mixes_in(step - plan.facts.delay):
+        if self._mixes or plan.engine_plan.mixes_in(step - plan.facts.delay):
             self._step_in_lanes(step)
 
     def _step_in_lanes(self, step: int) -> None:

@@ -56,7 +56,9 @@ class LocalLane:
         self.x = x
         self._g = g
         if process_plan.on_gpu:
-            self._addresses = [_device.lend(size * x.element_size(), get) for get in (lambda: x, g)]
+            self._addresses = [
+                _device.register_provider(size * x.element_size(), get) for get in (lambda: x, g)
+            ]
         else:
             self._addresses = [x.data_ptr(), g().data_ptr()]
         self.frozen: dict[torch.Tensor, torch.Tensor] = {}
@@ -79,7 +81,7 @@ class LocalLane:
     def _start(self) -> None:
         x, g = self._addresses
         self.engine = _engine.LoopWorker(
-            self.plan.of_engine, self._worker, x, g, self.peers, lambda *_: None, self._sum, None
+            self.plan.engine_plan, self._worker, x, g, self.peers, lambda *_: None, self._sum, None
         )
         self.engine.set_lrs([1.0])
 
@@ -95,7 +97,7 @@ class LocalLane:
     def rows(self, parameter: torch.Tensor) -> range:
         return rows_of(parameter, self.plan.number, self._count)
 
-    def cut(self, vector: torch.Tensor) -> _Tensors:
+    def views_of(self, vector: torch.Tensor) -> _Tensors:
         """Splits a flat buffer into views of this lane's rows of each parameter."""
         parts = {}
         for parameter, offset in zip(self.plan.params, self.plan.facts.offsets, strict=True):
@@ -141,7 +143,9 @@ class Lanes:
         ]
         self.has_idle_processes = count < exchange_layout.shard_layout.processes
         self.executor = LaneExecutor(new_host_group(), len(self.local), device)
-        self._intra_group = IntraWorkerGroup.of_script(exchange_layout.shard_layout.group, device)
+        self._intra_group = IntraWorkerGroup.from_script_group(
+            exchange_layout.shard_layout.group, device
+        )
         self._pending_step: PendingOuterStep | None = None
         if plan.facts.stays_in_flight:
             self._pending_step = PendingOuterStep(mesh, new_host_group(), device)
@@ -193,7 +197,7 @@ class Lanes:
 
     def _model_views(self, frozen: bool) -> _TensorViews:
         params = self._parameters.frozen() if frozen else self._parameters.of_worker
-        parts = [lane.frozen if frozen else lane.cut(lane.x) for lane in self.local]
+        parts = [lane.frozen if frozen else lane.views_of(lane.x) for lane in self.local]
         return _TensorViews({p: p for p in params}, {p: local(p) for p in params}, parts)
 
     def push_weights(self) -> None:
@@ -212,9 +216,9 @@ class Lanes:
             for lane in self.local:
                 rows = lane.rows(parameter)
                 if self._shard_layout.shards == 1:
-                    lane.frozen[parameter] = Rows(rows_of(parameter, 0, 1), local(parameter)).cut(
-                        rows
-                    )
+                    lane.frozen[parameter] = Rows(
+                        rows_of(parameter, 0, 1), local(parameter)
+                    ).select(rows)
                 else:
                     shape = len(rows), *parameter.shape[1:]
                     lane.frozen[parameter] = torch.empty(shape, dtype=parameter.dtype, device="cpu")
@@ -225,7 +229,7 @@ class Lanes:
         """Returns each of the algorithm's tensors: the local engine's, then each local lane's."""
         engines = [local_engine, *(lane.engine for lane in self.local)]
         states = [_engine_state.entries(engine) for engine in engines]
-        names = _engine_state.others(states[0], ())
+        names = _engine_state.tensors_except(states[0], ())
         return [[cast(torch.Tensor, state[name]) for state in states] for name in names]
 
     def _vector_views(self, held: torch.Tensor, lanes: list[torch.Tensor]) -> _TensorViews:
@@ -235,8 +239,8 @@ class Lanes:
                 p: torch.empty(p.shape, dtype=held.dtype, device="meta")
                 for p in parameters.of_worker
             },
-            held=dict(zip(parameters.params, parameters.cut(held), strict=True)),
-            parts=[lane.cut(vector) for lane, vector in zip(self.local, lanes, strict=True)],
+            held=dict(zip(parameters.params, parameters.views_of(held), strict=True)),
+            parts=[lane.views_of(vector) for lane, vector in zip(self.local, lanes, strict=True)],
         )
 
     def push_state(self, local_engine: _engine.LoopWorker) -> None:

@@ -29,7 +29,10 @@ class InPlaceParameters(CopiedParameters):
         self._x_is_stale = True
         size = self._size * torch.finfo(self._engine_dtype).bits // 8
         scattered = _device.Scattered(self._engine_dtype, self._parts)
-        self.addresses = _device.lend(size, lambda: scattered), _device.lend(size, lambda: self.g)
+        self.addresses = (
+            _device.register_provider(size, lambda: scattered),
+            _device.register_provider(size, lambda: self.g),
+        )
 
     def _parts(self, begin: int, end: int) -> Iterator[torch.Tensor]:
         self._x_is_stale = True
@@ -49,7 +52,7 @@ class InPlaceParameters(CopiedParameters):
     def x(self) -> torch.Tensor:
         if not self._x_views:
             self._x = torch.zeros(self._size, dtype=self.dtype, device="cpu")
-            self._x_views = self.cut(self._x)
+            self._x_views = self.views_of(self._x)
             self._bindings = list(zip(self.names, self.params, self._x_views, strict=True))
         if self._x_is_stale:
             super().read()

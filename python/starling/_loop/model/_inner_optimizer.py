@@ -63,7 +63,7 @@ class InnerOptimizer:
             "give each worker a whole optimizer, or shard inside workers with FSDP2 and group=",
         )
 
-    def keep_local(self) -> None:
+    def require_local(self) -> None:
         """Refuses an optimizer that would undo the method, now or in its first steps."""
         if type(self._optimizer).__module__.startswith("torch.distributed.optim"):
             raise self._communication_error()
@@ -76,7 +76,7 @@ class InnerOptimizer:
                 "Starling starts to train with it"
             )
 
-    def leave_alone(self, unused: Collection[int] | None) -> None:
+    def set_unused(self, unused: Collection[int] | None) -> None:
         """Names the parameters that the next update skips, as Parameters.exposing takes them."""
         self._unused = unused
 

@@ -9,7 +9,7 @@ from typing import Any, Protocol
 import torch
 
 from starling import _torch_internals
-from starling._torch_internals import OF_SCALER
+from starling._torch_internals import SCALER_ATTRIBUTES
 
 _FRAMEWORKS = ("accelerate.", "lightning.", "lightning_fabric.", "pytorch_lightning.")
 
@@ -58,7 +58,7 @@ class OptimizerPatch:
     """Redirects an optimizer's step(), state_dict() and load_state_dict() to another object.
 
     The patch lasts until `release`. The owner's step takes a closure and GradScaler's two tensors.
-    `plain` has the other two methods, unpatched.
+    `unpatched` has the other two methods, unpatched.
     """
 
     RUNS_ORIGINAL_STEP = False
@@ -68,7 +68,7 @@ class OptimizerPatch:
             earlier.release()
         self.optimizer = optimizer
         self.owner = owner
-        self.plain = types.SimpleNamespace(
+        self.unpatched = types.SimpleNamespace(
             state_dict=optimizer.state_dict, load_state_dict=optimizer.load_state_dict
         )
         original_step = optimizer.step
@@ -117,11 +117,13 @@ class OptimizerPatch:
         attributes = vars(self.optimizer)
         key = id(self.optimizer)
         # Fused optimizers would unscale once more.
-        scaler_tensors = {name: attributes.pop(name) for name in OF_SCALER if name in attributes}
+        scaler_tensors = {
+            name: attributes.pop(name) for name in SCALER_ATTRIBUTES if name in attributes
+        }
         without_closure = [None, *arguments] if arguments else []
         _active_steps[key] = functools.partial(original_step, *without_closure, **options)
         try:
-            return self.owner.step(closure, *map(scaler_tensors.get, OF_SCALER))
+            return self.owner.step(closure, *map(scaler_tensors.get, SCALER_ATTRIBUTES))
         finally:
             _active_steps.pop(key, None)
             attributes.update(scaler_tensors)

@@ -304,7 +304,7 @@ class Parameters:
 
     def _allocate_g(self) -> torch.Tensor:
         self._g = zeros(self._size, self._engine_dtype, self.device)
-        self._g_views = self.cut(self._g)
+        self._g_views = self.views_of(self._g)
         self._trimmer = _flat_buffers.HeapTrimmer(self._g)
         return self._g
 
@@ -321,7 +321,10 @@ class Parameters:
         # The addresses of x and g for the engine.
         if _device.is_gpu(self.device):
             size *= self._x.element_size()
-            self.addresses = _device.lend(size, lambda: self.x), _device.lend(size, lambda: self.g)
+            self.addresses = (
+                _device.register_provider(size, lambda: self.x),
+                _device.register_provider(size, lambda: self.g),
+            )
         else:
             self.addresses = self.x.data_ptr(), self.g.data_ptr()
 
@@ -399,13 +402,13 @@ class Parameters:
         self._g_was_used = False
         self.mark_gradients()
 
-    def cut(self, vector: torch.Tensor) -> list[torch.Tensor]:
+    def views_of(self, vector: torch.Tensor) -> list[torch.Tensor]:
         """Returns each parameter's part of a vector that is laid out as x is."""
         return self._views(vector, range(len(self.params)))
 
     def equal(self, vector: torch.Tensor) -> bool:
         """Whether the model's parameters are `vector`, rounded to their own types."""
-        for parameter, part in zip(self.params, self.cut(vector), strict=True):
+        for parameter, part in zip(self.params, self.views_of(vector), strict=True):
             for view, other in zip(pieces(local(parameter)), pieces(part), strict=True):
                 if not view.equal(other.to(view)):
                     return False
@@ -516,12 +519,12 @@ class Parameters:
         else:
             self.params[index].grad = values
 
-    def give_back(self, unused: Collection[int]) -> None:
+    def restore_gradients(self, unused: Collection[int]) -> None:
         """Makes the parameters' gradients those in g. The `unused` stay without one."""
         for index in (self.missing | self._copied_gradients).difference(unused):
             self._set_gradient(index, self._g_views[index])
 
-    def zero_gradients(self) -> set[int]:
+    def find_zero_gradients(self) -> set[int]:
         """Returns the indices of the all-zero gradients. One element rules out most others."""
         firsts = self.g[self.starts].tolist()
         if 0 not in firsts:

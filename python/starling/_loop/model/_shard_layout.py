@@ -33,17 +33,17 @@ class Rows(NamedTuple):
     numbers: range
     values: torch.Tensor | None
 
-    def cut(self, numbers: range) -> torch.Tensor:
+    def select(self, numbers: range) -> torch.Tensor:
         assert self.values is not None
         first = numbers.start - self.numbers.start
         return torch.atleast_1d(self.values)[first : first + len(numbers)]
 
-    def take(self, other: "Rows") -> None:
+    def copy_overlap(self, other: "Rows") -> None:
         """Copies from `other` the rows that both have."""
         start = max(self.numbers.start, other.numbers.start)
         stop = min(self.numbers.stop, other.numbers.stop)
         if overlap := range(start, stop):
-            self.cut(overlap).copy_(other.cut(overlap))
+            self.select(overlap).copy_(other.select(overlap))
 
 
 def broadcast_rows(
@@ -61,10 +61,10 @@ def broadcast_rows(
             shape = len(numbers), *like.shape[1:]
             piece = torch.empty(shape, dtype=like.dtype, device=intra_group.device)
         else:
-            piece = rows.cut(numbers).to(like.dtype)
+            piece = rows.select(numbers).to(like.dtype)
         intra_group.broadcast(piece, source)
         for target in targets:
-            target.take(Rows(numbers, piece))
+            target.copy_overlap(Rows(numbers, piece))
 
 
 class ShardLayout:
@@ -74,7 +74,7 @@ class ShardLayout:
     """
 
     def __init__(self, mesh: WorkerMesh, parameters: Parameters) -> None:
-        self.processes = len(mesh.own_ranks)
+        self.processes = len(mesh.worker_ranks)
         self.rank = mesh.rank_in_worker
         self.shards = self.processes if parameters.sharded else 1
         # The script's process group of all the worker's ranks in their order, if it has one.
@@ -87,7 +87,7 @@ class ShardLayout:
             type(local(tensor)) is torch.Tensor and tensor.layout == torch.strided
             for tensor in tensors
         )
-        self.form: list[object] = [self.processes]  # equal at sites that hold the model alike
+        self.signature: list[object] = [self.processes]  # equal at sites that hold the model alike
         if self.processes == 1:
             return
         if parameters.sharded:
@@ -97,7 +97,7 @@ class ShardLayout:
             ddp = next(module for module in modules if isinstance(module, DistributedDataParallel))
             self.group = ddp.process_group
             self.replicas = ddp.process_group
-        self.is_regular &= self.group is not None and ranks_of(self.group) == [*mesh.own_ranks]
+        self.is_regular &= self.group is not None and ranks_of(self.group) == [*mesh.worker_ranks]
 
     def _inspect_shards(self, tensors: Sequence[torch.Tensor]) -> None:
         shardings = dict.fromkeys(
@@ -106,10 +106,10 @@ class ShardLayout:
         )
         for sharding in shardings:
             if sharding is None:
-                self.form.append(None)
+                self.signature.append(None)
             else:
                 device_mesh, placements = sharding
-                self.form.append((device_mesh.mesh.shape, str(placements)))
+                self.signature.append((device_mesh.mesh.shape, str(placements)))
         sharding, *others = shardings
         if others or sharding is None:
             return

@@ -10,7 +10,7 @@ import torch
 
 from starling import _nested
 from starling._loop.model._optimizer_patch import OptimizerPatch
-from starling._torch_internals import OF_SCALER
+from starling._torch_internals import SCALER_ATTRIBUTES
 
 
 def parameters_of(optimizer: torch.optim.Optimizer) -> list[torch.Tensor]:
@@ -51,8 +51,10 @@ class WrapperOptimizerPatch(OptimizerPatch):
     def step(self, original_step: Callable[..., Any], *arguments: Any, **options: Any) -> Any:
         # After an overflow the peers wait for this worker, so GradScaler must not skip the step.
         attributes = vars(self.optimizer)
-        scaler_tensors = {name: attributes.pop(name) for name in OF_SCALER if name in attributes}
-        scale, found_inf = map(scaler_tensors.get, OF_SCALER)
+        scaler_tensors = {
+            name: attributes.pop(name) for name in SCALER_ATTRIBUTES if name in attributes
+        }
+        scale, found_inf = map(scaler_tensors.get, SCALER_ATTRIBUTES)
         if scaler_tensors:
             for parameter in parameters_of(self.optimizer):
                 if parameter.grad is not None and found_inf:
@@ -73,7 +75,7 @@ class WrapperOptimizerPatch(OptimizerPatch):
 
     def state_dict(self) -> Any:
         """Adds Starling's state, which a wrapper that inherits torch's state_dict() leaves out."""
-        state = self.plain.state_dict()
+        state = self.unpatched.state_dict()
         innermost = inner_optimizers(self.optimizer)
         if len(innermost) != 1 or "param_groups" not in state or self._has_record(state):
             return state
@@ -81,7 +83,7 @@ class WrapperOptimizerPatch(OptimizerPatch):
         return self._with_record(state, record) if record else state
 
     def load_state_dict(self, *arguments: Any, **options: Any) -> Any:
-        result = self.plain.load_state_dict(*arguments, **options)
+        result = self.unpatched.load_state_dict(*arguments, **options)
         innermost = inner_optimizers(self.optimizer)
         patch = OptimizerPatch.of(innermost[0]) if len(innermost) == 1 else None
         if patch is None:
@@ -92,7 +94,7 @@ class WrapperOptimizerPatch(OptimizerPatch):
             # The wrapper may share these two objects, and torch would replace them by copies.
             groups = inner.param_groups
             state = inner.state
-            inner.load_state_dict(self._with_record(patch.plain.state_dict(), record))
+            inner.load_state_dict(self._with_record(patch.unpatched.state_dict(), record))
             if pending := inner.param_groups[0].get(self._key):  # The method has not started yet.
                 groups[0][self._key] = pending
             vars(inner).update(param_groups=groups, state=state)

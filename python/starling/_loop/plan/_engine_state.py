@@ -97,7 +97,7 @@ def without_pending_step(saved: Mapping[str, Any]) -> Entries:
     return {k: torch.full_like(v, -1) if k == "algorithm/due_step" else v for k, v in saved.items()}
 
 
-def others(saved: Mapping[str, object], kept: Container[str]) -> list[str]:
+def tensors_except(saved: Mapping[str, object], kept: Container[str]) -> list[str]:
     """Returns the names of the algorithm's tensors that are not `kept`."""
     return [
         name

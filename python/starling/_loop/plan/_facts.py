@@ -30,7 +30,7 @@ class Facts:
     python_parts: tuple[str, ...]  # "algorithm", "compressor" or "topology", if written in Python
     precision: str  # mixing.precision
     has_topology: bool
-    has_members: bool  # The set of workers may change, with site= or a history.
+    is_elastic: bool  # The set of workers may change, with site= or a history.
     offloads: bool
     takes_tokens: bool
     takes_norms: bool
@@ -58,4 +58,4 @@ class Facts:
     @property
     def needs_steps(self) -> bool:
         """Whether the loop steps once in each iteration of steps(), and nowhere else."""
-        return self.has_members or self.sync_seconds is not None
+        return self.is_elastic or self.sync_seconds is not None

@@ -84,7 +84,7 @@ class Plan:
         has_inner = optimizer is not None or options.gradients_only
         self.has_inner = has_inner
         parameters = _parameters.of_model(
-            model, groups, mesh.own_ranks if has_group else None, also
+            model, groups, mesh.worker_ranks if has_group else None, also
         )
         self.parameters = parameters
         if parameters.has_half and not has_inner:
@@ -144,15 +144,15 @@ class Plan:
         if options.process_group is not None:
             self._check_with_process_group()
         if self.inner and self.facts.workers > 1 and not (self.facts.replicated or options.legacy):
-            self.inner.keep_local()
+            self.inner.require_local()
         self.sum_over_shards = None
         if len(mesh.peer_groups) > 1 and self.facts.takes_tokens:
             assert options.group is not None
             self.sum_over_shards = SumOverShards(options.group, parameters, self.facts.takes_norms)
 
     def _plan_in_engine(self) -> None:
-        self.of_engine = _engine.LoopPlan(**self._request)
-        self.facts = Facts.of(self.of_engine)
+        self.engine_plan = _engine.LoopPlan(**self._request)
+        self.facts = Facts.of(self.engine_plan)
 
     def _choose_in_place_class(self) -> type[InPlaceParameters] | None:
         """Returns a class that avoids copying the parameters, if any. It may replan for that."""
@@ -216,7 +216,7 @@ class Plan:
         """Returns the workers to whom later steps may send messages, beside all-reduces."""
         facts = self.facts
         if facts.has_topology:
-            return self.of_engine.neighbours(self.worker)
+            return self.engine_plan.neighbours(self.worker)
         if facts.compresses or facts.takes_norms or weighs:
             return [other for other in range(facts.workers) if other != self.worker]
         return []

@@ -97,7 +97,7 @@ def _ms_per_step(plan: Plan) -> float | None:
         generator = torch.Generator().manual_seed(0)  # This leaves the script's RNG untouched.
         noise = torch.randn(ends[-1], generator=generator, device="cpu").to(parameters.g)
         x, g = parameters.addresses
-        engine = _engine.LoopWorker(plan.of_engine, 0, x, g, peers, peers.update, None, None)
+        engine = _engine.LoopWorker(plan.engine_plan, 0, x, g, peers, peers.update, None, None)
         engine.set_lrs(list(facts.lrs))
         engine.skip_steps(every << 20)  # past any warm-up without compression
         intervals = []

@@ -234,7 +234,7 @@ class Profiler:
             self._recording.stop()
         self._recording = None
 
-    def give_up(self, why: str) -> None:
+    def cancel(self, why: str) -> None:
         self._stop()
         if self._is_rank_zero:
             _warnings.warn(f"no profile was written to {self._folder}: {why}")
@@ -285,7 +285,7 @@ class Profiler:
         ]
         computes = [summary for summary in summaries if summary is not None]
         if not computes:
-            self.give_up("no recorded step had a backward pass")
+            self.cancel("no recorded step had a backward pass")
             return
         # No method outruns the slowest worker.
         slowest = max(computes, key=lambda compute: compute.passes + compute.rest)
@@ -342,7 +342,7 @@ class Profiler:
             for name, text in files.items():
                 (self._folder / name).write_text(text, encoding="utf-8")
         except OSError as error:  # Training matters more.
-            self.give_up(str(error))
+            self.cancel(str(error))
             return
         flags = f"--cluster={self._folder}/cluster.textproto"
         if "cluster.textproto" not in files:

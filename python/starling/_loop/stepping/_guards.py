@@ -69,12 +69,12 @@ class StepGuards:
         Either all workers and shards make the all-reduce that this may need, or none does.
         """
         session = self._session
-        if session.facts.has_members and session.parameters.sharded:
+        if session.facts.is_elastic and session.parameters.sharded:
             needs_all_reduce = session.options.find_unused_parameters
-        elif not session.facts.has_members and session.mesh.has_gpus:
+        elif not session.facts.is_elastic and session.mesh.has_gpus:
             needs_all_reduce = True  # On a GPU, inspecting the mean would block the host.
         else:
-            needs_all_reduce = bool(session.parameters.zero_gradients())
+            needs_all_reduce = bool(session.parameters.find_zero_gradients())
         return self._unused_everywhere() if needs_all_reduce else set()
 
     def unused_in_update(self, has_sent: bool, active: list[int] | None) -> set[int] | None:

@@ -19,7 +19,7 @@ class Join:
     def __init__(
         self, base: Session, modes: Callable[[], list[StepMode]], throws: bool, of_active: bool
     ) -> None:
-        if base.facts.has_members:
+        if base.facts.is_elastic:
             raise ConfigError("join() takes no site=; a site without batches calls skip_step()")
         if base.facts.needs_steps:
             raise ConfigError("join() takes no train.sync_seconds; call skip_step() instead")

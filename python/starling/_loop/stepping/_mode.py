@@ -90,10 +90,10 @@ class StepMode:
         self.profiler = profiler
         return previous
 
-    def give_up_profile(self, why: str) -> None:
+    def cancel_profile(self, why: str) -> None:
         profiler = self.set_profiler(None)
         if profiler is not None:
-            profiler.give_up(why)
+            profiler.cancel(why)
 
     def join(self, announce: Callable[[], list[int]] | None, of_active: bool = False) -> None:
         """Inside join(), `announce` comes before each step and returns the workers that make it."""
@@ -246,7 +246,7 @@ class StepMode:
         with stepper.ending():
             if session.plan.inner is not None:
                 unused = self._guards.unused_in_update(stepper.next_bucket > 0, self._active)
-                session.plan.inner.leave_alone(unused)
+                session.plan.inner.set_unused(unused)
             self._end_in_engine()
             if not self._session.facts.workers_are_equal:
                 session.average_buffers(stepper.steps)
@@ -271,7 +271,7 @@ class StepMode:
         """Takes part in the backward pass and the step of the others, inside join()."""
         self.skip()
 
-    def after_idle_iteration(self, step: int) -> None:
+    def after_iteration_without_step(self, step: int) -> None:
         """Handles an iteration of steps() in which the engine's step count has not advanced."""
         raise RunError(
             f"iteration {step} of steps() has made no step; each calls step() or skip_step() once"

@@ -19,7 +19,7 @@ def mode_of(session: Session) -> type[StepMode]:
     if not session.options.gradients_only:
         return DeferredUpdateMode
     # A site that joins needs the optimizer's state, so each optimizer gets a training of its own.
-    return StepMode if session.facts.has_members else GradientsOnlyMode
+    return StepMode if session.facts.is_elastic else GradientsOnlyMode
 
 
 class _BucketedMode(StepMode):
@@ -160,7 +160,7 @@ class DeferredUpdateMode(_BucketedMode):
         session = self._session
         if self._active and self._mean_of_active:
             session.parameters.g.mul_(session.mesh.workers / len(self._active))
-        session.parameters.give_back(self._guards.unused_in_mean())
+        session.parameters.restore_gradients(self._guards.unused_in_mean())
 
     def _update(self, scale: torch.Tensor | None, found_inf: torch.Tensor | None) -> None:
         if self._stepper.phase is not Phase.REDUCED:
@@ -183,7 +183,7 @@ class DeferredUpdateMode(_BucketedMode):
         self._reduce()
         self.skip()
 
-    def after_idle_iteration(self, step: int) -> None:
+    def after_iteration_without_step(self, step: int) -> None:
         self._session.local_engine.skip_steps(1)  # The engine counts only steps that update.
 
 
@@ -203,7 +203,7 @@ class GradientsOnlyMode(DeferredUpdateMode):
                 self.broadcast_buffers()
         super().on_forward_of_wrapper(syncs, is_training=True)
 
-    def before_plain_step(self) -> None:
+    def before_unpatched_step(self) -> None:
         if self._is_unreduced:
             # The last backward pass was inside no_sync(), or its forward pass bypassed the wrapper.
             self._reduce()

@@ -37,7 +37,7 @@ def find(session: Session) -> list[object]:
     named = {type(scheduler).__name__: scheduler for scheduler in found}
     if len(named) == len(found):
         with contextlib.suppress(ConfigError):
-            return check_share(map(named.get, sorted(named)), session.facts.has_members)
+            return check_share(map(named.get, sorted(named)), session.facts.is_elastic)
     return []
 
 
@@ -57,7 +57,7 @@ def _groups_of(optimizer: object) -> object:
 
 def with_schedulers(session: Session, share: Iterable[object]) -> list[object]:
     """Adds the optimizer's schedulers where a worker may skip steps, unless `share` has one."""
-    objects = check_share(share, travels=False)
+    objects = check_share(share, is_sent=False)
     has_scheduler = any(_is_scheduler_of(session.groups(), shared) for shared in objects)
     if session.facts.needs_steps and not has_scheduler:
         objects += find(session)

@@ -67,7 +67,7 @@ def steps(
     session.check_usable()
     if isinstance(total, bool) or not isinstance(total, int | float) or not 0 <= total <= math.inf:
         raise ConfigError(f"steps() takes the number of steps of the whole run, not {total!r}")
-    objects = check_share(share, travels=session.facts.has_members)
+    objects = check_share(share, is_sent=session.facts.is_elastic)
     interval = TimedInterval(stepper, total, objects)
 
     def iteration(step: int) -> Iterator[int]:
@@ -76,7 +76,7 @@ def steps(
             yield step
         with session.abort_on_error():
             if session.local_engine.steps() == step:
-                mode.after_idle_iteration(step)
+                mode.after_iteration_without_step(step)
             interval.after(step, has_updated=mode.dropped_gradients == dropped)
 
     def fixed_steps() -> Iterator[int]:
