@@ -192,6 +192,30 @@ TEST_P(CompressorConformanceTest, AddsWithWeights) {
   });
 }
 
+// As in an outer step whose workers have trained on 8, 1, 1 and 0 tokens.
+TEST_P(CompressorConformanceTest, AWeightedMeanDoesNotOvershoot) {
+  const auto compressor = Create(GetParam());
+  ForEachTensor([&](const TensorInfo& tensor, auto zero) {
+    using T = decltype(zero);
+    const auto values = RandomValues<T>(tensor);
+    Message heavy = Encoded(*compressor, tensor, values);
+    // A sparse compressor chooses other entries of these values.
+    Message light = Encoded(*compressor, tensor, Scaled(RandomValues<T>(tensor, 2), 0x1p-10));
+    const auto norm_of = [&](absl::Span<const Source> sources) {
+      std::vector<T> sum(tensor.count);
+      EXPECT_EQ(compressor->AddDecoded(tensor, sources, Streams(0).shared, BufferOf(sum)),
+                absl::OkStatus());
+      double squares = 0;
+      for (const double entry : sum) squares += entry * entry;
+      return std::sqrt(squares);
+    };
+    const Buffer first = heavy.buffer();
+    const Buffer other = light.buffer();
+    const double mean = norm_of({{0.8, first}, {0.1, other}, {0.1, other}, {0, other}});
+    EXPECT_LE(mean, (norm_of({{1, first}}) + norm_of({{1, other}})) * (1 + 1e-5));
+  });
+}
+
 TEST_P(CompressorConformanceTest, AddsMessagesUp) {
   if (GetParam().counts_senders) GTEST_SKIP() << "the sum is not that of the messages";
   const auto compressor = Create(GetParam());

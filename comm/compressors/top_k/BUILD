@@ -5,6 +5,7 @@ exports_files(["top_k_gpu.cu"], visibility = ["//tests/gpu:__pkg__"])
 plugin_library(
     name = "top_k",
     srcs = [
+        "sender_weights.h",
         "top_k.cc",
         "top_k_gpu.h",
         "top_k_kernel.cc",

@@ -20,6 +20,7 @@
 #include "comm/compressors/messages.h"
 #include "comm/compressors/scratch.h"
 #include "comm/compressors/tiling.h"
+#include "comm/compressors/top_k/sender_weights.h"
 #include "comm/compressors/top_k/top_k.pb.h"
 #include "comm/compressors/top_k/top_k_gpu.h"
 #include "comm/compressors/top_k/top_k_kernel.h"
@@ -209,22 +210,24 @@ class TopK final : public Compressor, public OffersKernels {
     const Scratch scratch(chosen.count, out.type);
     const T* const few = scratch.buffer().as<T>().data();
     T* const sum = out.as<T>().data();
-    // For the mean over senders: how many messages have chosen each entry.
-    const Scratch counted(over_senders_ ? tensor.count : 0, DType::kI32);
-    int32_t* const senders = counted.buffer().as<int32_t>().data();
+    // For the mean over senders: the weight of the messages that have chosen each entry.
+    const SenderWeights weights(messages);
+    const Scratch counted(over_senders_ ? tensor.count : 0, out.type);
+    T* const senders = counted.buffer().as<T>().data();
     if (over_senders_) {
       ops::Zero(counted.buffer());
       for (const Source& message : messages) {
-        const auto count = [=](int64_t entry, int64_t) { ++senders[entry]; };
+        const T relative = static_cast<T>(weights.Of(message));
+        const auto count = [=](int64_t entry, int64_t) { senders[entry] += relative; };
         if (!VisitChosen(tensor, message.values, count)) return false;
       }
     }
-    const T all = static_cast<T>(messages.size());
+    const T all = static_cast<T>(weights.total());
     for (const Source& message : messages) {
       if (!Decode(chosen, message.values, shared, scratch.buffer()).ok()) return false;
       const T weight = static_cast<T>(message.weight);
       const auto add = [=](int64_t entry, int64_t i) {
-        const T share = over_senders_ ? weight * (all / static_cast<T>(senders[entry])) : weight;
+        const T share = over_senders_ && weight != 0 ? weight * (all / senders[entry]) : weight;
         sum[entry] += share * few[i];
       };
       if (!VisitChosen(tensor, message.values, add)) return false;

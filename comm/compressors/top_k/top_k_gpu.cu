@@ -6,6 +6,7 @@
 #include <memory>
 #include <utility>
 
+#include "comm/compressors/top_k/sender_weights.h"
 #include "comm/compressors/top_k/top_k_gpu.h"
 #include "core/device/cuda/block.cuh"
 #include "core/device/cuda/launch.cuh"
@@ -95,14 +96,16 @@ __global__ void __launch_bounds__(kThreads)
   }
 }
 
-struct CountSenders {
+template <typename T>
+struct WeighSenders {
   Selection selection;
   const uint8_t* message;
-  int32_t* senders;
+  T weight;
+  T* senders;
 
   __device__ void operator()(int64_t i) const {
     const int64_t entry = selection.EntryOf(message, i);
-    if (entry >= 0) ++senders[entry];
+    if (entry >= 0) senders[entry] = senders[entry] + weight;
   }
 };
 
@@ -111,8 +114,8 @@ struct AddChosen {
   Selection selection;
   const uint8_t* message;
   const uint8_t* few;
-  const int32_t* senders;  // null for the mean over all workers
-  T weight, messages;
+  const T* senders;  // null for the mean over all workers
+  T weight, all;
   T* out;
   int32_t* damaged;
 
@@ -122,8 +125,7 @@ struct AddChosen {
       *damaged = 1;
       return;
     }
-    const T share =
-        senders == nullptr ? weight : weight * (messages / static_cast<T>(senders[entry]));
+    const T share = senders == nullptr || weight == 0 ? weight : weight * (all / senders[entry]);
     out[entry] = out[entry] + share * device::LoadUnaligned<T>(few + i * sizeof(T));
   }
 };
@@ -171,13 +173,15 @@ class TopKKernels final : public CompressorKernels {
     Queue* const queue = CurrentQueue();
     LinkedDevice()->Zero(scratch.data, parts.few, queue);
     int32_t* const damaged = Data<int32_t>(scratch);
-    int32_t* const senders = options_.over_senders ? damaged + 1 : nullptr;
-    for (size_t j = 0; senders != nullptr && j < messages.size(); ++j) {
-      ForEach(CountSenders{selection, Data<uint8_t>(messages[j].values), senders},
-              selection.chosen(), queue);
-    }
+    const SenderWeights weights(messages);
     WithType(out, [&](auto zero) {
       using T = decltype(zero);
+      T* const senders = options_.over_senders ? static_cast<T*>(scratch.data) + 1 : nullptr;
+      for (size_t j = 0; senders != nullptr && j < messages.size(); ++j) {
+        ForEach(WeighSenders<T>{selection, Data<uint8_t>(messages[j].values),
+                                static_cast<T>(weights.Of(messages[j])), senders},
+                selection.chosen(), queue);
+      }
       for (const Source& message : messages) {
         Buffer few = From(message.values, selection.chosen() * kIndexBytes);
         if (options_.values != nullptr) {
@@ -187,7 +191,7 @@ class TopKKernels final : public CompressorKernels {
           options_.values->AddDecoded({sent}, shared, few, From(scratch, parts.nested));
         }
         ForEach(AddChosen<T>{selection, Data<uint8_t>(message.values), Data<uint8_t>(few), senders,
-                             static_cast<T>(message.weight), static_cast<T>(messages.size()),
+                             static_cast<T>(message.weight), static_cast<T>(weights.total()),
                              Data<T>(out), damaged},
                 selection.chosen(), queue);
       }
@@ -204,7 +208,7 @@ class TopKKernels final : public CompressorKernels {
 
   Parts PartsOf(int64_t count, DType type) const {
     const auto padded = [](int64_t bytes) { return (bytes + 7) / 8 * 8; };
-    const int64_t few = padded((1 + (options_.over_senders ? count : 0)) * SizeOf(DType::kI32));
+    const int64_t few = padded((1 + (options_.over_senders ? count : 0)) * SizeOf(type));
     if (options_.values == nullptr) return {few, few};
     return {few, few + padded(SelectionOf(count).chosen() * SizeOf(type))};
   }

@@ -28,6 +28,7 @@
 #include <cstdint>
 #include <memory>
 #include <numeric>
+#include <string>
 #include <utility>
 #include <vector>
 
@@ -51,6 +52,14 @@
 
 namespace starling {
 namespace {
+
+std::string WarnOfDiscardedSteps(const DilocoConfig& config) {
+  if (config.delay() == 0 || config.blend() > 0) return "";
+  return absl::StrCat("delay is ", config.delay(),
+                      " and blend is 0, so each outer step discards the local steps that were made "
+                      "during its exchange; set algorithm.config.blend to 0.5, or use "
+                      "methods/low_bandwidth, which keeps them");
+}
 
 class Diloco final : public AlgorithmBase, public ServerState, private CatchUp {
  public:
@@ -86,9 +95,12 @@ class Diloco final : public AlgorithmBase, public ServerState, private CatchUp {
           "ways can exchange nothing but parameters";
     }
     facts.all_reduce_steps = start_step_;
-    facts.warning = [count = config_.fragments(), split = config_.split_tensors()](
-                        const Layout& layout, int workers) {
-      return workers > 1 ? WarnOfUnevenFragments(layout, count, split) : "";
+    facts.warning = [config = config_](const Layout& layout, int workers) {
+      const std::string uneven =
+          workers > 1 ? WarnOfUnevenFragments(layout, config.fragments(), config.split_tensors())
+                      : "";
+      const std::string discarded = WarnOfDiscardedSteps(config);
+      return absl::StrCat(uneven, uneven.empty() || discarded.empty() ? "" : "; ", discarded);
     };
     return facts;
   }

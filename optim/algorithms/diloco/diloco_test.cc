@@ -271,10 +271,19 @@ TEST(Diloco, WarnsOfUnevenFragments) {
   EXPECT_EQ(WarningOf("fragments: 2", 2), "");
 }
 
+TEST(Diloco, WarnsOfADelayThatDiscardsItsSteps) {
+  EXPECT_EQ(WarningOf("delay: 2", 2).find("delay is 2 and blend is 0, so each outer step"), 0);
+  EXPECT_EQ(WarningOf("delay: 2 blend: 0.5", 2), "");
+}
+
 // NumPy's eigenvalues of the rule have magnitudes up to 1 with 2 workers, and 1.1415 with 4.
 TEST(Diloco, WarnsOfUnstableEagerUpdates) {
-  EXPECT_EQ(WarningOf("eager: true", 1), "");
-  EXPECT_EQ(WarningOf("eager: true", 2), "");
+  for (const int workers : {1, 2}) {
+    EXPECT_EQ(WarningOf("eager: true", workers),
+              "eager updates with outer_lr 0.7 and outer_momentum 0.9 can end far worse than one "
+              "worker alone; set outer_lr 1 and outer_momentum 0, or use methods/low_bandwidth");
+    EXPECT_EQ(WarningOf("eager: true outer_lr: 1 outer_momentum: 0", workers), "");
+  }
   EXPECT_EQ(WarningOf("eager: true", 4),
             "eager updates are unstable with 4 workers, outer_lr 0.7 and outer_momentum 0.9: where "
             "local steps converge, errors grow by a factor of 1.14 per mixing; outer_momentum 0.5 "

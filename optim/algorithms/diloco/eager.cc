@@ -36,6 +36,15 @@ double Growth(double eta, double mu, bool nesterov, int workers, double late) {
   return std::exp(logs / kMixings);
 }
 
+// With two workers that step is at the edge of stability, where noise never decays.
+std::string WarnOfDefaultOuterStep(const DilocoConfig& config) {
+  if (config.outer_lr() < 0.7 || config.outer_momentum() < 0.9) return "";
+  return absl::StrFormat(
+      "eager updates with outer_lr %g and outer_momentum %g can end far worse than one worker "
+      "alone; set outer_lr 1 and outer_momentum 0, or use methods/low_bandwidth",
+      config.outer_lr(), config.outer_momentum());
+}
+
 std::string WarnOfInstability(const DilocoConfig& config, int workers) {
   constexpr double kStable = 1.002;  // what the power iteration can tell from 1
   const auto growth = [&](double mu) {
@@ -46,7 +55,7 @@ std::string WarnOfInstability(const DilocoConfig& config, int workers) {
     return std::max(of(1 - 1.0 / workers), workers > 1 ? of(-1.0 / workers) : 0);
   };
   const double factor = growth(config.outer_momentum());
-  if (factor <= kStable) return "";
+  if (factor <= kStable) return WarnOfDefaultOuterStep(config);
   std::string remedy = "lower outer_lr";
   for (int tenths = 0; tenths < 10 * config.outer_momentum() && growth(tenths / 10.0) <= kStable;
        ++tenths) {

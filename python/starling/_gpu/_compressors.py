@@ -298,25 +298,37 @@ class TopK(Compressor):
         # An aborted exchange leaves garbage, and an index out of range would end the CUDA context.
         return entries.clamp_(max=count - 1)
 
+    @staticmethod
+    def _factors_for_senders(
+        weights: list[float], entries: torch.Tensor, out: torch.Tensor
+    ) -> torch.Tensor:
+        """Returns for each chosen entry the weight of all messages over that of its senders."""
+        all_entries = entries.transpose(0, 1).flatten(1)
+        totals = torch.zeros_like(out)
+        if len(set(weights)) == 1:  # Counts are exact in any order, so one operation adds them.
+            relative = [1.0] * len(weights)
+            totals.scatter_add_(1, all_entries, out.new_ones(all_entries.shape))
+        else:
+            relative = [weight / max(weights) for weight in weights]
+            for weight, chosen in zip(relative, entries, strict=True):
+                totals.scatter_add_(1, chosen, out.new_full(chosen.shape, weight))
+        senders = totals.gather(1, all_entries).unflatten(1, (len(weights), -1))
+        return torch.full_like(senders, sum(relative)).div_(senders)
+
     def add(self, terms: Terms, rows: int, shared: Stream, out: torch.Tensor) -> None:
         chosen = self._chosen(out.shape[1], rows)
         indices = torch.stack([message[:, : 2 * chosen] for _, message in terms])
         entries = self._entries(indices, out.shape[1], rows)
         averages_senders = self._over_senders and len(terms) > 1
         if averages_senders:
-            all_entries = entries.transpose(0, 1).flatten(1)
-            counts = torch.zeros_like(out).scatter_add_(
-                1, all_entries, out.new_ones(all_entries.shape)
-            )
-            senders = counts.gather(1, all_entries).unflatten(1, (len(terms), -1))
-            shares = torch.full_like(senders, len(terms)).div_(senders)
+            shares = self._factors_for_senders([abs(weight) for weight, _ in terms], entries, out)
         for j, (weight, message) in enumerate(terms):
             if self._value_compressor is None:
                 kept_values = from_bytes(message[:, 2 * chosen :], out.dtype)
             else:
                 kept_values = out.new_zeros(len(out), chosen)
                 self._value_compressor.add([(1, message[:, 2 * chosen :])], 1, shared, kept_values)
-            kept_values *= shares[:, j] * weight if averages_senders else weight
+            kept_values *= shares[:, j] * weight if averages_senders and weight else weight
             out.scatter_add_(1, entries[j], kept_values)
 
 
