@@ -14,7 +14,7 @@ namespace HWY_NAMESPACE {
 namespace hn = hwy::HWY_NAMESPACE;
 using ops::HWY_NAMESPACE::Lanes;
 
-// Both loops go by groups of eight elements, whose signs are one byte. Vectors have at most eight
+// The loops go by groups of eight elements, whose signs are one byte. Vectors have at most eight
 // lanes. The last group is filled up with zeros.
 
 template <typename V>
@@ -83,9 +83,9 @@ HWY_INLINE void AddGroup(uint8_t signs, V amount, V minus_amount, typename V::T*
 }
 
 template <typename T>
-void AddSignsAs(const uint8_t* signs, double amount, absl::Span<T> out) {
+void AddSignsAs(const uint8_t* signs, double if_clear, double if_set, absl::Span<T> out) {
   using V = Lanes<hn::CappedTag<T, 8>>;
-  const V plus(amount), minus(-amount);
+  const V plus(if_clear), minus(if_set);
   const int64_t count = static_cast<int64_t>(out.size());
   int64_t i = 0;
   for (; i + 8 <= count; i += 8) AddGroup(signs[i / 8], plus, minus, out.data() + i);
@@ -97,12 +97,47 @@ void AddSignsAs(const uint8_t* signs, double amount, absl::Span<T> out) {
   }
 }
 
-void AddSignsOf(const uint8_t* signs, double amount, Buffer out) {
+void AddSignsOf(const uint8_t* signs, double if_clear, double if_set, Buffer out) {
   if (out.type == DType::kF32) {
-    AddSignsAs(signs, amount, out.as<float>());
+    AddSignsAs(signs, if_clear, if_set, out.as<float>());
   } else {
-    AddSignsAs(signs, amount, out.as<double>());
+    AddSignsAs(signs, if_clear, if_set, out.as<double>());
   }
+}
+
+template <typename T>
+double SubtractMeanAs(absl::Span<const T> values, T* centred) {
+  using Wide = Lanes<hn::CappedTag<double, 8>>;
+  using V = Lanes<hn::CappedTag<T, 8>>;
+  const int64_t count = static_cast<int64_t>(values.size());
+  const int64_t whole = count / 8 * 8;
+  Wide sums[8 / Wide::kCount];
+  for (Wide& sum : sums) sum = Wide(0.0);
+  for (int64_t i = 0; i < whole; i += 8) {
+    for (int64_t k = 0; k < 8; k += Wide::kCount) {
+      Wide& sum = sums[k / Wide::kCount];
+      sum = sum + LoadAsDouble<Wide>(values.data() + i + k);
+    }
+  }
+  double partial[8];
+  for (int64_t k = 0; k < 8; k += Wide::kCount) sums[k / Wide::kCount].Store(partial + k);
+  double total = 0;
+  for (double sum : partial) total += sum;
+  for (int64_t i = whole; i < count; ++i) total += values[i];
+
+  const double mean = total / static_cast<double>(count);
+  const V shift(-mean);
+  for (int64_t i = 0; i < whole; i += V::kCount) {
+    (V::Load(values.data() + i) + shift).Store(centred + i);
+  }
+  for (int64_t i = whole; i < count; ++i) centred[i] = values[i] - static_cast<T>(mean);
+  return mean;
+}
+
+double SubtractMeanOf(Buffer values, Buffer centred) {
+  return values.type == DType::kF32
+             ? SubtractMeanAs<float>(values.as<float>(), centred.as<float>().data())
+             : SubtractMeanAs<double>(values.as<double>(), centred.as<double>().data());
 }
 
 // NOLINTNEXTLINE(google-readability-namespace-comments)
@@ -116,6 +151,7 @@ namespace {
 
 HWY_EXPORT(TakeSignsOf);
 HWY_EXPORT(AddSignsOf);
+HWY_EXPORT(SubtractMeanOf);
 
 }  // namespace
 
@@ -124,7 +160,15 @@ double TakeSigns(Buffer values, uint8_t* signs) {
 }
 
 void AddSigns(const uint8_t* signs, double amount, Buffer out) {
-  HWY_DYNAMIC_DISPATCH(AddSignsOf)(signs, amount, out);
+  AddByBit(signs, amount, -amount, out);
+}
+
+void AddByBit(const uint8_t* bits, double if_clear, double if_set, Buffer out) {
+  HWY_DYNAMIC_DISPATCH(AddSignsOf)(bits, if_clear, if_set, out);
+}
+
+double SubtractMean(Buffer values, Buffer centred) {
+  return HWY_DYNAMIC_DISPATCH(SubtractMeanOf)(values, centred);
 }
 
 }  // namespace starling

@@ -36,5 +36,38 @@ TEST(SignTest, RefusesScalesThatNoSenderWrites) {
   EXPECT_EQ(answer(NAN), absl::StatusCode::kDataLoss);
 }
 
+// It is a projection, so its error is at most the vector itself.
+double SquaredLength(const Vector& v) {
+  double squares = 0;
+  for (double x : v) squares += x * x;
+  return squares;
+}
+
+INSTANTIATE_TEST_SUITE_P(
+    OneBit, CompressorConformanceTest,
+    testing::Values(CompressorCase{"Default", "one_bit", "", SquaredLength},
+                    CompressorCase{"OddChunks", "one_bit", "chunk: 13", SquaredLength}),
+    CompressorCaseName);
+
+TEST(OneBitTest, SendsTheMeanOfEachSideOfEachChunk) {
+  EXPECT_EQ(SentAndReceived("one_bit", "chunk: 8", {9, 0, 1, 2, 7, 1, 2, 0, 5, -2}),
+            (Vector{8, 1, 1, 1, 8, 1, 1, 1, 5, -2}));
+}
+
+TEST(OneBitTest, KeepsALoneEntry) {
+  const Vector sparse = {0, 0, 0, -4, 0, 0, 0, 0};
+  EXPECT_EQ(SentAndReceived("one_bit", "", sparse), sparse);
+}
+
+TEST(OneBitTest, RefusesMeansThatNoSenderWrites) {
+  const auto answer = [](double lower) {
+    return AnswerTo("one_bit", "", 1, BytesOf({1.0, lower}) + BytesOf({'\1'})).code();
+  };
+  EXPECT_EQ(answer(-1), absl::StatusCode::kOk);
+  EXPECT_EQ(answer(2), absl::StatusCode::kDataLoss);
+  EXPECT_EQ(answer(-INFINITY), absl::StatusCode::kDataLoss);
+  EXPECT_EQ(answer(NAN), absl::StatusCode::kDataLoss);
+}
+
 }  // namespace
 }  // namespace starling

@@ -1,7 +1,12 @@
-load("//core:library.bzl", "starling_test")
+load("//core:library.bzl", "starling_proto", "starling_test")
 load("//core:plugin.bzl", "plugin_library")
 
-# Registers "diloco", "noloco" and "local_sgd".
+starling_proto(
+    name = "overlapped",
+    deps = ["//core/config:options_proto"],
+)
+
+# Registers "diloco", "overlapped_diloco", "noloco" and "local_sgd".
 plugin_library(
     name = "diloco",
     srcs = [
@@ -14,6 +19,7 @@ plugin_library(
         "norm_weight.cc",
         "norm_weight.h",
         "outer_step.h",
+        "overlapped.cc",
         "parameter_average.cc",
         "parameter_average.h",
         "screening.cc",
@@ -33,6 +39,7 @@ plugin_library(
         "//optim/testing:algorithm_testing",
     ],
     deps = [
+        ":overlapped_cc_proto",
         "//comm:communicator",
         "//core:buffer",
         "//core:layout",
@@ -44,6 +51,7 @@ plugin_library(
         "//core/ops",
         "//optim:algorithm_base",
         "//optim:exact_average",
+        "//optim:flexible_intervals",
         "//optim:mixer",
         "//optim:server_state",
         "//optim:worker",

@@ -355,20 +355,12 @@ class Diloco final : public AlgorithmBase, public ServerState, private CatchUp {
     return std::sqrt(squares);
   }
 
-  // Returns 0 in most rounds, because it reads a whole model.
-  double ChecksumOfAnchor(int64_t round) const {
-    if (round % 64 != 1 || outer_.place() != Place::kHost) return 0;
-    const Buffer anchor = outer_.anchor({0, x_.count});
-    const absl::string_view bytes(static_cast<const char*>(anchor.data), anchor.bytes());
-    return static_cast<double>(1 + (DigestBytes(bytes) >> 12));
-  }
-
   // Agrees on the workers' weights, and returns the factor that this one has to apply by itself.
   absl::StatusOr<double> Weigh(const StepInfo& info) {
     const Fragment& fragment = FragmentOf(info.round);
     Contribution own{info.tokens.value_or(0)};
     ASSIGN_OR_RETURN(own.norm, Norm(fragment, info.tokens ? &own.tokens : nullptr));
-    if (worker().is_live && worker().outcome != nullptr) own.anchor = ChecksumOfAnchor(info.round);
+    if (worker().is_live && worker().outcome != nullptr) own.anchor = outer_.Checksum(info.round);
     double factor = 1;
     if (info.tokens || config_.has_reject_above()) {
       ASSIGN_OR_RETURN(const Screened screened,

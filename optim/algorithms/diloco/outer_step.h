@@ -73,20 +73,28 @@ class OuterStep {
     return anchor_.buffer().Slice(range.offset, range.count);
   }
 
+  // Returns a checksum of a, or 0 in most rounds, because it reads a whole model.
+  double Checksum(int64_t round) const {
+    if (round % 64 != 1 || place_ != Place::kHost) return 0;
+    const Buffer a = anchor_.buffer();
+    return static_cast<double>(1 + (DigestBytes({static_cast<const char*>(a.data),
+                                                 static_cast<size_t>(a.bytes())}) >> 12));
+  }
+
   // Returns b, which is empty without momentum.
   Buffer momentum() {
     if (mu_ != 0 && momentum_.empty()) momentum_ = Arena(anchor_.count(), anchor_.buffer().type);
     return momentum_.buffer();
   }
 
-  // Takes the step for the elements `range`, whose outer gradient is `d`.
-  void Take(const Range& range, Buffer d) {
+  // Takes the step for the elements `range`, whose outer gradient is `scale` times `d`.
+  void Take(const Range& range, Buffer d, double scale = 1) {
     const Buffer a = anchor(range);
-    if (mu_ == 0) return ops::Axpy(-eta_, d, a);
+    if (mu_ == 0) return ops::Axpy(-eta_ * scale, d, a);
     const Buffer b = momentum().Slice(range.offset, range.count);
-    ops::WeightedSum({{mu_, b}, {1, d}}, b);
+    ops::WeightedSum({{mu_, b}, {scale, d}}, b);
     if (!nesterov_) return ops::Axpy(-eta_, b, a);
-    ops::WeightedSum({{1, a}, {-eta_, d}, {-eta_ * mu_, b}}, a);
+    ops::WeightedSum({{1, a}, {-eta_ * scale, d}, {-eta_ * mu_, b}}, a);
   }
 
   // Sets b to 0.

@@ -4,6 +4,7 @@
 #include <cmath>
 #include <limits>
 #include <map>
+#include <utility>
 
 #include "comm/communicator.h"
 #include "core/buffer.h"
@@ -13,23 +14,6 @@ namespace starling {
 namespace {
 
 using Contributions = std::map<int, Contribution>;  // by rank
-
-absl::StatusOr<Contributions> GatherContributions(const Worker& worker,
-                                                  absl::Span<const int> members, MessageKey key,
-                                                  Contribution own) {
-  Contributions all;
-  std::vector<Buffer> parts;
-  const int64_t fields = own.anchor < 0 ? 2 : 3;
-  for (const int rank : members) parts.push_back({&(all[rank] = own), fields, DType::kF64});
-  if (members.size() == 1) return all;
-  ExchangeOptions options;
-  options.deadline = worker.mixing.deadline;
-  options.traffic = Traffic::kMeasurement;
-  ASSIGN_OR_RETURN(const auto work, worker.comm->AllGather(members, key, parts, options));
-  RETURN_IF_ERROR(work->Wait());
-  for (const int rank : work->lost()) all.erase(rank);
-  return all;
-}
 
 double LargestNorm(const Contributions& all, double reject_above) {
   std::vector<double> norms;
@@ -46,21 +30,51 @@ double LargestNorm(const Contributions& all, double reject_above) {
 absl::StatusOr<Screened> Screen(const Worker& worker, absl::Span<const int> members,
                                 uint16_t stream, int64_t round, Contribution own,
                                 const Screening& rules) {
-  ASSIGN_OR_RETURN(Contributions all, GatherContributions(worker, members, {stream, round}, own));
+  PendingScreen pending;
+  RETURN_IF_ERROR(pending.Begin(worker, members, stream, round, own));
+  return pending.End(worker, rules);
+}
+
+absl::Status PendingScreen::Begin(const Worker& worker, absl::Span<const int> members,
+                                  uint16_t stream, int64_t round, Contribution own) {
+  own_ = own;
+  all_.clear();
+  int64_t fields = own.anchor < 0 ? 2 : 3;
+  if (own.steps >= 0) fields = 4;
+  std::vector<Buffer> parts;
+  for (const int rank : members) {
+    all_[rank] = own;
+    parts.push_back({&all_[rank], fields, DType::kF64});
+  }
+  if (members.size() == 1) return absl::OkStatus();
+  ExchangeOptions options;
+  options.deadline = worker.mixing.deadline;
+  options.traffic = Traffic::kMeasurement;
+  ASSIGN_OR_RETURN(work_, worker.comm->AllGather(members, {stream, round}, parts, options));
+  return absl::OkStatus();
+}
+
+absl::StatusOr<Screened> PendingScreen::End(const Worker& worker, const Screening& rules) {
+  if (work_ != nullptr) {
+    RETURN_IF_ERROR(work_->Wait());
+    for (const int rank : work_->lost()) all_.erase(rank);
+    work_.reset();
+  }
+  Contributions all = std::move(all_);
   if (worker.outcome != nullptr) {
     worker.outcome->norms.assign(worker.count, -1);
     worker.outcome->do_anchors_differ = false;
     for (const auto& [rank, one] : all) {
       worker.outcome->norms[rank] = one.norm;
       worker.outcome->do_anchors_differ |=
-          std::min(one.anchor, own.anchor) > 0 && one.anchor != own.anchor;
+          std::min(one.anchor, own_.anchor) > 0 && one.anchor != own_.anchor;
     }
   }
   if (std::none_of(all.begin(), all.end(), [](const auto& one) { return one.second.tokens > 0; })) {
-    for (auto& [rank, one] : all) one.tokens = 1;
+    for (auto& [rank, one] : all) one.tokens = one.steps == 0 ? 0 : 1;
   }
   const double limit = LargestNorm(all, rules.reject_above);
-  Screened screened{std::vector<double>(worker.count), !(own.norm <= limit)};
+  Screened screened{std::vector<double>(worker.count), !(own_.norm <= limit)};
   double norms = 0, count = 0, total = 0;
   for (auto& [rank, one] : all) {
     if (!(one.norm <= limit)) one.tokens = 0;
@@ -74,6 +88,8 @@ absl::StatusOr<Screened> Screen(const Worker& worker, absl::Span<const int> memb
     total += screened.weights[rank] = one.tokens * std::exp(-rules.norm_penalty * excess);
   }
   for (double& weight : screened.weights) weight = weight > 0 ? weight * count / total : 0;
+  screened.steps.resize(worker.count);
+  for (const auto& [rank, one] : all) screened.steps[rank] = one.steps;
   return screened;
 }
 

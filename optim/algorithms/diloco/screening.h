@@ -7,18 +7,23 @@
 #define OPTIM_ALGORITHMS_DILOCO_SCREENING_H_
 
 #include <cstdint>
+#include <map>
+#include <memory>
 #include <vector>
 
 #include "absl/status/statusor.h"
 #include "absl/types/span.h"
+#include "comm/communicator.h"
 #include "optim/worker.h"
 
 namespace starling {
 
 struct Contribution {
-  double tokens = 0, norm = 0;
-  double anchor =
-      -1;  // a checksum, or 0 if this round has none; with -1 at all workers it is not sent
+  double tokens = 0;
+  double norm = 0;
+  // The last two are not sent if they are -1, which then holds for all workers.
+  double anchor = -1;  // a checksum, or 0 if this round has none
+  double steps = -1;   // in which it has trained; `tokens` are then those of one step
 };
 
 struct Screening {
@@ -29,9 +34,26 @@ struct Screening {
 struct Screened {
   std::vector<double> weights;  // by rank; those that are not 0 have the mean 1
   bool is_rejected = false;     // this worker
+  std::vector<double> steps = {};  // by rank, as in Contribution
 };
 
-// The `members` call this together, once in each `round`, and all get the same weights.
+// An exchange of contributions that is in flight, and holds up no worker until its result is needed.
+class PendingScreen {
+ public:
+  // The `members` call this together, once in each `round`.
+  absl::Status Begin(const Worker& worker, absl::Span<const int> members, uint16_t stream,
+                     int64_t round, Contribution own);
+
+  // Waits for the others' contributions. All members get the same weights.
+  absl::StatusOr<Screened> End(const Worker& worker, const Screening& rules);
+
+ private:
+  Contribution own_;
+  std::map<int, Contribution> all_;  // by rank
+  std::unique_ptr<Work> work_;
+};
+
+// Begins and ends a PendingScreen.
 absl::StatusOr<Screened> Screen(const Worker& worker, absl::Span<const int> members,
                                 uint16_t stream, int64_t round, Contribution own,
                                 const Screening& rules);

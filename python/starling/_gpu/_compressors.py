@@ -104,6 +104,43 @@ class Sign(Compressor):
             )
 
 
+class OneBit(Compressor):
+    """One bit for each entry, which chooses between the means of its chunk's two sides."""
+
+    def __init__(self, config: dict[str, Any]) -> None:
+        self._chunk = config["chunk"]
+
+    def encode(self, values: torch.Tensor, rows: int, streams: Streams) -> torch.Tensor:
+        parts = []
+        for chunks in _slabs(values, self._chunk):
+            length = chunks.shape[2]
+            mean = chunks.sum(2, keepdim=True, dtype=torch.float64) / length
+            centred = chunks - mean.to(chunks.dtype)
+            is_below = centred < 0
+            below = is_below.sum(2, keepdim=True, dtype=torch.int32)
+            distances = centred.abs_().sum(2, keepdim=True, dtype=torch.float64) / 2
+            upper = mean + distances / (length - below).clamp_(min=1)
+            lower = mean - distances / below.clamp(min=1)
+            means = torch.cat([upper, lower], 2).to(chunks.dtype)
+            means = _infinite_unless(means.isfinite().all(2, keepdim=True), means)
+            bits = pack(is_below.view(torch.uint8), 1)
+            parts.append(torch.cat([to_bytes(means), bits], 2).flatten(1))
+        return torch.cat(parts, 1)
+
+    def add(self, terms: Terms, rows: int, shared: Stream, out: torch.Tensor) -> None:
+        head = 2 * out.element_size()
+        begin = 0
+        for chunks in _slabs(out, self._chunk):
+            _, count, length = chunks.shape
+            end = begin + count * (head + packed_bytes(length, 1))
+            for weight, message in terms:
+                data = message[:, begin:end].unflatten(1, (count, -1))
+                means = from_bytes(data[..., :head], out.dtype) * weight
+                is_below = unpack(data[..., head:], 1, length).bool()
+                chunks += torch.where(is_below, means[..., 1:], means[..., :1])
+            begin = end
+
+
 class Quantize(Compressor):
     """Uniform quantization with a scale per chunk, and nearest or stochastic rounding."""
 
@@ -408,6 +445,7 @@ def _build(plugin: dict[str, Any]) -> Compressor:
     kinds: dict[str, Callable[[dict[str, Any]], Compressor]] = {
         "bins": Bins,
         "dct": Dct,
+        "one_bit": OneBit,
         "quantize": Quantize,
         "random_k": RandomK,
         "sign": Sign,

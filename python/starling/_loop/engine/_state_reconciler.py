@@ -212,25 +212,22 @@ class StateReconciler:
         self.inexact_reason = ""
         self._has_weights = True
 
-    def _anchor(self) -> torch.Tensor | None:
-        """Returns the weights from which all workers have started, if the method keeps them."""
-        entries = self._stepper.entries()
-        anchor = entries.get(_engine_state.ANCHOR)
-        is_shared = _engine_state.ANCHOR in _engine_state.shared(entries, self._session.facts)
-        return anchor if is_shared and isinstance(anchor, torch.Tensor) else None
-
     def _reset_anchor(self, changed: list[bool]) -> None:
         parameters = self._session.parameters
-        anchor = self._anchor()
+        anchor = self._stepper.outer_model()
         if anchor is None:
             return
-        parts = zip(
-            parameters.views_of(anchor), parameters.views_of(parameters.x), changed, strict=True
-        )
-        for start, weights, is_changed in parts:
-            if is_changed:
-                start.copy_(weights)
-                self._session.comm.mean(start)
+        anchors = parameters.views_of(anchor)
+        weights = parameters.views_of(parameters.x)
+        start = _engine_state.entries(self._session.engine).get(_engine_state.INTERVAL_START)
+        starts = parameters.views_of(start) if isinstance(start, torch.Tensor) else []
+        for index, is_changed in enumerate(changed):
+            if not is_changed:
+                continue
+            anchors[index].copy_(weights[index])
+            self._session.comm.mean(anchors[index])
+            if starts:
+                starts[index].copy_(anchors[index])
 
     def _restart(self) -> None:
         """Resets the state that depends on other workers, and keeps the rest."""
@@ -258,7 +255,7 @@ class StateReconciler:
             return
         self.check_before_joining("the model's load_state_dict()")
         stepper.checked_barrier(Call.NEW_WEIGHTS)
-        if self._anchor() is None:
+        if self._stepper.outer_model() is None:
             self._restart()
             return
         counts = self._session.comm.sum(torch.tensor(changed, dtype=torch.int32, device="cpu"))
@@ -300,7 +297,7 @@ class StateReconciler:
         """Returns the state vectors to keep. If any is lost, workers restart from their mean."""
         session = self._session
         vectors = _engine_state.BY_TENSOR
-        lost = _engine_state.tensors_except(entries, vectors)
+        lost = _engine_state.tensors_except(entries, (*vectors, _engine_state.EFFECTIVE_WORKERS))
         if not lost:
             return [name for name in vectors if name in entries]
         session.comm.mean(session.parameters.x)

@@ -187,6 +187,13 @@ class Stepper:
         self.quiesce()
         return _engine_state.entries(self.session.engine)
 
+    def outer_model(self) -> torch.Tensor | None:
+        """Returns the weights of the last outer step, if all workers keep the same ones."""
+        entries = self.entries()
+        anchor = entries.get(_engine_state.ANCHOR)
+        is_shared = _engine_state.ANCHOR in _engine_state.shared(entries, self.session.facts)
+        return anchor if is_shared and isinstance(anchor, torch.Tensor) else None
+
     def check_common_step(self) -> None:
         if not self._is_common:
             raise RunError(
