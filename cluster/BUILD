@@ -98,6 +98,13 @@ starling_library(
 )
 
 starling_library(
+    name = "interval_choice",
+    deps = [":closed_forms", ":exchange_costs", ":recursion"],
+)
+
+starling_test(name = "interval_choice_test", deps = [":interval_choice"])
+
+starling_library(
     name = "runtime_model",
     visibility = ["//visibility:public"],
     deps = [

@@ -1,0 +1,89 @@
+#include "cluster/interval_choice.h"
+
+#include <algorithm>
+
+#include "cluster/closed_forms.h"
+#include "cluster/exchange_costs.h"
+#include "cluster/recursion.h"
+
+namespace starling {
+namespace {
+
+constexpr double kLinkHeadroom = 1.15;  // for a link whose rate varies
+constexpr double kMostCompressionShare = 0.04;
+
+// A smaller difference in speed may be noise, and an idle step takes time too.
+constexpr double kLeastSlowdown = 1.1;
+constexpr double kLeastSlowdownMs = 5;
+
+// A worker that trains too often holds up all others, so its share is mostly rounded down.
+constexpr double kRoundingOffset = 0.25;
+
+// Returns the step time that all workers are to keep on average.
+double TargetStepMs(const IntervalProblem& problem) {
+  double target = *std::min_element(problem.step_ms.begin(), problem.step_ms.end());
+  for (size_t worker = 0; worker < problem.step_ms.size(); ++worker) {
+    if (!problem.may_idle[worker]) target = std::max(target, problem.step_ms[worker]);
+  }
+  return target;
+}
+
+int TrainedStepsOf(double step_ms, double target_ms) {
+  if (step_ms < std::max(kLeastSlowdown * target_ms, target_ms + kLeastSlowdownMs)) {
+    return kIdlePeriod;
+  }
+  return std::max(2, static_cast<int>(kIdlePeriod * target_ms / step_ms + kRoundingOffset));
+}
+
+double DdpStepMs(const IntervalProblem& problem) {
+  constexpr int kBuckets = 8;
+  constexpr double kForwardShare = 1.0 / 3;
+  const auto workers = static_cast<double>(problem.step_ms.size());
+  const double slowest = *std::max_element(problem.step_ms.begin(), problem.step_ms.end());
+  StepWork work;
+  work.forward_ms = kForwardShare * slowest;
+  work.backward_ms.assign(kBuckets, (slowest - work.forward_ms) / kBuckets);
+  work.mb.assign(kBuckets, 2 * (workers - 1) / workers * problem.model_mb / kBuckets);
+  return AllReduceStepMs(work, {0, problem.ms_per_mb}) + problem.latency_ms;
+}
+
+}  // namespace
+
+IntervalChoice ChooseInterval(const IntervalProblem& problem) {
+  IntervalChoice choice;
+  const double target_ms = TargetStepMs(problem);
+  double mean_step_ms = 0;
+  double lag_ms = 0;
+  double trained_per_step = 0;
+  double apart_per_ms = 0;
+  for (const double step_ms : problem.step_ms) {
+    const int trained = TrainedStepsOf(step_ms, target_ms);
+    choice.trained_steps.push_back(trained);
+    mean_step_ms = std::max(mean_step_ms, step_ms * trained / kIdlePeriod);
+    // A worker that idles is ahead or behind by up to half of one of its steps.
+    if (trained < kIdlePeriod) lag_ms = std::max(lag_ms, step_ms / 2);
+    trained_per_step += static_cast<double>(trained) / kIdlePeriod;
+    apart_per_ms += 1 / step_ms;
+  }
+
+  const ExchangeCost link{problem.latency_ms + lag_ms, problem.ms_per_mb};
+  StepWork interval;
+  interval.mb = {problem.exchange_mb};
+  for (choice.interval = problem.shortest;; ++choice.interval) {
+    interval.forward_ms = static_cast<double>(choice.interval) * mean_step_ms;
+    const bool hides = kLinkHeadroom * link.Ms(problem.exchange_mb) <= interval.forward_ms;
+    const bool is_cheap = problem.compression_ms <= kMostCompressionShare * interval.forward_ms;
+    if ((hides && is_cheap) || choice.interval >= problem.longest) break;
+  }
+
+  const double interval_ms = OverlappedStepMs(interval, link) + problem.compression_ms;
+  const double fastest_ms = *std::min_element(problem.step_ms.begin(), problem.step_ms.end());
+  const auto workers = static_cast<double>(problem.step_ms.size());
+  const double trained = trained_per_step * static_cast<double>(choice.interval);
+  choice.goodput = trained / interval_ms / apart_per_ms;
+  choice.goodput_of_fastest = 1 / fastest_ms / apart_per_ms;
+  choice.goodput_of_all_reduce = workers / DdpStepMs(problem) / apart_per_ms;
+  return choice;
+}
+
+}  // namespace starling

@@ -1,0 +1,43 @@
+// Chooses the interval of a method that overlaps each exchange with the next interval, and how much
+// slow workers idle, from measured times and the runtime model's formulas (closed_forms.h).
+#ifndef CLUSTER_INTERVAL_CHOICE_H_
+#define CLUSTER_INTERVAL_CHOICE_H_
+
+#include <cstdint>
+#include <vector>
+
+namespace starling {
+
+// The number of steps after which a slow worker's pattern of idle steps repeats.
+inline constexpr int kIdlePeriod = 50;
+
+// The measured times of a run, and the limits of the choice.
+struct IntervalProblem {
+  std::vector<double> step_ms;  // by worker: a local step, which must be positive
+  std::vector<bool> may_idle;   // by worker
+  double compression_ms = 0;    // a worker's own work in a mixing, which nothing hides
+  double latency_ms = 0;        // of an exchange without payload
+  double ms_per_mb = 0;         // of the slowest uplink
+  double exchange_mb = 0;       // that a worker sends in a mixing
+  double model_mb = 0;          // of the gradients that all-reduce would send
+  int64_t shortest = 1;
+  int64_t longest = 1;
+};
+
+// A choice with its predictions. Goodput is the steps that the workers train in a given time, over
+// those that they would train apart.
+struct IntervalChoice {
+  int64_t interval = 1;
+  std::vector<int> trained_steps;  // by worker, of each kIdlePeriod steps; at least 2
+  double goodput = 0;
+  double goodput_of_fastest = 0;  // if it trained alone, and the others not at all
+  double goodput_of_all_reduce = 0;
+};
+
+// Returns the shortest interval that hides the exchange and spends at most 4 % of the time on
+// compression, or else the longest that is allowed.
+IntervalChoice ChooseInterval(const IntervalProblem& problem);
+
+}  // namespace starling
+
+#endif  // CLUSTER_INTERVAL_CHOICE_H_

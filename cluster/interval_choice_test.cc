@@ -1,0 +1,58 @@
+#include "cluster/interval_choice.h"
+
+#include <vector>
+
+#include "gtest/gtest.h"
+
+namespace starling {
+namespace {
+
+// 1 B parameters in one bit each, and steps of 3 s.
+IntervalProblem TwoSitesAt(double mbit) {
+  IntervalProblem problem;
+  problem.step_ms = {3000, 3000};
+  problem.may_idle = {true, true};
+  problem.ms_per_mb = 8000 / mbit;
+  problem.exchange_mb = 125;
+  problem.model_mb = 4000;
+  problem.longest = 100;
+  return problem;
+}
+
+TEST(IntervalChoice, IsTheShortestThatHidesTheExchange) {
+  EXPECT_EQ(ChooseInterval(TwoSitesAt(500)).interval, 1);
+  const IntervalChoice slow_link = ChooseInterval(TwoSitesAt(100));
+  EXPECT_EQ(slow_link.interval, 4);
+  EXPECT_DOUBLE_EQ(slow_link.goodput, 1);
+  EXPECT_LT(slow_link.goodput_of_all_reduce, 0.01);
+  EXPECT_GT(ChooseInterval(TwoSitesAt(100'000)).goodput_of_all_reduce, 0.98);
+}
+
+TEST(IntervalChoice, CountsTheCompressorsTime) {
+  IntervalProblem problem = TwoSitesAt(500);
+  problem.compression_ms = 1000;
+  EXPECT_EQ(ChooseInterval(problem).interval, 9);
+  EXPECT_DOUBLE_EQ(ChooseInterval(problem).goodput, 27.0 / 28);
+}
+
+TEST(IntervalChoice, ASlowWorkerIdlesIfItMay) {
+  IntervalProblem problem = TwoSitesAt(500);
+  problem.step_ms[1] = 3200;
+  EXPECT_EQ(ChooseInterval(problem).trained_steps, (std::vector<int>{50, 50}));
+  problem.step_ms[1] = 7500;
+  EXPECT_EQ(ChooseInterval(problem).trained_steps, (std::vector<int>{50, 20}));
+  EXPECT_DOUBLE_EQ(ChooseInterval(problem).goodput, 1);
+  problem.may_idle[1] = false;
+  EXPECT_EQ(ChooseInterval(problem).trained_steps, (std::vector<int>{50, 50}));
+  EXPECT_DOUBLE_EQ(ChooseInterval(problem).goodput, 0.8 / 1.4);
+}
+
+TEST(IntervalChoice, KeepsItsLimitsAlsoIfNothingPays) {
+  const IntervalChoice choice = ChooseInterval(TwoSitesAt(1));
+  EXPECT_EQ(choice.interval, 100);
+  EXPECT_DOUBLE_EQ(choice.goodput, 0.3);
+  EXPECT_DOUBLE_EQ(choice.goodput_of_fastest, 0.5);
+}
+
+}  // namespace
+}  // namespace starling
