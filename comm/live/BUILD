@@ -144,6 +144,13 @@ starling_library(
     ],
 )
 
+starling_library(name = "wait_times")
+
+starling_test(
+    name = "wait_times_test",
+    deps = [":wait_times"],
+)
+
 starling_library(
     name = "membership_agent",
     srcs = [
@@ -159,6 +166,7 @@ starling_library(
         ":members",
         ":membership_log",
         ":rules",
+        ":wait_times",
         ":write_once_store",
         "//core:status",
     ],

@@ -60,7 +60,9 @@ class AtomicCollectives::TransactionWork final : public AwaitedWork {
     if (!error.empty()) return absl::FailedPreconditionError(error);
     if (agent->CurrentView().role != MembershipAgent::Role::kMember)
       RETURN_IF_ERROR(agent->PollInStep());
-    agent->EndWait(begin);
+    const bool is_call = transaction_->collectives[0]->is_call();
+    agent->EndWait(begin, is_call ? WaitCause::kAverages : WaitCause::kLink,
+                   transaction_->all_arrived);
     return absl::OkStatus();
   }
 
@@ -163,6 +165,7 @@ class AtomicCollectives::Attempt {
     if (!have_arrived_) {
       have_arrived_ = true;
       AwaitArrivals(*first_);
+      transaction_->all_arrived = absl::Now();
       RETURN_IF_ERROR(AwaitPhase());
     }
     for (; !works_.empty() && in_flight_ > bytes_left; works_.pop_front()) {

@@ -45,6 +45,8 @@ class AtomicCollectives {
     bool is_sealed = false;
     bool has_ended = false;
     std::string error;
+    // When the last site began it. It is read only after the transaction has ended.
+    absl::Time all_arrived = absl::InfinitePast();
   };
   class TransactionWork;
   class Attempt;

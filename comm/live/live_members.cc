@@ -104,7 +104,7 @@ class LiveGossip final : public AwaitedWork {
       agent_->NoteAlone();
       status = absl::CancelledError("the members change");
     }
-    agent_->EndWait(began);
+    agent_->EndWait(began, WaitCause::kGossip);
     return status;
   }
 
@@ -247,7 +247,7 @@ class LiveMembersImpl final : public LiveMembers {
   }
 
   absl::StatusOr<const Faults::Change*> Enter() override {
-    agent_.EndWait(download_began_);
+    agent_.EndWait(download_began_, WaitCause::kMembership);
     const std::shared_ptr<LiveLink> link = agent_.CurrentView().link;
     if (admission_.change < 0 ||
         !agent_.Enter(link.get(), admission_.change, admission_.averages, history_)) {

@@ -30,6 +30,7 @@
 #include "comm/live/members.h"
 #include "comm/live/membership_log.h"
 #include "comm/live/rules.h"
+#include "comm/live/wait_times.h"
 #include "comm/live/write_once_store.h"
 
 namespace starling {
@@ -184,7 +185,10 @@ class MembershipAgent {
   // wait.
   absl::Status Poll();
   absl::Status PollInStep();  // heeds `finishes_step`
-  void EndWait(absl::Time begin);
+  // Until `all_arrived`, the cause was slower sites.
+  void EndWait(absl::Time begin, WaitCause cause, absl::Time all_arrived = absl::InfinitePast());
+  double training_share();            // as in WaitTimes
+  void ExcuseWaits();                 // Leaves the waits so far out of the advice about waiting.
   std::string ObstacleToAdmission();  // what the user has to attend to, or ""
   absl::Duration waited();            // in all waits that have ended
   void Pause();                       // until something has happened, or for a moment
@@ -245,6 +249,7 @@ class MembershipAgent {
     bool is_transfer = false;
   };
   Wait WhatIsAwaited() const;
+  void AccountForStep();
   bool CheckWait(absl::Time now);  // returns whether the wait is long and stalled
   live::Pulse SiteStatus() const;
   void Fail(absl::StatusCode code, std::string message);
@@ -310,6 +315,9 @@ class MembershipAgent {
   std::vector<std::string> notifications_;
   std::vector<int> late_;
   absl::Duration waited_;
+  WaitTimes wait_times_;
+  WaitTimes unexcused_waits_;
+  bool has_advised_ = false;
   absl::Time unlimited_until_ = absl::InfinitePast();  // when it last waited without a limit
   absl::Time waits_since_ = absl::InfiniteFuture();
   absl::Time last_notified_ = absl::InfinitePast();

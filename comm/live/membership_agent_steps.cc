@@ -255,6 +255,7 @@ std::optional<StepAction> MembershipAgent::TryNext(int64_t step, int64_t boundar
   if (applied.change().worker_size() < options_.rules.min_workers && !is_last_step) return action;
   step_ = step;
   promise_ = boundary;
+  AccountForStep();
   return StepAction{StepAction::kStep};
 }
 
@@ -268,7 +269,7 @@ absl::StatusOr<StepAction> MembershipAgent::Next(int64_t step, int64_t boundary,
     lock.unlock();
     RETURN_IF_ERROR(Poll());
     if (!action) continue;
-    EndWait(begin);
+    EndWait(begin, WaitCause::kMembership);
     return *action;
   }
 }

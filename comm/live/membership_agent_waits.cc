@@ -136,9 +136,34 @@ void MembershipAgent::NoteLate(std::vector<int> sites) {
   late_ = std::move(sites);
 }
 
-void MembershipAgent::EndWait(absl::Time begin) {
+void MembershipAgent::AccountForStep() {
+  const absl::Time now = absl::Now();
+  wait_times_.BeginStep(now);
+  unexcused_waits_.BeginStep(now);
+  if (has_advised_) return;
+  std::string advice = unexcused_waits_.Advice(options_.name.site, now);
+  has_advised_ = !advice.empty();
+  if (has_advised_) notifications_.push_back(std::move(advice));
+}
+
+double MembershipAgent::training_share() {
   const Lock lock(mutex_);
-  waited_ += absl::Now() - begin;
+  return wait_times_.TrainingShare(absl::Now());
+}
+
+void MembershipAgent::ExcuseWaits() {
+  const Lock lock(mutex_);
+  unexcused_waits_ = WaitTimes();
+}
+
+void MembershipAgent::EndWait(absl::Time begin, WaitCause cause, absl::Time all_arrived) {
+  const Lock lock(mutex_);
+  const absl::Time now = absl::Now();
+  waited_ += now - begin;
+  for (WaitTimes* const times : {&wait_times_, &unexcused_waits_}) {
+    times->Add(WaitCause::kSlowerSites, begin, all_arrived);
+    times->Add(cause, std::max(begin, all_arrived), now);
+  }
   waits_since_ = absl::InfiniteFuture();
   late_.clear();
 }
@@ -165,6 +190,11 @@ live::Pulse MembershipAgent::SiteStatus() const {
   status.set_role(is_done_ ? "stopped" : kRoles[static_cast<int>(role_)]);
   const bool trains = role_ == Role::kMember || role_ == Role::kDropped;
   status.set_step(std::max<int64_t>(trains ? step_ + is_done_ : join_state_.step, 0));
+  if (trains) {
+    WaitTimes with_current_wait = wait_times_;
+    with_current_wait.Add(WaitCause::kLink, waits_since_, absl::Now());
+    status.set_training_share(with_current_wait.TrainingShare(absl::Now()));
+  }
   if (waits_since_ == absl::InfiniteFuture()) return status;
   const Wait wait = WhatIsAwaited();
   status.set_waits_for(wait.what);

@@ -81,12 +81,14 @@ std::string StatusJson(const RunView& view) {
                {"sites", Json::array()},
                {"changes", Json::array()}};
   for (const auto& [site, pulse] : PulsesOfRun(view, run)) {
-    json["sites"].push_back({{"site", site},
-                             {"role", pulse.role()},
-                             {"step", pulse.step() < 0 ? Json() : Json(pulse.step())},
-                             {"waits_for", pulse.waits_for()},
-                             {"waits_for_sites", JsonListOf(pulse.awaited())},
-                             {"waited_seconds", pulse.waited_seconds()}});
+    json["sites"].push_back(
+        {{"site", site},
+         {"role", pulse.role()},
+         {"step", pulse.step() < 0 ? Json() : Json(pulse.step())},
+         {"waits_for", pulse.waits_for()},
+         {"waits_for_sites", JsonListOf(pulse.awaited())},
+         {"waited_seconds", pulse.waited_seconds()},
+         {"training_share", pulse.has_training_share() ? Json(pulse.training_share()) : Json()}});
   }
   for (const live::Entry* entry : EntriesOfRun(view, run)) {
     json["changes"].push_back({{"time", TimeOfEntry(*entry)},
@@ -107,10 +109,12 @@ std::string StatusText(const RunView& view) {
       absl::StrCat("run", name.empty() ? "" : absl::StrCat(" \"", name, "\""), ": ",
                    StateOfRun(view, run), "\nmembers: ", SitesText(run.member()), "\n");
   const std::map<int, live::Pulse> statuses = PulsesOfRun(view, run);
-  if (!statuses.empty()) text += "\nsite  role             step  waits\n";
+  if (!statuses.empty()) text += "\nsite  role             step  training  waits\n";
   for (const auto& [site, pulse] : statuses) {
     absl::StrAppendFormat(&text, "%4d  %-11s %9s", site, pulse.role(),
                           pulse.step() < 0 ? "-" : absl::StrCat(pulse.step()));
+    const std::string share = absl::StrFormat("%.0f %%", 100 * pulse.training_share());
+    absl::StrAppendFormat(&text, " %9s", pulse.has_training_share() ? share : "-");
     if (!pulse.waits_for().empty()) {
       absl::StrAppendFormat(&text, "  %.0f s for %s", pulse.waited_seconds(), pulse.waits_for());
     }

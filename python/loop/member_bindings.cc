@@ -223,6 +223,8 @@ STARLING_BINDINGS(module) {
       .def("set_total", &MembershipAgent::SetTotal)
       .def("stop_all", [](MembershipAgent& agent) { agent.RequestStop(1); })
       .def("do_all_stop", &MembershipAgent::IsStopAgreed)
+      .def("training_share", &MembershipAgent::training_share)
+      .def("excuse_waits", &MembershipAgent::ExcuseWaits)
       .def("failure", [](MembershipAgent& agent) { return std::string(agent.failure().message()); })
       .def("waited", [](MembershipAgent& agent) { return absl::ToDoubleSeconds(agent.waited()); });
 

@@ -1,0 +1,43 @@
+#include "comm/live/wait_times.h"
+
+#include "gmock/gmock.h"
+#include "gtest/gtest.h"
+
+namespace starling {
+namespace {
+
+absl::Time AtSecond(double second) { return absl::UnixEpoch() + absl::Seconds(second); }
+
+// Each step takes a second, of which the site waits for `share`.
+WaitTimes AfterSteps(int steps, WaitCause cause, double share) {
+  WaitTimes times;
+  times.Add(WaitCause::kMembership, AtSecond(-100), AtSecond(0));
+  for (int step = 0; step < steps; ++step) {
+    times.BeginStep(AtSecond(step));
+    times.Add(cause, AtSecond(step), AtSecond(step + share));
+  }
+  return times;
+}
+
+TEST(WaitTimes, TheShareCountsFromTheFirstStep) {
+  EXPECT_EQ(WaitTimes().TrainingShare(AtSecond(0)), 1);
+  EXPECT_EQ(AfterSteps(4, WaitCause::kLink, 0.25).TrainingShare(AtSecond(4)), 0.75);
+}
+
+TEST(WaitTimes, AdviceNamesTheMainCauseAndASetting) {
+  using ::testing::ContainsRegex;
+  EXPECT_THAT(AfterSteps(20, WaitCause::kLink, 0.25).Advice(1, AtSecond(20)),
+              ContainsRegex("site 1 spends 25 % .* the link .*mixing.every_steps"));
+  EXPECT_THAT(AfterSteps(20, WaitCause::kSlowerSites, 0.5).Advice(0, AtSecond(20)),
+              ContainsRegex("slower sites.*train.sync_seconds"));
+  EXPECT_THAT(AfterSteps(20, WaitCause::kAverages, 0.5).Advice(0, AtSecond(20)),
+              ContainsRegex("averages .*exact=False"));
+}
+
+TEST(WaitTimes, ShortWaitsAndTheFirstStepsGetNoAdvice) {
+  EXPECT_EQ(AfterSteps(20, WaitCause::kLink, 0.125).Advice(0, AtSecond(20)), "");
+  EXPECT_EQ(AfterSteps(4, WaitCause::kLink, 0.75).Advice(0, AtSecond(4)), "");
+}
+
+}  // namespace
+}  // namespace starling
