@@ -46,6 +46,7 @@ starling_library(
         "//experiments/plan:mixing_plan",
         "//experiments/plan/compatibility",
         "//experiments/training/rehearsal:verify_mixing",
+        "//optim:flexible_intervals",
         "//topology/analysis",
     ],
 )
@@ -125,6 +126,7 @@ starling_library(
         "//core:status",
         "//optim:buffer_weights",
         "//optim:engine",
+        "//optim:flexible_intervals",
     ],
 )
 
@@ -181,6 +183,7 @@ starling_library(
         ":method",
         ":python_calls",
         ":torch_device",
+        "//cluster:interval_choice",
         "//core:status",
         "//experiments/recipes",
         "//python/engine:bindings",
@@ -260,7 +263,10 @@ exports_files(
 )
 
 # Former labels of renamed libraries.
-[alias(name = old, actual = new) for old, new in {
+[alias(
+    name = old,
+    actual = new,
+) for old, new in {
     "wire_communicator": ":torch_communicator",
     "share_communicator": ":splitting_communicator",
 }.items()]

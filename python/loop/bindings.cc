@@ -8,11 +8,13 @@
 #include <functional>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <tuple>
 #include <utility>
 #include <vector>
 
+#include "cluster/interval_choice.h"
 #include "core/status.h"
 #include "experiments/recipes/recipes.h"
 #include "python/loop/loop_plan.h"
@@ -100,6 +102,7 @@ std::shared_ptr<LoopPlan> MakePlan(const py::kwargs& given) {
   request.offload = given["offload"].cast<std::optional<bool>>();
   request.saves_gpu_memory = given["saves_gpu_memory"].cast<bool>();
   request.narrow_vectors = given["narrow_vectors"].cast<bool>();
+  request.tunes_interval = given["tunes_interval"].cast<bool>();
   request.sharded = given["sharded"].cast<bool>();
   request.one_update = given["one_update"].cast<bool>();
   request.may_send_x = given["may_send_x"].cast<bool>();
@@ -160,6 +163,7 @@ py::dict FactsOf(const LoopPlan& plan) {
   facts["takes_shards"] = plan.facts.TakesShards();
   facts["has_outer_step"] = plan.has_outer_step;
   facts["stays_in_flight"] = plan.stays_in_flight;
+  facts["tunes_interval"] = plan.tunes_interval;
   facts["delay"] = plan.facts.steps_in_flight;
   return facts;
 }
@@ -230,16 +234,36 @@ STARLING_BINDINGS(module) {
     return texts;
   });
 
+  module.attr("IDLE_PERIOD") = kIdlePeriod;
+  module.def("choose_interval", [](const py::kwargs& given) {
+    IntervalProblem problem;
+    problem.step_ms = given["step_ms"].cast<std::vector<double>>();
+    problem.may_idle = given["may_idle"].cast<std::vector<bool>>();
+    problem.compression_ms = given["compression_ms"].cast<double>();
+    problem.latency_ms = given["latency_ms"].cast<double>();
+    problem.ms_per_mb = given["ms_per_mb"].cast<double>();
+    problem.exchange_mb = given["exchange_mb"].cast<double>();
+    problem.model_mb = given["model_mb"].cast<double>();
+    problem.shortest = given["shortest"].cast<int64_t>();
+    problem.longest = given["longest"].cast<int64_t>();
+    return ChooseInterval(problem);
+  });
+  py::class_<IntervalChoice>(module, "IntervalChoice")
+      .def_readonly("interval", &IntervalChoice::interval)
+      .def_readonly("trained_steps", &IntervalChoice::trained_steps)
+      .def_readonly("goodput", &IntervalChoice::goodput)
+      .def_readonly("goodput_of_fastest", &IntervalChoice::goodput_of_fastest)
+      .def_readonly("goodput_of_all_reduce", &IntervalChoice::goodput_of_all_reduce);
+
   py::class_<LoopPlan, std::shared_ptr<LoopPlan>>(module, "LoopPlan")
       .def(py::init(&MakePlan))
       .def("facts", &FactsOf)
       .def("neighbours", &NeighboursInLoop)
-      .def("mixes_in",
-           [](const LoopPlan& plan, int64_t step) {
-             return step >= 0 && plan.mixing_steps.MixingIn(step).has_value();
-           })
       .def("check_same_method", [](const LoopPlan& plan, const std::string& saved) {
-        InEngine([&] { return CheckSameMethod(saved, plan.config, plan.replicated); });
+        std::set<std::string> ignored;
+        if (plan.replicated) ignored.insert("mixing.precision");
+        if (plan.has_flexible_intervals) ignored.insert("mixing.every_steps");
+        InEngine([&] { return CheckSameMethod(saved, plan.config, ignored); });
       });
 
   // A worker keeps its transport, or its LoopMembers, and its callbacks alive.
@@ -247,6 +271,8 @@ STARLING_BINDINGS(module) {
       .def(py::init(&StartWorker), py::keep_alive<1, 6>(), py::keep_alive<1, 7>(),
            py::keep_alive<1, 8>(), py::keep_alive<1, 9>())
       .def("set_tokens", &LoopWorker::SetTokens)
+      .def("set_interval", &LoopWorker::SetInterval)
+      .def("mixes_in", &LoopWorker::MixesIn)
       .def("mixes", &LoopWorker::mixes)
       .def("steps", &LoopWorker::steps)
       .def("skip_steps", &LoopWorker::SkipSteps)

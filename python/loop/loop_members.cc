@@ -29,6 +29,7 @@ absl::StatusOr<std::unique_ptr<LoopMembers>> LoopMembers::Replay(
 }
 
 int64_t LoopMembers::BoundaryAfter(int64_t step) {
+  if (plan_->tunes_interval) return step + 1;  // Nobody knows the next mixing in advance.
   if (step >= asked_ && step < boundary_) return boundary_;
   const int64_t in_flight = plan_->facts.steps_in_flight;
   int64_t mixing = std::max<int64_t>(step - in_flight, 0);

@@ -14,6 +14,7 @@
 #include "experiments/plan/compatibility/compatibility.h"
 #include "experiments/plan/make_plugin.h"
 #include "experiments/training/rehearsal/verify_mixing.h"
+#include "optim/flexible_intervals.h"
 #include "python/loop/torch_device.h"
 #include "topology/analysis/analysis.h"
 
@@ -165,8 +166,9 @@ absl::Status Classify(LoopPlan* plan) {
   const Experiment& config = plan->config;
   ASSIGN_OR_RETURN(const auto algorithm, MakePlugin<Algorithm>(config.algorithm(), {}, {}));
   const std::string& name = config.algorithm().name();
-  plan->has_outer_step =
-      name == "diloco" || (name == "local_sgd" && algorithm->catch_up() != nullptr);
+  plan->has_flexible_intervals = dynamic_cast<FlexibleIntervals*>(algorithm.get()) != nullptr;
+  plan->has_outer_step = plan->has_flexible_intervals || name == "diloco" ||
+                         (name == "local_sgd" && algorithm->catch_up() != nullptr);
   const AlgorithmFacts::Exchange& exchange = plan->facts.exchange;
   plan->stays_in_flight = plan->facts.steps_in_flight > 0 || config.mixing().staleness() > 0 ||
                           (exchange.steps_later > 0 && exchange.needed == Moment::kStepEnd);
@@ -215,6 +217,8 @@ absl::Status Fill(const LoopRequest& request, LoopPlan* plan) {
   }
   if (!plan->members) plan->subgroups = SubgroupsOf(plan->topology.get());
   RETURN_IF_ERROR(Classify(plan));
+  plan->tunes_interval =
+      request.tunes_interval && plan->has_flexible_intervals && !plan->sync_seconds;
   const DType narrow = config.mixing().precision() == Mixing::F16 ? DType::kF16 : DType::kBF16;
   plan->vector_type = request.narrow_vectors ? narrow : plan->dtype;
   LayOut(request, plan);

@@ -40,6 +40,7 @@ struct LoopRequest {
 
   bool saves_gpu_memory = false;  // All workers are on GPUs, and may work piece by piece.
   bool narrow_vectors = false;    // x and g have the type of mixing.precision.
+  bool tunes_interval = false;    // The loop chooses the interval, as under method="auto".
 };
 
 // A validated method with its tensor layout, from which a LoopWorker is started.
@@ -72,7 +73,9 @@ struct LoopPlan : MixingPlan {
   // It is of the DiLoCo family: the update comes first, the rest needs no gradient and happens only
   // around a mixing, and all of its vectors are laid out as x is.
   bool has_outer_step = false;
-  bool stays_in_flight = false;  // An exchange is meant to outlast its step.
+  bool stays_in_flight = false;         // An exchange is meant to outlast its step.
+  bool has_flexible_intervals = false;  // The algorithm is a FlexibleIntervals.
+  bool tunes_interval = false;          // as in LoopRequest, if the algorithm allows it
 };
 
 // Returns those with whom `worker` ever exchanges messages by the topology, beside sums.

@@ -8,6 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "core/status.h"
 #include "optim/buffer_weights.h"
+#include "optim/flexible_intervals.h"
 
 namespace starling {
 namespace {
@@ -111,10 +112,25 @@ void LoopWorker::SetTokens(double tokens) {
   engine_->SetTokens(tokens);
 }
 
+void LoopWorker::SetInterval(int64_t interval, int64_t trained_steps) {
+  interval_ = interval;
+  dynamic_cast<FlexibleIntervals&>(*engine_->algorithm()).SetTrainedSteps(trained_steps);
+}
+
+bool LoopWorker::MixesIn(int64_t step) const {
+  if (step < 0) return false;
+  if (interval_ > 0) return (step + 1) % interval_ == 0;
+  return plan_->mixing_steps.MixingIn(step).has_value();
+}
+
 absl::Status LoopWorker::BeginStep() {
   StepInfo info = StepInfoOf(*plan_, steps_, /*steps=*/steps_ + 1, lr_);
   info.lr_max = lr_max();
   info.tokens = tokens_;
+  if (interval_ > 0) {
+    info.mixes = MixesIn(steps_);
+    info.round = steps_ / interval_;
+  }
   mixes_ = info.mixes;
   return engine_->BeginStep(info);
 }

@@ -53,6 +53,11 @@ class LoopWorker {
   // Takes StepInfo::tokens in the same way, for this step and the following ones.
   void SetTokens(double tokens);
 
+  // With LoopPlan::tunes_interval, replaces mixing.every_steps from the next step on.
+  // `trained_steps` are as in FlexibleIntervals.
+  void SetInterval(int64_t interval, int64_t trained_steps);
+  bool MixesIn(int64_t step) const;
+
   absl::Status BeginStep();
   absl::Status BucketReady(int bucket) { return engine_->BucketReady(bucket); }
   absl::Status EndStep();
@@ -97,6 +102,7 @@ class LoopWorker {
   LoopOptimizer* optimizer_ = nullptr;  // the engine's
 
   int64_t steps_ = 0;
+  int64_t interval_ = 0;  // 0: the plan's
   bool mixes_ = false;
   std::optional<double> tokens_;
   double lr_ = 0;

@@ -191,6 +191,13 @@ py::dict DictOf(const google::protobuf::Message& message) {
   return dict;
 }
 
+// Returns how many sites download the state, by the latest change that this member has applied.
+int LearnersOf(MembershipAgent& agent) {
+  if (agent.LastApplied() < 0) return 0;
+  const live::Entry& entry = agent.EntryOf(agent.LastApplied());
+  return entry.place_size() - entry.change().worker_size();
+}
+
 }  // namespace
 
 STARLING_BINDINGS(module) {
@@ -224,6 +231,7 @@ STARLING_BINDINGS(module) {
       .def("stop_all", [](MembershipAgent& agent) { agent.RequestStop(1); })
       .def("do_all_stop", &MembershipAgent::IsStopAgreed)
       .def("training_share", &MembershipAgent::training_share)
+      .def("learners", &LearnersOf)
       .def("excuse_waits", &MembershipAgent::ExcuseWaits)
       .def("failure", [](MembershipAgent& agent) { return std::string(agent.failure().message()); })
       .def("waited", [](MembershipAgent& agent) { return absl::ToDoubleSeconds(agent.waited()); });

@@ -318,7 +318,8 @@ std::vector<std::string> PartsInPython(const Experiment& config) {
   return parts;
 }
 
-absl::Status CheckSameMethod(absl::string_view saved, const Experiment& config, bool replicated) {
+absl::Status CheckSameMethod(absl::string_view saved, const Experiment& config,
+                             const std::set<std::string>& ignored) {
   Experiment before;
   RETURN_IF_ERROR(ParseText(saved, "the saved method", &before));
   Resolve(&before);  // A later release may have more fields.
@@ -328,7 +329,7 @@ absl::Status CheckSameMethod(absl::string_view saved, const Experiment& config, 
     // The parameter groups hold the learning rates, and a part's source file may have moved.
     if (change.path == "optimizer.config.lr" || absl::EndsWith(change.path, ".file")) continue;
     if (change.path == "algorithm.config.reject_above") continue;
-    if (change.path == "mixing.precision" && replicated) continue;
+    if (ignored.count(change.path) > 0) continue;
     changes.push_back(change.text());
   }
   if (changes.empty()) return absl::OkStatus();

@@ -4,6 +4,7 @@
 #define PYTHON_LOOP_METHOD_H_
 
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -67,8 +68,9 @@ std::vector<std::string> MethodFields(const Experiment& config);
 std::vector<std::string> PartsInPython(const Experiment& config);
 
 // Returns INVALID_ARGUMENT unless state that was saved with the MethodText `saved` fits `config`.
-// The state of a `replicated` method does not depend on the precision of its messages.
-absl::Status CheckSameMethod(absl::string_view saved, const Experiment& config, bool replicated);
+// `ignored` has the paths of further fields on which this method's state does not depend.
+absl::Status CheckSameMethod(absl::string_view saved, const Experiment& config,
+                             const std::set<std::string>& ignored);
 
 }  // namespace starling
 

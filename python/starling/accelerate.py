@@ -53,7 +53,9 @@ def _in_place_of_ddp(wrappers: list[DataParallel], **options: Any) -> Iterator[N
 
 
 @contextlib.contextmanager
-def _averaged_for(call: str, runs: Iterable[TrainingMixin]) -> Iterator[None]:
+def _averaged_for(
+    call: str, runs: Iterable[TrainingMixin], exact: bool | None = None
+) -> Iterator[None]:
     """Enters averaged() of all runs, and names the script's `call` if that fails.
 
     Under DDP one process may make such a call alone, but averaging needs all of them.
@@ -61,7 +63,7 @@ def _averaged_for(call: str, runs: Iterable[TrainingMixin]) -> Iterator[None]:
     with contextlib.ExitStack() as stack:
         try:
             for run in runs:
-                stack.enter_context(run.averaged())
+                stack.enter_context(run.averaged(exact=exact))
         except RunError as error:
             raise RunError(
                 f"{call} could not average the workers' models. Every process must call it, not "
@@ -103,6 +105,11 @@ def _watch_loaders(accelerator: "Accelerator", wrappers: list[DataParallel]) -> 
         site = accelerator._starling_site
         if loader is not None and site:
             _loaders.warn_of_same_examples(site, [loader], ", prepared with the model or later")
+        if site:
+            if loader is not None and not site.examples_per_step:
+                batches = accelerator.gradient_accumulation_steps
+                site.set_examples_per_step(_loaders.batch_size_of(loader) * batches)
+            site.weigh_by_examples()
         return original_backward(*arguments, **options)
 
     accelerator.backward = backward

@@ -104,6 +104,9 @@ class Strategy(DDPStrategy):
 
     def process_dataloader(self, dataloader: DataLoader[Any]) -> DataLoader[Any]:
         if self._site:
+            if not self._site.examples_per_step:  # Scripts set up their training loader first.
+                examples = _loaders.batch_size_of(dataloader) * self._batches_per_step
+                self._site.set_examples_per_step(examples)
             dataloader = _loaders.for_script(
                 dataloader,
                 self._site,
@@ -119,6 +122,8 @@ class Strategy(DDPStrategy):
         if self._site and self._unchecked_loaders:
             _loaders.warn_of_same_examples(self._site, self._unchecked_loaders, "")
             self._unchecked_loaders = []
+        if self._site:
+            self._site.weigh_by_examples()
         return super().optimizer_step(*arguments, **options)
 
     def save_checkpoint(

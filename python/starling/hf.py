@@ -11,6 +11,7 @@ import torch
 import transformers
 
 from starling import _config, _torch_internals, _warnings, _worker_files
+from starling._comm._script_collectives import warn_of_option
 from starling._errors import ConfigError
 from starling._loop._data_parallel import DataParallel
 from starling._loop._handle import TrainingHandle, unwrapped_optimizer
@@ -57,6 +58,22 @@ _NEEDS = [
 ]
 
 
+def _warn_of_options_that_synchronize(trainer: "Trainer") -> None:
+    args = trainer.args
+    facts = TrainingHandle(trainer._optimizer()).facts
+    if facts.every_steps == 1 or facts.workers == 1 or args.process_index > 0:
+        return
+    options = {
+        "logging_steps=1": args.logging_strategy == "steps" and trainer.state.logging_steps == 1,
+        "eval_steps=1": args.eval_strategy == "steps" and trainer.state.eval_steps == 1,
+        "save_steps=1": args.save_strategy == "steps" and trainer.state.save_steps == 1,
+        "include_num_input_tokens_seen": args.include_num_input_tokens_seen not in ("no", False),
+    }
+    for option, is_set in options.items():
+        if is_set:
+            warn_of_option(option)
+
+
 class _StarlingCallback(transformers.TrainerCallback):
     """A TrainerCallback that stops all workers in one step, and averages them at the end.
 
@@ -70,6 +87,7 @@ class _StarlingCallback(transformers.TrainerCallback):
         trainer = self._trainer
         if trainer._site_loop is None:
             _warn_if_dispatched(trainer.accelerator, train_dataloader, [trainer._optimizer()])
+            _warn_of_options_that_synchronize(trainer)
         for callback in trainer.callback_handler.callbacks:
             # enable_jit_checkpoint's callback would save whenever its own process sees the signal.
             if (manager := getattr(callback, "jit_manager", None)) is not None:
@@ -192,11 +210,28 @@ class _SiteLoop:
             yield next(self._batches.iterator)
         raise _StepJumpError
 
+    def _skip_idle_passes(self, elastic_loop: ElasticLoop) -> None:
+        """Wraps training_step() on the instance, so that a subclass's is skipped as a whole."""
+        train = self._trainer.training_step
+        # An idle step logs the last loss again. The Trainer replaces NaN by its running mean.
+        loss = torch.full((), math.nan, device=self._trainer.args.device)
+
+        @functools.wraps(train)
+        def training_step(*arguments: Any, **options: Any) -> torch.Tensor:
+            nonlocal loss
+            if not elastic_loop.is_idle_step:
+                loss = train(*arguments, **options)
+            return loss
+
+        vars(self._trainer).update(training_step=training_step)
+
     def run(self, run_epoch: Callable[..., object], epoch_arguments: dict[str, Any]) -> None:
         trainer = self._trainer
         state = self._trainer.state
         cause = f"a model that Accelerate has not put into DDP: {_LAUNCH_ADVICE}"
         refuse({cause: not trainer.starling})
+        if trainer.starling and trainer.accelerator.scaler is not None:  # It needs gradients.
+            TrainingHandle(trainer.starling).forbid_idle_steps()
         self.elastic_loop = ElasticLoop(
             self.site,
             state.global_step,
@@ -204,6 +239,7 @@ class _SiteLoop:
             self._eval_schedule(),
             [trainer.lr_scheduler],
         )
+        self._skip_idle_passes(self.elastic_loop)
         try:
             self._run_epochs(self.elastic_loop, run_epoch, epoch_arguments)
             trainer.control.should_training_stop = True
@@ -268,6 +304,11 @@ class Trainer(transformers.Trainer):
             checkpoints hold the average only in steps that evaluate, and at the end.
         run_name: As for `starling.Optimizer`.
         own_sampler: Keeps the Trainer's order of examples at a site, as for private data.
+        equal_weights: With `site`, gives all sites the same weight in an outer step. By default
+        they
+            weigh by their examples, unless the script calls `add_tokens`.
+        idle_steps: With `site` and `method="auto"`, lets this site skip the forward and backward
+            passes of some steps if it is slower than the others. The default is `not own_sampler`.
         steps_per_epoch: With `site`, the length of an epoch, for sites whose own would differ.
 
     Attributes:
@@ -290,6 +331,8 @@ class Trainer(transformers.Trainer):
         run_name: str | None = None,
         own_sampler: bool = False,
         steps_per_epoch: int | None = None,
+        equal_weights: bool = False,
+        idle_steps: bool | None = None,
         **options: Any,
     ) -> None:
         super().__init__(*arguments, **options)
@@ -299,6 +342,8 @@ class Trainer(transformers.Trainer):
             "site": site,
             "run_name": run_name,
             "own_sampler": own_sampler,
+            "equal_weights": equal_weights,
+            "idle_steps": idle_steps,
             "steps_per_epoch": steps_per_epoch,
         }
         self._configure_method(method, starling_options)
@@ -415,7 +460,10 @@ class Trainer(transformers.Trainer):
     def _averaged(self, call: str) -> contextlib.AbstractContextManager[None]:
         if self._site_loop:
             return self._site_loop.averaged(evaluates=call != "save_model")
-        return _averaged_for(f"trainer.{call}()", [] if self.starling is None else [self.starling])
+        if self.starling is None:
+            return contextlib.nullcontext()
+        exact = not TrainingHandle(self.starling).is_auto or self.control.should_training_stop
+        return _averaged_for(f"trainer.{call}()", [self.starling], exact)
 
     def evaluate(self, *arguments: Any, **options: Any) -> dict[str, float]:
         with self._averaged("evaluate"):

@@ -4,14 +4,16 @@ import contextlib
 import os
 import re
 import signal
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from inspect import signature
 from typing import TYPE_CHECKING, Any, cast
 
 import torch
 
 from starling import _config, _torch_internals, _worker_files
+from starling._comm._script_collectives import warn_of_option
 from starling._loop._data_parallel import DataParallel
+from starling._loop._handle import TrainingHandle
 from starling._sites import _loaders
 from starling._sites._elastic_loop import ElasticLoop, refuse
 from starling._sites._site import Site
@@ -113,6 +115,10 @@ class _DeferredSignalHandlers:
         del self._connector._sigterm_notifier_fn
         del self._connector._slurm_sigusr_handler_fn
         del self._epoch_loop._broadcast_sigterm_tensor
+
+
+def _detached(value: object) -> object:
+    return value.detach() if isinstance(value, torch.Tensor) else value
 
 
 def _set_counts(tracker: object, completed: int, in_progress: bool = False) -> None:
@@ -281,7 +287,8 @@ class Strategy(DDPStrategy):
     Args:
         method: A recipe's name, a config file or a dict, as for `starling.Optimizer`.
         **options: Those of Lightning's DDPStrategy and of `starling.DataParallel`, such as `set`.
-            `site`, `own_sampler` and `steps_per_epoch` are as for `starling.hf.Trainer`.
+            `site`, `own_sampler`, `steps_per_epoch`, `equal_weights` and `idle_steps` are as for
+            `starling.hf.Trainer`.
     """
 
     def __init__(self, method: _config.Config, **options: Any) -> None:
@@ -289,6 +296,7 @@ class Strategy(DDPStrategy):
         self._site = Site.from_options(options, has_epochs=True)
         self._site_loop: _SiteLoop | None = None  # during fit()
         super().__init__(method=method, **options)
+        self._last_outputs: dict[str, Any] = {"loss": torch.zeros(())}  # for idle steps
         self._in_validation = contextlib.ExitStack()
         self._signals: _DeferredSignalHandlers | None = None
 
@@ -310,10 +318,16 @@ class Strategy(DDPStrategy):
         if self._site and self._site_loop:
             model = cast(DataParallel, self.model)
             self._site.attach(model)
+            if getattr(self.precision_plugin, "scaler", None) is not None:  # It needs gradients.
+                TrainingHandle(model).forbid_idle_steps()
             self._signals = _DeferredSignalHandlers(trainer, model)
             self._site_loop.patch_loops(self._signals)
         # If Lightning lacks one of _NEEDS, the user has been warned and its handlers stay in place.
         elif isinstance(self.model, DataParallel) and self.world_size > 1:
+            has_local_steps = TrainingHandle(self.model).facts.every_steps > 1
+            syncs = any(isinstance(one, torch.nn.SyncBatchNorm) for one in self.model.modules())
+            if has_local_steps and syncs and self.is_global_zero:
+                warn_of_option("sync_batchnorm=True")
             with contextlib.suppress(AttributeError):
                 self._signals = _DeferredSignalHandlers(trainer, self.model)
 
@@ -331,9 +345,29 @@ class Strategy(DDPStrategy):
     def _averaged(self, evaluates: bool = False) -> contextlib.AbstractContextManager[object]:
         if self._site_loop:
             return self._site_loop.averaged(evaluates)
-        if isinstance(self.model, DataParallel):  # Only fit() wraps the model.
-            return self.model.averaged()
-        return contextlib.nullcontext()
+        if not isinstance(self.model, DataParallel):  # Only fit() wraps the model.
+            return contextlib.nullcontext()
+        trainer = self._connected_module.trainer
+        is_in_mid_run = (
+            TrainingHandle(self.model).is_auto
+            and not trainer.should_stop
+            and 0 < trainer.global_step < trainer.estimated_stepping_batches
+        )
+        return self.model.averaged(exact=not is_in_mid_run)
+
+    def training_step(self, *arguments: Any, **options: Any) -> Any:
+        elastic_loop = self._site_loop and self._site_loop.elastic_loop
+        if not elastic_loop or not TrainingHandle(cast(DataParallel, self.model)).is_auto:
+            return super().training_step(*arguments, **options)
+        if elastic_loop.is_idle_step:
+            # Backward then reaches no parameter, so the optimizer's step() only mixes.
+            loss = self._last_outputs["loss"].detach().to(self.root_device).requires_grad_()
+            return {**self._last_outputs, "loss": loss}
+        outputs = super().training_step(*arguments, **options)
+        if outputs is not None:
+            named = outputs if isinstance(outputs, Mapping) else {"loss": outputs}
+            self._last_outputs = {name: _detached(value) for name, value in named.items()}
+        return outputs
 
     def on_validation_start(self) -> None:
         self._in_validation.enter_context(self._averaged(evaluates=True))

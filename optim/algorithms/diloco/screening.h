@@ -32,12 +32,13 @@ struct Screening {
 };
 
 struct Screened {
-  std::vector<double> weights;  // by rank; those that are not 0 have the mean 1
-  bool is_rejected = false;     // this worker
+  std::vector<double> weights;     // by rank; those that are not 0 have the mean 1
+  bool is_rejected = false;        // this worker
   std::vector<double> steps = {};  // by rank, as in Contribution
 };
 
-// An exchange of contributions that is in flight, and holds up no worker until its result is needed.
+// An exchange of contributions that is in flight, and holds up no worker until its result is
+// needed.
 class PendingScreen {
  public:
   // The `members` call this together, once in each `round`.

@@ -20,6 +20,20 @@ _ON_REQUEST = {"all_gather", "all_reduce", "barrier", "broadcast", "gather", "ga
 _ON_REQUEST |= {"reduce", "wait_for_everyone"}
 
 
+# The options of frameworks that cause a collective, by a function through which it is made.
+_OPTIONS = {
+    "log": "self.log(sync_dist=True) in a training step",
+    "gather_all_tensors": "a metric's dist_sync_on_step=True, or its compute() in a step,",
+}
+
+
+def warn_of_option(option: str) -> None:
+    _warnings.warn(
+        f"{option} makes the workers wait for each other in every local step, which undoes the "
+        "method. Turn it off, or let it apply only every mixing.every_steps steps or more rarely"
+    )
+
+
 class ScriptCollectiveCheck:
     """Warns once if the script runs a collective across workers in most steps."""
 
@@ -33,6 +47,7 @@ class ScriptCollectiveCheck:
         self._hits = 0
         self._line: _warnings.Line | None = None  # of the script's last collective
         self._callers: set[str] = set()  # in this step
+        self._option = ""  # of a framework, if that has caused the last collective
         self._is_intercepting = False
 
     def _on_collective(self, group: "dist.ProcessGroup") -> None:
@@ -42,7 +57,11 @@ class ScriptCollectiveCheck:
             lambda frame: _warnings.package_of(frame) in _warnings.FRAMEWORKS, _warnings.callers()
         )
         functions = [frame.f_code.co_name for frame in frames]
-        if functions and functions[-1] not in _ON_REQUEST:
+        options = [_OPTIONS[name] for name in functions if name in _OPTIONS]
+        if options:
+            self._callers.add("option")
+            self._option = options[0]
+        elif functions and functions[-1] not in _ON_REQUEST:
             self._callers.add("framework")
         else:
             self._callers.add("script")
@@ -78,6 +97,9 @@ class ScriptCollectiveCheck:
         hits_every_step = self._watched_steps == _HITS_TO_WARN and self._hits == _HITS_TO_WARN - 1
         if self._hits >= _HITS_TO_WARN or hits_every_step:
             self.close()
+            if "option" in callers:
+                warn_of_option(self._option)
+                return
             _warnings.warn(
                 "the script makes a collective of torch.distributed in most steps, so the workers "
                 "wait for each other, which undoes the method; bytes_sent leaves it out. Make it "

@@ -3,6 +3,8 @@
 Beside the public classes, they may import nothing else of this package (tests/layering).
 """
 
+from collections.abc import Iterable, Iterator
+
 import torch
 
 from starling._comm._terms import Term
@@ -12,6 +14,8 @@ from starling._loop.checkpoints._saved_state import KEY as STATE_KEY
 from starling._loop.engine._stepper import Phase
 from starling._loop.model._optimizer_patch import unwrapped as unwrapped_optimizer
 from starling._loop.plan._facts import Facts
+from starling._loop.stepping._schedulers import with_schedulers
+from starling._loop.stepping._steps import Idling
 
 __all__ = ["STATE_KEY", "TrainingHandle", "unwrapped_optimizer"]
 
@@ -26,6 +30,34 @@ class TrainingHandle:
     def step(self) -> int:
         """The number of the script's next step, counted from the start of the run."""
         return self._trainings.step
+
+    @property
+    def trained_steps(self) -> int:
+        """The same without this site's idle steps, for which a plain loop reads no batches."""
+        tuner = self._trainings.first.stepper.tuner
+        return tuner.trained_before(self.step) if tuner else self.step
+
+    @property
+    def is_auto(self) -> bool:
+        return self._trainings.base.session.plan.asked.is_auto
+
+    @property
+    def is_idle_step(self) -> bool:
+        """Whether this site is to leave out the forward and backward passes of this step."""
+        return self._trainings.first.stepper.is_idle
+
+    def all_steps(self, total: int, share: Iterable[object]) -> Iterator[int]:
+        """Like steps(), but it also yields the idle steps."""
+        training = self._trainings.start_for_steps()
+        share = with_schedulers(training.session, share)
+        return training.steps(total, share, Idling(self._trainings.may_idle, is_yielded=True))
+
+    def forbid_idle_steps(self) -> None:
+        self._trainings.forbid_idle_steps()
+
+    def set_examples_per_step(self, examples: int) -> None:
+        """Gives this process a weight in outer steps, unless the script calls add_tokens()."""
+        self._trainings.first.stepper.tokens.set_examples_per_step(examples)
 
     def has_lost_step(self) -> bool:
         """Whether the script seems to resume from a checkpoint that holds no step."""

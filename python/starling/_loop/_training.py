@@ -242,9 +242,9 @@ class Training:
         if not self.session.options.is_module:  # DataParallel checks in its forward pass.
             self._unsynced_check.tick()
 
-    def steps(self, total: int, share: Iterable[object]) -> Iterator[int]:
+    def steps(self, total: int, share: Iterable[object], idling: _steps.Idling) -> Iterator[int]:
         return _steps.steps(
-            self.stepper, self._reconciler, self.mode, self._torch_state, total, share
+            self.stepper, self._reconciler, self.mode, self._torch_state, total, share, idling
         )
 
     def add_tokens(self, tokens: float) -> None:
@@ -264,9 +264,12 @@ class Training:
             self._drift_check.after_average()
 
     @contextlib.contextmanager
-    def averaged(self) -> Iterator[None]:
+    def averaged(self, exact: bool | None) -> Iterator[None]:
+        if exact is None:
+            iteration = self.stepper.current_iteration
+            exact = not self.session.plan.asked.is_auto or iteration is None or iteration.is_last
         enclosing_backup = self._local_backup
-        with _averaging.averaged(self.stepper, self._reconciler) as backup:
+        with _averaging.averaged(self.stepper, self._reconciler, exact) as backup:
             self._local_backup = backup or enclosing_backup
             try:
                 if self._drift_check:

@@ -8,8 +8,10 @@ from typing import Any
 import torch
 
 from starling._loop._trainings import Trainings
+from starling._loop.plan._auto_request import CHOICES
 from starling._loop.profiling import _profile
 from starling._loop.stepping._schedulers import with_schedulers
+from starling._loop.stepping._steps import Idling
 
 
 class TrainingMixin:
@@ -20,7 +22,12 @@ class TrainingMixin:
         raise NotImplementedError
 
     def steps(
-        self, total: int, *, share: Iterable[object] = (), find_schedulers: bool = True
+        self,
+        total: int,
+        *,
+        share: Iterable[object] = (),
+        find_schedulers: bool = True,
+        idle_steps: bool = True,
     ) -> Iterator[int]:
         """Yields the numbers of the steps up to `total`, from that of a loaded state on.
 
@@ -31,11 +38,15 @@ class TrainingMixin:
             total: The number of steps of the whole run.
             share: What else such a site takes over: dicts, and objects with a `state_dict`.
             find_schedulers: Adds the optimizer's schedulers to a `share` that has none.
+            idle_steps: With `method="auto"`, lets this site leave out iterations if it is slower
+                than the others. It keeps the last one, and those in which `step` or `step + 1` is a
+                multiple of 50. Pass False if the site has data that the others lack.
         """
         training = self._trainings.start_for_steps()
         if find_schedulers:
             share = with_schedulers(training.session, share)
-        return training.steps(total, share)
+        may_idle = idle_steps and self._trainings.may_idle
+        return training.steps(total, share, Idling(is_allowed=may_idle, is_yielded=False))
 
     def skip_step(self) -> None:
         """Takes the place of the optimizers' `step()` where this worker alone leaves it out.
@@ -67,15 +78,20 @@ class TrainingMixin:
         return self._trainings.should_stop(requested, all_sites)
 
     @contextlib.contextmanager
-    def averaged(self) -> Iterator[torch.nn.Module]:
+    def averaged(self, *, exact: bool | None = None) -> Iterator[torch.nn.Module]:
         """Inside, the model is the average of all workers' parameters and floating-point buffers.
 
         All processes must enter, after the same mixing, and sites after the same step. Afterwards
         each has its own model again, bit for bit.
+
+        Args:
+            exact: With False, the DiLoCo family gives the model of its last outer step, for which
+                no weights are sent. The default is True, except with `method="auto"` inside
+                `steps` before its last iteration.
         """
         with contextlib.ExitStack() as stack:
             for training in self._trainings.running():
-                stack.enter_context(training.averaged())
+                stack.enter_context(training.averaged(exact))
             yield self._trainings.module
 
     def average(self) -> None:
@@ -123,8 +139,15 @@ class TrainingMixin:
 
     @property
     def history(self) -> dict[str, Any]:
-        """The changes of members so far. `set={"faults": history}` replays them."""
-        return self._trainings.first.session.membership.history
+        """The changes of members so far, and the choices of `method="auto"`.
+
+        `set={"faults": history}` replays them.
+        """
+        first = self._trainings.first
+        history = first.session.membership.history
+        if first.stepper.tuner is not None:
+            history[CHOICES] = first.stepper.tuner.schedule.history()
+        return history
 
     @property
     def contributions(self) -> dict[int, float]:
@@ -147,9 +170,11 @@ class TrainingMixin:
     def metrics(self) -> dict[str, float]:
         """Returns a flat dict for an experiment tracker. It waits for no other process.
 
-        It has the number of `members` and `bytes_sent`, and with `site` also `is_member` and the
-        `waiting_seconds` so far. For each worker N of the last average, `weight/N` is its weight,
-        and `norm/N` the norm of its pseudo-gradient, if the outer step has exchanged those.
+        It has the number of `members` and `bytes_sent`. With `site` it also has `is_member`, the
+        `waiting_seconds` so far, and `training_share`, which is the share of the time since its
+        first step in which this site has not waited. For each worker N of the last average,
+        `weight/N` is its weight, and `norm/N` the norm of its pseudo-gradient, if the outer step
+        has exchanged those.
         """
         first = self._trainings.first
         weights = self.contributions

@@ -24,6 +24,7 @@ class Trainings:
         self.base = base
         self.module = module
         self.first = base  # the oldest one that runs, if any
+        self.may_idle = True
         self._running = [base]
         self._join: Join | None = None
         self._stop: StopAgreement | None = None
@@ -49,6 +50,9 @@ class Trainings:
     def start_for_steps(self) -> Training:
         """Returns the training whose steps count. It is a collective call."""
         return self.base
+
+    def forbid_idle_steps(self) -> None:
+        self.may_idle = False
 
     def after_checkpoint(self) -> None:
         """Reports that a framework at a site loaded model and optimizer from one checkpoint."""

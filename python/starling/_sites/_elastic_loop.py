@@ -57,7 +57,8 @@ class ElasticLoop:
         while _departed_models:
             _departed_models.pop().close()
         site.after_load()
-        steps = self._model.steps(cast(int, total), share=share)  # Lightning's may be infinite.
+        steps = self._handle.all_steps(cast(int, total), share)  # Lightning's may be infinite.
+        site.weigh_by_examples()
         self._steps = cast(Generator[int, None, None], steps)
         if site.step != first_step:
             raise ConfigError(
@@ -76,6 +77,10 @@ class ElasticLoop:
             self._current_step = self._site.step
             return step
         return self._current_step
+
+    @property
+    def is_idle_step(self) -> bool:
+        return self._handle.is_idle_step
 
     def should_stop(self, requested: bool | Callable[[], object]) -> bool:
         return self._site.step < self._total and self._model.should_stop(requested)

@@ -1,5 +1,6 @@
 """Gives a framework's DataLoader the site's examples, and lets it begin at any step."""
 
+import contextlib
 import copy
 import itertools
 import math
@@ -175,6 +176,7 @@ def for_trainer(
     count = requested or batches.length or max_steps * per_step
     if count <= 0:
         raise ConfigError("a loader without a length needs max_steps or steps_per_epoch")
+    site.set_examples_per_step(batch_size_of(loader) * per_step)
     return batches, count
 
 
@@ -182,8 +184,7 @@ def for_script(loader: Any, site: Site, seed: int, per_step: int, epoch_ends_ste
     """Returns a loader that follows steps().
 
     One that does not shuffle is returned as it is, because it may be for evaluation.
-    `epoch_ends_step` says
-    that the end of an epoch also ends a step.
+    `epoch_ends_step` says that the end of an epoch also ends a step.
     """
     epoch_sampler = _epoch_sampler_for(loader, site, seed)
     if not epoch_sampler or not epoch_sampler.shuffle:
@@ -195,7 +196,7 @@ def for_script(loader: Any, site: Site, seed: int, per_step: int, epoch_ends_ste
     consumed = 0
 
     def position() -> tuple[int, int]:
-        step = site.step
+        step = site.trained_steps
         return (
             epoch_and_batch(step, per_step, length)
             if epoch_ends_step
@@ -205,26 +206,27 @@ def for_script(loader: Any, site: Site, seed: int, per_step: int, epoch_ends_ste
     def iterate(_loader: object) -> Iterator[Any]:
         nonlocal last_step, epoch, consumed
         if not (site.is_training and torch.is_grad_enabled()):  # Evaluation needs a whole epoch.
-            step = site.step
+            step = site.trained_steps
             current_epoch, _ = position()
             for batch in batches.rest_of_epoch(current_epoch, 0):
                 yield batch
-                if site.step != step and length > per_step:  # The script does train on it.
+                if site.trained_steps != step and length > per_step:  # The script does train on it.
                     break
             else:
                 return
             last_step = None
         while True:
-            if has_jumped(last_step, site.step):
+            if has_jumped(last_step, site.trained_steps):
                 epoch, consumed = position()
             elif consumed == length:
                 epoch += 1
                 consumed = 0
             for batch in batches.rest_of_epoch(epoch, consumed):
-                last_step = site.step
+                site.set_examples_per_step(epoch_sampler.batch_size * per_step)
+                last_step = site.trained_steps
                 consumed += 1
                 yield batch
-                if has_jumped(last_step, site.step):
+                if has_jumped(last_step, site.trained_steps):
                     break
             else:
                 return
@@ -239,3 +241,16 @@ def warn_of_same_examples(site: Site, loaders: Sequence[object], hint: str) -> N
     is_ours = any(isinstance(sampler, _SkippingBatchSampler | Sampler) for sampler in samplers)
     if loaders and not (is_ours or site.own_sampler) and dist.get_rank() == 0:
         _warnings.warn(_SAME_EXAMPLES.format(hint))
+
+
+def batch_size_of(loader: object) -> int:
+    """Returns the examples in one process's batch, or 0 if the loader does not tell."""
+    with contextlib.suppress(
+        AttributeError, TypeError
+    ):  # Accelerate's loaders know all processes'.
+        return int(cast(Any, loader).total_batch_size) // dist.get_world_size()
+    for owner in getattr(loader, "batch_sampler", None), loader:
+        size = getattr(owner, "batch_size", None)
+        if isinstance(size, int):
+            return size
+    return 0

@@ -132,7 +132,9 @@ class Sampler:
                 "no step. To resume the order of the data, train with starling.Optimizer, whose "
                 "state_dict() saves the step under every method"
             )
-        first_epoch, skip = divmod(self._handle.step * self._per_step, len(self._epoch_sampler))
+        first_epoch, skip = divmod(
+            self._handle.trained_steps * self._per_step, len(self._epoch_sampler)
+        )
         epochs = (
             dataclasses.replace(self._epoch_sampler, epoch=epoch)
             for epoch in itertools.count(first_epoch)
@@ -155,7 +157,7 @@ class Sampler:
     def _restart_on_jump(self, start: Callable[[], Iterator[_Batch]]) -> Iterator[_Batch]:
         previous_step = None
         while True:
-            step = self._handle.step
+            step = self._handle.trained_steps
             if has_jumped(previous_step, step):
                 batches = start()
             previous_step = step

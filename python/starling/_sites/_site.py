@@ -18,17 +18,31 @@ class Site:
     """
 
     def __init__(
-        self, folder: str | os.PathLike[str], own_sampler: bool, steps_per_epoch: int | None
+        self,
+        folder: str | os.PathLike[str],
+        own_sampler: bool,
+        steps_per_epoch: int | None,
+        equal_weights: bool,
+        idle_steps: bool,
     ) -> None:
         if not isinstance(folder, str | os.PathLike):
             raise ConfigError(f"site is a folder that `starling sites` wrote, not {folder!r}")
-        if not isinstance(own_sampler, bool):
-            raise ConfigError(f"own_sampler is True or False, not {own_sampler!r}")
+        flags = {
+            "own_sampler": own_sampler,
+            "equal_weights": equal_weights,
+            "idle_steps": idle_steps,
+        }
+        for name, flag in flags.items():
+            if not isinstance(flag, bool):
+                raise ConfigError(f"{name} is True or False, not {flag!r}")
         if steps_per_epoch is not None:
             check_count("steps_per_epoch", steps_per_epoch)
         self.rank = _engine.read_site(os.fsencode(folder))[0]
         self.own_sampler = own_sampler
         self.steps_per_epoch = steps_per_epoch
+        self._equal_weights = equal_weights
+        self._idle_steps = idle_steps
+        self.examples_per_step = 0
         self._models: list[DataParallel] = []
         self._terms: dict[Term, object] = {}
 
@@ -37,8 +51,12 @@ class Site:
         """Returns the Site that `options` ask for, and pops those that DataParallel lacks."""
         own_sampler = options.pop("own_sampler", False)
         steps_per_epoch = options.pop("steps_per_epoch", None) if has_epochs else None
+        equal_weights = options.pop("equal_weights", False)
+        idle_steps = options.pop("idle_steps", None)
+        if idle_steps is None:  # Idle steps would leave out private data.
+            idle_steps = not own_sampler
         if options.get("site") is not None:
-            return cls(options["site"], own_sampler, steps_per_epoch)
+            return cls(options["site"], own_sampler, steps_per_epoch, equal_weights, idle_steps)
         if steps_per_epoch is not None:
             raise ConfigError("steps_per_epoch needs site=")
         return None
@@ -55,6 +73,8 @@ class Site:
         others = [other for other in self._models if other is not model]
         self._models = [other for other in others if not TrainingHandle(other).has_ended]
         self._models.append(model)
+        if not self._idle_steps:
+            TrainingHandle(model).forbid_idle_steps()
         for term, value in self._terms.items():
             TrainingHandle(model).require_equal(term, value)
 
@@ -68,9 +88,21 @@ class Site:
         for model in self._models:
             TrainingHandle(model).after_checkpoint()
 
+    def set_examples_per_step(self, examples: int) -> None:
+        self.examples_per_step = examples
+
+    def weigh_by_examples(self) -> None:
+        """Makes the examples of a step this site's default weight. The method must have started."""
+        if self.model is not None and not self._equal_weights:
+            TrainingHandle(self.model).set_examples_per_step(self.examples_per_step)
+
     @property
     def step(self) -> int:
         return 0 if self.model is None else TrainingHandle(self.model).step
+
+    @property
+    def trained_steps(self) -> int:
+        return 0 if self.model is None else TrainingHandle(self.model).trained_steps
 
     @property
     def is_training(self) -> bool:

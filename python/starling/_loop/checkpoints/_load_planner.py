@@ -21,6 +21,7 @@ if TYPE_CHECKING:
 
 KEY = "starling"
 ORIGIN = "origin"  # a state's run and its place there, which only sites record
+AUTO = "auto"  # the AutoSchedule of method="auto"
 LANES = "lanes"  # the number of lanes, which states from earlier releases lack
 _Path = tuple[str | int, ...]
 
@@ -101,7 +102,7 @@ class _LoadTarget:
         for path in in_groups:
             if self._stored_below(path):
                 self._drop_absent_parts(path, levels=2)  # shards and workers
-                for key in ORIGIN, LANES:
+                for key in AUTO, LANES, ORIGIN:
                     if ".".join(map(str, (*path, key))) not in self._stored:
                         self._drop((*path, key))
             else:

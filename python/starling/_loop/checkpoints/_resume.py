@@ -16,6 +16,7 @@ from starling._comm._store import poll
 from starling._errors import ConfigError, RunError
 from starling._loop.checkpoints import _saved_state
 from starling._loop.checkpoints._saved_state import Record
+from starling._loop.engine._auto_schedule import AutoSchedule
 from starling._loop.engine._session import Session
 from starling._loop.engine._state_reconciler import LoadedWeights, StateReconciler
 from starling._loop.engine._stepper import Phase, Stepper
@@ -208,6 +209,8 @@ def load(
     if session.facts.is_elastic and not session.facts.has_topology:
         record = {**record, "workers": session.facts.workers}  # It is only an upper bound.
     loaded = _check_record(session, reconciler, record)
+    saved_schedule = record.get(_saved_state.AUTO)
+    schedule = AutoSchedule.from_text(saved_schedule) if saved_schedule else None
     session.membership.restore_origin(str(record.get(_saved_state.ORIGIN, "")))
     if "engine" in record:
         saved_lanes = record.get(_saved_state.LANES) or 0
@@ -240,6 +243,8 @@ def load(
         _engine_state.restore(session.engine, kept, is_exact)
     session.resume_in(lanes)
     stepper.resume_at(int(entries["steps"]), record.get("tokens", 0) if is_exact else 0)
+    if stepper.tuner is not None:
+        stepper.tuner.restore(schedule, stepper.steps, has_own_progress=is_exact)
     session.restore_bytes_sent(record.get("bytes_sent", 0))
     checksums = None
     with contextlib.suppress(ValueError):

@@ -28,6 +28,7 @@ from starling._loop.model._parameters import checksum, local
 from starling._loop.plan import _engine_state
 
 KEY = _load_planner.KEY
+AUTO = _load_planner.AUTO
 LANES = _load_planner.LANES
 ORIGIN = _load_planner.ORIGIN
 Record = dict[str, Any]
@@ -91,6 +92,8 @@ def _record(
         record["tokens"] = stepper.tokens.count
     if origin is not None:
         record[ORIGIN] = origin
+    if stepper.tuner is not None:
+        record[AUTO] = stepper.tuner.schedule.to_text()
     return record
 
 
@@ -147,7 +150,7 @@ def state_dict(
     steps = int(engine["steps"])
     shared = {key: record[key] for key in _SHARD_KEYS}
     shared.update(steps=steps, engine={name: engine[name] for name in names})
-    elsewhere = {"format", LANES, ORIGIN, *_RUN_KEYS, *_SHARD_KEYS}
+    elsewhere = {"format", AUTO, LANES, ORIGIN, *_RUN_KEYS, *_SHARD_KEYS}
     per_worker = {k: v for k, v in record.items() if k not in elsewhere}
     per_worker.update(steps=steps, engine={k: v for k, v in engine.items() if k not in names})
     if _torch_internals.in_distributed_checkpoint():
@@ -177,7 +180,7 @@ def state_dict(
         "steps": steps,
         **{key: record[key] for key in _RUN_KEYS},
     }
-    in_group |= {key: record[key] for key in (LANES, ORIGIN) if key in record}
+    in_group |= {key: record[key] for key in (AUTO, LANES, ORIGIN) if key in record}
     if not (is_for_all and record["shards"] > 1):
         in_group["shard {shard} of {shards}".format_map(record)] = {
             "shared": shared,
@@ -198,6 +201,7 @@ def _record_in(in_group: Mapping[str, Any], position: Mapping[str, int]) -> Reco
     """Returns this worker's record, else another worker's, else only the run's common fields."""
     run = {key: in_group[key] for key in (*_RUN_KEYS, "steps")}
     run[ORIGIN] = in_group.get(ORIGIN, "")
+    run[AUTO] = in_group.get(AUTO)
     run[LANES] = in_group.get(LANES)
     shard = in_group.get("shard {shard} of {shards}".format_map(position), {})
     # What a checkpoint lacks keeps the values of the optimizer that it was loaded into.

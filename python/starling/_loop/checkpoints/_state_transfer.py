@@ -21,6 +21,7 @@ from starling._engine_callbacks import MoveBytes
 from starling._errors import ConfigError
 from starling._gpu import _device
 from starling._gpu._pieces import pieces
+from starling._loop.engine._auto_schedule import AutoSchedule
 from starling._loop.engine._stepper import Phase, Stepper
 from starling._loop.lanes._lanes import LocalLane
 from starling._loop.model._optimizer_patch import StateDictMethods
@@ -310,6 +311,7 @@ class StateTransfer:
         entries = _engine_state.entries(self._session.engine)
         optimizer_state = dict(self._state_methods.state_dict())
         state = {
+            "auto": self._stepper.tuner and self._stepper.tuner.schedule.to_text(),
             "counters": {name: entries[name] for name in _engine_state.COUNTERS},
             "buffers": [*self._buffers().values()],
             "optimizer": optimizer_state if with_optimizer else {**optimizer_state, "state": {}},
@@ -382,6 +384,9 @@ class StateTransfer:
             )
         _engine_state.restore(session.engine, state["counters"], whole=False)
         self._stepper.resume_at(session.local_engine.steps(), tokens=0)
+        if self._stepper.tuner is not None:
+            schedule = AutoSchedule.from_text(state["auto"])
+            self._stepper.tuner.restore(schedule, self._stepper.steps, has_own_progress=False)
         for buffer, received in zip(self._buffers().values(), state["buffers"], strict=True):
             buffer.copy_(received)
         self._state_methods.load_state_dict(state["optimizer"])

@@ -6,6 +6,8 @@ from typing import NamedTuple
 
 import torch
 
+from starling import _engine
+from starling._errors import RunError
 from starling._gpu._pieces import on_host, pieces
 from starling._loop.engine._state_reconciler import StateReconciler
 from starling._loop.engine._stepper import Phase, Stepper
@@ -23,10 +25,40 @@ class LocalModelBackup(NamedTuple):
     )
 
 
-def _barrier(stepper: Stepper, reconciler: StateReconciler) -> None:
-    stepper.session.check_usable()
-    reconciler.apply_script_changes()
-    stepper.barrier_for_average()
+def _absent_members(stepper: Stepper) -> list[int]:
+    return stepper.current_iteration.absent_members if stepper.current_iteration else []
+
+
+def _holds_outer_model(stepper: Stepper, reconciler: StateReconciler) -> bool:
+    """Returns whether this process's weights are those that all workers had in an outer step."""
+    session = stepper.session
+    # Until the next step, workers may have loaded different states.
+    if reconciler.is_first_step or session.options.legacy or session.membership.has_parted:
+        return False
+    anchor = stepper.outer_model()
+    return anchor is not None and session.parameters.equal(anchor)
+
+
+def _barrier(stepper: Stepper, reconciler: StateReconciler) -> bool:
+    """Returns whether the workers' weights are known to be equal, so that none need be sent."""
+    session = stepper.session
+    facts = session.facts
+    if absent := _absent_members(stepper):
+        period = _engine.IDLE_PERIOD
+        raise RunError(
+            f"site {absent[0]} idles in this step, so it cannot take part in an exact average. "
+            f"Average where (step + 1) % {period} == 0, or pass idle_steps=False to steps()"
+        )
+    may_be_equal = facts.has_outer_step and not facts.stays_in_flight
+    are_equal = stepper.barrier_for_average(
+        may_be_equal and _holds_outer_model(stepper, reconciler)
+    )
+    sum_over_shards = session.plan.sum_over_shards
+    if may_be_equal and sum_over_shards is not None:  # A worker's processes must decide alike.
+        with session.abort_on_error():
+            session.comm.intra_worker_barrier()
+            are_equal = sum_over_shards.total(not are_equal) == 0
+    return are_equal or facts.workers_are_equal
 
 
 def _has_model_of_run(stepper: Stepper) -> bool:
@@ -44,12 +76,12 @@ def _has_model_of_run(stepper: Stepper) -> bool:
     )
 
 
-def _replace_by_average(stepper: Stepper) -> None:
+def _replace_by_average(stepper: Stepper, with_weights: bool) -> None:
     session = stepper.session
     with session.abort_on_error():
-        if not session.facts.workers_are_equal:
+        if with_weights:
             session.average_weights()
-        session.buffers.average(stepper.session.comm)
+        session.buffers.average(session.comm)
         session.synchronize()
     session.membership.check_counted(stepper.steps, lambda: _has_model_of_run(stepper))
 
@@ -66,20 +98,32 @@ def _is_g_free(stepper: Stepper) -> bool:
 
 def average(stepper: Stepper, reconciler: StateReconciler) -> None:
     if not stepper.is_average:
-        _barrier(stepper, reconciler)
-        _replace_by_average(stepper)
+        stepper.session.check_usable()
+        reconciler.apply_script_changes()
+        are_equal = _barrier(stepper, reconciler)
+        _replace_by_average(stepper, with_weights=not are_equal)
         stepper.set_average(True)
 
 
 @contextlib.contextmanager
-def averaged(stepper: Stepper, reconciler: StateReconciler) -> Iterator[LocalModelBackup | None]:
-    """Yields None if the model is the average already, which needs no other worker."""
+def averaged(
+    stepper: Stepper, reconciler: StateReconciler, exact: bool
+) -> Iterator[LocalModelBackup | None]:
+    """Yields None if the model is the average already, which needs no other worker.
+
+    Without `exact`, the last outer model takes the place of the average, if the method has one.
+    """
     if stepper.is_average or stepper.phase is Phase.AVERAGED:
         yield None
         return
-    _barrier(stepper, reconciler)
     session = stepper.session
-    parameters = stepper.session.parameters
+    parameters = session.parameters
+    session.check_usable()
+    reconciler.apply_script_changes()
+    is_alone = not exact and bool(_absent_members(stepper))
+    are_equal = not is_alone and _barrier(stepper, reconciler)
+    # Weights that the script has loaded reach the outer model only in the next step.
+    outer_model = None if exact or any(reconciler.changed()) else stepper.outer_model()
     x = parameters.x
     saved_x = x
     in_gradient_buffer = not session.facts.workers_are_equal and _is_g_free(stepper)
@@ -92,7 +136,11 @@ def averaged(stepper: Stepper, reconciler: StateReconciler) -> Iterator[LocalMod
     backup = LocalModelBackup(saved_x, buffers, stepper.phase, in_gradient_buffer)
     stepper.enter(Phase.AVERAGED)
     try:
-        _replace_by_average(stepper)
+        if outer_model is not None:
+            parameters.x.copy_(outer_model)
+            parameters.write()
+        if not is_alone:
+            _replace_by_average(stepper, with_weights=outer_model is None and not are_equal)
         yield backup
     finally:
         stepper.enter(backup.phase)

@@ -251,11 +251,20 @@ class ElasticMembership(Membership, Communicator):
     def leave(self, wait: bool) -> None:
         self.engine_members.leave(wait)
 
+    @property
+    def learners(self) -> int:
+        return self._agent.learners() if self._agent else 0
+
+    def excuse_waits(self) -> None:
+        if self._agent is not None:
+            self._agent.excuse_waits()
+
     def metrics(self) -> dict[str, float]:
         values = super().metrics()
         if self._agent is not None:
             values["is_member"] = int(not self.has_been_dropped)
             values["waiting_seconds"] = self._agent.waited()
+            values["training_share"] = self._agent.training_share()
         return values
 
     def synchronize(self) -> None:

@@ -131,6 +131,15 @@ class Membership(abc.ABC):
         """Lets the other sites continue without this one."""
         return None
 
+    @property
+    def learners(self) -> int:
+        """How many sites download the state in order to join. All members know it alike."""
+        return 0
+
+    def excuse_waits(self) -> None:
+        """Leaves the waits so far out of the advice that a site gets about waiting."""
+        return None
+
     def metrics(self) -> dict[str, float]:
         return {"members": len(self.members)}
 

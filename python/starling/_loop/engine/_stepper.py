@@ -5,13 +5,17 @@ import enum
 from collections.abc import Iterator
 from typing import NamedTuple
 
+import torch
+
 from starling import _warnings
 from starling._comm import _timeline
 from starling._comm._communicator import Call
 from starling._errors import RunError
 from starling._gpu._pieces import on_host
+from starling._loop.engine._auto_tuner import AutoTuner
 from starling._loop.engine._session import Session
 from starling._loop.engine._tokens import TokenCounter
+from starling._loop.model._checks import DIVERGENCE_REMEDY, DivergenceCheck
 from starling._loop.plan import _engine_state, _loop_plan
 
 
@@ -34,6 +38,15 @@ _NEXT_PHASES = {
     Phase.REDUCED: {Phase.IDLE, Phase.AVERAGED},
     Phase.AVERAGED: {Phase.IDLE, Phase.BEGUN, Phase.REDUCED},
 }
+
+
+class Iteration(NamedTuple):
+    """What is known in advance about an iteration of steps()."""
+
+    is_common: bool  # False if train.sync_seconds may make other workers skip the step
+    is_last: bool
+    is_idle: bool  # This worker mixes, but does not train.
+    absent_members: list[int]  # whose scripts do not see this iteration, because they idle
 
 
 class _BarrierReport(NamedTuple):
@@ -60,7 +73,10 @@ class Stepper:
         # first one of an optimizer step counts here.
         self.steps = 0
         self._is_counted = False
-        self._is_in_iteration = False
+        self.current_iteration: Iteration | None = None
+        self.tuner = AutoTuner(session) if facts.tunes_interval else None
+        self._weighted_steps = 1  # Without idle steps, all workers make equally many.
+        self._divergence_check = DivergenceCheck()
         self.next_bucket = 0
         self.may_step = not facts.needs_steps
         self.is_average = False  # All workers hold their average, and have made no step since.
@@ -71,34 +87,40 @@ class Stepper:
     def phase(self) -> Phase:
         return Phase.ENDED if self.session.has_ended else self._phase
 
+    @property
+    def is_idle(self) -> bool:
+        return self.current_iteration is not None and self.current_iteration.is_idle
+
     def enter(self, phase: Phase) -> None:
         assert phase in _NEXT_PHASES[self._phase], (self._phase, phase)
         self._phase = phase
 
     @contextlib.contextmanager
-    def iteration(self, is_common: bool) -> Iterator[None]:
+    def iteration(self, iteration: Iteration) -> Iterator[None]:
         """Encloses an iteration of steps(), which allows one step."""
         self.may_step = True
-        self._is_common = is_common
+        self._is_common = iteration.is_common
         self._is_counted = False
-        self._is_in_iteration = True
+        self.current_iteration = iteration
         try:
             yield
         finally:
             self.may_step = not self.session.facts.needs_steps
             self._is_counted = False
-            self._is_in_iteration = False
+            self.current_iteration = None
 
     def set_lrs(self) -> None:
         self.session.local_engine.set_lrs([*map(_loop_plan.learning_rate, self.session.groups())])
 
     def _set_tokens(self) -> None:
         if self.tokens.are_weights:
-            self.session.engine.set_tokens(self.tokens.count)
+            self.session.engine.set_tokens(self.tokens.weight(self._weighted_steps))
 
     def begin(self) -> None:
         session = self.session
         self.set_lrs()
+        if self.tuner is not None:
+            self._weighted_steps = self.tuner.begin_step(self.steps, trains=not self.is_idle)
         self._set_tokens()
         session.comm.progress.set_in_step(True)
         with session.abort_on_error(), _timeline.span("begin step"):
@@ -123,23 +145,39 @@ class Stepper:
     def end(self) -> None:
         session = self.session
         self._set_tokens()
-        while self.next_bucket < len(session.facts.bucket_ends):
-            self.mark_bucket_ready()
-        with _timeline.span("end step"):
-            session.engine.end_step()
+        if self.tuner is None:
+            self._end_in_engine()
+        else:
+            with self.tuner.end_of_step(self.steps, has_trained=not self.is_idle):
+                self._end_in_engine()
         if not self._is_counted:
             self.steps += 1
             self._is_counted = session.facts.defers_update
-        if self.tokens.are_taken and session.engine.mixes():
-            self.tokens.restart()
-            if session.was_rejected():
-                self._after_rejection()
-            if session.engine.do_anchors_differ():
-                _warnings.warn(
-                    "the sites' models differ after an outer step, which should give all the same "
-                    "bits. Check that they have the same build, and that no memory is faulty. A "
-                    "site that is started again takes over a peer's model"
-                )
+        if (session.facts.has_outer_step or self.tokens.are_taken) and session.engine.mixes():
+            self._after_outer_step()
+
+    def _end_in_engine(self) -> None:
+        while self.next_bucket < len(self.session.facts.bucket_ends):
+            self.mark_bucket_ready()
+        with _timeline.span("end step"):
+            self.session.engine.end_step()
+
+    def _after_outer_step(self) -> None:
+        session = self.session
+        engine = session.engine
+        self.tokens.restart()
+        if self.tokens.examples_per_step and not self.tokens.are_given:
+            self.tokens.check_partners(engine.shares(), engine.norms(), session.facts.takes_norms)
+        if session.was_rejected():
+            self._after_rejection()
+        elif not self.tokens.are_weights:  # A weighted step rejects what is not finite.
+            self._divergence_check.after_outer_step(session.comm, session.parameters)
+        if engine.do_anchors_differ():
+            _warnings.warn(
+                "the sites' models differ after an outer step, which should give all the same "
+                "bits. Check that they have the same build, and that no memory is faulty. A "
+                "site that is started again takes over a peer's model"
+            )
 
     def _after_rejection(self) -> None:
         session = self.session
@@ -149,7 +187,8 @@ class Stepper:
             _warnings.warn(
                 f"worker {session.plan.worker} got no weight in step {self.steps - 1}, because its "
                 "pseudo-gradient was not finite or too large (reject_above). It restarts from the "
-                "others' model, with a fresh inner optimizer"
+                "others' model, with a fresh inner optimizer. If this recurs, "
+                f"{DIVERGENCE_REMEDY}"
             )
 
     def after_script_step(self) -> None:
@@ -161,7 +200,8 @@ class Stepper:
 
     def after_step_without_engine(self) -> None:
         """Ends a step of plain all-reduce whose update the script skipped or made by itself."""
-        if not self._is_in_iteration:  # An iteration is one step, also with several optimizers.
+        # An iteration is one step, also with several optimizers.
+        if self.current_iteration is None:
             self._is_counted = False
 
     def skip_ahead(self, count: int) -> None:
@@ -207,16 +247,20 @@ class Stepper:
         self._complete_exchanges(reports)
         return [report.numbers for report in reports]
 
-    def barrier_for_average(self) -> None:
-        """Like `checked_barrier`, but the workers may differ by local steps, which need no peer."""
+    def barrier_for_average(self, holds_outer_model: bool) -> bool:
+        """Like `checked_barrier`, but the workers may differ by local steps, which need no peer.
+
+        Returns whether all of them hold the outer model of the same step.
+        """
         session = self.session
         # A process without a lane has posted nothing, but must decide like the rest of its worker.
         is_in_flight = session.facts.stays_in_flight or session.comm.has_pending
-        reports = self._gather(Call.AVERAGED, is_in_flight)
+        reports = self._gather(Call.AVERAGED, is_in_flight, holds_outer_model)
         # Plain all-reduce keeps workers in step by itself, and inside join() their steps differ.
         if not (session.options.legacy or session.facts.defers_update):
             self._compare_steps(reports)
         self._complete_exchanges(reports)
+        return all(report.numbers[1] and report.steps == self.steps for report in reports)
 
     def _gather(self, call: Call, *numbers: int) -> list[_BarrierReport]:
         self.session.check_usable()
@@ -237,7 +281,7 @@ class Stepper:
     def _compare_steps(self, reports: list[_BarrierReport]) -> None:
         """Raises or warns if the workers have made different numbers of steps.
 
-        The only number in each report says whether that worker may have an exchange in flight.
+        The first number in each report says whether that worker may have an exchange in flight.
         """
         session = self.session
         fewest = min(report.steps for report in reports)
@@ -251,7 +295,7 @@ class Stepper:
         )
         in_flight = [report for report in reports if report.numbers[0]]
         posted = max((report.steps + report.has_begun for report in in_flight), default=0)
-        is_unmatched = any(map(session.plan.engine_plan.mixes_in, range(fewest, posted)))
+        is_unmatched = any(map(session.local_engine.mixes_in, range(fewest, posted)))
         if is_unmatched or session.facts.workers_are_equal:
             raise RunError(
                 f"the workers are out of step: {difference}, so not all have taken part in the "

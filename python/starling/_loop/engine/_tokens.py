@@ -6,6 +6,9 @@ import math
 from starling import _warnings
 from starling._errors import ConfigError
 
+# With reject_above, one outer step without a weight may be a rejection.
+_STEPS_BESIDE_REJECTIONS = 3
+
 
 @dataclasses.dataclass
 class TokenCounter:
@@ -15,6 +18,34 @@ class TokenCounter:
     are_weights: bool  # whether it does, on which all workers agree before their first step
     are_given: bool = False  # whether this process's script reports tokens
     count: float = 0
+    examples_per_step: int = 0  # A framework's default weight, for a script that gives no tokens.
+    _has_given_up_examples: bool = False
+    _weighted: set[int] = dataclasses.field(default_factory=set)  # the sites seen with a weight
+    _unweighted_steps: int = 0
+
+    def set_examples_per_step(self, examples: int) -> None:
+        if not self._has_given_up_examples:
+            self.examples_per_step = examples
+
+    def weight(self, steps: int) -> float:
+        """Returns this process's weight in an outer step, if it has trained for `steps`."""
+        return self.count if self.are_given else self.examples_per_step * steps
+
+    def check_partners(self, shares: list[float], norms: list[float], may_reject: bool) -> None:
+        """Gives up the default weight if a site has none, which would otherwise never count."""
+        self._weighted.update(site for site, share in enumerate(shares) if share)
+        trained = {site for site, norm in enumerate(norms) if 0 < norm < math.inf}
+        unweighted = trained - self._weighted
+        self._unweighted_steps = self._unweighted_steps + 1 if unweighted and any(shares) else 0
+        if self._unweighted_steps < (_STEPS_BESIDE_REJECTIONS if may_reject else 1):
+            return
+        self._has_given_up_examples = True
+        self.examples_per_step = 0
+        _warnings.warn(
+            f"site {min(unweighted)} reports neither tokens nor examples, so it had no weight in "
+            "the last outer step. From now on this site does not count its examples either. Call "
+            "add_tokens() at all sites, or pass equal_weights=True"
+        )
 
     def add(self, tokens: float, is_first_step: bool) -> None:
         try:

@@ -34,8 +34,13 @@ class LaneEngine:
     def set_tokens(self, tokens: float) -> None:
         self._tokens = tokens
 
+    def set_interval(self, interval: int, trained_steps: int) -> None:
+        self._local_engine.set_interval(interval, trained_steps)
+        for lane in self._lanes.local:
+            lane.engine.set_interval(interval, trained_steps)
+
     def begin_step(self) -> None:
-        self._mixes = self._plan.engine_plan.mixes_in(self._local_engine.steps())
+        self._mixes = self._local_engine.mixes_in(self._local_engine.steps())
 
     def bucket_ready(self, bucket: int) -> None:
         pass
@@ -49,7 +54,7 @@ class LaneEngine:
             self._lanes.push_state(local_engine)
         self._may_be_edited = False
         local_engine.local_step()
-        if self._mixes or plan.engine_plan.mixes_in(step - plan.facts.delay):
+        if self._mixes or local_engine.mixes_in(step - plan.facts.delay):
             self._step_in_lanes(step)
 
     def _step_in_lanes(self, step: int) -> None:

@@ -27,6 +27,8 @@ class _SiteStatus:
     do_all_stop: bool = False
     failure: str = ""
     waited: float = 0
+    training_share: float = 1
+    learners: int = 0
 
 
 class _ProcessStatus(NamedTuple):
@@ -104,6 +106,17 @@ class LaneMembers(LaneObserver):
     def waited(self) -> float:
         return self._worst_agent().waited() if self._agents else self._received.waited
 
+    def training_share(self) -> float:
+        shares = (agent.training_share() for agent in self._agents)
+        return min(shares, default=self._received.training_share)
+
+    def learners(self) -> int:
+        return self._worst_agent().learners() if self._agents else self._received.learners
+
+    def excuse_waits(self) -> None:
+        for agent in self._agents:
+            agent.excuse_waits()
+
     def agent(self) -> Agent | None:
         return self if self._on_abandon else None
 
@@ -119,6 +132,8 @@ class LaneMembers(LaneObserver):
                 do_all_stop=self.do_all_stop(),
                 failure=self.failure(),
                 waited=self.waited(),
+                training_share=self.training_share(),
+                learners=self.learners(),
             )
         return _ProcessStatus(site, self._stops_all, self.lanes_of_run())
 

@@ -7,9 +7,15 @@ import torch
 
 from starling import _torch_internals, _warnings
 from starling._comm._communicator import Communicator
+from starling._gpu._pieces import pieces
 from starling._loop.model._parameters import Parameters, checksum, is_sharded, local
 
 _SAMPLES_PER_TENSOR = 8
+_MOST_CHECKED = 1 << 20  # weights, by DivergenceCheck
+DIVERGENCE_REMEDY = (
+    "halve the learning rate, or use methods/qsgd, which averages compressed gradients in every "
+    "step"
+)
 
 
 def _is_due(count: int) -> bool:
@@ -174,4 +180,32 @@ class ReplicaEqualityCheck:
             f"the workers' {self._parameters.names[differs.tolist().index(True)]} differ, although "
             "they get the same gradients. Each must make the same updates: none may skip a step, "
             "edit weights or set a learning rate by itself"
+        )
+
+
+class DivergenceCheck:
+    """Warns once when an outer step has left weights that are not finite."""
+
+    def __init__(self) -> None:
+        self._flags: _AsyncHostFlags | None = None
+        self._has_warned = False
+
+    def after_outer_step(self, comm: Communicator, parameters: Parameters) -> None:
+        if self._has_warned:
+            return
+        if self._flags is None:
+            self._flags = _AsyncHostFlags(1, comm)
+        was_finite = self._flags.receive(waits=False)
+        # A divergence reaches the last layer within a step, and reading only that is cheap.
+        is_cheap = parameters.device.type == "cpu" and parameters.x.numel() <= _MOST_CHECKED
+        weights = parameters.x if is_cheap else pieces(local(parameters.params[0]))[0]
+        if was_finite is None or was_finite:
+            was_finite = self._flags.send(weights.sum(dtype=parameters.dtype).isfinite().view(1))
+        if was_finite is None or was_finite or comm.has_aborted:
+            return
+        self._has_warned = True
+        _warnings.warn(
+            "an outer step is not finite, so the model has diverged. A learning rate that suits "
+            "the batch of all workers can be too high for the local steps of one. Resume from a "
+            f"checkpoint, and {DIVERGENCE_REMEDY}"
         )

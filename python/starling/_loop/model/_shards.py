@@ -57,3 +57,7 @@ class SumOverShards:
             dist.all_gather(parts, local_sums, group)  # An all-reduce would add in any order.
             sums = torch.stack(parts).cpu().sum(0)
         return sums[0].item() / self._replica_count, sums[1].item()
+
+    def total(self, value: float) -> float:
+        """Returns the sum of any number over the worker's processes."""
+        return self(0, value)[1]

@@ -40,6 +40,7 @@ class Facts:
     takes_shards: bool
     has_outer_step: bool  # These two are as in python/loop/loop_plan.h.
     stays_in_flight: bool
+    tunes_interval: bool  # With method="auto", `every_steps` is only the first interval.
     delay: int  # steps from a mixing to its outer step
 
     @classmethod

@@ -18,6 +18,7 @@ from starling._loop.model._in_place import InPlaceParameters, InPlaceParametersW
 from starling._loop.model._inner_optimizer import InnerOptimizer
 from starling._loop.model._shard_layout import unwrapped_name
 from starling._loop.model._shards import SumOverShards
+from starling._loop.plan import _auto_request
 from starling._loop.plan._facts import Facts
 from starling._loop.plan._options import Options
 
@@ -106,11 +107,14 @@ class Plan:
         # A GPU gains nothing from small pieces, unless they overlap with the backward pass.
         self.is_whole = not (mesh.has_cpus or options.in_backward)
         saves_memory = self.is_whole and not (options.deterministic or options.legacy)
-        source = _config.source(options.method)
+        self.asked = _auto_request.resolve(options)
+        source = _config.source(self.asked.method)
         self._request: _engine.PlanRequest = dict(
             text=source.text,
             file_or_recipe=source.file_or_recipe or "",
-            set=_config.assignments(options.overrides),
+            set=_config.assignments(self.asked.overrides),
+            # The parts of a model that mix apart would choose different intervals.
+            tunes_interval=self.asked.is_auto and options.process_group is None,
             workers=mesh.workers,
             workers_per_node=mesh.workers_per_node,
             sites=sites,
@@ -141,6 +145,11 @@ class Plan:
                 parameters = in_place_class(model, groups, also, parameters.sharded)
                 self.parameters = parameters
                 self.inner = None if optimizer is None else InnerOptimizer(optimizer, parameters)
+        if self.asked.is_auto and not self.facts.tunes_interval:
+            self._add_note(
+                'method="auto" chooses no interval with process_group=, train.sync_seconds or '
+                f"another algorithm, so mixing.every_steps stays {self.facts.every_steps}"
+            )
         if options.process_group is not None:
             self._check_with_process_group()
         if self.inner and self.facts.workers > 1 and not (self.facts.replicated or options.legacy):
@@ -286,6 +295,12 @@ class Plan:
             [line(name, tensor) for name, tensor in named if id(tensor) not in excluded_ids],
         )
 
+    def _digest_of_method(self) -> str:
+        method = self.facts.method, self.facts.clip_norm
+        if self.facts.tunes_interval:
+            return digest((method, "auto", self.asked.sets_interval))
+        return digest(method)
+
     def agreement(self, among_sites: bool = False) -> Agreement:
         """Returns what all workers must agree on. Sites need not hold the model alike."""
         parameters = self.parameters
@@ -297,7 +312,7 @@ class Plan:
         return {
             Term.TRAINED: digest(trained),
             Term.FROZEN: digest(others),
-            Term.METHOD: digest((facts.method, facts.clip_norm)),
+            Term.METHOD: self._digest_of_method(),
             Term.BUCKETS: digest(list(facts.bucket_ends)),
             Term.IN_BACKWARD: bool(options.in_backward),
             Term.DETERMINISTIC: bool(options.deterministic),

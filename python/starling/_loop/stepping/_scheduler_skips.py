@@ -260,7 +260,7 @@ class SchedulerSkips:
 
 def _warn_of_correction(scheduler: Scheduler, step: int, where: str) -> None:
     _warnings.warn(
-        f"after steps that train.sync_seconds has skipped, the {type(scheduler).__name__} was "
+        f"after steps that this slow worker has skipped, the {type(scheduler).__name__} was "
         f"{where}. The learning rate is corrected after step {step}. To avoid this, step a "
         "scheduler in every iteration, or at the end of each epoch"
     )

@@ -1,20 +1,39 @@
 """steps(): counts a run's steps, and lets its members change between them."""
 
+import functools
 import math
-from collections.abc import Iterable, Iterator
+from collections.abc import Generator, Iterable, Iterator
+from typing import NamedTuple
 
 import torch
 
+from starling import _engine, _warnings
 from starling._errors import ConfigError, Error, RunError
 from starling._loop.checkpoints._state_transfer import StateTransfer, check_share
 from starling._loop.engine._elastic_membership import ElasticMembership
 from starling._loop.engine._session import Session
 from starling._loop.engine._state_reconciler import StateReconciler
-from starling._loop.engine._stepper import Stepper
+from starling._loop.engine._stepper import Iteration, Stepper
 from starling._loop.model._optimizer_patch import StateDictMethods
 from starling._loop.stepping import _schedulers
 from starling._loop.stepping._mode import StepMode
+from starling._loop.stepping._scheduler_skips import SchedulerSkips
 from starling._loop.stepping._timed_interval import TimedInterval
+
+
+class Idling(NamedTuple):
+    """How a loop treats the idle steps that method="auto" gives to a slow site."""
+
+    is_allowed: bool
+    is_yielded: bool  # The caller then leaves out their forward and backward passes.
+
+
+def _warn_of_idle_iterations() -> None:
+    _warnings.warn(
+        "this site is slower than the others, so steps() leaves out some of its iterations. It "
+        f"keeps those in which step or step + 1 is a multiple of {_engine.IDLE_PERIOD}, so save "
+        "and evaluate there, or pass idle_steps=False"
+    )
 
 
 def _next_step(
@@ -61,6 +80,7 @@ def steps(
     torch_state: StateDictMethods,
     total: int,
     share: Iterable[object],
+    idling: Idling,
 ) -> Iterator[int]:
     """Checks the arguments at once, and returns an iterator over the numbers of the steps."""
     session = stepper.session
@@ -70,14 +90,43 @@ def steps(
     objects = check_share(share, is_sent=session.facts.is_elastic)
     interval = TimedInterval(stepper, total, objects)
 
-    def iteration(step: int) -> Iterator[int]:
+    tuner = stepper.tuner
+    if tuner is not None:
+        tuner.enter_loop(total, idling.is_allowed)
+    skips_iterations = tuner is not None and session.facts.is_elastic and not idling.is_yielded
+    scheduler_skips = SchedulerSkips(objects) if skips_iterations else None
+    warn_once = functools.cache(_warn_of_idle_iterations)
+
+    def plan(step: int) -> Iteration:
+        idle_members = tuner.idle_members(step) if tuner else []
+        return Iteration(
+            is_common=interval.before(step),
+            is_last=step + 1 >= total or session.membership.do_all_stop,
+            is_idle=session.plan.worker in idle_members and idling.is_allowed,
+            absent_members=idle_members if skips_iterations else [],
+        )
+
+    def iteration(step: int) -> Generator[int, None, bool]:
+        """Returns whether the script has seen it."""
         dropped = mode.dropped_gradients
-        with stepper.iteration(is_common=interval.before(step)):
-            yield step
+        planned = plan(step)
+        is_skipped = planned.is_idle and skips_iterations
+        if scheduler_skips:
+            scheduler_skips.before()
+        with stepper.iteration(planned):
+            if is_skipped:
+                warn_once()
+                mode.skip()
+            else:
+                yield step
+        has_updated = mode.dropped_gradients == dropped
         with session.abort_on_error():
             if session.local_engine.steps() == step:
                 mode.after_iteration_without_step(step)
-            interval.after(step, has_updated=mode.dropped_gradients == dropped)
+            interval.after(step, has_updated)
+            if scheduler_skips:
+                scheduler_skips.after(step, has_updated, skipped=int(is_skipped))
+        return not is_skipped
 
     def fixed_steps() -> Iterator[int]:
         while (step := session.local_engine.steps()) < total:
@@ -97,9 +146,10 @@ def steps(
                 if step is None or step >= total:
                     return
                 mode.forget_until(step)
-                yield from iteration(step)
+                was_seen = yield from iteration(step)
                 transfer.after_step()
-                membership.preemption.after_iteration()
+                if was_seen:
+                    membership.preemption.after_iteration()
         if not is_past:
             _check_end(membership)
 

@@ -72,5 +72,4 @@ class TimedInterval:
         is_up = elapsed * (1 + 1 / self._steps_made) >= seconds
         if self._sum_over_shards is None:
             return is_up
-        _, late_processes = self._sum_over_shards(0, is_up)
-        return late_processes > 0
+        return self._sum_over_shards.total(is_up) > 0

@@ -1,0 +1,173 @@
+"""method="auto": measures the first steps and exchanges, and lets the runtime model choose.
+
+A measurement begins at the start and after each change of members. It ends in a mixing, in which
+the members gather their times, so that all compute the same choice. Which steps make collectives
+follows from AutoSchedule alone, and is therefore the same in a resumed run and in a replay.
+"""
+
+import contextlib
+import dataclasses
+import math
+import sys
+from collections.abc import Iterator
+
+from starling import _engine
+from starling._loop.engine import _auto_report
+from starling._loop.engine._auto_schedule import AutoSchedule, Choice, read_choices
+from starling._loop.engine._auto_timing import StepTimer, WorkerTimes
+from starling._loop.engine._session import Session
+
+_MEASURED_STEPS = 8
+_LONGEST_INTERVAL = 500
+_FEWEST_MIXINGS = 8  # in a run whose length is known
+_DOWNLOAD_HEADROOM = 2  # Half of the link is left for the model of a site that joins.
+
+
+class AutoTuner:
+    """Chooses one training's interval and idle steps, together with the other members."""
+
+    def __init__(self, session: Session) -> None:
+        self._session = session
+        self._worker = session.plan.worker
+        recorded = session.plan.asked.recorded_choices
+        self._recorded = None if recorded is None else read_choices(recorded)
+        self.schedule = AutoSchedule(self._recorded or [Choice(0, session.facts.every_steps)])
+        self._timer = StepTimer(session)
+        self._total: float = math.inf
+        self._may_idle = False
+        self._trained_steps = 0  # by this worker since the last mixing
+        self._reported: object = None
+
+    def enter_loop(self, total: float, may_idle: bool) -> None:
+        self._total = total
+        self._may_idle = may_idle and self._session.options.site is not None
+
+    def restore(self, schedule: AutoSchedule | None, step: int, has_own_progress: bool) -> None:
+        """Takes the state of a checkpoint or of a peer. Without one it measures anew."""
+        session = self._session
+        first = Choice(0, session.facts.every_steps)
+        schedule = schedule or AutoSchedule([first], interval_begin=step)
+        self.schedule = dataclasses.replace(schedule, choices=self._recorded or schedule.choices)
+        if session.plan.asked.sets_interval:
+            self._adopt(step, first.every_steps, self.schedule.at(step).trained_steps)
+        self._timer = StepTimer(session)
+        self._trained_steps = 0
+        if has_own_progress:
+            earlier = self.trained_before(schedule.interval_begin)
+            self._trained_steps = self.trained_before(step) - earlier
+
+    def trained_before(self, step: int) -> int:
+        return self.schedule.trained_before(self._worker, step)
+
+    def idle_members(self, step: int) -> list[int]:
+        """Returns those that do not train in `step`. All train in a step that ends a loop."""
+        self._follow_members(step)
+        membership = self._session.membership
+        if step + 1 >= self._total or membership.do_all_stop or membership.has_parted:
+            return []
+        choice = self.schedule.at(step)
+        return [member for member in self.schedule.members if not choice.trains(member, step)]
+
+    def begin_step(self, step: int, trains: bool) -> int:
+        """Returns in how many steps of this interval the worker trains, up to this one."""
+        self._follow_members(step)
+        self._trained_steps += trains
+        self._session.engine.set_interval(self.schedule.at(step).every_steps, self._trained_steps)
+        return self._trained_steps
+
+    @contextlib.contextmanager
+    def end_of_step(self, step: int, has_trained: bool) -> Iterator[None]:
+        """Encloses the update and the mixing."""
+        mixes = self._session.engine.mixes()
+        first = self.schedule.measures_from
+        if first is None:
+            yield
+        else:
+            is_last = mixes and step + 1 >= first + _MEASURED_STEPS
+            # A probe gives up the overlap. Only new connections need several, to reach their rate.
+            probes = is_last or (mixes and not self.schedule.measured_interval)
+            with self._timer.end_of_step(has_trained, probes):
+                yield
+            if is_last:
+                self._choose(step + 1)
+            self._session.membership.excuse_waits()
+        if mixes:
+            self._trained_steps = 0
+            self.schedule.after_mixing(step)
+
+    def _adopt(self, step: int, interval: int, trained_steps: tuple[int, ...]) -> None:
+        if self._session.plan.asked.sets_interval:
+            interval = self._session.facts.every_steps
+        if self._recorded is None:
+            self.schedule.add(Choice(step, interval, trained_steps))
+
+    def _follow_members(self, step: int) -> None:
+        """After a change, extrapolates the interval from the last measurement."""
+        schedule = self.schedule
+        members = self._session.membership.members
+        learners = self._session.membership.learners
+        if members == schedule.members and learners == schedule.learners:
+            return
+        if members != schedule.members:
+            self._timer = StepTimer(self._session)
+        has_lost_any = not set(schedule.members) <= set(members)
+        schedule.set_members(step, members, learners)
+        messages = len(members) - 1
+        if learners:  # A donor forwards the messages of all members to each learner.
+            messages = _DOWNLOAD_HEADROOM * (messages + learners * len(members))
+        needed = min(math.ceil(messages * schedule.message_steps), _LONGEST_INTERVAL)
+        interval = max(needed, schedule.measured_interval, self._session.facts.every_steps)
+        if schedule.measures_from is None and not learners:
+            interval = schedule.measured_interval or interval
+        self._adopt(step, interval, () if has_lost_any else schedule.at(step).trained_steps)
+
+    def _choose(self, step: int) -> None:
+        total = self._total if math.isfinite(self._total) else 0
+        times = self._timer.gather(self._may_idle, total)
+        # A member that has only idled or has just resumed has timed nothing, so the next mixing
+        # tries again.
+        if len(times) < 2 or not all(one.step_ms > 0 for one in times.values()):
+            return
+        result = self._ask_runtime_model(list(times.values()))
+        trained = dict(zip(times, result.trained_steps, strict=True))
+        by_worker = tuple(trained.get(one, _engine.IDLE_PERIOD) for one in range(max(times) + 1))
+        self._adopt(
+            step, result.interval, by_worker if min(by_worker) < _engine.IDLE_PERIOD else ()
+        )
+        exchange_ms = max(one.exchange_ms for one in times.values())
+        fastest_ms = min(one.step_ms for one in times.values())
+        self.schedule.end_measurement(result.interval, exchange_ms / (len(times) - 1) / fastest_ms)
+        self._report(result, list(times))
+
+    def _ask_runtime_model(self, times: list[WorkerTimes]) -> _engine.IntervalChoice:
+        session = self._session
+        worst = WorkerTimes(*map(max, zip(*times, strict=True)))
+        shortest = 1
+        longest = _LONGEST_INTERVAL
+        if session.plan.asked.sets_interval:
+            shortest = session.facts.every_steps
+            longest = shortest
+        elif worst.total_steps:
+            longest = min(longest, max(1, int(worst.total_steps) // _FEWEST_MIXINGS))
+        latency_ms = min(worst.exchange_ms, *(one.latency_ms for one in times))
+        tensors = session.parameters.of_worker
+        return _engine.choose_interval(
+            step_ms=[one.step_ms for one in times],
+            may_idle=[one.may_idle == 1 for one in times],
+            compression_ms=worst.compression_ms,
+            latency_ms=latency_ms,
+            ms_per_mb=(worst.exchange_ms - latency_ms) / max(worst.exchange_mb, 1e-6),
+            exchange_mb=worst.exchange_mb,
+            model_mb=sum(tensor.numel() * tensor.element_size() for tensor in tensors) / 1e6,
+            shortest=shortest,
+            longest=longest,
+        )
+
+    def _report(self, result: _engine.IntervalChoice, members: list[int]) -> None:
+        session = self._session
+        choice = result.interval, result.trained_steps
+        if choice == self._reported or self._recorded is not None or not session.mesh.is_first:
+            return
+        self._reported = choice
+        sentences = _auto_report.describe(result, members, session.plan.asked)
+        print(f"starling: {' '.join(sentences)}\n", end="", file=sys.stderr, flush=True)
