@@ -1,6 +1,7 @@
 #include "cluster/interval_choice.h"
 
 #include <algorithm>
+#include <cmath>
 
 #include "cluster/closed_forms.h"
 #include "cluster/exchange_costs.h"
@@ -67,16 +68,22 @@ IntervalChoice ChooseInterval(const IntervalProblem& problem) {
   }
 
   const ExchangeCost link{problem.latency_ms + lag_ms, problem.ms_per_mb};
-  StepWork interval;
-  interval.mb = {problem.exchange_mb};
-  for (choice.interval = problem.shortest;; ++choice.interval) {
-    interval.forward_ms = static_cast<double>(choice.interval) * mean_step_ms;
-    const bool hides = kLinkHeadroom * link.Ms(problem.exchange_mb) <= interval.forward_ms;
-    const bool is_cheap = problem.compression_ms <= kMostCompressionShare * interval.forward_ms;
-    if ((hides && is_cheap) || choice.interval >= problem.longest) break;
-  }
+  const auto steps_for = [&](double ms) {
+    const double steps = std::ceil(ms / mean_step_ms);
+    return static_cast<int64_t>(std::clamp(steps, 1.0, static_cast<double>(problem.longest)));
+  };
+  const int64_t hiding = steps_for(kLinkHeadroom * link.Ms(problem.exchange_mb));
+  const int64_t amortizing = steps_for(problem.compression_ms / kMostCompressionShare);
+  choice.interval = std::max({problem.shortest, hiding, amortizing});
+  // An earlier delay costs another pass over the model, which pays only if it is much earlier.
+  choice.delay = 2 * hiding < choice.interval ? hiding : choice.interval;
+  if (problem.delay > 0) choice.delay = std::min(problem.delay, choice.interval);
 
-  const double interval_ms = OverlappedStepMs(interval, link) + problem.compression_ms;
+  StepWork overlap;
+  overlap.forward_ms = static_cast<double>(choice.delay) * mean_step_ms;
+  overlap.mb = {problem.exchange_mb};
+  const double rest_ms = static_cast<double>(choice.interval - choice.delay) * mean_step_ms;
+  const double interval_ms = OverlappedStepMs(overlap, link) + rest_ms + problem.compression_ms;
   const double fastest_ms = *std::min_element(problem.step_ms.begin(), problem.step_ms.end());
   const auto workers = static_cast<double>(problem.step_ms.size());
   const double trained = trained_per_step * static_cast<double>(choice.interval);

@@ -20,6 +20,7 @@ struct IntervalProblem {
   double ms_per_mb = 0;         // of the slowest uplink
   double exchange_mb = 0;       // that a worker sends in a mixing
   double model_mb = 0;          // of the gradients that all-reduce would send
+  int64_t delay = 0;            // if the user has set one
   int64_t shortest = 1;
   int64_t longest = 1;
 };
@@ -28,6 +29,7 @@ struct IntervalProblem {
 // those that they would train apart.
 struct IntervalChoice {
   int64_t interval = 1;
+  int64_t delay = 1;               // the steps that hide the exchange, at most `interval`
   std::vector<int> trained_steps;  // by worker, of each kIdlePeriod steps; at least 2
   double goodput = 0;
   double goodput_of_fastest = 0;  // if it trained alone, and the others not at all

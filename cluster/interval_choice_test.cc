@@ -23,6 +23,7 @@ TEST(IntervalChoice, IsTheShortestThatHidesTheExchange) {
   EXPECT_EQ(ChooseInterval(TwoSitesAt(500)).interval, 1);
   const IntervalChoice slow_link = ChooseInterval(TwoSitesAt(100));
   EXPECT_EQ(slow_link.interval, 4);
+  EXPECT_EQ(slow_link.delay, 4);
   EXPECT_DOUBLE_EQ(slow_link.goodput, 1);
   EXPECT_LT(slow_link.goodput_of_all_reduce, 0.01);
   EXPECT_GT(ChooseInterval(TwoSitesAt(100'000)).goodput_of_all_reduce, 0.98);
@@ -32,6 +33,7 @@ TEST(IntervalChoice, CountsTheCompressorsTime) {
   IntervalProblem problem = TwoSitesAt(500);
   problem.compression_ms = 1000;
   EXPECT_EQ(ChooseInterval(problem).interval, 9);
+  EXPECT_EQ(ChooseInterval(problem).delay, 1);
   EXPECT_DOUBLE_EQ(ChooseInterval(problem).goodput, 27.0 / 28);
 }
 

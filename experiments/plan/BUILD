@@ -129,6 +129,7 @@ starling_library(
         "//optim:algorithm",
         "//optim:condition_options",
         "//optim:engine",
+        "//optim:overlap_control",
         "//optim:schedule",
         "//optim:worker",
         "//topology",

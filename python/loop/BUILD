@@ -46,7 +46,7 @@ starling_library(
         "//experiments/plan:mixing_plan",
         "//experiments/plan/compatibility",
         "//experiments/training/rehearsal:verify_mixing",
-        "//optim:flexible_intervals",
+        "//optim:overlap_control",
         "//topology/analysis",
     ],
 )
@@ -126,7 +126,7 @@ starling_library(
         "//core:status",
         "//optim:buffer_weights",
         "//optim:engine",
-        "//optim:flexible_intervals",
+        "//optim:overlap_control",
     ],
 )
 

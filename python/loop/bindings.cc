@@ -103,6 +103,7 @@ std::shared_ptr<LoopPlan> MakePlan(const py::kwargs& given) {
   request.saves_gpu_memory = given["saves_gpu_memory"].cast<bool>();
   request.narrow_vectors = given["narrow_vectors"].cast<bool>();
   request.tunes_interval = given["tunes_interval"].cast<bool>();
+  request.inner_is_sgd = given["inner_is_sgd"].cast<bool>();
   request.sharded = given["sharded"].cast<bool>();
   request.one_update = given["one_update"].cast<bool>();
   request.may_send_x = given["may_send_x"].cast<bool>();
@@ -164,6 +165,8 @@ py::dict FactsOf(const LoopPlan& plan) {
   facts["has_outer_step"] = plan.has_outer_step;
   facts["stays_in_flight"] = plan.stays_in_flight;
   facts["tunes_interval"] = plan.tunes_interval;
+  facts["inner_is_sgd"] = plan.inner_is_sgd;
+  facts["keeps_local_steps"] = plan.has_overlap_control;
   facts["delay"] = plan.facts.steps_in_flight;
   return facts;
 }
@@ -244,12 +247,14 @@ STARLING_BINDINGS(module) {
     problem.ms_per_mb = given["ms_per_mb"].cast<double>();
     problem.exchange_mb = given["exchange_mb"].cast<double>();
     problem.model_mb = given["model_mb"].cast<double>();
+    problem.delay = given["delay"].cast<int64_t>();
     problem.shortest = given["shortest"].cast<int64_t>();
     problem.longest = given["longest"].cast<int64_t>();
     return ChooseInterval(problem);
   });
   py::class_<IntervalChoice>(module, "IntervalChoice")
       .def_readonly("interval", &IntervalChoice::interval)
+      .def_readonly("delay", &IntervalChoice::delay)
       .def_readonly("trained_steps", &IntervalChoice::trained_steps)
       .def_readonly("goodput", &IntervalChoice::goodput)
       .def_readonly("goodput_of_fastest", &IntervalChoice::goodput_of_fastest)
@@ -262,7 +267,7 @@ STARLING_BINDINGS(module) {
       .def("check_same_method", [](const LoopPlan& plan, const std::string& saved) {
         std::set<std::string> ignored;
         if (plan.replicated) ignored.insert("mixing.precision");
-        if (plan.has_flexible_intervals) ignored.insert("mixing.every_steps");
+        if (plan.has_overlap_control) ignored = {"mixing.every_steps", "algorithm.config.delay"};
         InEngine([&] { return CheckSameMethod(saved, plan.config, ignored); });
       });
 

@@ -14,7 +14,7 @@
 #include "experiments/plan/compatibility/compatibility.h"
 #include "experiments/plan/make_plugin.h"
 #include "experiments/training/rehearsal/verify_mixing.h"
-#include "optim/flexible_intervals.h"
+#include "optim/overlap_control.h"
 #include "python/loop/torch_device.h"
 #include "topology/analysis/analysis.h"
 
@@ -166,8 +166,8 @@ absl::Status Classify(LoopPlan* plan) {
   const Experiment& config = plan->config;
   ASSIGN_OR_RETURN(const auto algorithm, MakePlugin<Algorithm>(config.algorithm(), {}, {}));
   const std::string& name = config.algorithm().name();
-  plan->has_flexible_intervals = dynamic_cast<FlexibleIntervals*>(algorithm.get()) != nullptr;
-  plan->has_outer_step = plan->has_flexible_intervals || name == "diloco" ||
+  plan->has_overlap_control = dynamic_cast<OverlapControl*>(algorithm.get()) != nullptr;
+  plan->has_outer_step = plan->has_overlap_control || name == "diloco" ||
                          (name == "local_sgd" && algorithm->catch_up() != nullptr);
   const AlgorithmFacts::Exchange& exchange = plan->facts.exchange;
   plan->stays_in_flight = plan->facts.steps_in_flight > 0 || config.mixing().staleness() > 0 ||
@@ -180,6 +180,7 @@ absl::Status Fill(const LoopRequest& request, LoopPlan* plan) {
   const Experiment& config = method.config;
   plan->notes = method.notes;
   plan->has_inner = request.method.has_inner;
+  plan->inner_is_sgd = plan->has_inner ? request.inner_is_sgd : config.optimizer().name() == "sgd";
   plan->on_gpu = request.method.on_gpu;
   plan->members = method.members;
   plan->sync_seconds = method.sync_seconds;
@@ -217,8 +218,7 @@ absl::Status Fill(const LoopRequest& request, LoopPlan* plan) {
   }
   if (!plan->members) plan->subgroups = SubgroupsOf(plan->topology.get());
   RETURN_IF_ERROR(Classify(plan));
-  plan->tunes_interval =
-      request.tunes_interval && plan->has_flexible_intervals && !plan->sync_seconds;
+  plan->tunes_interval = request.tunes_interval && plan->has_overlap_control && !plan->sync_seconds;
   const DType narrow = config.mixing().precision() == Mixing::F16 ? DType::kF16 : DType::kBF16;
   plan->vector_type = request.narrow_vectors ? narrow : plan->dtype;
   LayOut(request, plan);

@@ -40,6 +40,7 @@ struct LoopRequest {
 
   bool saves_gpu_memory = false;  // All workers are on GPUs, and may work piece by piece.
   bool narrow_vectors = false;    // x and g have the type of mixing.precision.
+  bool inner_is_sgd = false;      // The torch optimizer, if any, is SGD.
   bool tunes_interval = false;    // The loop chooses the interval, as under method="auto".
 };
 
@@ -50,6 +51,7 @@ struct LoopPlan : MixingPlan {
   std::vector<double> lrs;    // by group, at the start
   int reference = 0;          // the group whose learning rate the algorithm is told
   bool has_inner = false;
+  bool inner_is_sgd = false;  // of the torch optimizer, or else of the config's
   bool on_gpu = false;
   bool may_send_x = false;
   bool offload = false;
@@ -73,9 +75,9 @@ struct LoopPlan : MixingPlan {
   // It is of the DiLoCo family: the update comes first, the rest needs no gradient and happens only
   // around a mixing, and all of its vectors are laid out as x is.
   bool has_outer_step = false;
-  bool stays_in_flight = false;         // An exchange is meant to outlast its step.
-  bool has_flexible_intervals = false;  // The algorithm is a FlexibleIntervals.
-  bool tunes_interval = false;          // as in LoopRequest, if the algorithm allows it
+  bool stays_in_flight = false;      // An exchange is meant to outlast its step.
+  bool has_overlap_control = false;  // The algorithm is a OverlapControl.
+  bool tunes_interval = false;       // as in LoopRequest, if the algorithm allows it
 };
 
 // Returns those with whom `worker` ever exchanges messages by the topology, beside sums.

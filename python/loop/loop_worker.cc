@@ -8,7 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "core/status.h"
 #include "optim/buffer_weights.h"
-#include "optim/flexible_intervals.h"
+#include "optim/overlap_control.h"
 
 namespace starling {
 namespace {
@@ -50,6 +50,9 @@ absl::StatusOr<std::unique_ptr<LoopWorker>> LoopWorker::Start(
     comm = worker->splitter_.get();
   }
   ASSIGN_OR_RETURN(Engine::Parts parts, EnginePartsOf(*plan, comm, &plan->layout));
+  if (plan->has_overlap_control) {
+    dynamic_cast<OverlapControl&>(*parts.algorithm).SetInnerIsSgd(plan->inner_is_sgd);
+  }
   parts.worker.sum_over_shards = std::move(peers.sum_over_shards);
   parts.worker.outcome = &worker->outcome_;
   parts.worker.log = [logged = &worker->logged_](absl::string_view name, double value) {
@@ -112,9 +115,9 @@ void LoopWorker::SetTokens(double tokens) {
   engine_->SetTokens(tokens);
 }
 
-void LoopWorker::SetInterval(int64_t interval, int64_t trained_steps) {
+void LoopWorker::SetInterval(int64_t interval, bool applies_mean, int64_t trained_steps) {
   interval_ = interval;
-  dynamic_cast<FlexibleIntervals&>(*engine_->algorithm()).SetTrainedSteps(trained_steps);
+  dynamic_cast<OverlapControl&>(*engine_->algorithm()).SetNextStep(applies_mean, trained_steps);
 }
 
 bool LoopWorker::MixesIn(int64_t step) const {

@@ -54,8 +54,8 @@ class LoopWorker {
   void SetTokens(double tokens);
 
   // With LoopPlan::tunes_interval, replaces mixing.every_steps from the next step on.
-  // `trained_steps` are as in FlexibleIntervals.
-  void SetInterval(int64_t interval, int64_t trained_steps);
+  // The other arguments are as in OverlapControl.
+  void SetInterval(int64_t interval, bool applies_mean, int64_t trained_steps);
   bool MixesIn(int64_t step) const;
 
   absl::Status BeginStep();

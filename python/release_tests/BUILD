@@ -52,6 +52,7 @@ GUIDES = [
 ]
 
 SITES = [
+    "auto_sites_test.py",
     "lanes_test.py",
     "sync_seconds_test.py",
     "site_checks_test.py",
@@ -140,6 +141,7 @@ filegroup(
     name = "support",
     srcs = [
         "apis.py",
+        "fake_times.py",
         "forked_job.py",
         "requirements.txt",
         "site_jobs.py",

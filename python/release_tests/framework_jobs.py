@@ -75,7 +75,7 @@ class Job:
         self.step: Callable[[], int] = int  # as the framework counts
         self.model = Model(self._see)
         self.loader = DataLoader(_numbers(self.examples), BATCH, self.shuffle)
-        self.options["method"] = {"algorithm": "diloco", "mixing": {"every_steps": EVERY}}
+        self.options.setdefault("method", {"algorithm": "diloco", "mixing": {"every_steps": EVERY}})
         outer = {"algorithm.config.outer_lr": 1, "algorithm.config.outer_momentum": 0}
         self.options["set"] = outer | self.options.get("set", {})
         torch.manual_seed(0)

@@ -10,6 +10,7 @@ import signal
 import sys
 import time
 import unittest
+from unittest import mock
 
 import datasets
 import numpy
@@ -18,9 +19,11 @@ import tokenizers
 import torch
 import transformers
 from apis import told
+from fake_times import pretend
 from framework_jobs import BATCH, DECAY, EVERY, LR, PER_STEP, Job, Model, X, as_under_torchrun
 from lightning.pytorch.utilities.exceptions import SIGTERMException
 from site_jobs import is_said, say, sites, until
+from starling._loop.engine._session import Session
 from transformers import AutoModelForCausalLM, GPT2Config, GPT2LMHeadModel
 from trl import SFTConfig, SFTTrainer
 
@@ -44,7 +47,7 @@ def batches_of(site, processes, step, is_cut=True):
     return order.reshape(-1, processes, BATCH)[first : first + PER_STEP]
 
 
-def in_plain_torch(total, is_cut, divides_by_count=False):
+def in_plain_torch(total, is_cut, divides_by_count=False, weights=PROCESSES):
     """Returns the two sites' mean after each number of steps."""
     models, means = [Model(), Model()], [torch.ones(4)]
     for step in range(total):
@@ -56,8 +59,11 @@ def in_plain_torch(total, is_cut, divides_by_count=False):
             model.sgd.zero_grad()
             model.schedule.step()
         means.append(sum(model.w.detach() for model in models) / 2)
-        for model in models if (step + 1) % EVERY == 0 else ():
-            model.w.data.copy_(means[-1])
+        if (step + 1) % EVERY == 0:
+            pairs = zip(weights, models, strict=True)
+            means[-1] = sum(weight * model.w.detach() for weight, model in pairs) / sum(weights)
+            for model in models:
+                model.w.data.copy_(means[-1])
     return means
 
 
@@ -118,6 +124,44 @@ class FrameworksTest(unittest.TestCase):
             self.assertEqual(len(evaluated) > 3, framework in TRAINERS)
             for step, weights in evaluated.items():
                 torch.testing.assert_close(weights, wanted[step])
+
+    @in_each("trainer")
+    def test_an_option_restores_equal_weights(self, framework, run):
+        def site(number, options):
+            return Job(f"disk{number}", 4, options | {"equal_weights": True}).run(framework)
+
+        expected = in_plain_torch(4, True, weights=(1, 1))
+        torch.testing.assert_close(at_both(run, "a", site)[0]["w"], expected[-1])
+
+    @in_each("accelerate")
+    def test_a_plain_loop_without_tokens_regains_its_weight(self, framework, run):
+        def site(number, options):
+            shares = []
+            job = Job("disk", 2 * EVERY, options, lambda _, api: shares.append(api.contributions))
+            with told(None if number else "site 1 reports neither tokens nor examples"):
+                job.run("torch" if number else framework)
+            return shares[-1]
+
+        self.assertEqual(at_both(run, "a", site, (1, 1)), [{0: 0.5, 1: 0.5}] * 2)
+
+    @in_each(*FRAMEWORKS)
+    def test_under_auto_a_slow_site_idles_and_only_the_end_sends_weights(self, framework, run):
+        def site(number, options):
+            pretend(exchange_steps=0.5, slowness=(1, 2.5)[number])
+            average = Session.average_weights
+            with mock.patch.object(Session, "average_weights", autospec=True) as sends:
+                sends.side_effect = average
+                seen = Job(f"disk{number}", 26, options | {"method": "auto"}).run(framework)
+            self.assertEqual(sends.call_count, 1)
+            return seen
+
+        fast, slow = at_both(run, "a", site)
+        self.assertEqual(list(fast["batches"]), list(range(26)))
+        self.assertEqual(list(slow["batches"]), [*range(9), 11, 13, 16, 19, 21, 24, 25])
+        for step, rate in slow["rates"].items():
+            self.assertAlmostEqual(rate, LR * DECAY**step)
+        for key in "w", "evaluated":
+            torch.testing.assert_close(slow[key], fast[key], rtol=0, atol=0)
 
     @in_each("accelerate", "fabric")
     def test_loaders_follow_the_trained_model_and_not_a_teacher(self, framework, run):

@@ -193,7 +193,7 @@ def trainer(method, *callbacks, **options):
     as_under_torchrun()
     logging.disable(logging.WARNING)
     return lightning.Trainer(
-        strategy=starling.lightning.Strategy(**METHODS[method]),
+        strategy=starling.lightning.Strategy(**METHODS.get(method, {"method": method})),
         accelerator="cpu",
         devices=2,
         max_epochs=2,
@@ -219,6 +219,23 @@ class LightningTest(unittest.TestCase):
         self.trainer = trainer(method, keeps or keeper(method))
         self.trainer.fit(model, loader, loader, ckpt_path=checkpoint)
         return model
+
+    @on(2)
+    def test_under_auto_it_validates_one_model_and_resumes_exactly(self):
+        model = self.fitted("auto")
+        self.assertEqual(set(model.spreads), {0.0})
+        assert_same(Lit.load_from_checkpoint("auto/epoch=1.ckpt", seed=1), model)
+        assert_same(self.fitted("auto", "auto/epoch=0.ckpt"), model, 0)
+
+    @on(2)
+    def test_logging_with_sync_dist_in_every_step_is_named(self):
+        class Logs(Lit):
+            def training_step(self, batch, _):
+                self.log("one", 1.0, sync_dist=True)
+                return super().training_step(batch, _)
+
+        with told("sync_dist=True"):
+            trainer("diloco").fit(Logs(0), torch.utils.data.DataLoader(range(16)))
 
     @on(2)
     def test_it_trains_validates_the_average_and_resumes_exactly(self):

@@ -45,11 +45,13 @@ def drawn(rng, depth=2):
     return plugin(name)
 
 
-def compressed_mean(compressor, device, dtype, values, shapes=SHAPES):
+def compressed_mean(compressor, device, dtype, values, shapes=SHAPES, weighs=False):
     """Returns what the workers take for the mean of their gradients, which `values` makes."""
     model = nn.ParameterList(torch.zeros(shape, dtype=dtype, device=device) for shape in shapes)
-    method = {"algorithm": "allreduce", "optimizer": plugin("sgd", lr=1)}
+    method = {"algorithm": "local_sgd" if weighs else "allreduce", "optimizer": plugin("sgd", lr=1)}
     optimizer = starling.Optimizer(model, {**method, "mixing": {"compressor": compressor}})
+    if weighs:
+        optimizer.add_tokens([8, 1, 3][dist.get_rank()])
     torch.manual_seed(dist.get_rank())
     for parameter in model:
         parameter.grad = values(parameter.shape).to(device, dtype)
@@ -84,6 +86,13 @@ class CompressorsTest(unittest.TestCase):
         for _ in range(40):
             self.compare(drawn(rng), torch.float64, torch.randn, 1e-12)
 
+    @on(3)
+    def test_unequal_weights(self):
+        over_senders = plugin("top_k", fraction=0.3, mean="SENDERS")
+        names = "sign", "one_bit", "quantize", "bins", "random_k", "top_k"
+        for compressor in over_senders, plugin("dct", of=over_senders), *map(plugin, names):
+            self.compare(compressor, torch.float64, torch.randn, 1e-12, weighs=True)
+
     @on(2)
     def test_ties_zeros_and_overflows_in_float32(self):
         bitwise = [
@@ -96,7 +105,7 @@ class CompressorsTest(unittest.TestCase):
         for values in torch.randn, with_ties, with_overflows:
             for compressor in bitwise:
                 self.compare(compressor, torch.float32, values, 0)
-            for compressor in plugin("sign"), plugin("bins"):
+            for compressor in plugin("sign"), plugin("bins"), plugin("one_bit", chunk=52):
                 self.compare(compressor, torch.float32, values, 1e-6)
         self.compare(
             plugin("dct", of=plugin("top_k", fraction=0.1)), torch.float32, torch.randn, 1e-5

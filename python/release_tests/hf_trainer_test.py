@@ -19,6 +19,7 @@ import torch
 import torch.distributed as dist
 import transformers
 import trl
+from starling._loop.engine._session import Session
 from transformers import GPT2Config, GPT2LMHeadModel
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
@@ -218,6 +219,27 @@ class TrainerTest(unittest.TestCase):
         with told(None):
             resumed = trained(starling.hf.Trainer, "b", settings, checkpoint=True, **method)
         assert_same(resumed.model, wanted, 0)
+
+    @on(2)
+    def test_under_auto_checkpoints_send_no_weights_and_resume_exactly(self):
+        method = {"method": "auto", "set": {"mixing.every_steps": 3}}
+        average = Session.average_weights
+        with mock.patch.object(Session, "average_weights", autospec=True) as sends:
+            steps = []
+            whole = trainer(starling.hf.Trainer, "a", **method)
+            sends.side_effect = lambda own: (steps.append(whole.state.global_step), average(own))
+            whole.train()
+        self.assertEqual(set(steps), {8})
+        resumed = trained(starling.hf.Trainer, "b", checkpoint="a/checkpoint-4", **method)
+        assert_same(resumed.model, whole.model, 0)
+
+    @on(2)
+    def test_options_that_make_workers_wait_in_every_step_are_named(self):
+        for option, value in {"logging_steps": 1, "include_num_input_tokens_seen": "all"}.items():
+            with told(option):
+                trained(starling.hf.Trainer, option, {option: value}, method="methods/diloco")
+        with told(None):
+            trained(starling.hf.Trainer, "a", {"logging_steps": 1}, method="methods/allreduce")
 
     @on(2)
     def test_dispatched_batches_get_a_warning_and_a_save_of_one_process_is_named(self):

@@ -174,6 +174,7 @@ class ResumeTest(unittest.TestCase):
             start(run, "b", again, [1])
             status = until_it_waits(run, 0, "the model from site 1")
             self.assertIn("the steps since then are lost", status["changes"][1]["notes"][0])
+            self.assertTrue(0 < status["sites"][1]["training_share"] <= 1)
             self.assertEqual(status["changes"][2]["step"], 10 * EVERY)
             self.assertIn("the run resumes from the state of site 1", command(run, "status"))
 
@@ -316,6 +317,7 @@ class WatchTest(unittest.TestCase):
 
         with site_jobs.sites(2) as run:
             metrics, _ = at(run, "a", site, range(2))
+        self.assertTrue(0 < metrics.pop("training_share") < 1)
         expected = {"members": 2, "is_member": 1, "weight/0": 0.25, "weight/1": 0.75}
         for number in range(2):
             optimizer = apis.adamw(model := net(0))

@@ -31,6 +31,7 @@ class PlanRequest(TypedDict, total=False):
     saves_gpu_memory: bool
     narrow_vectors: bool
     rehearse: bool
+    inner_is_sgd: bool
     tunes_interval: bool
     tensors: Sequence[tuple[str, tuple[int, ...], int]]  # name, shape and group
     groups: Sequence[tuple[float | None, float | None]]  # learning rate and weight decay
@@ -58,7 +59,7 @@ class LoopWorker:
         replicas: ReplicaGroup | None,
     ) -> None: ...
     def set_tokens(self, tokens: float) -> None: ...
-    def set_interval(self, interval: int, trained_steps: int) -> None: ...
+    def set_interval(self, interval: int, applies_mean: bool, trained_steps: int) -> None: ...
     def mixes_in(self, step: int) -> bool: ...
     def mixes(self) -> bool: ...
     def steps(self) -> int: ...
@@ -113,6 +114,7 @@ class IntervalChoice:
     """The runtime model's choice and its predictions (cluster/interval_choice.h)."""
 
     interval: int
+    delay: int
     trained_steps: list[int]
     goodput: float
     goodput_of_fastest: float
@@ -127,6 +129,7 @@ def choose_interval(
     ms_per_mb: float,
     exchange_mb: float,
     model_mb: float,
+    delay: int,
     shortest: int,
     longest: int,
 ) -> IntervalChoice: ...

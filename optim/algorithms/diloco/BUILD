@@ -51,7 +51,7 @@ plugin_library(
         "//core/ops",
         "//optim:algorithm_base",
         "//optim:exact_average",
-        "//optim:flexible_intervals",
+        "//optim:overlap_control",
         "//optim:mixer",
         "//optim:server_state",
         "//optim:worker",

@@ -4,15 +4,15 @@
 //   every step:     x_i <- x_i - lr d_i(x_i)
 //   when it mixes:  a   <- the outer step on the mean D of the previous mixing (outer_step.h)
 //                   D_i <- c (s_i - x_i)             s_i: where this worker's interval has begun
-//                   x_i, s_i <- a - D_i              and the exchange of D_i begins
+//                   x_i, s_i <- a - k D_i            and the exchange of D_i begins
 //
-// So a worker uses its own D_i until the mean replaces it. The factor c is n^worker_exponent for n
-// workers. Under Adam, all-reduce moves about sqrt(n) times as far as the mean of n local steps,
-// because its gradient has less noise to be normalized by.
+// So a worker uses the share k of its own D_i until the mean replaces it. With `delay` that happens
+// before the next mixing: x_i <- a + x_i - s_i, and s_i <- a. README.md explains the rules for c
+// and k.
 //
-// With tokens the mean is weighted, and n is the total weight over the largest, in the last mean.
-// If workers idle in some steps, each token still counts alike, and the mean is scaled up to the
-// largest number of steps.
+// With tokens the mean is weighted, and the number of workers is the total weight over the largest,
+// in the last mean. If workers idle in some steps, each token still counts alike, and the mean is
+// scaled up to the largest number of steps.
 //
 // The anchor takes its step as soon as an exchange is waited for, which changes no later result. So
 // the state is a, b, s_i and the error feedback, and never holds an exchange in flight.
@@ -24,6 +24,7 @@
 #include <optional>
 #include <vector>
 
+#include "absl/strings/str_cat.h"
 #include "core/device/arena.h"
 #include "core/ops/ops.h"
 #include "core/registry.h"
@@ -35,14 +36,14 @@
 #include "optim/algorithms/diloco/overlapped.pb.h"
 #include "optim/algorithms/diloco/screening.h"
 #include "optim/exact_average.h"
-#include "optim/flexible_intervals.h"
+#include "optim/overlap_control.h"
 
 namespace starling {
 namespace {
 
 using built_in::OverlappedDilocoConfig;
 
-class OverlappedDiloco final : public AlgorithmBase, public FlexibleIntervals, private CatchUp {
+class OverlappedDiloco final : public AlgorithmBase, public OverlapControl, private CatchUp {
  public:
   static absl::StatusOr<std::unique_ptr<Algorithm>> Create(const OverlappedDilocoConfig& config,
                                                            const Context&) {
@@ -54,12 +55,13 @@ class OverlappedDiloco final : public AlgorithmBase, public FlexibleIntervals, p
 
   AlgorithmFacts facts() const override {
     AlgorithmFacts facts;
-    facts.exchange = {Moment::kStepEnd, Moment::kStepEnd, /*steps_later=*/1};
+    facts.exchange = {Moment::kStepEnd, Moment::kStepEnd, config_.has_delay() ? 0 : 1};
+    facts.steps_in_flight = config_.delay();
     facts.needs_topology = false;
     facts.takes_new_parameters = true;
     facts.takes_membership = true;
     facts.survives_cuts = true;
-    facts.own_pace = true;
+    facts.own_pace = !config_.has_delay();
     facts.state_is_shared = true;
     facts.takes_shards = true;
     facts.takes_tokens = true;
@@ -69,6 +71,11 @@ class OverlappedDiloco final : public AlgorithmBase, public FlexibleIntervals, p
   }
 
   absl::Status Start(const Worker& worker, Buffer x, Buffer g) override {
+    if (config_.delay() >= worker.mixing.every_steps) {
+      return absl::InvalidArgumentError(absl::StrCat(
+          "delay is ", config_.delay(), ", but mixing.every_steps is ", worker.mixing.every_steps,
+          "; delay must be less, or absent to overlap the whole interval"));
+    }
     RETURN_IF_ERROR(outer_.Start(x, worker.mixing));
     ASSIGN_OR_RETURN(start_, MakeArena(x.count, x.type, outer_.place()));
     RETURN_IF_ERROR(outer_.Move(x, start_.buffer()));
@@ -88,6 +95,7 @@ class OverlappedDiloco final : public AlgorithmBase, public FlexibleIntervals, p
     x_ = x;
     is_in_flight_ = false;
     effective_workers_ = 0;
+    last_mixing_step_ = -1;
     return AlgorithmBase::Start(worker, x, g);
   }
 
@@ -96,15 +104,24 @@ class OverlappedDiloco final : public AlgorithmBase, public FlexibleIntervals, p
   }
 
   absl::Status OnStepEnd(const StepInfo& info) override {
-    if (!info.mixes) return absl::OkStatus();
+    if (!info.mixes) {
+      const bool is_due = config_.has_delay() && info.step == last_mixing_step_ + config_.delay();
+      return applies_mean_.value_or(is_due) && last_mixing_step_ >= 0 ? ApplyMean()
+                                                                      : absl::OkStatus();
+    }
     RETURN_IF_ERROR(Quiesce());
-    RETURN_IF_ERROR(ReplaceStartByPseudoGradient());
+    const Factors factors = FactorsFor(info.step - last_mixing_step_);
+    last_mixing_step_ = info.step;
+    for (int piece = 0; piece < piece_count(); ++piece) {
+      ASSIGN_OR_RETURN(const Buffer progress, SubtractXFromStart(piece));
+      ops::Scale(factors.progress_scale, progress);
+    }
     if (info.tokens || config_.has_reject_above()) RETURN_IF_ERROR(BeginWeighing(info));
     for (int piece = 0; piece < piece_count(); ++piece) {
       const Buffer start = Part(start_.buffer(), piece);
       const Buffer d = Scratch(piece);
       ops::Copy(start, d);
-      ops::WeightedSum({{1, outer_.anchor(range(piece))}, {-1, d}}, start);
+      ops::WeightedSum({{1, outer_.anchor(range(piece))}, {-factors.own_share, d}}, start);
       RETURN_IF_ERROR(outer_.Move(start, Part(x_, piece)));
       RETURN_IF_ERROR(average_->Begin(info.round, piece, d));
     }
@@ -142,13 +159,17 @@ class OverlappedDiloco final : public AlgorithmBase, public FlexibleIntervals, p
     return average_->VisitState(visitor);
   }
 
-  void SetTrainedSteps(int64_t steps) override { trained_steps_ = steps; }
+  void SetInnerIsSgd(bool is_sgd) override { inner_is_sgd_ = is_sgd; }
+  void SetNextStep(bool applies_mean, int64_t trained_steps) override {
+    applies_mean_ = applies_mean;
+    trained_steps_ = trained_steps;
+  }
 
   CatchUp* catch_up() override { return this; }
 
   absl::Status VisitShared(StateVisitor* visitor) override {
     RETURN_IF_ERROR(outer_.VisitState(visitor));
-    return VisitEffectiveWorkers(visitor);
+    return VisitCounters(visitor);
   }
 
   absl::Status ShowOuterStep(StateVisitor* visitor) override {
@@ -179,25 +200,47 @@ class OverlappedDiloco final : public AlgorithmBase, public FlexibleIntervals, p
     return scratch_.buffer().Slice(0, range(piece).count);
   }
 
-  double ProgressFactor() const {
+  // The factors c and k.
+  struct Factors {
+    double progress_scale;
+    double own_share;
+  };
+
+  Factors FactorsFor(int64_t steps) const {
+    const auto interval = static_cast<double>(std::max<int64_t>(steps, 1));
     auto workers = static_cast<double>(members_.size());
     if (effective_workers_ > 0) {
       workers = std::min(workers, static_cast<double>(effective_workers_) / kOneWorker);
     }
-    return std::pow(workers, config_.worker_exponent());
+    const double exponent = std::min(inner_is_sgd_ ? 0.25 : 0.5, 1 / interval);
+    const double scale =
+        config_.has_progress_scale() ? config_.progress_scale() : std::pow(workers, exponent);
+    if (config_.has_own_share()) return {scale, config_.own_share()};
+    double share = std::clamp(3 / interval, 0.5, 1.0);
+    if (inner_is_sgd_) share = std::min(share, 0.75 / scale);
+    return {scale, std::max(share, 1 / workers)};  // The mean holds at least that much.
   }
 
-  absl::Status ReplaceStartByPseudoGradient() {
-    const double factor = ProgressFactor();
+  // Replaces a piece of s_i by s_i - x_i, and returns it.
+  absl::StatusOr<Buffer> SubtractXFromStart(int piece) {
+    const Buffer start = Part(start_.buffer(), piece);
+    Buffer x = Part(x_, piece);
+    if (outer_.is_apart()) {
+      RETURN_IF_ERROR(outer_.Move(x, Scratch(piece)));
+      x = Scratch(piece);
+    }
+    ops::WeightedSum({{1, start}, {-1, x}}, start);
+    return start;
+  }
+
+  absl::Status ApplyMean() {
+    RETURN_IF_ERROR(Quiesce());
     for (int piece = 0; piece < piece_count(); ++piece) {
-      const Buffer start = Part(start_.buffer(), piece);
-      Buffer x = Part(x_, piece);
-      if (outer_.is_apart()) {
-        RETURN_IF_ERROR(outer_.Move(x, Scratch(piece)));
-        x = Scratch(piece);
-      }
-      ops::WeightedSum({{1, start}, {-1, x}}, start);
-      ops::Scale(factor, start);  // after the difference, which is exact
+      const Buffer anchor = outer_.anchor(range(piece));
+      ASSIGN_OR_RETURN(const Buffer start, SubtractXFromStart(piece));
+      ops::WeightedSum({{1, anchor}, {-1, start}}, start);
+      RETURN_IF_ERROR(outer_.Move(start, Part(x_, piece)));
+      ops::Copy(anchor, start);
     }
     return absl::OkStatus();
   }
@@ -282,12 +325,14 @@ class OverlappedDiloco final : public AlgorithmBase, public FlexibleIntervals, p
 
   void TakeOuterStep(int piece) { outer_.Take(range(piece), Scratch(piece), idle_factor_); }
 
-  absl::Status VisitEffectiveWorkers(StateVisitor* visitor) {
+  absl::Status VisitCounters(StateVisitor* visitor) {
+    RETURN_IF_ERROR(
+        visitor->Visit("last_mixing_step", AsBuffer(absl::MakeSpan(&last_mixing_step_, 1))));
     return visitor->Visit("effective_workers", AsBuffer(absl::MakeSpan(&effective_workers_, 1)));
   }
 
   absl::Status VisitOuterStep(bool repeats, StateVisitor* visitor) {
-    RETURN_IF_ERROR(VisitEffectiveWorkers(visitor));
+    RETURN_IF_ERROR(VisitCounters(visitor));
     RETURN_IF_ERROR(visitor->Visit("idle_factor", AsBuffer(absl::MakeSpan(&idle_factor_, 1))));
     for (int piece = 0; piece < piece_count(); ++piece) {
       RETURN_IF_ERROR(average_->VisitMean(piece, Scratch(piece), repeats, visitor));
@@ -304,7 +349,10 @@ class OverlappedDiloco final : public AlgorithmBase, public FlexibleIntervals, p
   Arena scratch_;
   std::unique_ptr<ExactAverage> average_;
   std::vector<int> members_;
+  bool inner_is_sgd_ = false;
+  std::optional<bool> applies_mean_;
   int64_t trained_steps_ = 1;
+  int64_t last_mixing_step_ = -1;
   int64_t effective_workers_ = 0;  // in fixed point; 0 without a weighted mean so far
 
   // These belong to the latest exchange.

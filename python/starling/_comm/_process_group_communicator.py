@@ -1,4 +1,4 @@
-"""Sends the engine's messages over torch.distributed (python/loop/wire_communicator.h)."""
+"""Sends the engine's messages over torch.distributed (python/loop/torch_communicator.h)."""
 
 import collections
 import contextlib

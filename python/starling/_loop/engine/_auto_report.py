@@ -14,6 +14,8 @@ def describe(
 ) -> list[str]:
     """Returns the sentences of the message."""
     overrides = {**(asked.overrides or {}), _auto_request.INTERVAL: choice.interval}
+    if choice.delay < choice.interval:
+        overrides["algorithm.config.delay"] = choice.delay
     entries = ", ".join(f"{json.dumps(path)}: {value!r}" for path, value in overrides.items())
     sentences = [
         f'auto has chosen method="{_auto_request.RECIPE}", set={{{entries}}} for {len(members)} '

@@ -15,6 +15,7 @@ class Choice:
 
     at_step: int
     every_steps: int
+    delay: int  # the steps after a mixing at which its mean is applied, at most `every_steps`
     trained_steps: tuple[int, ...] = ()  # by worker, of each IDLE_PERIOD; the others train in all
 
     def trained_per_period(self, worker: int) -> int:
@@ -37,18 +38,23 @@ def read_choices(entries: Any) -> list[Choice]:
     """Takes what AutoSchedule.history has returned."""
     try:
         choices = [
-            Choice(entry["at_step"], entry["every_steps"], tuple(entry["trained_steps"]))
+            Choice(
+                entry["at_step"],
+                entry["every_steps"],
+                entry["delay"],
+                tuple(entry["trained_steps"]),
+            )
             for entry in entries
         ]
     except (KeyError, TypeError) as error:
         raise ConfigError(f'the choices of method="auto" are damaged: {error!r}') from error
     earlier = -1
     for choice in choices:
-        numbers = choice.at_step, choice.every_steps, *choice.trained_steps
+        numbers = choice.at_step, choice.every_steps, choice.delay, *choice.trained_steps
         is_valid = (
             all(type(number) is int and number < 1 << 50 for number in numbers)
             and choice.at_step > earlier
-            and choice.every_steps > 0
+            and 0 < choice.delay <= choice.every_steps
             and all(2 <= count <= IDLE_PERIOD for count in choice.trained_steps)
         )
         if not is_valid:

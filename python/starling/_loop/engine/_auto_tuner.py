@@ -31,7 +31,7 @@ class AutoTuner:
         self._worker = session.plan.worker
         recorded = session.plan.asked.recorded_choices
         self._recorded = None if recorded is None else read_choices(recorded)
-        self.schedule = AutoSchedule(self._recorded or [Choice(0, session.facts.every_steps)])
+        self.schedule = AutoSchedule(self._recorded or [self._first_choice()])
         self._timer = StepTimer(session)
         self._total: float = math.inf
         self._may_idle = False
@@ -45,11 +45,11 @@ class AutoTuner:
     def restore(self, schedule: AutoSchedule | None, step: int, has_own_progress: bool) -> None:
         """Takes the state of a checkpoint or of a peer. Without one it measures anew."""
         session = self._session
-        first = Choice(0, session.facts.every_steps)
+        first = self._first_choice()
         schedule = schedule or AutoSchedule([first], interval_begin=step)
         self.schedule = dataclasses.replace(schedule, choices=self._recorded or schedule.choices)
-        if session.plan.asked.sets_interval:
-            self._adopt(step, first.every_steps, self.schedule.at(step).trained_steps)
+        saved = self.schedule.at(step)  # The script may set the interval or the delay only now.
+        self._adopt(dataclasses.replace(saved, at_step=step))
         self._timer = StepTimer(session)
         self._trained_steps = 0
         if has_own_progress:
@@ -72,7 +72,9 @@ class AutoTuner:
         """Returns in how many steps of this interval the worker trains, up to this one."""
         self._follow_members(step)
         self._trained_steps += trains
-        self._session.engine.set_interval(self.schedule.at(step).every_steps, self._trained_steps)
+        choice = self.schedule.at(step)
+        applies_mean = step + 1 == self.schedule.interval_begin + choice.delay
+        self._session.engine.set_interval(choice.every_steps, applies_mean, self._trained_steps)
         return self._trained_steps
 
     @contextlib.contextmanager
@@ -95,11 +97,20 @@ class AutoTuner:
             self._trained_steps = 0
             self.schedule.after_mixing(step)
 
-    def _adopt(self, step: int, interval: int, trained_steps: tuple[int, ...]) -> None:
-        if self._session.plan.asked.sets_interval:
-            interval = self._session.facts.every_steps
-        if self._recorded is None:
-            self.schedule.add(Choice(step, interval, trained_steps))
+    def _first_choice(self) -> Choice:
+        facts = self._session.facts
+        return Choice(0, facts.every_steps, facts.delay or facts.every_steps)
+
+    def _adopt(self, choice: Choice) -> None:
+        """Adds a choice, as far as the script's `set` or a replayed history leaves it open."""
+        if self._recorded is not None:
+            return
+        facts = self._session.facts
+        interval = (
+            facts.every_steps if self._session.plan.asked.sets_interval else choice.every_steps
+        )
+        delay = min(facts.delay or choice.delay, interval)
+        self.schedule.add(dataclasses.replace(choice, every_steps=interval, delay=delay))
 
     def _follow_members(self, step: int) -> None:
         """After a change, extrapolates the interval from the last measurement."""
@@ -119,7 +130,8 @@ class AutoTuner:
         interval = max(needed, schedule.measured_interval, self._session.facts.every_steps)
         if schedule.measures_from is None and not learners:
             interval = schedule.measured_interval or interval
-        self._adopt(step, interval, () if has_lost_any else schedule.at(step).trained_steps)
+        trained_steps = () if has_lost_any else schedule.at(step).trained_steps
+        self._adopt(Choice(step, interval, interval, trained_steps))
 
     def _choose(self, step: int) -> None:
         total = self._total if math.isfinite(self._total) else 0
@@ -131,9 +143,8 @@ class AutoTuner:
         result = self._ask_runtime_model(list(times.values()))
         trained = dict(zip(times, result.trained_steps, strict=True))
         by_worker = tuple(trained.get(one, _engine.IDLE_PERIOD) for one in range(max(times) + 1))
-        self._adopt(
-            step, result.interval, by_worker if min(by_worker) < _engine.IDLE_PERIOD else ()
-        )
+        any_idles = min(by_worker) < _engine.IDLE_PERIOD
+        self._adopt(Choice(step, result.interval, result.delay, by_worker if any_idles else ()))
         exchange_ms = max(one.exchange_ms for one in times.values())
         fastest_ms = min(one.step_ms for one in times.values())
         self.schedule.end_measurement(result.interval, exchange_ms / (len(times) - 1) / fastest_ms)
@@ -159,13 +170,14 @@ class AutoTuner:
             ms_per_mb=(worst.exchange_ms - latency_ms) / max(worst.exchange_mb, 1e-6),
             exchange_mb=worst.exchange_mb,
             model_mb=sum(tensor.numel() * tensor.element_size() for tensor in tensors) / 1e6,
+            delay=session.facts.delay,
             shortest=shortest,
             longest=longest,
         )
 
     def _report(self, result: _engine.IntervalChoice, members: list[int]) -> None:
         session = self._session
-        choice = result.interval, result.trained_steps
+        choice = result.interval, result.delay, result.trained_steps
         if choice == self._reported or self._recorded is not None or not session.mesh.is_first:
             return
         self._reported = choice

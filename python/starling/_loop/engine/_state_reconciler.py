@@ -310,7 +310,7 @@ class StateReconciler:
         """Returns the state vectors to keep. If any is lost, workers restart from their mean."""
         session = self._session
         vectors = _engine_state.BY_TENSOR
-        lost = _engine_state.tensors_except(entries, (*vectors, _engine_state.EFFECTIVE_WORKERS))
+        lost = _engine_state.tensors_except(entries, (*vectors, *_engine_state.OVERLAP_COUNTERS))
         if not lost:
             return [name for name in vectors if name in entries]
         session.comm.mean(session.parameters.x)
@@ -334,5 +334,6 @@ class StateReconciler:
             for name, values in zip(old.names, old.views_of(vector), strict=True):
                 if name in parts:
                     parts[name].copy_(values)
-        counters = {name: entries[name] for name in _engine_state.COUNTERS}
+        names = entries.keys() & (_engine_state.COUNTERS | _engine_state.OVERLAP_COUNTERS)
+        counters = {name: entries[name] for name in names}
         _engine_state.restore(self._session.engine, counters, whole=False)

@@ -2,7 +2,7 @@
 
 There are three ways.
 * Each process exchanges what it holds. That suits one process, and shards that are the run's lanes.
-* Replicas run the same engine, and split each message (python/loop/share_communicator.h).
+* Replicas run the same engine, and split each message (python/loop/splitting_communicator.h).
 * The outer step runs in lanes, which need not match the processes (_lanes.py). That serves sites,
   which may differ, and exchanges that outlast their step.
 """

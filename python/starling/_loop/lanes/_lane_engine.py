@@ -27,6 +27,7 @@ class LaneEngine:
         self._tokens: float | None = None
         self._results = [_OuterStepResult([], [], False, False)]  # by lane
         self._mixes = False
+        self._applies_mean = False
         self._rejections = 0
         self._earlier_bytes = self._bytes_of_lanes()
         self._may_be_edited = True  # whether the local engine's state may be newer than the lanes'
@@ -34,10 +35,11 @@ class LaneEngine:
     def set_tokens(self, tokens: float) -> None:
         self._tokens = tokens
 
-    def set_interval(self, interval: int, trained_steps: int) -> None:
-        self._local_engine.set_interval(interval, trained_steps)
+    def set_interval(self, interval: int, applies_mean: bool, trained_steps: int) -> None:
+        self._applies_mean = applies_mean
+        self._local_engine.set_interval(interval, applies_mean, trained_steps)
         for lane in self._lanes.local:
-            lane.engine.set_interval(interval, trained_steps)
+            lane.engine.set_interval(interval, applies_mean, trained_steps)
 
     def begin_step(self) -> None:
         self._mixes = self._local_engine.mixes_in(self._local_engine.steps())
@@ -54,7 +56,9 @@ class LaneEngine:
             self._lanes.push_state(local_engine)
         self._may_be_edited = False
         local_engine.local_step()
-        if self._mixes or local_engine.mixes_in(step - plan.facts.delay):
+        if not plan.facts.tunes_interval:
+            self._applies_mean = local_engine.mixes_in(step - plan.facts.delay)
+        if self._mixes or self._applies_mean:
             self._step_in_lanes(step)
 
     def _step_in_lanes(self, step: int) -> None:
@@ -68,7 +72,7 @@ class LaneEngine:
         if was_rejected:
             self._rejections += 1
             self._local_engine.restart_optimizer()
-        if was_rejected or not (self._mixes and facts.delay):
+        if was_rejected or facts.keeps_local_steps or not (self._mixes and facts.delay):
             lanes.pull_weights()
         if self._mixes and facts.stays_in_flight:
             lanes.leave_in_flight(self._local_engine)

@@ -14,13 +14,13 @@ Visitor = Callable[[str, _device.Buffer | bytes], bytes | None]
 
 ANCHOR = "algorithm/anchor"
 INTERVAL_START = "algorithm/interval_start"  # a worker's own weights after its last mixing
-EFFECTIVE_WORKERS = "algorithm/effective_workers"  # Each weighted outer step sets it anew.
+OVERLAP_COUNTERS = {"algorithm/effective_workers", "algorithm/last_mixing_step"}
 # Vectors that are laid out as the parameters are, and can be split by parameter.
 BY_TENSOR = (ANCHOR, INTERVAL_START, "algorithm/outer_momentum", "algorithm/left_out")
 _OUTER_STEP_ENTRIES = {
     f"algorithm/{name}"
     for name in "anchor due_step outer_momentum slow_momentum under_way under_way_round".split()
-} | {EFFECTIVE_WORKERS}
+} | OVERLAP_COUNTERS
 COUNTERS = {"steps", "lr_max"}
 _ATTRIBUTES = "algorithm/python_attributes"  # absent if the algorithm has none to save
 

@@ -40,6 +40,8 @@ class Facts:
     takes_shards: bool
     has_outer_step: bool  # These two are as in python/loop/loop_plan.h.
     stays_in_flight: bool
+    inner_is_sgd: bool
+    keeps_local_steps: bool  # The algorithm is overlapped_diloco.
     tunes_interval: bool  # With method="auto", `every_steps` is only the first interval.
     delay: int  # steps from a mixing to its outer step
 

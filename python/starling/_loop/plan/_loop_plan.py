@@ -130,6 +130,7 @@ class Plan:
             saves_gpu_memory=saves_memory,
             narrow_vectors=False,
             rehearse=mesh.is_first,
+            inner_is_sgd=isinstance(optimizer, torch.optim.SGD),
             tensors=parameters.for_engine(),
             groups=[
                 (learning_rate(group) if has_inner or "lr" in group else None, decay)
@@ -265,6 +266,7 @@ class Plan:
             "tensors": tensors,
             "groups": [(1.0, None)],
             "has_inner": True,
+            "inner_is_sgd": self.facts.inner_is_sgd,
             "rehearse": False,
             "set": [
                 setting for setting in self._request["set"] if not setting.startswith("optimizer")
