@@ -1,4 +1,4 @@
-"""Fine-tunes all weights of a language model across sites, with the Trainer and SparseLoCo.
+"""Fine-tunes all weights of a language model across sites, with the Trainer and method="auto".
 
 torchrun --nproc_per_node=2 fine_tune_sites.py sites/b.example --text=input.txt --minutes=230
 
@@ -18,11 +18,9 @@ import transformers
 
 
 class Limits(transformers.TrainerCallback):
-    def __init__(self, trainer: Any, deadline: float, tokens: int) -> None:
-        self.trainer, self.deadline, self.tokens = trainer, deadline, tokens
-
-    def on_step_begin(self, args: Any, *_: Any, **__: Any) -> None:
-        self.trainer.starling.add_tokens(self.tokens)  # A site of more processes weighs more.
+    def __init__(self, trainer: Any, deadline: float) -> None:
+        self.trainer = trainer
+        self.deadline = deadline
 
     def on_step_end(self, args: Any, *_: Any, **__: Any) -> None:
         if args.process_index == 0 and (request := Path(args.output_dir, "STOP")).exists():
@@ -42,11 +40,11 @@ def main() -> None:
     parser.add_argument("site", help="this site's folder")
     parser.add_argument("--text", required=True, type=Path, help="its end is for validation")
     parser.add_argument("--model", default="distilbert/distilgpt2", help="a name or a folder")
-    parser.add_argument("--method", default="methods/sparseloco")
+    parser.add_argument("--method", default="auto", help="auto, a recipe or a config file")
     parser.add_argument("--output_dir", default="runs/fine_tune", help="one for each site")
-    parser.add_argument("--steps", type=int, default=192)
-    parser.add_argument("--every_steps", type=int, default=8, help="between outer steps")
-    parser.add_argument("--save_steps", type=int, default=32)
+    parser.add_argument("--steps", type=int, default=200)
+    parser.add_argument("--every_steps", type=int, help="between outer steps; default: by --method")
+    parser.add_argument("--save_steps", type=int, default=50)
     parser.add_argument("--length", type=int, default=32, help="tokens in a sequence")
     parser.add_argument("--batch_size", type=int, default=4, help="of each process")
     parser.add_argument("--validation", type=int, default=64, help="sequences")
@@ -67,7 +65,7 @@ def main() -> None:
         max_steps=args.steps,
         learning_rate=args.lr,
         per_device_train_batch_size=args.batch_size,
-        logging_steps=args.every_steps,
+        logging_steps=args.every_steps or 10,
         save_steps=args.save_steps,
         save_total_limit=2,
         enable_jit_checkpoint=True,
@@ -77,6 +75,9 @@ def main() -> None:
         disable_tqdm=True,
         report_to=[],
     )
+    settings = {"min_workers": args.min_workers}
+    if args.every_steps is not None:
+        settings["mixing.every_steps"] = args.every_steps
     trainer = starling.hf.Trainer(
         transformers.AutoModelForCausalLM.from_pretrained(args.model),
         arguments,
@@ -84,9 +85,9 @@ def main() -> None:
         eval_dataset=rows[-args.validation :],
         method=args.method,
         site=args.site,
-        set={"min_workers": args.min_workers, "mixing.every_steps": args.every_steps},
+        set=settings,
     )
-    trainer.add_callback(Limits(trainer, deadline, args.batch_size * args.length))
+    trainer.add_callback(Limits(trainer, deadline))
 
     def validate() -> None:
         loss = trainer.evaluate()["eval_loss"]

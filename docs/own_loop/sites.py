@@ -1,4 +1,4 @@
-"""Trains the GPT of gpt.py across sites: FSDP2 inside each, and SparseLoCo between them.
+"""Trains the GPT of gpt.py across sites: FSDP2 inside each, and method="auto" between them.
 
 starling sites --out=sites a.example b.example c.example
 torchrun --nproc_per_node=2 --max_restarts=100 sites.py sites/b.example --text=input.txt
@@ -19,7 +19,9 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("site", help="this site's folder")
     parser.add_argument("--text", default=argparse.__file__, help="default: a file of Python's")
+    parser.add_argument("--method", default="auto", help="auto, a recipe or a config file")
     parser.add_argument("--steps", type=int, default=1600)
+    parser.add_argument("--log_steps", type=int, default=50, help="no site skips multiples of 50")
     parser.add_argument("--seed", type=int, default=0)
     args = parser.parse_args()
 
@@ -32,10 +34,10 @@ def main() -> None:
         fully_shard(module, mp_policy=MixedPrecisionPolicy(param_dtype=dtype))
     optimizer = starling.Optimizer(
         model,
-        "methods/sparseloco",
+        args.method,
         torch.optim.AdamW(model.parameters(), lr=3e-3, fused=True),
         site=args.site,
-        set={"min_workers": 2, "mixing.grace_seconds": 60, "algorithm.config.reject_above": 10},
+        set={"min_workers": 2, "mixing.grace_seconds": 60},
     )
     schedule = torch.optim.lr_scheduler.LambdaLR(
         optimizer, lambda step: (1 + math.cos(math.pi * step / args.steps)) / 2
@@ -53,7 +55,7 @@ def main() -> None:
         optimizer.step()
         optimizer.zero_grad()
         schedule.step()
-        if (step + 1) % 16 == 0 and rank == 0:
+        if (step + 1) % args.log_steps == 0 and rank == 0:
             print(f"step {step + 1}: loss {loss.item():.3f}, sites {optimizer.members}", flush=True)
 
     with optimizer.averaged(), torch.no_grad():

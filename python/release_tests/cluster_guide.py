@@ -11,7 +11,7 @@ import unittest
 from pathlib import Path
 
 import torch
-from guide_pages import DOCS, commands, fenced, patched, starling
+from guide_pages import DOCS, commands, fenced, patched, starling, with_fixed_choice
 
 PAGE = "ddp_to_diloco.md"
 UNAVAILABLE = 69
@@ -52,7 +52,7 @@ class ClusterGuideTest(unittest.TestCase):
         script = patched((folder / "train.py").read_text(), "-STEPS = 320\n+STEPS = 32")
         for diff in fenced(PAGE, "diff"):
             script = patched(script, diff)
-        (folder / "train.py").write_text(script)
+        (folder / "train.py").write_text(with_fixed_choice(script))
         # The first start has no time left, and the second has the guide's.
         job = folder / "train.sbatch"
         job.write_text(job.read_text().replace("+55 ", "+$((55 * ${SLURM_RESTART_COUNT:-0})) "))

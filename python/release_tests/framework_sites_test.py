@@ -310,6 +310,7 @@ def fine_tune(name, *flags):
     as_under_torchrun()
     plain, transformers.Trainer.training_step = transformers.Trainer.training_step, training_step
     sys.argv = [str(SCRIPT), *flags, "--model=tiny", "--text=text", "--length=8", "--lr=0.01"]
+    sys.argv += ["--method=methods/sparseloco"]
     sys.argv += ["--every_steps=4", "--save_steps=16", "--validation=8"]
     with open(f"{name}.out", "a", buffering=1) as sys.stdout:
         runpy.run_path(str(SCRIPT), run_name="__main__")

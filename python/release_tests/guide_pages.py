@@ -32,6 +32,12 @@ def patched(script: str, diff: str) -> str:
     return script
 
 
+def with_fixed_choice(script: str) -> str:
+    """Replaces method="auto", whose choice depends on timing, so that runs compare bitwise."""
+    assert script.count('method="auto"') == 1
+    return script.replace('method="auto"', 'method="methods/low_bandwidth"')
+
+
 def starling(*words: str) -> str:
     command = [sys.executable, "-m", "starling", *words]
     return subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True).stdout

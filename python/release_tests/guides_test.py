@@ -13,7 +13,7 @@ import forked_job
 import site_jobs
 import torch
 import torch.distributed as dist
-from guide_pages import DOCS, commands, fenced, patched, starling
+from guide_pages import DOCS, commands, fenced, patched, starling, with_fixed_choice
 
 GUIDES = "quickstart ddp_to_diloco across_sites frameworks paper_experiments".split()
 
@@ -86,12 +86,18 @@ class GuidesTest(unittest.TestCase):
         for diff in methods:
             script = patched(script, diff)
             results.append(numbers(torchrun(script)))
-        ddp, allreduce, diloco, sparseloco = results
+        for baseline in fenced("ddp_to_diloco.md", "python")[1].splitlines():
+            diff = f'-model = starling.DataParallel(model, method="auto")\n+{baseline}'
+            results.append(numbers(torchrun(patched(script, diff))))
+        ddp, allreduce, auto, diloco, sparseloco = results
         self.assertEqual(allreduce[0], ddp[0])
         self.assertLess(max(loss for loss, *_ in results), 5)  # Guessing has ln 256 = 5.5.
         self.assertAlmostEqual(allreduce[1] / diloco[1], 16, delta=0.2)
+        self.assertLess(auto[1], allreduce[1] / 16)
         self.assertLess(sparseloco[1], diloco[1] / 50)
 
+        script = with_fixed_choice(script)
+        torchrun(script)
         undisturbed = torch.load("model.pt")
         os.remove("model.pt")
         script = patched(script, time_limit)
@@ -113,6 +119,7 @@ class GuidesTest(unittest.TestCase):
             def work():
                 dist.init_process_group = lambda *_: None  # site_jobs has made the group.
                 arguments = ["sites.py", sites.folder(number), "--steps=64"]
+                arguments += ["--method=methods/sparseloco", "--log_steps=16"]
                 return forked_job.as_main(arguments, print=say)
 
             return work

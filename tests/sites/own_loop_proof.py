@@ -40,6 +40,7 @@ class Run:
         command += [str(ROOT / "tools/referee/referee.py")] * self._args.referee
         command += [str(ROOT / "docs/own_loop/sites.py"), "site", f"--seed={self._seed}"]
         command += [f"--text={self._args.text.resolve()}", f"--steps={self._args.steps}"]
+        command += ["--method=methods/sparseloco", "--log_steps=16"]
         variables = {"GLOO_SOCKET_IFNAME": "lo", "OMP_NUM_THREADS": "1"}
         variables["XDG_CACHE_HOME"] = str(Path.home() / ".cache")  # The referee compiles once.
         self._jobs[site] = self._net.start(site, command, variables)
