@@ -305,8 +305,7 @@ class Trainer(transformers.Trainer):
         run_name: As for `starling.Optimizer`.
         own_sampler: Keeps the Trainer's order of examples at a site, as for private data.
         equal_weights: With `site`, gives all sites the same weight in an outer step. By default
-        they
-            weigh by their examples, unless the script calls `add_tokens`.
+            they weigh by their examples, unless the script calls `add_tokens`.
         idle_steps: With `site` and `method="auto"`, lets this site skip the forward and backward
             passes of some steps if it is slower than the others. The default is `not own_sampler`.
         steps_per_epoch: With `site`, the length of an epoch, for sites whose own would differ.

@@ -248,7 +248,10 @@ class Training:
         )
 
     def add_tokens(self, tokens: float) -> None:
-        self.stepper.tokens.add(tokens, self._reconciler.is_first_step)
+        # A framework's callbacks also run in idle steps, which train on nothing.
+        self.stepper.tokens.add(
+            0 if self.stepper.is_idle else tokens, self._reconciler.is_first_step
+        )
 
     def take_own_weights(self) -> None:
         """Restores this worker's saved weights. The model must be from the same checkpoint."""

@@ -74,6 +74,7 @@ class AutoSchedule:
     learners: int = 0
     measures_from: int | None = None  # the first step of a measurement in progress
     measured_interval: int = 0  # the result of the last measurement, or 0
+    measured_delay: int = 0
     message_steps: float = 0  # the time to send one message to one peer
     interval_begin: int = 0  # the step after the last mixing
 
@@ -104,9 +105,10 @@ class AutoSchedule:
         self.members = members
         self.learners = learners
 
-    def end_measurement(self, interval: int, message_steps: float) -> None:
+    def end_measurement(self, interval: int, delay: int, message_steps: float) -> None:
         self.measures_from = None
         self.measured_interval = interval
+        self.measured_delay = delay
         self.message_steps = message_steps
 
     def after_mixing(self, step: int) -> None:
@@ -130,6 +132,7 @@ class AutoSchedule:
                 int(fields["learners"]),
                 None if measures_from is None else int(measures_from),
                 int(fields["measured_interval"]),
+                int(fields["measured_delay"]),
                 float(fields["message_steps"]),
                 int(fields["interval_begin"]),
             )

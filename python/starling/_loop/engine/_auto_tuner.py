@@ -19,7 +19,7 @@ from starling._loop.engine._session import Session
 
 _MEASURED_STEPS = 8
 _LONGEST_INTERVAL = 500
-_FEWEST_MIXINGS = 8  # in a run whose length is known
+_FEWEST_MIXINGS = 4  # in a run whose length is known
 _DOWNLOAD_HEADROOM = 2  # Half of the link is left for the model of a site that joins.
 
 
@@ -128,10 +128,12 @@ class AutoTuner:
             messages = _DOWNLOAD_HEADROOM * (messages + learners * len(members))
         needed = min(math.ceil(messages * schedule.message_steps), _LONGEST_INTERVAL)
         interval = max(needed, schedule.measured_interval, self._session.facts.every_steps)
-        if schedule.measures_from is None and not learners:
-            interval = schedule.measured_interval or interval
+        delay = interval
+        if schedule.measured_interval and schedule.measures_from is None and not learners:
+            interval = schedule.measured_interval
+            delay = schedule.measured_delay
         trained_steps = () if has_lost_any else schedule.at(step).trained_steps
-        self._adopt(Choice(step, interval, interval, trained_steps))
+        self._adopt(Choice(step, interval, delay, trained_steps))
 
     def _choose(self, step: int) -> None:
         total = self._total if math.isfinite(self._total) else 0
@@ -147,7 +149,8 @@ class AutoTuner:
         self._adopt(Choice(step, result.interval, result.delay, by_worker if any_idles else ()))
         exchange_ms = max(one.exchange_ms for one in times.values())
         fastest_ms = min(one.step_ms for one in times.values())
-        self.schedule.end_measurement(result.interval, exchange_ms / (len(times) - 1) / fastest_ms)
+        message_steps = exchange_ms / (len(times) - 1) / fastest_ms
+        self.schedule.end_measurement(result.interval, result.delay, message_steps)
         self._report(result, list(times))
 
     def _ask_runtime_model(self, times: list[WorkerTimes]) -> _engine.IntervalChoice:
