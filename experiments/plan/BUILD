@@ -129,7 +129,6 @@ starling_library(
         "//optim:algorithm",
         "//optim:condition_options",
         "//optim:engine",
-        "//optim:overlap_control",
         "//optim:schedule",
         "//optim:worker",
         "//topology",
@@ -142,12 +141,19 @@ starling_library(
 )
 
 starling_library(
+    name = "inner_optimizer",
+    srcs = [],
+    deps = [":experiment_cc_proto", "//optim:algorithm", "//optim:overlap_control"],
+)
+
+starling_library(
     name = "plan",
     deps = [
         ":bucket_size",
         ":evaluation_traffic",
         ":experiment_cc_proto",
         ":make_plugin",
+        ":inner_optimizer",
         ":mixing_plan",
         ":personalization",
         ":shared_norms",

@@ -9,7 +9,6 @@
 #include "experiments/plan/faults/conditions.h"
 #include "experiments/plan/make_plugin.h"
 #include "experiments/plan/pipeline/stages.h"
-#include "optim/overlap_control.h"
 
 namespace starling {
 namespace {
@@ -141,9 +140,6 @@ absl::StatusOr<Engine::Parts> EnginePartsOf(const MixingPlan& plan, Communicator
   parts.conditions = plan.conditions;
   ASSIGN_OR_RETURN(parts.optimizer, MakePlugin<Optimizer>(plan.config.optimizer(), {}, {}));
   ASSIGN_OR_RETURN(parts.algorithm, MakePlugin<Algorithm>(plan.config.algorithm(), {}, {}));
-  if (auto* const overlapped = dynamic_cast<OverlapControl*>(parts.algorithm.get())) {
-    overlapped->SetInnerIsSgd(plan.config.optimizer().name() == "sgd");
-  }
   return parts;
 }
 

@@ -24,6 +24,7 @@
 #include "experiments/plan/compatibility/compatibility.h"
 #include "experiments/plan/evaluation_traffic.h"
 #include "experiments/plan/faults/conditions.h"
+#include "experiments/plan/inner_optimizer.h"
 #include "experiments/plan/make_plugin.h"
 #include "experiments/plan/pipeline/placing.h"
 #include "experiments/plan/shared_norms.h"
@@ -546,6 +547,7 @@ absl::StatusOr<WorkerParts> MakeWorkerParts(const Plan& plan, Communicator* comm
   }
   ASSIGN_OR_RETURN(parts.optimizer, MakePlugin<Optimizer>(config.optimizer(), {}, locations));
   ASSIGN_OR_RETURN(parts.algorithm, MakePlugin<Algorithm>(config.algorithm(), {}, locations));
+  DescribeInnerOptimizer(UsesSgd(config), parts.algorithm.get());
   if (config.local_parameters_size() > 0) {
     ASSIGN_OR_RETURN(parts.local_optimizer,
                      MakePlugin<Optimizer>(config.optimizer(), {}, locations));

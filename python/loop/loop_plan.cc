@@ -12,6 +12,7 @@
 #include "core/status.h"
 #include "experiments/plan/bucket_size.h"
 #include "experiments/plan/compatibility/compatibility.h"
+#include "experiments/plan/inner_optimizer.h"
 #include "experiments/plan/make_plugin.h"
 #include "experiments/training/rehearsal/verify_mixing.h"
 #include "optim/overlap_control.h"
@@ -180,7 +181,7 @@ absl::Status Fill(const LoopRequest& request, LoopPlan* plan) {
   const Experiment& config = method.config;
   plan->notes = method.notes;
   plan->has_inner = request.method.has_inner;
-  plan->inner_is_sgd = plan->has_inner ? request.inner_is_sgd : config.optimizer().name() == "sgd";
+  plan->inner_is_sgd = plan->has_inner ? request.inner_is_sgd : UsesSgd(config);
   plan->on_gpu = request.method.on_gpu;
   plan->members = method.members;
   plan->sync_seconds = method.sync_seconds;

@@ -7,6 +7,7 @@
 #include "absl/memory/memory.h"
 #include "absl/strings/str_cat.h"
 #include "core/status.h"
+#include "experiments/plan/inner_optimizer.h"
 #include "optim/buffer_weights.h"
 #include "optim/overlap_control.h"
 
@@ -50,9 +51,7 @@ absl::StatusOr<std::unique_ptr<LoopWorker>> LoopWorker::Start(
     comm = worker->splitter_.get();
   }
   ASSIGN_OR_RETURN(Engine::Parts parts, EnginePartsOf(*plan, comm, &plan->layout));
-  if (plan->has_overlap_control) {
-    dynamic_cast<OverlapControl&>(*parts.algorithm).SetInnerIsSgd(plan->inner_is_sgd);
-  }
+  DescribeInnerOptimizer(plan->inner_is_sgd, parts.algorithm.get());
   parts.worker.sum_over_shards = std::move(peers.sum_over_shards);
   parts.worker.outcome = &worker->outcome_;
   parts.worker.log = [logged = &worker->logged_](absl::string_view name, double value) {

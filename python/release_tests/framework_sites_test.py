@@ -148,6 +148,8 @@ class FrameworksTest(unittest.TestCase):
     def test_under_auto_a_slow_site_idles_and_only_the_end_sends_weights(self, framework, run):
         def site(number, options):
             pretend(exchange_steps=0.5, slowness=(1, 2.5)[number])
+            if framework in TRAINERS:
+                options["steps_per_epoch"] = 26
             average = Session.average_weights
             with mock.patch.object(Session, "average_weights", autospec=True) as sends:
                 sends.side_effect = average

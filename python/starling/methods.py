@@ -214,7 +214,7 @@ class RobustRule(Algorithm):
 
 @dataclasses.dataclass
 class Median(RobustRule):
-    """The coordinate-wise median (Yin et al., ICML 2018)."""
+    """Byzantine-robust aggregation by the coordinate-wise median (Yin et al., ICML 2018)."""
 
     def aggregate(self, values: torch.Tensor) -> torch.Tensor:
         return _trimmed_mean(values, len(values))
@@ -222,7 +222,7 @@ class Median(RobustRule):
 
 @dataclasses.dataclass
 class TrimmedMean(RobustRule):
-    """The coordinate-wise trimmed mean (Yin et al., ICML 2018).
+    """Byzantine-robust aggregation by the coordinate-wise trimmed mean (Yin et al., ICML 2018).
 
     Args:
         f: How many values are cut at each end. Of 2 f messages or fewer, it takes the median.
@@ -240,7 +240,7 @@ class TrimmedMean(RobustRule):
 
 @dataclasses.dataclass
 class Krum(RobustRule):
-    """The Krum aggregation rule (Blanchard et al., NeurIPS 2017).
+    """Byzantine-robust aggregation by Krum's rule (Blanchard et al., NeurIPS 2017).
 
     Of n messages, it selects the one that is closest to its n - f - 2 nearest neighbours.
 

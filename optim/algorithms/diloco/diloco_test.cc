@@ -155,24 +155,24 @@ DenseReference Eager(Outer outer) {
 
 // With `halves`, C(e) = e / 2 and the error feedback is that of Compressed.
 DenseReference Overlapped(Outer outer, bool halves) {
-  return [outer, halves, start = Matrix(), sent = Matrix()](const DenseStep& step,
-                                                            Matrix* x) mutable {
-    outer.Begin(*x);
-    if (start.empty()) start = *x;
-    if (sent.empty()) sent = outer.b;
-    step.update(step.gradient(*x), x);
-    if (!step.mixes) return;
-    const std::vector<double> mean = MeanRow(sent);
-    for (size_t i = 0; i < x->size(); ++i) {
-      for (int k = 0; k < kTestParameters; ++k) {
-        outer.Take(i, k, mean[k]);
-        const double d = 1.25 * (start[i][k] - (*x)[i][k]);
-        sent[i][k] = halves ? (0.95 * sent[i][k] + d) / 2 : d;
-        start[i][k] = outer.a[i][k] - 0.75 * d;
-      }
-    }
-    *x = start;
-  };
+  return
+      [outer, halves, start = Matrix(), sent = Matrix()](const DenseStep& step, Matrix* x) mutable {
+        outer.Begin(*x);
+        if (start.empty()) start = *x;
+        if (sent.empty()) sent = outer.b;
+        step.update(step.gradient(*x), x);
+        if (!step.mixes) return;
+        const std::vector<double> mean = MeanRow(sent);
+        for (size_t i = 0; i < x->size(); ++i) {
+          for (int k = 0; k < kTestParameters; ++k) {
+            outer.Take(i, k, mean[k]);
+            const double d = 1.25 * (start[i][k] - (*x)[i][k]);
+            sent[i][k] = halves ? (0.95 * sent[i][k] + d) / 2 : d;
+            start[i][k] = outer.a[i][k] - 0.75 * d;
+          }
+        }
+        *x = start;
+      };
 }
 
 DenseReference Noloco(Outer outer) {
@@ -208,8 +208,8 @@ std::vector<AlgorithmCase> Cases() {
       {"Streaming", "diloco", "fragments: 2 blend: 0.25", Streaming({})},
       {"Distrustful", "diloco", "norm_penalty: 2 outer_clip_norm: 1", Distrustful({})},
       {"Eager", "diloco", "eager: true", Eager({})},
-      {"Overlapped", "overlapped_diloco", "progress_scale: 1.25 own_share: 0.75 outer_momentum: 0.2",
-       Overlapped({1, 0.2}, false)},
+      {"Overlapped", "overlapped_diloco",
+       "progress_scale: 1.25 own_share: 0.75 outer_momentum: 0.2", Overlapped({1, 0.2}, false)},
       {"OverlappedHalves", "overlapped_diloco", "progress_scale: 1.25 own_share: 0.75",
        Overlapped({1, 0}, true), compressed},
       {"Noloco", "noloco", "", Noloco({0.7, 0.5, false})}};

@@ -77,8 +77,9 @@ class OuterStep {
   double Checksum(int64_t round) const {
     if (round % 64 != 1 || place_ != Place::kHost) return 0;
     const Buffer a = anchor_.buffer();
-    return static_cast<double>(1 + (DigestBytes({static_cast<const char*>(a.data),
-                                                 static_cast<size_t>(a.bytes())}) >> 12));
+    return static_cast<double>(
+        1 +
+        (DigestBytes({static_cast<const char*>(a.data), static_cast<size_t>(a.bytes())}) >> 12));
   }
 
   // Returns b, which is empty without momentum.

@@ -187,7 +187,7 @@ class Encoder:
 
 
 class Decoder:
-    """A deserializer of the Encoder's records.
+    """A deserializer that rebuilds Python objects from the JSON records of Encoder.
 
     It raises LookupError, TypeError, ValueError or RuntimeError for data that do not fit.
     """
