@@ -1,0 +1,101 @@
+"""Trains runs with workers on loopback, and keeps their results in a file of JSON lines."""
+
+import json
+import tempfile
+import time
+import warnings
+from collections.abc import Iterable
+from pathlib import Path
+from typing import Any, NamedTuple
+
+import torch
+import torch.distributed as dist
+
+from tests.peers.payoff.methods import resolve
+from tests.peers.payoff.training import Task, evaluate, train
+
+BASELINES = ("alone", "allreduce")
+
+
+class Run(NamedTuple):
+    """The key of a result."""
+
+    task: str
+    workers: int
+    interval: int
+    method: str
+    seed: int
+
+    @property
+    def processes(self) -> int:
+        return 1 if self.method in BASELINES else self.workers
+
+
+class Cell(NamedTuple):
+    """The conditions under which methods are compared."""
+
+    task: str
+    workers: int
+    interval: int
+
+    def run(self, method: str, seed: int) -> Run:
+        workers = 1 if method == "alone" else self.workers
+        interval = 1 if method in (*BASELINES, "gossip", "qsgd") else self.interval
+        return Run(self.task, workers, interval, method, seed)
+
+
+def read_records(path: Path) -> dict[Run, dict[str, Any]]:
+    lines = path.read_text().splitlines() if path.exists() else []
+    return {Run(*record["run"]): record for record in map(json.loads, lines)}
+
+
+def _measure(task: Task, run: Run, rank: int) -> dict[str, Any]:
+    """Trains, and returns the figures in rank 0. Traffic is relative to all-reduce's."""
+    begin = time.process_time()
+    lr = task.rates[run.workers]
+    with warnings.catch_warnings(record=True) as caught:
+        warnings.simplefilter("always")
+        if run.method in BASELINES:
+            net, sent = train(task, lr, run.seed, range(run.workers))
+        else:
+            method, lr_factor = resolve(run.method, run.workers, run.interval)
+            net, sent = train(task, lr * lr_factor, run.seed, [rank], method)
+    if rank != 0:
+        return {}
+    weights = sum(tensor.numel() for tensor in net.parameters() if tensor.requires_grad)
+    allreduce_bytes = 8 * (run.workers - 1) / run.workers * task.steps * weights
+    return {
+        "loss": round(evaluate(task, net), 5),
+        "traffic": round(sent / (allreduce_bytes or 1), 5),
+        "seconds": round(run.processes * (time.process_time() - begin), 1),
+        "warnings": sorted({str(warning.message) for warning in caught}),
+    }
+
+
+def _work(rank: int, store: str, tasks: dict[str, Task], runs: list[Run], path: Path) -> None:
+    dist.init_process_group("gloo", store, rank=rank, world_size=runs[0].processes)
+    measured = {}  # A method can have the same settings at two intervals.
+    for run in runs:
+        settings = resolve(run.method, run.workers, run.interval)
+        key = (run.task, run.workers, run.seed, repr(settings))
+        if key not in measured:
+            measured[key] = _measure(tasks[run.task], run, rank)
+        if rank == 0:
+            with path.open("a") as file:
+                print(json.dumps({"run": run, **measured[key]}), file=file)
+    dist.destroy_process_group()
+
+
+def train_missing(
+    tasks: dict[str, Task], cells: list[Cell], methods: Iterable[str], seeds: list[int], path: Path
+) -> None:
+    """Adds the runs of the methods and of the baselines that the file lacks."""
+    known = read_records(path)
+    names = [*BASELINES, *methods]
+    wanted = [cell.run(name, seed) for seed in seeds for name in names for cell in cells]
+    missing = [run for run in dict.fromkeys(wanted) if run not in known]
+    for processes in sorted({run.processes for run in missing}):
+        runs = [run for run in missing if run.processes == processes]
+        with tempfile.TemporaryDirectory() as folder:
+            arguments = (f"file://{folder}/store", tasks, runs, path)
+            torch.multiprocessing.start_processes(_work, arguments, processes, start_method="fork")
