@@ -285,7 +285,10 @@ starling_test(
 )
 
 # Former labels of renamed libraries.
-[alias(name = old, actual = new) for old, new in {
+[alias(
+    name = old,
+    actual = new,
+) for old, new in {
     "all_or_nothing": ":atomic_collectives",
     "excuses": ":wait_notices",
     "feeds": ":state_transfer",

@@ -27,6 +27,9 @@ starling_library(
 )
 
 # Former labels of renamed libraries.
-[alias(name = old, actual = new) for old, new in {
+[alias(
+    name = old,
+    actual = new,
+) for old, new in {
     "loss_inquiry": ":failure_detector",
 }.items()]

@@ -219,7 +219,10 @@ starling_library(
 )
 
 # Former labels of renamed libraries.
-[alias(name = old, actual = new) for old, new in {
+[alias(
+    name = old,
+    actual = new,
+) for old, new in {
     "keep_worker": ":worker_supervisor",
     "own_checkpoints": ":local_checkpoints",
 }.items()]

@@ -129,6 +129,8 @@ std::shared_ptr<LoopPlan> MakePlan(const py::kwargs& given) {
 py::dict FactsOf(const LoopPlan& plan) {
   std::vector<int64_t> offsets;
   std::vector<int64_t> bucket_ends;
+  offsets.reserve(plan.layout.tensors.size());
+  bucket_ends.reserve(plan.layout.buckets.size());
   for (const TensorInfo& tensor : plan.layout.tensors) offsets.push_back(tensor.offset);
   for (const Range& bucket : plan.layout.buckets)
     bucket_ends.push_back(bucket.offset + bucket.count);

@@ -11,6 +11,7 @@ def pretend(exchange_steps: float, slowness: float = 1, compression_steps: float
     def times(timer: StepTimer, may_idle: bool, total_steps: float) -> WorkerTimes:
         return measure(timer, may_idle, total_steps)._replace(
             step_ms=slowness * STEP_MS,
+            shortest_step_ms=slowness * STEP_MS,
             compression_ms=compression_steps * STEP_MS,
             latency_ms=0,
             exchange_ms=exchange_steps * STEP_MS,

@@ -69,7 +69,10 @@ starling_library(
 )
 
 # Former labels of renamed libraries.
-[alias(name = old, actual = new) for old, new in {
+[alias(
+    name = old,
+    actual = new,
+) for old, new in {
     "courier": ":delivery_queue",
     "life": ":process_liveness",
 }.items()]

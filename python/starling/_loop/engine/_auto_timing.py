@@ -15,7 +15,8 @@ from starling._loop.engine._session import Session
 class WorkerTimes(NamedTuple):
     """One worker's measurements."""
 
-    step_ms: float  # 0 if it has timed no step
+    step_ms: float  # the median, or 0 if it has timed no step
+    shortest_step_ms: float
     compression_ms: float
     latency_ms: float
     exchange_ms: float
@@ -102,6 +103,7 @@ class StepTimer:
         step_ms = statistics.median_low(self._passes_ms) + update_ms if self._passes_ms else 0
         return WorkerTimes(
             step_ms=step_ms,
+            shortest_step_ms=min(self._passes_ms, default=0) + update_ms,
             compression_ms=max(0, best.work_ms - update_ms),
             latency_ms=best.latency_ms,
             exchange_ms=best.exchange_ms,

@@ -164,10 +164,12 @@ class AutoTuner:
         elif worst.total_steps:
             longest = min(longest, max(1, int(worst.total_steps) // _FEWEST_MIXINGS))
         latency_ms = min(worst.exchange_ms, *(one.latency_ms for one in times))
+        fastest_ms = min(one.step_ms for one in times)
         tensors = session.parameters.of_worker
         return _engine.choose_interval(
             step_ms=[one.step_ms for one in times],
-            may_idle=[one.may_idle == 1 for one in times],
+            # A few steps of varying length must not make an equal site idle for good.
+            may_idle=[one.may_idle == 1 and one.shortest_step_ms > fastest_ms for one in times],
             compression_ms=worst.compression_ms,
             latency_ms=latency_ms,
             ms_per_mb=(worst.exchange_ms - latency_ms) / max(worst.exchange_mb, 1e-6),

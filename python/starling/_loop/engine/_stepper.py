@@ -222,6 +222,7 @@ class Stepper:
         if self.phase is Phase.REDUCING:
             raise RunError("a backward pass has not ended")
         self.session.quiesce()
+        self._divergence_check.check(self.session.parameters)
 
     def entries(self) -> _engine_state.Entries:
         self.quiesce()

@@ -1,5 +1,6 @@
 """Checks of what Starling assumes of a script. Each is cheap, or runs ever more rarely."""
 
+import math
 from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
@@ -187,21 +188,22 @@ class DivergenceCheck:
     """Warns once when an outer step has left weights that are not finite."""
 
     def __init__(self) -> None:
-        self._flags: _AsyncHostFlags | None = None
+        self._is_due = False
         self._has_warned = False
 
     def after_outer_step(self, comm: Communicator, parameters: Parameters) -> None:
-        if self._has_warned:
+        self._is_due = not self._has_warned
+        if not comm.orders_streams:  # A host that runs ahead of its GPU must not wait in a step.
+            self.check(parameters)
+
+    def check(self, parameters: Parameters) -> None:
+        if not self._is_due:
             return
-        if self._flags is None:
-            self._flags = _AsyncHostFlags(1, comm)
-        was_finite = self._flags.receive(waits=False)
-        # A divergence reaches the last layer within a step, and reading only that is cheap.
-        is_cheap = parameters.device.type == "cpu" and parameters.x.numel() <= _MOST_CHECKED
-        weights = parameters.x if is_cheap else pieces(local(parameters.params[0]))[0]
-        if was_finite is None or was_finite:
-            was_finite = self._flags.send(weights.sum(dtype=parameters.dtype).isfinite().view(1))
-        if was_finite is None or was_finite or comm.has_aborted:
+        self._is_due = False
+        # A divergence reaches the last layer within a step, so a large model is read only there.
+        is_small = parameters.device.type == "cpu" and parameters.x.numel() <= _MOST_CHECKED
+        weights = parameters.x if is_small else pieces(local(parameters.params[0]))[0]
+        if math.isfinite(weights.sum(dtype=parameters.dtype)):
             return
         self._has_warned = True
         _warnings.warn(

@@ -130,7 +130,7 @@ class Plan:
             saves_gpu_memory=saves_memory,
             narrow_vectors=False,
             rehearse=mesh.is_first,
-            inner_is_sgd=isinstance(optimizer, torch.optim.SGD),
+            inner_is_sgd=any("SGD" in kind.__name__ for kind in type(optimizer).__mro__),
             tensors=parameters.for_engine(),
             groups=[
                 (learning_rate(group) if has_inner or "lr" in group else None, decay)
