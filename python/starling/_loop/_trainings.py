@@ -15,7 +15,7 @@ from starling._loop.stepping._mode import StepMode
 
 
 class Trainings:
-    """The trainings of one model, to which the public methods are dispatched.
+    """Dispatches a model's public methods to the Training object of each of its optimizers.
 
     starling.Optimizer has one, and starling.DataParallel may add one per optimizer.
     """

@@ -20,9 +20,8 @@ class LocalModelBackup(NamedTuple):
     x: torch.Tensor
     buffers: dict[str, torch.Tensor]
     phase: Phase
-    in_gradient_buffer: (
-        bool  # whether x borrows the gradient buffer, which is zeroed when averaged() ends
-    )
+    # Whether x borrows the gradient buffer, which is zeroed when averaged() ends.
+    in_gradient_buffer: bool
 
 
 def _absent_members(stepper: Stepper) -> list[int]:

@@ -30,7 +30,7 @@ _T = TypeVar("_T")
 
 
 class _TensorViews(NamedTuple):
-    """The same tensors as the process and its lanes hold them, for a push or a pull."""
+    """The source and target of a resharding between a process's tensors and its lanes' rows."""
 
     like: _Tensors  # the unsharded shapes, and the dtypes to send
     held: _Tensors  # this process's shards or replicas
