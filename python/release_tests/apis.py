@@ -81,7 +81,8 @@ class _Plain:
 
 def wrap(api: str, model: Any, optimizer: Any, method: str, **options: Any) -> Loop:
     """`api` is one of APIS, or "plain" for the reference. `method` may also name a recipe."""
-    chosen = {**METHODS.get(method, {"method": f"methods/{method}"}), **options}
+    recipe = method if method == "auto" else f"methods/{method}"
+    chosen = {**METHODS.get(method, {"method": recipe}), **options}
     if api == "plain" and method == "allreduce":
         ddp = DistributedDataParallel(model, **{"find_unused_parameters": True, **options})
         return Loop(ddp, optimizer, ddp)

@@ -36,10 +36,7 @@ PAUSE = 0.03  # in each step of a site that trains until something happens
 
 
 def batches_of(site, processes, step, is_cut=True):
-    """Returns a step's examples by batch and process.
-
-    With `epoch_ends_step` no step spans two passes.
-    """
+    """Returns a step's examples by batch and process. With `is_cut` no step spans two passes."""
     length = len(X) // BATCH // processes
     epoch, first = divmod(step * PER_STEP, length + is_cut * (-length % PER_STEP))
     orders = [numpy.random.RandomState([0, 0, e]).permutation(len(X)) for e in (epoch, epoch + 1)]

@@ -16,9 +16,11 @@ import torch
 import torch.distributed as dist
 import unequal_sites
 import workers
+from fake_times import pretend
 from site_story import Story, check_survivors
 from starling._comm import _store_group, _worker_mesh
 from starling._gpu import _compressors
+from starling._loop.engine._auto_timing import StepTimer
 from torch.distributed.device_mesh import init_device_mesh
 
 
@@ -28,6 +30,14 @@ class GpuSitesTest(unittest.TestCase):
         story = Story("Optimizer", "sparseloco", 2, bfloat16=True, tokens=True, settings=settings)
         live = story.live()
         check_survivors(live, apis.EVERY)
+        story.check_replay(live)
+
+    def test_auto_on_shards_survives_a_death_while_it_measures_and_replays(self):
+        story = Story("DataParallel", "auto", 2, bfloat16=True, tokens=True)
+        with mock.patch.object(StepTimer, "_of_process", StepTimer._of_process):
+            pretend(exchange_steps=2)
+            live = story.live()
+        check_survivors(live, None)
         story.check_replay(live)
 
     def test_unequal_sites_equal_plain_pytorch(self):
@@ -69,14 +79,15 @@ class GpuSitesTest(unittest.TestCase):
 
     @workers.on(2)
     def test_offload_moves_all_outer_state_to_the_host_and_keeps_the_result(self):
-        for method in "diloco", "sparseloco":
+        for method in "diloco", "sparseloco", "low_bandwidth":
             models = []
             for offload in True, False:
                 settings = {"mixing.every_steps": apis.EVERY}
                 loop = apis.started("Optimizer", method, offload=offload, set=settings)
                 models.append(workers.train(loop.model, loop.optimizer))
                 state = loop.optimizer.state_dict()["starling"]["engine"]
-                places = {v.device.type for k, v in state.items() if k.startswith("algorithm/")}
+                outer = [v for k, v in state.items() if k.startswith("algorithm/")]
+                places = {v.device.type for v in outer if v.is_floating_point()}  # no counters
                 self.assertEqual(places, {"cpu" if offload else "cuda"})
             workers.assert_same(*models, 1e-10)
 

@@ -13,6 +13,7 @@ import forked_job
 import site_jobs
 import torch
 import torch.distributed as dist
+from fake_times import pretend
 from guide_pages import DOCS, commands, fenced, patched, starling, with_fixed_choice
 
 GUIDES = "quickstart ddp_to_diloco across_sites frameworks paper_experiments".split()
@@ -109,7 +110,7 @@ class GuidesTest(unittest.TestCase):
         torch.testing.assert_close(torch.load("model.pt"), undisturbed, rtol=0, atol=0)
 
     def test_across_sites(self):
-        """A site dies after its first outer step. sites_test.py has those that return and join."""
+        """A site dies after 16 steps. sites_test.py has those that return and join."""
 
         def site(number, hear):
             def say(line, **_):
@@ -118,8 +119,8 @@ class GuidesTest(unittest.TestCase):
 
             def work():
                 dist.init_process_group = lambda *_: None  # site_jobs has made the group.
-                arguments = ["sites.py", sites.folder(number), "--steps=64"]
-                arguments += ["--method=methods/sparseloco", "--log_steps=16"]
+                pretend(exchange_steps=3)
+                arguments = ["sites.py", sites.folder(number), "--steps=64", "--log_steps=16"]
                 return forked_job.as_main(arguments, print=say)
 
             return work

@@ -35,6 +35,12 @@ PRIVATE_CASES = [
 CORRECTED_CASES = [
     "assumptions_test.py:test_an_average_over_different_steps_is_refused_and_loses_nothing",
 ]
+# They expect equal weights for unequal sites, and no further key in metrics().
+# docs/upgrade.md lists both changes.
+OUTDATED_CASES = [
+    "framework_sites_test.py:test_sites_that_stop_together_and_resume_equal_plain_torch",
+    "site_restarts_test.py:test_metrics_have_the_weights_and_norms_of_plain_pytorch",
+]
 # The other cases only tune or stub these private names, and get today's.
 RENAMED = {
     "_pace": "_timed_interval",
@@ -60,7 +66,7 @@ def main(names: list[str]) -> bool:
         _follow_renames(tree / pinned_tests.FOLDER)
         pinned = pinned_packages.installed(tree / pinned_tests.FOLDER / "requirements.txt")
         public = [name for name in pinned_tests.all_files(tree) if name not in PRIVATE_FILES]
-        flags = [f"--without={case}" for case in PRIVATE_CASES + CORRECTED_CASES]
+        flags = [f"--without={case}" for case in PRIVATE_CASES + CORRECTED_CASES + OUTDATED_CASES]
         return pinned_tests.run_files(tree, names or public, pinned, flags)
 
 
