@@ -75,6 +75,13 @@ class Text(Task):
         return TinyGpt(self.width)
 
 
+class LongText(Text):
+    """Text in a long run, at an interval that gives four dense workers the recipe's bytes."""
+
+    steps = 16_384
+    intervals = (32,)
+
+
 class Images(Task):
     """A convolutional net on Fashion-MNIST at half size, with SGD and momentum."""
 
@@ -153,4 +160,4 @@ class Larger(Task):
         return LargerGpt()
 
 
-TASKS = {"text": Text, "images": Images, "finetune": Captions, "larger": Larger}
+TASKS = {"text": Text, "long": LongText, "images": Images, "finetune": Captions, "larger": Larger}
