@@ -245,9 +245,8 @@ def warn_of_same_examples(site: Site, loaders: Sequence[object], hint: str) -> N
 
 def batch_size_of(loader: object) -> int:
     """Returns the examples in one process's batch, or 0 if the loader does not tell."""
-    with contextlib.suppress(
-        AttributeError, TypeError
-    ):  # Accelerate's loaders know all processes'.
+    # Accelerate's loaders know the batch of all processes.
+    with contextlib.suppress(AttributeError, TypeError):
         return int(cast(Any, loader).total_batch_size) // dist.get_world_size()
     for owner in getattr(loader, "batch_sampler", None), loader:
         size = getattr(owner, "batch_size", None)

@@ -32,10 +32,9 @@ class LoadedWeights:
         self.checksums = [checksum(part) for part in parameters.views_of(self._x)]
         # Under method="auto", a checkpoint's model may be the last outer model.
         self._outer_checksums: list[float] = []
-        anchor = record.get("engine", {}).get(_engine_state.ANCHOR)
-        if _engine_state.INTERVAL_START in record.get("engine", {}) and _engine_state.fits(
-            anchor, self._x
-        ):
+        entries = record.get("engine", {})
+        anchor = entries.get(_engine_state.ANCHOR)
+        if _engine_state.INTERVAL_START in entries and _engine_state.fits(anchor, self._x):
             pairs = zip(parameters.views_of(anchor), parameters.params, strict=True)
             self._outer_checksums = [
                 checksum(part.to(like.device, like.dtype)) for part, like in pairs
@@ -43,10 +42,8 @@ class LoadedWeights:
 
     def is_of_model(self, checksums: list[float]) -> bool:
         """Returns whether each tensor of a model is some worker's, or the mean of all."""
-        if self._checksums_of_workers is None or checksums in (
-            self.checksums,
-            self._outer_checksums,
-        ):
+        is_known = checksums in (self.checksums, self._outer_checksums)
+        if is_known or self._checksums_of_workers is None:
             return True
         for model_checksum, *worker_checksums in zip(
             checksums, *self._checksums_of_workers(), strict=True
