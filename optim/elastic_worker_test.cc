@@ -61,6 +61,10 @@ std::map<std::string, ElasticMethod> Methods() {
   add("diloco_tokens", "diloco", "", 2).counts_tokens = true;
   add("diloco_screened", "diloco", "reject_above: 10", 2).mixing.compressor = halving;
   add("diloco_norms", "diloco", "norm_penalty: 1 outer_clip_norm: 0.5", 2);
+  add("overlapped", "overlapped_diloco", "", 2).counts_tokens = true;
+  add("overlapped_compressed", "overlapped_diloco", "", 2).mixing.compressor = halving;
+  all["overlapped_compressed"].counts_tokens = true;
+  add("overlapped_delayed", "overlapped_diloco", "delay: 1", 3).mixing.compressor = halving;
   add("local_sgd", "local_sgd", "start_step: 3", 2);
   add("parameter_average", "local_sgd", "average_parameters: true", 2);
   add("slowmo", "slowmo", "", 2).optimizer = "sgd";
@@ -206,8 +210,8 @@ TEST(ElasticWorkerTest, TheJoinerOrItsDonorDiesAtEveryMessageOfAJoin) {
 }
 
 TEST(ElasticWorkerTest, ADilocoJoinerCatchesUpWhileTheOthersTrain) {
-  for (const char* name :
-       {"diloco_norms", "diloco_screened", "diloco_summable", "diloco_streaming"}) {
+  for (const char* name : {"diloco_norms", "diloco_screened", "diloco_summable", "diloco_streaming",
+                           "overlapped_compressed", "overlapped_delayed"}) {
     SCOPED_TRACE(name);
     const ElasticMethod plain = Methods().at(name);
     ElasticMethod method = plain;

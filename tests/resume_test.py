@@ -44,6 +44,7 @@ ALGORITHMS = [
     ['algorithm={name: "osgp" config {tau: 2}}', "topology.name=exponential"],
     ['algorithm={name: "diloco" config {fragments: 2 delay: 2}}', "mixing.every_steps=3"],
     ["algorithm.name=noloco", "mixing.every_steps=3"],
+    ["algorithm.name=overlapped_diloco", "mixing.every_steps=3", "mixing.compressor.name=one_bit"],
     ["algorithm.name=slowmo", "mixing.every_steps=3", "optimizer={name: \"sgd\"}"],
     ["algorithm.name=d2", "optimizer={name: \"sgd\"}", "mixing.gamma=0.5"],
     ["algorithm.name=qg_dsgdm", "optimizer={name: \"sgd\"}"],

@@ -219,6 +219,16 @@ class SharesTest(unittest.TestCase):
             self.assertAlmostEqual(sent / of_whole, share, delta=0.07, msg=name)
 
     @on(4)
+    def test_an_uncompressed_overlap_has_the_same_bits_in_lanes(self):
+        group = self.pairs()
+        method = {"algorithm": "overlapped_diloco", "mixing": {"every_steps": EVERY}}
+        ends = []
+        for lanes in None, "whole":
+            model = starling.DataParallel(net(), method=method, group=group, lanes=lanes)
+            ends.append(train(model, torch.optim.AdamW(model.parameters(), 0.02)))
+        assert_same(*ends, 0)
+
+    @on(4)
     def test_replicas_of_shards_do_so_too(self):
         names = "workers", "replicas", "shards"
         mesh = init_device_mesh("cpu", (2, 2, 1), mesh_dim_names=names)[names[1:]]
