@@ -283,6 +283,7 @@ def iid(task: Task) -> tuple[Row, ...]:
         plain_gossip("one_peer_ring", "dsgd_ac", "one-peer ring"),
         Row("dsgd_ac", price="one-peer ring", knobs=(ORDER,), twins=("gossip.one_peer_ring",)),
         Row("ist", "", h, (), every),
+        Row("low_bandwidth", price="H 2, 1 bit"),
         *compressed(task),
     )
 
