@@ -49,6 +49,14 @@ starling_library(
 )
 
 starling_library(
+    name = "properties",
+    deps = [
+        ":notes_cc_proto",
+        "//core:version",
+    ],
+)
+
+starling_library(
     name = "job_report",
     deps = [
         ":membership_log",
@@ -70,6 +78,7 @@ starling_library(
         ":members",
         ":membership_log",
         ":notes_cc_proto",
+        ":properties",
         ":rules",
     ],
 )
@@ -165,6 +174,7 @@ starling_library(
         ":link",
         ":members",
         ":membership_log",
+        ":properties",
         ":rules",
         ":wait_times",
         ":write_once_store",

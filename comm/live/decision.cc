@@ -12,6 +12,7 @@
 #include "comm/live/change_text.h"
 #include "comm/live/job_report.h"
 #include "comm/live/members.h"
+#include "comm/live/properties.h"
 
 namespace starling {
 namespace {
@@ -276,6 +277,16 @@ class Decision {
     return true;
   }
 
+  std::string RequiredDifferences(int site, int other) const {
+    const live::Report& own = *job_reports_.at(site).shards[0];
+    const live::Report& of_other = *job_reports_.at(other).shards[0];
+    std::vector<std::string> texts;
+    for (const PropertyDifference& difference : CompareProperties(site, own, other, of_other)) {
+      if (difference.is_required) texts.push_back(difference.text);
+    }
+    return absl::StrJoin(texts, "; ");
+  }
+
   std::string Incompatibility(int site, int reference) const {
     const JobReport& own = job_reports_.at(site);
     const JobReport& of_reference = job_reports_.at(reference);
@@ -284,7 +295,7 @@ class Decision {
                                 ? rules_.incompatibility(site, own.shards[0]->note(), reference,
                                                          of_reference.shards[0]->note())
                                 : "";
-    if (what.empty()) return why;
+    if (what.empty()) return why.empty() ? RequiredDifferences(site, reference) : why;
     return absl::StrCat("site ", site, " and site ", reference, " differ in ", what,
                         why.empty() ? "" : ": ", why);
   }
@@ -321,13 +332,18 @@ class Decision {
     return place;
   }
 
-  // Returns whether `site` may take part beside `reference`.
-  bool Admits(int site, int reference) {
+  // Returns whether `site` may take part beside the `admitted` sites, which begin with the
+  // reference.
+  bool Admits(int site, const std::vector<int>& admitted) {
+    const int reference = admitted[0];
     const JobReport& job_report = job_reports_.at(site);
     const int64_t step = entry_.change().at_step();
     // Gossip lets a site get ahead by one mixing for each member between it and the slowest.
     const int64_t lead_in_steps = rules_.interval * (last_.change().worker_size() + 1);
     std::string refusal = Incompatibility(site, reference);
+    for (const int other : admitted) {  // The reference may lack a property that others report.
+      if (refusal.empty()) refusal = RequiredDifferences(site, other);
+    }
     if (refusal.empty() && job_report.kind(run_) == StateKind::kOfOtherRun &&
         job_report.step() > step + lead_in_steps) {
       refusal = absl::StrCat(
@@ -463,7 +479,7 @@ class Decision {
     std::vector<int> admitted = survivors;
     for (const auto& [site, job_report] : job_reports_) {
       if (job_report.is_member() || IsSuspect(site)) continue;
-      if (Admits(site, survivors[0]) && Connects(site, &admitted)) newcomers.push_back(site);
+      if (Admits(site, admitted) && Connects(site, &admitted)) newcomers.push_back(site);
     }
     const bool train_on = static_cast<int>(survivors.size()) >= rules_.min_workers;
     return Finish(survivors, newcomers, rules_.catches_up && train_on);
@@ -512,7 +528,7 @@ class Decision {
       if (step < 0) {
         (*entry_.mutable_refusal())[job_report.job] =
             "all members were lost during this site's download; start again from a checkpoint";
-      } else if (Admits(site, reference) && (site == reference || Connects(site, &admitted))) {
+      } else if (Admits(site, admitted) && (site == reference || Connects(site, &admitted))) {
         const bool has_state = RankOf(job_report) == RankOf(latest) &&
                                job_report.Equals(latest, &live::Report::state) &&
                                job_report.Equals(latest, &live::Report::frozen);

@@ -141,6 +141,19 @@ TEST_F(DecisionTest, ASiteThatDiffersIsRefused) {
   EXPECT_EQ(entry.refusal().at("j3"), "site 3 and site 0 differ in the model");
 }
 
+TEST_F(DecisionTest, APropertyRefusesASiteOnlyIfBothRequireIt) {
+  Alarm("by: 3 job: 'j3' applies: true");
+  for (const int site : {0, 1}) Report(site, "is_member: true");
+  Report(2, "is_member: true property { name: 'the base' value: 'a' is_required: true }");
+  Report(3, "property { name: 'the base' value: 'b' is_required: true advice: 'copy it' }");
+  Report(4, "property { name: 'the base' value: 'b' }");
+  Report(5, "");
+  const live::Entry entry = After(0).value();
+  EXPECT_THAT(entry.change().worker(), ElementsAre(0, 1, 2, 4, 5));
+  EXPECT_EQ(entry.refusal().at("j3"),
+            "site 3 differs from site 2 in the base (b against a): copy it");
+}
+
 TEST_F(DecisionTest, ASiteThatIsFarAheadInAnotherRunIsRefused) {
   Alarm("by: 4 job: 'j4' applies: true");
   ReportMembers();

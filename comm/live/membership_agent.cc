@@ -12,6 +12,7 @@
 #include "absl/time/clock.h"
 #include "comm/live/change_text.h"
 #include "comm/live/job_report.h"
+#include "comm/live/properties.h"
 
 namespace starling {
 namespace {
@@ -305,6 +306,10 @@ void MembershipAgent::SuspendAndReport(Lock* lock) {
   report.set_total(total_);
   report.set_greets(true);
   *report.mutable_lanes() = options_.lanes;
+  if (options_.name.shard == 0) {
+    report.mutable_property()->Add(options_.properties.begin(), options_.properties.end());
+    *report.add_property() = VersionProperty();
+  }
   has_reported_ = true;
   CloseLink(lock);
   const int64_t number = change();
@@ -402,6 +407,7 @@ void MembershipAgent::Adopt(const live::Entry& entry, Lock* lock) {
   if (failure_ != absl::StatusCode::kOk) return;
   if (is_named && has_reported_) {
     Connect(entry, lock);
+    WarnOfDifferences(entry);
   } else {
     CloseLink(lock);
   }
@@ -439,6 +445,21 @@ void MembershipAgent::Adopt(const live::Entry& entry, Lock* lock) {
   pending_ = {};
   probed_jobs_.clear();
   gone_.clear();  // A firewall may have refused the connection.
+}
+
+// Each site compares for itself, because a release without properties may have proposed the entry.
+void MembershipAgent::WarnOfDifferences(const live::Entry& entry) {
+  const std::map<int, JobReport> reports = JobReportsOf(log_, change());
+  if (options_.name.shard != 0 || reports.count(options_.name.site) == 0) return;
+  for (const auto& [site, report] : reports) {
+    if (entry.place().count(site) == 0) continue;
+    const auto [lower, higher] = std::minmax(site, options_.name.site);
+    for (const PropertyDifference& difference : CompareProperties(
+             higher, *reports.at(higher).shards[0], lower, *reports.at(lower).shards[0])) {
+      const bool is_new = reported_differences_.insert(difference.text).second;
+      if (is_new) notifications_.push_back(difference.text);
+    }
+  }
 }
 
 void MembershipAgent::MoveHorizon() {

@@ -70,6 +70,7 @@ struct MembershipOptions {
   int leave_reason = 0;
 
   live::Lanes lanes = {};
+  std::vector<live::Property> properties = {};  // besides the version of Starling
 };
 
 // Runs the membership protocol for one process. It is thread-safe, except for the methods that are
@@ -233,6 +234,7 @@ class MembershipAgent {
   void Adopt(const live::Entry& entry, Lock* lock);
   void Connect(const live::Entry& entry, Lock* lock);
   void HandleExclusion(const live::Entry& entry);
+  void WarnOfDifferences(const live::Entry& entry);
   void MoveHorizon();
   void CloseLink(Lock* lock);
   void Put(const std::string& key, const std::string& value);
@@ -313,6 +315,7 @@ class MembershipAgent {
   absl::Time last_liveness_probe_ = absl::InfinitePast();
 
   std::vector<std::string> notifications_;
+  std::set<std::string> reported_differences_;
   std::vector<int> late_;
   absl::Duration waited_;
   WaitTimes wait_times_;

@@ -7,6 +7,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <tuple>
 #include <utility>
 #include <vector>
 
@@ -120,6 +121,19 @@ class PythonPreemptionHandler {
   bool is_interrupted_ = false;
 };
 
+std::vector<live::Property> PropertiesOf(py::handle list) {
+  using Fields = std::tuple<std::string, std::string, bool, std::string>;
+  std::vector<live::Property> properties;
+  for (const auto& [name, value, is_required, advice] : list.cast<std::vector<Fields>>()) {
+    live::Property& property = properties.emplace_back();
+    property.set_name(name);
+    property.set_value(value);
+    property.set_is_required(is_required);
+    property.set_advice(advice);
+  }
+  return properties;
+}
+
 std::unique_ptr<LoopMembers> OpenSite(const std::shared_ptr<LoopPlan>& plan, int rank,
                                       py::handle handler, const py::kwargs& given) {
   SiteRequest request;
@@ -132,6 +146,7 @@ std::unique_ptr<LoopMembers> OpenSite(const std::shared_ptr<LoopPlan>& plan, int
   request.agreement = given["agreement"].cast<std::map<std::string, std::string>>();
   request.descriptions = given["descriptions"].cast<std::map<std::string, std::string>>();
   request.details = given["details"].cast<std::vector<std::string>>();
+  request.properties = PropertiesOf(given["properties"]);
   request.run_name = given["run_name"].cast<std::string>();
   request.lanes.set_count(given["lanes"].cast<int>());
   request.lanes.set_settings(given["settings"].cast<std::string>());

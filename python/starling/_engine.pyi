@@ -150,6 +150,7 @@ def open_site(
     run_name: str,
     agreement: dict[str, str],
     descriptions: dict[str, str],
+    properties: list[tuple[str, str, bool, str]],  # name, value, is_required, advice
     settings: str,
     lanes: int,
 ) -> LoopMembers: ...
