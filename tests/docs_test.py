@@ -150,7 +150,7 @@ class DocsTest(unittest.TestCase):
 
     def test_tree_is_the_one_that_is_there(self):
         shown, room = set(), ""
-        for line in block_starting("CONTRIBUTING.md", "core/").splitlines():
+        for line in block_starting("docs/architecture.md", "core/").splitlines():
             names = re.match(r" *(?:\w+/ *)+", line).group(0).split()
             if not line.startswith(" "):
                 room = ""

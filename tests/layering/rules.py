@@ -299,7 +299,7 @@ def plugin_folders_complete(tree):
     return problems
 
 
-def tour(tree, path="CONTRIBUTING.md", longest=20):
+def tour(tree, path="docs/architecture.md", longest=20):
     """The guided tour leads from file to file: each is included by one before it, or is the plug-in
     behind an interface that one before it includes."""
     stops = [(n, stop) for n, line in enumerate(tree.lines(path), 1)

@@ -74,15 +74,16 @@ class RulesTest(unittest.TestCase):
 
     def test_the_tour_leads_from_file_to_file(self):
         files = {
-            "CONTRIBUTING.md": "1. `core/a` begins\n2. `core/b` goes on\n3. `comm/x/x` is a plug-in\n"
-                               "4. `core/c` stands alone\n5. `core/d` is gone\n",
+            "docs/architecture.md":
+                "1. `core/a` begins\n2. `core/b` goes on\n3. `comm/x/x` is a plug-in\n"
+                "4. `core/c` stands alone\n5. `core/d` is gone\n",
             "core/a.cc": '#include "core/b.h"\n#include "comm/backend.h"\n',
             "core/b.h": "",
             "comm/x/x.cc": '#include "comm/backend.h"\n',
             "core/c.h": "",
         }
-        self.expect(rules.tour, files, "CONTRIBUTING.md:4: nothing before it leads to core/c",
-                    "CONTRIBUTING.md:5: there is no core/d.h")
+        self.expect(rules.tour, files, "docs/architecture.md:4: nothing before it leads to core/c",
+                    "docs/architecture.md:5: there is no core/d.h")
 
     def test_only_the_deployment_knows_a_site(self):
         advice = " tells a site from a shared directory; ask the Deployment"

@@ -3,7 +3,7 @@
     torchrun --standalone --nproc_per_node=2 tools/referee/referee.py script.py [arguments]
 
 It needs pip's CUDA build of torch and a C++ compiler. A test imports this module before torch.
-CONTRIBUTING.md says what the referee can and cannot show.
+docs/gpu_checklist.md says what the referee can and cannot show.
 """
 
 import collections
