@@ -26,16 +26,16 @@ def main() -> None:
     mesh = init_device_mesh(device.type, shape, mesh_dim_names=("worker", "shard"))["shard"]
     training, validation = read(args.text)
     torch.manual_seed(0)
-    model = Gpt().to(device)
-    for module in *model.blocks, model:
+    net = Gpt().to(device)
+    for module in *net.blocks, net:
         fully_shard(module, mesh=mesh)
-    optimizer = starling.Optimizer(
-        model,
-        "methods/diloco",
-        torch.optim.AdamW(model.parameters(), lr=3e-3),
+    model = starling.DataParallel(
+        net,
+        method="methods/diloco",
         set={"mixing.every_steps": args.every_steps},
         group=mesh,
     )
+    optimizer = torch.optim.AdamW(model.parameters(), lr=3e-3)
 
     torch.manual_seed(1 + dist.get_rank())
     for step in range(1, args.steps + 1):
@@ -47,11 +47,11 @@ def main() -> None:
         if step % 16 == 0 and dist.get_rank() == 0:
             print(f"step {step}: loss {loss.item():.4f}", flush=True)
 
-    with optimizer.averaged(), torch.no_grad():
+    with model.averaged(), torch.no_grad():
         loss = model(validation.to(device))
     if dist.get_rank() == 0:
-        print(f"validation loss {loss.item():.4f}, {optimizer.bytes_sent / 1e6:.1f} MB sent")
-    optimizer.close()
+        print(f"validation loss {loss.item():.4f}, {model.bytes_sent / 1e6:.1f} MB sent")
+    model.close()
     dist.destroy_process_group()
 
 

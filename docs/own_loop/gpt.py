@@ -64,9 +64,9 @@ def main() -> None:
     device = start()
     training, validation = read(args.text)
     torch.manual_seed(0)
-    model = Gpt().to(device)
+    net = Gpt().to(device)
+    model = starling.DataParallel(net, method=args.method)
     optimizer = torch.optim.AdamW(model.parameters(), lr=3e-3)
-    optimizer = starling.Optimizer(model, args.method, optimizer)
     schedule = torch.optim.lr_scheduler.CosineAnnealingLR(optimizer, args.steps)
 
     torch.manual_seed(1 + dist.get_rank())
@@ -81,11 +81,11 @@ def main() -> None:
             print(f"step {step}: loss {loss.item():.4f}", flush=True)
 
     # The workers' models differ, and the result of the run is their average.
-    with optimizer.averaged(), torch.no_grad():
+    with model.averaged(), torch.no_grad():
         loss = model(validation.to(device))
     if dist.get_rank() == 0:
-        print(f"validation loss {loss.item():.4f}, {optimizer.bytes_sent / 1e6:.1f} MB sent")
-    optimizer.close()
+        print(f"validation loss {loss.item():.4f}, {model.bytes_sent / 1e6:.1f} MB sent")
+    model.close()
     dist.destroy_process_group()
 
 

@@ -28,27 +28,27 @@ def main() -> None:
     device = start()
     training, validation = read(args.text)
     torch.manual_seed(args.seed)
-    model = Gpt().to(device)
+    net = Gpt().to(device)
     dtype = torch.bfloat16 if device.type == "cuda" else torch.float32  # Most CPUs emulate 16 bits.
-    for module in *model.blocks, model:
+    for module in *net.blocks, net:
         fully_shard(module, mp_policy=MixedPrecisionPolicy(param_dtype=dtype))
-    optimizer = starling.Optimizer(
-        model,
-        args.method,
-        torch.optim.AdamW(model.parameters(), lr=3e-3, fused=True),
+    model = starling.DataParallel(
+        net,
+        method=args.method,
         site=args.site,
         set={"min_workers": 2, "mixing.grace_seconds": 60},
     )
+    optimizer = torch.optim.AdamW(model.parameters(), lr=3e-3, fused=True)
     schedule = torch.optim.lr_scheduler.LambdaLR(
         optimizer, lambda step: (1 + math.cos(math.pi * step / args.steps)) / 2
     )
 
     rank = dist.get_rank()
-    for step in optimizer.steps(args.steps, share=[schedule]):
+    for step in model.steps(args.steps, share=[schedule]):
         # A batch follows from the site and the step, so a joiner needs no state of a data loader.
-        random = torch.Generator().manual_seed(hash((args.seed, optimizer.worker, rank, step)))
+        random = torch.Generator().manual_seed(hash((args.seed, model.worker, rank, step)))
         tokens = training[torch.randint(len(training), (4,), generator=random)]
-        optimizer.add_tokens(tokens.numel())
+        model.add_tokens(tokens.numel())
         loss = model(tokens.to(device))
         loss.backward()
         torch.nn.utils.clip_grad_norm_(model.parameters(), 1.0)
@@ -56,15 +56,15 @@ def main() -> None:
         optimizer.zero_grad()
         schedule.step()
         if (step + 1) % args.log_steps == 0 and rank == 0:
-            print(f"step {step + 1}: loss {loss.item():.3f}, sites {optimizer.members}", flush=True)
+            print(f"step {step + 1}: loss {loss.item():.3f}, sites {model.members}", flush=True)
 
-    with optimizer.averaged(), torch.no_grad():
+    with model.averaged(), torch.no_grad():
         # On a GPU the model returns bfloat16, which is too coarse for a single mean.
         losses = [model(sequence.to(device)).item() for sequence in validation.split(1)]
     if rank == 0:
         print(f"validation loss {sum(losses) / len(losses):.4f}")
-        print(f"history {json.dumps(optimizer.history)}")
-    optimizer.close()
+        print(f"history {json.dumps(model.history)}")
+    model.close()
     dist.destroy_process_group()
 
 

@@ -1,4 +1,8 @@
-"""The GPT of docs/own_loop learns, and is a DDP script but for the three lines of the manual."""
+"""The GPT of docs/own_loop learns with the manual's lines for starling.Optimizer, and equals DDP.
+
+The script itself uses starling.DataParallel, which needs a newer torch than Debian's.
+python/release_tests run it unchanged.
+"""
 
 import os
 import pathlib
@@ -6,11 +10,22 @@ import re
 import socket
 import subprocess
 import sys
-import tempfile
 import unittest
 
 DOCS = pathlib.Path(__file__).parents[2] / "docs"
 SCRIPT = DOCS / "own_loop/gpt.py"
+
+
+def script_with(side):
+    """Returns the script with one side of the manual's diff: "-" is DDP, and "+" the Optimizer."""
+    diffs = re.findall(r"```diff\n(.*?)```", (DOCS / "data_parallel.md").read_text(), re.DOTALL)
+    (diff,) = (diff for diff in diffs if "starling.Optimizer" in diff)
+    lines = "".join(re.findall(rf"^[ {side}](    .*\n)", diff, re.MULTILINE))
+    wrapping = r"    model = starling.DataParallel.*\n    optimizer = .*\n"
+    before, after = re.split(wrapping, SCRIPT.read_text())
+    after = re.sub(r"model\.(averaged|bytes_sent|close)", r"optimizer.\1", after)
+    ddp = "from torch.nn.parallel import DistributedDataParallel\n"
+    return ddp + before + "    model = net\n" + lines + after
 
 
 def losses(script, *arguments):
@@ -21,7 +36,7 @@ def losses(script, *arguments):
     shared = {"MASTER_ADDR": "127.0.0.1", "MASTER_PORT": port, "GLOO_SOCKET_IFNAME": "lo"}
     processes = [
         subprocess.Popen(
-            [sys.executable, script, *arguments],
+            [sys.executable, "-c", script, *arguments],
             env={**os.environ, **shared, "WORLD_SIZE": "2", "RANK": rank, "OMP_NUM_THREADS": "1"},
             stdout=subprocess.PIPE,
             text=True,
@@ -39,27 +54,14 @@ def losses(script, *arguments):
 
 class ExampleTest(unittest.TestCase):
     def test_diloco_learns(self):
-        first, _, validation = losses(SCRIPT, "--steps=32")
+        first, _, validation = losses(script_with("+"), "--steps=32")
         self.assertLess(max(first, validation), 4.5)  # Guessing has ln 256 = 5.5.
 
     def test_the_diff_leads_back_to_ddp(self):
-        page = (DOCS / "data_parallel.md").read_text()
-        (diff,) = re.findall(r"```diff\n(.*?)```", page, re.DOTALL)
-        added, removed = (re.findall(rf"^\{sign}(.*)", diff, re.MULTILINE) for sign in "+-")
-        self.assertEqual((len(added), len(removed)), (2, 1))
-        text = SCRIPT.read_text()
-        ddp = "from torch.nn.parallel import DistributedDataParallel"
-        for line, before in zip(added, [ddp, *removed], strict=True):
-            self.assertIn(line, text)
-            text = text.replace(line, before)
-        text = (
-            text[: text.index("    # The workers' models differ")] + "    dist.barrier()\nmain()\n"
-        )
-        with tempfile.NamedTemporaryFile("w", suffix=".py") as file:
-            file.write(text)
-            file.flush()
-            wanted = losses(file.name, "--steps=16")
-        self.assertEqual(losses(SCRIPT, "--steps=16", "--method=methods/allreduce")[:-1], wanted)
+        ddp, _ = script_with("-").split("    # The workers' models differ")
+        (wanted,) = losses(ddp + "    dist.barrier()\nmain()\n", "--steps=16")
+        loss, _ = losses(script_with("+"), "--steps=16", "--method=methods/allreduce")
+        self.assertEqual(loss, wanted)
 
 
 if __name__ == "__main__":
