@@ -21,6 +21,17 @@ starling_library(
 )
 
 starling_library(
+    name = "relay_store",
+    deps = [
+        ":write_once_store",
+        "//comm/relay:record_cipher",
+        "//comm/relay:remote_log",
+        "//comm/relay:ssh_login",
+        "//core:status",
+    ],
+)
+
+starling_library(
     name = "embedded_store",
     deps = [
         ":notes_cc_proto",
@@ -270,6 +281,16 @@ starling_library(
     deps = [
         ":write_once_store",
         "//third_party/gtest",
+    ],
+)
+
+starling_test(
+    name = "relay_store_test",
+    deps = [
+        ":relay_store",
+        ":store_testing",
+        "//core/files:file_io",
+        "//core/files:test_files",
     ],
 )
 

@@ -1,5 +1,5 @@
 # Connections between sites that accept none, through OpenSSH and a machine that all can log in to.
-load("//core:library.bzl", "starling_library")
+load("//core:library.bzl", "starling_library", "starling_proto")
 
 package(default_visibility = ["//:__subpackages__"])
 
@@ -24,6 +24,26 @@ starling_library(
 starling_library(
     name = "failure_detector",
     deps = [":tunnel"],
+)
+
+starling_library(
+    name = "remote_log",
+    deps = [
+        ":ssh_login",
+        "//comm/processes:names",
+        "//core:status",
+    ],
+)
+
+starling_proto(name = "record")
+
+starling_library(
+    name = "record_cipher",
+    deps = [
+        ":record_cc_proto",
+        "//third_party/glog",
+        "//third_party/sodium",
+    ],
 )
 
 # Former labels of renamed libraries.

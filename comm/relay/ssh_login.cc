@@ -1,10 +1,13 @@
 #include "comm/relay/ssh_login.h"
 
 #include <fcntl.h>
+#include <poll.h>
 #include <signal.h>
+#include <sys/socket.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <cstdlib>
 #include <cstring>
@@ -55,9 +58,42 @@ std::string PlaceForControlSocket() {
   return fits ? own : "/tmp";
 }
 
+std::vector<std::string> WordsToRun(const std::string& script) {
+  return {"relay", absl::StrCat("sh -c '", script, "'")};
+}
+
+// A login shell reports a command that a signal has ended with a code above 128.
+bool IsBrokenConnection(int wait_status) {
+  return !WIFEXITED(wait_status) || WEXITSTATUS(wait_status) > 128;
+}
+
 }  // namespace
 
+absl::Duration RedialPause(bool was_connected, const absl::Status& error,
+                           absl::Duration last_pause) {
+  constexpr absl::Duration kFirst = absl::Milliseconds(250);
+  constexpr absl::Duration kLast = absl::Seconds(4);
+  constexpr absl::Duration kIfDenied = absl::Minutes(1);  // Servers ban those who insist.
+  if (was_connected) return kFirst;
+  return absl::IsUnavailable(error) ? std::clamp(2 * last_pause, kFirst, kLast) : kIfDenied;
+}
+
+std::thread ThreadWithoutSignals(std::function<void()> body) {
+  sigset_t all;
+  sigset_t before;
+  sigfillset(&all);
+  pthread_sigmask(SIG_BLOCK, &all, &before);
+  std::thread thread(std::move(body));
+  pthread_sigmask(SIG_SETMASK, &before, nullptr);
+  return thread;
+}
+
 SshLogin::~SshLogin() {
+  if (session_) {
+    session_->SignalGroup(SIGKILL);
+    session_->Wait();
+  }
+  if (session_socket_ >= 0) close(session_socket_);
   if (supervisor_) {
     supervisor_->SignalGroup(SIGKILL);
     supervisor_->Wait();
@@ -115,26 +151,100 @@ absl::Status SshLogin::Forward(const std::string& flag) {
   return Control({"-Oforward", flag, "relay"});
 }
 
-absl::Status SshLogin::Run(const std::string& script) {
-  return Control({"relay", absl::StrCat("sh -c '", script, "'")});
-}
+absl::Status SshLogin::Run(const std::string& script) { return Control(WordsToRun(script)); }
 
-absl::Status SshLogin::Control(const std::vector<std::string>& words) {
+std::vector<std::string> SshLogin::ControlCommand(const std::vector<std::string>& words) const {
   // If the connection has ended, the proxy keeps ssh from making one of its own.
   std::vector<std::string> command = {"ssh", "-F/dev/null", "-oProxyCommand=false", "-S",
                                       control_socket()};
   command.insert(command.end(), words.begin(), words.end());
-  ASSIGN_OR_RETURN(Subprocess child, Subprocess::Start(command, ChildOptions(SIGKILL)));
-  for (const absl::Time end = absl::Now() + kSshTimeout; !child.Poll(); absl::SleepFor(kSshTick)) {
+  return command;
+}
+
+absl::Status SshLogin::Control(const std::vector<std::string>& words) {
+  ASSIGN_OR_RETURN(Subprocess child,
+                   Subprocess::Start(ControlCommand(words), ChildOptions(SIGKILL)));
+  const int status = AwaitExit(&child);
+  return status == 0 ? absl::OkStatus() : CommandFailure(status, "/tmp");
+}
+
+int SshLogin::AwaitExit(Subprocess* child) {
+  for (const absl::Time end = absl::Now() + kSshTimeout; !child->Poll(); absl::SleepFor(kSshTick)) {
     ReadOutput();
-    if (stop_ || absl::Now() > end) child.SignalGroup(SIGKILL);
+    if (stop_ || absl::Now() > end) child->SignalGroup(SIGKILL);
   }
-  const int status = child.Wait();
-  if (status == 0) return absl::OkStatus();
-  if (!WIFEXITED(status) || WEXITSTATUS(status) == 255) return Failure("the relay does not answer");
-  return absl::FailedPreconditionError(
-      absl::StrCat(Failure("a command has failed.").message(),
-                   " All sites need the same account there, with a shell that can write to /tmp"));
+  return child->Wait();
+}
+
+absl::Status SshLogin::CommandFailure(int wait_status, const char* writes_to) {
+  if (IsBrokenConnection(wait_status)) return Failure("the relay does not answer");
+  return absl::FailedPreconditionError(absl::StrCat(
+      Failure("a command has failed.").message(),
+      " All sites need the same account there, with a shell that can write to ", writes_to));
+}
+
+absl::Status SshLogin::StartSession(const std::string& script) {
+  int ends[2];
+  if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends) != 0) {
+    return FileError(errno, "start", "ssh");
+  }
+  session_socket_ = ends[0];
+  SubprocessOptions options = ChildOptions(SIGKILL);
+  options.output = ends[1];
+  // This client handles even ignored signals, so only the thread's mask lets it outlast Slurm's.
+  sigemptyset(&options.unblocked);
+  std::vector<std::string> command = ControlCommand(WordsToRun(script));
+  command.insert(command.begin(), {"/bin/sh", "-c", R"(exec "$@" <&1)", "sh"});
+  absl::StatusOr<Subprocess> child = Subprocess::Start(command, options);
+  close(ends[1]);
+  ASSIGN_OR_RETURN(session_, std::move(child));
+  return absl::OkStatus();
+}
+
+absl::Status SshLogin::WriteLine(const std::string& line) {
+  const std::string text = line + "\n";
+  for (size_t sent = 0; sent < text.size();) {
+    RETURN_IF_ERROR(AwaitSession(POLLOUT));
+    const ssize_t count =
+        send(session_socket_, &text[sent], text.size() - sent, MSG_DONTWAIT | MSG_NOSIGNAL);
+    if (count < 0 && errno != EAGAIN) return SessionFailure();
+    if (count > 0) sent += count;
+  }
+  return absl::OkStatus();
+}
+
+absl::StatusOr<std::string> SshLogin::ReadLine() {
+  size_t end = received_.find('\n');
+  while (end == std::string::npos) {
+    RETURN_IF_ERROR(AwaitSession(POLLIN));
+    char text[16384];
+    const ssize_t count = recv(session_socket_, text, sizeof(text), 0);
+    if (count <= 0) return SessionFailure();
+    received_.append(text, count);
+    end = received_.find('\n', received_.size() - count);
+  }
+  std::string line = received_.substr(0, end);
+  received_.erase(0, end + 1);
+  if (first_line_.empty()) first_line_ = line;
+  return line;
+}
+
+absl::Status SshLogin::AwaitSession(int16_t poll_events) {
+  pollfd item{session_socket_, poll_events, 0};
+  for (const absl::Time end = absl::Now() + kSshTimeout; !stop_ && absl::Now() < end;) {
+    if (poll(&item, 1, /*timeout=*/50) > 0) return absl::OkStatus();
+    RETURN_IF_ERROR(Check());
+    // A fork of this process may keep the socket's other end open.
+    if (session_->Poll()) return SessionFailure();
+  }
+  return Failure("the account's shell does not answer");
+}
+
+absl::Status SshLogin::SessionFailure() {
+  const int status = AwaitExit(&*session_);
+  ReadOutput();
+  if (output_tail_.empty() && !IsBrokenConnection(status)) output_tail_ = first_line_;
+  return CommandFailure(status, "its home");
 }
 
 void SshLogin::ReadOutput() {
@@ -154,6 +264,13 @@ absl::Status SshLogin::Failure(const char* if_silent) {
       absl::StrCat("`ssh ", destination_, "`: ", output.empty() ? if_silent : "\"" + output + "\"");
   for (const auto& [sign, advice] : kSshAdvice) {
     if (absl::StrContains(output, sign)) return absl::FailedPreconditionError(text + " " + advice);
+  }
+  // This passes by itself, so the login is tried again.
+  if (absl::StrContains(output, "_exchange_identification")) {
+    return absl::UnavailableError(
+        text +
+        " The server may be busy (MaxStartups), or may have banned this address after "
+        "refused logins (PerSourcePenalties, fail2ban): if so, wait ten minutes");
   }
   return absl::UnavailableError(text);
 }

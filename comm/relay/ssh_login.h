@@ -4,12 +4,17 @@
 #define COMM_RELAY_SSH_LOGIN_H_
 
 #include <atomic>
+#include <cstdint>
+#include <functional>
 #include <optional>
 #include <string>
+#include <thread>
 #include <utility>
 #include <vector>
 
 #include "absl/status/status.h"
+#include "absl/status/statusor.h"
+#include "absl/time/time.h"
 #include "core/subprocess.h"
 
 namespace starling {
@@ -33,7 +38,18 @@ class SshLogin {
   // Runs `script` in the server's sh. For the login shell's sake it must contain neither ' nor !.
   absl::Status Run(const std::string& script);
 
+  // Starts one such script, whose input and output the other two functions serve. They fail when it
+  // has ended, or has been silent for 40 s. Its exit code 255 counts as a broken connection.
+  absl::Status StartSession(const std::string& script);
+  absl::Status WriteLine(const std::string& line);
+  absl::StatusOr<std::string> ReadLine();
+
  private:
+  std::vector<std::string> ControlCommand(const std::vector<std::string>& words) const;
+  absl::Status AwaitSession(int16_t poll_events);
+  absl::Status SessionFailure();
+  int AwaitExit(Subprocess* child);
+  absl::Status CommandFailure(int wait_status, const char* writes_to);
   absl::Status Control(const std::vector<std::string>& words);
   SubprocessOptions ChildOptions(int death_signal) const;
   void ReadOutput();
@@ -46,7 +62,20 @@ class SshLogin {
   int output_[2] = {-1, -1};  // a pipe for all children
   std::string output_tail_;   // the end of what came through it
   std::optional<Subprocess> supervisor_;
+
+  std::optional<Subprocess> session_;
+  int session_socket_ = -1;
+  std::string received_;    // what ReadLine has not returned yet
+  std::string first_line_;  // An account without a shell says so there.
 };
+
+// Returns the pause before the next login, after one that followed `last_pause` and ended with
+// `error`.
+absl::Duration RedialPause(bool was_connected, const absl::Status& error,
+                           absl::Duration last_pause);
+
+// Starts a thread that can keep a login in a process that takes its signals with sigwait.
+std::thread ThreadWithoutSignals(std::function<void()> body);
 
 }  // namespace starling
 

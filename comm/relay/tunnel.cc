@@ -2,7 +2,6 @@
 
 #include <netinet/in.h>
 #include <poll.h>
-#include <signal.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -24,9 +23,7 @@
 namespace starling {
 namespace {
 
-constexpr absl::Duration kFirstRedial = absl::Milliseconds(250);
-constexpr absl::Duration kLastRedial = absl::Seconds(4);
-constexpr absl::Duration kRedialIfDenied = absl::Minutes(1);     // Servers ban those who insist.
+constexpr absl::Duration kBetweenNameChecks = absl::Seconds(4);
 constexpr absl::Duration kBetweenFileChecks = absl::Minutes(5);  // Somebody may clean /tmp.
 
 std::string HashForRelay(const std::string& text) {
@@ -59,11 +56,7 @@ Tunnel::Tunnel(std::string relay, std::string secret, std::string name, int port
       name_(std::move(name)),
       port_(port),
       error_(absl::StrCat("`ssh ", relay_, "` has not logged in yet")) {
-  sigset_t all, before;  // The process may take its signals with sigwait.
-  sigfillset(&all);
-  pthread_sigmask(SIG_BLOCK, &all, &before);
-  thread_ = std::thread([this] { ReconnectLoop(); });
-  pthread_sigmask(SIG_SETMASK, &before, nullptr);
+  thread_ = ThreadWithoutSignals([this] { ReconnectLoop(); });
 }
 
 Tunnel::~Tunnel() {
@@ -149,9 +142,7 @@ bool Tunnel::Reach(const std::string& name, const std::function<bool()>& should_
 void Tunnel::ReconnectLoop() {
   for (absl::Duration pause; !stop_;) {
     const absl::Status end = RunConnection();
-    pause = status().ok()              ? kFirstRedial
-            : absl::IsUnavailable(end) ? std::clamp(2 * pause, kFirstRedial, kLastRedial)
-                                       : kRedialIfDenied;
+    pause = RedialPause(/*was_connected=*/status().ok(), end, pause);
     if (!stop_) SetStatus(end);
     Pause(pause);
   }
@@ -187,7 +178,7 @@ absl::Status Tunnel::OpenRemoteForward(SshLogin* login) {
   ASSIGN_OR_RETURN(const int own, Reserve(name_));
   RETURN_IF_ERROR(OpenLocalForwards(login));
   // Taking the name of a store that lives on another node would split its clients.
-  for (; !stop_ && RespondsSoonAt(own); Pause(kLastRedial)) {
+  for (; !stop_ && RespondsSoonAt(own); Pause(kBetweenNameChecks)) {
     SetStatus(
         absl::UnavailableError(absl::StrCat("another process is the ", name_, " at ", relay_)));
   }

@@ -90,6 +90,7 @@ starling_library(
     deps = [
         ":commands",
         "//comm/live:observer",
+        "//comm/live:relay_store",
         "//core:status",
         "//core/files:file_io",
         "//experiments/sites:embedded_process",

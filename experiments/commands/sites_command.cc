@@ -13,6 +13,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "comm/live/observer.h"
+#include "comm/live/relay_store.h"
 #include "core/files/file_io.h"
 #include "core/status.h"
 #include "experiments/commands/commands.h"
@@ -32,9 +33,11 @@ struct SitesOptions {
 
   void AddTo(Flags* flags) {
     flags->Add("out", &out, "where to write the folders; default: sites");
-    flags->Add("store", &store,
-               "where sites agree on their members: etcd, embedded, or the path of a directory "
-               "that all sites share; default: etcd if it is installed here, else embedded");
+    flags->Add(
+        "store", &store,
+        "where sites agree on their members: etcd, embedded, relay, or the path of a directory "
+        "that all sites share; default: relay with --relay, else etcd if it is installed here, "
+        "else embedded");
     flags->Add("relay", &relay,
                "USER@HOST of a machine that all sites reach by SSH; they then need no open port, "
                "and may have any names");
@@ -44,7 +47,7 @@ struct SitesOptions {
 
 std::string ChosenStore(const SitesOptions& options) {
   const std::string& flag = options.store;
-  if (flag.empty() && !options.relay.empty()) return kEmbeddedStore;
+  if (flag.empty() && !options.relay.empty()) return kRelayStore;
   if (flag.empty()) return CheckEtcdIsInstalled().ok() ? kEtcdStore : kEmbeddedStore;
   // A word without a slash may be a misspelt name, which CheckSite refuses.
   if (!absl::StrContains(flag, '/')) return flag;
@@ -53,6 +56,11 @@ std::string ChosenStore(const SitesOptions& options) {
 }
 
 std::string WhatTheStoreSurvives(const SiteFolder& site) {
+  if (site.has_relay_store()) {
+    return absl::StrCat("The store is on the relay, encrypted, in ~/",
+                        RelayStoreFolder(site.network.secret),
+                        ". It needs no process, and survives every site.");
+  }
   if (site.store == kEtcdStore) {
     const int spare = (site.store_members - 1) / 2;
     return absl::StrCat("The store is etcd at the first ", site.store_members,
@@ -176,7 +184,10 @@ struct StoreOptions {
 absl::StatusOr<int> RunStoreMember(const StoreOptions& options, const Call&) {
   ASSIGN_OR_RETURN(const SiteFolder site, SiteOfFlag(options.site));
   if (options.give_up) return GiveUp(site);
-  if (site.store == kEtcdStore || options.member.replace) {
+  if (site.has_relay_store()) {  // No error, because a job script may start the store of any
+                                 // folder.
+    std::printf("%s\n", WhatTheStoreSurvives(site).c_str());
+  } else if (site.store == kEtcdStore || options.member.replace) {
     RETURN_IF_ERROR(RunMember(site, options.member));
   } else if (site.store == kEmbeddedStore) {
     RETURN_IF_ERROR(RunEmbeddedStore(site, options.member.while_needed));

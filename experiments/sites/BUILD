@@ -89,6 +89,7 @@ starling_library(
         ":site",
         ":store_access",
         "//comm/live:directory_store",
+        "//comm/live:relay_store",
         "//comm/live:write_once_store",
         "//core:status",
         "//experiments/sites/etcd:once_etcd",

@@ -8,6 +8,7 @@
 #include <algorithm>
 #include <cerrno>
 #include <cstdio>
+#include <cstdlib>
 #include <filesystem>
 #include <fstream>
 #include <system_error>
@@ -25,6 +26,18 @@ namespace {
 
 // A member that keeps failing is started ever more rarely.
 constexpr absl::Duration kFirstPause = absl::Seconds(1), kLongestPause = absl::Minutes(2);
+
+// Slurm kills a job's whole cgroup, which a detached process does not leave.
+void WarnIfInSlurmJob(const SiteFolder& site) {
+  if (std::getenv("SLURM_JOB_ID") == nullptr) return;
+  std::fprintf(
+      stderr,
+      "starling: warning: Slurm will end the embedded store with this job, and the other "
+      "sites then stall until this one returns. Run `starling store --site=%s` outside the "
+      "job, or write new folders with `starling sites --relay=USER@HOST`, whose store is on "
+      "the relay\n",
+      site.folder.c_str());
+}
 
 }  // namespace
 
@@ -81,6 +94,7 @@ void MemberStarter::Look() {
   ShowLog();
   if (child_ || now < next_start_) return;
   if (FileLock::IsHeld(site_.File(is_etcd_ ? kMemberLockFile : kEmbeddedLockFile))) return;
+  if (!is_etcd_ && started_ == absl::InfinitePast()) WarnIfInSlurmJob(site_);
   started_ = now;
   if (const absl::Status started = Start(); !started.ok()) {
     std::fprintf(stderr, "starling: %s\n", std::string(started.message()).c_str());

@@ -10,6 +10,7 @@
 #include "absl/synchronization/notification.h"
 #include "absl/time/clock.h"
 #include "comm/live/directory_store.h"
+#include "comm/live/relay_store.h"
 #include "core/status.h"
 #include "experiments/sites/etcd/once_etcd.h"
 #include "experiments/sites/etcd/presence.h"
@@ -54,6 +55,7 @@ struct ServedStore final : WriteOnceStore {
 }  // namespace
 
 absl::StatusOr<std::unique_ptr<WriteOnceStore>> OpenStoreOfAllSites(const SiteFolder& site) {
+  if (site.has_relay_store()) return OpenRelayStore(site.relay, site.network.secret);
   auto store = std::make_unique<ServedStore>();
   if (site.worker == 0) {
     bool serves = false;
@@ -78,6 +80,11 @@ absl::StatusOr<std::unique_ptr<WriteOnceStore>> OpenStoreOfAllSites(const SiteFo
 }
 
 absl::StatusOr<std::unique_ptr<WriteOnceStore>> OpenStoreInUse(const SiteFolder& site) {
+  if (site.has_relay_store()) {
+    // A command should fail at once, where a client would try again.
+    RETURN_IF_ERROR(ReadRelayStore(site.relay, site.network.secret).status());
+    return OpenRelayStore(site.relay, site.network.secret);
+  }
   ASSIGN_OR_RETURN(const bool is_served, IsStoreServedAt(site, kControlPort));
   if (is_served) return DialStoreAt(site, kControlPort);
   return OpenSiteStore(site, {}, /*may_start=*/false);
@@ -94,6 +101,7 @@ std::string SharedStoreFolder(const SiteFolder& site) {
 
 absl::StatusOr<std::unique_ptr<WriteOnceStore>> OpenSiteStore(
     const SiteFolder& site, const std::vector<std::string>& program, bool may_start) {
+  if (site.has_relay_store()) return OpenRelayStore(site.relay, site.network.secret);
   if (site.has_shared_store()) return OpenDirectoryStore(SharedStoreFolder(site));
   auto store = std::make_unique<TendedStore>();
   if (site.store == kEmbeddedStore) {

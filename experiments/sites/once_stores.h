@@ -1,5 +1,5 @@
-// Opens the WriteOnceStore that a site's folder names: etcd, the embedded store or a shared
-// directory.
+// Opens the WriteOnceStore that a site's folder names: etcd, the embedded store, the relay's or a
+// shared directory.
 #ifndef EXPERIMENTS_SITES_ONCE_STORES_H_
 #define EXPERIMENTS_SITES_ONCE_STORES_H_
 
@@ -24,7 +24,8 @@ absl::StatusOr<std::unique_ptr<WriteOnceStore>> OpenSiteStore(
     const SiteFolder& site, const std::vector<std::string>& program, bool may_start);
 
 // Opens a store for a run that needs all sites, and so no store that outlives one: an embedded one
-// at site 0's second port, which that site serves as long as the result lives.
+// at site 0's second port, which that site serves as long as the result lives. Sites whose
+// store is on the relay use that one.
 absl::StatusOr<std::unique_ptr<WriteOnceStore>> OpenStoreOfAllSites(const SiteFolder& site);
 
 // Opens that store if site 0 serves it now, and otherwise the folder's. It starts nothing.

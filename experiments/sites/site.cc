@@ -111,9 +111,12 @@ absl::Status CheckSite(const SiteFolder& site) {
     return invalid("the relay is \"", absl::CHexEscape(site.relay),
                    "\"; it must be USER@HOST, ssh://USER@HOST:PORT or a Host of ~/.ssh/config");
   }
-  if (site.has_relay() && site.store != kEmbeddedStore) {
+  if (site.has_relay_store() && !site.has_relay()) {
+    return invalid("the store is \"relay\", and these sites have none; name it with --relay");
+  }
+  if (site.has_relay() && !site.has_relay_store() && site.store != kEmbeddedStore) {
     return invalid("the store is \"", absl::CHexEscape(site.store),
-                   "\", and only the embedded one works through a relay");
+                   "\"; with a relay it must be relay or embedded");
   }
   if (site.has_shared_store() &&
       (!absl::StartsWith(site.store, "/") || absl::StrContains(site.store, '\0'))) {

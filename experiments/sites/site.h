@@ -35,13 +35,14 @@ inline constexpr char kMemberLockFile[] = "etcd.lock", kEmbeddedLockFile[] = "st
 inline constexpr char kTrainLockFile[] = "train.lock";
 
 inline constexpr char kEtcdStore[] = "etcd", kEmbeddedStore[] = "embedded";
+inline constexpr char kRelayStore[] = "relay";
 
 struct SiteFolder {
   std::string folder;
   int worker = 0;
   Network network;                 // with the secret and all sites
   int store_members = 0;           // the first so many sites run etcd
-  std::string store = kEtcdStore;  // one of the two names, or an absolute path
+  std::string store = kEtcdStore;  // one of the three names, or an absolute path
   bool added = false;              // after the first sites, whose folders do not name it
   bool names_store = true;         // false in earlier releases' folders, which may lack etcd
   std::string relay{};             // as in site.proto
@@ -49,7 +50,10 @@ struct SiteFolder {
   int sites() const { return static_cast<int>(network.sites.size()); }
   std::string File(absl::string_view name) const;
   bool has_relay() const { return !relay.empty(); }
-  bool has_shared_store() const { return store != kEtcdStore && store != kEmbeddedStore; }
+  bool has_relay_store() const { return store == kRelayStore; }
+  bool has_shared_store() const {
+    return store != kEtcdStore && store != kEmbeddedStore && !has_relay_store();
+  }
 
   // Returns where this site reaches the client port of the store at site `member`.
   SiteAddress StoreAddress(int member) const;

@@ -17,9 +17,9 @@ namespace {
 std::string StoreNameAt(int offset) { return offset == kStoreClientPort ? "store" : "train-store"; }
 
 // Site 0 takes this way too, because its store may live on another node.
-class RelayedStore final : public WriteOnceStore {
+class TunneledStore final : public WriteOnceStore {
  public:
-  RelayedStore(SiteFolder site, int offset) : site_(std::move(site)), offset_(offset) {}
+  TunneledStore(SiteFolder site, int offset) : site_(std::move(site)), offset_(offset) {}
 
   void Listen(Listener listener) override {
     tunnel_ = std::make_unique<Tunnel>(site_.relay, site_.network.secret);
@@ -70,7 +70,7 @@ absl::Status ServeStoreAt(const SiteFolder& site, int offset, const std::string&
 }
 
 std::unique_ptr<WriteOnceStore> DialStoreAt(const SiteFolder& site, int offset) {
-  if (site.has_relay()) return std::make_unique<RelayedStore>(site, offset);
+  if (site.has_relay()) return std::make_unique<TunneledStore>(site, offset);
   SiteAddress address = site.StoreAddress(0);
   address.port += offset - kStoreClientPort;
   return OpenEmbeddedStore(address, site.network.secret);

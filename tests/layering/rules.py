@@ -56,6 +56,7 @@ LIBRARIES = {
     "png.h": "//third_party/png",
     "pybind11/": "//third_party/pybind11",
     "simgrid/": "//third_party/simgrid",
+    "sodium.h": "//third_party/sodium",
     "torch/": "//third_party/torch",
     "zip.h": "//third_party/zip",
     "zlib.h": "//third_party/zlib",

@@ -83,6 +83,7 @@ starling_library(
     name = "store_doctor",
     visibility = ["//visibility:private"],
     deps = [
+        "//comm/live:relay_store",
         "//comm/live:write_once_store",
         "//core:status",
         "//core/files:file_lock",

@@ -7,6 +7,7 @@
 #include <memory>
 #include <numeric>
 #include <optional>
+#include <set>
 #include <utility>
 #include <vector>
 
@@ -111,16 +112,19 @@ class SiteDoctor {
       ASSIGN_OR_RETURN(clients_[site], ProbeClient::Open(probed_, me_, site));
       return absl::OkStatus();
     };
+    std::set<int> checked;
+    if (site_.has_relay_store()) {
+      RETURN_IF_ERROR(WriteAlone(patience).status());
+      if (!is_fine_) return 1;
+      ASSIGN_OR_RETURN(checked, SitesThatTriedRelayStore(site_));
+    }
     if (!site_.added) SayThatItWaits(patience);
     const auto goes_on = [end = absl::Now() + patience] { return absl::Now() < end; };
     for (int site = 0; site < site_.sites() && !site_.added; ++site) {
       if (site == me_) continue;
       const bool is_there = tunnel.Reach(name_of(site), goes_on) || tunnel.Answers(name_of(site));
       std::printf("%s\n", Title(site).c_str());
-      Row("tunnel", is_there
-                        ? "answers"
-                        : "no answer; run this there at the same time, with a folder of the same "
-                          "`starling sites`, and the same machine and account as its relay");
+      Row("tunnel", is_there ? "answers" : AbsenceAtRelay(checked.count(site) > 0));
       if (is_there) RETURN_IF_ERROR(dial(site));
     }
     may_reach_store_ = true;
@@ -129,7 +133,19 @@ class SiteDoctor {
     ClusterSpec unused;
     RETURN_IF_ERROR(dial(me_));
     RETURN_IF_ERROR(Measure(me_, &unused));
+    if (site_.has_relay_store()) {
+      std::printf("this site is ready; a cluster file needs this command at all sites at once\n");
+      return 0;
+    }
     return site_.added ? WriteAlone(patience) : 1;
+  }
+
+  std::string AbsenceAtRelay(bool has_tried_store) const {
+    if (has_tried_store) return "not open now; its own check has reached this store";
+    return absl::StrCat(site_.has_relay_store() ? "not checked yet; run this there at any time"
+                                                : "no answer; run this there at the same time",
+                        ", with a folder of the same `starling sites`, and the same machine and "
+                        "account as its relay");
   }
 
   absl::StatusOr<int> CheckTogether(std::unique_ptr<ProbeServer> server, const std::string& out,
@@ -139,7 +155,7 @@ class SiteDoctor {
     const int links = site_.sites() * (site_.sites() - 1) / 2;
     if (static_cast<int>(links_.size()) < links) {
       std::printf("no cluster file: %zu of %d links were measured\n", links_.size(), links);
-      return 1;
+      return site_.has_relay_store() && is_fine_ ? 0 : 1;
     }
     const std::string cluster = PrintText(Cluster());
     RETURN_IF_ERROR(WriteFileAtomically(out, cluster));

@@ -5,8 +5,11 @@
 #include <set>
 #include <utility>
 
+#include "absl/strings/match.h"
+#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "comm/live/relay_store.h"
 #include "comm/live/write_once_store.h"
 #include "core/files/file_lock.h"
 #include "core/status.h"
@@ -18,6 +21,8 @@
 
 namespace starling {
 namespace {
+
+constexpr char kDoctorKeyPrefix[] = "doctor-";
 
 bool RunsEtcd(const SiteFolder& site) {
   return site.store == kEtcdStore && site.worker < site.store_members;
@@ -42,7 +47,7 @@ absl::Status CheckStoreLocally(const SiteFolder& site) {
 
 absl::Status TryStore(const SiteFolder& site, const std::string& word,
                       const std::vector<int>& writers, absl::Duration patience) {
-  const auto key_of = [&](int writer) { return absl::StrCat("doctor-", word, "-", writer); };
+  const auto key_of = [&](int writer) { return absl::StrCat(kDoctorKeyPrefix, word, "-", writer); };
   std::mutex mutex;
   std::condition_variable news;
   std::set<int> missing(writers.begin(), writers.end());
@@ -76,6 +81,17 @@ absl::Status TryStore(const SiteFolder& site, const std::string& word,
       "no write of site ", absl::StrJoin(missing, ", "), " has come in ",
       absl::FormatDuration(patience),
       site.has_shared_store() ? "; is the directory the same there?" : "; see what it says there"));
+}
+
+absl::StatusOr<std::set<int>> SitesThatTriedRelayStore(const SiteFolder& site) {
+  ASSIGN_OR_RETURN(const StoreKeys keys, ReadRelayStore(site.relay, site.network.secret));
+  std::set<int> writers;
+  for (const auto& [key, value] : keys) {
+    if (!absl::StartsWith(key, kDoctorKeyPrefix)) continue;
+    int writer = 0;
+    if (absl::SimpleAtoi(key.substr(key.rfind('-') + 1), &writer)) writers.insert(writer);
+  }
+  return writers;
 }
 
 }  // namespace starling

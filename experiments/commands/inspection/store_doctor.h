@@ -2,10 +2,12 @@
 #ifndef EXPERIMENTS_COMMANDS_INSPECTION_STORE_DOCTOR_H_
 #define EXPERIMENTS_COMMANDS_INSPECTION_STORE_DOCTOR_H_
 
+#include <set>
 #include <string>
 #include <vector>
 
 #include "absl/status/status.h"
+#include "absl/status/statusor.h"
 #include "absl/time/time.h"
 #include "experiments/sites/site.h"
 
@@ -18,6 +20,9 @@ absl::Status CheckStoreLocally(const SiteFolder& site);
 // keys stay, and mean nothing to a run.
 absl::Status TryStore(const SiteFolder& site, const std::string& word,
                       const std::vector<int>& writers, absl::Duration patience);
+
+// Returns the sites that have ever tried the store on the relay.
+absl::StatusOr<std::set<int>> SitesThatTriedRelayStore(const SiteFolder& site);
 
 }  // namespace starling
 
