@@ -75,7 +75,7 @@ class RelayLoopTest(unittest.TestCase):
         self.start(2, "c")
         self.await_one_model()
 
-        # The relay hears nothing of this end, which is also that of the store and its file.
+        # The relay hears nothing of this end.
         net.unplug(0)
         net.kill(0)
         del self.jobs[0]

@@ -17,9 +17,9 @@ JUMP = "Host relay\n ProxyJump guest@gate\nHost gate\n HostName relay\n"
 
 
 class RelayTest(unittest.TestCase):
-    def sites(self, config=PACED, nodes=3, link=None):
+    def sites(self, config=PACED, nodes=3, link=None, flags=()):
         net = self.enterContext(lab.Lab(nodes, link))
-        return net, site_run.SiteRun(net, config, flags=["--relay=" + lab.RELAY])
+        return net, site_run.SiteRun(net, config, flags=["--relay=" + lab.RELAY, *flags])
 
     def expect(self, run, node, words, code, pattern):
         result = run.net.run(node, [run.binary, *words, "--site=site"])
@@ -51,6 +51,10 @@ class RelayTest(unittest.TestCase):
             run.await_checkpoint([0, 1])
             run.start(2)
             run.await_checkpoint([0, 1, 2])
+        net.kill(0)  # As Slurm does, this ends detached processes too.
+        run.await_checkpoint([1, 2])
+        run.start(0)
+        run.await_checkpoint([0, 1, 2])
         self.assertEqual(run.finish(), [0] * 3, run.logs())
         run.check_record()
 
@@ -65,10 +69,11 @@ class RelayTest(unittest.TestCase):
         self.assertEqual(run.codes(), [75] * 3, run.logs())
         self.assertNotIn("has broken", run.logs())
         run.await_no_processes()
+        self.expect(run, 1, ["status"], 0, "stopped members: sites 0, 1, 2")
         self.expect(run, 0, [*TRAIN, "--set=checkpoint.keep=0"], 2, "relay .* keeps no checkpoints")
 
     def test_a_store_takes_over_only_from_a_node_that_has_vanished(self):
-        net, run = self.sites(nodes=4)
+        net, run = self.sites(nodes=4, flags=["--store=embedded"])
         shutil.copytree(run.folders / "host0", Path(net.disk(3), "site"))
         run.start_store(0)
 
@@ -91,11 +96,33 @@ class RelayTest(unittest.TestCase):
             run.processes[site] = net.start(site, [run.binary, "doctor", "--site=site"])
         self.assertEqual(run.codes(), [0] * 3, run.logs())
         self.assertRegex(net.log(2), r"to site 0 +round trip .* ms, [\d.]+ Mbit/s")
-        self.assertIn("embedded takes the writes of all sites", net.log(2))
+        self.assertIn("relay takes the writes of all sites", net.log(2))
 
         starling.run("sites", f"--out={run.folders}", "--add", "late", binary=run.binary)
         shutil.copytree(run.folders / "late", Path(net.disk(2), "site"), dirs_exist_ok=True)
-        self.expect(run, 2, ["doctor"], 0, "to relay and back .* Mbit/s .* writes of this site")
+        self.expect(run, 2, ["doctor"], 0, "writes of this site .* to relay and back .* Mbit/s")
+
+    def test_each_lab_checks_itself_alone(self):
+        net, run = self.sites(link=sites.Link(rate=8e6, per_pair=True))
+        net.restart_sshd(
+            "-oMaxSessions=1", '-oForceCommand=printf hi; eval "$SSH_ORIGINAL_COMMAND"'
+        )
+        doctor = ["doctor", "--wait_seconds=0"]
+        self.expect(run, 1, doctor, 0, r"host0\) tunnel not checked yet.* this site is ready")
+        self.expect(run, 0, doctor, 0, r"host1\) tunnel not open now; its own check has reached")
+        self.expect(run, 2, ["status"], 0, "not started")
+        self.expect(run, 0, ["store"], 0, "needs no process")
+
+        net.shell(net.relay, "truncate -s 30 /run/home/.starling/*/0")
+        self.expect(run, 0, doctor, 1, "/0 is missing, damaged")
+        net.restart_sshd("-oForceCommand=internal-sftp")
+        self.expect(run, 0, ["status"], 2, "sftp connections only.* with a shell")
+
+    def test_a_slurm_job_that_starts_the_embedded_store_is_warned(self):
+        net, run = self.sites(PACED + "min_workers: 2", flags=["--store=embedded"])
+        net.start(0, [run.binary, *TRAIN, "--site=site"], {"SLURM_JOB_ID": "7"})
+        run.wait("the store", lambda: "serves the embedded store" in net.log(0))
+        self.assertRegex(net.log(0), "Run `starling store --site=.*site` outside the job")
 
     def test_what_the_user_must_mend_is_named(self):
         net, run = self.sites()
@@ -120,6 +147,8 @@ class RelayTest(unittest.TestCase):
         self.expect(run, 2, ["doctor"], 1, "belongs to another user")
         net.shell(2, "ssh-keygen -p -a 1 -N passphrase -f /run/home/.ssh/id_ed25519")
         self.expect(run, 2, ["doctor"], 1, "passphrase .* ssh-add")
+        net.ssh_file(0, "config").write_text("ProxyCommand sh -c 'read greeting'")
+        self.expect(run, 0, ["doctor"], 1, "may have banned this address")
         net.kill(net.relay)
         self.expect(run, 2, ["doctor"], 1, "Connection refused")
         result = net.run(2, ["env", "PATH=/nowhere", run.binary, "doctor", "--site=site"])
@@ -132,7 +161,8 @@ class RelayTest(unittest.TestCase):
             ("--relay=-v a b", "it must be USER@HOST"),
             ("--relay=me@ a b", "it must be USER@HOST"),
             ("--relay=me@relay:2222 a b", "ssh://USER@HOST:PORT"),
-            ("--relay=relay --store=etcd a b", "only the embedded one works through a relay"),
+            ("--relay=relay --store=etcd a b", "with a relay it must be relay or embedded"),
+            ("--store=relay a b", "name it with --relay"),
             ("--relay=relay a a", "both called a"),
             ("--relay=relay a b:8000", "a name and no port"),
             ("--relay=relay --add c", "whose store and relay they share"),
