@@ -76,7 +76,7 @@ ADAPTERS = [
     "starling/fabric.py",
     "starling/hf.py",
     "starling/lightning.py",
-]
+] + glob(["starling/_frameworks/*.py"])
 
 package_files(
     name = "files",

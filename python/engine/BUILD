@@ -43,6 +43,7 @@ cc_library(
         ":runs",
         "//python/loop:bindings",
         "//python/loop:member_bindings",
+        "//python/loop:signal_bindings",
         "//python/parts",
     ],
 )

@@ -176,6 +176,14 @@ starling_library(
 )
 
 starling_library(
+    name = "signal_bindings",
+    hdrs = [],
+    target_compatible_with = PYTHON_ONLY,
+    deps = ["//python/engine:bindings"],
+    alwayslink = True,
+)
+
+starling_library(
     name = "bindings",
     hdrs = [],
     target_compatible_with = PYTHON_ONLY,

@@ -34,7 +34,10 @@ FRAMEWORKS = [
     "torch_internals_test.py",
 ]
 
-FRAMEWORK_SITES = ["framework_sites_test.py"]
+FRAMEWORK_SITES = [
+    "framework_labs_test.py",
+    "framework_sites_test.py",
+]
 
 GPU_METHODS = ["gpu_methods_test.py"]
 
@@ -121,6 +124,7 @@ release_test(
     srcs = FRAMEWORK_SITES,
     data = [
         "framework_jobs.py",
+        "framework_site_cases.py",
         "//docs:scripts",
         "//python:adapters",
     ],

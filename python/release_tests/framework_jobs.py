@@ -21,6 +21,7 @@ from torch.utils.data import DataLoader
 X = torch.randn(36, 4, generator=torch.Generator().manual_seed(0))
 BATCH, PER_STEP, EVERY, EVALUATES = 2, 2, 3, 4
 LR, DECAY = 0.1, 0.99
+PATIENCE = 3
 
 
 def _numbers(count: int) -> torch.utils.data.Dataset[int]:
@@ -38,18 +39,21 @@ class Model(lightning.LightningModule):
     def __init__(self, see: Callable[[list[int]], None] = lambda _: None) -> None:
         super().__init__()
         self.w, self.see = torch.nn.Parameter(torch.ones(4)), see
+        self.metric: Callable[[], float] | None = None
         self.sgd = torch.optim.SGD([self.w], LR, 0.5)
         self.schedule = torch.optim.lr_scheduler.ExponentialLR(self.sgd, DECAY)
 
     def forward(self, labels: torch.Tensor) -> dict[str, torch.Tensor]:
         self.see(labels.tolist())
-        return {"loss": (X[labels] @ self.w - X[labels, 0].sin()).square().mean()}
+        return {"loss": (X[labels] @ self.w - X[labels, 0].sin()).square().mean(), "logits": labels}
 
     def training_step(self, batch: torch.Tensor) -> Any:
         return self(batch)
 
     def validation_step(self, batch: torch.Tensor) -> None:
         self(batch)
+        if self.metric is not None:
+            self.log("metric", self.metric(), sync_dist=True)
 
     def configure_optimizers(self) -> Any:
         return [self.sgd], [{"scheduler": self.schedule, "interval": "step"}]
@@ -67,6 +71,8 @@ class Job:
     examples: int = len(X)
     shuffle: bool = True
     has_teacher: bool = False  # a second wrapped model, which is not trained
+    loader_workers: int = 0
+    metric: Callable[[int], float] | None = None  # by step, for early stopping and the best model
 
     def run(self, framework: str) -> dict[str, Any]:
         as_under_torchrun()
@@ -74,7 +80,11 @@ class Job:
         self.seen: dict[str, Any] = {"batches": self.batches, "rates": {}, "evaluated": {}}
         self.step: Callable[[], int] = int  # as the framework counts
         self.model = Model(self._see)
-        self.loader = DataLoader(_numbers(self.examples), BATCH, self.shuffle)
+        self.loader = DataLoader(
+            _numbers(self.examples), BATCH, self.shuffle, num_workers=self.loader_workers
+        )
+        if metric := self.metric:
+            self.model.metric = lambda: metric(self.step())
         self.options.setdefault("method", {"algorithm": "diloco", "mixing": {"every_steps": EVERY}})
         outer = {"algorithm.config.outer_lr": 1, "algorithm.config.outer_momentum": 0}
         self.options["set"] = outer | self.options.get("set", {})
@@ -97,12 +107,16 @@ class Job:
             "max_steps": self.total,
             "eval_strategy": "steps",
         } | self.settings
+        if self.metric:
+            settings |= {"metric_for_best_model": "metric", "greater_is_better": False}
+            settings |= {"load_best_model_at_end": True, "save_steps": EVALUATES}
         arguments = transformers.TrainingArguments(
             self.disk,
             per_device_train_batch_size=BATCH,
             gradient_accumulation_steps=PER_STEP,
             eval_steps=EVALUATES,
-            eval_on_start=True,
+            eval_on_start=not self.metric,
+            dataloader_num_workers=self.loader_workers,
             logging_steps=1,
             max_grad_norm=0,
             seed=0,
@@ -117,6 +131,9 @@ class Job:
         trainer = starling.hf.Trainer(
             self.model, arguments, None, rows, rows[:2], optimizers=optimizers, **self.options
         )
+        if metric := self.model.metric:
+            trainer.compute_metrics = lambda _: {"metric": metric()}
+            trainer.add_callback(transformers.EarlyStoppingCallback(PATIENCE))
         trainer.remove_callback(transformers.PrinterCallback)
         trainer.add_callback(callback := transformers.TrainerCallback())
         callback.on_step_end = on_step_end  # type: ignore[method-assign]
@@ -131,6 +148,8 @@ class Job:
 
         settings = {"max_steps": self.total, "check_val_every_n_epoch": None}
         settings |= {"val_check_interval": EVALUATES * PER_STEP}
+        best = lightning.pytorch.callbacks.ModelCheckpoint(self.disk, "best", monitor="metric")
+        stopper = lightning.pytorch.callbacks.EarlyStopping("metric", patience=PATIENCE)
         trainer = lightning.Trainer(
             accelerator="cpu",
             devices=dist.get_world_size(),
@@ -141,6 +160,7 @@ class Job:
                 lightning.pytorch.callbacks.ModelCheckpoint(
                     self.disk, "last", enable_version_counter=False, save_on_exception=True
                 ),
+                *([best, stopper] if self.metric else []),
             ],
             logger=False,
             enable_progress_bar=False,
@@ -150,6 +170,8 @@ class Job:
         self.step, file = lambda: trainer.global_step, f"{self.disk}/last.ckpt"
         checkpoint = file if os.path.exists(file) else None
         trainer.fit(self.model, self.loader, DataLoader(_numbers(2)), ckpt_path=checkpoint)
+        if self.metric:
+            self.model.load_state_dict(torch.load(best.best_model_path)["state_dict"])
 
     def _loop(self, api: Any, loader: Any, train: Any, save: Callable[[], Any]) -> None:
         batches = itertools.chain.from_iterable(itertools.repeat(loader))

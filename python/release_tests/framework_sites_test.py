@@ -1,6 +1,5 @@
 """The frameworks and starling.Sampler at sites, and docs/own_loop/fine_tune_sites.py."""
 
-import functools
 import itertools
 import os
 import pathlib
@@ -15,24 +14,20 @@ from unittest import mock
 import datasets
 import numpy
 import starling.hf
-import tokenizers
 import torch
 import transformers
 from apis import told
 from fake_times import pretend
 from framework_jobs import BATCH, DECAY, EVERY, LR, PER_STEP, Job, Model, X, as_under_torchrun
+from framework_site_cases import FRAMEWORKS, PAUSE, PROCESSES, TRAINERS, at_both, in_each, tiny_gpt
 from lightning.pytorch.utilities.exceptions import SIGTERMException
 from site_jobs import is_said, say, sites, until
 from starling._loop.engine._session import Session
-from transformers import AutoModelForCausalLM, GPT2Config, GPT2LMHeadModel
+from transformers import AutoModelForCausalLM
 from trl import SFTConfig, SFTTrainer
 
 SCRIPT = pathlib.Path(__file__).resolve().parents[2] / "docs/own_loop/fine_tune_sites.py"
-PROCESSES = 1, 2  # of two sites
 PROCESSES_IN_STORY = 1, 2, 1
-TRAINERS = "trainer", "lightning"
-FRAMEWORKS = *TRAINERS, "accelerate", "fabric"
-PAUSE = 0.03  # in each step of a site that trains until something happens
 
 
 def batches_of(site, processes, step, is_cut=True):
@@ -62,38 +57,6 @@ def in_plain_torch(total, is_cut, divides_by_count=False, weights=PROCESSES):
             for model in models:
                 model.w.data.copy_(means[-1])
     return means
-
-
-def at_both(run, name, function, processes=PROCESSES):
-    for site, count in enumerate(processes):
-        options = {"site": run.folder(site), "set": {"min_workers": 2}}
-        run.start(f"{name}{site}", count, functools.partial(function, site, options))
-    return [run.results(f"{name}{site}")[0] for site in range(2)]
-
-
-def tiny_gpt(words):
-    vocabulary = {word: number for number, word in enumerate(words)}
-    tokenizer = tokenizers.Tokenizer(tokenizers.models.WordLevel(vocabulary, words[0]))
-    tokenizer.pre_tokenizer = tokenizers.pre_tokenizers.Whitespace()
-    torch.manual_seed(0)
-    sizes = {"vocab_size": len(words), "n_positions": 8, "n_embd": 8, "n_layer": 1, "n_head": 2}
-    return GPT2LMHeadModel(GPT2Config(bos_token_id=0, eos_token_id=0, **sizes)), (
-        transformers.PreTrainedTokenizerFast(
-            tokenizer_object=tokenizer, eos_token=words[0], pad_token=words[0]
-        )
-    )
-
-
-def in_each(*frameworks):
-    def decorate(test):
-        def each(self):
-            for framework in frameworks:
-                with self.subTest(framework), sites(2) as run:
-                    test(self, framework, run)
-
-        return each
-
-    return decorate
 
 
 class FrameworksTest(unittest.TestCase):

@@ -1,6 +1,8 @@
 """What Starling finds out by itself about a script at a site, and what it tells the script."""
 
+import contextlib
 import functools
+import io
 import types
 import unittest
 import warnings
@@ -82,6 +84,58 @@ class EndTest(unittest.TestCase):
         ]:
             first, second = at_two_sites(functools.partial(site, method, settings))
             self.assertEqual([first[0] != second[0], first[1], second[1]], [differ] * 3, settings)
+
+
+class DifferenceTest(unittest.TestCase):
+    def test_sites_hear_of_other_frozen_weights_and_settings_before_their_first_step(self):
+        def site(differs, number, folder):
+            is_odd = differs and number == 1
+            model = net()
+            model[0].requires_grad_(False)
+            optimizer = torch.optim.AdamW(model.parameters(), 0.1 if is_odd else 0.01)
+            loop = apis.wrap("Optimizer", model, optimizer, "diloco", site=folder)
+            model[0].bias.data += is_odd  # as when a script loads them late
+            scheduler = torch.optim.lr_scheduler.StepLR(loop.optimizer, 5 + is_odd)
+            with contextlib.redirect_stderr(io.StringIO()) as log:
+                for step in loop.api.steps(EVERY, share=[scheduler]):
+                    if step == 0:
+                        text = log.getvalue()
+                    train_step(loop, step)
+            return text
+
+        for text in at_two_sites(functools.partial(site, True)):
+            self.assertRegex(text, "in the frozen weights")
+            self.assertRegex(text, r"in the optimizer's lr \(0.1 against 0.01\)")
+            self.assertRegex(text, "schedule .*step_size=6.* against .*step_size=5")
+        for text in at_two_sites(functools.partial(site, False)):
+            self.assertNotIn("differs", text)
+
+    def test_sites_with_the_same_examples_are_warned(self):
+        def site(_, folder):
+            loop = new_loop(folder)
+            with apis.told("seem to train on the same examples"):
+                for step in loop.api.steps(2 * EVERY):
+                    loss(loop.model, step, 0).backward()
+                    loop.optimizer.step()
+
+        at_two_sites(site)
+
+
+class StopTest(unittest.TestCase):
+    def test_a_site_that_averages_as_it_stops_does_not_expel_one_that_averages_later(self):
+        def site(number, folder):
+            loop = new_loop(folder, settings={"min_workers": 1})
+            for step in loop.api.steps(3 * EVERY):
+                train_step(loop, step)
+                stops = loop.api.should_stop(number == 0 and step == EVERY)
+                if stops or step == EVERY + 1:
+                    with loop.api.averaged():
+                        pass
+                if stops:
+                    break
+            return step + 1
+
+        self.assertEqual(at_two_sites(site), [EVERY + 1, 3 * EVERY])
 
 
 class AgreementTest(unittest.TestCase):

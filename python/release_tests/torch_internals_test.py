@@ -42,7 +42,8 @@ def warnings_of(call):
 class NamesTest(unittest.TestCase):
     def test_each_name_exists_and_its_loss_would_be_told(self):
         for module in internals, *ADAPTERS:
-            for place, names, loss in module._NEEDS:
+            lists = [value for name, value in vars(module).items() if "_NEEDS" in name]
+            for place, names, loss in (need for needs in lists for need in needs):
                 importlib.import_module(place.partition(":")[0])
                 for name in names.split():
                     found, lost = (

@@ -8,6 +8,7 @@ import collections
 import contextlib
 import datetime
 import functools
+import gc
 import inspect
 import io
 import operator
@@ -19,12 +20,15 @@ import types
 import warnings
 import zipfile
 from collections.abc import Callable, Iterator
+from multiprocessing.process import BaseProcess
 from typing import TYPE_CHECKING, Any, SupportsInt, cast
 
 import torch
 import torch.distributed as dist
 from torch.nn.parallel import DistributedDataParallel
 from torch.utils.hooks import RemovableHandle
+
+from starling._errors import ConfigError
 
 if TYPE_CHECKING:
     from torch.distributed.checkpoint import DefaultLoadPlanner, DefaultSavePlanner, SavePlan
@@ -45,6 +49,7 @@ _ACTIVATION_WRAPPER = (
     "torch.distributed.algorithms._checkpoint.checkpoint_wrapper:ActivationWrapper"
 )
 _FAILS = "training will fail"
+_ENDS_WORKERS = "SIGTERM may end a DataLoader's workers before the script saves"
 _MISPLACES = f"{_CHECKPOINT} may mix up the workers' states"
 # "module:path" of a class or function, the names that it has or uses, and the cost of their loss.
 _NEEDS = [
@@ -94,6 +99,12 @@ _NEEDS = [
         "_iterator",
         "persistent workers may give a site the wrong batches",
     ),
+    ("torch.utils.data:DataLoader", "_get_iterator", _ENDS_WORKERS),
+    (
+        "torch.utils.data.dataloader:_MultiProcessingDataLoaderIter.__init__",
+        "_workers",
+        _ENDS_WORKERS,
+    ),
 ]
 if dist.is_available() and dist.is_nccl_available():
     _NEEDS += [
@@ -115,8 +126,8 @@ def _warn(lacking: str, consequence: str, tested: str) -> None:
     )
 
 
-def expect(needs: list[tuple[str, str, str]], tested: str) -> None:
-    """Warns of each name of `needs` that a loaded module lacks. The form is that of `_NEEDS`."""
+def missing(needs: list[tuple[str, str, str]]) -> Iterator[tuple[str, str]]:
+    """Yields what the loaded modules lack of `needs`, and its cost. The form is `_NEEDS`'s."""
     for place, names, consequence in needs:
         module, _, path = place.partition(":")
         if (owner := sys.modules.get(module)) is None:
@@ -125,7 +136,18 @@ def expect(needs: list[tuple[str, str, str]], tested: str) -> None:
             owner = getattr(owner, word, None)
         for name in names.split():
             if not _has(owner, name):
-                _warn(f"{module}.{path}".rstrip(".") + f" lacks {name}", consequence, tested)
+                yield f"{module}.{path}".rstrip(".") + f" lacks {name}", consequence
+
+
+def expect(needs: list[tuple[str, str, str]], tested: str) -> None:
+    for lacking, consequence in missing(needs):
+        _warn(lacking, consequence, tested)
+
+
+def require(needs: list[tuple[str, str, str]], tested: str) -> None:
+    """Refuses a feature if a name is missing. Each of `needs` ends with the feature's name."""
+    for lacking, feature in missing(needs):
+        raise ConfigError(f"{feature} needs {tested}: in the installed version, {lacking}")
 
 
 def check() -> None:
@@ -208,6 +230,38 @@ def before_load(module: torch.nn.Module, hook: Callable[..., None]) -> Removable
 def drop_persistent_workers(loader: "torch.utils.data.DataLoader[Any]") -> None:
     """Makes a loader forget its iterator, which holds its workers and its earlier batch sampler."""
     vars(loader).update(_iterator=None)
+
+
+_LoaderContext = Callable[
+    ["torch.utils.data.DataLoader[Any]"], contextlib.AbstractContextManager[None]
+]
+
+
+def around_worker_starts(context: _LoaderContext) -> None:
+    """From now on, each DataLoader starts its workers inside `context`."""
+    loader_classes: list[type] = [torch.utils.data.DataLoader]
+    for loader_class in loader_classes:
+        loader_classes += loader_class.__subclasses__()  # They need not call their base.
+        if "_get_iterator" in vars(loader_class):
+            _patch_loader(loader_class, context)
+
+
+@functools.cache
+def _patch_loader(loader_class: Any, context: _LoaderContext) -> None:
+    get_iterator = loader_class._get_iterator
+
+    @functools.wraps(get_iterator)
+    def get_in_context(loader: "torch.utils.data.DataLoader[Any]") -> object:
+        with context(loader) if loader.num_workers else contextlib.nullcontext():
+            return get_iterator(loader)
+
+    loader_class._get_iterator = get_in_context
+
+
+def loader_workers() -> list[BaseProcess]:
+    """Returns the worker processes of all DataLoaders. It searches all objects."""
+    iterators = [obj for obj in gc.get_objects() if "DataLoaderIter" in type(obj).__name__]
+    return [worker for iterator in iterators for worker in getattr(iterator, "_workers", ())]
 
 
 # Autograd.

@@ -4,7 +4,6 @@ import contextlib
 import functools
 import inspect
 import os
-from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING, Any
 
 import torch
@@ -13,12 +12,12 @@ from torch.nn.parallel import DistributedDataParallel
 from starling import _config, _torch_internals, _warnings, _worker_files
 from starling._comm import _worker_mesh
 from starling._comm._terms import Term
-from starling._errors import ConfigError, RunError
+from starling._errors import ConfigError
+from starling._frameworks._accelerator import averaged_for, in_place_of_ddp, warn_if_dispatched
 from starling._loop._data_parallel import DataParallel
 from starling._loop._handle import TrainingHandle, unwrapped_optimizer
-from starling._loop._training_mixin import TrainingMixin
 from starling._sites import _loaders
-from starling._sites._site import Site
+from starling._sites._site import Site, to_average_for_saving
 
 if TYPE_CHECKING:
     from accelerate import Accelerator
@@ -28,64 +27,6 @@ _NEEDS = [
     ("accelerate:Accelerator.__init__", "_optimizers", "save_state() will fail"),
     ("accelerate.data_loader:", "DataLoaderDispatcher", "nothing warns of dispatch_batches"),
 ]
-
-
-@contextlib.contextmanager
-def _in_place_of_ddp(wrappers: list[DataParallel], **options: Any) -> Iterator[None]:
-    """Makes a framework construct DataParallel instead of DDP, and appends each to `wrappers`."""
-
-    class Substitute(type):
-        """A metaclass whose class constructs DataParallel, but acts as DDP in isinstance()."""
-
-        def __call__(cls, *arguments: Any, **ddp_options: Any) -> DataParallel:
-            wrappers.append(DataParallel(*arguments, **{**ddp_options, **options}))
-            return wrappers[-1]
-
-        def __instancecheck__(cls, instance: object) -> bool:
-            return isinstance(instance, DistributedDataParallel)
-
-    substitute = Substitute("DistributedDataParallel", (), {})
-    torch.nn.parallel.DistributedDataParallel = substitute  # type: ignore[assignment, misc]
-    try:
-        yield
-    finally:
-        torch.nn.parallel.DistributedDataParallel = DistributedDataParallel  # type: ignore[misc]
-
-
-@contextlib.contextmanager
-def _averaged_for(
-    call: str, runs: Iterable[TrainingMixin], exact: bool | None = None
-) -> Iterator[None]:
-    """Enters averaged() of all runs, and names the script's `call` if that fails.
-
-    Under DDP one process may make such a call alone, but averaging needs all of them.
-    """
-    with contextlib.ExitStack() as stack:
-        try:
-            for run in runs:
-                stack.enter_context(run.averaged(exact=exact))
-        except RunError as error:
-            raise RunError(
-                f"{call} could not average the workers' models. Every process must call it, not "
-                f"only the main one. The cause: {error}"
-            ) from error
-        yield
-
-
-def _warn_if_dispatched(
-    accelerator: "Accelerator", loader: object, runs: Iterable[TrainingMixin]
-) -> bool:
-    """Warns if process 0 dispatches batches during local steps, and returns whether it does."""
-    if not any(kind.__name__ == "DataLoaderDispatcher" for kind in type(loader).__mro__):
-        return False
-    has_local_steps = any(TrainingHandle(run).facts.every_steps > 1 for run in runs)
-    if has_local_steps and accelerator.is_main_process:
-        _warnings.warn(
-            "process 0 reads all batches and sends them to the others, so workers communicate in "
-            "every local step. Set dispatch_batches=False in the Trainer's accelerator_config or "
-            "in Accelerate's DataLoaderConfiguration"
-        )
-    return has_local_steps
 
 
 def _watch_loaders(accelerator: "Accelerator", wrappers: list[DataParallel]) -> None:
@@ -101,7 +42,7 @@ def _watch_loaders(accelerator: "Accelerator", wrappers: list[DataParallel]) -> 
         nonlocal has_warned
         loader = accelerator.gradient_state.active_dataloader
         if not has_warned:
-            has_warned = _warn_if_dispatched(accelerator, loader, wrappers)
+            has_warned = warn_if_dispatched(accelerator, loader, wrappers)
         site = accelerator._starling_site
         if loader is not None and site:
             _loaders.warn_of_same_examples(site, [loader], ", prepared with the model or later")
@@ -192,16 +133,18 @@ def _checkpoint_each_worker(accelerator: "Accelerator", wrappers: list[DataParal
     original_load = accelerator.load_state
     save_stack: contextlib.ExitStack | None = None
 
-    def wrappers_to_average() -> list[DataParallel]:
-        if any(TrainingHandle(wrapper).has_worker_state for wrapper in wrappers):
-            return wrappers
-        return []
+    def have_worker_state() -> bool:
+        return any(TrainingHandle(wrapper).has_worker_state for wrapper in wrappers)
+
+    def averaged() -> contextlib.AbstractContextManager[None]:
+        models = to_average_for_saving(wrappers) if have_worker_state() else []
+        return averaged_for("accelerator.save_state()", models)
 
     def save(_: object, weights: list[dict[str, Any]], folder: str) -> None:
-        if not wrappers_to_average():
+        if not have_worker_state():
             return
         if save_stack is None:  # The call has not come through save_state below.
-            with _averaged_for("accelerator.save_state()", wrappers):
+            with averaged():
                 for state_dict in weights:  # They share the models' memory.
                     # Tied weights share one copy, so that they stay tied.
                     copies: dict[tuple[int, torch.Size], torch.Tensor] = {}
@@ -217,7 +160,7 @@ def _checkpoint_each_worker(accelerator: "Accelerator", wrappers: list[DataParal
     def save_state(*arguments: Any, **options: Any) -> Any:
         nonlocal save_stack
         # The average comes first: Accelerate deletes old checkpoints before it calls any hook.
-        with _averaged_for("accelerator.save_state()", wrappers_to_average()):
+        with averaged():
             try:
                 with contextlib.ExitStack() as save_stack:
                     return original_save(*arguments, **options)
@@ -275,7 +218,7 @@ def prepare(
         accelerator._starling_site = site
         _prepare_for_site(accelerator, site)
     first_new = len(accelerator._starling_wrappers)
-    with _in_place_of_ddp(accelerator._starling_wrappers, method=method, **options):
+    with in_place_of_ddp(accelerator._starling_wrappers, method=method, **options):
         prepared = accelerator.prepare(*objects)
     if site:
         for wrapper in accelerator._starling_wrappers[first_new:]:

@@ -17,7 +17,7 @@ from starling._loop._data_parallel import DataParallel
 from starling._loop._handle import TrainingHandle
 from starling._sites import _loaders
 from starling._sites._sampler import check_count
-from starling._sites._site import Site
+from starling._sites._site import Site, to_average_for_saving
 
 try:
     from lightning.fabric.strategies import DDPStrategy
@@ -135,7 +135,9 @@ class Strategy(DDPStrategy):
     ) -> None:
         # The files are written after averaged() has ended, because a state_dict that the script
         # took shares the weights' memory.
-        with self.averaged():
+        with contextlib.ExitStack() as stack:
+            for model in to_average_for_saving(self.models):
+                stack.enter_context(model.averaged())
             state = self._convert_stateful_objects_in_state(state, filter=filter or {})
             if self.is_global_zero:
                 for key, value in state.items():

@@ -2,24 +2,25 @@
 
 import contextlib
 import functools
-import math
 import os
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 import torch
 import transformers
+from transformers.trainer_utils import get_last_checkpoint
 
-from starling import _config, _torch_internals, _warnings, _worker_files
+from starling import _config, _loader_workers, _torch_internals, _warnings, _worker_files
 from starling._comm._script_collectives import warn_of_option
 from starling._errors import ConfigError
+from starling._frameworks._accelerator import averaged_for, in_place_of_ddp, warn_if_dispatched
+from starling._frameworks._hf_checkpoints import complete_checkpoint
+from starling._frameworks._hf_site_loop import LAUNCH_ADVICE, NO_FOLDER, SiteLoop
 from starling._loop._data_parallel import DataParallel
 from starling._loop._handle import TrainingHandle, unwrapped_optimizer
 from starling._loop._optimizer import Optimizer
-from starling._sites import _loaders
-from starling._sites._elastic_loop import ElasticLoop, refuse
+from starling._sites._elastic_loop import refuse
 from starling._sites._site import Site
-from starling.accelerate import _averaged_for, _in_place_of_ddp, _warn_if_dispatched
 from starling.accelerate import prepare as prepare
 
 if TYPE_CHECKING:
@@ -31,11 +32,6 @@ if TYPE_CHECKING:
 _T = TypeVar("_T")
 _TESTED = "transformers 5.27"
 _UNSYNCED_SIGNAL = "SIGTERM may find the workers in different steps"
-_SITE_FAILS = "site= will fail"
-_LAUNCH_ADVICE = (
-    'start the script with torchrun, and on CPUs pass use_cpu=True and ddp_backend="gloo"'
-)
-_NO_FOLDER = ""  # The Trainer begins in mid-epoch only if its checkpoint is not None.
 _NEEDS = [
     ("transformers:Trainer", "_save_optimizer_and_scheduler", "checkpoints lack workers' states"),
     ("transformers:Trainer", "_load_optimizer_and_scheduler", "a resume is not exact"),
@@ -47,14 +43,18 @@ _NEEDS = [
         "jit_manager",
         _UNSYNCED_SIGNAL,
     ),
-    ("transformers:Trainer", "_run_epoch _load_rng_state get_resumed_dataloader", _SITE_FAILS),
+    ("accelerate:Accelerator", "prepare_model no_sync", "training will fail"),
+]
+_SITE_NEEDS = [
+    ("transformers:Trainer", "_run_epoch _load_rng_state get_resumed_dataloader", "site="),
     (
         "transformers:Trainer._inner_training_loop",
         "_globalstep_last_logged _initial_global_step",
-        _SITE_FAILS,
+        "site=",
     ),
+]
+_SITE_NEEDS_OF_ACCELERATE = [
     ("accelerate:Accelerator.prepare_model", "_is_accelerate_prepared", "site= may be refused"),
-    ("accelerate:Accelerator", "prepare_model no_sync", "training will fail"),
 ]
 
 
@@ -86,7 +86,7 @@ class _StarlingCallback(transformers.TrainerCallback):
     def on_train_begin(self, *_: object, train_dataloader: object = None, **__: object) -> None:
         trainer = self._trainer
         if trainer._site_loop is None:
-            _warn_if_dispatched(trainer.accelerator, train_dataloader, [trainer._optimizer()])
+            warn_if_dispatched(trainer.accelerator, train_dataloader, [trainer._optimizer()])
             _warn_of_options_that_synchronize(trainer)
         for callback in trainer.callback_handler.callbacks:
             # enable_jit_checkpoint's callback would save whenever its own process sees the signal.
@@ -107,7 +107,8 @@ class _StarlingCallback(transformers.TrainerCallback):
         stopper = trainer._site_loop.elastic_loop if trainer._site_loop else trainer._optimizer()
         if not (stopper and stopper.should_stop(lambda: manager.is_checkpoint_requested)):
             return
-        control.should_save = False
+        # An evaluation of this step may find the best model, which must then be saved as such.
+        control.should_save &= control.should_evaluate and args.load_best_model_at_end
         control.should_training_stop = True
         # The manager marks the folder as incomplete, and processes would race to remove that mark.
         if args.should_save:
@@ -138,155 +139,6 @@ class _StarlingCallback(transformers.TrainerCallback):
             run.average()
 
 
-class _StepJumpError(Exception):
-    """Raised to break out of the Trainer's epoch when the site must continue at another step."""
-
-
-class _SiteLoop:
-    """The Trainer's loop over epochs with site=, where a job may join a run at any step.
-
-    It starts each epoch at the run's current step, as if the Trainer had resumed there.
-    """
-
-    def __init__(self, trainer: "Trainer", site: Site) -> None:
-        self._trainer = trainer
-        self.site = site
-        self.elastic_loop: ElasticLoop | None = None
-        is_legacy = trainer._options.pop("legacy", False)
-        refuse({"ignore_data_skip, because batches follow the step": trainer.args.ignore_data_skip})
-        refuse({"legacy": is_legacy})
-
-    def wrap(self, prepare_model: Callable[..., torch.nn.Module]) -> torch.nn.Module:
-        trainer = self._trainer
-        wrappers: list[DataParallel] = []
-        # After an evaluate() or another Trainer, Accelerate would return the model as it is.
-        if trainer.model.__dict__.pop("_is_accelerate_prepared", False):
-            trainer.accelerator.unwrap_model(trainer.model, keep_fp32_wrapper=False)
-        with _in_place_of_ddp(wrappers, method=trainer._method, **trainer._options):
-            model = prepare_model(trainer.model, device_placement=False)
-        if wrappers:
-            trainer.starling = wrappers[0]
-            self.site.attach(wrappers[0])
-        return model
-
-    def prepare_loader(self, loader: Iterable[object]) -> "DataLoader[Any]":
-        args = self._trainer.args
-        seed = args.seed if args.data_seed is None else args.data_seed
-        self._batches_per_step = args.gradient_accumulation_steps
-        self._batches, self._batches_per_epoch = _loaders.for_trainer(
-            loader, self.site, seed, self._batches_per_step, args.max_steps
-        )
-        proxy = _loaders.loader_proxy(
-            self._batches.loader, __len__=lambda _: self._batches_per_epoch
-        )
-        return cast("DataLoader[Any]", proxy)
-
-    def _eval_schedule(self) -> tuple[int, float] | None:
-        """Returns the interval and the delay of evaluations, in steps.
-
-        Sites compare this value, so it must remain a plain tuple.
-        """
-        args = self._trainer.args
-        steps_per_epoch = math.ceil(self._batches_per_epoch / self._batches_per_step)
-        if args.eval_strategy == "epoch":
-            return steps_per_epoch, float(args.eval_delay * steps_per_epoch)
-        steps = self._trainer.state.eval_steps
-        return (steps, float(args.eval_delay)) if args.eval_strategy == "steps" else None
-
-    def averaged(self, evaluates: bool) -> contextlib.AbstractContextManager[None]:
-        if self.elastic_loop is None:
-            return contextlib.nullcontext()
-        step = self._trainer.state.global_step
-        schedule = self._eval_schedule()
-        is_due = False
-        if schedule is not None:
-            interval, delay = schedule
-            is_due = step % interval == 0 and step >= delay
-        only_for_stop = self._trainer.control.should_training_stop and not is_due
-        return self.elastic_loop.averaged(evaluates, only_for_stop)
-
-    def _batches_until_jump(self, elastic_loop: ElasticLoop) -> Iterator[object]:
-        while elastic_loop.begin_step() == self._trainer.state.global_step:
-            yield next(self._batches.iterator)
-        raise _StepJumpError
-
-    def _skip_idle_passes(self, elastic_loop: ElasticLoop) -> None:
-        """Wraps training_step() on the instance, so that a subclass's is skipped as a whole."""
-        train = self._trainer.training_step
-        # An idle step logs the last loss again. The Trainer replaces NaN by its running mean.
-        loss = torch.full((), math.nan, device=self._trainer.args.device)
-
-        @functools.wraps(train)
-        def training_step(*arguments: Any, **options: Any) -> torch.Tensor:
-            nonlocal loss
-            if not elastic_loop.is_idle_step:
-                loss = train(*arguments, **options)
-            return loss
-
-        vars(self._trainer).update(training_step=training_step)
-
-    def run(self, run_epoch: Callable[..., object], epoch_arguments: dict[str, Any]) -> None:
-        trainer = self._trainer
-        state = self._trainer.state
-        cause = f"a model that Accelerate has not put into DDP: {_LAUNCH_ADVICE}"
-        refuse({cause: not trainer.starling})
-        if trainer.starling and trainer.accelerator.scaler is not None:  # It needs gradients.
-            TrainingHandle(trainer.starling).forbid_idle_steps()
-        self.elastic_loop = ElasticLoop(
-            self.site,
-            state.global_step,
-            state.max_steps,
-            self._eval_schedule(),
-            [trainer.lr_scheduler],
-        )
-        self._skip_idle_passes(self.elastic_loop)
-        try:
-            self._run_epochs(self.elastic_loop, run_epoch, epoch_arguments)
-            trainer.control.should_training_stop = True
-            self.elastic_loop.finish()
-        finally:
-            self._batches.close()
-            self.elastic_loop.leave()
-
-    def _run_epochs(
-        self,
-        elastic_loop: ElasticLoop,
-        run_epoch: Callable[..., object],
-        epoch_arguments: dict[str, Any],
-    ) -> None:
-        trainer = self._trainer
-        state = self._trainer.state
-        checkpoint = epoch_arguments["resume_from_checkpoint"] or _NO_FOLDER
-        must_seek = True
-        while True:
-            step = elastic_loop.begin_step()
-            if step is None:
-                return
-            epoch, batch = _loaders.epoch_and_batch(
-                step, self._batches_per_step, self._batches_per_epoch
-            )
-            skipped = step - state.global_step
-            if skipped or must_seek:
-                self._batches.seek(epoch * self._batches_per_epoch + batch)
-            trainer._globalstep_last_logged += skipped  # Mean losses are over the steps made here.
-            trainer._initial_global_step += skipped
-            state.__dict__.update(global_step=step, epoch=epoch + batch / self._batches_per_epoch)
-            epoch_arguments.update(
-                epoch=epoch,
-                epochs_trained=epoch,
-                steps_trained_in_current_epoch=batch,
-                resume_from_checkpoint=checkpoint,
-                train_dataloader=self._batches_until_jump(elastic_loop),
-            )
-            checkpoint = _NO_FOLDER
-            must_seek = False
-            with contextlib.suppress(_StepJumpError):
-                run_epoch(**epoch_arguments)
-                if trainer.control.should_training_stop:
-                    return
-                trainer.callback_handler.on_epoch_begin(trainer.args, state, trainer.control)
-
-
 class Trainer(transformers.Trainer):
     """A `transformers.Trainer` that trains with one of Starling's methods.
 
@@ -309,6 +161,9 @@ class Trainer(transformers.Trainer):
         idle_steps: With `site` and `method="auto"`, lets this site skip the forward and backward
             passes of some steps if it is slower than the others. The default is `not own_sampler`.
         steps_per_epoch: With `site`, the length of an epoch, for sites whose own would differ.
+        own_metrics: With `site`, leaves early stopping and the best model to each site.
+        seek_streams: With `site`, makes a joiner read a stream up to the run's step, while the
+            members wait.
 
     Attributes:
         starling: The `starling.Optimizer`, or with `site` the `starling.DataParallel`, once
@@ -318,7 +173,7 @@ class Trainer(transformers.Trainer):
     model: torch.nn.Module
     optimizer: Any
     starling: Optimizer | DataParallel | None = None
-    _site_loop: _SiteLoop | None = None
+    _site_loop: SiteLoop | None = None
 
     def __init__(
         self,
@@ -332,6 +187,8 @@ class Trainer(transformers.Trainer):
         steps_per_epoch: int | None = None,
         equal_weights: bool = False,
         idle_steps: bool | None = None,
+        own_metrics: bool = False,
+        seek_streams: bool = False,
         **options: Any,
     ) -> None:
         super().__init__(*arguments, **options)
@@ -344,6 +201,8 @@ class Trainer(transformers.Trainer):
             "equal_weights": equal_weights,
             "idle_steps": idle_steps,
             "steps_per_epoch": steps_per_epoch,
+            "own_metrics": own_metrics,
+            "seek_streams": seek_streams,
         }
         self._configure_method(method, starling_options)
 
@@ -352,8 +211,12 @@ class Trainer(transformers.Trainer):
         self._options = options
         _torch_internals.expect(_NEEDS, _TESTED)
         site = Site.from_options(options, has_epochs=True)
+        _loader_workers.protect()
         if site:
-            self._site_loop = _SiteLoop(self, site)
+            _torch_internals.require(_SITE_NEEDS, _TESTED)
+            _torch_internals.expect(_SITE_NEEDS_OF_ACCELERATE, _TESTED)
+            refuse({"legacy": options.pop("legacy", False)})
+            self._site_loop = SiteLoop(self, site)
         self._refuse_unsupported()
         self.callback_handler.callbacks.insert(0, _StarlingCallback(self))
 
@@ -371,11 +234,25 @@ class Trainer(transformers.Trainer):
                 raise ConfigError(f"starling.hf.Trainer does not support {feature}")
         if self.args.world_size == 1 and not torch.distributed.is_initialized():
             missing = "a process group" if self._site_loop else "several processes"
-            raise ConfigError(f"starling.hf.Trainer needs {missing}: {_LAUNCH_ADVICE}")
+            raise ConfigError(f"starling.hf.Trainer needs {missing}: {LAUNCH_ADVICE}")
 
     def create_accelerator_and_postprocess(self) -> None:
         super().create_accelerator_and_postprocess()
         self._bypass_ddp()
+
+    def _wrap_for_site(
+        self, site: Site, prepare_model: Callable[..., torch.nn.Module]
+    ) -> torch.nn.Module:
+        wrappers: list[DataParallel] = []
+        # After an evaluate() or another Trainer, Accelerate would return the model as it is.
+        if self.model.__dict__.pop("_is_accelerate_prepared", False):
+            self.accelerator.unwrap_model(self.model, keep_fp32_wrapper=False)
+        with in_place_of_ddp(wrappers, method=self._method, **self._options):
+            model = prepare_model(self.model, device_placement=False)
+        if wrappers:
+            self.starling = wrappers[0]
+            site.attach(wrappers[0])
+        return model
 
     def _bypass_ddp(self) -> None:
         original_prepare = self.accelerator.prepare_model
@@ -389,7 +266,7 @@ class Trainer(transformers.Trainer):
             **_: object,
         ) -> torch.nn.Module:
             if self._site_loop and model is self.model and not evaluation_mode:
-                return self._site_loop.wrap(original_prepare)
+                return self._wrap_for_site(self._site_loop.site, original_prepare)
             placement = False if model is self.model else device_placement
             return original_prepare(model, device_placement=placement, evaluation_mode=True)
 
@@ -431,7 +308,18 @@ class Trainer(transformers.Trainer):
     def train(self, *arguments: Any, **options: Any) -> "TrainOutput":
         cause = "a second train(); make a new Trainer, and resume from a checkpoint"
         refuse({cause: self._site_loop and self.starling})
+        if self._site_loop and arguments:
+            arguments = self._complete(arguments[0]), *arguments[1:]
+        elif self._site_loop and "resume_from_checkpoint" in options:
+            options["resume_from_checkpoint"] = self._complete(options["resume_from_checkpoint"])
         return super().train(*arguments, **options)
+
+    def _complete(self, checkpoint: object) -> object:
+        if checkpoint is True:
+            checkpoint = get_last_checkpoint(self.args.output_dir) or checkpoint
+        if isinstance(checkpoint, str | os.PathLike):
+            return complete_checkpoint(checkpoint)
+        return checkpoint
 
     def set_initial_training_values(
         self, args: "TrainingArguments", dataloader: "DataLoader[Any]", *more: Any
@@ -454,7 +342,7 @@ class Trainer(transformers.Trainer):
         return super().get_resumed_dataloader(dataloader, num_batches)
 
     def _load_rng_state(self, checkpoint: str | None) -> None:
-        super()._load_rng_state(None if checkpoint == _NO_FOLDER else checkpoint)
+        super()._load_rng_state(None if checkpoint == NO_FOLDER else checkpoint)
 
     def _averaged(self, call: str) -> contextlib.AbstractContextManager[None]:
         if self._site_loop:
@@ -462,7 +350,7 @@ class Trainer(transformers.Trainer):
         if self.starling is None:
             return contextlib.nullcontext()
         exact = not TrainingHandle(self.starling).is_auto or self.control.should_training_stop
-        return _averaged_for(f"trainer.{call}()", [self.starling], exact)
+        return averaged_for(f"trainer.{call}()", [self.starling], exact)
 
     def evaluate(self, *arguments: Any, **options: Any) -> dict[str, float]:
         with self._averaged("evaluate"):

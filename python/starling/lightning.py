@@ -3,47 +3,42 @@
 import contextlib
 import os
 import re
-import signal
-from collections.abc import Iterable, Iterator, Mapping
-from inspect import signature
+from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, Any, cast
 
 import torch
 
-from starling import _config, _torch_internals, _worker_files
+from starling import _config, _loader_workers, _torch_internals, _worker_files
 from starling._comm._script_collectives import warn_of_option
+from starling._frameworks._lightning_package import pl
+from starling._frameworks._lightning_signals import DeferredSignalHandlers
+from starling._frameworks._lightning_site_loop import SiteLoop
 from starling._loop._data_parallel import DataParallel
 from starling._loop._handle import TrainingHandle
-from starling._sites import _loaders
-from starling._sites._elastic_loop import ElasticLoop, refuse
 from starling._sites._site import Site
 
 if TYPE_CHECKING:
     from pathlib import Path
 
     from lightning.pytorch import LightningModule, Trainer
-    from lightning.pytorch.loops.fetchers import _DataFetcher
-
-try:
-    from lightning.pytorch.strategies import DDPStrategy
-except ImportError:
-    if not TYPE_CHECKING:  # It is the same code under another name.
-        from pytorch_lightning.strategies import DDPStrategy
 
 _TESTED = "lightning 2.6"
-_TRAINER = DDPStrategy.__module__.partition(".strategies")[0]
+_TRAINER = pl.__name__
+_DDP = f"{_TRAINER}.strategies:DDPStrategy"
 _CONNECTOR = f"{_TRAINER}.trainer.connectors.signal_connector:_SignalConnector"
 _LOOP = f"{_TRAINER}.loops.training_epoch_loop:_TrainingEpochLoop"
 _UNSYNCED_SIGNAL = "a signal may find the workers in different steps"
 _NEEDS = [
     (f"{_TRAINER}:Trainer.__init__", "_signal_connector", _UNSYNCED_SIGNAL),
     (_CONNECTOR, "_sigterm_notifier_fn _slurm_sigusr_handler_fn", _UNSYNCED_SIGNAL),
-    (_LOOP, "_broadcast_sigterm_tensor", _UNSYNCED_SIGNAL),
-    (_LOOP, "advance _should_accumulate _should_check_val_fx", "site= will fail"),
-    (f"{_LOOP}.__init__", "_batches_that_stepped", "a site that joins logs at the wrong steps"),
-    (f"{_TRAINER}.loops.fit_loop:_FitLoop.__init__", "_data_fetcher", "site= will fail"),
-    (f"{DDPStrategy.__module__}:DDPStrategy", "_setup_model", "plain DDP will refuse the method"),
-    (f"{DDPStrategy.__module__}:DDPStrategy.__init__", "_ddp_kwargs", "training will fail"),
+    (_LOOP, "advance", _UNSYNCED_SIGNAL),
+    (_DDP, "_setup_model", "plain DDP will refuse the method"),
+    (f"{_DDP}.__init__", "_ddp_kwargs", "training will fail"),
+]
+_SITE_NEEDS = [
+    (_LOOP, "_broadcast_sigterm_tensor _should_accumulate _should_check_val_fx", "site="),
+    (f"{_LOOP}.__init__", "_batches_that_stepped", "site="),
+    (f"{_TRAINER}.loops.fit_loop:_FitLoop.__init__", "_data_fetcher", "site="),
 ]
 
 
@@ -66,216 +61,11 @@ def _resolve_hpc_checkpoint(path: "str | Path") -> "str | Path":
     return os.path.join(folder, max(checkpoints, key=versions.__getitem__))
 
 
-class _DeferredSignalHandlers:
-    """Lightning's signal handlers, deferred until all workers have finished the same step.
-
-    It takes the place of Lightning's check for SIGTERM, which is a collective before each batch.
-    """
-
-    def __init__(self, trainer: "Trainer", model: DataParallel) -> None:
-        self._trainer = trainer
-        self._model = model
-        # These two are untyped because their methods are replaced.
-        self._connector = cast(Any, trainer._signal_connector)
-        self._epoch_loop = cast(Any, trainer.fit_loop.epoch_loop)
-        self._requeue = self._connector._slurm_sigusr_handler_fn
-        self._terminate = self._epoch_loop._broadcast_sigterm_tensor
-        self._received: set[str] = set()
-        self._connector._sigterm_notifier_fn = lambda *_: self._received.add("terminate")
-        self._connector._slurm_sigusr_handler_fn = lambda *_: self._received.add("requeue")
-        self._epoch_loop._broadcast_sigterm_tensor = self._before_batch
-
-    def _received_on_any_rank(self, action: str) -> bool:
-        return self._trainer.strategy.reduce_boolean_decision(action in self._received, all=False)
-
-    def _before_batch(self) -> None:
-        if self._epoch_loop.batch_progress.current.ready % self._trainer.accumulate_grad_batches:
-            return
-        if self._model.should_stop(self.has_pending()):
-            self.run_pending()
-
-    def has_pending(self) -> bool:
-        return bool(self._received)
-
-    def run_pending(self) -> bool:
-        """Runs the deferred handlers, and returns whether a signal caused the stop."""
-        requeues = self._received_on_any_rank("requeue")
-        if requeues:  # Training continues until Slurm ends it.
-            environment = getattr(self._trainer.strategy, "cluster_environment", None)
-            number = getattr(environment, "requeue_signal", signal.SIGUSR1)
-            self._requeue(number, None)
-            self._received.discard("requeue")
-        if self._received_on_any_rank("terminate"):
-            self._connector.received_sigterm = True
-            self._terminate()
-        return requeues
-
-    def close(self) -> None:
-        self._connector.received_sigterm |= "terminate" in self._received
-        del self._connector._sigterm_notifier_fn
-        del self._connector._slurm_sigusr_handler_fn
-        del self._epoch_loop._broadcast_sigterm_tensor
-
-
 def _detached(value: object) -> object:
     return value.detach() if isinstance(value, torch.Tensor) else value
 
 
-def _set_counts(tracker: object, completed: int, in_progress: bool = False) -> None:
-    """Sets all counters of one of Lightning's progress trackers."""
-    started = completed + 1 if in_progress else completed
-    for name in vars(tracker):
-        setattr(tracker, name, started if name in ("ready", "started") else completed)
-
-
-class _SiteLoop:
-    """A patch of Lightning's fit loop with site=, where a job may join a run at any step.
-
-    Before each step it sets Lightning's progress counters to the run's current step.
-    """
-
-    def __init__(self, trainer: "Trainer", site: Site) -> None:
-        self._trainer = trainer
-        self._site = site
-        self._batches_per_step = trainer.accumulate_grad_batches
-        # Lightning's types allow for a loop without data: no fetcher, and infinitely many batches.
-        self._fit_loop: Any = trainer.fit_loop
-        self._epoch_loop: Any = trainer.fit_loop.epoch_loop
-        self._batches: list[_loaders.SeekableBatches] = []
-        self._has_sought = False
-        self.elastic_loop: ElasticLoop | None = None
-        module = trainer.lightning_module
-        # Lightning's connectors set these attributes, so the Trainer's type lacks them.
-        callbacks = trainer.callbacks  # type: ignore[attr-defined]
-        reloads = trainer.reload_dataloaders_every_n_epochs  # type: ignore[attr-defined]
-        callback_names = {type(callback).__name__ for callback in callbacks}
-        unsupported = {
-            "manual optimization": not module.automatic_optimization,
-            "dataloader_iter": "dataloader_iter" in signature(module.training_step).parameters,
-            "GradientAccumulationScheduler": "GradientAccumulationScheduler" in callback_names,
-            "reload_dataloaders_every_n_epochs": reloads,
-        }
-        for feature, is_on in unsupported.items():
-            refuse({f"{feature}, under which a step's batches are unknown": is_on})
-        refuse({"a second fit(); make a new Trainer, and resume from a checkpoint": site.model})
-
-    def patch_loops(self, signals: _DeferredSignalHandlers) -> None:
-        self._signals = signals
-        self._original_run = self._fit_loop.run
-        self._original_advance = self._epoch_loop.advance
-        vars(self._fit_loop).update(run=self._run)
-        vars(self._epoch_loop).update(advance=self._advance, _broadcast_sigterm_tensor=lambda: None)
-
-    def prepare_loader(self, loader: Iterable[object]) -> object:
-        batches, count = _loaders.for_trainer(
-            loader,
-            self._site,
-            torch.initial_seed(),
-            self._batches_per_step,
-            self._trainer.max_steps,
-        )
-        self._batches.append(batches)
-
-        def iterate(_: object) -> Iterator[object]:
-            while True:
-                yield next(batches.iterator)
-
-        return _loaders.loader_proxy(batches.loader, __len__=lambda _: count, __iter__=iterate)
-
-    def _schedule(self) -> tuple[object, ...]:
-        """Returns the settings that decide in which steps validation and epoch schedulers run.
-
-        Sites compare this value, so it must remain a plain tuple.
-        """
-        trainer = self._trainer
-        per_step = self._batches_per_step
-        batches = self._fit_loop.max_batches
-        by_epoch = any(config.interval == "epoch" for config in trainer.lr_scheduler_configs)
-        validations = None
-        if trainer.enable_validation:
-            every_batches = trainer.val_check_batch
-            every_epochs = trainer.check_val_every_n_epoch
-            refuse(
-                {"a val_check_interval in time, because sites validate together": not every_batches}
-            )
-            assert every_batches is not None
-            validations = every_batches / per_step, every_epochs
-            by_epoch |= bool(every_epochs or batches % per_step)
-        return validations, by_epoch and batches / per_step
-
-    def _run(self) -> None:
-        trainer = self._trainer
-        self._fit_loop.setup_data()
-        if self._batches:
-            total = trainer.estimated_stepping_batches
-            schedulers = [config.scheduler for config in trainer.lr_scheduler_configs]
-            self.elastic_loop = ElasticLoop(
-                self._site, trainer.global_step, total, self._schedule(), schedulers
-            )
-            # A checkpoint counts an epoch that was cut short as complete, so use only its step.
-            self._fit_loop.on_iteration_done()
-            self._epoch_loop.restarting = False
-            self._set_progress(trainer.global_step, in_epoch=False)
-        self._original_run()
-
-    def _set_progress(self, step: int, in_epoch: bool) -> None:
-        fit = self._fit_loop
-        loop = self._epoch_loop
-        epoch, batch = _loaders.epoch_and_batch(step, self._batches_per_step, fit.max_batches)
-        for tracker in fit.epoch_progress.total, fit.epoch_progress.current:
-            _set_counts(tracker, epoch, in_epoch)
-        _set_counts(loop.batch_progress.total, epoch * fit.max_batches + batch)
-        _set_counts(loop.batch_progress.current, batch)
-        _set_counts(loop.automatic_optimization.optim_progress.optimizer.step.total, step)
-        loop._batches_that_stepped = step
-        fit._data_fetcher.fetched = batch
-
-    def _advance(self, fetcher: "_DataFetcher") -> None:
-        trainer = self._trainer
-        progress = self._epoch_loop.batch_progress
-        assert self.elastic_loop is not None
-        if progress.current.ready % self._batches_per_step == 0:
-            step = self.elastic_loop.begin_step()
-            if step is None:
-                vars(trainer).update(should_stop=True)
-                raise StopIteration
-            must_seek = step != trainer.global_step or not self._has_sought
-            self._has_sought = True
-            self._set_progress(step, in_epoch=True)
-            if must_seek:
-                for batches in self._batches:
-                    batches.seek(progress.total.ready)
-        try:
-            self._original_advance(fetcher)
-        except StopIteration:
-            refuse({"a hook that ends an epoch early, because epochs follow the step": True})
-        if self._epoch_loop._should_accumulate():
-            return
-        if self.elastic_loop.should_stop(self._signals.has_pending):
-            if not self._signals.run_pending():
-                vars(trainer).update(should_stop=True)
-
-    def averaged(self, evaluates: bool) -> contextlib.AbstractContextManager[None]:
-        if self.elastic_loop is None:
-            return contextlib.nullcontext()
-        only_for_stop = False
-        if evaluates and self._trainer.should_stop:
-            # should_stop makes Lightning validate, so ask whether it would have done so anyway.
-            vars(self._trainer).update(should_stop=False)
-            only_for_stop = not self._epoch_loop._should_check_val_fx(self._fit_loop._data_fetcher)
-            vars(self._trainer).update(should_stop=True)
-        return self.elastic_loop.averaged(evaluates, only_for_stop)
-
-    def close(self) -> None:
-        vars(self._fit_loop).pop("run", None)
-        vars(self._epoch_loop).pop("advance", None)
-        for batches in self._batches:
-            batches.close()
-        if self.elastic_loop is not None:
-            self.elastic_loop.leave(wait=self._trainer.received_sigterm)
-
-
-class Strategy(DDPStrategy):
+class Strategy(pl.strategies.DDPStrategy):
     """A Lightning strategy that trains with a Starling method, in place of `strategy="ddp"`.
 
         Trainer(strategy=starling.lightning.Strategy("methods/diloco"), devices=4)
@@ -287,18 +77,20 @@ class Strategy(DDPStrategy):
     Args:
         method: A recipe's name, a config file or a dict, as for `starling.Optimizer`.
         **options: Those of Lightning's DDPStrategy and of `starling.DataParallel`, such as `set`.
-            `site`, `own_sampler`, `steps_per_epoch`, `equal_weights` and `idle_steps` are as for
-            `starling.hf.Trainer`.
+            `site`, `own_sampler`, `steps_per_epoch`, `equal_weights`, `idle_steps`, `own_metrics`
+            and `seek_streams` are as for `starling.hf.Trainer`.
     """
 
     def __init__(self, method: _config.Config, **options: Any) -> None:
         _torch_internals.expect(_NEEDS, _TESTED)
         self._site = Site.from_options(options, has_epochs=True)
-        self._site_loop: _SiteLoop | None = None  # during fit()
+        if self._site:
+            _torch_internals.require(_SITE_NEEDS, _TESTED)
+        self._site_loop: SiteLoop | None = None  # during fit()
         super().__init__(method=method, **options)
         self._last_outputs: dict[str, Any] = {"loss": torch.zeros(())}  # for idle steps
         self._in_validation = contextlib.ExitStack()
-        self._signals: _DeferredSignalHandlers | None = None
+        self._signals: DeferredSignalHandlers | None = None
 
     @property
     def _connected_module(self) -> "LightningModule":
@@ -307,11 +99,12 @@ class Strategy(DDPStrategy):
 
     def setup_environment(self) -> None:
         super().setup_environment()
+        _loader_workers.protect()
         # setup() is too late: the module's setup hook runs first, and may ask for the batch count.
         if self._site:
             trainer = self._connected_module.trainer
             if trainer.state.fn == "fit":
-                self._site_loop = _SiteLoop(trainer, self._site)
+                self._site_loop = SiteLoop(trainer, self._site)
 
     def setup(self, trainer: "Trainer") -> None:
         super().setup(trainer)
@@ -320,7 +113,7 @@ class Strategy(DDPStrategy):
             self._site.attach(model)
             if getattr(self.precision_plugin, "scaler", None) is not None:  # It needs gradients.
                 TrainingHandle(model).forbid_idle_steps()
-            self._signals = _DeferredSignalHandlers(trainer, model)
+            self._signals = DeferredSignalHandlers(trainer, model)
             self._site_loop.patch_loops(self._signals)
         # If Lightning lacks one of _NEEDS, the user has been warned and its handlers stay in place.
         elif isinstance(self.model, DataParallel) and self.world_size > 1:
@@ -329,7 +122,7 @@ class Strategy(DDPStrategy):
             if has_local_steps and syncs and self.is_global_zero:
                 warn_of_option("sync_batchnorm=True")
             with contextlib.suppress(AttributeError):
-                self._signals = _DeferredSignalHandlers(trainer, self.model)
+                self._signals = DeferredSignalHandlers(trainer, self.model)
 
     def _setup_model(self, model: torch.nn.Module) -> DataParallel:
         return DataParallel(model, device_ids=self.determine_ddp_device_ids(), **self._ddp_kwargs)
@@ -377,9 +170,13 @@ class Strategy(DDPStrategy):
 
     def on_train_end(self) -> None:
         if self._site_loop and self._site_loop.elastic_loop:
-            self._site_loop.elastic_loop.finish()
+            self._site_loop.finish(self._load_weights)
         else:
             cast(DataParallel, self.model).average()
+
+    def _load_weights(self, path: str) -> None:
+        checkpoint = self.checkpoint_io.load_checkpoint(path, weights_only=False)
+        self.load_model_state_dict(checkpoint, self._connected_module.strict_loading)
 
     def teardown(self) -> None:
         self._in_validation.close()

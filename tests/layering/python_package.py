@@ -12,14 +12,15 @@ ROOT = "python/starling/"
 # Its modules and folders from the ground up. Each may import its own files and those before it.
 LAYERS = """
     _errors _warnings _engine _moved _nested __init__ _config _installation _torch_internals fetch
-    topologies
+    topologies _loader_workers
     _gpu _engine_callbacks _comm _plugins methods
     _loop/model _loop/plan _loop/lanes _loop/engine _loop/checkpoints _loop/profiling
     _loop/stepping _loop
-    _sites _worker_files accelerate fabric hf lightning _experiments results runs _cli __main__
+    _sites _worker_files _frameworks accelerate fabric hf lightning
+    _experiments results runs _cli __main__
 """.split()
 INTERNALS = ROOT + "_torch_internals.py"
-ADAPTERS = [ROOT + name for name in ("accelerate.py", "fabric.py", "hf.py", "lightning.py")]
+ADAPTERS = ["_frameworks", "accelerate", "fabric", "hf", "lightning"]
 # These layers reach a training only through the modules of LOOP_INTERFACE.
 ABOVE_LOOP = LAYERS[LAYERS.index("_loop") + 1 :]
 LOOP = ROOT + "_loop/"
@@ -199,7 +200,7 @@ def private_parts_of_torch(tree):
     allowed = (_own_names(modules) - of_torch) | NOT_OF_TORCH
     problems = []
     for path, module in modules.items():
-        if path in ADAPTERS:
+        if _layer(path) in ADAPTERS:
             continue
         exempt = {
             (line, word) for line, word in _words_in_strings(module) if word in allowed_in_strings

@@ -1,6 +1,7 @@
 """The settings on which all workers must agree before they train together."""
 
 import enum
+from typing import NamedTuple
 
 
 class Term(enum.Enum):
@@ -47,3 +48,13 @@ DESCRIPTIONS = {
 }
 
 Agreement = dict[Term, object]
+
+
+class Property(NamedTuple):
+    """A fact that sites compare if both report it. Its name follows "differs in" in a message."""
+
+    name: str
+    value: str
+    is_required: bool  # A difference refuses the site, and otherwise gives a warning.
+    advice: str
+    should_differ: bool = False  # The warning is then about equal values.

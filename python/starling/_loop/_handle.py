@@ -7,17 +7,30 @@ from collections.abc import Iterable, Iterator
 
 import torch
 
-from starling._comm._terms import Term
+from starling._comm._terms import Property, Term
 from starling._loop._training_mixin import TrainingMixin
 from starling._loop._wrapped import AllReduceTrainings, DataParallelTrainings
 from starling._loop.checkpoints._saved_state import KEY as STATE_KEY
+from starling._loop.checkpoints._state_transfer import OptionalShare
+from starling._loop.engine._elastic_membership import ElasticMembership
 from starling._loop.engine._stepper import Phase
+from starling._loop.model._bytes import digest_of
 from starling._loop.model._optimizer_patch import unwrapped as unwrapped_optimizer
 from starling._loop.plan._facts import Facts
+from starling._loop.plan._site_properties import of_setting as property_of_setting
+from starling._loop.plan._site_properties import of_tokenizer as property_of_tokenizer
 from starling._loop.stepping._schedulers import with_schedulers
 from starling._loop.stepping._steps import Idling
 
-__all__ = ["STATE_KEY", "TrainingHandle", "unwrapped_optimizer"]
+__all__ = [
+    "STATE_KEY",
+    "OptionalShare",
+    "TrainingHandle",
+    "digest_of",
+    "property_of_setting",
+    "property_of_tokenizer",
+    "unwrapped_optimizer",
+]
 
 
 class TrainingHandle:
@@ -113,6 +126,42 @@ class TrainingHandle:
         """Refuses sites that have another value. It applies to methods that start later."""
         assert isinstance(self._trainings, DataParallelTrainings)
         self._trainings.require_equal(term, value)
+
+    def set_properties(self, properties: list[Property]) -> None:
+        """Says that a framework saves the model, and what it knows about this site."""
+        assert isinstance(self._trainings, DataParallelTrainings)
+        self._trainings.set_properties(properties)
+
+    @property
+    def _site_membership(self) -> ElasticMembership:
+        membership = self._trainings.first.session.membership
+        assert isinstance(membership, ElasticMembership)
+        return membership
+
+    @property
+    def stops_alone(self) -> bool:
+        """Whether this site is about to leave a run that continues."""
+        return self._trainings.first.session.membership.stops_alone
+
+    def set_offer(self, offer: int) -> None:
+        """Names the collectives that this site makes after an average, if all offer the same."""
+        self._site_membership.set_offer(offer)
+
+    @property
+    def is_offer_common(self) -> bool:
+        return self._site_membership.is_offer_common
+
+    def gather_from_sites(self, numbers: list[float]) -> dict[int, list[float]]:
+        with self._trainings.first.session.abort_on_error():
+            return self._site_membership.all_gather(numbers)
+
+    def copy_model_from(self, site: int) -> None:
+        """Gives all sites the weights and buffers that the model of `site` holds now."""
+        session = self._trainings.first.session
+        with session.abort_on_error(), self._site_membership.copying_from(site):
+            session.parameters.read()
+            session.average_weights()
+            session.buffers.average(session.comm)
 
     def after_checkpoint(self) -> None:
         """Reports that the model and the optimizer were loaded from the same checkpoint."""

@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterator
 
 import torch
 
+from starling import _loader_workers
 from starling._comm._stop_agreement import StopAgreement
 from starling._loop._training import Training, has_trained
 from starling._loop.engine._membership import StopRequest
@@ -29,6 +30,8 @@ class Trainings:
         self._join: Join | None = None
         self._stop: StopAgreement | None = None
         self._stop_polls: list[tuple[int, Callable[[], object]]] = []  # of the latest step
+        self._stop_calls = 0
+        _loader_workers.protect()
 
     @property
     def step(self) -> int:
@@ -67,6 +70,9 @@ class Trainings:
 
     def should_stop(self, requested: bool | Callable[[], object], all_sites: bool) -> bool:
         self.base.session.check_usable()
+        self._stop_calls += 1
+        if self._stop_calls.bit_count() == 1:
+            _loader_workers.warn_if_unprotected()
         if callable(requested):
             request = StopRequest(bool(requested()), self._with_other_polls(requested), all_sites)
         else:

@@ -13,7 +13,7 @@ from typing import NamedTuple
 import torch
 
 from starling import _torch_internals, _warnings
-from starling._comm._terms import Term
+from starling._comm._terms import Property, Term
 from starling._errors import ConfigError
 from starling._loop import _training
 from starling._loop._training import Training
@@ -94,6 +94,11 @@ class DataParallelTrainings(Trainings):
     def require_equal(self, term: Term, value: object) -> None:
         terms = {**self.options.terms, term: value}
         self.options = dataclasses.replace(self.options, terms=terms)
+
+    def set_properties(self, properties: list[Property]) -> None:
+        self.options = dataclasses.replace(self.options, properties=properties)
+        for training in self._running:
+            training.session.site_properties.set_by_framework(properties)
 
     def _find_optimizers(self) -> list[torch.optim.Optimizer]:
         optimizers = (

@@ -10,11 +10,11 @@ from typing import TYPE_CHECKING, cast
 
 import torch
 
-from starling import _warnings
 from starling._comm._terms import Term
 from starling._errors import ConfigError
 from starling._loop._handle import TrainingHandle
-from starling._sites._site import Site
+from starling._sites._model_selection import ModelSelection
+from starling._sites._site import Site, warn_of_own_model
 
 if TYPE_CHECKING:
     from starling._loop._data_parallel import DataParallel
@@ -37,12 +37,19 @@ class ElasticLoop:
     """
 
     def __init__(
-        self, site: Site, first_step: int, total: float, schedule: object, share: Iterable[object]
+        self,
+        site: Site,
+        first_step: int,
+        total: float,
+        schedule: object,
+        share: Iterable[object],
+        selection: ModelSelection,
     ) -> None:
         assert site.model is not None
         self._site = site
         self._model = site.model
         self._total = total
+        self._selection = selection
         self._current_step: int | None = None  # the latest step, while this site is in the run
         self._average: list[torch.Tensor] = []  # on the host, until the next step
         self._average_step = -1
@@ -59,6 +66,7 @@ class ElasticLoop:
         site.after_load()
         steps = self._handle.all_steps(cast(int, total), share)  # Lightning's may be infinite.
         site.weigh_by_examples()
+        selection.start()
         self._steps = cast(Generator[int, None, None], steps)
         if site.step != first_step:
             raise ConfigError(
@@ -72,6 +80,8 @@ class ElasticLoop:
         if self._steps is None or self._site.step >= self._total:
             return None
         if self._current_step != self._site.step:
+            if self._selection.vote(stops_early=False):
+                return None
             self._average = []
             step = next(self._steps, None)
             self._current_step = self._site.step
@@ -86,7 +96,8 @@ class ElasticLoop:
         return self._site.step < self._total and self._model.should_stop(requested)
 
     def _is_run_ending(self) -> bool:
-        return self._site.step >= self._total or self._handle.do_all_sites_stop
+        is_stopped = self._handle.do_all_sites_stop or self._selection.stops_early
+        return is_stopped or self._site.step >= self._total
 
     def _tensors(self) -> list[torch.Tensor]:
         trained = [tensor for tensor in self._model.parameters() if tensor.requires_grad]
@@ -117,36 +128,41 @@ class ElasticLoop:
                 stack.callback(self._load_tensors, self._copy_to_host())
                 self._load_tensors(self._average)
             elif (evaluates and not only_for_stop) or self._is_run_ending():
+                self._selection.vote(stops_early=False)
                 stack.enter_context(self._model.averaged())
+                self._selection.after_average()
                 self._average = self._copy_to_host()
                 self._average_step = self._site.step
             elif evaluates:
-                self._warn_of_local_model()
+                warn_of_own_model(self._model)
             self._is_inside_averaged = True
             try:
                 yield
             finally:
                 self._is_inside_averaged = False
 
-    def _warn_of_local_model(self) -> None:
-        if self._handle.rank_in_worker == 0 and not self._handle.facts.workers_are_equal:
-            _warnings.warn(
-                f"this site stops alone after {self._site.step} steps, so it has its own model and "
-                "not the average. should_stop(True, all_sites=True) stops all sites together"
-            )
+    def load_average(self) -> None:
+        if self._average:
+            self._load_tensors(self._average)
 
-    def finish(self) -> None:
-        """Ends with the average, unless this site stops alone."""
+    def finish(self, share_best: Callable[[], None]) -> None:
+        """Ends with the average, unless this site stops alone.
+
+        If the whole run ends, `share_best` may then exchange the best model.
+        """
         if self._current_step is None:
             return
         with self.averaged(evaluates=True, only_for_stop=True):
             pass
+        self._selection.vote(stops_early=False)
+        self.load_average()
+        self._current_step = None
+        self._handle.mark_averaged()  # No further average follows.
+        if self._is_run_ending() and self._selection.is_common:
+            share_best()
         if self._site.step >= self._total:
             assert self._steps is not None
             next(self._steps, None)  # It raises if this site was dropped.
-        if self._average:
-            self._load_tensors(self._average)
-        self._handle.mark_averaged()  # No site remains to average with.
         self.leave(wait=True)
 
     def leave(self, wait: bool = False) -> None:

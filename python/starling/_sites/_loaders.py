@@ -4,22 +4,25 @@ import contextlib
 import copy
 import itertools
 import math
-from collections.abc import Callable, Iterator, Sequence, Sized
+from collections.abc import Callable, Iterator, Mapping, Sequence, Sized
 from typing import Any, cast
 
 import torch
 import torch.distributed as dist
 from torch.utils import data
 
-from starling import _torch_internals, _warnings
+from starling import _nested, _torch_internals, _warnings
+from starling._comm._terms import Property
 from starling._errors import ConfigError, RunError
+from starling._loop._handle import digest_of
 from starling._sites._sampler import EpochBatchSampler, Sampler, has_jumped
 from starling._sites._site import Site
 
 _SAME_EXAMPLES = (
     "Starling cannot give each site its own examples from this loader, so all may train on the "
     "same. Use a DataLoader with shuffle=True on a dataset with a length{}, or pass "
-    "own_sampler=True if each site has its own data or its own order"
+    "own_sampler=True if each site has its own data or its own order. Give a stream another "
+    "shard or another seed at each site"
 )
 
 
@@ -91,6 +94,19 @@ def loader_proxy(loader: object, **methods: Callable[..., object]) -> Any:
     return proxy
 
 
+def _report_first_example(site: Site, batch: object) -> None:
+    fields = dict(batch) if isinstance(batch, Mapping) else batch
+    tensors = _nested.search(fields, lambda value: type(value) is torch.Tensor)
+    rows = [tensor[:1] for tensor in tensors if tensor.dim() and tensor.layout == torch.strided]
+    if rows:
+        advice = (
+            "they seem to train on the same examples, so give the stream another shard or another "
+            "seed at each site"
+        )
+        name = "the first example of their streams"
+        site.report(Property(name, digest_of(rows)[:8], False, advice, should_differ=True))
+
+
 class SeekableBatches:
     """An endless stream of a loader's batches, epoch after epoch, that can start at any batch."""
 
@@ -98,6 +114,7 @@ class SeekableBatches:
         self._skipping: _SkippingBatchSampler | None = None
         self._epoch_sampler = epoch_sampler
         self._generator = torch.Generator()
+        self._is_open_stream = False
         if _has_indices(loader):
             self._skipping = _SkippingBatchSampler(
                 loader.batch_sampler if epoch_sampler is None else epoch_sampler
@@ -141,8 +158,25 @@ class SeekableBatches:
             if is_empty:
                 raise RunError(f"the training loader has given no batch in its pass {epoch}")
 
+    def open_stream(self, site: Site, position: int) -> None:
+        """Reads a stream up to `position` before the site joins, so that no member waits for that.
+
+        The stream then ignores `seek`. A loader with indices is left alone.
+        """
+        if self._skipping is not None or site.seek_streams:
+            return
+        epoch, skipped = divmod(position, self.length) if self.length else (0, position)
+        batches = self._epochs(epoch, 0)
+        first = next(batches)
+        _report_first_example(site, first)
+        rest = itertools.islice(itertools.chain([first], batches), skipped, None)
+        self.iterator: Iterator[Any] = itertools.chain([next(rest)], rest)
+        self._is_open_stream = True
+
     def seek(self, position: int) -> None:
         """Makes `iterator` an endless iterator from that batch on."""
+        if self._is_open_stream:
+            return
         if self.length:
             self.iterator = self._epochs(*divmod(position, self.length))
         else:
@@ -160,6 +194,12 @@ def epoch_and_batch(step: int, per_step: int, per_epoch: int) -> tuple[int, int]
     """Returns a step's epoch, and its first batch in that. An epoch's last step may be short."""
     epoch, steps = divmod(step, math.ceil(per_epoch / per_step))
     return epoch, steps * per_step
+
+
+def first_batch(step: int, per_step: int, per_epoch: int) -> int:
+    """Returns how many batches the steps before `step` have."""
+    epoch, batch = epoch_and_batch(step, per_step, per_epoch)
+    return epoch * per_epoch + batch
 
 
 def for_trainer(

@@ -3,8 +3,8 @@
 import os
 from typing import Any
 
-from starling import _engine
-from starling._comm._terms import Term
+from starling import _engine, _warnings
+from starling._comm._terms import Property, Term
 from starling._errors import ConfigError
 from starling._loop._data_parallel import DataParallel
 from starling._loop._handle import TrainingHandle
@@ -24,6 +24,8 @@ class Site:
         steps_per_epoch: int | None,
         equal_weights: bool,
         idle_steps: bool,
+        own_metrics: bool,
+        seek_streams: bool,
     ) -> None:
         if not isinstance(folder, str | os.PathLike):
             raise ConfigError(f"site is a folder that `starling sites` wrote, not {folder!r}")
@@ -31,6 +33,8 @@ class Site:
             "own_sampler": own_sampler,
             "equal_weights": equal_weights,
             "idle_steps": idle_steps,
+            "own_metrics": own_metrics,
+            "seek_streams": seek_streams,
         }
         for name, flag in flags.items():
             if not isinstance(flag, bool):
@@ -39,24 +43,37 @@ class Site:
             check_count("steps_per_epoch", steps_per_epoch)
         self.rank = _engine.read_site(os.fsencode(folder))[0]
         self.own_sampler = own_sampler
+        self.own_metrics = own_metrics
+        self.seek_streams = seek_streams
         self.steps_per_epoch = steps_per_epoch
         self._equal_weights = equal_weights
         self._idle_steps = idle_steps
         self.examples_per_step = 0
         self._models: list[DataParallel] = []
         self._terms: dict[Term, object] = {}
+        self._properties: list[Property] = []
 
     @classmethod
     def from_options(cls, options: dict[str, Any], has_epochs: bool = False) -> "Site | None":
         """Returns the Site that `options` ask for, and pops those that DataParallel lacks."""
         own_sampler = options.pop("own_sampler", False)
         steps_per_epoch = options.pop("steps_per_epoch", None) if has_epochs else None
+        own_metrics = options.pop("own_metrics", False) if has_epochs else False
+        seek_streams = options.pop("seek_streams", False) if has_epochs else False
         equal_weights = options.pop("equal_weights", False)
         idle_steps = options.pop("idle_steps", None)
         if idle_steps is None:  # Idle steps would leave out private data.
             idle_steps = not own_sampler
         if options.get("site") is not None:
-            return cls(options["site"], own_sampler, steps_per_epoch, equal_weights, idle_steps)
+            return cls(
+                options["site"],
+                own_sampler,
+                steps_per_epoch,
+                equal_weights,
+                idle_steps,
+                own_metrics,
+                seek_streams,
+            )
         if steps_per_epoch is not None:
             raise ConfigError("steps_per_epoch needs site=")
         return None
@@ -75,6 +92,7 @@ class Site:
         self._models.append(model)
         if not self._idle_steps:
             TrainingHandle(model).forbid_idle_steps()
+        TrainingHandle(model).set_properties(self._properties)
         for term, value in self._terms.items():
             TrainingHandle(model).require_equal(term, value)
 
@@ -83,6 +101,12 @@ class Site:
         self._terms[term] = value
         for model in self._models:
             TrainingHandle(model).require_equal(term, value)
+
+    def report(self, one: Property) -> None:
+        """Adds to the properties that sites compare when this one joins."""
+        self._properties.append(one)
+        for model in self._models:
+            TrainingHandle(model).set_properties(self._properties)
 
     def after_load(self) -> None:
         for model in self._models:
@@ -111,3 +135,21 @@ class Site:
             return False
         handle = TrainingHandle(self.model)
         return handle.is_in_site_loop and self.model.training and not handle.is_inside_averaged
+
+
+def warn_of_own_model(model: DataParallel) -> None:
+    handle = TrainingHandle(model)
+    if handle.rank_in_worker == 0 and not handle.facts.workers_are_equal:
+        _warnings.warn(
+            f"this site stops alone after {handle.step} steps, so it has its own model and not the "
+            "average. should_stop(True, all_sites=True) stops all sites together"
+        )
+
+
+def to_average_for_saving(models: list[DataParallel]) -> list[DataParallel]:
+    """Returns none at a site that stops alone, because the others do not average in this step."""
+    for model in models:
+        if TrainingHandle(model).stops_alone:
+            warn_of_own_model(model)
+            return []
+    return models

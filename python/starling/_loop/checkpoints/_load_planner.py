@@ -23,6 +23,8 @@ KEY = "starling"
 ORIGIN = "origin"  # a state's run and its place there, which only sites record
 AUTO = "auto"  # the AutoSchedule of method="auto"
 LANES = "lanes"  # the number of lanes, which states from earlier releases lack
+PROPERTIES = "properties"  # what a site must still have when it resumes
+OPTIONAL_KEYS = AUTO, LANES, ORIGIN, PROPERTIES
 _Path = tuple[str | int, ...]
 
 
@@ -102,7 +104,7 @@ class _LoadTarget:
         for path in in_groups:
             if self._stored_below(path):
                 self._drop_absent_parts(path, levels=2)  # shards and workers
-                for key in AUTO, LANES, ORIGIN:
+                for key in OPTIONAL_KEYS:
                     if ".".join(map(str, (*path, key))) not in self._stored:
                         self._drop((*path, key))
             else:

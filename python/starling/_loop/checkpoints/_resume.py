@@ -210,6 +210,7 @@ def load(
         record = {**record, "workers": session.facts.workers}  # It is only an upper bound.
     loaded = _check_record(session, reconciler, record)
     saved_schedule = record.get(_saved_state.AUTO)
+    session.site_properties.restore(record.get(_saved_state.PROPERTIES) or "{}")
     schedule = AutoSchedule.from_text(saved_schedule) if saved_schedule else None
     session.membership.restore_origin(str(record.get(_saved_state.ORIGIN, "")))
     if "engine" in record:

@@ -31,6 +31,7 @@ KEY = _load_planner.KEY
 AUTO = _load_planner.AUTO
 LANES = _load_planner.LANES
 ORIGIN = _load_planner.ORIGIN
+PROPERTIES = _load_planner.PROPERTIES
 Record = dict[str, Any]
 
 _FORMAT_OF_RECORD = 1
@@ -92,6 +93,7 @@ def _record(
         record["tokens"] = stepper.tokens.count
     if origin is not None:
         record[ORIGIN] = origin
+        record[PROPERTIES] = session.site_properties.to_text()
     if stepper.tuner is not None:
         record[AUTO] = stepper.tuner.schedule.to_text()
     return record
@@ -150,7 +152,7 @@ def state_dict(
     steps = int(engine["steps"])
     shared = {key: record[key] for key in _SHARD_KEYS}
     shared.update(steps=steps, engine={name: engine[name] for name in names})
-    elsewhere = {"format", AUTO, LANES, ORIGIN, *_RUN_KEYS, *_SHARD_KEYS}
+    elsewhere = {"format", *_load_planner.OPTIONAL_KEYS, *_RUN_KEYS, *_SHARD_KEYS}
     per_worker = {k: v for k, v in record.items() if k not in elsewhere}
     per_worker.update(steps=steps, engine={k: v for k, v in engine.items() if k not in names})
     if _torch_internals.in_distributed_checkpoint():
@@ -180,7 +182,7 @@ def state_dict(
         "steps": steps,
         **{key: record[key] for key in _RUN_KEYS},
     }
-    in_group |= {key: record[key] for key in (AUTO, LANES, ORIGIN) if key in record}
+    in_group |= {key: record[key] for key in _load_planner.OPTIONAL_KEYS if key in record}
     if not (is_for_all and record["shards"] > 1):
         in_group["shard {shard} of {shards}".format_map(record)] = {
             "shared": shared,
@@ -202,6 +204,7 @@ def _record_in(in_group: Mapping[str, Any], position: Mapping[str, int]) -> Reco
     run = {key: in_group[key] for key in (*_RUN_KEYS, "steps")}
     run[ORIGIN] = in_group.get(ORIGIN, "")
     run[AUTO] = in_group.get(AUTO)
+    run[PROPERTIES] = in_group.get(PROPERTIES)
     run[LANES] = in_group.get(LANES)
     shard = in_group.get("shard {shard} of {shards}".format_map(position), {})
     # What a checkpoint lacks keeps the values of the optimizer that it was loaded into.

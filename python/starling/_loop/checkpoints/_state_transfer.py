@@ -3,9 +3,8 @@
 The engine sends its own state (optim/elastic_worker.h).
 """
 
-import ctypes
+import abc
 import functools
-import hashlib
 import io
 import pickle
 import threading
@@ -20,10 +19,10 @@ from starling._comm._intra_worker_group import IntraWorkerGroup
 from starling._engine_callbacks import MoveBytes
 from starling._errors import ConfigError
 from starling._gpu import _device
-from starling._gpu._pieces import pieces
 from starling._loop.engine._auto_schedule import AutoSchedule
 from starling._loop.engine._stepper import Phase, Stepper
 from starling._loop.lanes._lanes import LocalLane
+from starling._loop.model._bytes import digest_of, stream
 from starling._loop.model._optimizer_patch import StateDictMethods
 from starling._loop.model._parameters import ignored, is_sharded, local
 from starling._loop.plan import _engine_state
@@ -38,27 +37,6 @@ _SHARDS_IN_SHARE = (
     "lanes"
 )
 _MAX_INLINE_ENTRIES = 1 << 10  # A tensor of more elements is sent after the state that holds it.
-
-
-def _stream(tensors: Iterable[torch.Tensor], move: MoveBytes, receives: bool) -> bool:
-    for piece in (piece for tensor in tensors for piece in pieces(tensor)):
-        values = piece.cpu().contiguous()
-        if not move(values.data_ptr(), values.numel() * values.element_size()):
-            return False
-        if receives and values is not piece:
-            piece.copy_(values)
-    return True
-
-
-def _digest(tensors: Iterable[torch.Tensor]) -> str:
-    digest = hashlib.sha256()
-
-    def add(address: int, size: int) -> bool:
-        digest.update((ctypes.c_char * size).from_address(address) if size else b"")
-        return True
-
-    _stream(tensors, add, receives=False)
-    return digest.hexdigest()
 
 
 def _is_packed(value: object) -> bool:
@@ -185,6 +163,18 @@ def check_share(share: object, is_sent: bool) -> list[Any]:
     return objects
 
 
+class OptionalShare(abc.ABC):
+    """An object in `share` that other sites may lack, as those of another release do."""
+
+    @abc.abstractmethod
+    def state_dict(self) -> dict[str, Any]:
+        """Returns a state with keys that no other such object has."""
+
+    @abc.abstractmethod
+    def load_state_dict(self, state: dict[str, Any]) -> None:
+        """Takes over the keys that it knows."""
+
+
 class StateTransfer:
     """Sends buffers, optimizer state and `share` to a joining site, or receives them.
 
@@ -197,7 +187,8 @@ class StateTransfer:
         self._stepper = stepper
         self._session = stepper.session
         self._state_methods = state_methods
-        self._share = share
+        self._share = [one for one in share if not isinstance(one, OptionalShare)]
+        self._optional = [one for one in share if isinstance(one, OptionalShare)]
         self._has_read = False
         self._steps = 0
         self._has_warned = False
@@ -295,14 +286,14 @@ class StateTransfer:
         tensors = [entry for name in names if isinstance(entry := entries[name], torch.Tensor)]
         if self._stepper.steps == 0 or session.facts.workers_are_equal:
             tensors = [(lane or session.parameters).x, *self._buffers().values()]
-        return _digest(tensors)
+        return digest_of(tensors)
 
     def digest_of_frozen(self) -> str:
-        return _digest(self._frozen())
+        return digest_of(self._frozen())
 
     def save(self, move: MoveBytes, frozen: bool, with_optimizer: bool) -> None:
         if frozen:
-            _stream(self._frozen(), move, receives=False)
+            stream(self._frozen(), move, receives=False)
             return
         with self._lock:
             self._send(move, with_optimizer)
@@ -316,10 +307,11 @@ class StateTransfer:
             "buffers": [*self._buffers().values()],
             "optimizer": optimizer_state if with_optimizer else {**optimizer_state, "state": {}},
             "share": [*map(_state_of, self._share)],
+            "optional": {k: v for one in self._optional for k, v in one.state_dict().items()},
         }
         streamed: list[torch.Tensor] = []
         saved = torch.frombuffer(bytearray(_to_bytes(state, streamed)), dtype=torch.uint8)
-        _stream([torch.tensor([len(saved)], device="cpu"), saved, *streamed], move, receives=False)
+        stream([torch.tensor([len(saved)], device="cpu"), saved, *streamed], move, receives=False)
 
     def _unpack(self, streamed: list[torch.Tensor], packed: object) -> object:
         if not isinstance(packed, dict):
@@ -347,10 +339,10 @@ class StateTransfer:
     def _receive(self, move: MoveBytes) -> dict[str, Any] | None:
         """Returns what `save` has sent, or None if the download was cut short."""
         size = torch.zeros(1, dtype=torch.int64, device="cpu")
-        if not _stream([size], move, receives=True):
+        if not stream([size], move, receives=True):
             return None
         saved = bytearray(int(size))
-        if not _stream([torch.frombuffer(saved, dtype=torch.uint8)], move, receives=True):
+        if not stream([torch.frombuffer(saved, dtype=torch.uint8)], move, receives=True):
             return None
         try:
             packed = load_from_peer(bytes(saved))
@@ -361,12 +353,12 @@ class StateTransfer:
             ) from error
         streamed: list[torch.Tensor] = []
         state = _map_tensors(packed, functools.partial(self._unpack, streamed))
-        return state if _stream(streamed, move, receives=True) else None
+        return state if stream(streamed, move, receives=True) else None
 
     def load(self, move: MoveBytes, frozen: bool, with_optimizer: bool) -> None:
         session = self._session
         if frozen:
-            _stream(self._frozen(), move, receives=True)
+            stream(self._frozen(), move, receives=True)
             return
         if with_optimizer and session.optimizer is not None and not session.exchange_layout.lanes:
             session.optimizer.state.clear()  # This frees memory for the donor's state.
@@ -396,6 +388,8 @@ class StateTransfer:
                 shared_object.update(received)
             else:
                 shared_object.load_state_dict(received)
+        for optional in self._optional:
+            optional.load_state_dict(state.get("optional", {}))
 
 
 class _LaneStateTransfer:
@@ -420,17 +414,17 @@ class _LaneStateTransfer:
         return self._parent.digest_of_state(self._lane)
 
     def digest_of_frozen(self) -> str:
-        return _digest(self._lane.frozen.values())
+        return digest_of(self._lane.frozen.values())
 
     def save(self, move: MoveBytes, frozen: bool, with_optimizer: bool) -> None:
         if frozen:
-            _stream(self._lane.frozen.values(), move, receives=False)
+            stream(self._lane.frozen.values(), move, receives=False)
         else:
             self._parent.save(move, frozen, with_optimizer)
 
     def load(self, move: MoveBytes, frozen: bool, with_optimizer: bool) -> None:
         if frozen:
             self.has_frozen = True
-            _stream(self._lane.frozen.values(), move, receives=True)
+            stream(self._lane.frozen.values(), move, receives=True)
         else:
             self._parent.load(move, frozen, with_optimizer)

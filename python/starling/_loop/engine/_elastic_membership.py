@@ -1,10 +1,11 @@
 """The members of a run across sites, live or replayed (python/loop/loop_members.h)."""
 
+import contextlib
 import ctypes
 import math
 import os
 import weakref
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 
 import torch
 
@@ -12,7 +13,7 @@ from starling import _engine, _installation, _warnings
 from starling._comm import _watchdog
 from starling._comm._communicator import Call, Communicator
 from starling._comm._process_group_communicator import ProcessGroupCommunicator
-from starling._comm._terms import Term
+from starling._comm._terms import Property, Term
 from starling._comm._worker_mesh import WorkerMesh
 from starling._errors import ConfigError, Error, RunError
 from starling._loop.engine._membership import Membership, StopRequest
@@ -53,12 +54,16 @@ class ElasticMembership(Membership, Communicator):
         self._was_alone = False  # in the last call, because the others did not count this site
         self._engine_members: Members | None = None
         self._comm: ProcessGroupCommunicator | None = None  # of a replay
+        self._offer = 0
+        self.is_offer_common = False  # among the members of the last average
+        self._source: int | None = None  # inside `copying_from`
         self._final_members: list[int] = []
         self._final_changes: list[dict[str, object]] = []
         # These outlast a change of lanes, for which it closes and opens again.
         self._openings = 0
         self._total = 0
         self._origin = ""
+        self._properties: list[Property] = []
         self._agreement = plan.agreement(among_sites=True)
         self._details = plan.details()
 
@@ -117,6 +122,7 @@ class ElasticMembership(Membership, Communicator):
         if self._agent is not None:
             self._agent.set_origin(self._origin)
         self.set_total(self._total)
+        self.set_properties(self._properties)
         _open.add(self)
 
     def _open_lane(self, exchange_layout: ExchangeLayout, lane: LanePlan) -> _engine.LoopMembers:
@@ -155,6 +161,18 @@ class ElasticMembership(Membership, Communicator):
         if self._agent is not None:
             self._agent.set_total(total)
 
+    def set_properties(self, properties: list[Property]) -> None:
+        self._properties = properties
+        if self._agent is not None:
+            self._agent.set_properties(properties)
+
+    def set_offer(self, offer: int) -> None:
+        """Announces with each average which further collectives this site can make after it.
+
+        A release without offers sends 0.
+        """
+        self._offer = offer
+
     @property
     def engine_members(self) -> Members:
         if self._engine_members is None:
@@ -163,6 +181,7 @@ class ElasticMembership(Membership, Communicator):
 
     def before_step(self, step: int, transfer: ProcessTransfer) -> int | None:
         """Applies the changes that are due. Returns the step to make, or None after the run."""
+        self._set_stops_alone(False)
         while True:
             try:
                 next_step = self.engine_members.before_step(step, transfer)
@@ -226,7 +245,13 @@ class ElasticMembership(Membership, Communicator):
         is_due = stop_job(stops_alone or self.preemption.has_left)
         if is_due:
             self.preemption.request_stop()
+            self._set_stops_alone(True)
         return is_due
+
+    def _set_stops_alone(self, stops: bool) -> None:
+        if self._agent is not None and stops != self.stops_alone:
+            self.stops_alone = stops
+            self._agent.set_stopping(stops)
 
     def check_counted(self, steps: int, holds_average: Callable[[], bool]) -> None:
         if self._agent is None:
@@ -293,19 +318,50 @@ class ElasticMembership(Membership, Communicator):
 
     def average(self, values: torch.Tensor, weight: float | None = None) -> torch.Tensor:
         assert weight in (None, 1), "push-sum takes no site"
-        counted = self._sum(values)
-        return values.div_(len(counted))
+        self._average(values, None)
+        return values
 
     def average_lane(self, lane: LocalLane, weight: float) -> None:
-        counted = self._sum(lane.x, lane=lane)
-        lane.x.div_(len(counted))
+        self._average(lane.x, lane)
+
+    def _average(self, values: torch.Tensor, lane: LocalLane | None) -> None:
+        if self._source is None:
+            counted = self._sum(values, lane=lane)
+            values.div_(len(counted))
+            return
+        part = values.to("cpu", copy=True)
+        if self._source != self._plan.worker:
+            part.fill_(-0.0)  # Unlike 0.0, it keeps the sign of a zero.
+        if self._source in self._sum(part, lane=lane):
+            values.copy_(part)
+
+    @contextlib.contextmanager
+    def copying_from(self, source: int) -> Iterator[None]:
+        """Inside, an average gives all members the values of that site, unless it is lost."""
+        self._source = source
+        try:
+            yield
+        finally:
+            self._source = None
+
+    def all_gather(self, numbers: list[float]) -> dict[int, list[float]]:
+        """Returns by member the numbers of its first process."""
+        shape = self._plan.facts.workers, len(numbers)
+        rows = torch.zeros(shape, dtype=torch.float64, device="cpu")
+        rows[self._plan.worker] = rows.new_tensor(self._mesh.gather(lambda: numbers)[0])
+        return {worker: rows[worker].tolist() for worker in self._sum(rows.view(-1))}
 
     def checked_barrier(self, call: Call, *numbers: int) -> list[list[int]]:
         rows = torch.zeros(self._plan.facts.workers, 7, dtype=torch.int64, device="cpu")
         rows[self._plan.worker, : len(numbers)] = torch.tensor(numbers, device="cpu")
         # Stepper passes the step second. Averages after different steps must not be matched.
-        round = numbers[1] + 1 if call == Call.AVERAGED else 0
+        round = 0
+        if call == Call.AVERAGED:
+            round = numbers[1] + 1
+            rows[self._plan.worker, -1] = self._offer
         counted = self._sum(rows.view(-1), round)
+        self.is_offer_common = set(rows[counted, -1].tolist()) == {self._offer}
+        self.is_offer_common &= self._offer != 0 and not self._was_alone
         return [rows[worker, : len(numbers)].tolist() for worker in counted]
 
     def broadcast(self, tensor: torch.Tensor, worker: int = 0) -> None:

@@ -56,6 +56,7 @@ class Membership(abc.ABC):
     """
 
     has_joined = False  # whether this worker has joined a run whose members change
+    stops_alone = False  # whether should_stop() has said so to this site since its last step
 
     def __init__(self, mesh: WorkerMesh, options: Options, plan: Plan) -> None:
         self._mesh = mesh

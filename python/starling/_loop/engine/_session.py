@@ -23,6 +23,7 @@ from starling._loop.model._buffers import BufferSync
 from starling._loop.model._parameters import Groups, local
 from starling._loop.plan._loop_plan import Plan
 from starling._loop.plan._options import Options
+from starling._loop.plan._site_properties import SiteProperties
 from starling._plugins import _shared_state
 
 if TYPE_CHECKING:
@@ -52,6 +53,7 @@ class Session:
         _shared_state.enter_own_loop()
         self.options = options
         self.groups = groups
+        self.site_properties = SiteProperties(options.properties)
         self.mesh = WorkerMesh(options.group, device, options.process_group)
         self.has_ended = False  # by a failure or by `close`
         self._failure = ""

@@ -15,7 +15,7 @@ from starling._gpu._pieces import on_host
 from starling._loop.engine._auto_tuner import AutoTuner
 from starling._loop.engine._session import Session
 from starling._loop.engine._tokens import TokenCounter
-from starling._loop.model._checks import DIVERGENCE_REMEDY, DivergenceCheck
+from starling._loop.model._checks import DIVERGENCE_REMEDY, DivergenceCheck, SameDataCheck
 from starling._loop.plan import _engine_state, _loop_plan
 
 
@@ -77,6 +77,7 @@ class Stepper:
         self.tuner = AutoTuner(session) if facts.tunes_interval else None
         self._weighted_steps = 1  # Without idle steps, all workers make equally many.
         self._divergence_check = DivergenceCheck()
+        self._same_data_check = SameDataCheck()
         self.next_bucket = 0
         self.may_step = not facts.needs_steps
         self.is_average = False  # All workers hold their average, and have made no step since.
@@ -168,6 +169,8 @@ class Stepper:
         self.tokens.restart()
         if self.tokens.examples_per_step and not self.tokens.are_given:
             self.tokens.check_partners(engine.shares(), engine.norms(), session.facts.takes_norms)
+        if session.options.site is not None and session.mesh.is_first:
+            self._same_data_check.after_outer_step(session.plan.worker, engine.norms())
         if session.was_rejected():
             self._after_rejection()
         elif not self.tokens.are_weights:  # A weighted step rejects what is not finite.

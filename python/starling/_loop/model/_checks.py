@@ -211,3 +211,29 @@ class DivergenceCheck:
             "the batch of all workers can be too high for the local steps of one. Resume from a "
             f"checkpoint, and {DIVERGENCE_REMEDY}"
         )
+
+
+class SameDataCheck:
+    """Warns once if another site's pseudo-gradient keeps having the norm of this one's."""
+
+    def __init__(self) -> None:
+        self._suspects: set[int] = set()  # those with the same norm in the last outer step
+        self._has_warned = False
+
+    def after_outer_step(self, site: int, norms: list[float]) -> None:
+        if self._has_warned or not (norms and 0 < norms[site] < math.inf):
+            return
+        equal = {
+            other
+            for other, norm in enumerate(norms)
+            if other != site and math.isclose(norm, norms[site], rel_tol=1e-7)
+        }
+        twice_equal = equal & self._suspects
+        self._suspects = equal
+        if twice_equal:
+            self._has_warned = True
+            _warnings.warn(
+                f"sites {site} and {min(twice_equal)} make the same updates, so they seem to train "
+                "on the same examples, and gain nothing from each other. Give each site its own "
+                "part of the data or its own seed for shuffling, or use starling.Sampler"
+            )

@@ -255,6 +255,11 @@ class Parameters:
         left_out = {*map(id, self.params), *ignored(self.model)}
         return [local(tensor) for tensor in self._dense_without(left_out)]
 
+    def reshard(self) -> None:
+        """Makes FSDP2 show the shards in the model, and gather them again before a pass."""
+        if self.sharded:
+            _reshard(self.model)
+
     def frozen(self) -> list[torch.Tensor]:
         """Returns the parameters that are not trained, and equal in all workers."""
         left_out = {*map(id, self.of_worker), *ignored(self.model)}
@@ -618,8 +623,7 @@ class CopiedParameters(Parameters):
             self.read()
 
     def write(self) -> None:
-        if self.sharded:
-            _reshard(self.model)
+        self.reshard()
         if self._x_is_stale:
             return
         for _, parameter, view in self._bindings:

@@ -55,6 +55,12 @@ def _groups_of(optimizer: object) -> object:
     return getattr(_optimizer_patch.unwrapped(optimizer), "param_groups", None)
 
 
+def among(groups: Groups, share: Iterable[object]) -> list[object]:
+    """Returns the torch schedulers in `share`, without the frameworks' wrappers."""
+    found = [shared for shared in share if _is_scheduler_of(groups, shared)]
+    return [getattr(scheduler, "scheduler", scheduler) for scheduler in found]
+
+
 def with_schedulers(session: Session, share: Iterable[object]) -> list[object]:
     """Adds the optimizer's schedulers where a worker may skip steps, unless `share` has one."""
     objects = check_share(share, is_sent=False)

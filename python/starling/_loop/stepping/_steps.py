@@ -8,6 +8,7 @@ from typing import NamedTuple
 import torch
 
 from starling import _engine, _warnings
+from starling._comm._terms import Property
 from starling._errors import ConfigError, Error, RunError
 from starling._loop.checkpoints._state_transfer import StateTransfer, check_share
 from starling._loop.engine._elastic_membership import ElasticMembership
@@ -33,6 +34,15 @@ def _warn_of_idle_iterations() -> None:
         "this site is slower than the others, so steps() leaves out some of its iterations. It "
         f"keeps those in which step or step + 1 is a multiple of {_engine.IDLE_PERIOD}, so save "
         "and evaluate there, or pass idle_steps=False"
+    )
+
+
+def _describe_site(stepper: Stepper, share: list[object]) -> list[Property]:
+    session = stepper.session
+    groups = session.groups()
+    schedulers = _schedulers.among(groups, share)
+    return session.site_properties.describe(
+        session.parameters, session.optimizer, groups, schedulers, stepper.steps
     )
 
 
@@ -137,6 +147,8 @@ def steps(
             with session.abort_on_error(), torch.no_grad():
                 session.parameters.read()
                 reconciler.before_step()
+                if session.options.site is not None:
+                    membership.set_properties(_describe_site(stepper, objects))
         membership.set_total(math.ceil(total) if total < 2**62 else 0)
         # This happens when a script that resumes skips an epoch.
         is_past = session.local_engine.steps() > total

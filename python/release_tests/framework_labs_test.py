@@ -1,0 +1,204 @@
+"""The frameworks at labs whose files, time limits and validation sets differ."""
+
+import contextlib
+import io
+import itertools
+import multiprocessing
+import os
+import signal
+import unittest
+
+import peft
+import starling.hf
+import starling.lightning
+import torch
+import transformers
+from apis import told
+from framework_jobs import EVALUATES, EVERY, PATIENCE, Job, Model, as_under_torchrun
+from framework_site_cases import FRAMEWORKS, PROCESSES, TRAINERS, at_both, in_each, tiny_gpt
+from lightning.pytorch.loops.training_epoch_loop import _TrainingEpochLoop
+from lightning.pytorch.utilities.exceptions import SIGTERMException
+from site_jobs import sites, until
+from transformers.trainer_jit_checkpoint import CheckpointManager
+
+
+def arguments(folder, **settings):
+    as_under_torchrun()
+    settings |= {"use_cpu": True, "ddp_backend": "gloo", "disable_tqdm": True}
+    return transformers.TrainingArguments(folder, ddp_find_unused_parameters=False, **settings)
+
+
+def with_adapter(run, site, vocabulary="abcdef", alpha=8, shift=0.0, steps=4):
+    model, tokenizer = tiny_gpt(vocabulary)
+    model.transformer.ln_f.bias.data += shift
+    torch.manual_seed(site)
+    config = peft.LoraConfig(lora_alpha=alpha, fan_in_fan_out=True, task_type="CAUSAL_LM")
+    return starling.hf.Trainer(
+        peft.get_peft_model(model, config),
+        arguments(f"disk{site}", max_steps=steps, save_steps=2),
+        train_dataset=[{"input_ids": [1, site], "labels": [1, site]}] * 8,
+        processing_class=tokenizer,
+        method="methods/diloco",
+        site=run.folder(site),
+        set={"min_workers": 2},
+    )
+
+
+class DifferenceTest(unittest.TestCase):
+    def test_a_site_whose_adapter_would_be_wrong_is_refused_also_at_a_resume(self):
+        def refused(words, checkpoint=None, **difference):
+            def site():
+                with self.assertRaisesRegex(starling.ConfigError, words):
+                    with_adapter(run, 1, **difference).train(checkpoint)
+
+            name = f"refused{next(numbers)}"
+            run.start(name, 1, site)
+            run.results(name)
+
+        numbers = itertools.count()
+        with sites(2) as run:
+            run.start("0", 1, lambda: with_adapter(run, 0).train().global_step)
+            refused("site 0 in the frozen weights of the float32 base model", shift=0.5)
+            refused(r"lora_alpha=16 against lora_alpha=8", alpha=16)
+            run.start("1", 1, lambda: with_adapter(run, 1).train().global_step)
+            self.assertEqual(run.results("0") + run.results("1"), [4, 4])
+            # The site falls back on the checkpoint before a save that was killed.
+            os.remove("disk1/checkpoint-4/trainer_state.json")
+            refused("its checkpoint in the frozen weights", True, shift=0.5)
+            refused("its checkpoint in the tokenizer's vocabulary", True, vocabulary="abcdfe")
+
+    def test_an_older_framework_is_refused_only_at_a_site(self):
+        def site():
+            del _TrainingEpochLoop._broadcast_sigterm_tensor
+            with told(None):
+                starling.lightning.Strategy("auto")
+            with self.assertRaisesRegex(starling.ConfigError, r"site= needs lightning 2\.\d"):
+                starling.lightning.Strategy("auto", site=run.folder(0))
+
+        with sites(2) as run:
+            run.start("0", 1, site)
+            run.results("0")
+
+
+class TimeLimitTest(unittest.TestCase):
+    @in_each(*FRAMEWORKS)
+    def test_a_signal_to_all_processes_saves_and_expels_nobody(self, framework, run):
+        def signal_all(job, api):
+            if len(job.batches) == EVERY:
+                pids = [os.getpid(), *(child.pid for child in multiprocessing.active_children())]
+                self.assertGreater(len(pids), 1)
+                os.system(f"kill -TERM {' '.join(map(str, pids))}")
+                for manager in managers:
+                    until(lambda manager=manager: manager.is_checkpoint_requested)
+            api.should_stop(framework not in TRAINERS and len(job.batches) > EVERY)
+
+        def at_once(manager):
+            manager.kill_wait = 0
+            managers.append(manager)
+            set_up(manager)
+
+        def site(number, options):
+            job = Job(f"disk{number}", 4 * EVERY, {"site": options["site"]})
+            if number == 0:
+                signal.signal(signal.SIGTERM, lambda *_: None)
+                CheckpointManager.setup_signal_handler = at_once
+                job.after_step = signal_all
+                job.loader_workers = 1
+                job.settings = {"enable_jit_checkpoint": True} if framework == "trainer" else {}
+            with contextlib.suppress(SIGTERMException):
+                job.run(framework)
+            return len(job.batches)
+
+        managers = []
+        set_up = CheckpointManager.setup_signal_handler
+        stopped, finished = at_both(run, "a", site, (1, 1))
+        self.assertLessEqual(stopped, EVERY + 1)
+        self.assertEqual(finished, 4 * EVERY)
+        self.assertTrue(os.path.isfile("disk0") or os.listdir("disk0"))
+
+
+class EarlyStoppingTest(unittest.TestCase):
+    @in_each(*TRAINERS)
+    def test_a_site_that_missed_the_best_model_stops_with_the_run_and_gets_it(self, framework, run):
+        def start(name, after_step=lambda *_: None):
+            site = int(name[-1])
+            method = {"algorithm": "diloco", "mixing": {"every_steps": EVALUATES}}
+            options = {"site": run.folder(site), "method": method, "set": {"min_workers": 2}}
+            options["steps_per_epoch"] = 2 * EVALUATES
+            job = Job(f"disk{site}", 1000, options, after_step, metric=metric)
+            run.start(name, PROCESSES[site], lambda: job.run(framework))
+
+        def metric(step):
+            return float(abs(step - best_step))
+
+        best_step = 2 * EVALUATES
+        start("a0")
+        start("a1", lambda job, api: api.should_stop(len(job.batches) == EVALUATES + 1))
+        run.results("a1")
+        start("b1")
+        stayed, returned = run.results("a0")[0], run.results("b1")[1]
+        self.assertNotIn(best_step, returned["evaluated"])
+        for seen in stayed, returned:
+            self.assertEqual(max(seen["batches"]) + 1, best_step + PATIENCE * EVALUATES)
+            self.assertTrue(seen["w"].equal(stayed["evaluated"][best_step]))
+
+    @in_each(*TRAINERS)
+    def test_sites_with_other_validation_sets_follow_their_mean(self, framework, run):
+        def site(number, options):
+            own_best = (1 + 2 * number) * EVALUATES
+            job = Job(f"disk{number}", 1000, options, metric=lambda step: (step - own_best) ** 2.0)
+            with told("prefer a common validation set"):
+                return job.run(framework)
+
+        for seen in at_both(run, "a", site, (1, 1)):
+            self.assertEqual(len(seen["batches"]), (2 + PATIENCE) * EVALUATES)
+            self.assertTrue(seen["w"].equal(seen["evaluated"][2 * EVALUATES]))
+
+
+class Stream(torch.utils.data.IterableDataset):
+    count = 0
+
+    def __iter__(self):
+        while True:
+            self.count += 1
+            yield {"labels": self.count % 30}
+
+
+class StreamTest(unittest.TestCase):
+    def test_equal_streams_are_named_and_a_joiner_does_not_reread_its_own(self):
+        def site(number, stops_at=None):
+            class TimeLimit(transformers.TrainerCallback):
+                def on_step_end(self, args, state, control, **_):
+                    trainer.starling.should_stop(state.global_step == stops_at)
+
+            stream = Stream()
+            model = Model()
+            settings = {"max_steps": 24, "save_strategy": "no", "ignore_data_skip": True}
+            trainer = starling.hf.Trainer(
+                model,
+                arguments(f"disk{number}", per_device_train_batch_size=2 - number, **settings),
+                train_dataset=stream,
+                optimizers=(model.sgd, model.schedule),
+                method={"algorithm": "diloco", "mixing": {"every_steps": 4}, "min_workers": 2},
+                site=run.folder(number),
+                own_sampler=True,
+            )
+            trainer.add_callback(TimeLimit())
+            with contextlib.redirect_stderr(io.StringIO()) as log:
+                steps = trainer.train().global_step
+            self.assertRegex(log.getvalue(), "first example of their streams.*same examples")
+            return steps, stream.count
+
+        with sites(2) as run:
+            run.start("0", 1, lambda: site(0))
+            run.start("a", 1, lambda: site(1, stops_at=13))
+            run.results("a")
+            run.start("b", 1, lambda: site(1))
+            ((steps, examples),) = run.results("b")
+            run.results("0")
+        self.assertEqual(steps, 24)
+        self.assertLess(examples, 13)
+
+
+if __name__ == "__main__":
+    unittest.main()

@@ -1,0 +1,31 @@
+"""Passes the bytes of tensors through the host, piece by piece."""
+
+import ctypes
+import hashlib
+from collections.abc import Iterable
+
+import torch
+
+from starling._engine_callbacks import MoveBytes
+from starling._gpu._pieces import pieces
+
+
+def stream(tensors: Iterable[torch.Tensor], move: MoveBytes, receives: bool) -> bool:
+    for piece in (piece for tensor in tensors for piece in pieces(tensor)):
+        values = piece.cpu().contiguous()
+        if not move(values.data_ptr(), values.numel() * values.element_size()):
+            return False
+        if receives and values is not piece:
+            piece.copy_(values)
+    return True
+
+
+def digest_of(tensors: Iterable[torch.Tensor]) -> str:
+    digest = hashlib.sha256()
+
+    def add(address: int, size: int) -> bool:
+        digest.update((ctypes.c_char * size).from_address(address) if size else b"")
+        return True
+
+    stream(tensors, add, receives=False)
+    return digest.hexdigest()
