@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <chrono>
 #include <map>
+#include <set>
 #include <utility>
 
 #include "absl/algorithm/container.h"
@@ -19,6 +20,7 @@ namespace {
 
 // The phases of the commit protocol, as buckets of kCommitStream.
 constexpr int32_t kHasBegun = 0, kProcessPrepared = 1, kSitePrepared = 2;
+constexpr int32_t kIsStopping = 6;  // wait_notices.cc has those in between.
 
 // A slice of a sum takes two round trips, so this keeps 3.5 Gbit/s busy over 150 ms.
 constexpr int64_t kBytesInFlight = 128 << 20;
@@ -194,8 +196,27 @@ class AtomicCollectives::Attempt {
     const MembershipOptions& site = agent_->options();
     std::map<int, uint64_t> calls = {{site.name.site, votes_[0].own}};
     for (const Vote& vote : votes_) calls[vote.process / site.shards] = vote.theirs;
-    agent_->Suspect(&link_, SitesOutOfStep(calls), live::Alarm::OUT_OF_STEP);
+    ASSIGN_OR_RETURN(const std::set<int> stopping, FindStoppingSites());
+    agent_->Suspect(&link_, SitesOutOfStep(calls, stopping), live::Alarm::OUT_OF_STEP);
     return absl::AbortedError("");
+  }
+
+  // All peers of the last phase have seen the same mismatch, and answer. One of an earlier release
+  // raises the alarm instead, which closes the link.
+  absl::StatusOr<std::set<int>> FindStoppingSites() {
+    const MembershipOptions& site = agent_->options();
+    std::vector<int> peers;
+    peers.reserve(votes_.size());
+    for (const Vote& vote : votes_) peers.push_back(vote.process);
+    const bool is_stopping = agent_->is_stopping();
+    StartPhase(kIsStopping, peers, is_stopping ? 1 : 0);
+    std::set<int> stopping;
+    if (is_stopping) stopping.insert(site.name.site);
+    for (const Vote& vote : votes_) {
+      RETURN_IF_ERROR(vote.work->Wait());
+      if (vote.theirs != 0) stopping.insert(vote.process / site.shards);
+    }
+    return stopping;
   }
 
   // Waits until all peers have begun the transaction or the link closes, and suspects late sites.

@@ -342,6 +342,7 @@ TEST(RulesOfRunTest, TheLargestGroupStaysAndThenTheOneThatTrains) {
   EXPECT_THAT(SitesOutOfStep({{0, 4}, {1, 7}, {2, 7}}), ElementsAre(0));
   EXPECT_THAT(SitesOutOfStep({{0, 7}, {1, 4}}), ElementsAre(0));
   EXPECT_THAT(SitesOutOfStep({{0, 7}, {1, 5}}), ElementsAre(1));
+  EXPECT_THAT(SitesOutOfStep({{0, 4}, {1, 7}, {2, 7}}, /*stopping=*/{1, 2}), ElementsAre(1, 2));
 }
 
 TEST(RulesOfRunTest, AStepThatWasLeftCountsUnlessAllWhoStayedHadBegunIt) {

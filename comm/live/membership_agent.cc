@@ -307,7 +307,7 @@ void MembershipAgent::SuspendAndReport(Lock* lock) {
   report.set_greets(true);
   *report.mutable_lanes() = options_.lanes;
   if (options_.name.shard == 0) {
-    report.mutable_property()->Add(options_.properties.begin(), options_.properties.end());
+    report.mutable_property()->Add(properties_.begin(), properties_.end());
     *report.add_property() = VersionProperty();
   }
   has_reported_ = true;

@@ -6,6 +6,7 @@
 #ifndef COMM_LIVE_MEMBERSHIP_AGENT_H_
 #define COMM_LIVE_MEMBERSHIP_AGENT_H_
 
+#include <atomic>
 #include <chrono>
 #include <condition_variable>
 #include <cstdint>
@@ -70,7 +71,6 @@ struct MembershipOptions {
   int leave_reason = 0;
 
   live::Lanes lanes = {};
-  std::vector<live::Property> properties = {};  // besides the version of Starling
 };
 
 // Runs the membership protocol for one process. It is thread-safe, except for the methods that are
@@ -150,6 +150,13 @@ class MembershipAgent {
   // The run has ended for a member that leaves after `total` steps, or after NoteEnd.
   void SetTotal(int64_t total);
   void NoteEnd();
+
+  // Sets what later reports say about the site, besides the version of Starling.
+  void SetProperties(std::vector<live::Property> properties);
+
+  // A site that is about to leave gives way if its calls differ from those of the others.
+  void SetStopping(bool is_stopping) { is_stopping_ = is_stopping; }
+  bool is_stopping() const { return is_stopping_; }
 
   // Records that a learner of this donor has caught up, so that it can become a member.
   void NoteCaughtUp(int64_t transfer_id, const ProcessName& learner);
@@ -257,6 +264,7 @@ class MembershipAgent {
   void Fail(absl::StatusCode code, std::string message);
 
   const MembershipOptions options_;
+  std::atomic<bool> is_stopping_ = false;
   std::unique_ptr<LinkFactory> links_;  // null once stopped
 
   // ThreadSanitizer must understand this, so threads share no absl::Status (comm/mailbox.h).
@@ -281,6 +289,7 @@ class MembershipAgent {
   std::vector<Faults::Change> history_;
 
   Role role_ = Role::kOutside;
+  std::vector<live::Property> properties_;
   JoinState join_state_;
   live::Origin origin_;
   int64_t total_ = 0;

@@ -154,6 +154,11 @@ void MembershipAgent::NoteEnd() {
   is_end_ = true;
 }
 
+void MembershipAgent::SetProperties(std::vector<live::Property> properties) {
+  const Lock lock(mutex_);
+  properties_ = std::move(properties);
+}
+
 void MembershipAgent::NoteCaughtUp(int64_t transfer_id, const ProcessName& learner) {
   const Lock lock(mutex_);
   Put(LogKey(transfer_id, "fed", learner), "1");

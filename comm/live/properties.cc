@@ -34,10 +34,14 @@ std::vector<PropertyDifference> CompareProperties(int site, const live::Report& 
   std::vector<PropertyDifference> differences;
   for (const auto& [name, own] : PropertiesByName(report)) {
     const auto found = others.find(name);
-    if (found == others.end() || found->second.value() == own.value()) continue;
+    if (found == others.end()) continue;
     const live::Property& other = found->second;
-    std::string text = absl::StrCat("site ", site, " differs from site ", reference, " in ", name,
-                                    " (", own.value(), " against ", other.value(), ")");
+    const bool differs = other.value() != own.value();
+    if (differs == own.should_differ()) continue;
+    std::string text =
+        differs ? absl::StrCat("site ", site, " differs from site ", reference, " in ", name, " (",
+                               own.value(), " against ", other.value(), ")")
+                : absl::StrCat("sites ", reference, " and ", site, " are equal in ", name);
     if (!own.advice().empty()) absl::StrAppend(&text, ": ", own.advice());
     differences.push_back({std::move(text), own.is_required() && other.is_required()});
   }

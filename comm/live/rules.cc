@@ -40,9 +40,12 @@ absl::Duration RetryBackoff::AfterFailure(absl::Time now) {
   return pause_;
 }
 
-std::vector<int> SitesOutOfStep(const std::map<int, uint64_t>& calls) {
+std::vector<int> SitesOutOfStep(const std::map<int, uint64_t>& calls,
+                                const std::set<int>& stopping) {
   std::map<uint64_t, int> sizes;
-  for (const auto& [site, call] : calls) ++sizes[call];
+  for (const auto& [site, call] : calls) {
+    if (stopping.count(site) == 0) ++sizes[call];
+  }
   const auto weight = [&](uint64_t call) { return std::pair(sizes[call], call % 2 == 0); };
   uint64_t best = calls.begin()->second;
   for (const auto& [site, call] : calls) best = weight(call) > weight(best) ? call : best;

@@ -8,6 +8,7 @@
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -83,8 +84,9 @@ class RetryBackoff {
 
 // Returns the sites outside the largest group that makes the same call. `calls` has a signature for
 // each site, which is even if the site trains. In a tie a training group wins, and then the group
-// with the lowest rank.
-std::vector<int> SitesOutOfStep(const std::map<int, uint64_t>& calls);
+// with the lowest rank. Sites that are `stopping` do not count towards a group's size.
+std::vector<int> SitesOutOfStep(const std::map<int, uint64_t>& calls,
+                                const std::set<int>& stopping = {});
 
 // Returns what the log knows of the run after entry number `change`, which may be -1.
 live::Run RunAfter(const MembershipLog& log, int64_t change);

@@ -95,6 +95,7 @@ std::shared_ptr<LoopPlan> MakePlan(const py::kwargs& given) {
   method.workers = given["workers"].cast<int>();
   method.workers_per_node = given["workers_per_node"].cast<int>();
   method.dtype = given["float64"].cast<bool>() ? DType::kF64 : DType::kF32;
+  method.script_timeout_seconds = given["script_timeout"].cast<double>();
   method.on_gpu = given["on_gpu"].cast<bool>();
   method.has_inner = given["has_inner"].cast<bool>();
   method.sites = given["sites"].cast<int>();

@@ -121,17 +121,19 @@ class PythonPreemptionHandler {
   bool is_interrupted_ = false;
 };
 
-std::vector<live::Property> PropertiesOf(py::handle list) {
-  using Fields = std::tuple<std::string, std::string, bool, std::string>;
+void SetProperties(MembershipAgent& agent, py::handle list) {
+  using Fields = std::tuple<std::string, std::string, bool, std::string, bool>;
   std::vector<live::Property> properties;
-  for (const auto& [name, value, is_required, advice] : list.cast<std::vector<Fields>>()) {
+  for (const auto& [name, value, is_required, advice, should_differ] :
+       list.cast<std::vector<Fields>>()) {
     live::Property& property = properties.emplace_back();
     property.set_name(name);
     property.set_value(value);
     property.set_is_required(is_required);
     property.set_advice(advice);
+    property.set_should_differ(should_differ);
   }
-  return properties;
+  agent.SetProperties(std::move(properties));
 }
 
 std::unique_ptr<LoopMembers> OpenSite(const std::shared_ptr<LoopPlan>& plan, int rank,
@@ -146,7 +148,6 @@ std::unique_ptr<LoopMembers> OpenSite(const std::shared_ptr<LoopPlan>& plan, int
   request.agreement = given["agreement"].cast<std::map<std::string, std::string>>();
   request.descriptions = given["descriptions"].cast<std::map<std::string, std::string>>();
   request.details = given["details"].cast<std::vector<std::string>>();
-  request.properties = PropertiesOf(given["properties"]);
   request.run_name = given["run_name"].cast<std::string>();
   request.lanes.set_count(given["lanes"].cast<int>());
   request.lanes.set_settings(given["settings"].cast<std::string>());
@@ -245,6 +246,8 @@ STARLING_BINDINGS(module) {
       .def("set_total", &MembershipAgent::SetTotal)
       .def("stop_all", [](MembershipAgent& agent) { agent.RequestStop(1); })
       .def("do_all_stop", &MembershipAgent::IsStopAgreed)
+      .def("set_properties", &SetProperties)
+      .def("set_stopping", &MembershipAgent::SetStopping)
       .def("training_share", &MembershipAgent::training_share)
       .def("learners", &LearnersOf)
       .def("excuse_waits", &MembershipAgent::ExcuseWaits)

@@ -282,7 +282,8 @@ absl::StatusOr<LoopMethod> ReadMethod(const MethodRequest& request) {
     config.set_workers_per_node(method.members ? 1 : request.workers_per_node);
   }
   if (!config.mixing().has_timeout_seconds()) {
-    config.mutable_mixing()->set_timeout_seconds(kTimeoutSeconds);
+    config.mutable_mixing()->set_timeout_seconds(
+        std::max(kTimeoutSeconds, request.script_timeout_seconds));
   }
   config.mutable_backend()->set_name(request.on_gpu ? kOnGpu : kOnCpu);
   config.mutable_train()->set_dtype(request.dtype == DType::kF64 ? Train::F64 : Train::F32);

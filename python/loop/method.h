@@ -26,6 +26,7 @@ struct MethodRequest {
   int workers = 1;
   int workers_per_node = 1;  // unless the dict or `set` has it
   DType dtype = DType::kF32;
+  double script_timeout_seconds = 0;  // the default time limit, if it is longer than Starling's
   bool on_gpu = false;
   bool has_inner = false;  // a torch optimizer takes the place of the config's
 

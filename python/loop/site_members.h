@@ -36,7 +36,6 @@ struct SiteRequest {
   std::function<bool()> wants_to_leave;
   std::string run_name;
   live::Lanes lanes;
-  std::vector<live::Property> properties;
 };
 
 // Waits for no other site. Returns INVALID_ARGUMENT if the folder does not fit the plan.

@@ -364,6 +364,14 @@ def default_group() -> "dist.ProcessGroup":
     return cast(dist.ProcessGroup, dist.group.WORLD)
 
 
+def default_timeout(device: torch.device) -> float:
+    """Returns the default group's time limit in seconds, or 0 if its backend does not tell."""
+    try:
+        return float(default_group()._get_backend(device).options._timeout.total_seconds())
+    except (AttributeError, RuntimeError):
+        return 0
+
+
 def default_store() -> "dist.Store":
     return dist.distributed_c10d._get_default_store()
 

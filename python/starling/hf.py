@@ -17,7 +17,7 @@ from starling._frameworks._accelerator import averaged_for, in_place_of_ddp, war
 from starling._frameworks._hf_checkpoints import complete_checkpoint
 from starling._frameworks._hf_site_loop import LAUNCH_ADVICE, NO_FOLDER, SiteLoop
 from starling._loop._data_parallel import DataParallel
-from starling._loop._handle import TrainingHandle, unwrapped_optimizer
+from starling._loop._handle import TrainingHandle, declare_timeout, unwrapped_optimizer
 from starling._loop._optimizer import Optimizer
 from starling._sites._elastic_loop import refuse
 from starling._sites._site import Site
@@ -212,6 +212,7 @@ class Trainer(transformers.Trainer):
         _torch_internals.expect(_NEEDS, _TESTED)
         site = Site.from_options(options, has_epochs=True)
         _loader_workers.protect()
+        declare_timeout(self.args.ddp_timeout)
         if site:
             _torch_internals.require(_SITE_NEEDS, _TESTED)
             _torch_internals.expect(_SITE_NEEDS_OF_ACCELERATE, _TESTED)

@@ -17,6 +17,7 @@ from starling._loop.engine._stepper import Phase
 from starling._loop.model._bytes import digest_of
 from starling._loop.model._optimizer_patch import unwrapped as unwrapped_optimizer
 from starling._loop.plan._facts import Facts
+from starling._loop.plan._script_timeout import declare as declare_timeout
 from starling._loop.plan._site_properties import of_setting as property_of_setting
 from starling._loop.plan._site_properties import of_tokenizer as property_of_tokenizer
 from starling._loop.stepping._schedulers import with_schedulers
@@ -26,6 +27,7 @@ __all__ = [
     "STATE_KEY",
     "OptionalShare",
     "TrainingHandle",
+    "declare_timeout",
     "digest_of",
     "property_of_setting",
     "property_of_tokenizer",

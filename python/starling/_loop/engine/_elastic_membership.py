@@ -151,7 +151,6 @@ class ElasticMembership(Membership, Communicator):
             run_name=self._options.run_name or "",
             agreement=terms.values,
             descriptions={term.value: term.description for term in Term},
-            properties=[],
             settings=terms.digest_without_lanes,
             lanes=exchange_layout.count,
         )

@@ -5,10 +5,11 @@ the all-gather that ends each run of the LaneExecutor.
 """
 
 import dataclasses
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from typing import NamedTuple
 
 from starling import _engine
+from starling._comm._terms import Property
 from starling._gpu import _device
 from starling._loop.lanes._executor import LaneObserver
 from starling._loop.lanes._interfaces import Agent, ProcessTransfer
@@ -116,6 +117,14 @@ class LaneMembers(LaneObserver):
     def excuse_waits(self) -> None:
         for agent in self._agents:
             agent.excuse_waits()
+
+    def set_properties(self, properties: Sequence[Property]) -> None:
+        for agent in self._agents:
+            agent.set_properties(properties)
+
+    def set_stopping(self, is_stopping: bool) -> None:
+        for agent in self._agents:
+            agent.set_stopping(is_stopping)
 
     def agent(self) -> Agent | None:
         return self if self._on_abandon else None

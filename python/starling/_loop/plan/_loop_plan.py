@@ -18,7 +18,7 @@ from starling._loop.model._in_place import InPlaceParameters, InPlaceParametersW
 from starling._loop.model._inner_optimizer import InnerOptimizer
 from starling._loop.model._shard_layout import unwrapped_name
 from starling._loop.model._shards import SumOverShards
-from starling._loop.plan import _auto_request
+from starling._loop.plan import _auto_request, _script_timeout
 from starling._loop.plan._facts import Facts
 from starling._loop.plan._options import Options
 
@@ -118,6 +118,7 @@ class Plan:
             workers=mesh.workers,
             workers_per_node=mesh.workers_per_node,
             sites=sites,
+            script_timeout=_script_timeout.seconds(parameters.device),
             offload=options.offload,
             deterministic=options.deterministic,
             float64=parameters.dtype == torch.float64,
