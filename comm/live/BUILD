@@ -82,6 +82,16 @@ starling_library(
 )
 
 starling_library(
+    name = "rollback",
+    deps = [
+        ":change_text",
+        ":job_report",
+        ":notes_cc_proto",
+        ":rules",
+    ],
+)
+
+starling_library(
     name = "decision",
     deps = [
         ":change_text",
@@ -90,6 +100,7 @@ starling_library(
         ":membership_log",
         ":notes_cc_proto",
         ":properties",
+        ":rollback",
         ":rules",
     ],
 )
@@ -172,9 +183,25 @@ starling_test(
 )
 
 starling_library(
+    name = "wait_reporter",
+    deps = [":wait_times"],
+)
+
+starling_library(
+    name = "port_prober",
+    deps = [
+        ":job_report",
+        ":link",
+        ":membership_log",
+        ":rules",
+    ],
+)
+
+starling_library(
     name = "membership_agent",
     srcs = [
         "membership_agent.cc",
+        "membership_agent_leaving.cc",
         "membership_agent_steps.cc",
         "membership_agent_waits.cc",
     ],
@@ -185,11 +212,21 @@ starling_library(
         ":link",
         ":members",
         ":membership_log",
+        ":port_prober",
         ":properties",
         ":rules",
+        ":wait_reporter",
         ":wait_times",
         ":write_once_store",
         "//core:status",
+    ],
+)
+
+starling_library(
+    name = "progress_watch",
+    deps = [
+        ":membership_agent",
+        ":wait_notices",
     ],
 )
 
@@ -199,6 +236,7 @@ starling_library(
         ":link",
         ":members",
         ":membership_agent",
+        ":progress_watch",
         ":rules",
         ":wait_notices",
         "//comm:communicator",
@@ -233,6 +271,7 @@ starling_library(
         ":link",
         ":members",
         ":membership_agent",
+        ":progress_watch",
         ":state_transfer",
         ":wait_notices",
         ":write_once_store",

@@ -238,9 +238,12 @@ class AtomicCollectives::Attempt {
       const auto now = SteadyClock::now();
       const auto arrived = static_cast<int>(votes_.size() + 1 - late.size());
       if (!enough && arrived >= site.rules.min_workers) enough = now;
-      const bool is_over = (enough && absl::FromChrono(now - *enough) > view_.grace) ||
-                           link_.QuietSince(begin, view_.awaits_stragglers) > options_.deadline;
-      if (is_over && !late.empty()) agent_->Suspect(&link_, late);
+      const bool is_grace_over = enough && absl::FromChrono(now - *enough) > view_.grace;
+      const bool is_stalled = owner_->progress_->Stall(view_, begin) > options_.deadline;
+      if ((is_grace_over || is_stalled) && !late.empty()) {
+        agent_->Suspect(&link_, late, live::Alarm::LATE,
+                        is_grace_over ? kGraceSetting : kTimeoutSetting);
+      }
       if (announces && absl::FromChrono(now - begin) > site.rules.long_wait / 10) {
         announces = false;
         for (const int other : late) {
@@ -267,8 +270,8 @@ class AtomicCollectives::Attempt {
   std::deque<std::pair<std::unique_ptr<Work>, int64_t>> works_;  // each with its bytes
 };
 
-AtomicCollectives::AtomicCollectives(MembershipAgent* agent)
-    : agent_(agent), thread_([this] { Run(); }) {}
+AtomicCollectives::AtomicCollectives(MembershipAgent* agent, ProgressWatch* progress)
+    : agent_(agent), progress_(progress), thread_([this] { Run(); }) {}
 
 AtomicCollectives::~AtomicCollectives() {
   {

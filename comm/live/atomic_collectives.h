@@ -21,6 +21,7 @@
 #include "comm/live/link.h"
 #include "comm/live/members.h"
 #include "comm/live/membership_agent.h"
+#include "comm/live/progress_watch.h"
 
 namespace starling {
 
@@ -28,7 +29,7 @@ namespace starling {
 // it. `agent` is not owned, and must be stopped before this object is destroyed.
 class AtomicCollectives {
  public:
-  explicit AtomicCollectives(MembershipAgent* agent);
+  AtomicCollectives(MembershipAgent* agent, ProgressWatch* progress);
   ~AtomicCollectives();
 
   // Adds a collective to the open transaction, or opens one. Work::Wait or Seal closes it.
@@ -58,6 +59,7 @@ class AtomicCollectives {
   Collective* AwaitCollective(Transaction* transaction, size_t index);
 
   MembershipAgent* const agent_;
+  ProgressWatch* const progress_;
   std::unique_ptr<LinkCommunicator> comm_;  // used only by the background thread
 
   std::mutex mutex_;  // guards what follows, and all transactions

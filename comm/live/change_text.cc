@@ -22,4 +22,19 @@ std::string ChangeText(const live::Entry& entry) {
   return text;
 }
 
+std::string MissedEndText(const live::Run& run) {
+  const std::string& name = run.origin().name();
+  const std::string ending =
+      absl::StrCat("the run ", name.empty() ? "" : absl::StrCat("\"", name, "\" "),
+                   "has ended at step ", run.has_ended_at() ? run.ended_at() : run.reached(),
+                   ", and its model is at ", SitesText(run.member()));
+  if (!run.has_ended_at()) {
+    return absl::StrCat(ending,
+                        ". It was stopped early. To train on, resume it there first. For a new "
+                        "run, give another run_name");
+  }
+  return absl::StrCat(ending, ". To train on, raise the total. For a new run, ",
+                      name.empty() ? "load no checkpoint or give a run_name" : "change run_name");
+}
+
 }  // namespace starling

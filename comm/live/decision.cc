@@ -13,6 +13,7 @@
 #include "comm/live/job_report.h"
 #include "comm/live/members.h"
 #include "comm/live/properties.h"
+#include "comm/live/rollback.h"
 
 namespace starling {
 namespace {
@@ -64,6 +65,7 @@ class Decision {
     const bool is_overtaken = IsOvertaken();
     if (!is_overtaken && !AreOthersShutOut()) return continued;
     entry_.Clear();
+    run_.set_have_all_stopped(is_overtaken);  // Their reports show that they are behind.
     for (const int site : last_.change().worker()) {
       if (job_reports_.count(site) > 0 && job_reports_.at(site).is_member())
         job_reports_.erase(site);
@@ -131,14 +133,11 @@ class Decision {
   // Describes the progress that starting from `reference` would lose, or returns "". Sets `awaited`
   // to the absent members that may have a later state.
   std::string DescribeRollback(const JobReport& reference, std::vector<int>* awaited) const {
-    const bool goes_back =
-        reference.kind(run_) != StateKind::kOfRun || reference.step() < run_.reached();
-    *awaited = Resumes(reference) && goes_back ? Absent(run_.member()) : std::vector<int>();
+    *awaited =
+        Resumes(reference) ? Absent(SitesWithLaterState(reference, run_)) : std::vector<int>();
     if (!awaited->empty()) {
-      return absl::StrCat(SitesText(*awaited),
-                          ", which may have a later state: the run would go back",
-                          run_.reached() > 0 ? absl::StrCat(" from step ", run_.reached()) : "",
-                          " to step ", std::max<int64_t>(reference.step(), 0));
+      return absl::StrCat(SitesText(*awaited), ", which may have a later state: ",
+                          RollbackWarning(reference.step(), run_));
     }
     for (const auto& [site, job_report] : job_reports_) {
       if (reference.kind(run_) > StateKind::kEmpty ||
@@ -150,6 +149,29 @@ class Decision {
     return "";
   }
 
+  // Without a run_name, a site that has missed a whole run looks like one that begins the next.
+  std::string MissedRunNotice(const JobReport& reference) const {
+    const bool has_same_name = reference.shards[0]->run_name() == run_.origin().name();
+    if (!run_.has_ended_at() || !has_same_name || Resumes(reference) ||
+        Absent(run_.member()).empty())
+      return "";
+    return absl::StrCat("the last run has ended at step ", run_.ended_at(), " with its model at ",
+                        SitesText(run_.member()), ", and this is a new run");
+  }
+
+  std::string DescribeTooFew(const JobReport& reference, const std::vector<int>& absent) const {
+    const std::string missed = MissedRunNotice(reference);
+    return absl::StrCat(SitesText(absent), " to start (min_workers is ", rules_.min_workers,
+                        ", and this wait has no time limit)", missed.empty() ? "" : "; ", missed);
+  }
+
+  // The members may resume after an early stop, so the other sites first give them time to arrive.
+  bool HaveAllMissedEarlyStop(const JobReport& reference, absl::Duration quiet) const {
+    const auto is_present = [this](int site) { return job_reports_.count(site) > 0; };
+    return run_.has_stopped_early() && Resumes(reference) && quiet >= rules_.resume_timeout &&
+           absl::c_none_of(run_.member(), is_present);
+  }
+
   bool MayStart(absl::Duration quiet, PendingDecision* pending) {
     if (!DropJobsThatMissedTheEnd(quiet, pending) || job_reports_.empty()) return false;
     const JobReport& reference = job_reports_.at(ChooseReferenceSite());
@@ -157,6 +179,9 @@ class Decision {
         !is_given_up_ && !what.empty()) {
       pending->without_limit =
           absl::StrCat(what, ". To accept that, run `starling store --site=FOLDER --give_up`");
+      if (HaveAllMissedEarlyStop(reference, quiet)) {
+        for (const auto& [site, job_report] : job_reports_) pending->too_late.push_back(site);
+      }
       return false;
     }
     pending->awaited = Resumes(reference) && !is_given_up_
@@ -164,7 +189,11 @@ class Decision {
                            : Absent(rules_.first_sites);
     if (pending->awaited.empty()) return true;
     const int64_t step = StepToStartAt(reference);
-    if (static_cast<int>(job_reports_.size()) < rules_.min_workers) return false;
+    if (static_cast<int>(job_reports_.size()) < rules_.min_workers) {
+      if (rules_.awaits_absent_sites)
+        pending->without_limit = DescribeTooFew(reference, pending->awaited);
+      return false;
+    }
     if (step < 0 && rules_.has_checkpoints) return false;
     // An empty log cannot tell which sites have a later state, so start_timeout applies to it.
     return quiet >= (step > 0 && change_ > 0 ? rules_.resume_timeout : rules_.start_timeout) ||
@@ -204,10 +233,7 @@ class Decision {
   bool IsOvertaken() const {
     return rules_.furthest_wins && absl::c_any_of(entry_.place(), [this](const auto& place) {
              const JobReport& site = job_reports_.at(place.first);
-             const live::Origin& own = site.shards[0]->origin();
-             const live::Origin& runs = run_.origin();
-             const bool was_with_them =
-                 !own.store().empty() && own.store() == runs.store() && own.start() == runs.start();
+             const bool was_with_them = IsOfLastStart(site.shards[0]->origin(), run_);
              return place.second.has_donor() && !was_with_them &&
                     site.kind(run_) == StateKind::kOfRun &&
                     site.step() >= entry_.change().at_step() && site.step() > run_.reached();
@@ -324,6 +350,10 @@ class Decision {
     return missing;
   }
 
+  void AddNews(const std::string& text) {
+    if (!text.empty()) entry_.add_news(text);
+  }
+
   live::Entry::Place* Place(int site) {
     const JobReport& job_report = job_reports_.at(site);
     live::Entry::Place* const place = &(*entry_.mutable_place())[site];
@@ -427,7 +457,10 @@ class Decision {
       return job_reports_.count(site) > 0 ? "still downloads" : "does not answer";
     if (alarm.cause() == live::Alarm::OUT_OF_STEP) return "is out of step";
     if (!absl::c_linear_search(alarm.suspect(), site)) return "is cut off from the others";
-    if (alarm.cause() == live::Alarm::LATE) return "was late";
+    if (alarm.cause() == live::Alarm::LATE) {
+      return alarm.limit().empty() ? "was late"
+                                   : absl::StrCat("was late by more than ", alarm.limit());
+    }
     return absl::StrCat("has lost its connection to site ", alarm.by());
   }
 
@@ -471,6 +504,10 @@ class Decision {
     }
     for (const int site : last_.change().worker()) {
       if (!absl::c_linear_search(survivors, site)) change->add_lost(site);
+      // A lagging survivor may mean to stop in the same step, and must not stall before that.
+      for (const auto& [shard, done] : log_.done({site, last_.place().at(site).job()})) {
+        change->set_at_step(std::max(change->at_step(), done.promise()));
+      }
     }
     if (change->lost_size() > 0) run_.set_passed(std::max(run_.passed(), passed));
     *entry_.mutable_run() = run_;
@@ -480,6 +517,11 @@ class Decision {
     for (const auto& [site, job_report] : job_reports_) {
       if (job_report.is_member() || IsSuspect(site)) continue;
       if (Admits(site, admitted) && Connects(site, &admitted)) newcomers.push_back(site);
+    }
+    if (const auto& start = log_.slot(run_.origin().start()).entry) {
+      for (const int site : newcomers) {
+        AddNews(DiscardedStateNotice(job_reports_.at(site), run_, start->change().at_step()));
+      }
     }
     const bool train_on = static_cast<int>(survivors.size()) >= rules_.min_workers;
     return Finish(survivors, newcomers, rules_.catches_up && train_on);
@@ -502,13 +544,11 @@ class Decision {
     run->clear_ended_at();
     run->set_reached(reference.step());
     run->clear_passed();
+    run->clear_stopped_at();
     entry_.set_reason(absl::StrCat(reference.step() > 0 ? "the run resumes" : "the run starts",
                                    " from the state of site ", reference.site));
-    if (!resumes || reference.step() >= run_.reached() || !rules_.furthest_wins) return;
-    entry_.add_news(absl::StrCat("the run had ", run_.has_ended_at() ? "ended at" : "reached",
-                                 " step ", run_.reached(), " and goes back to step ",
-                                 reference.step(),
-                                 ", the furthest state at hand; the steps since then are lost"));
+    if (!rules_.furthest_wins) return;
+    AddNews(resumes ? RollbackNotice(reference.step(), run_) : MissedRunNotice(reference));
   }
 
   live::Entry StartRun() {

@@ -245,10 +245,9 @@ class RestartTest : public DecisionTest {
                    const std::string& more = "total: 60") {
     Report(site, absl::StrCat("step: ", step, " origin { store: 's' ", origin, " } ", more), "k");
   }
-  void EndRun() {
+  void EndRun(const std::string& done = "step: 59 is_end: true") {
     for (const int site : {0, 1, 2}) {
-      Write<live::Done>(LogKey(0, "done", {site, absl::StrCat("j", site), 0}),
-                        "step: 59 is_end: true");
+      Write<live::Done>(LogKey(0, "done", {site, absl::StrCat("j", site), 0}), done);
     }
   }
   void Greet(int site, const std::string& job, const std::string& text) {
@@ -262,7 +261,59 @@ TEST_F(RestartTest, ARunThatWouldGoBackWaitsForItsMembersAndThenSaysWhatIsLost) 
   EXPECT_FALSE(After(1'000'000));
   EXPECT_THAT(pending_.without_limit, HasSubstr("site 2, which may have a later state"));
   RequestJoin(2, 0);
-  EXPECT_THAT(After(0).value().news(), ElementsAre(HasSubstr("step 5 and goes back to step 4")));
+  EXPECT_THAT(After(0).value().news(),
+              ElementsAre(HasSubstr("at least step 5 and goes back to step 4")));
+}
+
+TEST_F(RestartTest, ASiteThatWasLeftBehindWaitsAlthoughItIsPastTheLastChange) {
+  RequestJoin(3, 7);
+  EXPECT_FALSE(After(1'000'000));
+  EXPECT_THAT(pending_.awaited, ElementsAre(0, 1, 2));
+  GiveUp();
+  EXPECT_THAT(After(30).value().news(), ElementsAre(HasSubstr("goes back to step 7")));
+}
+
+TEST_F(RestartTest, ACopyOfAMembersCheckpointResumesTheRun) {
+  RequestJoin(3, 7, "saved_by: 1");
+  EXPECT_EQ(After(60).value().change().at_step(), 7);
+}
+
+TEST_F(RestartTest, AnyStateOfTheStepAtWhichAllStoppedLosesNothing) {
+  EndRun("step: 6");
+  RequestJoin(3, 7);
+  EXPECT_THAT(After(60).value().news(), ElementsAre());
+}
+
+TEST_F(RestartTest, MembersThatLeftDuringAWaitResumeWithoutALoss) {
+  for (const int site : {0, 1, 2}) Write<live::Done>(absl::StrCat("0.left", site), "step: 11");
+  RequestJoin(0, 8);
+  EXPECT_FALSE(After(1'000'000));
+  RequestJoin(1, 12, "parting: LEFT");
+  EXPECT_THAT(After(60).value().news(), ElementsAre());
+}
+
+TEST_F(RestartTest, ASiteThatWasAwayHearsOfAnEarlyStopUnlessAMemberResumes) {
+  EndRun("step: 29 is_early_stop: true");
+  RequestJoin(3, 7);
+  EXPECT_FALSE(After(60));
+  EXPECT_THAT(pending_.too_late, ElementsAre(3));
+  RequestJoin(0, 30);
+  EXPECT_EQ(After(60).value().change().at_step(), 30);
+}
+
+TEST_F(RestartTest, TooFewSitesWaitWithoutALimitAndHearOfARunThatTheyMissed) {
+  rules_.min_workers = 2;
+  EndRun();
+  RequestJoin(0, 0);
+  EXPECT_FALSE(After(1'000'000));
+  EXPECT_THAT(pending_.without_limit, HasSubstr("sites 1, 2 to start"));
+  EXPECT_THAT(pending_.without_limit, HasSubstr("the last run has ended at step 60"));
+}
+
+TEST_F(RestartTest, AJoinerSaysThatItGivesUpStepsFromBeforeTheResume) {
+  for (const int site : {1, 2}) Report(site, "is_member: true made: 30 promise: 30");
+  RequestJoin(0, 12, "start: -1");
+  EXPECT_THAT(After(0).value().news(), ElementsAre(HasSubstr("gives up its state of step 12")));
 }
 
 TEST_F(RestartTest, TheUserMayGiveTheRestUp) {

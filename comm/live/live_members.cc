@@ -10,6 +10,7 @@
 #include "absl/algorithm/container.h"
 #include "absl/time/clock.h"
 #include "comm/live/atomic_collectives.h"
+#include "comm/live/progress_watch.h"
 #include "comm/live/state_transfer.h"
 #include "comm/live/wait_notices.h"
 #include "comm/streams.h"
@@ -30,16 +31,17 @@ struct Admission {
 class LiveGossip final : public AwaitedWork {
  public:
   // Without a link it has lapsed already.
-  LiveGossip(MembershipAgent* agent, std::shared_ptr<LinkCommunicator> comm,
-             std::shared_ptr<WaitNotices> notices, const MembershipAgent::View& view, int64_t round,
-             int64_t step)
+  LiveGossip(MembershipAgent* agent, ProgressWatch* progress,
+             std::shared_ptr<LinkCommunicator> comm, std::shared_ptr<WaitNotices> notices,
+             const MembershipAgent::View& view, int64_t round, int64_t step)
       : agent_(agent),
+        progress_(progress),
         round_(round),
         step_(step),
         comm_(std::move(comm)),
         notices_(std::move(notices)),
         timeout_(std::min(view.grace, agent->options().rules.timeout)),
-        awaits_stragglers_(view.awaits_stragglers) {}
+        view_(view) {}
 
   // Each neighbour gets an exchange of its own, which tells who is late.
   absl::Status Start(const GossipExchange& gossip) {
@@ -92,7 +94,7 @@ class LiveGossip final : public AwaitedWork {
       RETURN_IF_ERROR(agent_->PollInStep());
       const absl::Duration quiet = link->QuietSince(begin);
       NoteAwaitedSites(quiet);
-      SuspectLateSites(link->QuietSince(begin, awaits_stragglers_));
+      SuspectLateSites(progress_->Stall(view_, begin));
       // By then all that make the call in this step have announced it.
       if (quiet > std::min(agent_->options().rules.long_wait, timeout_) / 2)
         SuspectSitesOutOfStep();
@@ -131,10 +133,9 @@ class LiveGossip final : public AwaitedWork {
   // A wait notice doubles its sender's timeout. One from the first quarter of the timeout is
   // ignored, because its sender will time out before this process does.
   void SuspectLateSites(absl::Duration quiet) {
-    if (quiet > timeout_ / 2 && !has_sent_notice_) {
-      has_sent_notice_ = true;
-      notices_->SendToAll();
-    }
+    const bool is_notice_due = quiet > timeout_ / 2;
+    if (is_notice_due && !has_sent_notice_) notices_->SendToAll();
+    has_sent_notice_ = is_notice_due;
     std::vector<int> late;
     for (const auto& [site, work] : works_) {
       if (site == kAnyone || work->Done()) continue;
@@ -144,16 +145,19 @@ class LiveGossip final : public AwaitedWork {
     }
     const absl::Duration timeout =
         agent_->options().rules.timeout * (waiting_sites_.empty() ? 1 : 2);
-    if (!late.empty() || quiet > timeout) agent_->Suspect(comm_->link(), late);
+    if (late.empty() && quiet <= timeout) return;
+    agent_->Suspect(comm_->link(), late, live::Alarm::LATE,
+                    timeout_ == view_.grace ? kGraceSetting : kTimeoutSetting);
   }
 
   MembershipAgent* const agent_;
+  ProgressWatch* const progress_;
   const int64_t round_;
   const int64_t step_;
   const std::shared_ptr<LinkCommunicator> comm_;
   const std::shared_ptr<WaitNotices> notices_;
   const absl::Duration timeout_;
-  const bool awaits_stragglers_;
+  const MembershipAgent::View view_;
   std::vector<std::pair<int, std::unique_ptr<Work>>> works_;  // each with its site
   bool has_sent_notice_ = false;
   std::set<int> waiting_sites_;
@@ -171,24 +175,22 @@ class LiveMembersImpl final : public LiveMembers {
 
   absl::StatusOr<std::unique_ptr<Work>> Start(std::shared_ptr<Collective> collective) override {
     if (!collective->measures) collective->number = numbers_.Allocate(step_);
+    progress_.BeginCollective();
     return collectives_.Start(std::move(collective));
   }
 
   absl::StatusOr<std::unique_ptr<Work>> Start(const GossipExchange& gossip) override {
     const MembershipAgent::View view = agent_.CurrentView();
     if (view.role != MembershipAgent::Role::kMember || view.link == nullptr || !view.is_applied) {
-      return std::make_unique<LiveGossip>(&agent_, nullptr, nullptr, view, gossip.key.round, step_);
+      return std::make_unique<LiveGossip>(&agent_, &progress_, nullptr, nullptr, view,
+                                          gossip.key.round, step_);
     }
     if (gossip_ == nullptr || gossip_->link() != view.link.get()) {
       gossip_ = std::make_shared<LinkCommunicator>(view.link, agent_.options().workers_per_node);
-      std::vector<int> peers;
-      for (const int site : view.entry->change().worker()) {
-        if (site != agent_.options().name.site) peers.push_back(agent_.ProcessOf(site));
-      }
-      notices_ = std::make_shared<WaitNotices>(view.link, std::move(peers));
+      notices_ = std::make_shared<WaitNotices>(view.link, agent_.PeersIn(*view.entry));
     }
-    auto work =
-        std::make_unique<LiveGossip>(&agent_, gossip_, notices_, view, gossip.key.round, step_);
+    auto work = std::make_unique<LiveGossip>(&agent_, &progress_, gossip_, notices_, view,
+                                             gossip.key.round, step_);
     RETURN_IF_ERROR(work->Start(gossip));
     return work;
   }
@@ -199,6 +201,7 @@ class LiveMembersImpl final : public LiveMembers {
     sender_.AdmitCaughtUpLearners();
     step_ = step;
     ASSIGN_OR_RETURN(StepAction action, agent_.Next(step, boundary, &change_));
+    if (action.kind == StepAction::kStep) progress_.BeginStep();
     if (action.kind == StepAction::kDownload) download_began_ = absl::Now();
     if (action.kind != StepAction::kChange) return action;
     const live::Entry& entry = agent_.EntryOf(change_);
@@ -278,7 +281,8 @@ class LiveMembersImpl final : public LiveMembers {
 
  private:
   MembershipAgent agent_;
-  AtomicCollectives collectives_{&agent_};
+  ProgressWatch progress_{&agent_};
+  AtomicCollectives collectives_{&agent_, &progress_};
   StateSender sender_{&agent_};
   StateReceiver receiver_{&agent_};
   std::shared_ptr<LinkCommunicator> gossip_;

@@ -197,6 +197,65 @@ TEST_P(LiveMembersTest, TooFewSitesWaitForAnother) {
   for (const CompletedStep& step : sites.job(0).shards[0].steps) EXPECT_EQ(step.members.size(), 2u);
 }
 
+TEST_P(LiveMembersTest, ASiteLeavesAheadOfALaggingPeerWhichStillReachesThatStep) {
+  MembershipOptions options = Options({0, 1});
+  options.rules.min_workers = 2;
+  options.finishes_step = true;
+  std::promise<void> go_on;
+  const std::shared_future<void> may_go_on = go_on.get_future();
+  TestSites sites(options, 0, [&](TestProcess process) {
+    process.should_continue = [&](int64_t step) {
+      if (process.site == 1 && step == 4) may_go_on.wait();
+      return step < 7;
+    };
+    SummingLoop loop(process);
+    loop.interval = 4;
+    return loop.Run();
+  });
+  const bool has_left = sites.Await([&] { return sites.job(0).shards[0].has_ended; });
+  go_on.set_value();
+  ASSERT_TRUE(has_left && sites.Finish());
+  ExpectEqualStates(sites);
+  EXPECT_EQ(sites.job(1).shards[0].steps.size(), 7u);
+}
+
+TEST_P(LiveMembersTest, TheWaitForASiteThatHasNotStartedOutlastsAllLimits) {
+  MembershipOptions options = Options({0, 1});
+  options.rules.min_workers = 2;
+  options.rules.awaits_absent_sites = true;
+  options.rules.timeout = absl::Milliseconds(1);
+  options.rules.silence = absl::Milliseconds(1);
+  std::atomic<int> messages = 0;
+  options.notify = [&](const std::string& news) {
+    messages += absl::StrContains(news, "for site 1 to start");
+  };
+  TestSites sites(options, 0, [](const TestProcess& process) {
+    return process.site == 0 ? Sum(process) : absl::OkStatus();
+  });
+  EXPECT_TRUE(sites.Await([&] { return messages >= 3; }));
+}
+
+TEST_P(LiveMembersTest, BothSitesWarnOnceOfAPropertyInWhichTheyDiffer) {
+  MembershipOptions options = Options({0, 1});
+  std::atomic<int> warnings = 0;
+  options.notify = [&](const std::string& news) {
+    warnings += news == "site 1 differs from site 0 in the rate (high against low)";
+  };
+  TestSites sites(options, 0, [](const TestProcess& process) {
+    live::Property rate;
+    rate.set_name("the rate");
+    rate.set_value(process.site == 0 ? "low" : "high");
+    MembershipAgent* const agent = static_cast<LiveMembers*>(process.members)->agent();
+    if (process.site != 2) agent->SetProperties({rate});
+    return Sum(process);
+  });
+  ASSERT_TRUE(sites.AwaitMembers({0, 1}));
+  EXPECT_EQ(warnings, 2);
+  sites.Start(2);
+  ASSERT_TRUE(EndsWell(&sites, {0, 1, 2}));
+  EXPECT_EQ(warnings, 2);
+}
+
 TEST_P(LiveMembersTest, NotificationsOfChangesCanBeTurnedOff) {
   MembershipOptions options = Options({0, 1});
   options.notifies_changes = false;

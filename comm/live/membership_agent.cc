@@ -24,7 +24,14 @@ constexpr int64_t kSlotsBetweenHorizons = 8, kSlotsKept = 4;
 
 MembershipAgent::MembershipAgent(MembershipOptions options, std::unique_ptr<WriteOnceStore> store,
                                  std::unique_ptr<LinkFactory> links)
-    : options_(std::move(options)), links_(std::move(links)), store_(std::move(store)) {
+    : options_(std::move(options)),
+      links_(std::move(links)),
+      prober_(options_.name, options_.rules, &log_, links_.get(),
+              [this](int64_t number, const std::string& key, const std::string& value) {
+                const Lock lock(mutex_);
+                if (number == change()) Put(key, value);
+              }),
+      store_(std::move(store)) {
   WriteOnceStore::Listener listener;
   listener.log_prefix = options_.log_prefix;
   listener.on_keys = [this](const StoreKeys& keys) { OnKeys(keys); };
@@ -77,8 +84,7 @@ void MembershipAgent::Stop() {
   Abandon("this site has left the run");
   if (thread_.joinable()) thread_.join();
   store_.reset();
-  liveness_probes_.clear();
-  reachability_probes_.clear();
+  prober_.Stop();
   links_.reset();  // frees the port for the next run of this process
 }
 
@@ -97,6 +103,14 @@ std::vector<int> MembershipAgent::LocalPeers() const {
     if (shard != options_.name.shard) local_peers.push_back(ProcessOf(options_.name.site, shard));
   }
   return local_peers;
+}
+
+std::vector<int> MembershipAgent::PeersIn(const live::Entry& entry) const {
+  std::vector<int> peers;
+  for (const int site : entry.change().worker()) {
+    if (site != options_.name.site) peers.push_back(ProcessOf(site));
+  }
+  return peers;
 }
 
 bool MembershipAgent::IsDone(int site) const {
@@ -151,12 +165,12 @@ bool MembershipAgent::Advance(Lock* lock) {
     return false;
   }
   if (has_reported_) {
-    ProbeReachability();
+    prober_.ProbeReachability(change(), role_ == Role::kMember);
     Propose();
     return false;
   }
   if (MayDeferReport()) {
-    ProbeReachability();
+    prober_.ProbeReachability(change(), role_ == Role::kMember);
     if (counters_.ended != counters_.begun) Put(LogKey(change(), "busy"), "1");
     if (counters_.ended != counters_.begun || AwaitsProbes()) return false;
   }
@@ -173,56 +187,22 @@ bool MembershipAgent::IsBackingOff() const {
   return !slot().alarm || !(are_stalled || slot().reports.count(job()) > 0);
 }
 
-void MembershipAgent::ProbeReachability() {
-  if (absl::Now() < next_reachability_probe_) return;
-  const std::string kind = absl::StrCat("greet", probed_jobs_.size());
-  std::vector<std::string> jobs;
-  std::vector<std::string> addresses;
-  for (const auto& [job, address] :
-       AddressesToProbe(log_, change(), options_.name, role_ == Role::kMember)) {
-    if (!probed_jobs_.insert(job).second) continue;
-    jobs.push_back(job);
-    addresses.push_back(address);
-  }
-  if (jobs.empty()) return;
-  // Probes are batched into one key, but a later batch does not wait for a port that drops packets.
-  next_reachability_probe_ = absl::Now() + options_.rules.probe_interval;
-  reachability_probes_.remove_if([](const std::future<void>& one) {
-    return one.wait_for(std::chrono::seconds(0)) == std::future_status::ready;
-  });
-  const auto probe = [this, kind, jobs, addresses, number = change()] {
-    const auto should_continue = [&, end = absl::Now() + options_.rules.reachability_timeout()] {
-      const Lock lock(mutex_);
-      return failure_ == absl::StatusCode::kOk && change() == number && absl::Now() < end;
-    };
-    const std::vector<bool> are_open = links_->Reach(addresses, should_continue);
-    live::Greetings probe_results;
-    for (size_t i = 0; i < jobs.size(); ++i) {
-      if (are_open[i]) {
-        probe_results.add_open(jobs[i]);
-      } else {
-        probe_results.add_closed(jobs[i]);
-      }
-    }
-    const Lock lock(mutex_);
-    next_reachability_probe_ = absl::InfinitePast();
-    if (change() != number) return;
-    Put(LogKey(number, kind.c_str(), options_.name), probe_results.SerializeAsString());
-  };
-  reachability_probes_.push_back(std::async(std::launch::async, probe));
-}
-
 // Probing a port that drops packets is slow, so members keep training until the probes end.
 bool MembershipAgent::AwaitsProbes() const {
   return slot().alarm->applies() && !IsApplicantProbed(log_, change(), options_.name.shard) &&
          absl::Now() - slot().first_update < 1.5 * options_.rules.reachability_timeout();
 }
 
-std::optional<live::Alarm> MembershipAgent::WantedAlarm() const {
+live::Alarm MembershipAgent::OwnAlarm() const {
   live::Alarm alarm;
   alarm.set_by(options_.name.site);
   alarm.set_job(options_.name.job);
   alarm.set_address(links_->address());
+  return alarm;
+}
+
+std::optional<live::Alarm> MembershipAgent::WantedAlarm() const {
+  live::Alarm alarm = OwnAlarm();
   if (role_ == Role::kApplicant) {
     alarm.set_applies(true);
     alarm.set_is_calm(true);
@@ -251,6 +231,7 @@ std::optional<live::Alarm> MembershipAgent::WantedAlarm() const {
   const bool requests_stop = stop_reason_ != 0 && entry.wish().count(options_.name.site) == 0;
   if (!is_alarmed_ && suspects.empty() && !requests_stop) return std::nullopt;
   alarm.set_cause(cause_);
+  if (cause_ == live::Alarm::LATE) alarm.set_limit(exceeded_limit_);
   alarm.mutable_suspect()->Add(suspects.begin(), suspects.end());
   const auto is_member = [&](int site) { return IsMemberBy(entry, site); };
   alarm.set_is_calm(suspects.empty() ? !is_alarmed_ : absl::c_none_of(suspects, is_member));
@@ -305,6 +286,7 @@ void MembershipAgent::SuspendAndReport(Lock* lock) {
   report.set_run_name(options_.run_name);
   report.set_total(total_);
   report.set_greets(true);
+  report.set_heeds_done_promise(true);
   *report.mutable_lanes() = options_.lanes;
   if (options_.name.shard == 0) {
     report.mutable_property()->Add(properties_.begin(), properties_.end());
@@ -338,52 +320,12 @@ void MembershipAgent::Propose() {
   if (!log_.Has(LogKey(change(), "report", options_.name))) return;
   const absl::Time now = absl::Now();
   const absl::Time as_of = is_alone_ ? now + options_.rules.silence : now;  // Nobody will report.
-  const auto entry = Decide(log_, change(), options_.rules, gone_, as_of, &pending_);
+  const auto entry = Decide(log_, change(), options_.rules, prober_.gone(), as_of, &pending_);
   if (absl::c_linear_search(pending_.too_late, options_.name.site)) {
-    const std::string& name = options_.run_name;
-    return Fail(
-        absl::StatusCode::kAborted,
-        absl::StrCat("the run ", name.empty() ? "" : absl::StrCat("\"", name, "\" "),
-                     "has ended at step ", RunAfter(log_, change() - 1).ended_at(),
-                     ", and its model is at ", SitesText(latest().run().member()),
-                     ". To train on, raise the total. For a new run, ",
-                     name.empty() ? "load no checkpoint or give a run_name" : "change run_name"));
+    return Fail(absl::StatusCode::kAborted, MissedEndText(RunAfter(log_, change() - 1)));
   }
   if (entry) return Put(LogKey(change(), "entry"), entry->SerializeAsString());
-  ProbeLiveness(now);
-}
-
-// Probes the ports of awaited sites. A crash during a change raises no second alarm, and would
-// otherwise be noticed only after `rules.silence`.
-void MembershipAgent::ProbeLiveness(absl::Time now) {
-  for (auto probe = liveness_probes_.begin(); probe != liveness_probes_.end();) {
-    const bool has_ended =
-        probe->second.wait_for(std::chrono::seconds(0)) == std::future_status::ready;
-    if (has_ended && probe->second.get()) gone_.insert(probe->first);
-    probe = has_ended ? liveness_probes_.erase(probe) : std::next(probe);
-  }
-  if (now - std::max(last_liveness_probe_, slot().last_update) < options_.rules.probe_interval)
-    return;
-  last_liveness_probe_ = now;
-  const auto probe = [this](int site, const std::string& job, std::vector<std::string> addresses) {
-    if (!absl::c_linear_search(pending_.awaited, site) || liveness_probes_.count(job) > 0) return;
-    liveness_probes_[job] = std::async(std::launch::async, [this,
-                                                            addresses = std::move(addresses)] {
-      return absl::c_any_of(addresses, [this](const auto& one) { return links_->IsRefused(one); });
-    });
-  };
-  const live::Alarm& alarm = *slot().alarm;
-  for (const auto& [site, job_report] : JobReportsOf(log_, change())) {
-    std::vector<std::string> addresses(job_report.shards.size());
-    absl::c_transform(job_report.shards, addresses.begin(),
-                      [](auto* one) { return one->address(); });
-    probe(site, job_report.job, std::move(addresses));
-  }
-  if (alarm.applies()) probe(alarm.by(), alarm.job(), {alarm.address()});
-  if (change() == 0) return;
-  for (const auto& [site, place] : latest().place()) {
-    probe(site, place.job(), {place.address().begin(), place.address().end()});
-  }
+  prober_.ProbeLiveness(change(), pending_.awaited);
 }
 
 void MembershipAgent::Connect(const live::Entry& entry, Lock* lock) {
@@ -422,7 +364,7 @@ void MembershipAgent::Adopt(const live::Entry& entry, Lock* lock) {
     is_open_ = true;
     closed_port_.clear();
     shut_out_since_ = absl::InfiniteFuture();
-    notifications_.insert(notifications_.end(), entry.news().begin(), entry.news().end());
+    for (const std::string& news : entry.news()) reporter_.Notify(news);
     if (place->second.has_donor()) {
       role_ = Role::kLearner;
     } else if (entry.starts_run()) {
@@ -443,8 +385,7 @@ void MembershipAgent::Adopt(const live::Entry& entry, Lock* lock) {
     key = log_.Has(key->first) ? sent_.erase(key) : std::next(key);
   }
   pending_ = {};
-  probed_jobs_.clear();
-  gone_.clear();  // A firewall may have refused the connection.
+  prober_.EndChange();
 }
 
 // Each site compares for itself, because a release without properties may have proposed the entry.
@@ -456,8 +397,7 @@ void MembershipAgent::WarnOfDifferences(const live::Entry& entry) {
     const auto [lower, higher] = std::minmax(site, options_.name.site);
     for (const PropertyDifference& difference : CompareProperties(
              higher, *reports.at(higher).shards[0], lower, *reports.at(lower).shards[0])) {
-      const bool is_new = reported_differences_.insert(difference.text).second;
-      if (is_new) notifications_.push_back(difference.text);
+      reporter_.NotifyOnce(difference.text);
     }
   }
 }
@@ -495,22 +435,23 @@ void MembershipAgent::HandleExclusion(const live::Entry& entry) {
   if (is_shut_out) {
     closed_port_ = closed->second;
     shut_out_since_ = std::min(shut_out_since_, now);
-    notifications_.push_back(absl::StrCat("site ", site, " is not admitted: ", closed_port_,
-                                          ". It tries again in ",
-                                          absl::ToDoubleSeconds(next_try_ - now), " s"));
+    reporter_.Notify(absl::StrCat("site ", site, " is not admitted: ", closed_port_,
+                                  ". It tries again in ", absl::ToDoubleSeconds(next_try_ - now),
+                                  " s"));
   }
-  if (role_ == Role::kLearner) waits_since_ = now;
+  if (role_ == Role::kLearner) reporter_.ResetWait();
   dropped_by_ = change() - 1;
   role_ = role_ == Role::kMember ? Role::kDropped : Role::kApplicant;
   if (role_ != Role::kDropped) return;
   is_left_behind_ = !entry.starts_run();
   if (is_done_ || failure_ != absl::StatusCode::kOk) return;
-  notifications_.push_back(
-      is_left_behind_
-          ? absl::StrCat("site ", site, " was late or out of reach in step ", step_,
-                         ", and the others continue without it; it joins them again")
-          : absl::StrCat(entry.reason(), " at step ", entry.change().at_step(), "; site ", site,
-                         " was in step ", step_, ", and asks to join"));
+  reporter_.Notify(is_left_behind_
+                       ? absl::StrCat("site ", site, " was late or out of reach in step ", step_,
+                                      ", and the others continue without it; it joins them again (",
+                                      entry.reason(), ")")
+                       : absl::StrCat(entry.reason(), " at step ", entry.change().at_step(),
+                                      "; site ", site, " was in step ", step_,
+                                      ", and asks to join"));
 }
 
 }  // namespace starling

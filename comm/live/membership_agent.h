@@ -11,8 +11,6 @@
 #include <condition_variable>
 #include <cstdint>
 #include <functional>
-#include <future>
-#include <list>
 #include <map>
 #include <memory>
 #include <mutex>
@@ -30,7 +28,9 @@
 #include "comm/live/link.h"
 #include "comm/live/members.h"
 #include "comm/live/membership_log.h"
+#include "comm/live/port_prober.h"
 #include "comm/live/rules.h"
+#include "comm/live/wait_reporter.h"
 #include "comm/live/wait_times.h"
 #include "comm/live/write_once_store.h"
 
@@ -92,6 +92,7 @@ class MembershipAgent {
     int64_t begun = 0, held = 0, ended = 0;  // transactions
     int64_t cut = 0;                         // as in live::Report
     ExchangeNumbers waits = {};              // for gossip, since the last change
+    int64_t begun_at_change = 0;             // transactions before the last applied change
     int64_t transfer_id = -1;
     int64_t received_pieces = 0;
     bool is_overwritten = false;  // whether the state that it asked to join with is gone
@@ -107,8 +108,8 @@ class MembershipAgent {
     std::vector<int> lost;    // the sites removed by entries that are not applied yet
     int64_t held = 0;
     bool is_in_transaction = false;
-    absl::Duration grace;            // infinite while a newcomer may still be loading
-    bool awaits_stragglers = false;  // as in ChangeRules, and always during that time
+    bool is_settling = false;  // whether a newcomer may still be loading
+    absl::Duration grace;      // infinite during that time
   };
 
   MembershipAgent(MembershipOptions options, std::unique_ptr<WriteOnceStore> store,
@@ -118,7 +119,8 @@ class MembershipAgent {
   const MembershipOptions& options() const { return options_; }
   int ProcessOf(int site, int shard) const { return site * options_.shards + shard; }
   int ProcessOf(int site) const { return ProcessOf(site, options_.name.shard); }
-  std::vector<int> LocalPeers() const;  // the site's other processes
+  std::vector<int> LocalPeers() const;                       // the site's other processes
+  std::vector<int> PeersIn(const live::Entry& entry) const;  // this shard at the other members
 
   View CurrentView();
 
@@ -136,9 +138,9 @@ class MembershipAgent {
   bool CountWait(const LiveLink* link, int64_t round);
 
   // Raises an alarm, if `link` is still open. Without suspects, it makes all members report, which
-  // reveals those that have failed.
+  // reveals those that have failed. `limit` names the setting that late sites have exceeded.
   void Suspect(const LiveLink* link, const std::vector<int>& sites,
-               live::Alarm::Cause cause = live::Alarm::LATE);
+               live::Alarm::Cause cause = live::Alarm::LATE, const char* limit = kTimeoutSetting);
 
   void NoteLate(std::vector<int> sites);  // for which an exchange waits, if any
   void NoteAlone();  // An exchange that changes the state has ended without the members.
@@ -157,6 +159,10 @@ class MembershipAgent {
   // A site that is about to leave gives way if its calls differ from those of the others.
   void SetStopping(bool is_stopping) { is_stopping_ = is_stopping; }
   bool is_stopping() const { return is_stopping_; }
+
+  // Says that training is over if this process leaves after `steps` steps. For a member that is an
+  // early stop. A process that has not joined has loaded the run's final state, and reports that.
+  void NoteFinalStep(int64_t steps);
 
   // Records that a learner of this donor has caught up, so that it can become a member.
   void NoteCaughtUp(int64_t transfer_id, const ProcessName& learner);
@@ -198,6 +204,7 @@ class MembershipAgent {
   double training_share();            // as in WaitTimes
   void ExcuseWaits();                 // Leaves the waits so far out of the advice about waiting.
   std::string ObstacleToAdmission();  // what the user has to attend to, or ""
+  bool IsShutOut();                   // whether a closed port is that obstacle
   absl::Duration waited();            // in all waits that have ended
   void Pause();                       // until something has happened, or for a moment
 
@@ -228,16 +235,15 @@ class MembershipAgent {
   // These run on the background thread. Those that take `lock` release it temporarily.
   void Run();
   bool Advance(Lock* lock);
+  live::Alarm OwnAlarm() const;
   std::optional<live::Alarm> WantedAlarm() const;
   bool IsLeaveBlocked();
   void ContinueAlone();
   bool IsBackingOff() const;
-  void ProbeReachability();
   bool MayDeferReport() const;
   bool AwaitsProbes() const;
   void SuspendAndReport(Lock* lock);
   void Propose();
-  void ProbeLiveness(absl::Time now);
   void Adopt(const live::Entry& entry, Lock* lock);
   void Connect(const live::Entry& entry, Lock* lock);
   void HandleExclusion(const live::Entry& entry);
@@ -251,6 +257,12 @@ class MembershipAgent {
   void NoteApplied();
   void BecomeMember(int64_t change, int64_t averages);
 
+  void RecordLeavingInWait(Lock* lock);
+  void ReportFinalState(Lock* lock);
+  bool MayLeaveLaggingPeers() const;
+  void AwaitPeers(const std::string& done_key, bool stops_alone, Lock* lock);
+  bool Await(absl::Duration timeout, absl::FunctionRef<bool()> has_happened, Lock* lock);
+
   // A description of what this process is waiting for.
   struct Wait {
     std::string what;
@@ -258,7 +270,6 @@ class MembershipAgent {
     bool is_transfer = false;
   };
   Wait WhatIsAwaited() const;
-  void AccountForStep();
   bool CheckWait(absl::Time now);  // returns whether the wait is long and stalled
   live::Pulse SiteStatus() const;
   void Fail(absl::StatusCode code, std::string message);
@@ -293,6 +304,7 @@ class MembershipAgent {
   JoinState join_state_;
   live::Origin origin_;
   int64_t total_ = 0;
+  int64_t final_steps_ = -1;
   Counters counters_;
   int64_t step_ = -1;
   int64_t promise_ = 0;
@@ -308,9 +320,6 @@ class MembershipAgent {
   absl::Time next_try_ = absl::InfinitePast();
   absl::Time shut_out_since_ = absl::InfiniteFuture();
   std::string closed_port_;  // for which the last try has failed
-  std::list<std::future<void>> reachability_probes_;
-  absl::Time next_reachability_probe_ = absl::InfinitePast();
-  std::set<std::string> probed_jobs_;  // jobs, in this change
 
   std::shared_ptr<LiveLink> link_;
   bool is_open_ = false;
@@ -318,21 +327,11 @@ class MembershipAgent {
   bool is_alarmed_ = false;  // on this link
   std::set<int> suspects_;
   live::Alarm::Cause cause_ = live::Alarm::UNREACHABLE;
+  const char* exceeded_limit_ = "";
   PendingDecision pending_;
-  std::set<std::string> gone_;
-  std::map<std::string, std::future<bool>> liveness_probes_;  // by job
-  absl::Time last_liveness_probe_ = absl::InfinitePast();
 
-  std::vector<std::string> notifications_;
-  std::set<std::string> reported_differences_;
-  std::vector<int> late_;
-  absl::Duration waited_;
-  WaitTimes wait_times_;
-  WaitTimes unexcused_waits_;
-  bool has_advised_ = false;
-  absl::Time unlimited_until_ = absl::InfinitePast();  // when it last waited without a limit
-  absl::Time waits_since_ = absl::InfiniteFuture();
-  absl::Time last_notified_ = absl::InfinitePast();
+  PortProber prober_;
+  WaitReporter reporter_{options_.name.site};
 
   std::unique_ptr<WriteOnceStore> store_;
   std::thread thread_;

@@ -40,13 +40,14 @@ void MembershipAgent::NoteApplied() {
   ++applied_;
   const Faults::Change& change = entry.change();
   counters_.waits = {};
+  counters_.begun_at_change = counters_.begun;
   if (change.join_size() > 0 || entry.starts_run()) {
     const int mixings = options_.gossips ? change.worker_size() : 1;
     settled_at_ = change.at_step() + mixings * options_.rules.interval;
   } else if (change.lost_size() == 0) {
     return;
   }
-  if (options_.notifies_changes) notifications_.push_back(ChangeText(entry));
+  if (options_.notifies_changes) reporter_.Notify(ChangeText(entry));
 }
 
 MembershipAgent::View MembershipAgent::CurrentView() {
@@ -65,8 +66,8 @@ MembershipAgent::View MembershipAgent::CurrentView() {
   }
   view.held = counters_.held;
   view.is_in_transaction = counters_.ended != counters_.begun;
-  view.grace = step_ < settled_at_ ? absl::InfiniteDuration() : options_.grace;
-  view.awaits_stragglers = options_.rules.awaits_stragglers || step_ < settled_at_;
+  view.is_settling = step_ < settled_at_;
+  view.grace = view.is_settling ? absl::InfiniteDuration() : options_.grace;
   return view;
 }
 
@@ -114,7 +115,7 @@ bool MembershipAgent::CountWait(const LiveLink* link, int64_t round) {
 }
 
 void MembershipAgent::Suspect(const LiveLink* link, const std::vector<int>& sites,
-                              live::Alarm::Cause cause) {
+                              live::Alarm::Cause cause, const char* limit) {
   const Lock lock(mutex_);
   if (!is_open_ || link != link_.get()) return;
   // A pending alarm about a learner must not hide this one. It is not urgent, so it would wait for
@@ -122,6 +123,7 @@ void MembershipAgent::Suspect(const LiveLink* link, const std::vector<int>& site
   const auto is_member = [this](int site) { return IsMemberBy(latest(), site); };
   if (is_alarmed_ && (suspects_.empty() || absl::c_any_of(suspects_, is_member))) return;
   cause_ = cause;
+  exceeded_limit_ = limit;
   suspects_.insert(sites.begin(), sites.end());
   is_alarmed_ = true;
   has_work_ = true;
@@ -147,11 +149,6 @@ void MembershipAgent::SetOrigin(const live::Origin& origin) {
 void MembershipAgent::SetTotal(int64_t total) {
   const Lock lock(mutex_);
   total_ = total;
-}
-
-void MembershipAgent::NoteEnd() {
-  const Lock lock(mutex_);
-  is_end_ = true;
 }
 
 void MembershipAgent::SetProperties(std::vector<live::Property> properties) {
@@ -260,7 +257,7 @@ std::optional<StepAction> MembershipAgent::TryNext(int64_t step, int64_t boundar
   if (applied.change().worker_size() < options_.rules.min_workers && !is_last_step) return action;
   step_ = step;
   promise_ = boundary;
-  AccountForStep();
+  reporter_.BeginStep(absl::Now());
   return StepAction{StepAction::kStep};
 }
 
@@ -268,8 +265,8 @@ absl::StatusOr<StepAction> MembershipAgent::Next(int64_t step, int64_t boundary,
   for (const absl::Time begin = absl::Now();;) {
     Lock lock(mutex_);
     const std::optional<StepAction> action = TryNext(step, boundary, entry);
-    if (action && notifications_.empty() && waits_since_ == absl::InfiniteFuture()) return *action;
-    if (action) waits_since_ = absl::InfiniteFuture();
+    if (action && !reporter_.has_messages() && !reporter_.is_waiting()) return *action;
+    if (action) reporter_.ResetWait();
     if (!action) wakeup_.wait_for(lock, kTick);
     lock.unlock();
     RETURN_IF_ERROR(Poll());
@@ -283,48 +280,11 @@ void MembershipAgent::RequestJoin(const JoinState& join_state) {
   const Lock lock(mutex_);
   join_state_ = join_state;
   counters_ = {};
+  final_steps_ = -1;
   role_ = Role::kApplicant;
-  waits_since_ = absl::InfiniteFuture();
+  reporter_.ResetWait();
   has_work_ = true;
   wakeup_.notify_all();
-}
-
-void MembershipAgent::Finish() {
-  Lock lock(mutex_);
-  if (role_ != Role::kMember) return;
-  is_done_ = true;
-  live::Done done;
-  done.set_step(step_);
-  done.set_is_end(is_end_ || (total_ > 0 && step_ + 1 >= total_));
-  done.set_averages(counters_.begun);
-  const std::string key = LogKey(change() - 1, "done", options_.name);
-  Put(key, done.SerializeAsString());
-  // After an alarm no peer needs this site, because all hold the results that it has used. The
-  // site's other processes need this one's reports until they are done. They also disconnect in
-  // order to report, so only a closed port shows that one has crashed.
-  const int own = options_.name.site;
-  bool has_lost_local_peer = false;
-  const auto may_leave = [&] {
-    const auto has_left = [&](int site) {
-      return IsDone(site) || (site == own ? has_lost_local_peer : suspects_.count(site) > 0);
-    };
-    return role_ != Role::kMember ||
-           (has_left(own) &&
-            (slot().alarm || absl::c_all_of(latest().change().worker(), has_left)));
-  };
-  for (const absl::Time begin = absl::Now(); failure_ == absl::StatusCode::kOk && !may_leave();) {
-    const ChangeRules& rules = options_.rules;
-    if (absl::Now() - begin > (log_.Has(key) ? rules.timeout : rules.silence)) return;
-    const bool should_probe = !IsDone(own) && (suspects_.count(own) > 0 || slot().alarm);
-    const auto& addresses = latest().place().at(own).address();  // Entries never change.
-    wakeup_.wait_for(lock, kTick);
-    lock.unlock();
-    if (!options_.interruption().ok()) return;
-    const auto is_refused = [this](const std::string& one) { return links_->IsRefused(one); };
-    has_lost_local_peer =
-        has_lost_local_peer || (should_probe && absl::c_any_of(addresses, is_refused));
-    lock.lock();
-  }
 }
 
 const live::Entry& MembershipAgent::EntryOf(int64_t change) {

@@ -34,7 +34,8 @@ MembershipAgent::Wait MembershipAgent::WhatIsAwaited() const {
     return {absl::StrCat("the model from site ", donor), {donor}};
   }
   if (role_ != Role::kMember) return {"its other processes"};
-  if (!late_.empty()) return {absl::StrCat(SitesText(late_), " in step ", step_), late_};
+  const std::vector<int>& late = reporter_.late_sites();
+  if (!late.empty()) return {absl::StrCat(SitesText(late), " in step ", step_), late};
   const int members = latest().change().worker_size();
   if (members >= options_.rules.min_workers || counters_.ended != counters_.begun) {
     const bool advances = link_ != nullptr && link_->QuietSince({}) < options_.rules.long_wait;
@@ -58,19 +59,17 @@ bool MembershipAgent::CheckWait(absl::Time now) {
          "the run has ended before this site could join it, or all of its members have stopped");
   }
   const ChangeRules& rules = options_.rules;
-  waits_since_ = std::min(waits_since_, now);
-  if (!pending_.without_limit.empty()) unlimited_until_ = now;
-  const absl::Duration waited = now - waits_since_;
-  if (failure_ != absl::StatusCode::kOk || waited <= rules.long_wait) return false;
+  const bool awaits_absent_sites = rules.awaits_absent_sites && closed_port_.empty();
+  reporter_.NoteWaiting(now, /*is_limited=*/pending_.without_limit.empty() && !awaits_absent_sites);
+  if (failure_ != absl::StatusCode::kOk || reporter_.CurrentWait(now) <= rules.long_wait)
+    return false;
   const Wait wait = WhatIsAwaited();
-  const std::string text = absl::StrCat("site ", options_.name.site, " has waited ",
-                                        absl::ToInt64Seconds(waited), " s for ", wait.what);
   if (role_ == Role::kApplicant && !rules.has_checkpoints &&
-      std::min(waited, now - unlimited_until_) > rules.timeout + rules.silence) {
-    Fail(absl::StatusCode::kDeadlineExceeded, absl::StrCat(text, " (mixing.timeout_seconds)"));
-  } else if (now - last_notified_ > waited / 2) {
-    last_notified_ = now;
-    notifications_.push_back(text);
+      reporter_.LimitedWait(now) > rules.timeout + rules.silence) {
+    Fail(absl::StatusCode::kDeadlineExceeded,
+         absl::StrCat(reporter_.Describe(now, wait.what), " (", kTimeoutSetting, ")"));
+  } else {
+    reporter_.NotifyOfWait(now, wait.what);
   }
   return !wait.is_transfer;
 }
@@ -86,11 +85,11 @@ bool MembershipAgent::IsLeaveBlocked() {
   if (absl::c_none_of(keys, is_unanswered)) store_answered_ = now;
   if (stop_reason_ != options_.leave_reason || role_ != Role::kMember || is_done_) return false;
   return now - store_answered_ > options_.rules.long_wait ||
-         (!late_.empty() && now - waits_since_ > options_.rules.timeout);
+         (!reporter_.late_sites().empty() && reporter_.CurrentWait(now) > options_.rules.timeout);
 }
 
 void MembershipAgent::ContinueAlone() {
-  notifications_.push_back(absl::StrCat(
+  reporter_.Notify(absl::StrCat(
       "site ", options_.name.site,
       " was asked to stop and cannot agree on that with the others, so it saves alone"));
   is_alone_ = true;
@@ -102,7 +101,7 @@ void MembershipAgent::ContinueAlone() {
 absl::Status MembershipAgent::Poll() {
   Lock lock(mutex_);
   const bool is_stalled = CheckWait(absl::Now());
-  const std::vector<std::string> notifications = std::exchange(notifications_, {});
+  const std::vector<std::string> notifications = reporter_.TakeMessages();
   lock.unlock();
   for (const std::string& text : notifications) options_.notify(text);
   RETURN_IF_ERROR(failure());
@@ -117,6 +116,7 @@ absl::Status MembershipAgent::Poll() {
   }
   if (status.ok() || !options_.finishes_step) return status;
   lock.lock();
+  RecordLeavingInWait(&lock);
   Fail(status.code(), std::string(status.message()));
   return status;
 }
@@ -133,39 +133,27 @@ void MembershipAgent::Pause() {
 
 void MembershipAgent::NoteLate(std::vector<int> sites) {
   const Lock lock(mutex_);
-  late_ = std::move(sites);
-}
-
-void MembershipAgent::AccountForStep() {
-  const absl::Time now = absl::Now();
-  wait_times_.BeginStep(now);
-  unexcused_waits_.BeginStep(now);
-  if (has_advised_) return;
-  std::string advice = unexcused_waits_.Advice(options_.name.site, now);
-  has_advised_ = !advice.empty();
-  if (has_advised_) notifications_.push_back(std::move(advice));
+  reporter_.set_late_sites(std::move(sites));
 }
 
 double MembershipAgent::training_share() {
   const Lock lock(mutex_);
-  return wait_times_.TrainingShare(absl::Now());
+  return reporter_.TrainingShare(absl::Now(), /*counts_current_wait=*/false);
 }
 
 void MembershipAgent::ExcuseWaits() {
   const Lock lock(mutex_);
-  unexcused_waits_ = WaitTimes();
+  reporter_.ExcuseWaits();
 }
 
 void MembershipAgent::EndWait(absl::Time begin, WaitCause cause, absl::Time all_arrived) {
   const Lock lock(mutex_);
-  const absl::Time now = absl::Now();
-  waited_ += now - begin;
-  for (WaitTimes* const times : {&wait_times_, &unexcused_waits_}) {
-    times->Add(WaitCause::kSlowerSites, begin, all_arrived);
-    times->Add(cause, std::max(begin, all_arrived), now);
-  }
-  waits_since_ = absl::InfiniteFuture();
-  late_.clear();
+  reporter_.EndWait(begin, absl::Now(), cause, all_arrived);
+}
+
+bool MembershipAgent::IsShutOut() {
+  const Lock lock(mutex_);
+  return pending_.without_limit.empty() && !closed_port_.empty();
 }
 
 std::string MembershipAgent::ObstacleToAdmission() {
@@ -175,7 +163,7 @@ std::string MembershipAgent::ObstacleToAdmission() {
 
 absl::Duration MembershipAgent::waited() {
   const Lock lock(mutex_);
-  return waited_;
+  return reporter_.total();
 }
 
 absl::Status MembershipAgent::failure() {
@@ -191,15 +179,13 @@ live::Pulse MembershipAgent::SiteStatus() const {
   const bool trains = role_ == Role::kMember || role_ == Role::kDropped;
   status.set_step(std::max<int64_t>(trains ? step_ + is_done_ : join_state_.step, 0));
   if (trains) {
-    WaitTimes with_current_wait = wait_times_;
-    with_current_wait.Add(WaitCause::kLink, waits_since_, absl::Now());
-    status.set_training_share(with_current_wait.TrainingShare(absl::Now()));
+    status.set_training_share(reporter_.TrainingShare(absl::Now(), /*counts_current_wait=*/true));
   }
-  if (waits_since_ == absl::InfiniteFuture()) return status;
+  if (!reporter_.is_waiting()) return status;
   const Wait wait = WhatIsAwaited();
   status.set_waits_for(wait.what);
   status.mutable_awaited()->Add(wait.sites.begin(), wait.sites.end());
-  status.set_waited_seconds(absl::ToDoubleSeconds(absl::Now() - waits_since_));
+  status.set_waited_seconds(absl::ToDoubleSeconds(reporter_.CurrentWait(absl::Now())));
   return status;
 }
 

@@ -23,6 +23,8 @@ namespace starling {
 // The key prefix of the log of `starling train`. User loops have their own log, without a prefix.
 inline constexpr char kTrainLogPrefix[] = "train-";
 inline constexpr char kGiveUpKey[] = "give_up";
+inline constexpr char kFinishedKey[] = "finished";
+inline constexpr char kLeftPrefix[] = "left";  // followed by the site
 inline constexpr char kAskPrefix[] = "ask.";
 inline constexpr char kAnswerPrefix[] = "answer.";
 

@@ -4,10 +4,14 @@
 //   one line     Members have the same state after each step since a start.
 //   no usurper   No run goes on from a step that a dropped site has made alone.
 //   no relapse   Once all have stopped and returned, the run is past its newest checkpoint.
+//   no secret    A start from an earlier step than the run had made says so, to its sites and in
+//                the store.
+//   no solo      A site that the run has gone on without does not resume it alone.
 //   no silence   While a fault lasts, the sites train, or one says what it waits for.
 //   end          Once the faults have healed, all train together and end with one state.
 #include <algorithm>
 #include <atomic>
+#include <condition_variable>
 #include <cstdint>
 #include <functional>
 #include <map>
@@ -20,6 +24,7 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/match.h"
+#include "absl/time/clock.h"
 #include "comm/live/live_members.h"
 #include "comm/live/testing/summing_loop.h"
 #include "comm/live/testing/test_sites.h"
@@ -38,33 +43,63 @@ constexpr int kSchedules = 12;
 constexpr absl::Duration kScheduleSilence = absl::Seconds(1);
 #endif
 
+constexpr absl::Duration kResumeTimeout = absl::Milliseconds(100);
+
+// Holds all sites but one at the beginning of an interval, so that this one runs ahead.
+class StepGate {
+ public:
+  void Close(int fast_site, int64_t step) {
+    const std::lock_guard<std::mutex> lock(mutex_);
+    fast_site_ = fast_site;
+    step_ = step;
+  }
+
+  void Open() {
+    Close(-1, INT64_MAX);
+    opened_.notify_all();
+  }
+
+  void Pass(int site, int64_t step) {
+    std::unique_lock<std::mutex> lock(mutex_);
+    opened_.wait(lock, [&] { return site == fast_site_ || step < step_; });
+  }
+
+ private:
+  std::mutex mutex_;
+  std::condition_variable opened_;
+  int fast_site_ = -1;
+  int64_t step_ = INT64_MAX;
+};
+
 // The sites' disks, and what they have trained. A loop saves whatever it has, and applies again
 // from memory. `train` saves only as a member, and goes back to its checkpoint when it is dropped.
 class Scripts {
  public:
-  Scripts(bool is_train, int shards) : is_train_(is_train), shards_(shards) {}
+  Scripts(bool is_train, int shards, int64_t interval, StepGate* gate)
+      : is_train_(is_train), shards_(shards), interval_(interval), gate_(gate) {}
 
   absl::Status Run(const TestProcess& process) {
     MembershipAgent* const agent = static_cast<LiveMembers*>(process.members)->agent();
     const std::string& job = agent->options().name.job;
     SummingLoop loop(process);
+    loop.interval = interval_;
     {
       const std::lock_guard<std::mutex> lock(mutex_);
       const Saved saved = loaded_.emplace(job, disks_[process.site]).first->second[process.shard];
       loop.Load(saved.step, saved.state);
       if (!is_train_) agent->SetOrigin(saved.origin);
     }
-    loop.after_transaction = [&] {
+    loop.after_step = [&] {
       const Saved now{loop.step() + 1, loop.state(), agent->origin(), process.members->IsMember()};
       if (is_train_ && !now.is_member) return absl::AbortedError("dropped");
       Note(process, job, now);
       return absl::OkStatus();
     };
-    const auto note_entrance = [&] {
-      const std::lock_guard<std::mutex> lock(mutex_);
-      if (loop.is_first()) entrances_.insert(loop.state());
+    const auto before_step = [&] {
+      if (loop.is_first()) NoteEntrance(agent, loop.state());
+      gate_->Pass(process.site, loop.step());
     };
-    loop.Run(note_entrance).IgnoreError();  // The launcher starts a job again that has failed.
+    loop.Run(before_step).IgnoreError();  // The launcher starts a job again that has failed.
     return absl::OkStatus();
   }
 
@@ -88,6 +123,26 @@ class Scripts {
     for (const uint64_t state : entrances_) EXPECT_EQ(legitimate_.count(state), 1u);
   }
 
+  void NoteMessage(const std::string& message) {
+    const std::lock_guard<std::mutex> lock(mutex_);
+    messages_.insert(message);
+  }
+
+  void ExpectNoSecretRollback() {
+    const std::lock_guard<std::mutex> lock(mutex_);
+    const auto is_shown = [this](const std::string& news) {
+      return absl::StrContains(news, "goes back to step") && messages_.count(news) > 0;
+    };
+    for (const auto& [start, entry] : starts_) {
+      const auto first = lines_.lower_bound({start, 0});
+      if (first == lines_.begin()) continue;
+      const int64_t made = std::prev(first)->first.second;
+      if (entry.change().at_step() >= made) continue;
+      EXPECT_TRUE(absl::c_any_of(entry.news(), is_shown))
+          << "change " << start << " goes from step " << made << " to " << entry.change().at_step();
+    }
+  }
+
  private:
   struct Saved {
     int64_t step = 0;
@@ -96,6 +151,14 @@ class Scripts {
     bool is_member = true;
   };
   using Files = std::map<int, Saved>;  // by shard
+
+  void NoteEntrance(MembershipAgent* agent, uint64_t state) {
+    const int64_t start = agent->origin().start();
+    const live::Entry& entry = agent->EntryOf(start);
+    const std::lock_guard<std::mutex> lock(mutex_);
+    entrances_.insert(state);
+    starts_.emplace(start, entry);
+  }
 
   void Note(const TestProcess& process, const std::string& job, const Saved& now) {
     const bool lives = process.should_continue(0);
@@ -115,7 +178,11 @@ class Scripts {
 
   const bool is_train_;
   const int shards_;
+  const int64_t interval_;
+  StepGate* const gate_;
   std::mutex mutex_;
+  std::set<std::string> messages_;
+  std::map<int64_t, live::Entry> starts_;  // by change
   std::map<int, Files> disks_;
   std::map<std::string, Files> loaded_;  // by job
   std::map<std::tuple<std::string, int64_t, int64_t>, Files> written_;
@@ -130,7 +197,8 @@ class FaultSchedule {
   FaultSchedule(bool is_train, uint64_t seed)
       : random_(StreamKey(seed, Purpose::kTest, is_train, 1)),
         shards_(is_train ? 1 : 1 + static_cast<int>(random_.Below(2))),
-        scripts_(is_train, shards_),
+        interval_(seed % 2 == 0 ? 1 : 6),
+        scripts_(is_train, shards_, interval_, &gate_),
         sites_(Options(is_train), seed,
                [this](const TestProcess& one) { return scripts_.Run(one); }) {}
 
@@ -142,6 +210,7 @@ class FaultSchedule {
     }
     if (should_continue && Settle()) sites_.Finish();
     scripts_.ExpectNoUsurper();
+    scripts_.ExpectNoSecretRollback();
   }
 
  private:
@@ -150,11 +219,15 @@ class FaultSchedule {
     ChangeRules& rules = options.rules;
     rules.furthest_wins = true;
     rules.awaits_members = true;
+    rules.awaits_absent_sites = true;
+    rules.interval = interval_;
+    rules.resume_timeout = kResumeTimeout;
     rules.has_checkpoints = is_train;
     rules.min_workers = 1 + static_cast<int>(random_.Below(2));
     rules.silence = kScheduleSilence;
     options.finishes_step = !is_train;
     options.notify = [this](const std::string& news) {
+      scripts_.NoteMessage(news);
       words_ += absl::StrContains(news, " has waited ");
     };
     return options;
@@ -164,7 +237,7 @@ class FaultSchedule {
     for (size_t i = 1; i < ranks_.size(); ++i) std::swap(ranks_[i], ranks_[random_.Below(i + 1)]);
     const int site = ranks_[0];
     const int other = ranks_[1];
-    switch (random_.Below(8)) {
+    switch (random_.Below(10)) {
       case 0:
         return Restart({site});
       case 1:
@@ -188,6 +261,14 @@ class FaultSchedule {
       case 6:
         if (ranks_.size() == 3) sites_.Start(ranks_.emplace_back(3));
         return true;
+      case 7:
+        return LoseFastSiteAndThenAll();
+      case 8:  // The batch system ends all processes of a job, and the store is among them.
+        sites_.store()->SetUnavailable(true);
+        sites_.Kill(site);
+        LeaveGap();
+        sites_.store()->SetUnavailable(false);
+        return Restart({site});
       default:
         return StopAll();
     }
@@ -199,16 +280,62 @@ class FaultSchedule {
     return true;
   }
 
-  bool StopAll() {
+  // The passing time is the fault here: the sites that are present stop waiting for the others.
+  static void LeaveGap() { absl::SleepFor(3 * kResumeTimeout); }
+
+  // Only within Await.
+  int64_t LastStep(int site) const {
+    const std::vector<CompletedStep>& steps = sites_.job(site).shards[0].steps;
+    return steps.empty() ? -1 : steps.back().step;
+  }
+
+  bool RunAheadAndDie(int site) {
+    int64_t held_at = -1;
+    const bool is_ahead = sites_.Await([&] {
+      if (held_at < 0) {
+        held_at = (LastStep(site) / interval_ + 2) * interval_;
+        gate_.Close(site, held_at);
+      }
+      return LastStep(site) >= held_at + interval_ - 2;
+    });
+    LeaveGap();
+    sites_.Kill(site);
+    LeaveGap();
+    gate_.Open();
+    return is_ahead;
+  }
+
+  bool LoseFastSiteAndThenAll() {
+    const int fast = ranks_[0];
+    const std::vector<int> others(ranks_.begin() + 1, ranks_.end());
+    if (!Settle() || !RunAheadAndDie(fast)) return false;
+    ranks_ = others;
+    if (!Settle() || !KillAll()) return false;
+    ranks_.push_back(fast);
+    sites_.Start(fast);
+    LeaveGap();
+    const bool should_continue = sites_.Await([&] {
+      EXPECT_EQ(LastStep(fast), -1) << "site " << fast << " has resumed the run alone";
+      return true;
+    });
+    return should_continue && Restart(others);
+  }
+
+  bool KillAll() {
     for (const int site : ranks_) sites_.Kill(site);
     const auto have_ended = [&](int site) {
       return absl::c_all_of(sites_.job(site).shards, [](auto& one) { return one.has_ended; });
     };
-    if (!sites_.Await([&] { return absl::c_all_of(ranks_, have_ended); })) return false;
+    return sites_.Await([&] { return absl::c_all_of(ranks_, have_ended); });
+  }
+
+  bool StopAll() {
+    if (!KillAll()) return false;
     const int64_t newest = scripts_.NewestCheckpoint();
     std::swap(ranks_[0], ranks_[random_.Below(ranks_.size())]);
     for (const int site : ranks_) {
       sites_.Start(site);
+      if (random_.Below(3) == 0) LeaveGap();
       if (random_.Below(2) == 0 && !AwaitStepsOrWords(/*restarts=*/false)) return false;
     }
     return Settle() && sites_.Await([&] {
@@ -270,6 +397,8 @@ class FaultSchedule {
 
   Random random_;
   const int shards_;
+  const int64_t interval_;
+  StepGate gate_;
   std::vector<int> ranks_ = {0, 1, 2};
   std::atomic<int> words_ = 0;
   Scripts scripts_;

@@ -2,7 +2,11 @@
 
 #include <cstdlib>
 #include <numeric>
+#include <optional>
 #include <utility>
+
+#include "absl/algorithm/container.h"
+#include "absl/strings/str_cat.h"
 
 namespace starling {
 namespace {
@@ -19,7 +23,42 @@ bool IsOfOtherRun(const live::Report& applicant, const live::Run& run) {
          (own.name() == runs.name() && own.store() == runs.store() && own.run() != runs.run());
 }
 
+bool IsTurnedOff(const char* variable) {
+  const char* const value = std::getenv(variable);
+  return value != nullptr && std::string(value) == "0";
+}
+
+std::optional<live::Done> PublishedDone(const MembershipLog::Slot& slot, const std::string& name) {
+  const auto found = slot.published.find(name);
+  live::Done done;
+  if (found == slot.published.end() || !done.ParseFromString(found->second)) return std::nullopt;
+  return done;
+}
+
+void NoteHowMembersStopped(const MembershipLog& log, const MembershipLog::Slot& slot,
+                           live::Run* run) {
+  if (slot.entry->place().empty()) return;  // A start that has failed changes nothing.
+  bool have_all_stopped = true;
+  bool is_early_stop = true;
+  for (const auto& [site, place] : slot.entry->place()) {
+    if (!absl::c_linear_search(run->member(), site)) continue;
+    MembershipLog::ByShard<live::Done> records = log.done({site, place.job()});
+    if (const auto left = PublishedDone(slot, absl::StrCat(kLeftPrefix, site))) records[0] = *left;
+    have_all_stopped &= !records.empty();
+    for (const auto& [shard, done] : records) {
+      const int64_t steps = done.step() + 1;
+      (*run->mutable_stopped_at())[site] = steps;
+      run->set_reached(std::max(run->reached(), steps));
+      is_early_stop &= done.is_early_stop() && steps == run->reached();
+    }
+  }
+  run->set_have_all_stopped(have_all_stopped);
+  run->set_has_stopped_early(have_all_stopped && is_early_stop);
+}
+
 }  // namespace
+
+bool AwaitsAbsentSites() { return !IsTurnedOff("STARLING_AWAIT_SITES"); }
 
 ChangeRules ChangeRules::OfSites(int sites, int min_workers, double timeout_seconds) {
   ChangeRules rules;
@@ -28,8 +67,8 @@ ChangeRules ChangeRules::OfSites(int sites, int min_workers, double timeout_seco
   rules.min_workers = min_workers;
   rules.timeout = absl::Seconds(timeout_seconds);
   rules.furthest_wins = true;
-  const char* const awaits = std::getenv("STARLING_AWAIT_MEMBERS");
-  rules.awaits_members = awaits == nullptr || std::string(awaits) != "0";
+  rules.awaits_members = !IsTurnedOff("STARLING_AWAIT_MEMBERS");
+  rules.awaits_absent_sites = AwaitsAbsentSites();
   return rules;
 }
 
@@ -73,7 +112,22 @@ live::Run RunAfter(const MembershipLog& log, int64_t change) {
       if (done.is_end() && done.step() + 1 >= run.total()) run.set_ended_at(done.step() + 1);
     }
   }
+  NoteHowMembersStopped(log, log.slot(change), &run);
+  if (const auto finished = PublishedDone(log.slot(change), kFinishedKey)) {
+    run.set_reached(std::max(run.reached(), finished->step() + 1));
+    run.set_ended_at(finished->step() + 1);
+  }
   return run;
+}
+
+bool IsFinalState(const live::Origin& origin, int64_t steps, const live::Run& run) {
+  return IsOfLastStart(origin, run) && origin.parting() == live::Origin::WITH_RUN &&
+         run.total() > 0 && steps >= std::max(run.total(), run.reached());
+}
+
+bool IsOfLastStart(const live::Origin& origin, const live::Run& run) {
+  return !origin.store().empty() && origin.store() == run.origin().store() &&
+         origin.start() == run.origin().start();
 }
 
 StateKind KindOf(const live::Report& applicant, const live::Run& run) {

@@ -19,6 +19,10 @@
 
 namespace starling {
 
+// The settings that messages about a time limit name.
+inline constexpr char kTimeoutSetting[] = "mixing.timeout_seconds";
+inline constexpr char kGraceSetting[] = "mixing.grace_seconds";
+
 // The timeouts and policies by which membership changes are decided.
 struct ChangeRules {
   // Returns the rules for `sites` with disks of their own, which join while the others train.
@@ -46,6 +50,9 @@ struct ChangeRules {
   // Returns how long a port may take to accept a connection.
   absl::Duration reachability_timeout() const { return std::min(long_wait, silence / 3); }
 
+  // Sites that stop within this time of one another need no change of members.
+  absl::Duration joint_stop_window() const { return long_wait / 10; }
+
   // Whether a site applies with the step of its checkpoint, or with -1 if it has lost that. The run
   // then never starts anew in its place.
   bool has_checkpoints = false;
@@ -58,6 +65,9 @@ struct ChangeRules {
   // Whether a run that would go back waits for its last members, who may have a later state.
   bool awaits_members = false;
 
+  // Whether a wait for sites that have not started, or for the store that they run, has no limit.
+  bool awaits_absent_sites = false;
+
   // Returns why two sites cannot train together, by their notes, or "". May be null.
   std::function<std::string(int site, const std::string& note, int reference,
                             const std::string& of_reference)>
@@ -67,6 +77,9 @@ struct ChangeRules {
   // itself.
   std::map<std::string, std::string> descriptions = {};
 };
+
+// Returns ChangeRules::awaits_absent_sites for a run across sites, also one with fixed members.
+bool AwaitsAbsentSites();
 
 // Exponential backoff for attempts to join, each of which costs the members a change.
 class RetryBackoff {
@@ -101,6 +114,12 @@ enum class StateKind {
   kOfRun,       // or of unknown origin, as those of releases and of `starling train` are
 };
 StateKind KindOf(const live::Report& applicant, const live::Run& run);
+
+// Returns whether a state was trained since `run` has last started or resumed.
+bool IsOfLastStart(const live::Origin& origin, const live::Run& run);
+
+// Returns whether a state after `steps` steps proves that `run` has ended.
+bool IsFinalState(const live::Origin& origin, int64_t steps, const live::Run& run);
 
 // Returns whether a site with the state of `step` is too late for the run `name`, which has ended
 // at `end`. Without a name, an empty start means a new run.

@@ -8,7 +8,9 @@ namespace starling {
 namespace {
 
 // Transactions use the buckets 0 to 2.
-MessageKey WaitNoticeKey(int64_t number) { return {kCommitStream, number, 3, 0}; }
+MessageKey WaitNoticeKey(WaitNotices::Kind kind, int64_t number) {
+  return {kCommitStream, number, kind == WaitNotices::Kind::kWaiting ? 3 : 5, 0};
+}
 MessageKey CallKey(int64_t transaction) { return {kCommitStream, transaction, 4, 0}; }
 
 }  // namespace
@@ -31,7 +33,7 @@ void WaitNotices::SendToAll() {
   const auto is_sent = [](const std::unique_ptr<Work>& work) { return work->Done(); };
   sending_.erase(std::remove_if(sending_.begin(), sending_.end(), is_sent), sending_.end());
   for (const int peer : peers_)
-    sending_.push_back(link_->Start({{peer, WaitNoticeKey(sent_), {}}}, {}));
+    sending_.push_back(link_->Start({{peer, WaitNoticeKey(kind_, sent_), {}}}, {}));
   ++sent_;
 }
 
@@ -40,7 +42,7 @@ bool WaitNotices::HasNewFrom(int peer) {
   const int64_t before = inbox.taken;
   for (;; ++inbox.taken, inbox.next.reset()) {
     if (inbox.next == nullptr)
-      inbox.next = link_->Start({}, {{peer, WaitNoticeKey(inbox.taken), {}}});
+      inbox.next = link_->Start({}, {{peer, WaitNoticeKey(kind_, inbox.taken), {}}});
     if (!inbox.next->Done() || !inbox.next->Wait().ok()) return inbox.taken > before;
   }
 }

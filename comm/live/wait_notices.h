@@ -20,12 +20,14 @@ namespace starling {
 // Tells `peer` that this process waits in transaction number `transaction`, after so many `steps`.
 void AnnounceCall(LiveLink* link, int peer, int64_t transaction, int64_t steps);
 
-// Sends and receives the notices by which a process says that it is alive but waiting. One thread
-// uses it, and destroys it only once the link is closed.
+// Sends and receives the notices by which a process says that it is waiting, or making steps. One
+// thread uses it, and destroys it only once the link is closed.
 class WaitNotices {
  public:
-  WaitNotices(std::shared_ptr<LiveLink> link, std::vector<int> peers)
-      : link_(std::move(link)), peers_(std::move(peers)) {}
+  enum class Kind { kWaiting, kProgress };
+
+  WaitNotices(std::shared_ptr<LiveLink> link, std::vector<int> peers, Kind kind = Kind::kWaiting)
+      : link_(std::move(link)), peers_(std::move(peers)), kind_(kind) {}
 
   void SendToAll();
 
@@ -49,6 +51,7 @@ class WaitNotices {
 
   const std::shared_ptr<LiveLink> link_;
   const std::vector<int> peers_;
+  const Kind kind_;
   int64_t sent_ = 0;
   std::vector<std::unique_ptr<Work>> sending_;
   std::map<int, Inbox> inboxes_;

@@ -54,7 +54,7 @@ class MeetingOfAll final : public FixedMeeting {
                std::future_status::ready);
       const absl::Status come = round.get();
       if (come.ok()) break;
-      if (absl::Now() < end) continue;
+      if (options_.awaits_absent_workers || absl::Now() < end) continue;
       const bool lead_has_come = absl::IsDeadlineExceeded(come);  // It names the absent ones.
       return absl::UnavailableError(absl::StrCat(
           "worker ", options_.worker, " has waited ", absl::FormatDuration(options_.patience),

@@ -33,6 +33,7 @@ class FixedMeeting {
     // knows by which one the others can reach it.
     std::string host = "0.0.0.0";
     absl::Duration patience = absl::Minutes(10);
+    bool awaits_absent_workers = false;  // whether the wait for them outlasts `patience`
 
     // Returns whether the run has ended without this worker. Join asks at every beat, and then
     // returns CANCELLED. May be null.

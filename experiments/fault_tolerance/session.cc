@@ -80,6 +80,7 @@ MembershipOptions MembershipSession::MembershipOptionsOfJob() {
   rules.furthest_wins = is_live_;
   // Otherwise an absent worker has no checkpoint that the others would use and lack.
   rules.awaits_members &= is_live_ && job_->deployment->has_own_disk();
+  rules.awaits_absent_sites &= job_->deployment->has_own_user();
   rules.incompatibility = IncompatibilityOfNotes;
   // Members change at any step, and a download has no outer step that began after it.
   const auto algorithm = MakePlugin<Algorithm>(plan.config.algorithm(), {}, {});
@@ -221,7 +222,12 @@ absl::Status MembershipSession::CheckWhileWaiting() {
       (is_member ? view.is_applied && view.entry->change().worker_size() < job_->min_workers()
                  : view.role != MembershipAgent::Role::kLearner);
   const absl::Time now = absl::Now();
-  waited_ = waits ? waited_ + std::min(now - last_check_, absl::Seconds(1)) : absl::ZeroDuration();
+  const absl::Duration elapsed = std::min(now - last_check_, absl::Seconds(1));
+  // Another site's job may be queued for hours, which explains neither of these obstacles.
+  const bool is_blocked = is_member ? lacks_store : agent()->IsShutOut();
+  const bool is_limited = is_blocked || !agent()->options().rules.awaits_absent_sites;
+  waited_ = waits ? waited_ + elapsed : absl::ZeroDuration();
+  limited_wait_ = waits && is_limited ? limited_wait_ + elapsed : absl::ZeroDuration();
   last_check_ = now;
   if (!was_admitted_ && waited_ > absl::Seconds(10) && !has_notified_) {
     has_notified_ = true;
@@ -235,7 +241,8 @@ absl::Status MembershipSession::CheckWhileWaiting() {
       : !obstacle.empty()
           ? obstacle
           : absl::StrCat("others, as the run needs ", job_->min_workers(), " workers"),
-      "; start it again to resume from the latest checkpoint"));
+      "; start it again to resume from the latest checkpoint. The limit is twice ", kTimeoutSetting,
+      ", and at least ten minutes"));
 }
 
 void MembershipSession::End(RunStatus status, const std::string& summary) {

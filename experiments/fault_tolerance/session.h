@@ -47,7 +47,7 @@ class MembershipSession {
   // Why this one has ended, if the run is over or nobody has come.
   const std::optional<RunEnd>& end() const { return end_; }
   bool was_admitted() const { return was_admitted_; }
-  bool has_given_up() const { return waited_ > timeout_; }
+  bool has_given_up() const { return limited_wait_ > timeout_; }
 
  private:
   absl::Status Open();
@@ -71,6 +71,7 @@ class MembershipSession {
   bool has_notified_ = false;
   absl::Time last_check_ = absl::Now();
   absl::Duration waited_;
+  absl::Duration limited_wait_;  // the part that counts towards `timeout_`
 };
 
 }  // namespace starling

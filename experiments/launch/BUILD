@@ -151,6 +151,7 @@ starling_library(
         ":launch",
         ":worker_identity_cc_proto",
         "//comm:backend_facts",
+        "//comm/live:rules",
         "//comm/processes:fixed_meeting",
         "//comm/processes:network",
         "//comm/processes:process_group",

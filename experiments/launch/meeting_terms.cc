@@ -7,6 +7,7 @@
 #include "absl/strings/str_join.h"
 #include "absl/time/clock.h"
 #include "comm/backend_facts.h"
+#include "comm/live/rules.h"
 #include "comm/processes/network.h"
 #include "core/status.h"
 #include "experiments/launch/launch.h"
@@ -87,6 +88,7 @@ absl::StatusOr<std::unique_ptr<FixedMeeting>> OpenMeeting(
   if (Launch()->local_size == options.workers) options.host = "127.0.0.1";
   options.network = network;
   options.network.silence = SilenceOf(plan.config, network.silence);
+  options.awaits_absent_workers = !network.sites.empty() && AwaitsAbsentSites();
   options.is_over = [on_long_wait, tells = absl::Now() + absl::Seconds(10)]() mutable {
     NoteSocketBytes();  // The meeting closes its connections when the run begins.
     if (absl::Now() < tells) return false;

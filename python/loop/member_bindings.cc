@@ -244,6 +244,7 @@ STARLING_BINDINGS(module) {
       .def("lanes_of_run", &MembershipAgent::lanes_of_run)
       .def("abandon", &MembershipAgent::Abandon)
       .def("set_total", &MembershipAgent::SetTotal)
+      .def("note_final_step", &MembershipAgent::NoteFinalStep)
       .def("stop_all", [](MembershipAgent& agent) { agent.RequestStop(1); })
       .def("do_all_stop", &MembershipAgent::IsStopAgreed)
       .def("set_properties", &SetProperties)

@@ -3,6 +3,7 @@
 import functools
 import json
 import os
+import shutil
 import signal
 import subprocess
 import sys
@@ -33,6 +34,7 @@ class Script:
         options = {"site": folder, "set": settings, "run_name": run_name}
         self.loop = apis.wrap(api, self.model, apis.adamw(self.model), method, **options)
         self.api, self.site = self.loop.api, self.loop.api.worker
+        self.made = 0
         self.file = f"checkpoint.{self.site}.{dist.get_rank()}"
         if os.path.exists(self.file):
             model, optimizer = torch.load(self.file)
@@ -45,11 +47,16 @@ class Script:
             loss(self.loop.model, step, self.site).backward()
             self.loop.optimizer.step()
             self.loop.optimizer.zero_grad()
-            yield step + 1
+            self.made = step + 1
+            yield self.made
 
     def save(self):
         torch.save([self.model.state_dict(), self.loop.optimizer.state_dict()], self.file)
         return flat(self.model)
+
+    def anchor(self):
+        ours = self.loop.optimizer.state_dict()["param_groups"][0]["starling"]
+        return ours["shard 0 of 1"]["shared"]["engine"]["algorithm/anchor"].clone()
 
     def first_step(self):
         step = next(self.api.steps(LONG))
@@ -117,6 +124,28 @@ class MistakeTest(unittest.TestCase):
         with site_jobs.sites(2) as run:
             start(run, "a", site, range(2))
             self.assertEqual(finish(run, "a", [0]), [[0]])
+
+    def test_a_slow_site_stays_until_it_hangs(self):
+        interval = 50
+
+        def site(method, folder):
+            settings = {"mixing.timeout_seconds": 2, "mixing.every_steps": interval}
+            script = Script(folder, method, **settings)
+            for made in script.steps(6 * interval):
+                if script.site == 1 and made // interval == 2:
+                    time.sleep(3 / interval)
+                if (script.site, made) == (1, 4 * interval + 1):
+                    time.sleep(LONG)
+            return script.api.history["change"]
+
+        for method in "diloco", "gossip":
+            with self.subTest(method), site_jobs.sites(2) as run:
+                start(run, "a", functools.partial(site, method), range(2))
+                [changes] = finish(run, "a", [0])
+                first_loss = next(change for change in changes if "lost" in change)
+                self.assertGreater(first_loss["at_step"], 4 * interval + 1)
+                run.kill("a1")
+                self.assertIn("late by more than mixing.timeout_seconds", command(run, "status"))
 
     def test_a_site_with_fewer_steps_raises_in_its_final_average(self):
         def site(folder):
@@ -199,6 +228,49 @@ class ResumeTest(unittest.TestCase):
             steps, _ = at(run, "c", functools.partial(site, 3 * EVERY), range(2))
             self.assertEqual(steps, [*range(EVERY + 1, 3 * EVERY + 1)])
 
+    def test_a_site_with_the_final_checkpoint_tells_a_waiting_one_of_the_end(self):
+        def first(folder):
+            script = Script(folder, run_name="mine")
+            list(script.steps(EVERY))
+            if script.site == 1:
+                script.save()
+            say(f"{script.site} is through")
+            time.sleep(LONG)
+
+        def again(folder):
+            script = Script(folder, run_name="mine")
+            list(script.steps(EVERY))
+            script.api.close()
+
+        def late(folder):
+            with self.assertRaisesRegex(starling.RunError, f"has ended at step {EVERY}"):
+                again(folder)
+
+        with site_jobs.sites(2) as run:
+            start(run, "a", first, range(2))
+            until(lambda: is_said("0 is through") and is_said("1 is through"))
+            run.kill("a0")
+            run.kill("a1")
+            start(run, "b", late, [0])
+            at(run, "b", again, [1])
+            finish(run, "b", [0])
+
+    def test_a_copied_checkpoint_resumes_beside_its_original(self):
+        def site(method, total, folder):
+            script = Script(folder, method, "DataParallel", **{"mixing.every_steps": EVERY})
+            with warnings.catch_warnings(record=True):
+                first, *_ = script.steps(total)
+            script.save()
+            return first, script.anchor()
+
+        for method in "sparseloco", "low_bandwidth":
+            with self.subTest(method), site_jobs.sites(2) as run:
+                at(run, "a", functools.partial(site, method, 2 * EVERY + 1), range(2))
+                shutil.copy("checkpoint.1.0", "checkpoint.0.0")
+                copy, original = at(run, "b", functools.partial(site, method, 5 * EVERY), range(2))
+                self.assertEqual(copy[0], 2 * EVERY + 2)
+                assert_same(copy[1], original[1], 0)
+
     def test_a_distributed_checkpoint_loads_with_and_without_its_origin(self):
         def state_of(script):
             model, optimizer = get_state_dict(script.model, script.loop.optimizer)
@@ -230,20 +302,48 @@ class ResumeTest(unittest.TestCase):
             self.assertTrue(saved[0][0])
             self.assertEqual(at(run, "b", second, range(3)), saved)
 
+    def test_a_distributed_checkpoint_of_another_site_keeps_its_anchor(self):
+        def site(saves, folder):
+            script = Script(folder, api="DataParallel")
+            if saves:
+                list(script.steps(EVERY + 1))
+            model, optimizer = get_state_dict(script.model, script.loop.optimizer)
+            state = {"model": model, "optimizer": optimizer}
+            if saves:
+                dcp.save(state, checkpoint_id=f"dcp{script.site}")
+            else:
+                dcp.load(state, checkpoint_id="dcp1")
+                parts = {"model_state_dict": model, "optim_state_dict": optimizer}
+                set_state_dict(script.model, script.loop.optimizer, **parts)
+                with warnings.catch_warnings(record=True):
+                    list(script.steps(EVERY + 2))
+            return script.anchor()
+
+        with site_jobs.sites(2) as run:
+            saved, _ = at(run, "a", functools.partial(site, True), range(2))
+            for resumed in at(run, "b", functools.partial(site, False), range(2)):
+                assert_same(resumed, saved, 0)
+
 
 class TimeLimitTest(unittest.TestCase):
     def check(self, site, other, words, processes=1):
         """Site 0's first process gets SIGTERM in a wait. Returns the step of the resume."""
         settings = {"min_workers": 2, "api": "DataParallel"}
 
+        def survives(folder):
+            script = Script(folder, **settings)
+            script.model.register_forward_hook(lambda *_: say(f"a0 begins {script.made}"))
+            return site(script)
+
         def fails(folder):
             for made in Script(folder, **settings).steps():
                 if made == EVERY + 1:
+                    until(lambda: is_said(f"a0 begins {EVERY}"))  # Else it would wait before that.
                     say("a1 dies")
                     other()
 
         with site_jobs.sites(2) as run:
-            start(run, "a", lambda folder: site(Script(folder, **settings)), [0], processes)
+            start(run, "a", survives, [0], processes)
             start(run, "a", fails, [1], processes)
             until(lambda: is_said("a1 dies"))
             until_it_waits(run, 0, words)
@@ -277,6 +377,20 @@ class TimeLimitTest(unittest.TestCase):
                         return script.save()
 
         self.assertEqual(self.check(site, lambda: os._exit(1), "more sites", 2), 2 * EVERY + 1)
+
+    def test_a_site_that_waits_at_the_start_exits_when_it_is_told_to(self):
+        def site(folder):
+            signal.signal(signal.SIGUSR1, lambda *_: None)
+            with self.assertRaises(SystemExit) as caught:
+                Script(folder, api="DataParallel", min_workers=2).first_step()
+            self.assertIsInstance(caught.exception, starling.RunError)
+            return caught.exception.code
+
+        with site_jobs.sites(2) as run:
+            start(run, "a", site, [0], processes=2)
+            until_it_waits(run, 0, "site 1 to start")
+            run.signal("a0", signal.SIGUSR1)
+            self.assertEqual(run.results("a0"), [75, 75])
 
     def test_one_request_stops_all_sites_in_one_step_and_they_resume_exactly(self):
         def first(folder):

@@ -21,8 +21,8 @@
 
 namespace starling {
 
-// A test loop whose step is one transaction of an all-reduce and an all-gather. Its state is a
-// digest of the committed results.
+// A test loop whose interval ends with one transaction of an all-reduce and an all-gather. Its
+// state is a digest of the committed results.
 class SummingLoop {
  public:
   explicit SummingLoop(const TestProcess& process)
@@ -30,14 +30,15 @@ class SummingLoop {
         members_(process.members),
         comm_(process.site, TestSites::kRanks, Place::kHost, members_) {}
 
-  absl::Status Run(const std::function<void()>& before_transaction = [] {}) {
+  absl::Status Run(const std::function<void()>& before_step = [] {}) {
     for (; process_.should_continue(step_); ++step_) {
       RETURN_IF_ERROR(BeforeStep());
       ASSIGN_OR_RETURN(const double steps, process_.local_peers->Add(process_.shard, step_));
       EXPECT_TRUE(steps == step_ || steps == 2 * step_) << "the shards are at different steps";
-      before_transaction();
-      RETURN_IF_ERROR(RunTransaction());
-      RETURN_IF_ERROR(after_transaction());
+      before_step();
+      if (step_ + 1 == boundary()) RETURN_IF_ERROR(RunTransaction());
+      process_.note({step_, group_, state_, std::exchange(is_first_, false)});
+      RETURN_IF_ERROR(after_step());
     }
     return absl::OkStatus();
   }
@@ -50,15 +51,18 @@ class SummingLoop {
   uint64_t state() const { return state_; }
   bool is_first() const { return is_first_; }  // as in CompletedStep
 
-  std::function<absl::Status()> after_transaction = [] { return absl::OkStatus(); };
+  std::function<absl::Status()> after_step = [] { return absl::OkStatus(); };
+  int64_t interval = 1;                                  // steps per transaction
   size_t elements = TestSites::kRanks * kTensorPadding;  // of a sum
   size_t padding_bytes = 0;  // bytes that a download has besides the state
   std::function<void()> before_transfer = [] {};
 
  private:
+  int64_t boundary() const { return (step_ / interval + 1) * interval; }
+
   absl::Status BeforeStep() {
     while (true) {
-      ASSIGN_OR_RETURN(const StepAction action, members_->Next(step_, step_ + 1));
+      ASSIGN_OR_RETURN(const StepAction action, members_->Next(step_, boundary()));
       if (action.kind == StepAction::kStep) return absl::OkStatus();
       if (action.kind == StepAction::kRequestJoin) {
         RETURN_IF_ERROR(process_.local_peers->Add(process_.shard, -1).status());
@@ -115,7 +119,6 @@ class SummingLoop {
     }
     EXPECT_EQ(sums, std::vector<double>(sums.size(), expected));
     state_ = CombineDigests({state_, static_cast<uint64_t>(expected)});
-    process_.note({step_, group_, state_, std::exchange(is_first_, false)});
     return absl::OkStatus();
   }
 

@@ -173,6 +173,10 @@ class TrainingHandle:
         """Makes averaged() yield the model as it is, without asking other workers."""
         self._trainings.first.stepper.set_average(True)
 
+    def note_final_step(self, steps: int) -> None:
+        """Tells later sites that training is over, if this one leaves after `steps` steps."""
+        self._trainings.first.session.membership.note_final_step(steps)
+
     def leave(self, wait: bool) -> None:
         """Lets the other sites continue. Unlike after close(), the state can still be saved."""
         session = self._trainings.first.session

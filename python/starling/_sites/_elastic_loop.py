@@ -60,6 +60,7 @@ class ElasticLoop:
         site.require_equal(Term.SCHEDULE, (total, schedule))
         self._steps: Generator[int, None, None] | None = None
         if first_step >= total:
+            self._handle.note_final_step(first_step)
             return
         while _departed_models:
             _departed_models.pop().close()
@@ -163,6 +164,8 @@ class ElasticLoop:
         if self._site.step >= self._total:
             assert self._steps is not None
             next(self._steps, None)  # It raises if this site was dropped.
+        if self._is_run_ending():
+            self._handle.note_final_step(self._site.step)
         self.leave(wait=True)
 
     def leave(self, wait: bool = False) -> None:

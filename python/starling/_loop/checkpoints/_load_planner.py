@@ -103,6 +103,8 @@ class _LoadTarget:
         }
         for path in in_groups:
             if self._stored_below(path):
+                if ORIGIN in self._value_at(path):
+                    self._request_parts_of_writer(path)
                 self._drop_absent_parts(path, levels=2)  # shards and workers
                 for key in OPTIONAL_KEYS:
                     if ".".join(map(str, (*path, key))) not in self._stored:
@@ -124,6 +126,33 @@ class _LoadTarget:
             if entry_path[: len(path)] == path:
                 del self._planner.mappings[name]
                 self._planner.state_dict.pop(name, None)
+
+    def _request_parts_of_writer(self, path: _Path) -> None:
+        """Lets a site read the parts of another site, whose checkpoint it has a copy of."""
+        for shard, parts in self._value_at(path).items():
+            if not isinstance(parts, dict):
+                continue
+            shard_path = (*path, shard)
+            saved_paths = self._saved_metadata.planner_data
+            saved = {saved_paths[name][len(shard_path)] for name in self._stored_below(shard_path)}
+            absent = parts.keys() - saved
+            unread = saved - parts.keys()
+            if len(absent) == len(unread) == 1:
+                self._rename((*shard_path, absent.pop()), unread.pop())
+                skip_duplicates(self._planner)
+
+    def _rename(self, path: _Path, key: str) -> None:
+        planner = self._planner
+        parent = self._value_at(path[:-1])
+        parent[key] = parent.pop(path[-1])
+        for name, entry_path in list(planner.mappings.items()):
+            if entry_path[: len(path)] != path:
+                continue
+            new_path = (*path[:-1], key, *entry_path[len(path) :])
+            new_name = ".".join(map(str, new_path))
+            del planner.mappings[name]
+            planner.mappings[new_name] = new_path
+            planner.state_dict[new_name] = planner.state_dict.pop(name)
 
     def _drop_absent_parts(self, path: _Path, levels: int) -> None:
         for name in [name for name, part in self._value_at(path).items() if isinstance(part, dict)]:

@@ -121,6 +121,7 @@ def _check_record(
     loaded = None
     of_other_worker = record.get("worker", here["worker"]) != here["worker"]
     of_other_worker &= record["workers"] == here["workers"] and not session.facts.replicated
+    of_other_worker &= session.options.site is None  # Labs hand their checkpoints to one another.
     of_other_shard = any(record.get(key, here[key]) != here[key] for key in ("shard", "shards"))
     refusal = ConfigError(
         f"this is the state of {_describe_place({**here, **record})}, "
@@ -162,6 +163,8 @@ def _inexact_reason(stepper: Stepper, record: Record) -> str:
         )
     if record["workers"] != here["workers"]:
         cause = f"the run had {record['workers']} workers and has {here['workers']}"
+    elif record.get("worker") != here["worker"] and session.options.site is not None:
+        cause = "the checkpoint is that of another site"
     elif record.get("worker") != here["worker"]:
         cause = (
             "the checkpoint has only the state of worker 0, so the others lose their own weights "
@@ -176,6 +179,15 @@ def _inexact_reason(stepper: Stepper, record: Record) -> str:
     if lost:
         cause += f". This state of the method starts anew: {', '.join(lost)}"
     return cause
+
+
+def _origin(session: Session, record: Record) -> str:
+    """Returns the state's Origin (comm/live/notes.proto), with its writer if it is a copy."""
+    origin = str(record.get(_saved_state.ORIGIN, ""))
+    writer = record.get("worker", session.plan.worker)
+    if not origin or writer == session.plan.worker or " saved_by: " in origin:
+        return origin
+    return f"{origin} saved_by: {writer}"
 
 
 def _load_moments(optimizer: torch.optim.Optimizer, moments: Mapping[str, Any]) -> None:
@@ -212,7 +224,7 @@ def load(
     saved_schedule = record.get(_saved_state.AUTO)
     session.site_properties.restore(record.get(_saved_state.PROPERTIES) or "{}")
     schedule = AutoSchedule.from_text(saved_schedule) if saved_schedule else None
-    session.membership.restore_origin(str(record.get(_saved_state.ORIGIN, "")))
+    session.membership.restore_origin(_origin(session, record))
     if "engine" in record:
         saved_lanes = record.get(_saved_state.LANES) or 0
     else:  # A method that starts anew, as on other shards, may use any number of lanes.

@@ -25,6 +25,7 @@ from starling._loop.lanes._lanes import Lanes, LocalLane
 from starling._loop.plan._loop_plan import Plan
 from starling._loop.plan._options import Options
 
+WAS_DROPPED = "was late or out of reach (mixing.timeout_seconds, mixing.grace_seconds)"
 _HOST_VARIABLE = "STARLING_SITE_HOST"
 _open: "weakref.WeakSet[ElasticMembership]" = weakref.WeakSet()
 
@@ -233,11 +234,11 @@ class ElasticMembership(Membership, Communicator):
         return self._agent is not None and self._agent.do_all_stop()
 
     def should_stop(self, request: StopRequest, stop_job: Callable[[bool], bool]) -> bool:
+        self.preemption.on_should_stop(request.poll or request.is_made)
         if self._agent is None or not self.has_joined:
             return stop_job(request.is_made)
         if self.do_all_stop:
             return True
-        self.preemption.on_should_stop(request.poll or request.is_made)
         if request.is_made and request.all_sites:
             self._agent.stop_all()
         stops_alone = request.is_made and not request.all_sites
@@ -252,6 +253,10 @@ class ElasticMembership(Membership, Communicator):
             self.stops_alone = stops
             self._agent.set_stopping(stops)
 
+    def note_final_step(self, steps: int) -> None:
+        if self._agent is not None and not self.preemption.is_time_up():
+            self._agent.note_final_step(steps)
+
     def check_counted(self, steps: int, holds_average: Callable[[], bool]) -> None:
         if self._agent is None:
             return
@@ -259,7 +264,7 @@ class ElasticMembership(Membership, Communicator):
         lacked_others = self._was_alone if self.has_joined else steps > 0
         if not lacked_others or holds_average():
             return
-        why = "it was late or out of reach" if self.has_joined else "it joins them only in steps()"
+        why = f"it {WAS_DROPPED}" if self.has_joined else "it joins them only in steps()"
         cause = self.failure or why
         text = f"the average is this site's own model, without the other sites: {cause}"
         # Inside the loop it can join again, and one that stops has to save what it has.

@@ -120,6 +120,10 @@ class Membership(abc.ABC):
         """Returns whether to stop now. `stop_job` decides that among this job's processes."""
         return stop_job(request.is_made)
 
+    def note_final_step(self, steps: int) -> None:
+        """Tells later sites that training is over, if this one leaves after `steps` steps."""
+        return None
+
     def check_counted(self, steps: int, holds_average: Callable[[], bool]) -> None:
         """Warns or raises if the last average lacked the other sites, unless `holds_average`."""
         return None

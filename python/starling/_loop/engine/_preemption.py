@@ -13,6 +13,7 @@ from collections.abc import Callable, Iterator
 from typing import NamedTuple
 
 from starling._comm._watchdog import CommProgress
+from starling._errors import RunError
 from starling._loop.lanes._executor import THREAD_NAME
 
 # Schedulers announce a time limit with these, but scripts have other uses for them too.
@@ -25,6 +26,17 @@ _SIGNALS_WITH_SHOULD_STOP = {
 }
 # One step brings the script to should_stop(), whose processes may agree on one more.
 _STEPS_ALONE = 2
+
+
+class StoppedBeforeJoiningError(RunError, SystemExit):
+    """The clean exit of a site that is told to stop before its first step, with nothing to save.
+
+    If its loop simply ended, the script would take an untrained model for the run's result.
+    """
+
+    def __init__(self, message: str) -> None:
+        super().__init__(message)
+        self.code = os.EX_TEMPFAIL  # as from `starling train`
 
 
 class _Pipe(NamedTuple):
@@ -80,6 +92,7 @@ class PreemptionHandler:
         self._stopping_signals: set[int] = {signal.SIGTERM}
         self._requested: Callable[[], object] = lambda: False
         self._iteration = 0
+        self._was_signalled = False
         self._asked_in = -2
         self._raised: BaseException | None = None
         self._steps_alone = 0
@@ -103,8 +116,17 @@ class PreemptionHandler:
             _signals.close()
 
     def _poll_signals(self) -> None:
-        if _signals.take() & self._stopping_signals:
+        stopping_signals = self._stopping_signals
+        if self._iteration == 0:  # The script has had no occasion to call should_stop().
+            stopping_signals = stopping_signals | (_SIGNALS_WITH_SHOULD_STOP - {signal.SIGHUP})
+        if _signals.take() & stopping_signals:
+            self._was_signalled = True
             self.request_stop()
+
+    def is_time_up(self) -> bool:
+        """Returns whether a stop is due to a time limit, as opposed to the end of training."""
+        self._poll_signals()
+        return self._was_signalled or self.is_stop_requested or bool(self._requested())
 
     def request_stop(self) -> None:
         self._asked_in = self._iteration

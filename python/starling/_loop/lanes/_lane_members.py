@@ -171,6 +171,10 @@ class LaneMembers(LaneObserver):
         for agent in self._agents:
             agent.set_total(total)
 
+    def note_final_step(self, steps: int) -> None:
+        for agent in self._agents:
+            agent.note_final_step(steps)
+
     def stop_all(self) -> None:
         self._stops_all = True
         for agent in self._agents:

@@ -11,7 +11,8 @@ from starling import _engine, _warnings
 from starling._comm._terms import Property
 from starling._errors import ConfigError, Error, RunError
 from starling._loop.checkpoints._state_transfer import StateTransfer, check_share
-from starling._loop.engine._elastic_membership import ElasticMembership
+from starling._loop.engine._elastic_membership import WAS_DROPPED, ElasticMembership
+from starling._loop.engine._preemption import StoppedBeforeJoiningError
 from starling._loop.engine._session import Session
 from starling._loop.engine._state_reconciler import StateReconciler
 from starling._loop.engine._stepper import Iteration, Stepper
@@ -68,14 +69,16 @@ def _next_step(
     if failure is not None:
         membership.abort()
         preemption.raise_interruption()
-        if not (membership.has_joined and preemption.allows_step_alone()):
+        if preemption.has_left and not membership.has_joined:
+            raise StoppedBeforeJoiningError(str(failure)) from None
+        if not preemption.allows_step_alone():
             raise failure
     return step
 
 
 def _check_end(membership: ElasticMembership) -> None:
     if membership.has_joined and membership.has_been_dropped:
-        why = membership.failure or "this site was late or out of reach in the last steps"
+        why = membership.failure or f"in the last steps this site {WAS_DROPPED}"
     elif membership.has_parted:
         why = "this site has made the last steps of its checkpoint alone"
     else:
@@ -152,12 +155,16 @@ def steps(
         membership.set_total(math.ceil(total) if total < 2**62 else 0)
         # This happens when a script that resumes skips an epoch.
         is_past = session.local_engine.steps() > total
+        if not membership.has_joined and session.local_engine.steps() == total:
+            membership.note_final_step(session.local_engine.steps())
         with membership.preemption.in_loop():
             while session.local_engine.steps() < total:
                 step = _next_step(session, membership, transfer)
                 if step is None or step >= total:
                     return
                 mode.forget_until(step)
+                if membership.do_all_stop:
+                    membership.note_final_step(step + 1)
                 was_seen = yield from iteration(step)
                 transfer.after_step()
                 if was_seen:
