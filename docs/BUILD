@@ -43,6 +43,7 @@ filegroup(
         "ddp_to_diloco.md",
         "quickstart.md",
         "starling.sbatch",
+        "two_labs.md",
     ],
     visibility = ["//python/release_tests:__pkg__", "//tools/wheel:__pkg__"],
 )

@@ -211,6 +211,8 @@ class DocsTest(unittest.TestCase):
                             if flag == "--set"]
                 planned.add((verb, config.group(0), *settings,
                              *([] if verb == "verify" else ["--dry_run"])))
+            elif "--site=" in line:
+                continue
             elif verb in ("list", "describe", "doctor", "advise", "predict") and "." not in line:
                 planned.add((verb, *arguments))
         self.assertGreater(len(planned), 10)

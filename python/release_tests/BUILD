@@ -52,6 +52,7 @@ GPUS = [
 GUIDES = [
     "cluster_guide.py",
     "guides_test.py",
+    "two_labs_test.py",
 ]
 
 SITES = [
@@ -135,8 +136,10 @@ release_test(
     srcs = GUIDES,
     data = [
         "guide_pages.py",
+        "two_labs_inputs.py",
         "//docs:examples",
         "//docs:guides",
+        "//python:adapters",
         "//tests/slurm:with_slurm",
     ],
 )

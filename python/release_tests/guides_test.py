@@ -16,7 +16,7 @@ import torch.distributed as dist
 from fake_times import pretend
 from guide_pages import DOCS, commands, fenced, patched, starling, with_fixed_choice
 
-GUIDES = "quickstart ddp_to_diloco across_sites frameworks paper_experiments".split()
+GUIDES = "quickstart ddp_to_diloco across_sites two_labs frameworks paper_experiments".split()
 
 
 def torchrun(script):

@@ -21,6 +21,7 @@ _PRINTED = {
     "across_sites.md": ["sites.textproto"],
     "ddp_to_diloco.md": ["train.py", "train.sbatch"],
     "quickstart.md": ["mine.textproto", "topologies.sweep.textproto"],
+    "two_labs.md": ["two_labs.py", "two_labs.sbatch"],
 }
 _BLOCK = re.compile(r"^```\w+\n(?P<fenced>(?s:.*?))^```|(?:^    .*\n)+", re.MULTILINE)
 
