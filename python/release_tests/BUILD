@@ -60,6 +60,7 @@ SITES = [
     "lanes_test.py",
     "sync_seconds_test.py",
     "site_checks_test.py",
+    "site_forks_test.py",
     "site_restarts_test.py",
     "sites_test.py",
 ]

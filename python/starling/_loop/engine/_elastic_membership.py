@@ -2,6 +2,8 @@
 
 import contextlib
 import ctypes
+import functools
+import gc
 import math
 import os
 import weakref
@@ -35,9 +37,12 @@ def _leak_in_child() -> None:
     for membership in _open:
         ctypes.pythonapi.Py_IncRef(ctypes.py_object(membership.engine_members))
     _open.clear()
+    gc.freeze()  # Members that were closed or replaced may still await the collector.
 
 
-os.register_at_fork(after_in_child=_leak_in_child)
+@functools.cache
+def _protect_forks() -> None:
+    os.register_at_fork(after_in_child=_leak_in_child)
 
 
 class ElasticMembership(Membership, Communicator):
@@ -125,6 +130,7 @@ class ElasticMembership(Membership, Communicator):
         self.set_total(self._total)
         self.set_properties(self._properties)
         _open.add(self)
+        _protect_forks()
 
     def _open_lane(self, exchange_layout: ExchangeLayout, lane: LanePlan) -> _engine.LoopMembers:
         mesh = self._mesh
