@@ -35,11 +35,16 @@ FRAMEWORKS = [
 ]
 
 FRAMEWORK_SITES = [
+    "callbacks_test.py",
     "framework_labs_test.py",
     "framework_sites_test.py",
+    "sharded_frameworks_test.py",
 ]
 
-GPU_METHODS = ["gpu_methods_test.py"]
+GPU_METHODS = [
+    "gpu_frameworks_test.py",
+    "gpu_methods_test.py",
+]
 
 GPUS = [
     "advice_test.py",
@@ -102,7 +107,9 @@ release_test(
     name = "gpu_methods",
     srcs = GPU_METHODS,
     data = [
+        "framework_jobs.py",
         "gpus.py",
+        "sharded_jobs.py",
         "//docs:scripts",
         "//python:adapters",
         "//tools/referee:files",
@@ -127,6 +134,7 @@ release_test(
     data = [
         "framework_jobs.py",
         "framework_site_cases.py",
+        "sharded_jobs.py",
         "//docs:scripts",
         "//python:adapters",
     ],

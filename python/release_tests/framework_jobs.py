@@ -1,6 +1,7 @@
 """One small training at a site, written for each framework."""
 
 import dataclasses
+import functools
 import itertools
 import logging
 import os
@@ -36,16 +37,19 @@ def as_under_torchrun() -> None:
 
 
 class Model(lightning.LightningModule):
-    def __init__(self, see: Callable[[list[int]], None] = lambda _: None) -> None:
+    def __init__(self, see: Callable[[list[int]], None] = lambda _: None, spare: int = 0) -> None:
         super().__init__()
-        self.w, self.see = torch.nn.Parameter(torch.ones(4)), see
+        self.w, self.see = torch.nn.Parameter(torch.ones(4 + spare)), see
         self.metric: Callable[[], float] | None = None
         self.sgd = torch.optim.SGD([self.w], LR, 0.5)
         self.schedule = torch.optim.lr_scheduler.ExponentialLR(self.sgd, DECAY)
 
     def forward(self, labels: torch.Tensor) -> dict[str, torch.Tensor]:
         self.see(labels.tolist())
-        return {"loss": (X[labels] @ self.w - X[labels, 0].sin()).square().mean(), "logits": labels}
+        return {
+            "loss": (X[labels] @ self.w[:4] - X[labels, 0].sin()).square().mean(),
+            "logits": labels,
+        }
 
     def training_step(self, batch: torch.Tensor) -> Any:
         return self(batch)
@@ -71,6 +75,8 @@ class Job:
     examples: int = len(X)
     shuffle: bool = True
     has_teacher: bool = False  # a second wrapped model, which is not trained
+    is_plain: bool = False  # for a Trainer without Starling
+    spare_weights: int = 0
     loader_workers: int = 0
     metric: Callable[[int], float] | None = None  # by step, for early stopping and the best model
 
@@ -79,7 +85,7 @@ class Job:
         self.batches: dict[int, list[list[int]]] = {}
         self.seen: dict[str, Any] = {"batches": self.batches, "rates": {}, "evaluated": {}}
         self.step: Callable[[], int] = int  # as the framework counts
-        self.model = Model(self._see)
+        self.model = Model(self._see, self.spare_weights)
         self.loader = DataLoader(
             _numbers(self.examples), BATCH, self.shuffle, num_workers=self.loader_workers
         )
@@ -101,7 +107,7 @@ class Job:
 
     def _in_trainer(self) -> None:
         def on_step_end(*_: Any, **__: Any) -> None:
-            self.after_step(self, trainer.starling)
+            self.after_step(self, getattr(trainer, "starling", None))
 
         settings: dict[str, Any] = {
             "max_steps": self.total,
@@ -128,9 +134,9 @@ class Job:
         )
         rows = [{"labels": number} for number in range(self.examples)]
         optimizers = self.model.sgd, self.model.schedule
-        trainer = starling.hf.Trainer(
-            self.model, arguments, None, rows, rows[:2], optimizers=optimizers, **self.options
-        )
+        ours = functools.partial(starling.hf.Trainer, **self.options)
+        kind = transformers.Trainer if self.is_plain else ours
+        trainer = kind(self.model, arguments, None, rows, rows[:2], optimizers=optimizers)
         if metric := self.model.metric:
             trainer.compute_metrics = lambda _: {"metric": metric()}
             trainer.add_callback(transformers.EarlyStoppingCallback(PATIENCE))
@@ -153,7 +159,7 @@ class Job:
         trainer = lightning.Trainer(
             accelerator="cpu",
             devices=dist.get_world_size(),
-            strategy=starling.lightning.Strategy(**self.options),
+            strategy="ddp" if self.is_plain else starling.lightning.Strategy(**self.options),
             accumulate_grad_batches=PER_STEP,
             callbacks=[
                 lightning.pytorch.callbacks.LambdaCallback(on_train_batch_end=on_train_batch_end),

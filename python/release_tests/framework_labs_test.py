@@ -5,6 +5,7 @@ import io
 import itertools
 import multiprocessing
 import os
+import pathlib
 import signal
 import unittest
 
@@ -14,7 +15,7 @@ import starling.lightning
 import torch
 import transformers
 from apis import told
-from framework_jobs import EVALUATES, EVERY, PATIENCE, Job, Model, as_under_torchrun
+from framework_jobs import DECAY, EVALUATES, EVERY, LR, PATIENCE, Job, Model, as_under_torchrun
 from framework_site_cases import FRAMEWORKS, PROCESSES, TRAINERS, at_both, in_each, tiny_gpt
 from lightning.pytorch.loops.training_epoch_loop import _TrainingEpochLoop
 from lightning.pytorch.utilities.exceptions import SIGTERMException
@@ -153,6 +154,39 @@ class EarlyStoppingTest(unittest.TestCase):
         for seen in at_both(run, "a", site, (1, 1)):
             self.assertEqual(len(seen["batches"]), (2 + PATIENCE) * EVALUATES)
             self.assertTrue(seen["w"].equal(seen["evaluated"][2 * EVALUATES]))
+
+
+class CheckpointTest(unittest.TestCase):
+    @in_each(*FRAMEWORKS)
+    def test_a_site_writes_its_state_once_whatever_its_processes(self, framework, run):
+        def site(number, options):
+            def stop(job, api):
+                api.should_stop(len(job.batches) == EVERY)
+
+            if framework in TRAINERS:
+                options["steps_per_epoch"] = 100
+            os.makedirs(f"lab{number}", exist_ok=True)
+            Job(f"lab{number}/disk", 100, options, stop, spare_weights=size).run(framework)
+
+        size = 1 << 18
+        at_both(run, "a", site, (2, 4))
+        for lab in "lab0", "lab1":
+            files = [path for path in pathlib.Path(lab).rglob("*") if path.is_file()]
+            copies = sum(file.stat().st_size for file in files) / (4 * size)
+            # the model, SGD's momentum, the site's own weights, the anchor and the outer momentum
+            self.assertTrue(3 < copies < 5.2, copies)
+
+    @in_each(*TRAINERS)
+    def test_sites_continue_from_the_checkpoint_of_one_labs_plain_trainer(self, framework, run):
+        def site(number, options):
+            return Job(f"disk{number}", 10, options).run(framework)
+
+        run.start("plain", 1, lambda: Job("disk1", 4, {}, is_plain=True).run(framework))
+        run.results("plain")
+        first, second = at_both(run, "a", site, (1, 1))
+        self.assertEqual([list(first["batches"]), list(second["batches"])], [[*range(4, 10)]] * 2)
+        self.assertAlmostEqual(first["rates"][4], LR * DECAY**4)
+        self.assertTrue(first["w"].equal(second["w"]))
 
 
 class Stream(torch.utils.data.IterableDataset):

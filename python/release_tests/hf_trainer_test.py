@@ -1,5 +1,6 @@
 """starling.hf.Trainer against Hugging Face's own, and docs/own_loop under torchrun."""
 
+import functools
 import os
 import pathlib
 import re
@@ -19,6 +20,7 @@ import torch
 import torch.distributed as dist
 import transformers
 import trl
+from starling._loop._handle import TrainingHandle
 from starling._loop.engine._session import Session
 from transformers import GPT2Config, GPT2LMHeadModel
 
@@ -261,11 +263,51 @@ class TrainerTest(unittest.TestCase):
             trainer(
                 starling.hf.Trainer, "a", {"auto_find_batch_size": True}, method="methods/gossip"
             )
-        trained(transformers.Trainer, "ddp")
-        with self.assertRaisesRegex(starling.ConfigError, "starling_..pt is missing"):
-            trained(
-                starling.hf.Trainer, "a", checkpoint="ddp/checkpoint-4", method="methods/gossip"
-            )
+
+    @on(2)
+    def test_the_line_goes_in_and_out_in_mid_run(self):
+        ours = functools.partial(starling.hf.Trainer, method="methods/allreduce")
+        expected = trained(transformers.Trainer, "ddp").model
+        with told(None):
+            assert_same(trained(ours, "in", checkpoint="ddp/checkpoint-4").model, expected, 1e-5)
+        with told("has no state of the method"):
+            trained(ours, "a", checkpoint="ddp/checkpoint-4", method="methods/diloco")
+        trained(ours, "b", method="methods/diloco")
+        plain = trained(transformers.Trainer, "out", checkpoint="b/checkpoint-4")
+        self.assertEqual(plain.lr_scheduler.last_epoch, 8)
+        self.assertEqual({int(state["step"]) for state in plain.optimizer.state.values()}, {8})
+        self.assertNotIn("starling", plain.optimizer.param_groups[0])
+        trained(ours, "c", {"save_only_model": True})
+        expected = trained(transformers.Trainer, "d", checkpoint="c/checkpoint-4").model
+        with told("holds only the model"):
+            assert_same(trained(ours, "e", checkpoint="c/checkpoint-4").model, expected, 1e-5)
+
+    @on(2)
+    def test_a_longer_ddp_timeout_is_the_default_limit(self):
+        for of_script, overrides, expected in [
+            (1800, {}, 600),
+            (60, {}, 600),
+            (7200, {}, 7200),
+            (7200, {"mixing.timeout_seconds": 90}, 90),
+        ]:
+            settings = {"ddp_timeout": of_script}
+            made = trainer(starling.hf.Trainer, "a", settings, method="auto", set=overrides)
+            made.create_optimizer()
+            self.assertEqual(TrainingHandle(made.starling).facts.timeout, expected)
+
+    @on(2)
+    def test_callbacks_that_save_see_the_average_and_their_final_edits_are_named(self):
+        class Exports(transformers.TrainerCallback):
+            def on_save(self, args, state, control, model, **_):
+                seen.append(flat(model).clone())
+
+            def on_train_end(self, args, state, control, model, **_):
+                model.lm_head.weight.data += args.process_index
+
+        seen = []
+        with told("after the final average"):
+            trained(starling.hf.Trainer, "a", callbacks=[Exports()], method="methods/diloco")
+        assert_same(GPT2LMHeadModel.from_pretrained("a/checkpoint-4"), seen[0], 0)
 
 
 def torchrun(processes, script, *flags, folder):

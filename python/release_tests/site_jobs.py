@@ -68,7 +68,8 @@ def _work(name: str, rank: int, count: int, function: Callable[[], Any]) -> None
         os.rename(f"{name}.{rank}.new", f"{name}.{rank}.result")
     except BaseException:
         if not is_said(f"{name} dies"):
-            pathlib.Path(f"{name}.{rank}.error").write_text(f"{name}: {traceback.format_exc()}")
+            pathlib.Path(f"{name}.{rank}.new").write_text(f"{name}: {traceback.format_exc()}")
+            os.rename(f"{name}.{rank}.new", f"{name}.{rank}.error")
     time.sleep(_SECONDS)  # The job's other processes may still be receiving.
 
 

@@ -11,8 +11,9 @@ from typing import TYPE_CHECKING, Any
 
 import torch
 
-from starling import _nested, _warnings
-from starling._loop._handle import STATE_KEY
+from starling import _warnings
+from starling._loop._handle import replica_parts, restore_replica_parts
+from starling._loop._handle import steps_in as steps_in
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -21,17 +22,7 @@ if TYPE_CHECKING:
     from lightning.fabric.plugins import CheckpointIO
 
 _FOLDER = "starling_workers"
-
-
-def _is_group_with_steps(value: object) -> bool:
-    if not isinstance(value, dict) or "params" not in value:
-        return False
-    return isinstance(value.get(STATE_KEY), dict) and "steps" in value[STATE_KEY]
-
-
-def steps_in(value: object) -> list[int]:
-    """Returns the step of each state of Starling's that `value` holds, at any depth."""
-    return [group[STATE_KEY]["steps"] for group in _nested.search(value, _is_group_with_steps)]
+_REPLICA = "starling_replica"
 
 
 def warn_of_steps(
@@ -44,6 +35,22 @@ def warn_of_steps(
         f"{file} is of step {here}, and the rest of its checkpoint of step {there}: a save has "
         f"failed, or the file is left from another one. {consequence}"
     )
+
+
+def of_replica(state: object) -> dict[str, Any] | None:
+    """Returns the small file that replaces `state` at a site whose first process saves its own."""
+    parts = replica_parts(state)
+    return {_REPLICA: parts} if parts else None
+
+
+def is_of_replica(content: object) -> bool:
+    return isinstance(content, dict) and _REPLICA in content
+
+
+def restore_replica(file: "str | Path", content: dict[str, Any], of_first: object) -> None:
+    parts = content[_REPLICA]
+    if not restore_replica_parts(of_first, parts):
+        warn_of_steps(file, [part["steps"] for part in parts], steps_in(of_first), "It is ignored")
 
 
 @contextlib.contextmanager
@@ -86,15 +93,19 @@ def filesystem_of(path: "str | Path") -> tuple["AbstractFileSystem", str]:
         return fsspec.filesystem("file"), str(path)
 
 
-def _worker_paths(path: "str | Path", rank: int) -> list[str]:
-    """Returns where a file is written, and where release 36e5f7e9 wrote it."""
-    beside = f"{path}.worker{rank}"
-    folder, name = os.path.split(beside)
-    return [os.path.join(folder, _FOLDER, name), beside]
+def path_of(path: "str | Path", rank: int) -> str:
+    folder, name = os.path.split(f"{path}.worker{rank}")
+    return os.path.join(folder, _FOLDER, name)
+
+
+def in_folder(folder: str, rank: int) -> str:
+    """Returns a process's file in a checkpoint of Accelerate or the Trainer."""
+    return os.path.join(folder, f"starling_{rank}.pt")
 
 
 def _existing_paths(path: "str | Path", rank: int) -> list[str]:
-    files = _worker_paths(path, rank) if rank > 0 else []
+    # Release 36e5f7e9 wrote the second.
+    files = [path_of(path, rank), f"{path}.worker{rank}"] if rank > 0 else []
     return [file for file in files if filesystem_of(file)[0].exists(file)]
 
 
@@ -109,7 +120,8 @@ def save(
         return
     worker_state = {key: value for key, value in checkpoint.items() if steps_in(value)}
     if worker_state:
-        io.save_checkpoint(worker_state, _worker_paths(path, rank)[0], options)
+        content = of_replica(worker_state) or worker_state
+        io.save_checkpoint(content, path_of(path, rank), options)
 
 
 def load(
@@ -125,6 +137,9 @@ def load(
     for candidate in candidates:
         for file in _existing_paths(candidate, rank):
             worker_state = read(file)
+            if is_of_replica(worker_state):
+                restore_replica(file, worker_state, checkpoint)
+                return checkpoint
             worker_steps = steps_in(worker_state)
             checkpoint_steps = steps_in([checkpoint.get(key) for key in worker_state])
             if worker_steps == checkpoint_steps:

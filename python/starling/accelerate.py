@@ -1,23 +1,24 @@
 """Hugging Face's Accelerate, with one of Starling's methods in place of DistributedDataParallel."""
 
-import contextlib
 import functools
-import inspect
-import os
 from typing import TYPE_CHECKING, Any
 
 import torch
 from torch.nn.parallel import DistributedDataParallel
 
-from starling import _config, _torch_internals, _warnings, _worker_files
+from starling import _config, _torch_internals, _warnings
 from starling._comm import _worker_mesh
 from starling._comm._terms import Term
 from starling._errors import ConfigError
-from starling._frameworks._accelerator import averaged_for, in_place_of_ddp, warn_if_dispatched
+from starling._frameworks import _accelerate_fsdp
+from starling._frameworks._accelerate_checkpoints import (
+    checkpoint_each_shard,
+    checkpoint_each_worker,
+)
+from starling._frameworks._accelerator import in_place_of_ddp, warn_if_dispatched
 from starling._loop._data_parallel import DataParallel
-from starling._loop._handle import TrainingHandle, unwrapped_optimizer
 from starling._sites import _loaders
-from starling._sites._site import Site, to_average_for_saving
+from starling._sites._site import Site
 
 if TYPE_CHECKING:
     from accelerate import Accelerator
@@ -100,87 +101,20 @@ def _check_wrapped(accelerator: "Accelerator", model: torch.nn.Module) -> None:
         _warnings.warn(f"{problem}. If it is not to be trained, call its requires_grad_(False)")
 
 
-def _worker_file(accelerator: "Accelerator", folder: str) -> str:
-    return os.path.join(folder, f"starling_{accelerator.process_index}.pt")
-
-
-def _states_of_process_0(folder: str, count: int) -> list[dict[str, Any]]:
-    names = [f"optimizer_{i}.bin" if i else "optimizer.bin" for i in range(count)]
-    files = [os.path.join(folder, name) for name in names]
-    return [torch.load(file, map_location="cpu", weights_only=True) for file in files]
-
-
-def _load_worker_file(accelerator: "Accelerator", folder: str) -> None:
-    file = _worker_file(accelerator, folder)
-    states = _worker_files.read_worker_state(file)
-    if states is None:
-        return
-    rank0_states = _states_of_process_0(folder, len(states))
-    worker_steps = _worker_files.steps_in(states)
-    rank0_steps = _worker_files.steps_in(rank0_states)
-    if worker_steps != rank0_steps:
-        _worker_files.warn_of_steps(file, worker_steps, rank0_steps, "It is ignored")
-        # Workers match their loads by counting them, so none may skip one.
-        states = rank0_states
-    for optimizer, state in zip(accelerator._optimizers, states, strict=True):
-        unwrapped_optimizer(optimizer).load_state_dict(state)
-
-
-def _checkpoint_each_worker(accelerator: "Accelerator", wrappers: list[DataParallel]) -> None:
-    """Adds each worker's state to save_state() and load_state(), which cover only process 0."""
-    loaded_folders: list[str] = []
-    original_save = accelerator.save_state
-    original_load = accelerator.load_state
-    save_stack: contextlib.ExitStack | None = None
-
-    def have_worker_state() -> bool:
-        return any(TrainingHandle(wrapper).has_worker_state for wrapper in wrappers)
-
-    def averaged() -> contextlib.AbstractContextManager[None]:
-        models = to_average_for_saving(wrappers) if have_worker_state() else []
-        return averaged_for("accelerator.save_state()", models)
-
-    def save(_: object, weights: list[dict[str, Any]], folder: str) -> None:
-        if not have_worker_state():
-            return
-        if save_stack is None:  # The call has not come through save_state below.
-            with averaged():
-                for state_dict in weights:  # They share the models' memory.
-                    # Tied weights share one copy, so that they stay tied.
-                    copies: dict[tuple[int, torch.Size], torch.Tensor] = {}
-                    for name, tensor in state_dict.items():
-                        key = tensor.data_ptr(), tensor.shape
-                        state_dict[name] = copies.setdefault(key, tensor.clone())
-        states = [optimizer.state_dict() for optimizer in accelerator._optimizers]
-        file = _worker_file(accelerator, folder)
-        with contextlib.ExitStack() as hook_stack:
-            (save_stack or hook_stack).enter_context(_worker_files.replacing(file, states))
-
-    @functools.wraps(original_save)
-    def save_state(*arguments: Any, **options: Any) -> Any:
-        nonlocal save_stack
-        # The average comes first: Accelerate deletes old checkpoints before it calls any hook.
-        with averaged():
-            try:
-                with contextlib.ExitStack() as save_stack:
-                    return original_save(*arguments, **options)
-            finally:
-                save_stack = None
-
-    @functools.wraps(original_load)
-    def load_state(*arguments: Any, **options: Any) -> Any:
-        result = original_load(*arguments, **options)
-        _load_worker_file(accelerator, loaded_folders.pop())
-        if accelerator._starling_site:
-            accelerator._starling_site.after_load()
-        return result
-
-    accelerator.register_save_state_pre_hook(save)
-    accelerator.register_load_state_pre_hook(lambda _, folder: loaded_folders.append(folder))
-    accelerator.load_state = load_state
-    # A script's override may move or upload the folder, which must be complete by then.
-    if inspect.ismethod(original_save) and original_save.__module__.startswith("accelerate."):
-        accelerator.save_state = save_state
+def _prepare_shards(
+    accelerator: "Accelerator", objects: tuple[object, ...], options: dict[str, Any]
+) -> Any:
+    is_site = options.get("site") is not None
+    with _accelerate_fsdp.sharding_inside_workers(accelerator, is_site):
+        prepared = accelerator.prepare(*objects)
+    options.setdefault("group", _accelerate_fsdp.worker_group(accelerator, is_site))
+    for model in [prepared] if len(objects) == 1 else prepared:
+        if isinstance(model, torch.nn.Module) and any(p.requires_grad for p in model.parameters()):
+            module = accelerator.unwrap_model(model, keep_torch_compile=False)
+            wrapper = DataParallel(module, **options)
+            _accelerate_fsdp.add_wrapper_methods(module, wrapper)
+            accelerator._starling_wrappers.append(wrapper)
+    return prepared
 
 
 def prepare(
@@ -194,6 +128,9 @@ def prepare(
     `accelerator.save_state` then saves the average as the model, and a file with each worker's own
     state, from which `load_state` resumes exactly. All processes must call it.
 
+    With FSDP2 it returns the sharded model itself, which has the wrapper's methods, and the wrapper
+    as `starling`. Without `site`, the `dp_replicate_size` of the parallelism_config counts workers.
+
     Args:
         accelerator: An `accelerate.Accelerator` for several GPUs or CPU processes.
         *objects: What `accelerator.prepare` takes.
@@ -201,25 +138,32 @@ def prepare(
         **options: Further arguments of `starling.DataParallel`, such as `set` and `site`. At a
             site, loaders that shuffle follow the site and the step, unless `own_sampler=True`.
     """
+    _accelerate_fsdp.check(accelerator, is_site=options.get("site") is not None)
+    is_sharded = _accelerate_fsdp.is_on(accelerator)
     kind = accelerator.distributed_type.value
-    if not kind.startswith("MULTI_") or getattr(accelerator, "parallelism_config", None):
+    has_ddp = kind.startswith("MULTI_") and not getattr(accelerator, "parallelism_config", None)
+    if not (has_ddp or is_sharded):
         raise ConfigError(
             f"Starling takes the place of DistributedDataParallel, and this Accelerator is {kind}; "
-            "start several processes, without DeepSpeed, FSDP or a parallelism_config"
+            "start several processes, and give a parallelism_config only with FSDP2"
         )
     _torch_internals.expect(_NEEDS, _TESTED)
     if not hasattr(accelerator, "_starling_wrappers"):
         accelerator._starling_wrappers = []
         accelerator._starling_site = None
-        _checkpoint_each_worker(accelerator, accelerator._starling_wrappers)
+        add_checkpoints = checkpoint_each_shard if is_sharded else checkpoint_each_worker
+        add_checkpoints(accelerator, accelerator._starling_wrappers)
         _watch_loaders(accelerator, accelerator._starling_wrappers)
     site = Site.from_options(options)
     if site and not accelerator._starling_site:
         accelerator._starling_site = site
         _prepare_for_site(accelerator, site)
     first_new = len(accelerator._starling_wrappers)
-    with in_place_of_ddp(accelerator._starling_wrappers, method=method, **options):
-        prepared = accelerator.prepare(*objects)
+    if is_sharded:
+        prepared = _prepare_shards(accelerator, objects, {"method": method, **options})
+    else:
+        with in_place_of_ddp(accelerator._starling_wrappers, method=method, **options):
+            prepared = accelerator.prepare(*objects)
     if site:
         for wrapper in accelerator._starling_wrappers[first_new:]:
             accelerator._starling_site.attach(wrapper)

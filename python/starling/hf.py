@@ -3,19 +3,21 @@
 import contextlib
 import functools
 import os
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 import torch
 import transformers
 from transformers.trainer_utils import get_last_checkpoint
 
-from starling import _config, _loader_workers, _torch_internals, _warnings, _worker_files
+from starling import _config, _loader_workers, _torch_internals, _worker_files
 from starling._comm._script_collectives import warn_of_option
 from starling._errors import ConfigError
+from starling._frameworks import _accelerate_fsdp, _hf_checkpoints
 from starling._frameworks._accelerator import averaged_for, in_place_of_ddp, warn_if_dispatched
-from starling._frameworks._hf_checkpoints import complete_checkpoint
+from starling._frameworks._callback_edits import CallbackEdits
 from starling._frameworks._hf_site_loop import LAUNCH_ADVICE, NO_FOLDER, SiteLoop
+from starling._frameworks._shard_files import ShardFiles, plain_optimizers
 from starling._loop._data_parallel import DataParallel
 from starling._loop._handle import TrainingHandle, declare_timeout, unwrapped_optimizer
 from starling._loop._optimizer import Optimizer
@@ -38,6 +40,7 @@ _NEEDS = [
     ("transformers:Trainer", "_load_best_model", "the best model may be averaged with others"),
     ("transformers:Trainer", "create_accelerator_and_postprocess", "training will fail"),
     ("transformers:Trainer", "_save_checkpoint", "enable_jit_checkpoint will fail"),
+    ("transformers:Trainer", "_maybe_log_save_evaluate", "on_save sees one worker's model"),
     (
         "transformers.trainer_jit_checkpoint:JITCheckpointCallback.__init__",
         "jit_manager",
@@ -45,6 +48,7 @@ _NEEDS = [
     ),
     ("accelerate:Accelerator", "prepare_model no_sync", "training will fail"),
 ]
+_FSDP_NEEDS = [("accelerate:Accelerator", "_prepare_fsdp2", "FSDP2")]
 _SITE_NEEDS = [
     ("transformers:Trainer", "_run_epoch _load_rng_state get_resumed_dataloader", "site="),
     (
@@ -135,8 +139,11 @@ class _StarlingCallback(transformers.TrainerCallback):
 
     def on_train_end(self, *_: object, **__: object) -> None:
         run = self._trainer.starling
-        if isinstance(run, Optimizer) and not self._trainer._options.get("legacy"):
+        if run is None or self._trainer._options.get("legacy"):
+            return
+        if isinstance(run, Optimizer):
             run.average()
+        self._trainer._final_edits = CallbackEdits(run)
 
 
 class Trainer(transformers.Trainer):
@@ -148,12 +155,14 @@ class Trainer(transformers.Trainer):
     A checkpoint holds that average, and a file with each worker's own state. `train` ends with the
     average in every worker.
 
+    With FSDP2 and without `site`, the `dp_replicate_size` of the parallelism_config counts workers.
+
     Args:
         method: A recipe's name, a config file or a dict, as for `starling.Optimizer`.
         set: Overrides by path, such as `{"mixing.every_steps": 100}`.
         legacy: As for `starling.Optimizer`. `train` then leaves each worker its own model.
-        site: A folder of `starling sites`. The job is then one worker, with DDP inside. Its
-            checkpoints hold the average only in steps that evaluate, and at the end.
+        site: A folder of `starling sites`. The job is then one worker, with DDP or FSDP2 inside.
+            Its checkpoints hold the average only in steps that evaluate, and at the end.
         run_name: As for `starling.Optimizer`.
         own_sampler: Keeps the Trainer's order of examples at a site, as for private data.
         equal_weights: With `site`, gives all sites the same weight in an outer step. By default
@@ -174,6 +183,9 @@ class Trainer(transformers.Trainer):
     optimizer: Any
     starling: Optimizer | DataParallel | None = None
     _site_loop: SiteLoop | None = None
+    _averages_tokens_in_worker = False
+    _until_saved: contextlib.ExitStack | None = None  # It spans a checkpoint and its callbacks.
+    _final_edits: CallbackEdits | None = None
 
     def __init__(
         self,
@@ -222,11 +234,12 @@ class Trainer(transformers.Trainer):
         self.callback_handler.callbacks.insert(0, _StarlingCallback(self))
 
     def _refuse_unsupported(self) -> None:
+        _accelerate_fsdp.check(self.accelerator, is_site=self._site_loop is not None)
+        if self.is_fsdp_enabled:
+            _torch_internals.require(_FSDP_NEEDS, "accelerate 1.16")
         unsupported = {
-            "deepspeed": self.is_deepspeed_enabled,
-            "fsdp": self.is_fsdp_enabled,
             "auto_find_batch_size": self.args.auto_find_batch_size,
-            "a model that is sharded over processes": any(
+            "a model that is sharded over processes already; leave that to fsdp=True": any(
                 hasattr(parameter, "to_local") for parameter in self.model.parameters()
             ),
         }
@@ -255,7 +268,29 @@ class Trainer(transformers.Trainer):
             site.attach(wrappers[0])
         return model
 
+    def _start_after_sharding(self) -> None:
+        """Starts the method after FSDP2, which replaces the optimizer's parameters."""
+        accelerator = self.accelerator
+
+        def prepare(*objects: object) -> object:
+            is_site = self._site_loop is not None
+            with _accelerate_fsdp.sharding_inside_workers(accelerator, is_site):
+                prepared = type(accelerator)._prepare_fsdp2(accelerator, *objects)
+            if not any(one is self.optimizer for one in objects):
+                return prepared
+            self._options["group"] = _accelerate_fsdp.worker_group(accelerator, is_site)
+            if self._site_loop:
+                self.starling = DataParallel(self.model, method=self._method, **self._options)
+                self._site_loop.site.attach(self.starling)
+            self._optimizer()
+            return prepared
+
+        accelerator._prepare_fsdp2 = prepare
+
     def _bypass_ddp(self) -> None:
+        if _accelerate_fsdp.is_on(self.accelerator):
+            self._start_after_sharding()
+            return
         original_prepare = self.accelerator.prepare_model
         original_no_sync = self.accelerator.no_sync
 
@@ -296,14 +331,27 @@ class Trainer(transformers.Trainer):
             self.optimizer.optimizer = optimizer
         # Counting the tokens of all workers would make them wait for each other in every step.
         if not TrainingHandle(optimizer).facts.workers_are_equal:
+            self._averages_tokens_in_worker |= (
+                self.is_fsdp_enabled and self.args.average_tokens_across_devices
+            )
             self.args.average_tokens_across_devices = False
         return optimizer
+
+    def get_batch_samples(self, *arguments: Any, **options: Any) -> Any:
+        batches, tokens = super().get_batch_samples(*arguments, **options)
+        if self._averages_tokens_in_worker and tokens is not None:
+            group = self._options["group"]
+            total = torch.as_tensor(tokens, device=self.args.device)
+            torch.distributed.all_reduce(total, group=group)
+            tokens = total / group.size()  # FSDP2 divides the gradient by as many.
+        return batches, tokens
 
     def create_optimizer(self, *arguments: Any, **options: Any) -> torch.optim.Optimizer:
         # A second train() keeps the optimizer, unless it has a new model.
         if self.starling is None or self.optimizer is None:
             super().create_optimizer(*arguments, **options)
-            self._optimizer()
+            if not self.is_fsdp_enabled:
+                self._optimizer()
         return self.optimizer
 
     def train(self, *arguments: Any, **options: Any) -> "TrainOutput":
@@ -313,13 +361,17 @@ class Trainer(transformers.Trainer):
             arguments = self._complete(arguments[0]), *arguments[1:]
         elif self._site_loop and "resume_from_checkpoint" in options:
             options["resume_from_checkpoint"] = self._complete(options["resume_from_checkpoint"])
-        return super().train(*arguments, **options)
+        self._final_edits = None
+        output = super().train(*arguments, **options)
+        if self._final_edits is not None:
+            self._final_edits.warn_if_final()
+        return output
 
     def _complete(self, checkpoint: object) -> object:
         if checkpoint is True:
             checkpoint = get_last_checkpoint(self.args.output_dir) or checkpoint
         if isinstance(checkpoint, str | os.PathLike):
-            return complete_checkpoint(checkpoint)
+            return _hf_checkpoints.complete_checkpoint(checkpoint)
         return checkpoint
 
     def set_initial_training_values(
@@ -362,10 +414,35 @@ class Trainer(transformers.Trainer):
             return super().predict(*arguments, **options)
 
     def save_model(self, *arguments: Any, **options: Any) -> None:
-        with self._averaged("save_model"):
+        with self._averaged("save_model"), contextlib.ExitStack() as stack:
+            # With a sharded state dict, the Trainer would write nothing for from_pretrained.
+            if self.is_fsdp_enabled and not options.get("_internal_call"):
+                plugin = self.accelerator.state.fsdp_plugin
+                stack.callback(setattr, plugin, "state_dict_type", plugin.state_dict_type)
+                plugin.state_dict_type = "FULL_STATE_DICT"
             super().save_model(*arguments, **options)
 
+    def _maybe_log_save_evaluate(self, *arguments: Any, **options: Any) -> None:
+        try:
+            with contextlib.ExitStack() as self._until_saved:
+                super()._maybe_log_save_evaluate(*arguments, **options)
+        finally:
+            self._until_saved = None
+
+    def _save_checkpoint(self, *arguments: Any, **options: Any) -> None:
+        run = self.starling
+        with contextlib.ExitStack() as own_stack:
+            # A callback may save inside an evaluation, whose average ends first.
+            if run and not (TrainingHandle(run).is_inside_averaged or self._options.get("legacy")):
+                stack = self._until_saved or own_stack
+                stack.enter_context(self._averaged("save_model"))
+                if TrainingHandle(run).is_inside_averaged:
+                    stack.callback(CallbackEdits(run).warn_if_lost)
+            super()._save_checkpoint(*arguments, **options)
+
     def _load_best_model(self) -> None:
+        if self.starling is not None:
+            TrainingHandle(self.starling).reshard()
         super()._load_best_model()
         # All workers have this model now. Push-sum would still average its own numerators.
         if isinstance(self.starling, Optimizer):
@@ -373,47 +450,53 @@ class Trainer(transformers.Trainer):
             self.optimizer = TrainingHandle(self.starling).inner_optimizer
             self.starling = None
 
-    def _worker_file(self, folder: str) -> str:
-        return os.path.join(folder, f"starling_{self.args.process_index}.pt")
+    def _torch_optimizer(self) -> torch.optim.Optimizer:
+        optimizer = self._optimizer()
+        if isinstance(optimizer, Optimizer):
+            optimizer = TrainingHandle(optimizer).inner_optimizer
+        return optimizer
+
+    def _shard_files(self, folder: str) -> ShardFiles:
+        shards = torch.distributed.get_world_size(self._options["group"])
+        path_of = functools.partial(_worker_files.in_folder, folder)
+        return ShardFiles(path_of, [self._torch_optimizer()], shards)
+
+    @contextlib.contextmanager
+    def _as_plain_trainer(self) -> Iterator[None]:
+        prepared = self.optimizer
+        plain = self._torch_optimizer()
+        self.optimizer = plain
+        try:
+            with plain_optimizers([plain]):
+                yield
+        finally:
+            self.optimizer = prepared
 
     def _save_optimizer_and_scheduler(self, output_dir: str) -> None:
-        assert self.lr_scheduler is not None
-        os.makedirs(output_dir, exist_ok=True)
-        state = {
-            "optimizer": self._optimizer().state_dict(),
-            "scheduler": self.lr_scheduler.state_dict(),
-            "global_step": self.state.global_step,
-        }
-        with _worker_files.replacing(self._worker_file(output_dir), state):
-            pass
+        if self.is_fsdp_enabled:
+            files = self._shard_files(output_dir)
+            with files.saving(files.content()), self._as_plain_trainer():
+                super()._save_optimizer_and_scheduler(output_dir)
+        else:
+            _hf_checkpoints.save(self, self._optimizer(), output_dir)
         # Rank 0 deletes older checkpoints next, which must wait until this one is complete.
         self.accelerator.wait_for_everyone()
 
     def _load_optimizer_and_scheduler(self, checkpoint: str | None) -> None:
         if checkpoint is None:
             return
-        file = self._worker_file(checkpoint)
-        if not os.path.exists(file):  # A run with fewer workers has saved it.
-            file = os.path.join(checkpoint, "starling_0.pt")
-        if not os.path.exists(file):
-            raise ConfigError(
-                f"{file} is missing: resuming needs a checkpoint of starling.hf.Trainer; to start "
-                "from its weights, load the model with from_pretrained"
-            )
-        state = _worker_files.read_worker_state(file)
-        state_file = os.path.join(checkpoint, "trainer_state.json")
-        if os.path.exists(state_file):
-            step = transformers.TrainerState.load_from_json(state_file).global_step
-            worker_step = state.get("global_step", step)
-            if worker_step != step:
-                _worker_files.warn_of_steps(
-                    file, [worker_step], [step], "Prefer another checkpoint"
-                )
+        load_plain = functools.partial(super()._load_optimizer_and_scheduler, checkpoint)
+        if self.is_fsdp_enabled:
+            has_method = self._shard_files(checkpoint).load(load_plain)
+            _hf_checkpoints.load_scheduler(self, checkpoint)
         else:
-            _warnings.warn(f"{state_file} is missing, so the save may not have finished")
-        self._optimizer().load_state_dict(state["optimizer"])
-        assert self.lr_scheduler is not None
-        self.lr_scheduler.load_state_dict(state["scheduler"])
+            has_method = _hf_checkpoints.load(self, self._optimizer(), checkpoint)
+            if not has_method:
+                with self._as_plain_trainer():
+                    load_plain()
+                _hf_checkpoints.load_scheduler(self, checkpoint)
+        if not (has_method or self._site_loop):  # A site's method starts with its loop.
+            TrainingHandle(self._optimizer()).start_at(_hf_checkpoints.saved_step(checkpoint))
 
 
 def attach(trainer: _T, method: _config.Config, **options: Any) -> _T:

@@ -1,26 +1,29 @@
 """A strategy for Lightning, with one of Starling's methods in place of DistributedDataParallel."""
 
 import contextlib
+import functools
 import os
 import re
-from collections.abc import Iterable, Mapping
+from inspect import signature
 from typing import TYPE_CHECKING, Any, cast
 
 import torch
+from torch.distributed.device_mesh import init_device_mesh
 
-from starling import _config, _loader_workers, _torch_internals, _worker_files
-from starling._comm._script_collectives import warn_of_option
+from starling import _config, _torch_internals, _worker_files
+from starling._errors import ConfigError
 from starling._frameworks._lightning_package import pl
-from starling._frameworks._lightning_signals import DeferredSignalHandlers
-from starling._frameworks._lightning_site_loop import SiteLoop
+from starling._frameworks._lightning_strategy import MethodStrategy
+from starling._frameworks._shard_files import ShardFiles, plain_optimizers
 from starling._loop._data_parallel import DataParallel
 from starling._loop._handle import TrainingHandle
+from starling._sites._sampler import check_count
 from starling._sites._site import Site
 
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from lightning.pytorch import LightningModule, Trainer
+    from lightning.pytorch import Trainer
 
 _TESTED = "lightning 2.6"
 _TRAINER = pl.__name__
@@ -40,6 +43,17 @@ _SITE_NEEDS = [
     (f"{_LOOP}.__init__", "_batches_that_stepped", "site="),
     (f"{_TRAINER}.loops.fit_loop:_FitLoop.__init__", "_data_fetcher", "site="),
 ]
+_FSDP_NEEDS = [
+    (
+        f"{_TRAINER}.strategies:ModelParallelStrategy.setup_environment",
+        "_data_parallel_size _device_mesh",
+        "FSDP2",
+    ),
+]
+if TYPE_CHECKING or hasattr(pl.strategies, "ModelParallelStrategy"):
+    _ShardingStrategy = pl.strategies.ModelParallelStrategy
+else:
+    _ShardingStrategy = pl.strategies.ParallelStrategy
 
 
 def _resolve_hpc_checkpoint(path: "str | Path") -> "str | Path":
@@ -61,11 +75,15 @@ def _resolve_hpc_checkpoint(path: "str | Path") -> "str | Path":
     return os.path.join(folder, max(checkpoints, key=versions.__getitem__))
 
 
-def _detached(value: object) -> object:
-    return value.detach() if isinstance(value, torch.Tensor) else value
+def _site_of(options: dict[str, Any]) -> Site | None:
+    _torch_internals.expect(_NEEDS, _TESTED)
+    site = Site.from_options(options, has_epochs=True)
+    if site:
+        _torch_internals.require(_SITE_NEEDS, _TESTED)
+    return site
 
 
-class Strategy(pl.strategies.DDPStrategy):
+class Strategy(MethodStrategy, pl.strategies.DDPStrategy):
     """A Lightning strategy that trains with a Starling method, in place of `strategy="ddp"`.
 
         Trainer(strategy=starling.lightning.Strategy("methods/diloco"), devices=4)
@@ -82,47 +100,13 @@ class Strategy(pl.strategies.DDPStrategy):
     """
 
     def __init__(self, method: _config.Config, **options: Any) -> None:
-        _torch_internals.expect(_NEEDS, _TESTED)
-        self._site = Site.from_options(options, has_epochs=True)
-        if self._site:
-            _torch_internals.require(_SITE_NEEDS, _TESTED)
-        self._site_loop: SiteLoop | None = None  # during fit()
-        super().__init__(method=method, **options)
-        self._last_outputs: dict[str, Any] = {"loss": torch.zeros(())}  # for idle steps
-        self._in_validation = contextlib.ExitStack()
-        self._signals: DeferredSignalHandlers | None = None
-
-    @property
-    def _connected_module(self) -> "LightningModule":
-        assert self.lightning_module is not None
-        return self.lightning_module
-
-    def setup_environment(self) -> None:
-        super().setup_environment()
-        _loader_workers.protect()
-        # setup() is too late: the module's setup hook runs first, and may ask for the batch count.
-        if self._site:
-            trainer = self._connected_module.trainer
-            if trainer.state.fn == "fit":
-                self._site_loop = SiteLoop(trainer, self._site)
+        site = _site_of(options)
+        super().__init__(site, method=method, **options)
 
     def setup(self, trainer: "Trainer") -> None:
         super().setup(trainer)
-        if self._site and self._site_loop:
-            model = cast(DataParallel, self.model)
-            self._site.attach(model)
-            if getattr(self.precision_plugin, "scaler", None) is not None:  # It needs gradients.
-                TrainingHandle(model).forbid_idle_steps()
-            self._signals = DeferredSignalHandlers(trainer, model)
-            self._site_loop.patch_loops(self._signals)
-        # If Lightning lacks one of _NEEDS, the user has been warned and its handlers stay in place.
-        elif isinstance(self.model, DataParallel) and self.world_size > 1:
-            has_local_steps = TrainingHandle(self.model).facts.every_steps > 1
-            syncs = any(isinstance(one, torch.nn.SyncBatchNorm) for one in self.model.modules())
-            if has_local_steps and syncs and self.is_global_zero:
-                warn_of_option("sync_batchnorm=True")
-            with contextlib.suppress(AttributeError):
-                self._signals = DeferredSignalHandlers(trainer, self.model)
+        if isinstance(self.model, DataParallel):
+            self._attach(trainer, self.model)
 
     def _setup_model(self, model: torch.nn.Module) -> DataParallel:
         return DataParallel(model, device_ids=self.determine_ddp_device_ids(), **self._ddp_kwargs)
@@ -130,70 +114,9 @@ class Strategy(pl.strategies.DDPStrategy):
     def pre_backward(self, closure_loss: torch.Tensor) -> None:
         pass  # DDPStrategy would prepare DDP's reducer here.
 
-    def process_dataloader(self, dataloader: object) -> object:
-        if self._site_loop and self._connected_module.trainer.training:
-            return self._site_loop.prepare_loader(cast(Iterable[object], dataloader))
-        return dataloader
-
-    def _averaged(self, evaluates: bool = False) -> contextlib.AbstractContextManager[object]:
-        if self._site_loop:
-            return self._site_loop.averaged(evaluates)
-        if not isinstance(self.model, DataParallel):  # Only fit() wraps the model.
-            return contextlib.nullcontext()
-        trainer = self._connected_module.trainer
-        is_in_mid_run = (
-            TrainingHandle(self.model).is_auto
-            and not trainer.should_stop
-            and 0 < trainer.global_step < trainer.estimated_stepping_batches
-        )
-        return self.model.averaged(exact=not is_in_mid_run)
-
-    def training_step(self, *arguments: Any, **options: Any) -> Any:
-        elastic_loop = self._site_loop and self._site_loop.elastic_loop
-        if not elastic_loop or not TrainingHandle(cast(DataParallel, self.model)).is_auto:
-            return super().training_step(*arguments, **options)
-        if elastic_loop.is_idle_step:
-            # Backward then reaches no parameter, so the optimizer's step() only mixes.
-            loss = self._last_outputs["loss"].detach().to(self.root_device).requires_grad_()
-            return {**self._last_outputs, "loss": loss}
-        outputs = super().training_step(*arguments, **options)
-        if outputs is not None:
-            named = outputs if isinstance(outputs, Mapping) else {"loss": outputs}
-            self._last_outputs = {name: _detached(value) for name, value in named.items()}
-        return outputs
-
-    def on_validation_start(self) -> None:
-        self._in_validation.enter_context(self._averaged(evaluates=True))
-
-    def on_validation_end(self) -> None:
-        self._in_validation.close()
-
-    def on_train_end(self) -> None:
-        if self._site_loop and self._site_loop.elastic_loop:
-            self._site_loop.finish(self._load_weights)
-        else:
-            cast(DataParallel, self.model).average()
-
     def _load_weights(self, path: str) -> None:
         checkpoint = self.checkpoint_io.load_checkpoint(path, weights_only=False)
         self.load_model_state_dict(checkpoint, self._connected_module.strict_loading)
-
-    def teardown(self) -> None:
-        self._in_validation.close()
-        site_loop = self._site_loop
-        self._site_loop = None
-        if site_loop is not None:
-            site_loop.close()
-        if self._signals is not None:
-            self._signals.close()
-            self._signals = None
-        super().teardown()
-
-    def lightning_module_state_dict(self) -> dict[str, Any]:
-        with self._averaged():
-            state = super().lightning_module_state_dict()
-            state.update({k: v.clone() for k, v in state.items() if isinstance(v, torch.Tensor)})
-        return state
 
     def save_checkpoint(
         self, checkpoint: dict[str, Any], filepath: "str | Path", storage_options: object = None
@@ -216,3 +139,111 @@ class Strategy(pl.strategies.DDPStrategy):
     def remove_checkpoint(self, filepath: "str | Path") -> None:
         super().remove_checkpoint(filepath)
         _worker_files.remove(self.checkpoint_io, filepath, self.global_rank)
+
+
+class ModelParallelStrategy(MethodStrategy, _ShardingStrategy):
+    """Takes the place of Lightning's ModelParallelStrategy, with FSDP2 inside each worker.
+
+        Trainer(strategy=starling.lightning.ModelParallelStrategy("auto", dp_replicate_size=2))
+
+    The module's `configure_model` calls `fully_shard` with `self.device_mesh["data_parallel"]`,
+    which has the processes of one worker. Everything else is as with `Strategy`.
+
+    Args:
+        method: A recipe's name, a config file or a dict, as for `starling.Optimizer`.
+        dp_replicate_size: The number of workers. With `site` the whole job is one.
+        **options: Lightning's `save_distributed_checkpoint`, `process_group_backend` and `timeout`,
+            and those of Starling's that `Strategy` takes.
+    """
+
+    def __init__(
+        self, method: _config.Config, *, dp_replicate_size: int = 1, **options: Any
+    ) -> None:
+        _torch_internals.require(_FSDP_NEEDS, _TESTED)
+        check_count("dp_replicate_size", dp_replicate_size)
+        site = _site_of(options)
+        if site and dp_replicate_size > 1:
+            raise ConfigError("with site= the whole job is one worker; leave out dp_replicate_size")
+        if options.setdefault("tensor_parallel_size", 1) != 1:
+            raise ConfigError("Starling's ModelParallelStrategy supports no tensor_parallel_size")
+        names = signature(_ShardingStrategy).parameters.keys() & options.keys()
+        super().__init__(site, **{name: options.pop(name) for name in names})
+        self._workers = dp_replicate_size
+        self._starling_options = {"method": method, **options}
+
+    def setup_environment(self) -> None:
+        # Lightning's own mesh spans all processes, among which it divides the examples.
+        processes = self.num_nodes * self.num_processes
+        if processes % self._workers:
+            raise ConfigError(
+                f"dp_replicate_size is {self._workers}, which must divide the {processes} processes"
+            )
+        self._data_parallel_size = processes
+        super().setup_environment()
+        if self._workers > 1:
+            shape = self._workers, processes // self._workers, 1
+            names = "worker", "data_parallel", "tensor_parallel"
+            mesh = init_device_mesh(self.root_device.type, shape, mesh_dim_names=names)
+            self._connected_module._device_mesh = mesh[names[1:]]
+
+    def setup(self, trainer: "Trainer") -> None:
+        super().setup(trainer)
+        if trainer.state.fn != "fit":
+            return
+        module = self._connected_module
+        if not any(hasattr(parameter, "to_local") for parameter in module.parameters()):
+            raise ConfigError(
+                "configure_model() has sharded nothing; call fully_shard there, or use "
+                "starling.lightning.Strategy"
+            )
+        group = None if self._site else module.device_mesh
+        self._attach(trainer, DataParallel(module, group=group, **self._starling_options))
+
+    def training_step(self, *arguments: Any, **options: Any) -> Any:
+        # Lightning bypasses the module's forward(), and with it Starling's hook.
+        TrainingHandle(cast(DataParallel, self.starling)).before_forward()
+        return super().training_step(*arguments, **options)
+
+    def _shard_files(self, path: "str | Path") -> ShardFiles:
+        path_of = functools.partial(_worker_files.path_of, os.path.realpath(self.broadcast(path)))
+        return ShardFiles(path_of, self.optimizers, self.world_size // self._workers)
+
+    def optimizer_state(self, optimizer: torch.optim.Optimizer) -> dict[str, Any]:
+        with plain_optimizers([optimizer]):
+            return super().optimizer_state(optimizer)
+
+    def save_checkpoint(
+        self, checkpoint: dict[str, Any], filepath: "str | Path", storage_options: object = None
+    ) -> None:
+        with contextlib.ExitStack() as stack:
+            if "optimizer_states" in checkpoint:
+                files = self._shard_files(filepath)
+                stack.enter_context(files.saving(files.content()))
+            super().save_checkpoint(checkpoint, filepath, storage_options)
+
+    def _load_without_optimizers(self, *arguments: Any, **options: Any) -> dict[str, Any]:
+        optimizers = self.optimizers
+        self.optimizers = []
+        try:
+            return super().load_checkpoint(*arguments, **options)
+        finally:
+            self.optimizers = optimizers
+
+    def _load_weights(self, path: str) -> None:
+        self._load_without_optimizers(path, weights_only=False)
+
+    def load_checkpoint(
+        self, checkpoint_path: "str | Path", *arguments: Any, **options: Any
+    ) -> dict[str, Any]:
+        if self.starling is None:
+            return self._load_without_optimizers(checkpoint_path, *arguments, **options)
+        with plain_optimizers(self.optimizers):
+            checkpoint = super().load_checkpoint(checkpoint_path, *arguments, **options)
+        self._shard_files(checkpoint_path).load()
+        TrainingHandle(self.starling).after_checkpoint()
+        return checkpoint
+
+    def remove_checkpoint(self, filepath: "str | Path") -> None:
+        super().remove_checkpoint(filepath)
+        with contextlib.suppress(FileNotFoundError):
+            os.remove(_worker_files.path_of(filepath, self.global_rank))

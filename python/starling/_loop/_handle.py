@@ -3,6 +3,7 @@
 Beside the public classes, they may import nothing else of this package (tests/layering).
 """
 
+import contextlib
 from collections.abc import Iterable, Iterator
 
 import torch
@@ -10,12 +11,15 @@ import torch
 from starling._comm._terms import Property, Term
 from starling._loop._training_mixin import TrainingMixin
 from starling._loop._wrapped import AllReduceTrainings, DataParallelTrainings
+from starling._loop.checkpoints._replica_state import replica_parts, restore_replica_parts, steps_in
 from starling._loop.checkpoints._saved_state import KEY as STATE_KEY
 from starling._loop.checkpoints._state_transfer import OptionalShare
 from starling._loop.engine._elastic_membership import ElasticMembership
 from starling._loop.engine._stepper import Phase
 from starling._loop.model._bytes import digest_of
+from starling._loop.model._optimizer_patch import as_plain as as_plain_optimizer
 from starling._loop.model._optimizer_patch import unwrapped as unwrapped_optimizer
+from starling._loop.model._parameters import checksum, local
 from starling._loop.plan._facts import Facts
 from starling._loop.plan._script_timeout import declare as declare_timeout
 from starling._loop.plan._site_properties import of_setting as property_of_setting
@@ -27,10 +31,14 @@ __all__ = [
     "STATE_KEY",
     "OptionalShare",
     "TrainingHandle",
+    "as_plain_optimizer",
     "declare_timeout",
     "digest_of",
     "property_of_setting",
     "property_of_tokenizer",
+    "replica_parts",
+    "restore_replica_parts",
+    "steps_in",
     "unwrapped_optimizer",
 ]
 
@@ -120,9 +128,37 @@ class TrainingHandle:
     def do_all_sites_stop(self) -> bool:
         return self._trainings.first.session.membership.do_all_stop
 
-    def buffers(self) -> list[torch.Tensor]:
-        """Returns the model's persistent dense buffers."""
-        return list(self._trainings.first.session.parameters.buffers().values())
+    def local_tensors(self) -> list[torch.Tensor]:
+        """Returns this process's part of what an average covers, to read or to overwrite."""
+        parameters = self._trainings.first.session.parameters
+        parameters.reshard()
+        tensors = [*map(local, parameters.params), *parameters.buffers().values()]
+        return [tensor for tensor in tensors if 0 not in tensor.stride()]
+
+    def reshard(self) -> None:
+        """Drops the whole parameters that FSDP2 keeps after an evaluation."""
+        self._trainings.base.session.parameters.reshard()
+
+    def before_forward(self) -> None:
+        """Announces a training pass that calls neither the wrapper nor its module."""
+        assert isinstance(self._trainings, DataParallelTrainings)
+        self._trainings.before_forward(syncs=True)
+
+    def checksums(self) -> list[float]:
+        return [*map(checksum, self._trainings.base.session.parameters.params)]
+
+    def own_model_saved(self) -> contextlib.AbstractContextManager[None]:
+        """Inside, the caller may load an average. The optimizer's state keeps the own model."""
+        return self._trainings.first.own_model_saved()
+
+    def start_at(self, steps: int) -> None:
+        """Starts the method from a checkpoint that holds nothing of it."""
+        self._trainings.start_for_steps().start_at(steps)
+
+    def forget_average(self) -> None:
+        """Makes average() exchange the weights again, which the script has changed since."""
+        for training in self._trainings.running():
+            training.stepper.set_average(False)
 
     def require_equal(self, term: Term, value: object) -> None:
         """Refuses sites that have another value. It applies to methods that start later."""

@@ -183,7 +183,7 @@ class Training:
         self._torch_state = cast(StateDictMethods, optimizer or base_state)
         facts = self.session.facts
         if facts.workers > 1 and not facts.workers_are_equal:
-            self._drift_check = ReplicaDriftCheck(self.stepper)
+            self._drift_check = ReplicaDriftCheck(self.stepper, synchronized)
             self._collective_check = ScriptCollectiveCheck(self.session.mesh, facts.every_steps)
             self.on_close(self._collective_check.close)
         if optimizer is None:
@@ -280,6 +280,29 @@ class Training:
                 yield
             finally:
                 self._local_backup = enclosing_backup
+
+    @contextlib.contextmanager
+    def own_model_saved(self) -> Iterator[None]:
+        """Like `averaged`, for a caller that has the average and puts it into the model."""
+        if self._local_backup is not None:
+            yield
+            return
+        self.session.parameters.read()
+        with _averaging.own_model_saved(self.stepper) as self._local_backup:
+            try:
+                yield
+            finally:
+                self._local_backup = None
+
+    def start_at(self, steps: int) -> None:
+        """Continues from the model's weights, after `steps` that were made without the method."""
+        facts = self.session.facts
+        record = {"method": facts.method, "workers": facts.workers, "steps": steps}
+        if not facts.replicated:
+            record["loss"] = (
+                "the checkpoint has no state of the method, which starts from its model"
+            )
+        _resume.load(self.stepper, self._reconciler, {}, record, None)
 
     def state_dict(self, at_top: bool = False) -> dict[str, Any]:
         self.stepper.check_common_step()

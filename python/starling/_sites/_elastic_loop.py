@@ -64,6 +64,8 @@ class ElasticLoop:
             return
         while _departed_models:
             _departed_models.pop().close()
+        if site.step == 0 and first_step > 0:
+            self._handle.start_at(first_step)
         site.after_load()
         steps = self._handle.all_steps(cast(int, total), share)  # Lightning's may be infinite.
         site.weigh_by_examples()
@@ -100,16 +102,11 @@ class ElasticLoop:
         is_stopped = self._handle.do_all_sites_stop or self._selection.stops_early
         return is_stopped or self._site.step >= self._total
 
-    def _tensors(self) -> list[torch.Tensor]:
-        trained = [tensor for tensor in self._model.parameters() if tensor.requires_grad]
-        buffers = self._handle.buffers()
-        return [tensor.data for tensor in (*trained, *buffers) if 0 not in tensor.stride()]
-
     def _copy_to_host(self) -> list[torch.Tensor]:
-        return [tensor.to("cpu", copy=True) for tensor in self._tensors()]
+        return [tensor.to("cpu", copy=True) for tensor in self._handle.local_tensors()]
 
     def _load_tensors(self, values: list[torch.Tensor]) -> None:
-        for tensor, value in zip(self._tensors(), values, strict=True):
+        for tensor, value in zip(self._handle.local_tensors(), values, strict=True):
             if tensor.shape == value.shape:  # A buffer may be a cache that has grown.
                 tensor.copy_(value)
 
@@ -126,7 +123,7 @@ class ElasticLoop:
             self._average = []
         with contextlib.ExitStack() as stack:
             if self._average:
-                stack.callback(self._load_tensors, self._copy_to_host())
+                stack.enter_context(self._handle.own_model_saved())
                 self._load_tensors(self._average)
             elif (evaluates and not only_for_stop) or self._is_run_ending():
                 self._selection.vote(stops_early=False)

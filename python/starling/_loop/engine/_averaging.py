@@ -123,6 +123,20 @@ def averaged(
     are_equal = not is_alone and _barrier(stepper, reconciler)
     # Weights that the script has loaded reach the outer model only in the next step.
     outer_model = None if exact or any(reconciler.changed()) else stepper.outer_model()
+    with own_model_saved(stepper) as backup:
+        if outer_model is not None:
+            parameters.x.copy_(outer_model)
+            parameters.write()
+        if not is_alone:
+            _replace_by_average(stepper, with_weights=outer_model is None and not are_equal)
+        yield backup
+
+
+@contextlib.contextmanager
+def own_model_saved(stepper: Stepper) -> Iterator[LocalModelBackup]:
+    """Inside, the model may hold an average. The parameters must have been read."""
+    session = stepper.session
+    parameters = session.parameters
     x = parameters.x
     saved_x = x
     in_gradient_buffer = not session.facts.workers_are_equal and _is_g_free(stepper)
@@ -135,11 +149,6 @@ def averaged(
     backup = LocalModelBackup(saved_x, buffers, stepper.phase, in_gradient_buffer)
     stepper.enter(Phase.AVERAGED)
     try:
-        if outer_model is not None:
-            parameters.x.copy_(outer_model)
-            parameters.write()
-        if not is_alone:
-            _replace_by_average(stepper, with_weights=outer_model is None and not are_equal)
         yield backup
     finally:
         stepper.enter(backup.phase)

@@ -1,9 +1,10 @@
 """Redirects the calls of a script's torch optimizer to Starling."""
 
+import contextlib
 import functools
 import importlib
 import types
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import Any, Protocol
 
 import torch
@@ -127,6 +128,27 @@ class OptimizerPatch:
         finally:
             _active_steps.pop(key, None)
             attributes.update(scaler_tensors)
+
+
+@contextlib.contextmanager
+def as_plain(optimizer: torch.optim.Optimizer) -> Iterator[None]:
+    """Inside, an optimizer saves and loads only torch's state, as if Starling had not patched it.
+
+    That includes the step with which torch.distributed.checkpoint makes it allocate its state.
+    """
+    global _updating
+    attributes = vars(optimizer)
+    patch = OptimizerPatch.of(optimizer)
+    plain = vars(patch.unpatched) if patch else {}
+    patched = {name: attributes[name] for name in plain}
+    was_updating = _updating
+    _updating = True
+    attributes.update(plain)
+    try:
+        yield
+    finally:
+        attributes.update(patched)
+        _updating = was_updating
 
 
 def _before_any_step(

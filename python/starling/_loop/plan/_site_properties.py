@@ -199,6 +199,10 @@ class SiteProperties:
         except (TypeError, ValueError) as error:
             raise ConfigError("the state is damaged: its properties cannot be read") from error
 
+    def forget_checkpoint(self) -> None:
+        """Lets later checkpoints resume with any frozen weights, since the script changes them."""
+        self._required = {}
+
     def describe(
         self,
         parameters: Parameters,

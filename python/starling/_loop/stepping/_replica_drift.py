@@ -4,6 +4,7 @@ The workers compare through torch.distributed's store, so no local step waits fo
 """
 
 import json
+from collections.abc import Callable
 
 import torch
 
@@ -13,6 +14,7 @@ from starling._loop.engine._stepper import Stepper
 from starling._loop.model import _checks
 from starling._loop.plan import _engine_state
 from starling._loop.plan._loop_plan import learning_rate
+from starling._loop.stepping._frozen_drift import FrozenDriftCheck
 
 _RATES_EVERY = 256
 _TIMEOUT_SECONDS = 2.0  # for the other workers to report how they ended
@@ -21,7 +23,8 @@ _TIMEOUT_SECONDS = 2.0  # for the other workers to report how they ended
 class ReplicaDriftCheck:
     """Warns if workers use different learning rates, or end training with unaveraged models."""
 
-    def __init__(self, stepper: Stepper) -> None:
+    def __init__(self, stepper: Stepper, synchronized: Callable[[], set[int]]) -> None:
+        self._frozen_check = FrozenDriftCheck(stepper.session, synchronized)
         self._stepper = stepper
         self._session = stepper.session
         self._line = _warnings.script_line()  # At exit no script is running.
@@ -36,6 +39,8 @@ class ReplicaDriftCheck:
         self._are_sites_equal = False
 
     def after_step(self) -> None:
+        if self._stepped_at < 0:
+            self._frozen_check.start()
         self._stepped_at = self._stepper.steps
         self._averaged_at = -1
         self._saved_at = -1
@@ -47,6 +52,7 @@ class ReplicaDriftCheck:
     def after_average(self) -> None:
         if self._averaged_at != self._stepper.steps:
             self._averaged_at = self._stepper.steps
+            self._frozen_check.compare(self._peer_store(), self._stepper.steps)
             self._compare_rates(None)
 
     def after_save(self) -> None:
@@ -97,6 +103,7 @@ class ReplicaDriftCheck:
         if self._stepped_at < 0 or self._averaged_at == stepper.steps or session.has_ended:
             return
         self._compare_rates(_warnings.script_line() or self._line)
+        self._frozen_check.compare(self._peer_store(), stepper.steps)
         fingerprint = _checks.fingerprints(session.parameters.params, by_sample=True).sum()
         # Many scripts for DDP call state_dict() in every process, and write it in rank 0 alone.
         is_saved = self._saved_at == stepper.steps and (

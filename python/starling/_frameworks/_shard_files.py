@@ -1,0 +1,84 @@
+"""The workers' states beside a framework's checkpoint of a model under FSDP2.
+
+The framework saves and loads the plain torch optimizers, so its checkpoint needs no Starling and
+fits any number of shards. Each process adds a file with the method's state for its shard.
+"""
+
+import contextlib
+import os
+from collections.abc import Callable, Iterable, Iterator
+from typing import Any
+
+import torch
+import torch.distributed as dist
+
+from starling import _worker_files
+from starling._loop._handle import as_plain_optimizer, unwrapped_optimizer
+
+
+@contextlib.contextmanager
+def plain_optimizers(optimizers: Iterable[torch.optim.Optimizer]) -> Iterator[None]:
+    with contextlib.ExitStack() as stack:
+        for optimizer in optimizers:
+            stack.enter_context(as_plain_optimizer(unwrapped_optimizer(optimizer)))
+        yield
+
+
+class ShardFiles:
+    """The files of one checkpoint, for a job whose workers have `shards` processes each."""
+
+    def __init__(
+        self,
+        path_of: Callable[[int], str],
+        optimizers: Iterable[torch.optim.Optimizer],
+        shards: int,
+    ) -> None:
+        self._path_of = path_of
+        self._optimizers = [*map(unwrapped_optimizer, optimizers)]
+        self._shards = shards
+
+    def content(self) -> dict[str, Any]:
+        """Returns what this process saves. Call it outside `plain_optimizers`."""
+        states = [optimizer.state_dict() for optimizer in self._optimizers]
+        has_moments = dist.get_world_size() > self._shards  # The framework saves one worker's.
+        if not has_moments:
+            states = [{**state, "state": {}} for state in states]
+        return {"optimizers": states, "shards": self._shards, "has_moments": has_moments}
+
+    def saving(self, content: dict[str, Any]) -> contextlib.AbstractContextManager[None]:
+        """The framework writes its own files inside."""
+        file = self._path_of(dist.get_rank())
+        os.makedirs(os.path.dirname(file), exist_ok=True)
+        return _worker_files.replacing(file, content)
+
+    def _read(self) -> tuple[dict[str, Any] | None, bool]:
+        """Returns the best file's content, and whether it is this process's own."""
+        rank = dist.get_rank()
+        for source in rank, rank % self._shards, 0:
+            content = _worker_files.read_worker_state(self._path_of(source))
+            if isinstance(content, dict) and "shards" in content:
+                return content, source == rank and content["shards"] == self._shards
+        return None, False
+
+    def load(self, load_plain: Callable[[], object] | None = None) -> bool:
+        """Restores the method's state, and returns whether the checkpoint has one.
+
+        `load_plain` loads the framework's optimizer files, unless the caller has done so. It may
+        broadcast them, so it runs only if a process lacks its own moments.
+        """
+        content, is_own = self._read()
+        has_moments = bool(content and is_own and content["has_moments"])
+        if load_plain is not None:
+            answers = [False] * dist.get_world_size()
+            dist.all_gather_object(answers, has_moments)
+            if not all(answers):
+                with plain_optimizers(self._optimizers):
+                    load_plain()
+        if content is None:
+            return False
+        for optimizer, saved in zip(self._optimizers, content["optimizers"], strict=True):
+            if not has_moments:
+                with as_plain_optimizer(optimizer):
+                    saved["state"] = optimizer.state_dict()["state"]
+            optimizer.load_state_dict(saved)
+        return True
