@@ -37,6 +37,7 @@ def _allow_fsdp_on_cpus() -> None:
         if plugin := options.get("fsdp_plugin"):
             state.fsdp_plugin = plugin
             state.distributed_type = accelerate.DistributedType.FSDP
+            accelerate.PartialState().distributed_type = state.distributed_type
 
     state_class.__init__ = init
 
