@@ -157,6 +157,7 @@ filegroup(
     name = "support",
     srcs = [
         "apis.py",
+        "dropped_trainings.py",
         "fake_times.py",
         "forked_job.py",
         "requirements.txt",

@@ -1,11 +1,14 @@
 """FSDP2 under the frameworks on emulated GPUs, where Accelerate needs no patch."""
 
+import functools
 import unittest
 
 import gpus  # noqa: F401
 
 # isort: split
-from sharded_jobs import check_against_unsharded
+import workers
+from dropped_trainings import check_freed
+from sharded_jobs import ShardedJob, check_against_unsharded
 
 
 class ShardedTest(unittest.TestCase):
@@ -17,6 +20,15 @@ class ShardedTest(unittest.TestCase):
 
     def test_lightning(self):
         check_against_unsharded("lightning")
+
+
+class DroppedTest(unittest.TestCase):
+    def test_finished_trainings_are_freed(self):
+        def train(framework):
+            ShardedJob(framework, 1).run(framework)
+
+        for framework in "trainer", "lightning":
+            workers.run(2, functools.partial(check_freed, functools.partial(train, framework)))
 
 
 if __name__ == "__main__":

@@ -96,6 +96,10 @@ class Communicator(abc.ABC):
     def abort(self) -> None:
         """Ends what is in flight, so that peers know at once and no buffer is written later."""
 
+    def abandon(self) -> None:
+        """Prepares a `close` that the peers may make much later."""
+        return None
+
     @abc.abstractmethod
     def close(self, wait: bool) -> None:
         """Frees the connections. With `wait`, the peers get time to finish."""

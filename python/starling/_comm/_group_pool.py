@@ -63,12 +63,15 @@ class ProcessGroupLease:
         users = (user for shared in self._held.values() for user in shared.users)
         return not any(user.engine_steps for user in users if user is not self._user)
 
-    def release(self) -> list["dist.ProcessGroup"]:
+    def release(self, keeps_groups: bool = False) -> list["dist.ProcessGroup"]:
         """Drops all references, and returns the groups that have no users left."""
         held = self._held
         self._held = {}
-        for key, shared in held.items():
+        for shared in held.values():
             shared.users.remove(self._user)
+        if keeps_groups:
+            return []
+        for key, shared in held.items():
             if not shared.users and self._pool.get(key) is shared:
                 del self._pool[key]
         return [

@@ -7,6 +7,7 @@ import datetime
 import functools
 import itertools
 import math
+import threading
 import time
 from collections.abc import Callable, Iterable, Sequence
 from typing import NoReturn, TypeVar
@@ -31,6 +32,7 @@ _T = TypeVar("_T")
 _CLOSE_TAG = 1
 _UNUSED_TAG = 2
 _CLOSE_SECONDS = 10.0
+_ABANDON_SECONDS = 0.5  # The rest of a close then goes on in the background.
 _BACKEND_MARGIN_SECONDS = 30.0  # Our own timeout must come first.
 # On a GPU the whole model is posted at once. It is sent in pieces, each with a timeout.
 _PIECE_BYTES = 32 << 20
@@ -39,6 +41,15 @@ _PIECE_BYTES = 32 << 20
 def _duration(seconds: float) -> datetime.timedelta:
     # For torch 0 means no limit, and gloo counts milliseconds in 32 bits.
     return datetime.timedelta(seconds=min(max(seconds, 1e-3), 2e6))
+
+
+def _await_close(works: list["dist.Work"], groups: list["dist.ProcessGroup"]) -> None:
+    """Keeps the groups' connections until the peers' last messages have come."""
+    deadline = time.monotonic() + _CLOSE_SECONDS
+    while works:
+        with contextlib.suppress(RuntimeError):
+            works.pop(0).wait(_duration(deadline - time.monotonic()))
+    groups.clear()
 
 
 @dataclasses.dataclass
@@ -83,6 +94,7 @@ class ProcessGroupCommunicator(Communicator):
         self._others = [worker for worker in range(mesh.workers) if worker != mesh.worker]
         self._piece_bytes = _PIECE_BYTES if in_pieces else 1 << 62
         self._pending: dict[int, _Exchange] = {}
+        self._is_abandoned = False
         self._handles = itertools.count()
         self._peers: set[int] = set()  # with whom anything was exchanged
         self._connected_links: set[tuple[int, int]] = set()  # that NCCL has connected
@@ -414,7 +426,8 @@ class ProcessGroupCommunicator(Communicator):
             self.abort()
         if self._timeouts is not None:
             self._timeouts.close()
-        for group in self._lease.release():
+        # NCCL destroys a group collectively, so an abandoned one stays for the next training.
+        for group in self._lease.release(keeps_groups=self._is_abandoned and self.orders_streams):
             # The user may have destroyed all groups.
             with contextlib.suppress(RuntimeError, ValueError, AssertionError):
                 dist.destroy_process_group(group)
@@ -431,10 +444,18 @@ class ProcessGroupCommunicator(Communicator):
             with contextlib.suppress(RuntimeError):
                 group_rank = ranks.index(self._mesh.peer_ranks[worker])
                 works.append(post([self._byte()], group_rank, _CLOSE_TAG))
-        deadline = time.monotonic() + _CLOSE_SECONDS
-        for work in works:
-            with contextlib.suppress(RuntimeError):
-                work.wait(_duration(deadline - time.monotonic()))
+        groups = [group for _, group in self._all_groups()]
+        if self._is_abandoned:
+            thread = threading.Thread(
+                target=_await_close, args=(works, groups), name="starling-close"
+            )
+            thread.start()
+            thread.join(_ABANDON_SECONDS)
+        else:
+            _await_close(works, groups)
+
+    def abandon(self) -> None:
+        self._is_abandoned = True
 
     def _all_groups(self) -> list[tuple[Sequence[int], "dist.ProcessGroup"]]:
         return [*self._groups.items(), (range(self._mesh.workers), self._between_steps)]

@@ -4,12 +4,14 @@ Beside the public classes, they may import nothing else of this package (tests/l
 """
 
 import contextlib
+import weakref
 from collections.abc import Iterable, Iterator
 
 import torch
 
 from starling._comm._terms import Property, Term
 from starling._loop._training_mixin import TrainingMixin
+from starling._loop._trainings import Trainings
 from starling._loop._wrapped import AllReduceTrainings, DataParallelTrainings
 from starling._loop.checkpoints._replica_state import replica_parts, restore_replica_parts, steps_in
 from starling._loop.checkpoints._saved_state import KEY as STATE_KEY
@@ -32,6 +34,7 @@ __all__ = [
     "OptionalShare",
     "TrainingHandle",
     "as_plain_optimizer",
+    "close_departed_sites",
     "declare_timeout",
     "digest_of",
     "property_of_setting",
@@ -41,6 +44,14 @@ __all__ = [
     "steps_in",
     "unwrapped_optimizer",
 ]
+
+# Those that have left their run, and still hold the site's ports.
+_departed: "weakref.WeakSet[Trainings]" = weakref.WeakSet()
+
+
+def close_departed_sites() -> None:
+    while _departed:
+        _departed.pop().close()
 
 
 class TrainingHandle:
@@ -215,6 +226,7 @@ class TrainingHandle:
 
     def leave(self, wait: bool) -> None:
         """Lets the other sites continue. Unlike after close(), the state can still be saved."""
+        _departed.add(self._trainings)
         session = self._trainings.first.session
         if session.has_ended:
             return

@@ -35,6 +35,7 @@ class _PendingTraining:
     def __init__(self, optimizer: torch.optim.Optimizer, was_displaced: bool = False) -> None:
         self.optimizer = optimizer
         self._was_displaced = was_displaced
+        self._owners = owners_of(optimizer)  # They must live until it starts.
         self._torch_state = OptimizerPatch(optimizer, self).unpatched
 
     def state_dict(self) -> dict[str, Any]:

@@ -6,6 +6,7 @@ Both starling.Optimizer and starling.DataParallel delegate to it.
 import atexit
 import contextlib
 import functools
+import gc
 import os
 import sys
 import weakref
@@ -18,6 +19,7 @@ from starling import _torch_internals, _warnings
 from starling._comm._communicator import Call
 from starling._comm._script_collectives import ScriptCollectiveCheck
 from starling._errors import ConfigError, Error
+from starling._loop import _abandoned
 from starling._loop.checkpoints import _resume, _saved_state
 from starling._loop.engine import _averaging
 from starling._loop.engine._session import Session
@@ -29,7 +31,7 @@ from starling._loop.model._optimizer_patch import OptimizerPatch, StateDictMetho
 from starling._loop.model._parameters import checksum, ignored, local
 from starling._loop.stepping import _overlap, _steps
 from starling._loop.stepping._guards import StepGuards
-from starling._loop.stepping._replica_drift import ReplicaDriftCheck
+from starling._loop.stepping._replica_drift import EndReport, ReplicaDriftCheck
 
 _Loss = TypeVar("_Loss")
 
@@ -41,9 +43,8 @@ class _TrainedParameter(NamedTuple):
     last_checksum: float | None  # None if the script had loaded other weights by then
 
 
-# The open trainings, oldest first, with the id of the process that created each. Garbage collection
-# does not close them, because it would do so at different times in different workers.
-_open: dict["Training", int] = {}
+# The open trainings, oldest first. Their wrappers and optimizers keep them alive.
+_open: "weakref.WeakKeyDictionary[Training, None]" = weakref.WeakKeyDictionary()
 _previously_trained: dict[int, _TrainedParameter] = {}  # by the parameter's id
 
 
@@ -51,10 +52,11 @@ _previously_trained: dict[int, _TrainedParameter] = {}  # by the parameter's id
 def close_all() -> None:
     crashed = hasattr(sys, "last_value")
     # Newest first, so that a wrapper's base training outlives those of its optimizers.
-    for training, pid in reversed([*_open.items()]):
-        if pid == os.getpid():
+    for training in reversed([*_open]):
+        if training.pid == os.getpid():
             with contextlib.suppress(Error):
                 training.close(wait=not crashed, at_exit=True, is_end=not crashed)
+    _abandoned.close_at_exit(crashed)
 
 
 def synchronized() -> set[int]:
@@ -80,6 +82,8 @@ class Training:
     def __init__(self, session: Session) -> None:
         self.session = session
         self.stepper = Stepper(session)
+        self.pid = os.getpid()
+        self.is_open = False
         self.is_running = False
         self._reconciler = self._Reconciler(self.stepper)
         mode_class = _overlap.mode_of(session)
@@ -100,13 +104,18 @@ class Training:
         if mesh.is_first and not self._belongs_to_module:
             for note in notes:
                 _warnings.show(note)  # Scripts filter the engine's notes by their first words.
+        if not self._belongs_to_module:
+            if any(earlier.stepper.steps for earlier in _open):
+                gc.collect()  # The script may have dropped one, whose memory this one needs.
+            _abandoned.close_waiting(mesh)
         trained_ids = {id(parameter) for parameter in session.parameters.params}
         for earlier in list(_open):  # Its hooks would keep exchanging these parameters.
             if any(id(parameter) in trained_ids for parameter in earlier.session.parameters.params):
                 if earlier.is_running or not self._belongs_to_module:
                     earlier.close()
         session.connect()
-        _open[self] = os.getpid()
+        self.is_open = True
+        _open[self] = None
 
     @property
     def is_waiting(self) -> bool:
@@ -332,9 +341,9 @@ class Training:
 
     def _remember_trained_parameters(self) -> None:
         """Lets a later training of these parameters start from the workers' mean."""
-        changed = self._reconciler.changed()
-        if not self.stepper.steps:
+        if not (self.is_running and self.stepper.steps) or self.session.facts.workers_are_equal:
             return
+        changed = self._reconciler.changed()
         for parameter, was_loaded in zip(self.session.parameters.params, changed, strict=True):
             forget = functools.partial(_previously_trained.pop, id(parameter))
             last_checksum = None if was_loaded else checksum(parameter)
@@ -343,22 +352,32 @@ class Training:
 
     def close(self, wait: bool = True, at_exit: bool = False, is_end: bool = False) -> None:
         """Ends the training. Without `is_end`, another takes over or the script has crashed."""
-        if _open.pop(self, None) is None:
-            return
+        is_between_steps = self.stepper.phase in (Phase.IDLE, Phase.REDUCED)
+        if not at_exit:
+            self._remember_trained_parameters()
+        report = self._close(wait, is_between_steps, at_exit, is_end)
+        if report is not None:
+            report.warn_if_unequal()
+
+    def close_alone(self) -> EndReport | None:
+        """Ends a training that the script has dropped, without completing any exchange."""
+        self._remember_trained_parameters()
+        self.session.comm.abandon()
+        return self._close(wait=True, quiesces=False, at_exit=True, is_end=True)
+
+    def _close(self, wait: bool, quiesces: bool, at_exit: bool, is_end: bool) -> EndReport | None:
+        if not self.is_open:
+            return None
+        self.is_open = False
+        _open.pop(self, None)
         session = self.session
         drift_check = self._drift_check if is_end else None
         for callback in self._on_close:
             callback()
-        if self.is_running and not (at_exit or session.facts.workers_are_equal):
-            self._remember_trained_parameters()
         self.is_running = False
         with contextlib.ExitStack() as stack:
             stack.callback(
                 self.mode.cancel_profile, "training ended before all steps were recorded"
             )
-            is_between_steps = self.stepper.phase in (Phase.IDLE, Phase.REDUCED)
-            stack.callback(session.close, wait, is_between_steps)
-            if drift_check:
-                drift_check.before_end(at_exit)
-        if drift_check:
-            drift_check.after_end()
+            stack.callback(session.close, wait, quiesces)
+            return drift_check.before_end(at_exit) if drift_check else None

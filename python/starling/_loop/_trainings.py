@@ -2,12 +2,14 @@
 
 import contextlib
 import os
+import sys
 from collections.abc import Callable, Iterator
 
 import torch
 
 from starling import _loader_workers
 from starling._comm._stop_agreement import StopAgreement
+from starling._loop import _abandoned
 from starling._loop._training import Training, has_trained
 from starling._loop.engine._membership import StopRequest
 from starling._loop.profiling import _profile
@@ -32,6 +34,14 @@ class Trainings:
         self._stop_polls: list[tuple[int, Callable[[], object]]] = []  # of the latest step
         self._stop_calls = 0
         _loader_workers.protect()
+        base.on_close(self._forget_stop_polls)  # Whatever keeps a training thus keeps this set.
+
+    def _forget_stop_polls(self) -> None:
+        self._stop_polls = []
+
+    def __del__(self) -> None:
+        if self.base.is_open and not sys.is_finalizing():
+            _abandoned.add([*reversed(self._running), self.base])
 
     @property
     def step(self) -> int:

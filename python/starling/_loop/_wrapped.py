@@ -7,6 +7,7 @@ _per_optimizer.py has the other methods.
 import dataclasses
 import functools
 import gc
+import itertools
 import weakref
 from typing import NamedTuple
 
@@ -20,7 +21,7 @@ from starling._loop._training import Training
 from starling._loop._training_mixin import TrainingMixin
 from starling._loop._trainings import Trainings
 from starling._loop.engine._stepper import Phase
-from starling._loop.model import _checks, _inner_optimizer, _optimizer_patch
+from starling._loop.model import _checks, _hooks, _inner_optimizer, _optimizer_patch
 from starling._loop.model._parameters import local
 from starling._loop.model._wrapper_optimizers import parameters_of
 from starling._loop.plan._options import Options
@@ -30,11 +31,12 @@ from starling._loop.stepping._overlap import GradientsOnlyMode
 class _CachedOwners(NamedTuple):
     """The result of `owners_of` for one optimizer, which is too slow to compute in every step."""
 
-    key: tuple[list[int], int]  # the ids of the open wrappers, and the number of parameter groups
-    owners: list["DataParallelTrainings"]
+    key: tuple[list[int], int]  # the open wrappers' numbers, and the count of parameter groups
+    owners: list[int]
 
 
-_open: list["DataParallelTrainings"] = []
+_numbers = itertools.count()
+_open: "weakref.WeakValueDictionary[int, DataParallelTrainings]" = weakref.WeakValueDictionary()
 _owner_cache: "weakref.WeakKeyDictionary[torch.optim.Optimizer, _CachedOwners]" = (
     weakref.WeakKeyDictionary()
 )
@@ -45,17 +47,21 @@ def owners_of(optimizer: torch.optim.Optimizer) -> list["DataParallelTrainings"]
     if isinstance(optimizer, TrainingMixin) or _optimizer_patch.is_proxy(optimizer):
         return []
     ids = {id(parameter) for parameter in parameters_of(optimizer)}
-    return [owner for owner in _open if any(id(p) in ids for p in owner.model.parameters())]
+    return [
+        owner for owner in _open.values() if any(id(p) in ids for p in owner.model.parameters())
+    ]
 
 
 def _on_unknown_step(optimizer: torch.optim.Optimizer) -> None:
     if not _open:
         return
-    key = [*map(id, _open)], len(optimizer.param_groups)
+    key = list(_open), len(optimizer.param_groups)
     if optimizer not in _owner_cache or _owner_cache[optimizer].key != key:
-        _owner_cache[optimizer] = _CachedOwners(key, owners_of(optimizer))
-    for owner in _owner_cache[optimizer].owners:
-        owner.before_unpatched_step(optimizer)
+        numbers = [owner.number for owner in owners_of(optimizer)]
+        _owner_cache[optimizer] = _CachedOwners(key, numbers)
+    for number in _owner_cache[optimizer].owners:
+        if owner := _open.get(number):
+            owner.before_unpatched_step(optimizer)
 
 
 def _update_count(optimizer: torch.optim.Optimizer) -> int:
@@ -83,13 +89,20 @@ class DataParallelTrainings(Trainings):
         self.init_sync = init_sync
         self._optimizers: weakref.WeakSet[torch.optim.Optimizer] = weakref.WeakSet()
         self._unsynced_check = _checks.UnsyncedParameterCheck(self.model, _training.synchronized)
-        _open.append(self)
-        base.on_close(lambda: _open.remove(self))
+        self.number = next(_numbers)
+        _open[self.number] = self
+        base.on_close(self._unlist)
+        # A script may drop a wrapper that it never calls, and train the module itself.
+        self._held_by_module = _hooks.keep_alive(module, self)
         _optimizer_patch.watch_steps(_on_unknown_step)
+
+    def _unlist(self) -> None:
+        _open.pop(self.number, None)
+        self._held_by_module.remove()
 
     @property
     def is_open(self) -> bool:
-        return self in _open
+        return self.number in _open
 
     def require_equal(self, term: Term, value: object) -> None:
         terms = {**self.options.terms, term: value}
@@ -115,6 +128,7 @@ class DataParallelTrainings(Trainings):
             if self.model.training:  # Nothing would synchronize.
                 self.base.session.check_usable()
             return
+        self._held_by_module.remove()
         self.base.session.comm.progress.record_thread()
         for training in self._running_in_forward():
             training.mode.on_forward_of_wrapper(syncs, self.model.training)
@@ -180,7 +194,7 @@ class AllReduceTrainings(DataParallelTrainings):
         self._optimizers.add(optimizer)
         if base.session.comm.orders_streams:
             base.on_close(optimizer.register_state_dict_pre_hook(base.session.before_save).remove)
-        wrapped_ids = {id(p) for owner in _open for p in owner.model.parameters()}
+        wrapped_ids = {id(p) for owner in _open.values() for p in owner.model.parameters()}
         if any(id(p) not in wrapped_ids and local(p).numel() for p in parameters_of(optimizer)):
             _warnings.warn(
                 "the optimizer has parameters that are in no starling.DataParallel, and each "

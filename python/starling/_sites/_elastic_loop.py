@@ -6,21 +6,15 @@ end, and at most once per step. A checkpoint, which a site may write alone, asks
 
 import contextlib
 from collections.abc import Callable, Generator, Iterable, Iterator
-from typing import TYPE_CHECKING, cast
+from typing import cast
 
 import torch
 
 from starling._comm._terms import Term
 from starling._errors import ConfigError
-from starling._loop._handle import TrainingHandle
+from starling._loop._handle import TrainingHandle, close_departed_sites
 from starling._sites._model_selection import ModelSelection
 from starling._sites._site import Site, warn_of_own_model
-
-if TYPE_CHECKING:
-    from starling._loop._data_parallel import DataParallel
-
-# Wrappers that have left their run, and still hold the site's ports.
-_departed_models: "list[DataParallel]" = []
 
 
 def refuse(causes: dict[str, object]) -> None:
@@ -62,8 +56,7 @@ class ElasticLoop:
         if first_step >= total:
             self._handle.note_final_step(first_step)
             return
-        while _departed_models:
-            _departed_models.pop().close()
+        close_departed_sites()
         if site.step == 0 and first_step > 0:
             self._handle.start_at(first_step)
         site.after_load()
@@ -177,5 +170,4 @@ class ElasticLoop:
         if steps is None:
             return
         steps.close()
-        _departed_models.append(self._model)
         self._handle.leave(wait=wait)

@@ -1,6 +1,7 @@
 """The lifetime of one process's engine: its plan, its connections, its restarts and its end."""
 
 import contextlib
+import weakref
 from collections.abc import Callable, Collection, Iterator
 from typing import TYPE_CHECKING
 
@@ -165,7 +166,7 @@ class Session:
             x,
             g,
             None if self._lanes else self.membership.peers,
-            plan.inner,
+            plan.inner and weakref.proxy(plan.inner),  # The collector cannot see into the engine.
             plan.sum_over_shards,
             self.exchange_layout.replicas,
         )

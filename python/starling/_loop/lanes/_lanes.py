@@ -6,6 +6,7 @@ of the model, so checkpoints do not depend on the lanes.
 """
 
 import functools
+import weakref
 from collections.abc import Callable, Mapping, Sequence
 from typing import NamedTuple, TypeVar, cast
 
@@ -80,8 +81,9 @@ class LocalLane:
 
     def _start(self) -> None:
         x, g = self._addresses
+        add_up = weakref.proxy(self._sum)  # The collector cannot see into the engine.
         self.engine = _engine.LoopWorker(
-            self.plan.engine_plan, self._worker, x, g, self.peers, lambda *_: None, self._sum, None
+            self.plan.engine_plan, self._worker, x, g, self.peers, lambda *_: None, add_up, None
         )
         self.engine.set_lrs([1.0])
 

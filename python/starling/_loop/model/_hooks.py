@@ -1,7 +1,9 @@
 """Hooks on a script's model and its parameters."""
 
+import types
+import weakref
 from collections.abc import Callable
-from typing import Any, TypeVar
+from typing import Any, TypeVar, cast
 
 import torch
 from torch.utils.hooks import RemovableHandle
@@ -24,6 +26,25 @@ def not_compiled_itself(function: _F) -> _F:
     if torch.__version__ < "2.7":
         return function
     return torch.compiler.disable(function, recursive=False)
+
+
+def weakly(method: Callable[..., None]) -> Callable[..., None]:
+    """Returns a hook that does not keep the method's object alive, as long as the model lives."""
+    bound = cast(types.MethodType, method)
+    owner_reference = weakref.ref(bound.__self__)
+    function = bound.__func__
+
+    def hook(*arguments: object) -> None:
+        owner = owner_reference()
+        if owner is not None:
+            function(owner, *arguments)
+
+    return hook
+
+
+def keep_alive(module: torch.nn.Module, value: object) -> RemovableHandle:
+    """Makes `module` refer to `value`, without affecting its copies and pickles."""
+    return _torch_internals.before_load(module, lambda *_, value=value: None)
 
 
 class BeforeForward:

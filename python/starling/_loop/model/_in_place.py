@@ -31,7 +31,7 @@ class InPlaceParameters(CopiedParameters):
         scattered = _device.Scattered(self._engine_dtype, self._parts)
         self.addresses = (
             _device.register_provider(size, lambda: scattered),
-            _device.register_provider(size, lambda: self.g),
+            _device.register_provider(size, self._provider("g")),
         )
 
     def _parts(self, begin: int, end: int) -> Iterator[torch.Tensor]:

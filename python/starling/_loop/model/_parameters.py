@@ -3,9 +3,11 @@
 import bisect
 import collections
 import contextlib
+import functools
 import itertools
 import sys
-from collections.abc import Collection, Iterator, Sequence
+import weakref
+from collections.abc import Callable, Collection, Iterator, Sequence
 from typing import TYPE_CHECKING, Any, TypeGuard
 
 import torch
@@ -327,11 +329,15 @@ class Parameters:
         if _device.is_gpu(self.device):
             size *= self._x.element_size()
             self.addresses = (
-                _device.register_provider(size, lambda: self.x),
-                _device.register_provider(size, lambda: self.g),
+                _device.register_provider(size, self._provider("x")),
+                _device.register_provider(size, self._provider("g")),
             )
         else:
             self.addresses = self.x.data_ptr(), self.g.data_ptr()
+
+    def _provider(self, vector: str) -> Callable[[], torch.Tensor]:
+        """The table of providers is global, and must not keep the model alive."""
+        return functools.partial(getattr, weakref.proxy(self), vector)
 
     def flatten(self, offsets: Sequence[int], size: int) -> None:
         """Makes x hold the parameters. A later plan with the same layout finds them in place."""

@@ -51,15 +51,20 @@ class StepMode:
             module for module in model.modules() if isinstance(module, DistributedDataParallel)
         ]
         self._sync_flag_modules = [*roots, *wrappers]
-        hooks = _hooks.before_load(model, self._reconciler.before_load)
+        hooks = _hooks.before_load(model, _hooks.weakly(self._reconciler.before_load))
         if session.comm.orders_streams:
             for module in roots:
-                hooks.append(_torch_internals.before_save(module, session.before_save))
+                hooks.append(
+                    _torch_internals.before_save(module, _hooks.weakly(session.before_save))
+                )
         if not session.options.is_module:
             for module in roots:
-                hook = _hooks.BeforeForward(self._on_forward_of_model, self._FORWARD_IS_OPTIONAL)
+                hook = _hooks.BeforeForward(
+                    _hooks.weakly(self._on_forward_of_model), self._FORWARD_IS_OPTIONAL
+                )
                 hooks.append(_torch_internals.before_forward(module, hook))
         if on_gradient := self._gradient_hook():
+            on_gradient = _hooks.weakly(on_gradient)
             for index, parameter in enumerate(session.parameters.params):
                 hooks.append(
                     _hooks.after_gradient(parameter, functools.partial(on_gradient, index))

@@ -3,6 +3,7 @@
 The workers compare through torch.distributed's store, so no local step waits for another worker.
 """
 
+import dataclasses
 import json
 from collections.abc import Callable
 
@@ -20,6 +21,33 @@ _RATES_EVERY = 256
 _TIMEOUT_SECONDS = 2.0  # for the other workers to report how they ended
 
 
+@dataclasses.dataclass
+class EndReport:
+    """What the first process needs to compare the final models. It outlives the training."""
+
+    store: JobStore
+    workers: int
+    facts: list[str]  # All is well if one of them holds in every worker.
+    steps: int
+    line: _warnings.Line | None
+
+    def _holds_in_all(self, fact: str) -> bool:
+        return self.store.count(f"end/{fact}") == self.workers
+
+    def _is_equal_or_saved(self) -> bool:
+        poll(lambda: self._holds_in_all("all"), _TIMEOUT_SECONDS)
+        return any(map(self._holds_in_all, self.facts))
+
+    def warn_if_unequal(self) -> None:
+        if not with_timeout(self._is_equal_or_saved, 2 * _TIMEOUT_SECONDS):
+            _warnings.warn(
+                f"training has ended after {self.steps} steps with a different model in each "
+                "worker, and the result of a run is their average. What the script has saved or "
+                "evaluated is one worker's model; call average() in all processes before that",
+                self.line,
+            )
+
+
 class ReplicaDriftCheck:
     """Warns if workers use different learning rates, or end training with unaveraged models."""
 
@@ -35,8 +63,6 @@ class ReplicaDriftCheck:
         self._averaged_at = -1
         self._saved_at = -1
         self._stopped_at = -1
-        self._end_facts: list[str] = []
-        self._are_sites_equal = False
 
     def after_step(self) -> None:
         if self._stepped_at < 0:
@@ -96,12 +122,12 @@ class ReplicaDriftCheck:
                 line,
             )
 
-    def before_end(self, at_exit: bool) -> None:
+    def before_end(self, at_exit: bool) -> EndReport | None:
         """Tells the other workers which model this one ends with, and whether it was saved."""
         stepper = self._stepper
         session = self._session
         if self._stepped_at < 0 or self._averaged_at == stepper.steps or session.has_ended:
-            return
+            return None
         self._compare_rates(_warnings.script_line() or self._line)
         self._frozen_check.compare(self._peer_store(), stepper.steps)
         fingerprint = _checks.fingerprints(session.parameters.params, by_sample=True).sum()
@@ -109,17 +135,22 @@ class ReplicaDriftCheck:
         is_saved = self._saved_at == stepper.steps and (
             self._stopped_at == stepper.steps or not at_exit
         )
-        self._end_facts = [f"model {float(fingerprint):.7g}"]
+        facts = [f"model {float(fingerprint):.7g}"]
         if is_saved:
-            self._end_facts.append("saved")
-        self._are_sites_equal = session.options.site is not None and self._follows_exact_average()
+            facts.append("saved")
         store = self._peer_store()
 
         def publish() -> None:
-            for fact in *self._end_facts, "all":
+            for fact in *facts, "all":
                 store.add(f"end/{fact}")
 
         with_timeout(publish)
+        is_site = session.options.site is not None
+        if not session.mesh.is_first or (is_site and (is_saved or self._follows_exact_average())):
+            return None
+        line = _warnings.script_line() or self._line
+        # The other sites have other stores, so nothing is known to hold for all.
+        return EndReport(store, session.mesh.workers, [] if is_site else facts, stepper.steps, line)
 
     def _follows_exact_average(self) -> bool:
         """Whether the last step has given all sites the same model."""
@@ -132,27 +163,3 @@ class ReplicaDriftCheck:
         # Fragments and `blend` leave a site's weights apart from the anchor.
         anchor = _engine_state.entries(session.local_engine).get(_engine_state.ANCHOR)
         return not isinstance(anchor, torch.Tensor) or session.parameters.equal(anchor)
-
-    def _is_equal_or_saved(self) -> bool:
-        """Returns whether all workers have the same model, or each has saved its own."""
-        session = self._session
-        if session.options.site is not None:  # The other sites have other stores.
-            return "saved" in self._end_facts or self._are_sites_equal
-
-        def is_true_of_all(fact: str) -> bool:
-            return self._peer_store().count(f"end/{fact}") == session.mesh.workers
-
-        def compare() -> bool:
-            poll(lambda: is_true_of_all("all"), _TIMEOUT_SECONDS)
-            return any(map(is_true_of_all, self._end_facts))
-
-        return bool(with_timeout(compare, 2 * _TIMEOUT_SECONDS))
-
-    def after_end(self) -> None:
-        if self._end_facts and self._session.mesh.is_first and not self._is_equal_or_saved():
-            _warnings.warn(
-                f"training has ended after {self._stepper.steps} steps with a different model in "
-                "each worker, and the result of a run is their average. What the script has saved "
-                "or evaluated is one worker's model; call average() in all processes before that",
-                _warnings.script_line() or self._line,
-            )

@@ -1,0 +1,84 @@
+"""Closes the trainings that a script has dropped without close().
+
+Each process collects its garbage at another time, so such a close must need no other process.
+Where that is impossible, the training waits here for the next one to start, or for the exit.
+"""
+
+import contextlib
+import os
+import sys
+import threading
+import traceback
+from typing import Protocol
+
+from starling._comm._worker_mesh import WorkerMesh
+from starling._errors import Error
+from starling._loop.engine._session import Session
+from starling._loop.stepping._replica_drift import EndReport
+
+# A collection may interrupt these modules while they hold a lock or iterate over a table.
+_NOT_REENTRANT = "starling.", "torch.distributed", "threading"
+
+
+class _Training(Protocol):
+    """The part of a Training that this module uses."""
+
+    session: Session
+    pid: int
+
+    def close_alone(self) -> EndReport | None: ...
+
+
+_waiting: list[list[_Training]] = []  # by model, newest training first
+_end_reports: list[tuple[int, EndReport]] = []  # with the process that made each
+
+
+def _may_close_here() -> bool:
+    interrupted = sys._getframe(2).f_back  # the caller of the finalizer
+    if interrupted is None or threading.current_thread() is not threading.main_thread():
+        return False
+    frames = traceback.walk_stack(interrupted)
+    return not any(
+        str(frame.f_globals.get("__name__")).startswith(_NOT_REENTRANT) for frame, _ in frames
+    )
+
+
+def _is_idle(trainings: list[_Training]) -> bool:
+    return not any(training.session.comm.has_pending for training in trainings)
+
+
+def _close(trainings: list[_Training]) -> None:
+    if trainings[0].pid != os.getpid():  # A fork lacks their threads.
+        return
+    _waiting.remove(trainings)
+    for training in trainings:
+        with contextlib.suppress(Error):
+            if report := training.close_alone():
+                _end_reports.append((training.pid, report))
+
+
+def add(trainings: list[_Training]) -> None:
+    """Takes the trainings of one model from its finalizer."""
+    _waiting.append(trainings)
+    if _may_close_here() and _is_idle(trainings):
+        _close(trainings)
+
+
+def close_waiting(mesh: WorkerMesh) -> None:
+    """Also closes those with an exchange in flight that no process needs. All of `mesh` call it."""
+    by_token = {trainings[0].session.mesh.token: trainings for trainings in list(_waiting)}
+    everywhere = set.intersection(*mesh.gather(lambda: set(by_token)))
+    for token, trainings in by_token.items():
+        # Aborting an exchange of NCCL's would end the process groups that trainings share.
+        may_abort = mesh.is_whole_job and not trainings[0].session.comm.orders_streams
+        if _is_idle(trainings) or (may_abort and token in everywhere):
+            _close(trainings)
+
+
+def close_at_exit(has_crashed: bool) -> None:
+    for trainings in list(_waiting):
+        _close(trainings)
+    while _end_reports:
+        pid, report = _end_reports.pop()
+        if pid == os.getpid() and not has_crashed:
+            report.warn_if_unequal()
