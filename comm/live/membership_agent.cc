@@ -393,7 +393,7 @@ void MembershipAgent::WarnOfDifferences(const live::Entry& entry) {
   const std::map<int, JobReport> reports = JobReportsOf(log_, change());
   if (options_.name.shard != 0 || reports.count(options_.name.site) == 0) return;
   for (const auto& [site, report] : reports) {
-    if (entry.place().count(site) == 0) continue;
+    if (site == options_.name.site || entry.place().count(site) == 0) continue;
     const auto [lower, higher] = std::minmax(site, options_.name.site);
     for (const PropertyDifference& difference : CompareProperties(
              higher, *reports.at(higher).shards[0], lower, *reports.at(lower).shards[0])) {

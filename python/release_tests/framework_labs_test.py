@@ -6,6 +6,7 @@ import itertools
 import multiprocessing
 import os
 import pathlib
+import re
 import signal
 import unittest
 
@@ -220,7 +221,8 @@ class StreamTest(unittest.TestCase):
             trainer.add_callback(TimeLimit())
             with contextlib.redirect_stderr(io.StringIO()) as log:
                 steps = trainer.train().global_step
-            self.assertRegex(log.getvalue(), "first example of their streams.*same examples")
+            pairs = re.findall("sites (. and .) are equal in the first example", log.getvalue())
+            self.assertEqual(pairs, ["0 and 1"])
             return steps, stream.count
 
         with sites(2) as run:
