@@ -8,7 +8,11 @@ import gpus  # noqa: F401
 # isort: split
 import workers
 from dropped_trainings import check_freed
-from sharded_jobs import ShardedJob, check_against_unsharded
+from sharded_jobs import ShardedJob, check_against_unsharded, warm_up
+
+
+def setUpModule():
+    warm_up()
 
 
 class ShardedTest(unittest.TestCase):

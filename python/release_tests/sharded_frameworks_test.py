@@ -9,9 +9,24 @@ import accelerate
 import starling.accelerate
 import torch
 import transformers
-from sharded_jobs import DILOCO, SAVED_STEP, ShardedJob, check_against_unsharded, llama, trained
+from apis import adamw, told
+from sharded_jobs import (
+    DILOCO,
+    SAVED_STEP,
+    ShardedJob,
+    check_against_unsharded,
+    llama,
+    trained,
+    warm_up,
+)
 from site_jobs import sites, until
+from starling._frameworks._shard_files import ShardFiles
 from transformers import LlamaForCausalLM
+from workers import net, on
+
+
+def setUpModule():
+    warm_up()
 
 
 def assert_equal(first, second):
@@ -58,6 +73,15 @@ class JobTest(unittest.TestCase):
             without = trained(run, "trainer", ShardedJob("out", 2, {}, resumes_from="ours"))
         for weights in ours, with_line, without:
             torch.testing.assert_close(weights, expected, rtol=0, atol=2e-6)
+
+    @on(1)
+    def test_a_file_that_is_left_from_another_save_is_named(self):
+        model = net()
+        files = ShardFiles(lambda rank: f"saved/{rank}", [adamw(model)], shards=1)
+        with files.saving(files.content()):
+            model[0].bias.data += 1
+        with told("saved/0 was saved with another model"):
+            files.load()
 
     def test_deepspeed_and_fsdp1_are_refused_with_their_replacement(self):
         for kind in accelerate.DistributedType.DEEPSPEED, accelerate.DistributedType.FSDP:

@@ -2,6 +2,8 @@
 
 import dataclasses
 import os
+import tempfile
+import warnings
 from typing import Any
 
 import accelerate
@@ -47,6 +49,13 @@ def llama() -> Any:
     sizes: dict[str, Any] = {"vocab_size": 32, "hidden_size": 8, "intermediate_size": 8}
     sizes |= {"num_hidden_layers": 1, "num_attention_heads": 2, "attn_implementation": "eager"}
     return LlamaForCausalLM(LlamaConfig(tie_word_embeddings=True, use_cache=False, **sizes))
+
+
+def warm_up() -> None:
+    """Transformers compiles hundreds of patterns for its first save, which forks then inherit."""
+    transformers.logging.disable_progress_bar()
+    with tempfile.TemporaryDirectory() as folder:
+        llama().save_pretrained(folder)
 
 
 def whole(model: torch.nn.Module) -> Weights:
@@ -99,10 +108,10 @@ class ShardedJob:
     def run(self, framework: str) -> Weights:
         as_under_torchrun()
         os.environ["LOCAL_RANK"] = str(dist.get_rank())
-        transformers.logging.disable_progress_bar()
         if not are_on_gpus():
             _allow_fsdp_on_cpus()
         self._workers = 1 if "site" in self.options else dist.get_world_size() // self.shards
+        warnings.filterwarnings("error", "starling: .* was saved with another model")
         weights = whole(getattr(self, f"_in_{framework}")())
         dist.barrier()
         return weights

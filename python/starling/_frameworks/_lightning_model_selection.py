@@ -64,7 +64,12 @@ class LightningModelSelection(ModelSelection, OptionalShare):
             self.share_best([-math.inf], lambda: None)
             return
         sign = -1 if saver.mode == "min" else 1
-        own = -math.inf if saver.best_model_score is None else sign * float(saver.best_model_score)
+        own = -math.inf
+        if (
+            saver.file_exists(saver.best_model_path, self._trainer)
+            and saver.best_model_score is not None
+        ):
+            own = sign * float(saver.best_model_score)
         (best,), is_own = self.share_best([own], lambda: load_weights(saver.best_model_path))
         if is_own:
             return

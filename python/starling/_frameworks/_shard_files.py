@@ -5,6 +5,7 @@ fits any number of shards. Each process adds a file with the method's state for 
 """
 
 import contextlib
+import math
 import os
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any
@@ -12,8 +13,8 @@ from typing import Any
 import torch
 import torch.distributed as dist
 
-from starling import _worker_files
-from starling._loop._handle import as_plain_optimizer, unwrapped_optimizer
+from starling import _warnings, _worker_files
+from starling._loop._handle import as_plain_optimizer, checksum, unwrapped_optimizer
 
 
 @contextlib.contextmanager
@@ -37,13 +38,22 @@ class ShardFiles:
         self._optimizers = [*map(unwrapped_optimizer, optimizers)]
         self._shards = shards
 
+    def _model_checksum(self) -> float:
+        groups = [group for optimizer in self._optimizers for group in optimizer.param_groups]
+        return sum(checksum(parameter) for group in groups for parameter in group["params"])
+
     def content(self) -> dict[str, Any]:
-        """Returns what this process saves. Call it outside `plain_optimizers`."""
+        """Returns what this process saves. The model must be as the framework saves it."""
         states = [optimizer.state_dict() for optimizer in self._optimizers]
         has_moments = dist.get_world_size() > self._shards  # The framework saves one worker's.
         if not has_moments:
             states = [{**state, "state": {}} for state in states]
-        return {"optimizers": states, "shards": self._shards, "has_moments": has_moments}
+        return {
+            "optimizers": states,
+            "shards": self._shards,
+            "has_moments": has_moments,
+            "model_checksum": self._model_checksum(),
+        }
 
     def saving(self, content: dict[str, Any]) -> contextlib.AbstractContextManager[None]:
         """The framework writes its own files inside."""
@@ -76,6 +86,14 @@ class ShardFiles:
                     load_plain()
         if content is None:
             return False
+        if is_own and not math.isclose(
+            content["model_checksum"], self._model_checksum(), abs_tol=1e-6
+        ):
+            _warnings.warn(
+                f"{self._path_of(dist.get_rank())} was saved with another model than its "
+                "checkpoint holds, and training continues from the weights in that file. If it is "
+                "left from another save, remove the files of all processes"
+            )
         for optimizer, saved in zip(self._optimizers, content["optimizers"], strict=True):
             if not has_moments:
                 with as_plain_optimizer(optimizer):

@@ -34,6 +34,7 @@ __all__ = [
     "OptionalShare",
     "TrainingHandle",
     "as_plain_optimizer",
+    "checksum",
     "close_departed_sites",
     "declare_timeout",
     "digest_of",
