@@ -118,6 +118,7 @@ class History:
         self.run = site_run.SiteRun(net, CONFIG, flags=site_run.shared_store())
         self.run.patience = 100
         self._running: set[int] = set()
+        self._last_members = set(ALL)
         self._backups: dict[int, Path] = {}
 
     def apply(self, kind: str, chosen: list[int]) -> None:
@@ -135,11 +136,15 @@ class History:
         self.run.check_record()
 
     def start(self, chosen: list[int]) -> None:
+        is_left_behind = not self._running and self._last_members.isdisjoint(chosen)
         self._running.update(chosen)
         furthest = max((each.step for each in map(self._newest, self._running) if each), default=0)
         for site in chosen:
             self.run.start(site)
             self.run.await_worker(site)
+        if is_left_behind:  # They wait for the last members, until their user accepts a branch.
+            command = [self.run.binary, "store", "--site=site", "--give_up"]
+            self.run.wait("their wait", lambda: self.run.net.start(chosen[0], command).wait() == 0)
         self._settle()
         # Steps alone would prove nothing: a run that went back would soon pass `furthest` again.
         eras = self.run.records(chosen[0], "eras.jsonl")
@@ -188,6 +193,7 @@ class History:
 
     def _settle(self) -> None:
         if self._running:
+            self._last_members = set(self._running)
             self.run.await_checkpoint(sorted(self._running))
 
     def _newest(self, site: int) -> Checkpoint | None:
