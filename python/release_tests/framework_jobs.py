@@ -133,7 +133,7 @@ class Job:
             **settings,
         )
         rows = [{"labels": number} for number in range(self.examples)]
-        optimizers = self.model.sgd, self.model.schedule
+        optimizers: Any = self.model.sgd, self.model.schedule
         ours = functools.partial(starling.hf.Trainer, **self.options)
         kind = transformers.Trainer if self.is_plain else ours
         trainer = kind(self.model, arguments, None, rows, rows[:2], optimizers=optimizers)

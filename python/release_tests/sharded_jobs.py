@@ -124,12 +124,12 @@ class ShardedJob:
     def _in_trainer(self) -> torch.nn.Module:
         settings: dict[str, Any] = {"max_steps": STEPS, "save_steps": SAVED_STEP}
         settings |= {"eval_strategy": "steps", "eval_steps": SAVED_STEP, **self.settings}
+        settings["fsdp"] = self.shards > 1
         arguments = transformers.TrainingArguments(
             self.folder,
             learning_rate=0.01,
             adam_epsilon=1e-3,
             per_device_train_batch_size=4 // self.shards,
-            fsdp=self.shards > 1,
             parallelism_config=self._parallelism(),
             use_cpu=not are_on_gpus(),
             ddp_backend=dist.get_backend(),
