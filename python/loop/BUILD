@@ -128,6 +128,7 @@ starling_library(
         "//experiments/plan:inner_optimizer",
         "//optim:buffer_weights",
         "//optim:engine",
+        "//optim:fragment_schedule",
         "//optim:overlap_control",
     ],
 )

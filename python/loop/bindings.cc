@@ -202,7 +202,7 @@ std::unique_ptr<LoopWorker> StartWorker(const std::shared_ptr<LoopPlan>& plan, i
   peers.replicas = ReplicasOf(*plan, replicas);
   if (plan->members) {
     peers.members = transport.cast<LoopMembers*>();
-  } else {
+  } else if (!transport.is_none()) {
     peers.transport = MakePythonTransport(transport);
   }
   if (!sum_over_shards.is_none()) {
@@ -281,6 +281,7 @@ STARLING_BINDINGS(module) {
       .def("set_tokens", &LoopWorker::SetTokens)
       .def("set_interval", &LoopWorker::SetInterval)
       .def("mixes_in", &LoopWorker::MixesIn)
+      .def("fragment_in", &LoopWorker::FragmentIn)
       .def("mixes", &LoopWorker::mixes)
       .def("steps", &LoopWorker::steps)
       .def("skip_steps", &LoopWorker::SkipSteps)

@@ -9,6 +9,7 @@
 #include "core/status.h"
 #include "experiments/plan/inner_optimizer.h"
 #include "optim/buffer_weights.h"
+#include "optim/fragment_schedule.h"
 #include "optim/overlap_control.h"
 
 namespace starling {
@@ -30,6 +31,14 @@ absl::Status CheckRatios(const LoopPlan& plan, const std::vector<double>& lrs) {
   return absl::OkStatus();
 }
 
+// Keeps the algorithm from allocating its state, which it can still describe.
+void MakeVirtual(Engine::Parts* parts) {
+  parts->x = {nullptr, parts->x.count, parts->x.type, Place::kVirtual};
+  parts->g = parts->x;
+  parts->worker.mixing.encodes_on_device = false;
+  parts->worker.mixing.kernels = nullptr;
+}
+
 }  // namespace
 
 absl::StatusOr<std::unique_ptr<LoopWorker>> LoopWorker::Start(
@@ -38,9 +47,13 @@ absl::StatusOr<std::unique_ptr<LoopWorker>> LoopWorker::Start(
   auto worker = absl::WrapUnique(new LoopWorker(plan));
   const Place place = plan->on_gpu ? Place::kDevice : Place::kHost;
   LoopMembers* const members = peers.members;
-  if (plan->members) {
-    worker->comm_ = std::make_unique<MemberCommunicator>(
-        rank, plan->config.workers(), place, members == nullptr ? nullptr : members->members());
+  const bool is_local = members == nullptr && peers.transport == nullptr;
+  if (is_local) {
+    worker->comm_ = std::make_unique<MemberCommunicator>(rank, plan->config.workers(),
+                                                         Place::kVirtual, nullptr);
+  } else if (members != nullptr) {
+    worker->comm_ = std::make_unique<MemberCommunicator>(rank, plan->config.workers(), place,
+                                                         members->members());
   } else {
     worker->transport_ = std::move(peers.transport);
     worker->comm_ = std::make_unique<TorchCommunicator>(rank, *plan, worker->transport_.get());
@@ -70,12 +83,16 @@ absl::StatusOr<std::unique_ptr<LoopWorker>> LoopWorker::Start(
   parts.worker.mixing.device_piece = plan->device_piece;
   parts.x = {x, plan->layout.size, plan->vector_type, place};
   parts.g = {g, plan->layout.size, plan->vector_type, place};
+  worker->x_ = parts.x;
+  worker->g_ = parts.g;
+  if (is_local) MakeVirtual(&parts);
   auto optimizer =
       std::make_unique<LoopOptimizer>(plan.get(), std::move(parts.optimizer), std::move(inner));
   optimizer->set_lrs(plan->lrs);
   worker->optimizer_ = optimizer.get();
   parts.optimizer = std::move(optimizer);
   ASSIGN_OR_RETURN(worker->engine_, Engine::Start(std::move(parts)));
+  if (is_local) RETURN_IF_ERROR(worker->RestartOptimizer());  // Its state must be real.
   if (members != nullptr) {
     RETURN_IF_ERROR(worker->engine_->RestoreMembers(members->elastic()->membership()));
   }
@@ -125,6 +142,14 @@ bool LoopWorker::MixesIn(int64_t step) const {
   return plan_->mixing_steps.MixingIn(step).has_value();
 }
 
+std::pair<int64_t, int64_t> LoopWorker::FragmentIn(int64_t step) const {
+  const auto* const schedule = dynamic_cast<const FragmentSchedule*>(engine_->algorithm());
+  if (schedule == nullptr) return {0, x_.count};
+  const StepInfo info = StepInfoOf(*plan_, step, /*steps=*/step + 1, lr_);
+  const Range range = schedule->RangeOfRound(info.round);
+  return {range.offset, range.offset + range.count};
+}
+
 absl::Status LoopWorker::BeginStep() {
   StepInfo info = StepInfoOf(*plan_, steps_, /*steps=*/steps_ + 1, lr_);
   info.lr_max = lr_max();
@@ -148,7 +173,7 @@ absl::Status LoopWorker::EndStep() {
 
 absl::Status LoopWorker::DeferredUpdate() {
   ++steps_;
-  return optimizer_->Apply({0, engine_->x(), engine_->g(), {}, {}, lr_});
+  return optimizer_->Apply({0, x_, g_, {}, {}, lr_});
 }
 
 absl::Status LoopWorker::LocalStep() {
@@ -158,7 +183,7 @@ absl::Status LoopWorker::LocalStep() {
 }
 
 absl::Status LoopWorker::RestartOptimizer() {
-  return optimizer_->Start(plan_->layout, plan_->dtype, engine_->x().place);
+  return optimizer_->Start(plan_->layout, plan_->dtype, x_.place);
 }
 
 absl::Status LoopWorker::VisitState(StateVisitor* visitor) {

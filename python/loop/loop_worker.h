@@ -32,8 +32,8 @@ class LoopWorker {
  public:
   // The worker's connections to other workers and among its own processes.
   struct Peers {
-    // One of these two carries the messages. Without either, the worker makes only LocalSteps.
-    // `members` is not owned.
+    // One of these two carries the messages. Without either, the worker makes only LocalSteps,
+    // and the vectors of its algorithm are virtual. `members` is not owned.
     std::unique_ptr<TorchTransport> transport;
     LoopMembers* members = nullptr;
 
@@ -57,6 +57,9 @@ class LoopWorker {
   // The other arguments are as in OverlapControl.
   void SetInterval(int64_t interval, bool applies_mean, int64_t trained_steps);
   bool MixesIn(int64_t step) const;
+
+  // Returns the begin and the end of the elements that the mixing in `step` uses.
+  std::pair<int64_t, int64_t> FragmentIn(int64_t step) const;
 
   absl::Status BeginStep();
   absl::Status BucketReady(int bucket) { return engine_->BucketReady(bucket); }
@@ -96,6 +99,8 @@ class LoopWorker {
   std::unique_ptr<TorchTransport> transport_;
   std::unique_ptr<Communicator> comm_;
   std::unique_ptr<Communicator> splitter_;  // in front of `comm_`, or null
+  Buffer x_;
+  Buffer g_;
   AverageOutcome outcome_;
   std::map<std::string, double> logged_;
   std::unique_ptr<Engine> engine_;

@@ -163,6 +163,7 @@ filegroup(
         "requirements.txt",
         "site_jobs.py",
         "site_story.py",
+        "start_traffic.py",
         "unequal_sites.py",
         "//python/loop:workers",
     ],

@@ -24,6 +24,7 @@ import workers
 from starling import _torch_internals
 from starling._comm import _process_group_communicator, _worker_mesh
 from starling._gpu import _compressors, _device, _peaks, _pieces
+from starling._loop.engine._model_sync import ModelSync
 from starling._loop.model._parameters import checksum
 from torch import nn
 from torch.distributed.checkpoint.state_dict import get_state_dict, set_state_dict
@@ -221,9 +222,9 @@ class MemoryTest(unittest.TestCase):
             _worker_mesh.WorkerMesh(None, own.device), [], own.device, 60, False, False
         )
         with mock.patch.object(comm, "_mean", wraps=comm._mean) as whole:
-            comm.mean(own)
+            ModelSync(comm, None).mean([own])
             own[-1] += 2 * dist.get_rank()
-            comm.mean(own)
+            ModelSync(comm, None).mean([own])
         self.assertEqual((whole.call_count, own[-2:].tolist()), (1, [1, 2]))
         comm.close(wait=True)
 

@@ -51,6 +51,7 @@ plugin_library(
         "//core/ops",
         "//optim:algorithm_base",
         "//optim:exact_average",
+        "//optim:fragment_schedule",
         "//optim:overlap_control",
         "//optim:mixer",
         "//optim:server_state",

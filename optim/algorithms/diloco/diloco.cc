@@ -48,6 +48,7 @@
 #include "optim/algorithms/diloco/parameter_average.h"
 #include "optim/algorithms/diloco/screening.h"
 #include "optim/exact_average.h"
+#include "optim/fragment_schedule.h"
 #include "optim/server_state.h"
 
 namespace starling {
@@ -61,7 +62,10 @@ std::string WarnOfDiscardedSteps(const DilocoConfig& config) {
                       "methods/low_bandwidth, which keeps them");
 }
 
-class Diloco final : public AlgorithmBase, public ServerState, private CatchUp {
+class Diloco final : public AlgorithmBase,
+                     public FragmentSchedule,
+                     public ServerState,
+                     private CatchUp {
  public:
   static absl::StatusOr<std::unique_ptr<Algorithm>> Create(const DilocoConfig& config,
                                                            const Context&) {
@@ -215,6 +219,14 @@ class Diloco final : public AlgorithmBase, public ServerState, private CatchUp {
       RETURN_IF_ERROR(gradients_->VisitState(&of_gradients));
     }
     return average_->VisitState(visitor);
+  }
+
+  Range RangeOfRound(int64_t round) const override {
+    const std::vector<int>& parts = FragmentOf(round).buckets;
+    if (parts.empty()) return {0, 0};
+    const Range& first = fragments_.layout.buckets[parts.front()];
+    const Range& last = fragments_.layout.buckets[parts.back()];
+    return {first.offset, last.offset + last.count - first.offset};
   }
 
   Arrays server_state() override {

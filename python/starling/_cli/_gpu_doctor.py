@@ -43,6 +43,9 @@ _VARIABLES = (
     "TORCH_NCCL_",
 )
 
+# Host memory per parameter of a DiLoCo site on one node, which gpu_site_bytes_test.py checks.
+HOST_BYTES = {"training": 28, "evaluating and saving": 34}
+
 _Report = dict[str, Any]
 
 
@@ -202,6 +205,9 @@ def _check_methods(
     report["machine"] = machine
     log(f"{machine['processes']} x {machine['gpu']}, torch {machine['torch']}")
     log(f"\n{_peaks.table()}\n")
+    log("A site with DDP and diloco needs these bytes of host memory per parameter, for all GPUs")
+    log("of one node together, with bfloat16 weights.")
+    log("".join(f"{phase:28} {size:>8}\n" for phase, size in HOST_BYTES.items()))
     model, ddp_seconds = _timed_model(device)
     size = sum(parameter.numel() for parameter in model.parameters())
     report.update(timed_parameters=size, ddp_step_seconds=ddp_seconds, methods={})

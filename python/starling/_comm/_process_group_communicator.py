@@ -371,20 +371,12 @@ class ProcessGroupCommunicator(Communicator):
             tensor.copy_(flat.view(tensor.shape))
 
     def mean(self, tensor: torch.Tensor) -> None:
-        parts = pieces(tensor, _PIECE_BYTES // 4)
         if _device.is_gpu(self._device):
-            for piece in parts:
+            for piece in pieces(tensor, _PIECE_BYTES // 4):
                 self._mean(piece)
-        elif len(parts) == 1 or any(map(self._differs, pieces(tensor))):
+        else:
             # On the host the tensor stays whole, because its length decides the order of the sum.
             self._mean(tensor)
-
-    def _differs(self, piece: torch.Tensor) -> bool:
-        """Whether workers differ in `piece`. Most start equal, which needs no large temporary."""
-        reference = piece.clone(memory_format=torch.contiguous_format)
-        self.broadcast(reference)
-        differs_here = not reference.equal(piece)
-        return bool(self.sum(torch.tensor([int(differs_here)], device="cpu")))
 
     def _mean(self, tensor: torch.Tensor) -> None:
         dtype = torch.promote_types(tensor.dtype, torch.float32)

@@ -144,8 +144,16 @@ class TrainingHandle:
         """Returns this process's part of what an average covers, to read or to overwrite."""
         parameters = self._trainings.first.session.parameters
         parameters.reshard()
-        tensors = [*map(local, parameters.params), *parameters.buffers().values()]
-        return [tensor for tensor in tensors if 0 not in tensor.stride()]
+        buffers = [buffer for buffer in parameters.buffers().values() if 0 not in buffer.stride()]
+        return [*map(local, parameters.params), *buffers]
+
+    def copy_local_tensors(self) -> list[torch.Tensor]:
+        """Returns `local_tensors` in host memory, where a node holds equal weights once."""
+        parameters = self._trainings.first.session.parameters
+        parameters.read()
+        weights = parameters.views_of(parameters.copy_to_host(narrow=True))
+        buffers = self.local_tensors()[len(weights) :]
+        return [*weights, *(buffer.to("cpu", copy=True) for buffer in buffers)]
 
     def reshard(self) -> None:
         """Drops the whole parameters that FSDP2 keeps after an evaluation."""

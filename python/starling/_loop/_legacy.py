@@ -6,6 +6,7 @@
 import torch
 
 from starling._loop._training import Training
+from starling._loop.engine._model_sync import ModelSync
 from starling._loop.engine._state_reconciler import StateReconciler
 from starling._loop.stepping._guards import StepGuards
 
@@ -33,10 +34,10 @@ class _Guards(StepGuards):
 class _Reconciler(StateReconciler):
     """A reconciler that does not adjust the method's state to newly loaded weights."""
 
-    def _reset_anchor(self, changed: list[bool]) -> None:
+    def _reset_anchor(self, changed: list[bool], sync: ModelSync) -> None:
         pass
 
-    def _follow_new_weights(self, changed: list[bool]) -> None:
+    def _follow_new_weights(self, changed: list[bool], sync: ModelSync) -> None:
         pass
 
 

@@ -133,25 +133,30 @@ class Training:
     def sync_initial_model(self) -> None:
         """Gives all workers worker 0's model, or their mean where they have trained it."""
         session = self.session
-        comm = self.session.comm
+        sync = session.model_sync(divides=True)
         with session.abort_on_error():
-            comm.checked_barrier(Call.START)
+            session.comm.checked_barrier(Call.START)
             if self._belongs_to_module:  # The DataParallel has synchronized all other tensors.
-                for parameter in session.parameters.params:
-                    comm.mean(local(parameter))
+                sync.mean([*map(local, session.parameters.params)])
                 return
             parameters, were_buffers_trained = self._were_trained()
-            buffers = [(buffer, were_buffers_trained) for buffer in session.model.buffers()]
+            buffers = dict.fromkeys(session.model.buffers(), were_buffers_trained)
             ignored_ids = ignored(session.model)
-            for tensor, was_trained in [*parameters.items(), *buffers]:
-                if id(tensor) in ignored_ids:
-                    continue
-                if tensor.layout != torch.strided or not local(tensor).numel():
-                    continue
-                if was_trained and tensor.is_floating_point():
-                    comm.mean(local(tensor))
-                else:
-                    comm.broadcast(local(tensor))
+            # Replicas may differ in their buffers, and can still divide the parameters.
+            for tensors in parameters, buffers:
+                trained = []
+                untrained = []
+                for tensor, was_trained in tensors.items():
+                    if id(tensor) in ignored_ids:
+                        continue
+                    if tensor.layout != torch.strided or not local(tensor).numel():
+                        continue
+                    if was_trained and tensor.is_floating_point():
+                        trained.append(local(tensor))
+                    else:
+                        untrained.append(local(tensor))
+                sync.mean(trained)
+                sync.broadcast(untrained)
 
     def _were_trained(self) -> tuple[dict[torch.Tensor, bool], bool]:
         """Returns whether earlier trainings have trained each parameter, and the buffers.

@@ -95,9 +95,6 @@ class ElasticLoop:
         is_stopped = self._handle.do_all_sites_stop or self._selection.stops_early
         return is_stopped or self._site.step >= self._total
 
-    def _copy_to_host(self) -> list[torch.Tensor]:
-        return [tensor.to("cpu", copy=True) for tensor in self._handle.local_tensors()]
-
     def _load_tensors(self, values: list[torch.Tensor]) -> None:
         for tensor, value in zip(self._handle.local_tensors(), values, strict=True):
             if tensor.shape == value.shape:  # A buffer may be a cache that has grown.
@@ -122,7 +119,7 @@ class ElasticLoop:
                 self._selection.vote(stops_early=False)
                 stack.enter_context(self._model.averaged())
                 self._selection.after_average()
-                self._average = self._copy_to_host()
+                self._average = self._handle.copy_local_tensors()
                 self._average_step = self._site.step
             elif evaluates:
                 warn_of_own_model(self._model)

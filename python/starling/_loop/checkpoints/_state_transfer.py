@@ -402,6 +402,7 @@ class _LaneStateTransfer:
         self.has_frozen = False
 
     def engine(self, anew: bool) -> _engine.LoopWorker:
+        self._lane.mark_changed(self._lane.elements)  # New members may reset the error feedback.
         if anew:
             self._lane.restart()
         return self._lane.engine

@@ -125,8 +125,7 @@ def averaged(
     outer_model = None if exact or any(reconciler.changed()) else stepper.outer_model()
     with own_model_saved(stepper) as backup:
         if outer_model is not None:
-            parameters.x.copy_(outer_model)
-            parameters.write()
+            parameters.assign(outer_model)
         if not is_alone:
             _replace_by_average(stepper, with_weights=outer_model is None and not are_equal)
         yield backup
@@ -137,14 +136,14 @@ def own_model_saved(stepper: Stepper) -> Iterator[LocalModelBackup]:
     """Inside, the model may hold an average. The parameters must have been read."""
     session = stepper.session
     parameters = session.parameters
-    x = parameters.x
-    saved_x = x
     in_gradient_buffer = not session.facts.workers_are_equal and _is_g_free(stepper)
     if in_gradient_buffer:
         parameters.release_g()
-        saved_x = parameters.g.data.copy_(x)
-    elif not session.facts.workers_are_equal:
-        saved_x = on_host(x, copy=True)
+        saved_x = parameters.g.data.copy_(parameters.x)
+    elif session.facts.workers_are_equal:
+        saved_x = parameters.x
+    else:
+        saved_x = parameters.copy_to_host()
     buffers = on_host(parameters.buffers(), copy=True)
     backup = LocalModelBackup(saved_x, buffers, stepper.phase, in_gradient_buffer)
     stepper.enter(Phase.AVERAGED)
@@ -152,10 +151,8 @@ def own_model_saved(stepper: Stepper) -> Iterator[LocalModelBackup]:
         yield backup
     finally:
         stepper.enter(backup.phase)
-        if saved_x is not x:
-            parameters.read()
-            parameters.x.copy_(saved_x)
-            parameters.write()
+        if not session.facts.workers_are_equal:
+            parameters.assign(saved_x)
             if in_gradient_buffer:
                 parameters.release_g()
                 saved_x.zero_()

@@ -8,13 +8,14 @@ from typing import TYPE_CHECKING
 import torch
 
 from starling import _engine, _torch_internals, _warnings
-from starling._comm._intra_worker_group import why_no_gloo
+from starling._comm._intra_worker_group import IntraWorkerGroup, why_no_gloo
 from starling._comm._terms import Agreement
 from starling._comm._worker_mesh import WorkerMesh
 from starling._errors import RunError
 from starling._gpu import _device
 from starling._loop.engine._elastic_membership import ElasticMembership
 from starling._loop.engine._membership import FixedMembership, Membership
+from starling._loop.engine._model_sync import ModelSync
 from starling._loop.lanes._exchange_layout import WHOLE, ExchangeLayout
 from starling._loop.lanes._interfaces import StepEngine
 from starling._loop.lanes._lane_engine import LaneEngine
@@ -96,6 +97,16 @@ class Session:
 
     def connect(self) -> None:
         self.comm = self.membership.connect(self.plan)
+
+    def model_sync(self, divides: bool = False) -> ModelSync:
+        """With `divides`, all processes of the worker must use the result alike."""
+        if self.facts.is_elastic or self.mesh.workers == 1:  # Sites compare when they join.
+            return ModelSync(None, None)
+        group = self.exchange_layout.shard_layout.replicas
+        if not divides or group is None or self.options.legacy or self.options.lanes == "whole":
+            return ModelSync(self.comm, None)
+        replicas = IntraWorkerGroup.from_script_group(group, self.parameters.device)
+        return ModelSync(self.comm, replicas)
 
     def warm_up(self, weighs: bool) -> None:
         """Opens in the first step the connections that only later steps would use."""
@@ -187,12 +198,14 @@ class Session:
 
     def average_weights(self) -> None:
         """Replaces the weights by the workers' average, for which each worker sends one model."""
+        if self._lanes is not None:
+            self.check_usable()
+            self._lanes.average(lambda lane: self.membership.average_lane(lane, weight=1.0))
+            self.parameters.write()
+            return
         weight = self.local_engine.estimate_in_place()
         replicas = self.exchange_layout.replicas
-
-        if self._lanes is not None:
-            self._lanes.average(lambda lane: self.membership.average_lane(lane, weight))
-        elif replicas is None:
+        if replicas is None:
             self.comm.average(self.parameters.x, weight)
         else:
             shares = self.parameters.x.tensor_split(replicas.count)
@@ -216,10 +229,12 @@ class Session:
         self._earlier_bytes = self.bytes_sent
         self._engine = None
         self._local_engine = None
+        if self._lanes is not None:
+            self._lanes.state.stop()
 
     @property
     def local_engine(self) -> _engine.LoopWorker:
-        """The engine that holds this process's state. Without lanes it is `engine` itself."""
+        """The engine that makes this process's local steps. Without lanes it is `engine` itself."""
         if self.has_ended:
             self.check_usable()
         assert self._local_engine is not None
@@ -325,9 +340,9 @@ class Session:
         self._close_lanes(wait=True)
         self._remove_hooks()
         self._use_plan(plan, WHOLE if self.next_lanes == WHOLE else None)
-        for name, parameter in zip(self.parameters.names, self.parameters.params, strict=True):
-            if name not in old_names:
-                self.comm.mean(local(parameter))
+        named = zip(self.parameters.names, self.parameters.params, strict=True)
+        added = [local(parameter) for name, parameter in named if name not in old_names]
+        self.model_sync().mean(added)
         self.start(self._register_hooks, self._on_stop)
 
     def _remove_hooks(self) -> None:

@@ -9,9 +9,11 @@ import torch
 from starling import _warnings
 from starling._comm._communicator import Call
 from starling._errors import ConfigError, RunError
-from starling._gpu._pieces import on_host, pieces
+from starling._gpu._pieces import on_host
+from starling._loop.engine._model_sync import ModelSync
 from starling._loop.engine._stepper import Phase, Stepper
-from starling._loop.model._parameters import Parameters, checksum
+from starling._loop.model._bytes import copy_changes
+from starling._loop.model._parameters import Parameters, checksum, local
 from starling._loop.plan import _engine_state
 
 
@@ -26,7 +28,7 @@ class LoadedWeights:
     ) -> None:
         """Without `checksums_of_workers`, any model that is loaded counts as that checkpoint's."""
         # The record may share memory with the model.
-        self._x = record["parameters"].to("cpu", copy=True)
+        self._x = parameters.copy_to_host(record["parameters"])
         self._buffers = {k: v.to("cpu", copy=True) for k, v in record["buffers"].items()}
         self._checksums_of_workers = checksums_of_workers
         self.checksums = [checksum(part) for part in parameters.views_of(self._x)]
@@ -57,9 +59,7 @@ class LoadedWeights:
         return True
 
     def copy_to(self, parameters: Parameters) -> None:
-        parameters.read()
-        parameters.x.copy_(self._x)
-        parameters.write()
+        parameters.assign(self._x)
         for name, buffer in parameters.buffers().items():
             buffer.copy_(self._buffers[name])
 
@@ -170,7 +170,7 @@ class StateReconciler:
             self.restore_own_weights()
             self._agree_on_start()
         if self.checksums is not None:
-            self._follow_load(any(self.changed()))
+            self._follow_load(any(self.changed()), self._session.model_sync())
 
     def _agree_on_start(self) -> None:
         stepper = self._stepper
@@ -197,79 +197,86 @@ class StateReconciler:
                     f"{steps[0]}; all workers load a state of the same step"
                 )
         session.warm_up(stepper.tokens.are_weights)
+        sync = self._sync_for_start(rows)
         if any(have_weights) and not all(have_weights):
-            x = session.parameters.x
-            # The shards of a site must make equally many calls.
-            chunks = [x] if session.facts.is_elastic else pieces(x)
-            for piece in chunks:
-                weights = piece.to("cpu", copy=True) if self._has_weights else piece
-                session.comm.broadcast(weights, have_weights.index(1))
+            weights = [*map(local, session.parameters.params)]
+            sync.broadcast(weights, have_weights.index(1), receives=not self._has_weights)
             if not self._has_weights:
-                session.parameters.write()
+                session.parameters.reshard()
+                session.parameters.read()
                 self.checksums = None
         if stepper.steps == 0:
             self._start_from_model()
-            self._reset_anchor([True] * len(session.parameters.params))
+            self._reset_anchor([True] * len(session.parameters.params), sync)
         else:
             if not all(exact):
                 if session.mesh.worker == exact.index(0):
                     _warnings.warn(f"the resume is not exact: {self.inexact_reason}")
-                self._restart()
+                self._restart(sync)
             pairs = zip(loaded, have_weights, strict=True)
             has_new_weights = any(was_loaded and has_weights for was_loaded, has_weights in pairs)
-            self._follow_load(not any(have_weights) or has_new_weights)
+            self._follow_load(not any(have_weights) or has_new_weights, sync)
         self.is_first_step = False
         self.inexact_reason = ""
         self._has_weights = True
 
-    def _reset_anchor(self, changed: list[bool]) -> None:
+    def _sync_for_start(self, reports: list[list[int]]) -> ModelSync:
+        """Divides the traffic if the worker's processes have the same reports, and so act alike."""
+        session = self._session
+        sync = session.model_sync(
+            divides=not (session.parameters.sharded or session.facts.replicated)
+        )
+        numbers = [number for report in reports for number in report]
+        return sync if sync.do_replicas_agree(numbers) else session.model_sync()
+
+    def _reset_anchor(self, changed: list[bool], sync: ModelSync) -> None:
         parameters = self._session.parameters
         anchor = self._stepper.outer_model()
         if anchor is None:
             return
         anchors = parameters.views_of(anchor)
-        weights = parameters.views_of(parameters.x)
+        weights = parameters.weights()
         start = _engine_state.entries(self._session.engine).get(_engine_state.INTERVAL_START)
         starts = parameters.views_of(start) if isinstance(start, torch.Tensor) else []
-        for index, is_changed in enumerate(changed):
-            if not is_changed:
-                continue
-            anchors[index].copy_(weights[index])
-            self._session.comm.mean(anchors[index])
-            if starts:
-                starts[index].copy_(anchors[index])
+        indices = [index for index, is_changed in enumerate(changed) if is_changed]
+        for index in indices:
+            copy_changes(weights[index], anchors[index])
+        sync.mean([anchors[index] for index in indices])
+        if starts:
+            for index in indices:
+                copy_changes(anchors[index], starts[index])
 
-    def _restart(self) -> None:
+    def _restart(self, sync: ModelSync) -> None:
         """Resets the state that depends on other workers, and keeps the rest."""
         stepper = self._stepper
         session = self._session
         entries = stepper.entries()
         kept = on_host(_engine_state.portable(entries, session.facts), copy=True)
         if _engine_state.ANCHOR not in kept and _engine_state.tensors_except(entries, kept):
-            session.comm.mean(session.parameters.x)  # Such state begins with equal workers.
+            sync.mean([session.parameters.x])  # Such state begins with equal workers.
             session.parameters.write()
         del entries  # They would keep the old engine's memory beside the new one's.
         stepper.restart()
         _engine_state.restore(session.engine, kept, whole=False)
 
-    def _follow_load(self, has_changed: bool) -> None:
+    def _follow_load(self, has_changed: bool, sync: ModelSync) -> None:
         changed = self.changed()
         self.checksums = None
         facts = self._session.facts
         if has_changed and not (facts.workers_are_equal or facts.in_python):
-            self._follow_new_weights(changed)
+            self._follow_new_weights(changed, sync)
 
-    def _follow_new_weights(self, changed: list[bool]) -> None:
+    def _follow_new_weights(self, changed: list[bool], sync: ModelSync) -> None:
         stepper = self._stepper
         if not _engine_state.tensors_except(stepper.entries(), ()):
             return
         self.check_before_joining("the model's load_state_dict()")
         stepper.checked_barrier(Call.NEW_WEIGHTS)
         if self._stepper.outer_model() is None:
-            self._restart()
+            self._restart(sync)
             return
         counts = self._session.comm.sum(torch.tensor(changed, dtype=torch.int32, device="cpu"))
-        self._reset_anchor(counts.bool().tolist())
+        self._reset_anchor(counts.bool().tolist(), sync)
 
     def check_before_joining(self, call: str) -> None:
         if self._session.membership.has_joined:
@@ -310,7 +317,7 @@ class StateReconciler:
         lost = _engine_state.tensors_except(entries, (*vectors, *_engine_state.OVERLAP_COUNTERS))
         if not lost:
             return [name for name in vectors if name in entries]
-        session.comm.mean(session.parameters.x)
+        session.model_sync().mean([session.parameters.x])
         session.parameters.write()
         if session.mesh.worker == 0 and self._stepper.steps > 0 and not self.is_first_step:
             _warnings.warn(

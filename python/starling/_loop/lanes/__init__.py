@@ -5,5 +5,6 @@ numbers of processes train together. `ExchangeLayout` decides whether to use lan
 process owns each. `Lanes` copies weights and state between the model and the lanes' engines, which
 `LaneExecutor` runs concurrently. `PendingOuterStep` completes an exchange in flight when one
 process saves. `LaneEngine` and `LaneMembers` present all this through the protocols of
-_interfaces.py, which the C++ classes implement where there are no lanes.
+_interfaces.py, which the C++ classes implement where there are no lanes. `OuterState` is the copy
+of the lanes' state that checkpoints use.
 """

@@ -15,6 +15,7 @@ class _OuterStepResult(NamedTuple):
     norms: list[float]
     do_anchors_differ: bool
     was_rejected: bool
+    changed: range  # the elements of its x
 
 
 class LaneEngine:
@@ -23,14 +24,15 @@ class LaneEngine:
     def __init__(self, local_engine: _engine.LoopWorker, lanes: Lanes, plan: Plan) -> None:
         self._local_engine = local_engine
         self._lanes = lanes
+        lanes.start(local_engine)
         self._plan = plan
         self._tokens: float | None = None
-        self._results = [_OuterStepResult([], [], False, False)]  # by lane
+        self._results = [_OuterStepResult([], [], False, False, range(0))]  # by lane
         self._mixes = False
         self._applies_mean = False
         self._rejections = 0
         self._earlier_bytes = self._bytes_of_lanes()
-        self._may_be_edited = True  # whether the local engine's state may be newer than the lanes'
+        self._may_be_edited = True  # whether the OuterState may be newer than the lanes'
 
     def set_tokens(self, tokens: float) -> None:
         self._tokens = tokens
@@ -53,7 +55,7 @@ class LaneEngine:
         step = self._local_engine.steps()
         # LaneMembers pushes the state when the site asks to join, and nothing is loaded after that.
         if self._may_be_edited and not plan.facts.is_elastic:
-            self._lanes.push_state(local_engine)
+            self._lanes.push_state()
         self._may_be_edited = False
         local_engine.local_step()
         if not plan.facts.tunes_interval:
@@ -66,20 +68,22 @@ class LaneEngine:
         facts = self._plan.facts
         self._plan.parameters.write()
         lanes.begin_outer_step(self._tokens or 0)
-        lanes.push_weights()
-        self._results = lanes.run(lambda lane: self._step(lane, step))
+        mixing_step = step if self._mixes else step - facts.delay
+        fragments = {lane: range(*lane.engine.fragment_in(mixing_step)) for lane in lanes.local}
+        lanes.push_weights(lanes.gather([*fragments.values()]))
+        self._results = lanes.run(lambda lane: self._step(lane, step, fragments[lane]))
         was_rejected = any(result.was_rejected for result in self._results)
         if was_rejected:
             self._rejections += 1
             self._local_engine.restart_optimizer()
         if was_rejected or facts.keeps_local_steps or not (self._mixes and facts.delay):
-            lanes.pull_weights()
+            lanes.pull_weights([result.changed for result in self._results])
         if self._mixes and facts.stays_in_flight:
-            lanes.leave_in_flight(self._local_engine)
+            lanes.leave_in_flight()
         else:
-            lanes.pull_state(self._local_engine)
+            lanes.pull_state()
 
-    def _step(self, lane: LocalLane, step: int) -> _OuterStepResult:
+    def _step(self, lane: LocalLane, step: int, fragment: range) -> _OuterStepResult:
         engine = lane.engine
         earlier_rejections = lane.engine.rejections()
         engine.skip_steps(step - engine.steps())
@@ -90,8 +94,10 @@ class LaneEngine:
             engine.bucket_ready(bucket)
         engine.end_step()
         was_rejected = engine.rejections() > earlier_rejections
+        changed = lane.elements if was_rejected else fragment
+        lane.mark_changed(changed)
         return _OuterStepResult(
-            engine.shares(), engine.norms(), engine.do_anchors_differ(), was_rejected
+            engine.shares(), engine.norms(), engine.do_anchors_differ(), was_rejected, changed
         )
 
     def quiesce(self) -> None:
@@ -99,7 +105,7 @@ class LaneEngine:
 
     def visit_state(self, visit: _engine_state.Visitor) -> None:
         self._may_be_edited = True
-        self._local_engine.visit_state(visit)
+        self._lanes.state.visit_state(visit)
 
     def mixes(self) -> bool:
         return self._mixes

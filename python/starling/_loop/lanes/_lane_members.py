@@ -186,7 +186,9 @@ class LaneMembers(LaneObserver):
             self._has_pushed_state = True
             lanes.push_weights()
             lanes.push_frozen()
-            lanes.push_state(transfer.engine(False))
+            transfer.engine(False)  # It reads the model, and ends a step that has begun.
+            lanes.push_state()
+            lanes.pull_state()  # This frees the copies that a start or a load has made.
 
         def before_lane_step(lane: LocalLane) -> _LaneStart:
             lane_transfer = transfer.of_lane(lane)
@@ -205,7 +207,7 @@ class LaneMembers(LaneObserver):
         if lanes.executor.intra_group.any(has_frozen):
             lanes.pull_weights(frozen=True)
         lanes.pull_weights()
-        lanes.pull_state(local_engine)
+        lanes.pull_state()
         local_engine.restart_optimizer()
         if lanes.has_idle_processes:
             transfer.broadcast_in_worker(lanes.executor.intra_group)

@@ -1,11 +1,12 @@
 """Runs the outer step in lanes, each with an engine of its own.
 
 Lane i of n has the rows that FSDP2 would give to process i of n. A process may have several lanes
-or none. Its local engine makes the local steps and holds the method's state for the process's part
-of the model, so checkpoints do not depend on the lanes.
+or none. Its local engine makes the local steps. An OuterState mirrors the method's state for the
+process's part of the model, so checkpoints do not depend on the lanes.
 """
 
 import functools
+import math
 import weakref
 from collections.abc import Callable, Mapping, Sequence
 from typing import NamedTuple, TypeVar, cast
@@ -14,12 +15,14 @@ import torch
 
 from starling import _engine
 from starling._comm._intra_worker_group import IntraWorkerGroup
+from starling._comm._node_memory import NodeMemory
 from starling._comm._store_group import StoreIntraWorkerGroup
 from starling._comm._worker_mesh import WorkerMesh
 from starling._engine_callbacks import Transport
 from starling._gpu import _device
 from starling._loop.lanes._exchange_layout import ExchangeLayout, LanePlan
 from starling._loop.lanes._executor import LaneExecutor
+from starling._loop.lanes._outer_state import OuterState
 from starling._loop.lanes._pending_outer_step import PendingOuterStep
 from starling._loop.model._parameters import is_channels_last, local
 from starling._loop.model._shard_layout import Rows, broadcast_rows, rows_of
@@ -27,6 +30,7 @@ from starling._loop.plan import _engine_state
 from starling._loop.plan._loop_plan import Plan
 
 _Tensors = Mapping[torch.Tensor, torch.Tensor]  # by parameter
+_Fragments = Sequence[range] | None  # elements of each lane of the worker; None for all
 _T = TypeVar("_T")
 
 
@@ -36,6 +40,11 @@ class _TensorViews(NamedTuple):
     like: _Tensors  # the unsharded shapes, and the dtypes to send
     held: _Tensors  # this process's shards or replicas
     parts: list[_Tensors]  # the rows of each local lane
+
+
+def _hull(*ranges: range) -> range:
+    filled = [one for one in ranges if one] or [range(0)]
+    return range(min(one.start for one in filled), max(one.stop for one in filled))
 
 
 class LocalLane:
@@ -64,6 +73,14 @@ class LocalLane:
             self._addresses = [x.data_ptr(), g().data_ptr()]
         self.frozen: dict[torch.Tensor, torch.Tensor] = {}
         self._earlier_bytes = 0
+        self.elements = range(size)
+        self.changed = self.elements  # where its state may differ from the OuterState
+
+    def mark_changed(self, elements: range) -> None:
+        self.changed = _hull(self.changed, elements)
+
+    def mark_pulled(self) -> None:
+        self.changed = range(0)
 
     def connect(
         self,
@@ -122,7 +139,7 @@ class LocalLane:
 class Lanes:
     """A process's lanes, and the copying of weights and state to them (push) and back (pull).
 
-    All calls are collective within the worker, except `drain`, and `push_state` under DDP.
+    All calls are collective within the worker, except `start`, `drain`, and `push_state` under DDP.
     """
 
     def __init__(
@@ -152,6 +169,20 @@ class Lanes:
         if plan.facts.stays_in_flight:
             self._pending_step = PendingOuterStep(mesh, new_host_group(), device)
         self._tokens = 0.0
+        self._offsets = [
+            dict(zip(lane.params, lane.facts.offsets, strict=True)) for lane in self._lane_plans
+        ]
+        if self._shard_layout.replicas is not None:
+            plan.parameters.share_copies_in(NodeMemory(self.executor.intra_group))
+        self.state = OuterState(plan.parameters)
+
+    def start(self, local_engine: _engine.LoopWorker) -> None:
+        self.state.start(local_engine)
+        self._mark_all_changed()
+
+    def _mark_all_changed(self) -> None:
+        for lane in self.local:
+            lane.mark_changed(lane.elements)
 
     def connect(self, peers: Sequence[Transport | _engine.LoopMembers]) -> None:
         for index, (lane, lane_peers) in enumerate(zip(self.local, peers, strict=True)):
@@ -167,46 +198,80 @@ class Lanes:
             self.executor.intra_group.any(False)
         return self.executor.run(lambda index: job(self.local[index]), gathers)
 
-    def _push(self, views: _TensorViews) -> None:
+    def gather(self, of_local: list[_T], via: IntraWorkerGroup | None = None) -> list[_T]:
+        """Takes a value for each local lane, and returns those of all lanes."""
+        by_process = (via or self.executor.intra_group).gather(of_local)
+        return [value for values in by_process for value in values]
+
+    def _rows(self, parameter: torch.Tensor, lane: int, fragments: _Fragments) -> range:
+        """Returns the rows of a parameter that lie in a lane's fragment."""
+        rows = rows_of(parameter, lane, len(self._lane_plans))
+        if fragments is None or not rows:
+            return rows
+        offset = self._offsets[lane][parameter]
+        width = math.prod(parameter.shape[1:])
+        first = max(fragments[lane].start - offset, 0) // width
+        stop = max(fragments[lane].stop - offset, 0) // width  # No fragment ends within a row.
+        return rows[first:stop]
+
+    def _local_rows(
+        self, views: _TensorViews, parameter: torch.Tensor, fragments: _Fragments
+    ) -> dict[int, Rows]:
+        """Returns by local lane its fragment of a parameter."""
+        found = {}
+        for lane, part in zip(self.local, views.parts, strict=True):
+            number = lane.plan.number
+            rows = Rows(lane.rows(parameter), part.get(parameter))
+            found[number] = rows.within(self._rows(parameter, number, fragments))
+        return found
+
+    def _push(self, views: _TensorViews, fragments: _Fragments = None) -> None:
         """Copies rows from the processes that hold them into the local lanes."""
         shard_layout = self._shard_layout
-        pairs = list(zip(self.local, views.parts, strict=True))
-        for parameter in views.like:
-            targets = [Rows(lane.rows(parameter), part.get(parameter)) for lane, part in pairs]
-            for source in range(shard_layout.shards):
-                rows = Rows(shard_layout.rows(parameter, source), views.held.get(parameter))
-                intra_group = (
-                    self._intra_group if shard_layout.shards > 1 else IntraWorkerGroup(None)
-                )
-                broadcast_rows(intra_group, source, rows, views.like[parameter], targets)
-
-    def _pull(self, views: _TensorViews, via: IntraWorkerGroup | None = None) -> None:
-        """Copies the rows of all lanes into the tensors that this process holds."""
-        parts_by_lane = {
-            lane.plan.number: part for lane, part in zip(self.local, views.parts, strict=True)
-        }
-        for parameter in views.like:
-            target = Rows(
-                self._shard_layout.rows(parameter, self._shard_layout.rank),
-                views.held.get(parameter),
+        intra_group = self._intra_group if shard_layout.shards > 1 else IntraWorkerGroup(None)
+        for parameter, like in views.like.items():
+            targets = [*self._local_rows(views, parameter, fragments).values()]
+            needed = _hull(
+                *(self._rows(parameter, lane.number, fragments) for lane in self._lane_plans)
             )
+            for source in range(shard_layout.shards):
+                values = views.held.get(parameter) if source == intra_group.rank else None
+                rows = Rows(shard_layout.rows(parameter, source), values)
+                broadcast_rows(intra_group, source, rows.within(needed), like, targets)
+
+    def _pull(
+        self, views: _TensorViews, fragments: _Fragments, via: IntraWorkerGroup | None = None
+    ) -> None:
+        """Copies the rows of all lanes into the tensors that this process holds."""
+        shard_layout = self._shard_layout
+        for parameter, like in views.like.items():
+            targets = []
+            if parameter in views.held:
+                numbers = shard_layout.rows(parameter, shard_layout.rank)
+                targets.append(Rows(numbers, views.held[parameter]))
+            local_rows = self._local_rows(views, parameter, fragments)
             for lane in self._lane_plans:
-                values = parts_by_lane.get(lane.number, {}).get(parameter)
-                rows = Rows(rows_of(parameter, lane.number, len(self._lane_plans)), values)
-                broadcast_rows(
-                    via or self._intra_group, lane.owner, rows, views.like[parameter], [target]
-                )
+                elsewhere = Rows(self._rows(parameter, lane.number, fragments), None)
+                rows = local_rows.get(lane.number, elsewhere)
+                broadcast_rows(via or self._intra_group, lane.owner, rows, like, targets)
+
+    def _pull_local(self, views: _TensorViews, fragments: _Fragments) -> None:
+        """Copies the rows of the local lanes into whole tensors that all processes share."""
+        for parameter, values in views.held.items():
+            target = Rows(rows_of(parameter, 0, 1), values)
+            for rows in self._local_rows(views, parameter, fragments).values():
+                target.copy_overlap(rows)
 
     def _model_views(self, frozen: bool) -> _TensorViews:
         params = self._parameters.frozen() if frozen else self._parameters.of_worker
         parts = [lane.frozen if frozen else lane.views_of(lane.x) for lane in self.local]
         return _TensorViews({p: p for p in params}, {p: local(p) for p in params}, parts)
 
-    def push_weights(self) -> None:
-        self._push(self._model_views(frozen=False))
+    def push_weights(self, fragments: _Fragments = None) -> None:
+        self._push(self._model_views(frozen=False), fragments)
 
-    def pull_weights(self, frozen: bool = False) -> None:
-        self._pull(self._model_views(frozen))
+    def pull_weights(self, fragments: _Fragments = None, frozen: bool = False) -> None:
+        self._pull(self._model_views(frozen), fragments)
         self._parameters.read()
 
     def push_frozen(self) -> None:
@@ -227,12 +292,12 @@ class Lanes:
         if self._shard_layout.shards > 1:
             self._push(self._model_views(frozen=True))
 
-    def _state_tensors(self, local_engine: _engine.LoopWorker) -> list[list[torch.Tensor]]:
-        """Returns each of the algorithm's tensors: the local engine's, then each local lane's."""
-        engines = [local_engine, *(lane.engine for lane in self.local)]
+    def _state_tensors(self) -> dict[str, list[torch.Tensor]]:
+        """Returns each of the algorithm's tensors: the OuterState's, then each local lane's."""
+        engines: list[_engine_state.Stateful] = [self.state, *(lane.engine for lane in self.local)]
         states = [_engine_state.entries(engine) for engine in engines]
         names = _engine_state.tensors_except(states[0], ())
-        return [[cast(torch.Tensor, state[name]) for state in states] for name in names]
+        return {name: [cast(torch.Tensor, state[name]) for state in states] for name in names}
 
     def _vector_views(self, held: torch.Tensor, lanes: list[torch.Tensor]) -> _TensorViews:
         parameters = self._parameters
@@ -245,26 +310,38 @@ class Lanes:
             parts=[lane.views_of(vector) for lane, vector in zip(self.local, lanes, strict=True)],
         )
 
-    def push_state(self, local_engine: _engine.LoopWorker) -> None:
-        """Copies the local engine's state into the lanes."""
-        for held, *parts in self._state_tensors(local_engine):
+    def push_state(self) -> None:
+        """Copies the OuterState into the lanes."""
+        self._mark_all_changed()
+        for held, *parts in self._state_tensors().values():
             if held.is_floating_point():
                 self._push(self._vector_views(held, parts))
             else:
                 for counter in parts:
                     counter.copy_(held)
 
-    def pull_state(
-        self, local_engine: _engine.LoopWorker, via: IntraWorkerGroup | None = None
-    ) -> None:
-        for held, *parts in self._state_tensors(local_engine):
-            if held.is_floating_point():
-                self._pull(self._vector_views(held, parts), via=via)
-            else:
+    def pull_state(self, via: IntraWorkerGroup | None = None) -> None:
+        """Copies what has changed in the lanes into the OuterState."""
+        state = self.state
+        host_group = via or self.executor.intra_group
+        # This also waits for a process that still saves.
+        fragments = self.gather([lane.changed for lane in self.local], via)
+        for name, (held, *parts) in self._state_tensors().items():
+            if not held.is_floating_point():
                 if parts:
                     held.copy_(parts[-1])
-                intra_group = via or self.executor.intra_group
-                intra_group.broadcast(held, 0)
+                host_group.broadcast(held, 0)
+                continue
+            views = self._vector_views(state.begin_update(name, host_group), parts)
+            if state.has_one_copy(name):
+                self._pull_local(views, fragments)
+            elif state.is_writer(name):
+                self._pull(views, fragments, via)
+            else:
+                self._pull(_TensorViews(views.like, {}, views.parts), fragments, via)
+        state.end_update(host_group)
+        for lane in self.local:
+            lane.mark_pulled()
 
     def begin_outer_step(self, tokens: float = 0) -> None:
         """Sums the worker's tokens and ends the pending step, before the lanes' state changes."""
@@ -272,18 +349,18 @@ class Lanes:
         if self._pending_step is not None:
             self._pending_step.end()
 
-    def leave_in_flight(self, local_engine: _engine.LoopWorker) -> None:
+    def leave_in_flight(self) -> None:
         def drain(intra_group: IntraWorkerGroup) -> None:
             with self.executor.lock:
                 for lane in self.local:
                     lane.engine.quiesce()
-                self.pull_state(local_engine, intra_group)
+                self.pull_state(intra_group)
 
         assert self._pending_step is not None
         self._pending_step.begin(drain)
 
     def drain(self) -> None:
-        """Completes the exchange in flight, and copies the resulting state to the local engine."""
+        """Completes the exchange in flight, and copies the resulting state to the OuterState."""
         if self._pending_step is not None:
             self._pending_step.drain()
 
@@ -310,3 +387,5 @@ class Lanes:
         with self.executor.lock:
             for lane in self.local:
                 lane.close()
+            self.state.close()
+        self._parameters.share_copies_in(None)

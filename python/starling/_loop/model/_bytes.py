@@ -9,6 +9,20 @@ import torch
 from starling._engine_callbacks import MoveBytes
 from starling._gpu._pieces import pieces
 
+_INTEGERS = {2: torch.int16, 4: torch.int32, 8: torch.int64}  # by size
+
+
+def copy_changes(source: torch.Tensor, target: torch.Tensor) -> None:
+    """Copies floating-point values. Host pages that hold them already stay unwritten and shared."""
+    if target.device.type != "cpu":
+        target.copy_(source)
+        return
+    bits = _INTEGERS[target.element_size()]
+    for new, old in zip(pieces(source), pieces(target), strict=True):
+        values = new.cpu().to(old.dtype)
+        if not values.view(bits).equal(old.view(bits)):
+            old.copy_(values)
+
 
 def stream(tensors: Iterable[torch.Tensor], move: MoveBytes, receives: bool) -> bool:
     for piece in (piece for tensor in tensors for piece in pieces(tensor)):

@@ -20,7 +20,7 @@ class InPlaceParameters(CopiedParameters):
     """Sharded or 16-bit parameters on a GPU, which the engine accesses in their own memory.
 
     They suit methods that write x at most once between two updates, so that no rounding is added.
-    Python code that asks for x gets a copy in host memory, which is made on demand.
+    Python code that asks for x gets a copy in host memory, which lasts until the next `read`.
     """
 
     _x_views: list[torch.Tensor]
@@ -50,16 +50,27 @@ class InPlaceParameters(CopiedParameters):
 
     @property
     def x(self) -> torch.Tensor:
-        if not self._x_views:
-            self._x = torch.zeros(self._size, dtype=self.dtype, device="cpu")
+        if self._x_is_stale or not self._x_views:
+            self.release_views()  # first, so that its memory is free
+            self._x = self.copy_to_host()
             self._x_views = self.views_of(self._x)
             self._bindings = list(zip(self.names, self.params, self._x_views, strict=True))
-        if self._x_is_stale:
-            super().read()
+            self._x_is_stale = False
         return self._x
 
     def read(self) -> None:
         self._x_is_stale = True
+        if self._x_views:
+            self.release_views()
+
+    def weights(self) -> list[torch.Tensor]:
+        return [*map(local, self.params)]
+
+    def assign(self, vector: torch.Tensor) -> None:
+        self.read()
+        self.reshard()
+        for weights, values in zip(self.weights(), self.views_of(vector), strict=True):
+            weights.copy_(values)
 
     def samples(self, count: int) -> torch.Tensor:
         tensors = map(local, self.params)

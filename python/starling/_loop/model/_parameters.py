@@ -14,11 +14,13 @@ import torch
 from torch.nn.parallel import DistributedDataParallel
 from torch.utils import dlpack
 
+from starling._comm._node_memory import NodeMemory
 from starling._comm._worker_mesh import ranks_of
 from starling._errors import ConfigError, RunError
 from starling._gpu import _device
 from starling._gpu._pieces import pieces, zeros
 from starling._loop.model import _flat_buffers
+from starling._loop.model._bytes import copy_changes
 from starling._torch_internals import IGNORED_BY_DDP, buffers_of, is_fsdp1, uncompiled, version
 
 if TYPE_CHECKING:
@@ -153,6 +155,7 @@ class Parameters:
     ) -> None:
         self.model = model
         self.sharded = sharded
+        self.node_memory: NodeMemory | None = None  # while replicas exchange in lanes
         group_of = {p: k for k, group in enumerate(groups) for p in group["params"]}
         names = {p: uncompiled(name) for name, p in model.named_parameters()}
         if any(p not in names for p in group_of):
@@ -382,6 +385,43 @@ class Parameters:
                 for index in range(len(self.params)):
                     self.collect(index)
         return self._g
+
+    def weights(self) -> list[torch.Tensor]:
+        """Returns the values of x by parameter, without a copy."""
+        return self.views_of(self.x)
+
+    def share_copies_in(self, memory: NodeMemory | None) -> None:
+        self.node_memory = memory
+
+    def copy_to_host(
+        self, vector: torch.Tensor | None = None, narrow: bool = False
+    ) -> torch.Tensor:
+        """Returns a copy of x, or of a `vector` like it. Equal copies on a node share their pages.
+
+        With `narrow` it has the parameters' own type, if they have only one.
+        """
+        sources = self.weights() if vector is None else self.views_of(vector)
+        dtype = self._dtypes[0] if narrow and len(set(self._dtypes)) == 1 else self.dtype
+
+        def fill(target: torch.Tensor) -> None:
+            for source, part in zip(sources, self.views_of(target), strict=True):
+                copy_changes(source, part)
+
+        if self.node_memory is not None:
+            name = f"weights-{sum(map(checksum, sources))}"
+            shared = self.node_memory.snapshot(name, self._size, dtype, fill)
+            if shared is not None:
+                return shared
+        copy = torch.zeros(self._size, dtype=dtype, device="cpu")
+        for source, part in zip(sources, self.views_of(copy), strict=True):
+            part.copy_(source)
+        return copy
+
+    def assign(self, vector: torch.Tensor) -> None:
+        """Gives x and the model the values of `vector`."""
+        self.read()
+        self.x.copy_(vector)
+        self.write()
 
     def samples(self, count: int) -> torch.Tensor:
         """Returns `count` weights of each tensor, always the same ones."""

@@ -38,11 +38,15 @@ class Rows(NamedTuple):
         first = numbers.start - self.numbers.start
         return torch.atleast_1d(self.values)[first : first + len(numbers)]
 
+    def within(self, numbers: range) -> "Rows":
+        start = max(self.numbers.start, numbers.start)
+        stop = min(self.numbers.stop, numbers.stop)
+        overlap = range(start, stop)
+        return Rows(overlap, self.select(overlap) if overlap and self.values is not None else None)
+
     def copy_overlap(self, other: "Rows") -> None:
         """Copies from `other` the rows that both have."""
-        start = max(self.numbers.start, other.numbers.start)
-        stop = min(self.numbers.stop, other.numbers.stop)
-        if overlap := range(start, stop):
+        if overlap := other.within(self.numbers).numbers:
             self.select(overlap).copy_(other.select(overlap))
 
 

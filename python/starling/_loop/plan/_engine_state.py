@@ -10,7 +10,9 @@ from starling._gpu import _device
 from starling._loop.plan._facts import Facts
 
 Entries = dict[str, torch.Tensor | str]
-Visitor = Callable[[str, _device.Buffer | bytes], bytes | None]
+_Visited = _device.Buffer | torch.Tensor | bytes
+# It edits a buffer in place, and may return the replacement of a tensor or of bytes.
+Visitor = Callable[[str, _Visited], torch.Tensor | bytes | None]
 
 ANCHOR = "algorithm/anchor"
 INTERVAL_START = "algorithm/interval_start"  # a worker's own weights after its last mixing
@@ -35,12 +37,14 @@ def entries(engine: Stateful) -> Entries:
     """Returns tensors that share the engine's memory, and its other state as hex strings."""
     found: Entries = {}
 
-    def visit(name: str, state: _device.Buffer | bytes) -> bytes | None:
+    def visit(name: str, state: _Visited) -> bytes | None:
         if isinstance(state, bytes):
             if state or name != _ATTRIBUTES:
                 found[name] = state.hex()  # torch.load accepts strings with weights_only.
             return state
-        found[name] = _device.view(state, owner=engine)
+        found[name] = (
+            state if isinstance(state, torch.Tensor) else _device.view(state, owner=engine)
+        )
         return None
 
     engine.visit_state(visit)
@@ -59,13 +63,16 @@ def restore(engine: Stateful, saved: Mapping[str, object], whole: bool) -> None:
     """Loads `saved`. Unless that is the `whole` state, the other entries stay as they are."""
     remaining = dict(saved)
 
-    def visit(name: str, state: _device.Buffer | bytes) -> bytes | None:
+    def visit(name: str, state: _Visited) -> torch.Tensor | bytes | None:
         if name not in remaining and (not whole or name == _ATTRIBUTES):
             return state if isinstance(state, bytes) else None
         entry = remaining.pop(name, None)
         if isinstance(state, bytes):
             if isinstance(entry, str):
                 return bytes.fromhex(entry)
+        elif isinstance(state, torch.Tensor):
+            if fits(entry, state):
+                return entry
         else:
             tensor = _device.view(state)
             if fits(entry, tensor):

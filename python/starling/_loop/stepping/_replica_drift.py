@@ -161,5 +161,5 @@ class ReplicaDriftCheck:
         if facts.has_topology or facts.stays_in_flight:
             return False
         # Fragments and `blend` leave a site's weights apart from the anchor.
-        anchor = _engine_state.entries(session.local_engine).get(_engine_state.ANCHOR)
+        anchor = _engine_state.entries(session.engine).get(_engine_state.ANCHOR)
         return not isinstance(anchor, torch.Tensor) or session.parameters.equal(anchor)
