@@ -35,9 +35,10 @@ PRIVATE_CASES = [
 CORRECTED_CASES = [
     "assumptions_test.py:test_an_average_over_different_steps_is_refused_and_loses_nothing",
 ]
-# They expect equal weights for unequal sites, and no further key in metrics().
-# docs/upgrade.md lists both changes.
+# They expect equal weights for unequal sites, no further key in metrics(), and a refusal of a plain
+# Trainer's checkpoint.
 OUTDATED_CASES = [
+    "hf_trainer_test.py:test_refusals",
     "framework_sites_test.py:test_sites_that_stop_together_and_resume_equal_plain_torch",
     "site_restarts_test.py:test_metrics_have_the_weights_and_norms_of_plain_pytorch",
 ]

@@ -13,7 +13,6 @@ from collections.abc import Callable, Iterator
 from typing import NamedTuple
 
 from starling._comm._watchdog import CommProgress
-from starling._errors import RunError
 from starling._loop.lanes._executor import THREAD_NAME
 
 # Schedulers announce a time limit with these, but scripts have other uses for them too.
@@ -26,17 +25,6 @@ _SIGNALS_WITH_SHOULD_STOP = {
 }
 # One step brings the script to should_stop(), whose processes may agree on one more.
 _STEPS_ALONE = 2
-
-
-class StoppedBeforeJoiningError(RunError, SystemExit):
-    """The clean exit of a site that is told to stop before its first step, with nothing to save.
-
-    If its loop simply ended, the script would take an untrained model for the run's result.
-    """
-
-    def __init__(self, message: str) -> None:
-        super().__init__(message)
-        self.code = os.EX_TEMPFAIL  # as from `starling train`
 
 
 class _Pipe(NamedTuple):

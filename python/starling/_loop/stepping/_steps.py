@@ -12,7 +12,6 @@ from starling._comm._terms import Property
 from starling._errors import ConfigError, Error, RunError
 from starling._loop.checkpoints._state_transfer import StateTransfer, check_share
 from starling._loop.engine._elastic_membership import WAS_DROPPED, ElasticMembership
-from starling._loop.engine._preemption import StoppedBeforeJoiningError
 from starling._loop.engine._session import Session
 from starling._loop.engine._state_reconciler import StateReconciler
 from starling._loop.engine._stepper import Iteration, Stepper
@@ -69,9 +68,7 @@ def _next_step(
     if failure is not None:
         membership.abort()
         preemption.raise_interruption()
-        if preemption.has_left and not membership.has_joined:
-            raise StoppedBeforeJoiningError(str(failure)) from None
-        if not preemption.allows_step_alone():
+        if not (membership.has_joined and preemption.allows_step_alone()):
             raise failure
     return step
 
