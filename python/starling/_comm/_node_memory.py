@@ -23,8 +23,19 @@ def _node_id() -> str:
     return Path("/proc/sys/kernel/random/boot_id").read_text() + os.readlink("/proc/self/ns/pid")
 
 
+class _Mapping(mmap.mmap):
+    """Keeps its file's descriptor open, because a sibling's search could miss one that moves."""
+
+    _file: "MemoryFile"
+
+    def __new__(cls, file: "MemoryFile", flags: int) -> "_Mapping":
+        self = super().__new__(cls, file.descriptor, 0, flags)
+        self._file = file
+        return self
+
+
 class MemoryFile:
-    """An open anonymous file. Its tensors stay valid without it."""
+    """An anonymous file, which stays open while it or one of its tensors is in use."""
 
     def __init__(self, descriptor: int, is_new: bool) -> None:
         self.descriptor = descriptor
@@ -32,11 +43,11 @@ class MemoryFile:
         weakref.finalize(self, os.close, descriptor).atexit = False
 
     def shared(self, dtype: torch.dtype) -> torch.Tensor:
-        return torch.frombuffer(mmap.mmap(self.descriptor, 0, mmap.MAP_SHARED), dtype=dtype)
+        return torch.frombuffer(_Mapping(self, mmap.MAP_SHARED), dtype=dtype)
 
     def copy_on_write(self, dtype: torch.dtype) -> torch.Tensor:
         """Returns a tensor that follows the file, except in the pages that this process writes."""
-        return torch.frombuffer(mmap.mmap(self.descriptor, 0, mmap.MAP_PRIVATE), dtype=dtype)
+        return torch.frombuffer(_Mapping(self, mmap.MAP_PRIVATE), dtype=dtype)
 
 
 def _find_in_process(pid: int, name: str) -> MemoryFile | None:
