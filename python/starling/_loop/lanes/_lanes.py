@@ -174,7 +174,7 @@ class Lanes:
         ]
         if self._shard_layout.replicas is not None:
             plan.parameters.share_copies_in(NodeMemory(self.executor.intra_group))
-        self.state = OuterState(plan.parameters)
+        self.state = OuterState(plan.parameters, plan.facts.offloads)
 
     def start(self, local_engine: _engine.LoopWorker) -> None:
         self.state.start(local_engine)

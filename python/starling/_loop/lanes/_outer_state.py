@@ -14,13 +14,15 @@ _HOST = torch.device("cpu")
 
 
 class OuterState:
-    """Gives host memory to the algorithm's vectors, which are virtual in the local engine.
+    """Gives memory to the algorithm's vectors, which are virtual in the local engine.
 
     The replicas on a node share one copy. It changes only in a collective update, so never while
     one of them saves. A process's edits, such as a load, stay private until the next update.
+    A state that is not offloaded stays on the GPU, where each process has its own copy.
     """
 
-    def __init__(self, parameters: Parameters) -> None:
+    def __init__(self, parameters: Parameters, offloads: bool) -> None:
+        self._device = _HOST if offloads else parameters.device
         self._parameters = parameters
         self._engine: _engine.LoopWorker | None = None
         self._vectors: dict[str, torch.Tensor] = {}
@@ -39,12 +41,16 @@ class OuterState:
                 return state
             address, count, _ = state
             if name in (_engine_state.ANCHOR, _engine_state.INTERVAL_START):
-                self._vectors[name] = parameters.copy_to_host()
+                self._vectors[name] = self._copy(None)
             elif count and not address:
-                self._vectors[name] = zeros(count, parameters.dtype, _HOST)
+                self._vectors[name] = zeros(count, parameters.dtype, self._device)
             return None
 
         local_engine.visit_state(allocate)
+
+    def _copy(self, vector: torch.Tensor | None) -> torch.Tensor:
+        """Returns a copy of `vector`, or else of the weights."""
+        return self._parameters.copy_to_host(vector).to(self._device)
 
     def stop(self) -> None:
         self._engine = None
@@ -55,7 +61,7 @@ class OuterState:
         def visit_entry(name: str, state: _device.Buffer | bytes) -> bytes | None:
             replacement = visit(name, self._vectors.get(name, state))
             if isinstance(replacement, torch.Tensor):
-                self._vectors[name] = self._parameters.copy_to_host(replacement)
+                self._vectors[name] = self._copy(replacement)
                 return None
             return replacement
 
@@ -65,7 +71,7 @@ class OuterState:
     def begin_update(self, name: str, host_group: IntraWorkerGroup) -> torch.Tensor:
         """Returns the memory for a vector's new values. The first update must write all of them."""
         vector = self._vectors[name]
-        memory = self._parameters.node_memory
+        memory = self._parameters.node_memory if self._device == _HOST else None
         if name not in self._files:
             file = memory.open(name, len(vector) * vector.element_size()) if memory else None
             self._files[name] = file
