@@ -142,7 +142,8 @@ class PapersTest(unittest.TestCase):
         self.assertEqual(code, 0)
         self.assertEqual([line.split()[0] for line in out.splitlines()], [
             "practice", "accum_adam", "ravnest", "ist", "random_tma", "random_tma_links", "random_tma_dense",
-            "mc_dsgt", "dtfm", "consensus_control", "dssfn", "d_adam", "quantized_push_sum", "more_workers"])
+            "mc_dsgt", "dtfm", "consensus_control", "consensus_phases", "dssfn", "d_adam", "quantized_push_sum",
+            "more_workers"])
 
 
 if __name__ == "__main__":

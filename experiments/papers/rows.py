@@ -199,9 +199,18 @@ PAPERS = [
           (Claim("Below the critical consensus distance, gossip converges like all-reduce.",
                  versus("distance at most 0.39", "all-reduce"), versus("gossip", "all-reduce"), high=1.05),),
           measure="loss above the optimum", beside=(versus("distance at most 4", "all-reduce"),),
-          untried=(("In deep networks, only the first phase of training needs a small consensus distance.",
-                    "This is the paper's main result, and no sweep tests it."),),
           limits=UNREAD),
+    Paper("consensus_phases", "Consensus control by phase",
+          _source("Consensus control for decentralized deep learning", "2102.04828", "ICML 2021"),
+          _sweep("consensus_phases"), "MLP, synthetic",
+          "Sixteen workers on a ring learn 64 Gaussian classes with label skew, for 256 steps. The first phase "
+          "ends halfway, where the learning rate first drops. Each arm mixes 16 times per step in the phases "
+          "that it names, and otherwise once. The control spends the same rounds on the later phases.",
+          (Claim("Only the first phase of training needs a small consensus distance.",
+                 versus("first phase", "all phases"), versus("later phases", "all phases"), high=1.05),),
+          beside=(versus("no phase", "all phases"),),
+          limits=UNREAD + " The claim is about deep networks, and this one has two hidden layers. The number of "
+          "rounds is fixed in place of the distance, and the learning rate is not tuned."),
     Paper("dssfn", "dSSFN",
           _source("A low complexity decentralized neural net with centralized equivalence", "2009.13982", "2020"),
           _sweep("dssfn"), "SSFN, synthetic",
