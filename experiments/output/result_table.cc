@@ -1,9 +1,15 @@
 #include "experiments/output/result_table.h"
 
+#include <sys/ioctl.h>
+#include <unistd.h>
+
 #include <algorithm>
 #include <cmath>
+#include <cstdlib>
+#include <numeric>
 
 #include "absl/strings/match.h"
+#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/string_view.h"
@@ -11,6 +17,8 @@
 
 namespace starling {
 namespace {
+
+using TableCells = std::vector<std::vector<std::string>>;
 
 constexpr int kNameWidth = 11;
 
@@ -38,12 +46,58 @@ double ColumnValue(const VariantResult& row, const std::string& name) {
   return found == row.numbers.end() ? NAN : found->second;
 }
 
-// Appends the name of a variant as a line of its own if it is too long for its column. Returns what
-// goes into the column.
-std::string FittingName(const std::string& name, std::string* text) {
-  if (static_cast<int>(name.size()) <= kNameWidth) return name;
-  absl::StrAppend(text, name, "\n");
-  return "";
+int TerminalColumns() {
+  const char* const variable = std::getenv("COLUMNS");
+  int columns = 0;
+  if (variable != nullptr && absl::SimpleAtoi(variable, &columns) && columns > 0) return columns;
+  winsize size{};
+  return ioctl(STDOUT_FILENO, TIOCGWINSZ, &size) == 0 && size.ws_col > 0 ? size.ws_col : 80;
+}
+
+std::vector<int> ContentWidths(const TableCells& lines, size_t columns) {
+  std::vector<int> widths(columns);
+  for (const std::vector<std::string>& cells : lines) {
+    for (size_t i = 0; i < columns; ++i) {
+      widths[i] = std::max(widths[i], static_cast<int>(cells[i].size()));
+    }
+  }
+  return widths;
+}
+
+// Widens the first column to the longest name that the terminal has room for. The other columns
+// give up their padding if that is needed.
+std::vector<int> WidthsForNames(const TableCells& lines, std::vector<int> widths) {
+  const auto room_beside = [terminal = TerminalColumns()](const std::vector<int>& others) {
+    const int gaps = static_cast<int>(others.size()) - 1;
+    return terminal - std::accumulate(others.begin() + 1, others.end(), gaps);
+  };
+  const std::vector<int> narrow = ContentWidths(lines, widths.size());
+  int longest = 0;
+  for (const std::vector<std::string>& cells : lines) {
+    const int length = static_cast<int>(cells[0].size());
+    if (length <= room_beside(narrow)) longest = std::max(longest, length);
+  }
+  if (longest <= widths[0]) return widths;
+  if (longest > room_beside(widths)) widths = narrow;
+  widths[0] = longest;
+  return widths;
+}
+
+// The first `left_aligned` columns hold text. A name that does not fit gets a line of its own.
+std::string AlignedTable(const TableCells& lines, const std::vector<int>& usual_widths,
+                         size_t left_aligned) {
+  const std::vector<int> widths = WidthsForNames(lines, usual_widths);
+  std::string text;
+  for (const std::vector<std::string>& cells : lines) {
+    const bool fits = static_cast<int>(cells[0].size()) <= widths[0];
+    if (!fits) absl::StrAppend(&text, cells[0], "\n");
+    absl::StrAppendFormat(&text, "%-*s", widths[0], fits ? cells[0] : "");
+    for (size_t i = 1; i < widths.size(); ++i) {
+      absl::StrAppendFormat(&text, " %*s", i < left_aligned ? -widths[i] : widths[i], cells[i]);
+    }
+    text += "\n";
+  }
+  return text;
 }
 
 }  // namespace
@@ -53,7 +107,7 @@ std::string ResultTable(const std::string& metric, const std::vector<VariantResu
   const bool fractions = absl::StrContains(metric, "accuracy") || absl::StrContains(metric, "mrr");
   const bool repeated = std::any_of(
       rows.begin(), rows.end(), [](const VariantResult& row) { return row.interval.has_value(); });
-  std::vector<std::vector<std::string>> lines = {
+  TableCells lines = {
       {"arm", "status", what.size() > 9 ? "result" : what,
        repeated ? "95 % interval" : "over workers", "consensus", "MB sent", "seconds", "simulated"},
       {"", "", what == metric ? "" : "(test)", repeated ? "over seeds" : "", "distance",
@@ -84,29 +138,15 @@ std::string ResultTable(const std::string& metric, const std::vector<VariantResu
   }
   std::vector<int> widths = {kNameWidth, 11, 9, 17, 9, 10, 7};
   if (simulated) {
-    widths.assign(lines[0].size(), 0);
-    for (const std::vector<std::string>& cells : lines) {
-      for (size_t i = 0; i < cells.size(); ++i) {
-        widths[i] = std::max(widths[i], static_cast<int>(cells[i].size()));
-      }
-    }
+    widths = ContentWidths(lines, lines[0].size());
     widths[0] = std::min(widths[0], kNameWidth);
   }
-  std::string text;
-  for (const std::vector<std::string>& cells : lines) {
-    const std::string name = FittingName(cells[0], &text);
-    absl::StrAppendFormat(&text, "%-*s %-*s", widths[0], name, widths[1], cells[1]);
-    for (size_t i = 2; i < widths.size(); ++i) {
-      absl::StrAppendFormat(&text, " %*s", widths[i], cells[i]);
-    }
-    text += "\n";
-  }
-  return text;
+  return AlignedTable(lines, widths, /*left_aligned=*/2);
 }
 
 std::string TrafficTable(const std::vector<VariantResult>& rows) {
-  const absl::ParsedFormat<'s', 's', 's', 's', 's', 's'> format("%-13s %11s %13s %13s %13s %12s\n");
-  std::string text;
+  TableCells lines = {
+      {"MB per worker", "training", "measuring", "checkpoints", "control", "total"}};
   for (const VariantResult& row : rows) {
     const double bytes[] = {ColumnValue(row, "bytes_sent_per_worker"),
                             ColumnValue(row, "measurement_bytes_per_worker"),
@@ -114,47 +154,35 @@ std::string TrafficTable(const std::vector<VariantResult>& rows) {
                             ColumnValue(row, "control_bytes_per_worker")};
     const double total = bytes[0] + bytes[1] + bytes[2] + bytes[3];
     if (std::isnan(total)) continue;
-    if (text.empty()) {
-      text = "\n";
-      absl::StrAppendFormat(&text, format, "MB per worker", "training", "measuring", "checkpoints",
-                            "control", "total");
-    }
     const auto mb = [](double value) { return NumberText(value / 1e6); };
-    const std::string name = FittingName(row.name, &text);
-    absl::StrAppendFormat(&text, format, name, mb(bytes[0]), mb(bytes[1]), mb(bytes[2]),
-                          mb(bytes[3]), mb(total));
+    lines.push_back({row.name, mb(bytes[0]), mb(bytes[1]), mb(bytes[2]), mb(bytes[3]), mb(total)});
   }
-  return text;
+  if (lines.size() == 1) return "";
+  return "\n" + AlignedTable(lines, {13, 11, 13, 13, 13, 12}, /*left_aligned=*/1);
 }
 
 std::string TargetTable(const std::vector<VariantResult>& rows) {
-  const absl::ParsedFormat<'s', 's', 's', 's', 's', 's'> format("%-11s %-15s %10s %9s %11s %10s\n");
-  std::string text;
+  TableCells lines = {{"arm", "target", "reached", "steps", "seconds", "MB sent"},
+                      {"", "(validation)", "", "", "", "per worker"}};
   for (const VariantResult& row : rows) {
     const auto target = row.numbers.lower_bound("target_");  // target_loss, target_accuracy, ...
     if (target == row.numbers.end() || !absl::StartsWith(target->first, "target_")) continue;
-    if (text.empty()) {
-      text = "\n";
-      absl::StrAppendFormat(&text, format, "arm", "target", "reached", "steps", "seconds",
-                            "MB sent");
-      absl::StrAppendFormat(&text, format, "", "(validation)", "", "", "", "per worker");
-    }
     const auto number = [&](const std::string& name, double scale, absl::string_view unit) {
       const double value = ColumnValue(row, name) * scale;
       return std::isnan(value) ? "-" : absl::StrCat(NumberText(value), unit);
     };
     const std::string steps = number("steps_to_target", 1, "");
-    const std::string name = FittingName(row.name, &text);
-    absl::StrAppendFormat(
-        &text, format, name,
-        absl::StrFormat("%s %.4g", absl::StripPrefix(target->first, "target_"), target->second),
-        !row.reached.empty() ? row.reached
-        : steps == "-"       ? "no"
-                             : "yes",
-        steps, number("seconds_to_target", 1, row.numbers.count("sim_seconds") > 0 ? " sim" : ""),
-        number("bytes_to_target", 1e-6, ""));
+    lines.push_back(
+        {row.name,
+         absl::StrFormat("%s %.4g", absl::StripPrefix(target->first, "target_"), target->second),
+         !row.reached.empty() ? row.reached
+         : steps == "-"       ? "no"
+                              : "yes",
+         steps, number("seconds_to_target", 1, row.numbers.count("sim_seconds") > 0 ? " sim" : ""),
+         number("bytes_to_target", 1e-6, "")});
   }
-  return text;
+  if (lines.size() == 2) return "";
+  return "\n" + AlignedTable(lines, {kNameWidth, 15, 10, 9, 11, 10}, /*left_aligned=*/2);
 }
 
 }  // namespace starling

@@ -26,9 +26,9 @@ struct VariantResult {
 
 // Returns a table with a row for each variant, in which "-" stands for what is unknown. `metric` is
 // the name of the number that is compared, for example "eval_accuracy". Its interval stands beside
-// it or, if no variant has an interval, the range of the workers' own results. No line is longer
-// than 80 characters, unless a name is. If a variant has simulated seconds, they are the last
-// column, and all columns are as wide as their contents.
+// it or, if no variant has an interval, the range of the workers' own results. A name gets a line
+// of its own only if its row would exceed the terminal, or 80 characters without one. If a variant
+// has simulated seconds, they are the last column, and all columns are as wide as their contents.
 std::string ResultTable(const std::string& metric, const std::vector<VariantResult>& rows);
 
 // The next two tables follow that one, so each begins with an empty line.

@@ -1,5 +1,6 @@
 #include "experiments/output/result_table.h"
 
+#include <cstdlib>
 #include <optional>
 #include <string>
 #include <vector>
@@ -105,16 +106,18 @@ TEST(ResultTableTest, AVariantWithoutClassesBesideOneWithThem) {
 }
 
 TEST(ResultTableTest, ALongNameGetsALineOfItsOwn) {
-  const std::vector<std::string> rows = Rows("eval_loss", {Row("gossip_with_adam"), Row("x")});
+  const std::vector<std::string> rows =
+      Rows("eval_loss", {Row("gossip_with_adam_over_a_ring_of_sixteen"), Row("x")});
   ASSERT_EQ(rows.size(), 3u);
-  EXPECT_EQ(rows[0], "gossip_with_adam");
+  EXPECT_EQ(rows[0], "gossip_with_adam_over_a_ring_of_sixteen");
   EXPECT_EQ(Words(rows[1])[0], "done");
   EXPECT_EQ(rows[1].size(), rows[2].size());
 }
 
 TEST(TargetTableTest, SaysWhoHasReachedTheTargetAndWhen) {
   EXPECT_EQ(TargetTable({Row("a")}), "");
-  VariantResult reached = Row("reached"), missed = Row("missed"), seeds = Row("of_several_seeds");
+  VariantResult reached = Row("reached"), missed = Row("missed"),
+                seeds = Row("of_several_seeds_with_a_name_beyond_the_room");
   VariantResult edges = Row("edges");
   reached.numbers.insert({{"target_loss", 0.5},
                           {"steps_to_target", 12300},
@@ -131,7 +134,7 @@ TEST(TargetTableTest, SaysWhoHasReachedTheTargetAndWhen) {
             "reached     loss 0.5               yes     12300   12.35 sim        2.5\n"
             "missed      accuracy 0.9125         no         -           -          -\n"
             "edges       mrr 0.5                 no         -           -          -\n"
-            "of_several_seeds\n"
+            "of_several_seeds_with_a_name_beyond_the_room\n"
             "            loss 0.5            2 of 3         -           -          -\n");
 }
 
@@ -147,6 +150,16 @@ TEST(TrafficTableTest, AddsUpWhatTheVariantsHaveCounted) {
             "\nMB per worker    training     measuring   checkpoints       control        total\n"
             "diloco                0.5         0.125             2         0.001        2.626\n");
   EXPECT_EQ(TrafficTable({older}), "");
+}
+
+TEST(ResultTableTest, ARowStaysOnOneLineWhereTheTerminalHasRoom) {
+  const std::vector<std::string> rows = Rows("eval_loss", {Row("one_peer_exp"), Row("x")});
+  ASSERT_EQ(rows.size(), 2u);
+  EXPECT_EQ(rows[0].size(), rows[1].size());
+  const std::string name(50, 'n');
+  setenv("COLUMNS", "120", 1);
+  EXPECT_THAT(ResultTable("eval_loss", {Row(name)}), HasSubstr(name + " done"));
+  unsetenv("COLUMNS");
 }
 
 }  // namespace

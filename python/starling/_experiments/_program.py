@@ -118,6 +118,8 @@ def _environment(events_fd: int) -> dict[str, str]:
     variables[_parts.WITHOUT_FILE_VARIABLE] = " ".join(_parts.without_file)
     variables.pop("BUILD_WORKING_DIRECTORY", None)  # Paths are relative to os.getcwd().
     variables.setdefault("PYTHONUNBUFFERED", "1")
+    # The child writes to a pipe, and cannot see how wide its tables may be.
+    variables.setdefault("COLUMNS", str(shutil.get_terminal_size().columns))
     # The user's files run in this Python, also if its environment was never activated.
     python_folder = os.path.dirname(sys.executable)
     path = os.environ.get("PATH", os.defpath)
