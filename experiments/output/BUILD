@@ -48,6 +48,8 @@ starling_library(name = "short_values", deps = [":loose_text"])
 
 starling_test(name = "short_values_test", deps = [":short_values"])
 
-starling_library(name = "task_grid", deps = [":combination_label", ":loose_text"])
+starling_library(name = "task_fields", srcs = [])
+
+starling_library(name = "task_grid", deps = [":combination_label", ":loose_text", ":task_fields"])
 
 starling_test(name = "task_grid_test", deps = [":task_grid"])

@@ -5,24 +5,15 @@
 #include <utility>
 
 #include "absl/algorithm/container.h"
-#include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "experiments/output/combination_label.h"
 #include "experiments/output/loose_text.h"
+#include "experiments/output/task_fields.h"
 
 namespace starling {
 namespace {
 
 enum class ColumnRole { kMethod, kTask, kTuned };
-
-// `path` may be followed by "=value". docs/results.md lists these fields.
-bool BelongsToTask(absl::string_view path) {
-  constexpr absl::string_view kTaskFields[] = {"dataset", "partition",        "model",
-                                               "workers", "workers_per_node", "backend",
-                                               "faults",  "conditions"};
-  return absl::c_linear_search(
-      kTaskFields, absl::StripAsciiWhitespace(path.substr(0, path.find_first_of(".[="))));
-}
 
 std::vector<ColumnRole> RolesOfColumns(const std::vector<std::string>& columns,
                                        absl::string_view definition) {

@@ -59,6 +59,7 @@ starling_test(
 starling_library(
     name = "results",
     deps = [
+        ":ranking",
         ":sweep_directory",
         "//core:status",
         "//core/config:text",
@@ -79,7 +80,12 @@ starling_library(
 
 starling_test(
     name = "results_test",
-    deps = [":results", "//core/files:file_io", "//core/files:test_files"],
+    deps = [
+        ":ranking",
+        ":results",
+        "//core/files:file_io",
+        "//core/files:test_files",
+    ],
 )
 
 starling_library(
@@ -112,5 +118,14 @@ starling_library(
         "//experiments/sweep/expansion",
         "//experiments/sweep/queue:live_view",
         "//experiments/sweep/queue:run_queue",
+    ],
+)
+
+starling_library(
+    name = "ranking",
+    deps = [
+        "//experiments/output:task_fields",
+        "//experiments/record:metric_names",
+        "//experiments/sweep/expansion",
     ],
 )

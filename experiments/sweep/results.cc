@@ -22,6 +22,7 @@
 #include "experiments/record/own_models.h"
 #include "experiments/record/run_record.h"
 #include "experiments/record/target.h"
+#include "experiments/sweep/ranking.h"
 
 namespace starling {
 namespace {
@@ -427,7 +428,7 @@ std::vector<std::vector<RankedTrial>> RankTrials(const SweepDefinition& definiti
     const auto value = Find(rows[i].numbers, metric);
     if (state == RunState::kDone && value) values[run.combination].push_back(*value);
   }
-  const double sign = LargerIsBetter(metric, definition.sweep.base()) ? -1 : 1;
+  const double sign = PrefersLarger(definition.sweep, metric) ? -1 : 1;
   const bool searches = SearchTrials(definition.sweep) > 0;
   const auto key = [&](const RankedTrial& trial) {
     const bool is_last = trial.state == RunState::kDiverged && (searches || trial.seeds == 0);

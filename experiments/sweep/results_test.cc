@@ -7,6 +7,7 @@
 #include "absl/strings/str_split.h"
 #include "core/files/file_io.h"
 #include "core/files/test_files.h"
+#include "experiments/sweep/ranking.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 
@@ -266,6 +267,33 @@ TEST_F(ResultsTest, AnArmThatAlwaysDivergesEndsNoSweep) {
   const auto chosen = ChooseTuned(definition, directory_, expansion_, 1);
   ASSERT_TRUE(chosen.ok()) << chosen.status();
   EXPECT_THAT(*chosen, ::testing::ElementsAre(0, 1));
+}
+
+TEST_F(ResultsTest, TuningFollowsTheDirectionOfTheSweep) {
+  for (int run = 0; run < 4; ++run) Finish(run, run);
+  expansion_.combinations[1].values = {"plain", "0.2"};
+  SweepDefinition definition;
+  definition.sweep = sweep_;
+  definition.sweep.add_tune()->set_path("optimizer.config.lr");
+  definition.sweep.set_tune_metric("eval_loss");
+  EXPECT_EQ(RankTrials(definition, expansion_, Rows())[0][0].combination, 0);
+  definition.sweep.set_larger_is_better(true);
+  EXPECT_EQ(RankTrials(definition, expansion_, Rows())[0][0].combination, 1);
+  EXPECT_TRUE(PrefersLarger(definition.sweep, "validation/loss"));
+  EXPECT_FALSE(PrefersLarger(definition.sweep, "method/drift"));
+}
+
+TEST_F(ResultsTest, OnlyRunsOfOneTaskAndSeedCompete) {
+  const auto competes = [&](int run) {
+    return AreComparable(sweep_, expansion_, expansion_.runs[0], expansion_.runs[run]);
+  };
+  expansion_.combinations[1].assignments = {"topology.name=ring"};
+  EXPECT_TRUE(competes(2));
+  EXPECT_FALSE(competes(3));
+  expansion_.combinations[1].assignments.emplace_back("model.config.hidden=8");
+  EXPECT_FALSE(competes(2));
+  sweep_.add_tune()->set_path("model.config.hidden");
+  EXPECT_TRUE(competes(2));
 }
 
 }  // namespace

@@ -92,6 +92,7 @@ starling_test(
 starling_library(
     name = "search_range",
     deps = [
+        ":field_value",
         "//core/config:fields",
         "//core/config:options_cc_proto",
         "//core/config:resolve",

@@ -6,12 +6,14 @@
 #include <numeric>
 #include <utility>
 
+#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "core/random/random.h"
 #include "core/status.h"
 #include "experiments/output/combination_label.h"
 #include "experiments/sweep/expansion/expander.h"
+#include "experiments/sweep/expansion/field_value.h"
 #include "experiments/sweep/expansion/search.h"
 #include "google/protobuf/repeated_field.h"
 
@@ -27,6 +29,29 @@ std::string DrawnValue(const Axis& axis, Random* random) {
   const double value = axis.log() ? axis.min() * std::pow(axis.max() / axis.min(), at)
                                   : axis.min() + at * (axis.max() - axis.min());
   return absl::StrFormat("%.4g", value);
+}
+
+// Rounds the values that were drawn for integer fields. The arm and earlier axes may choose the
+// plug-in that a field belongs to.
+Point WithIntegers(Point point, const Sweep& sweep, const SweepArm& arm, const Expander& expander) {
+  if (sweep.combine() != Sweep::RANDOM) return point;
+  std::vector<std::string> assignments(arm.set().begin(), arm.set().end());
+  for (const Axis& axis : sweep.axis()) {
+    std::string& text = point[axis.path()];
+    double value = 0;
+    if (axis.values().empty() && absl::SimpleAtod(text, &value)) {
+      const auto config = expander.ConfigWith(assignments);
+      const auto* field = config.ok() ? ReadField(*config, axis.path()).field : nullptr;
+      const double least = std::ceil(axis.min());
+      const double most = std::floor(axis.max());
+      if (field != nullptr && HoldsIntegers(*field) && value != std::round(value) &&
+          least <= most) {
+        text = absl::StrFormat("%.0f", std::clamp(std::round(value), least, most));
+      }
+    }
+    assignments.push_back(absl::StrCat(axis.path(), "=", text));
+  }
+  return point;
 }
 
 std::vector<Point> Grid(const google::protobuf::RepeatedPtrField<Axis>& axes) {
@@ -126,10 +151,12 @@ absl::StatusOr<Expansion> ExpandSweep(const SweepDefinition& definition) {
   const bool searches = SearchTrials(sweep) > 0;
   const std::vector<Point> points = AxisPoints(sweep);
   const std::vector<std::string> tuned_paths = TunedPaths(sweep);
+  Expander expander(definition, ColumnsOf(sweep));
   std::vector<SweepCombination> combinations;
   for (const SweepArm& arm : arms) {
     const std::vector<Point> tuned = searches ? std::vector<Point>(1) : Grid(TunedFor(arm, sweep));
-    for (const Point& point : points) {
+    for (const Point& drawn : points) {
+      const Point point = WithIntegers(drawn, sweep, arm, expander);
       for (const Point& tuning : tuned) {
         SweepCombination& combination = combinations.emplace_back();
         if (arm.has_name()) combination.values.push_back(arm.name());
@@ -146,7 +173,6 @@ absl::StatusOr<Expansion> ExpandSweep(const SweepDefinition& definition) {
     }
   }
   if (searches) return ExpandTrials(definition, ColumnsOf(sweep), combinations);
-  Expander expander(definition, ColumnsOf(sweep));
   const std::vector<int> seeds =
       Tunes(sweep) ? SeedOffsets(FirstTuningSeed(sweep), 1) : SeedOffsets(0, sweep.seeds());
   for (SweepCombination& combination : combinations) {

@@ -352,5 +352,12 @@ TEST(RunIdTest, IsOfWhatFilesHoldAndNotOfWhereTheyLie) {
   EXPECT_NE(id("a", "x.npy", first), id("a", "x.npy", second));
 }
 
+TEST(RandomAxisTest, DrawsIntegersForAnIntegerFieldOfAPlugin) {
+  const Expansion expansion = Expanded(R"(combine: RANDOM samples: 30
+      axis { path: "model.config.dimension" min: 2 max: 4 })");
+  EXPECT_THAT(Points(expansion), ::testing::UnorderedElementsAre(ElementsAre("2"), ElementsAre("3"),
+                                                                 ElementsAre("4")));
+}
+
 }  // namespace
 }  // namespace starling

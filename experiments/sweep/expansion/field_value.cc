@@ -79,4 +79,10 @@ FieldValue ReadField(const Message& config, absl::string_view path) {
   return unpacked.ok() ? ReadField(**unpacked, rest) : FieldValue{};
 }
 
+bool HoldsIntegers(const FieldDescriptor& field) {
+  const FieldDescriptor::CppType type = field.cpp_type();
+  return type == FieldDescriptor::CPPTYPE_INT32 || type == FieldDescriptor::CPPTYPE_INT64 ||
+         type == FieldDescriptor::CPPTYPE_UINT32 || type == FieldDescriptor::CPPTYPE_UINT64;
+}
+
 }  // namespace starling

@@ -18,6 +18,8 @@ struct FieldValue {
 // `path` may lead into the config of a plug-in and into lists: "param_group[0].lr".
 FieldValue ReadField(const google::protobuf::Message& config, absl::string_view path);
 
+bool HoldsIntegers(const google::protobuf::FieldDescriptor& field);
+
 }  // namespace starling
 
 #endif  // EXPERIMENTS_SWEEP_EXPANSION_FIELD_VALUE_H_

@@ -12,6 +12,7 @@
 #include "core/config/fields.h"
 #include "core/config/resolve.h"
 #include "core/random/random.h"
+#include "experiments/sweep/expansion/field_value.h"
 
 namespace starling {
 namespace {
@@ -58,9 +59,7 @@ absl::StatusOr<SearchRange> SearchRange::Of(const Axis& axis, const FieldDescrip
                                                    " and max ", axis.max(), ", but ", why));
   };
   const FieldDescriptor::CppType type = field.cpp_type();
-  const bool whole =
-      type == FieldDescriptor::CPPTYPE_INT32 || type == FieldDescriptor::CPPTYPE_INT64 ||
-      type == FieldDescriptor::CPPTYPE_UINT32 || type == FieldDescriptor::CPPTYPE_UINT64;
+  const bool whole = HoldsIntegers(field);
   if (!whole && type != FieldDescriptor::CPPTYPE_DOUBLE && type != FieldDescriptor::CPPTYPE_FLOAT) {
     return wrong("the field is no number; list its `values`");
   }

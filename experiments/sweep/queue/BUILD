@@ -28,6 +28,7 @@ starling_library(
         "//experiments/record:fingerprint_fields",
         "//experiments/record:run_directory",
         "//experiments/record/origin:host",
+        "//experiments/sweep:ranking",
         "//experiments/sweep:results",
         "//experiments/sweep:sweep_directory",
         "//experiments/sweep/expansion",

@@ -26,6 +26,7 @@
 #include "experiments/record/fingerprint_fields.h"
 #include "experiments/record/origin/host.h"
 #include "experiments/record/run_directory.h"
+#include "experiments/sweep/ranking.h"
 #include "experiments/sweep/results.h"
 
 namespace starling {
@@ -263,9 +264,10 @@ void RunQueue::StopEarly(Running* running) {
   const auto own =
       ReadMetricAt(directory_.RunPath(running->run->id), rule.metric(), running->next_rung);
   if (!own) return;
-  const double sign = LargerIsBetter(rule.metric(), sweep_.base()) ? -1 : 1;
+  const double sign = PrefersLarger(sweep_, rule.metric()) ? -1 : 1;
   int reached = 0, better = 0;
   for (const SweepRun& run : expansion_->runs) {
+    if (!AreComparable(sweep_, *expansion_, run, *running->run)) continue;
     const auto other = ReadMetricAt(directory_.RunPath(run.id), rule.metric(), running->next_rung);
     if (!other) continue;
     ++reached;
