@@ -148,6 +148,7 @@ package_test(
     data = ["//docs:python_runs"],
     needs = [
         "python3-ipykernel",
+        "python3-optuna",
         "python3-pandas",
         "python3-torch",
     ],

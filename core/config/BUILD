@@ -93,7 +93,7 @@ starling_library(
 
 starling_library(
     name = "text",
-    srcs = ["set_field.cc", "text.cc"],
+    srcs = ["dropped_settings.cc", "dropped_settings.h", "set_field.cc", "text.cc"],
     visibility = ["//visibility:public"],
     deps = [
         ":fields",

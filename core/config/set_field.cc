@@ -9,6 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "absl/types/span.h"
+#include "core/config/dropped_settings.h"
 #include "core/config/fields.h"
 #include "core/config/resolve.h"
 #include "core/config/text.h"
@@ -264,6 +265,9 @@ absl::Status SetField(Message* message, absl::string_view assignment,
   const absl::Status status = Apply(assignment, changed.get(), &new_notes);
   if (!status.ok())
     return absl::InvalidArgumentError(absl::StrCat(assignment, ": ", status.message()));
+  const std::string path(absl::StripAsciiWhitespace(assignment.substr(0, assignment.find('='))));
+  std::string warning = DroppedSettingsWarning(*message, *changed, path);
+  if (!warning.empty()) new_notes.push_back(std::move(warning));
   message->GetReflection()->Swap(message, changed.get());
   notes->insert(notes->end(), new_notes.begin(), new_notes.end());
   return absl::OkStatus();

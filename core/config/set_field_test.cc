@@ -246,5 +246,17 @@ TEST(SetFieldTest, AResolvedConfigStaysResolvedButForTheField) {
             "optimizer.config.lr is -1; it must be greater than 0 and at most 1000000");
 }
 
+TEST(SetFieldTest, AReplacedBlockNamesWhatItDrops) {
+  const std::string adam = "optimizer { name: 'adam' config { lr: 7 beta: 2 } }";
+  EXPECT_THAT(
+      ExpectSets(adam, "optimizer.config={lr: 5}", "optimizer { name: 'adam' config { lr: 5 } }"),
+      ElementsAre(
+          "the override of optimizer.config replaces the whole block, and drops "
+          "optimizer.config.beta; to keep the rest of the block, set optimizer.config.lr=5"));
+  EXPECT_THAT(ExpectSets("algorithm { name: 'allreduce' }", "algorithm={}", "algorithm {}"),
+              ElementsAre(::testing::HasSubstr("drops algorithm.name;")));
+  EXPECT_THAT(ExpectSets(adam, "optimizer=sgd", "optimizer { name: 'sgd' }"), IsEmpty());
+}
+
 }  // namespace
 }  // namespace starling::testing

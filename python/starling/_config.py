@@ -7,7 +7,7 @@ where a plug-in belongs as its name, so strings need no rule here.
 
 import os
 import re
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
 from starling._errors import ConfigError
@@ -61,9 +61,10 @@ def value(item: Any, path: str) -> str:
     """Returns one value as text. `path` names its field in errors."""
     if isinstance(item, type):
         raise ConfigError(f"{path}: expected an object, got the class; write {item.__name__}()")
-    if hasattr(item, "_as_config"):
+    # The type is asked, because some mappings answer for any attribute.
+    if hasattr(type(item), "_as_config"):
         item = item._as_config()
-    elif hasattr(item, "tolist"):  # scalars and arrays of NumPy and torch
+    elif hasattr(type(item), "tolist"):  # scalars and arrays of NumPy and torch
         item = item.tolist()
     if isinstance(item, bool):
         return "true" if item else "false"
@@ -75,13 +76,18 @@ def value(item: Any, path: str) -> str:
         return '"' + _NEEDS_ESCAPE.sub(_escape, os.fsdecode(item)) + '"'
     if isinstance(item, Mapping):
         return " ".join(["{", *_fields(item, path + "."), "}"])
-    if isinstance(item, list | tuple | range):
+    if is_sequence(item):
         entries = (value(entry, f"{path}[{i}]") for i, entry in enumerate(item))
         return "[" + ", ".join(entries) + "]"
     raise ConfigError(
         f"{path}: expected a number, string, bool, path, list, dict or one of Starling's parts, "
         f"got {'None' if item is None else 'a ' + type(item).__name__}"
     )
+
+
+def is_sequence(item: object) -> bool:
+    """Returns whether `item` stands for a list, as OmegaConf's lists do."""
+    return isinstance(item, Sequence) and not isinstance(item, str | bytes | bytearray)
 
 
 def bare_value(item: object, path: str) -> str:

@@ -128,7 +128,13 @@ absl::Status SetExperimentField(Experiment* config, absl::string_view assignment
     note("compression is deprecated and has no effect; mixing.compressor compresses");
     return absl::OkStatus();
   }
-  RETURN_IF_ERROR(SetField(config, assignment, notes));
+  std::vector<std::string> dropped;
+  RETURN_IF_ERROR(SetField(config, assignment, &dropped));
+  notes->insert(notes->end(), dropped.begin(), dropped.end());
+  // A sweep shows only `upgrade_notes` unasked. What another plug-in's name drops is no surprise.
+  if (upgrade_notes != nullptr && !absl::EndsWith(path, ".name")) {
+    upgrade_notes->insert(upgrade_notes->end(), dropped.begin(), dropped.end());
+  }
   LocalSteps local_steps(*config);
   if (path == "mixing.every_steps" && local_steps.is_set()) {
     note("mixing.every_steps replaces the deprecated algorithm.config.local_steps");

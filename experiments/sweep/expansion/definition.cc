@@ -139,7 +139,7 @@ absl::Status SetSweepField(Sweep* sweep, absl::string_view assignment,
                            std::vector<std::string>* upgrade_notes) {
   std::vector<std::string> notes;
   absl::string_view in_base = assignment;
-  if (!absl::ConsumePrefix(&in_base, "base.")) return SetField(sweep, assignment, &notes);
+  if (!absl::ConsumePrefix(&in_base, "base.")) return SetField(sweep, assignment, upgrade_notes);
   const absl::Status status =
       SetExperimentField(sweep->mutable_base(), in_base, &notes, upgrade_notes);
   // The message begins with the assignment.

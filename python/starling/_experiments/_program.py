@@ -17,7 +17,7 @@ import sys
 from pathlib import Path
 from typing import NamedTuple
 
-from starling import _installation
+from starling import _installation, _warnings
 from starling._errors import ConfigError, Error, RunError
 from starling._plugins import _parts
 
@@ -34,6 +34,8 @@ if os.getppid() == int(sys.argv[1]):
         sys.exit(f"starling: cannot start {sys.argv[2]}: {error.strerror}")
 """
 _EVENT = re.compile(rb'\x1e(\{"event":[^\x1e\n]*)\n')
+# Notes that a result may not be what was asked for, which `quiet` must not hide.
+_WARNING = re.compile(r"note: (the override of .*)")
 _USAGE_EXIT_CODE = 2
 
 
@@ -92,6 +94,8 @@ class _Output:
         if not progress:
             self.last_lines.append(line)
         if self._quiet:
+            if warning := _WARNING.match(line):
+                _warnings.warn(warning[1])
             return
         if progress and self._live:
             step, total = progress

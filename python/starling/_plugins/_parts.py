@@ -12,6 +12,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from types import FrameType
 from typing import TYPE_CHECKING, Any, ClassVar
 
+from starling._config import is_sequence
 from starling._errors import ConfigError
 
 if TYPE_CHECKING:
@@ -175,9 +176,10 @@ def _literal(value: Any, part_class: type) -> str:
         return f"float('{value}')"
     if value is None or type(value) in (bool, int, float, str):
         return repr(value)
-    if type(value) in (list, tuple):
+    # A named tuple would lose its names.
+    if is_sequence(value) and not hasattr(type(value), "_fields"):
         items = ", ".join(_literal(item, part_class) for item in value)
-        if type(value) is list:
+        if not isinstance(value, tuple):
             return f"[{items}]"
         return f"({items},)" if len(value) == 1 else f"({items})"
     if isinstance(value, Mapping):
