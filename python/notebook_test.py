@@ -43,7 +43,9 @@ class NotebookTest(unittest.TestCase):
     def test_the_page(self):
         blocks = re.findall(r"```python\n(.*?)```", (DOCS / "sweeps.md").read_text(), re.DOTALL)
         notebook = nbformat.v4.new_notebook(cells=list(map(nbformat.v4.new_code_cell, blocks)))
-        printed = self.execute(notebook, "run.status, list(sweep.runs.status), study.best_value > 0")
+        printed = self.execute(
+            notebook, "run.status, list(sweep.runs.status), study.best_value > 0"
+        )
         self.assertEqual(printed, f"done {['done'] * 4} True\n")
 
 

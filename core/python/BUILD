@@ -18,7 +18,15 @@ starling_library(
 
 filegroup(
     name = "modules",
-    srcs = ["generators.py", "helpers.py", "libraries.py", "probe.py", "trust.py"],
+    srcs = [
+        "generators.py",
+        "helpers.py",
+        "libraries.py",
+        "packages.py",
+        "probe.py",
+        "recording.py",
+        "trust.py",
+    ],
     visibility = ["//python/release_tests:__pkg__"],
 )
 
@@ -41,6 +49,7 @@ starling_library(
     deps = [
         ":error_payloads",
         ":find_python",
+        ":loaded_modules",
         ":sources",
         ":warm_up",
         "//core:status",
@@ -73,3 +82,5 @@ starling_test(
 )
 
 starling_library(name = "warm_up")
+
+starling_library(name = "loaded_modules")

@@ -24,8 +24,9 @@ own_files: Files = globals()["own_files"]
 take_turn: Callable[[], None] = globals()["take_turn"]
 end_turn: Callable[[], None] = globals()["end_turn"]
 claim: Callable[[], None] = globals()["claim"]
+add_loaded_module: Callable[[bytes, bytes, bytes], None] = globals()["add_loaded_module"]
 
-folders: list[str] = []  # of the files that Evaluate was given
+folders: list[str] = []  # of the files that Evaluate was given, or of their packages
 
 
 @contextlib.contextmanager
@@ -115,11 +116,20 @@ class Imports:
 imports = Imports()
 
 
-def run_file(path: str, name: str, seed: int) -> ModuleType:
+def comes_from_elsewhere(package: str, root: str) -> bool:
+    """Returns whether a package of the user's was loaded from another folder than `root`."""
+    known = getattr(sys.modules.get(package), "__file__", None)
+    if not known or not place(known):
+        return False
+    return os.path.realpath(os.path.dirname(known)) != os.path.join(root, package)
+
+
+def run_file(path: str, root: str, name: str, seed: int) -> ModuleType:
     """Runs the user's file as the module `name`, unless that has been done."""
     imports.switch_to(seed)
     known = getattr(sys.modules.get(name), "__file__", None)
-    if known and place(known) and os.path.realpath(known) != path:
+    is_other_file = known and place(known) and os.path.realpath(known) != path
+    if is_other_file or ("." in name and comes_from_elsewhere(name.partition(".")[0], root)):
         # Another version of the same program, such as the copy that a run has kept.
         for other in users_modules():
             del sys.modules[other]
@@ -128,7 +138,7 @@ def run_file(path: str, name: str, seed: int) -> ModuleType:
     if module is not None and not imports.running:
         return module
     with turn():
-        return sys.modules.get(name) or import_seeded(os.path.dirname(path), name, seed)
+        return sys.modules.get(name) or import_seeded(root, name, seed)
 
 
 def import_seeded(folder: str, name: str, seed: int) -> ModuleType:
@@ -147,29 +157,40 @@ def import_seeded(folder: str, name: str, seed: int) -> ModuleType:
         imports.running -= 1
 
 
-def import_as_guest(path: str, name: str) -> ModuleType:
+def import_as_guest(path: str) -> ModuleType:
     """Returns the module of the user's file, which may be the running script."""
+    name = os.path.basename(path)
     for module in list(sys.modules.values()):
         file = getattr(module, "__dict__", {}).get("__file__")
-        if isinstance(file, str) and file.endswith(name + ".py") and os.path.realpath(file) == path:
+        if isinstance(file, str) and file.endswith(name) and os.path.realpath(file) == path:
             return module
-    sys.path.insert(0, os.path.dirname(path))
+    location = packages.locate(path)
+    added = [] if location.fallback in sys.path else [location.fallback]
+    sys.path[:] = [location.root, *sys.path, *added]
     try:
-        return importlib.import_module(name)
+        return importlib.import_module(location.name)
     finally:
-        sys.path.remove(os.path.dirname(path))
+        for folder in location.root, *added:
+            sys.path.remove(folder)
+
+
+def import_as_host(path: str, seed: int) -> ModuleType:
+    name, root, fallback = packages.locate(path)
+    if root not in folders:
+        folders.append(root)
+        sys.path.insert(0, root)
+    if fallback not in sys.path:
+        sys.path.append(fallback)
+    return run_file(path, root, name, seed)
 
 
 def evaluate(path: str, expression: str, seed: int) -> Any:
-    folder, file = os.path.split(path)
-    name, ending = os.path.splitext(file)
-    if ending != ".py":
+    if not path.endswith(".py"):
         raise ImportError(f"{path} must have a name that ends in .py")
-    if folder not in folders:
-        folders.append(folder)
-        if not is_guest:
-            sys.path.insert(0, folder)
-    module = import_as_guest(path, name) if is_guest else run_file(path, name, seed)
+    if is_guest and os.path.dirname(path) not in folders:
+        folders.append(os.path.dirname(path))
+    module = import_as_guest(path) if is_guest else import_as_host(path, seed)
+    name = module.__name__
     found = getattr(module, "__file__", None) or "a built-in one"
     if os.path.realpath(found) != path:
         raise ImportError(
@@ -232,6 +253,8 @@ if not is_guest:
 
 sys.meta_path.insert(0, Embedded())
 libraries = import_embedded("starling_interpreter", own_files, "libraries")
+packages = import_embedded("starling_interpreter", own_files, "packages")
+recording = import_embedded("starling_interpreter", own_files, "recording")
 
 # What torch's import makes stays for good, so the garbage collector need not ever look at it.
 freezes = not is_guest and "torch" not in sys.modules
@@ -291,3 +314,4 @@ def in_turn(fork_rng: Callable[..., Any]) -> Callable[..., Any]:
 if not is_guest:
     torch.random.fork_rng = in_turn(torch.random.fork_rng)
     generators.seed_unseeded()
+    recording.Recorder(folders, add_loaded_module).install()

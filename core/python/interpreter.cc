@@ -19,6 +19,7 @@
 #include "core/files/file_io.h"
 #include "core/python/error_payloads.h"
 #include "core/python/find_python.h"
+#include "core/python/loaded_modules.h"
 #include "core/python/sources.h"
 #include "core/python/warm_up.h"
 #include "core/status.h"
@@ -177,6 +178,12 @@ absl::Status Start() {
     Helpers()["take_turn"] = py::cpp_function([] { turn.lock(); });
     Helpers()["end_turn"] = py::cpp_function([] { turn.unlock(); });
     Helpers()["claim"] = py::cpp_function(&ClaimGenerators);
+    Helpers()["add_loaded_module"] =
+        py::cpp_function([](std::string name, std::string path, std::string text) {
+          const absl::Status kept =
+              AddLoadedModule({std::move(name), std::move(path), std::move(text)});
+          if (!kept.ok()) throw std::runtime_error(std::string(kept.message()));
+        });
     Helpers()["own_files"] = InterpreterInPython();
     py::exec(InterpreterSource("helpers.py"), Helpers());
   });

@@ -100,7 +100,8 @@ absl::StatusOr<SweepSource> LoadSource(const ConfigOptions& options,
                    "\"; `starling describe sweep` prints its other fields"));
 }
 
-// Prints each note on recipes and deprecated fields once. --dry_run shows all other notes.
+// Prints each note on recipes, deprecated fields, replaced blocks and edited modules once.
+// --dry_run shows all other notes.
 void PrintUpgradeNotes(const PlacedSweep& placed, const Expansion& expansion) {
   std::set<std::string> notes(placed.notes.begin(), placed.notes.end());
   const auto add = [&](const std::vector<std::string>& some) {

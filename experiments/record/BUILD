@@ -47,11 +47,13 @@ starling_library(
 starling_library(
     name = "kept_python",
     deps = [
+        ":module_record",
         ":run_directory",
         "//core:status",
         "//core/config:paths",
         "//core/files:file_io",
         "//core/files:python_sources",
+        "//core/python:loaded_modules",
         "//experiments/plan:experiment_cc_proto",
         "//experiments/plan/identity:file_fingerprint",
         "//experiments/plan/identity:fingerprints",
@@ -208,3 +210,14 @@ starling_test(name = "metric_names_test", deps = [":metric_names"])
 starling_library(name = "own_models", deps = [":metric_names", ":metrics"])
 
 starling_library(name = "logged_values", srcs = [])
+
+starling_library(
+    name = "module_record",
+    deps = [
+        "//core/config:paths",
+        "//core/files:file_io",
+        "//core/files:json",
+        "//core/python:loaded_modules",
+        "//experiments/plan:experiment_cc_proto",
+    ],
+)

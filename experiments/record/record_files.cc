@@ -20,7 +20,7 @@ constexpr char kCopiedRecordNames[] =
     "STATUS command.txt comparison.txt config.textproto digests.jsonl eras.jsonl "
     "events.out.tfevents.* hang_report.txt laps.jsonl loss_over_simulated_time.csv "
     "loss_over_simulated_time.svg manifest.json metrics.csv metrics.jsonl "
-    "prediction.json python source.patch summary.json trace.json "
+    "prediction.json python python_modules.json source.patch summary.json trace.json "
     "differences.csv runs.csv summary.csv sweep.json sweep.textproto trials.csv tuning.csv";
 constexpr char kOtherRecordNames[] = "configs earlier outcomes";
 constexpr char kCheckpointFileNames[] =

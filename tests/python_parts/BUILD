@@ -66,3 +66,9 @@ package_test(
     ],
     deps = ["//tools:quick_start"],
 )
+
+package_test(
+    name = "packages_test",
+    size = "medium",
+    deps = ["//tools:quick_start"],
+)

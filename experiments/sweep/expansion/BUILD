@@ -145,10 +145,13 @@ starling_library(
     deps = [
         ":run_id",
         "//core/config:text",
+        "//core/files:checksum",
         "//core/files:file_io",
+        "//core/python:loaded_modules",
         "//experiments/plan:experiment_cc_proto",
         "//experiments/plan:resolve_experiment",
         "//experiments/plan/identity:fingerprints",
         "//experiments/plan/migration:upgrade",
+        "//experiments/record:module_record",
     ],
 )

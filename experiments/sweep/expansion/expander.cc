@@ -44,8 +44,10 @@ absl::Status Expander::Add(SweepCombination combination, const std::vector<int>&
     run.fingerprints = job->plan->fingerprints;
     run.format = base_.format;
     const std::string id = RunId(run.config, run.fingerprints, combination.assignments);
-    run.id = stored_runs_.IdOf(run.config, run.fingerprints, combination.assignments);
-    run.has_earlier_id = run.id != id;
+    const std::string stored_id =
+        stored_runs_.IdOf(run.config, run.fingerprints, combination.assignments);
+    run.id = stored_runs_.IdForModules(stored_id, run.config, &job->upgrade_notes);
+    run.has_earlier_id = run.id == stored_id && stored_id != id;
     const auto [same, is_new] = points_.insert({run.id, point});
     if (!is_new) reason = absl::StrCat("the same run as ", same->second);
     runs.push_back(std::move(run));

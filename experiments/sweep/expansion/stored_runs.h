@@ -22,12 +22,19 @@ class StoredRuns {
   std::string IdOf(const Experiment& config, const Fingerprints& fingerprints,
                    const std::vector<std::string>& assignments) const;
 
+  // Returns `id`, unless that run has loaded a module of the user's that has changed since. Then it
+  // returns the first of a series of derived ids whose run is new or has today's modules. `notes`
+  // gets the files for which a run trains again, and those that cannot be compared.
+  std::string IdForModules(std::string id, const Experiment& config,
+                           std::vector<std::string>* notes) const;
+
  private:
   struct Run {
     std::string id;
     Experiment config;  // as it was stored, so that its id can be computed again
   };
 
+  std::string runs_folder_;
   std::set<std::string> ids_;
   std::multimap<std::string, Run> by_text_;  // by IdentityText of the upgraded config
 };

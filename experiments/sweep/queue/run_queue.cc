@@ -10,20 +10,25 @@
 #include <utility>
 
 #include "absl/strings/ascii.h"
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_split.h"
 #include "absl/time/clock.h"
 #include "absl/time/time.h"
 #include "core/clock.h"
+#include "core/config/paths.h"
 #include "core/config/text.h"
 #include "core/files/file_io.h"
 #include "core/files/json.h"
+#include "core/python/loaded_modules.h"
 #include "core/status.h"
 #include "experiments/launch/launch.h"
 #include "experiments/output/combination_label.h"
+#include "experiments/plan/identity/file_fingerprint.h"
 #include "experiments/plan/migration/format.h"
 #include "experiments/record/fingerprint_fields.h"
+#include "experiments/record/module_record.h"
 #include "experiments/record/origin/host.h"
 #include "experiments/record/run_directory.h"
 #include "experiments/sweep/ranking.h"
@@ -85,6 +90,31 @@ std::string FileChangedBefore(const SweepRun& run, const std::string& path) {
     if (name == "data" || name == "partition") continue;
     const auto expected = run.fingerprints.find(name);
     if (expected != run.fingerprints.end() && expected->second != fingerprint) return name;
+  }
+  return "";
+}
+
+// Returns a Python file that has changed since the sweep checked its runs, or "". A run that
+// has `finished`, if there is one, also knows the modules that only training loads.
+std::string EditedPythonFile(const SweepRun& run, const SweepRun* finished,
+                             const SweepDirectory& directory) {
+  if (PythonFilesOf(run.config).empty()) return "";
+  for (const auto& [name, module] : LoadedModules()) {
+    if (ReadFile(module.path).value_or(module.text) != module.text) return module.path;
+  }
+  std::string edited;
+  Experiment config = run.config;
+  VisitPaths(&config, [&](const std::string& field, std::string* path) {
+    const auto expected = run.fingerprints.find(field);
+    if (!absl::EndsWith(*path, ".py") || expected == run.fingerprints.end()) return;
+    if (FileFingerprint(UserPath(*path)) != expected->second)
+      edited = *path + " or an import of it";
+  });
+  if (!edited.empty() || finished == nullptr) return edited;
+  for (const RecordedModule& module :
+       CompareModules(directory.RunPath(finished->id), finished->config)) {
+    const bool is_edited = module.state == RecordedModule::State::kEdited;
+    if (is_edited && LoadedModules().count(module.kept.name) == 0) return module.kept.path;
   }
   return "";
 }
@@ -162,9 +192,13 @@ bool RunQueue::MayStart(const SweepRun& run, RunState state) {
 
 absl::StatusOr<bool> RunQueue::StartMore() {
   bool elsewhere = false;
+  const SweepRun* finished = nullptr;
   for (const SweepRun& run : expansion_->runs) {
     if (static_cast<int>(running_.size()) >= options_.jobs) return true;
-    if (settled_.count(run.id) > 0) continue;
+    if (const auto settled = settled_.find(run.id); settled != settled_.end()) {
+      if (IsFinished(settled->second)) finished = &run;
+      continue;
+    }
     const RunState state = directory_.StateOf(run.id);
     if (state == RunState::kRunning) {
       const auto own = [&](const Running& running) { return running.run == &run; };
@@ -174,6 +208,12 @@ absl::StatusOr<bool> RunQueue::StartMore() {
     const bool ended_unrecorded = state == RunState::kInterrupted &&
                                   OwnAccount(directory_.RunPath(run.id)) != RunState::kInterrupted;
     if (!MayStart(run, state) && !ended_unrecorded) {
+      Settle(run, state);
+      continue;
+    }
+    if (const std::string edited = EditedPythonFile(run, finished, directory_); !edited.empty()) {
+      view_->Line(absl::StrCat("not started  ", NameOf(run), ": ", edited,
+                               " has changed since the sweep began"));
       Settle(run, state);
       continue;
     }

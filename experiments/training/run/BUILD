@@ -62,6 +62,7 @@ starling_library(
         "//experiments/plan/identity",
         "//experiments/plan/migration:corrections",
         "//experiments/plan/migration:upgrade",
+        "//experiments/record:module_record",
         "//experiments/record:run_directory",
         "//experiments/record/checkpoints:checkpoint_directory",
         "//experiments/record/checkpoints:find_weights",

@@ -18,6 +18,7 @@
 #include "experiments/plan/migration/upgrade.h"
 #include "experiments/plan/resolve_experiment.h"
 #include "experiments/record/checkpoints/find_weights.h"
+#include "experiments/record/module_record.h"
 #include "experiments/record/run_directory.h"
 #include "experiments/training/history/elastic_trainer.h"
 #include "experiments/training/run/state_fit.h"
@@ -139,12 +140,17 @@ absl::Status AcceptChanges(const CheckpointDirectory& directory, const Plan& pla
                            bool before_meeting = false) {
   const Accept accept = request.accept;
   const std::string path = directory.Path(manifest->step);
-  const auto changes = ChangesSince(*manifest, plan, before_meeting);
+  auto changes = ChangesSince(*manifest, plan, before_meeting);
   const auto foreign = [&](const auto&... what) {
     return absl::FailedPreconditionError(
         absl::StrCat("checkpoint ", path, " is of another experiment: ", what...));
   };
   if (!changes.ok()) return foreign(changes.status().message());
+  for (const RecordedModule& module : CompareModules(directory.run_directory(), plan.config)) {
+    if (module.state != RecordedModule::State::kEdited) continue;
+    changes->all.push_back(absl::StrCat("the contents of ", module.kept.path, " have changed"));
+    changes->of_contents = true;
+  }
   if (manifest->step > plan.steps) {
     return absl::FailedPreconditionError(absl::StrCat(
         "checkpoint ", path, " is after step ", manifest->step, ", but the config ends after ",

@@ -35,7 +35,7 @@ if os.getppid() == int(sys.argv[1]):
 """
 _EVENT = re.compile(rb'\x1e(\{"event":[^\x1e\n]*)\n')
 # Notes that a result may not be what was asked for, which `quiet` must not hide.
-_WARNING = re.compile(r"note: (the override of .*)")
+_WARNING = re.compile(r"note: ((the override of|stored runs have no record of) .*)")
 _USAGE_EXIT_CODE = 2
 
 

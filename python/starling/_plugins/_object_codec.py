@@ -52,6 +52,14 @@ def _look_up(module: str, name: str) -> object:
     return found
 
 
+def _look_up_in_packages(module: str, name: str) -> object:
+    """Finds what a release has saved that imported the user's file without its package."""
+    modules = [other for other in list(sys.modules) if other.endswith("." + module)]
+    found = [_look_up(other, name) for other in modules]
+    defined = [code for code in found if getattr(code, "__module__", None) in modules]
+    return defined[0] if len(defined) == 1 else None
+
+
 def _torch_type(name: str) -> torch.dtype:
     dtype = vars(torch)[name.removeprefix("torch.")]
     if not isinstance(dtype, torch.dtype):
@@ -226,7 +234,7 @@ class Decoder:
             case ["again", number]:
                 return self._decoded[number]
             case ["named", module, name]:
-                found = _look_up(module, name)
+                found = _look_up(module, name) or _look_up_in_packages(module, name)
                 if not callable(found):
                     raise LookupError(f"{module}.{name}")
                 if not _is_trusted(found):
