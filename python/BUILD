@@ -148,7 +148,6 @@ package_test(
     data = ["//docs:python_runs"],
     needs = [
         "python3-ipykernel",
-        "python3-optuna",
         "python3-pandas",
         "python3-torch",
     ],

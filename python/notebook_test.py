@@ -42,11 +42,11 @@ class NotebookTest(unittest.TestCase):
 
     def test_the_page(self):
         blocks = re.findall(r"```python\n(.*?)```", (DOCS / "sweeps.md").read_text(), re.DOTALL)
+        # release_tests/optuna_guide.py runs the rest.
+        blocks = [block for block in blocks if "import optuna" not in block]
         notebook = nbformat.v4.new_notebook(cells=list(map(nbformat.v4.new_code_cell, blocks)))
-        printed = self.execute(
-            notebook, "run.status, list(sweep.runs.status), study.best_value > 0"
-        )
-        self.assertEqual(printed, f"done {['done'] * 4} True\n")
+        printed = self.execute(notebook, "run.status, list(sweep.runs.status)")
+        self.assertEqual(printed, f"done {['done'] * 4}\n")
 
 
 if __name__ == "__main__":
