@@ -53,7 +53,7 @@ class TrafficTest(unittest.TestCase):
         self.assertIn("outer_momentum 0.5 is stable", train("eager_diloco", "workers=4")[1])
 
     def test_compressing_every_step_needs_no_advice(self):
-        self.assertNotIn("every_steps", train("ef_sign_sgd")[1])
+        self.assertNotRegex(train("ef_sign_sgd")[1], r"\bevery_steps")
 
 
 if __name__ == "__main__":

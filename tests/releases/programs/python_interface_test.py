@@ -27,11 +27,16 @@ POSITIONAL = (Parameter.POSITIONAL_ONLY, Parameter.POSITIONAL_OR_KEYWORD)
 VARIADIC = (Parameter.VAR_POSITIONAL, Parameter.VAR_KEYWORD)
 
 # The frameworks' modules need only these base classes to be imported, and Debian has none.
-sys.modules["transformers"] = types.SimpleNamespace(
+sys.modules["transformers"] = mock.MagicMock(
     Trainer=type("Trainer", (), {"__module__": "transformers"}), TrainerCallback=object
 )
+sys.modules["transformers.trainer_utils"] = mock.MagicMock()
+_STRATEGIES = types.SimpleNamespace(DDPStrategy=object, ParallelStrategy=object)
+sys.modules["lightning.pytorch"] = mock.MagicMock(__name__="lightning", strategies=_STRATEGIES)
+sys.modules["lightning"] = mock.MagicMock(pytorch=sys.modules["lightning.pytorch"])
 for _half in "fabric", "pytorch":
-    sys.modules[f"lightning.{_half}.strategies"] = types.SimpleNamespace(DDPStrategy=object)
+    sys.modules[f"lightning.{_half}.strategies"] = _STRATEGIES
+sys.modules.setdefault("torch.distributed.device_mesh", mock.MagicMock())  # It needs torch 2.2.
 
 
 def is_ours(thing):

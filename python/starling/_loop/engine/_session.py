@@ -341,8 +341,8 @@ class Session:
         self._remove_hooks()
         self._use_plan(plan, WHOLE if self.next_lanes == WHOLE else None)
         named = zip(self.parameters.names, self.parameters.params, strict=True)
-        added = [local(parameter) for name, parameter in named if name not in old_names]
-        self.model_sync().mean(added)
+        added = [parameter for name, parameter in named if name not in old_names]
+        self.model_sync().mean([*map(local, added)])  # No view may outlive this, as they move next.
         self.start(self._register_hooks, self._on_stop)
 
     def _remove_hooks(self) -> None:
