@@ -3,6 +3,8 @@
 import contextlib
 import copy
 import warnings
+from collections.abc import Iterator
+from typing import Any
 from unittest import mock
 
 import apis
@@ -11,23 +13,25 @@ import torch.distributed as dist
 import workers
 from starling._comm._process_group_communicator import ProcessGroupCommunicator
 from torch import nn
-from torch.distributed.device_mesh import init_device_mesh
+from torch.distributed.device_mesh import DeviceMesh, init_device_mesh
 from torch.distributed.fsdp import fully_shard
 
 
-def net(seed):
+def net(seed: int) -> nn.Module:
     torch.manual_seed(seed)
     model = nn.Sequential(nn.Linear(5, 256), nn.Linear(256, 256), nn.Linear(256, 3))
     return model.to(workers.device())
 
 
 @contextlib.contextmanager
-def sending(models):
+def sending(models: int) -> Iterator[None]:
     """Checks what a worker's processes together put into collectives with the other worker."""
     sizes = []
     plain = ProcessGroupCommunicator._collective
 
-    def counted(comm, start, values, *arguments, **options):
+    def counted(
+        comm: Any, start: Any, values: torch.Tensor, *arguments: Any, **options: Any
+    ) -> Any:
         sizes.append(values.nbytes)
         return plain(comm, start, values, *arguments, **options)
 
@@ -40,7 +44,7 @@ def sending(models):
     assert models <= sent < models + 0.05, f"{sent} models instead of {models}"
 
 
-def started(api, model, mesh, is_sharded):
+def started(api: str, model: nn.Module, mesh: DeviceMesh, is_sharded: bool) -> apis.Loop:
     if is_sharded:
         fully_shard(model, mesh=mesh)
     elif api == "Optimizer":
@@ -48,7 +52,7 @@ def started(api, model, mesh, is_sharded):
     return apis.wrap(api, model, torch.optim.SGD(model.parameters(), 0.01), "diloco", group=mesh)
 
 
-def check(api, mesh, is_sharded):
+def check(api: str, mesh: DeviceMesh, is_sharded: bool) -> None:
     worker = dist.get_rank() // mesh.size()
     with sending(models=0):
         equal = started(api, net(0), mesh, is_sharded)
@@ -67,8 +71,8 @@ def check(api, mesh, is_sharded):
 
 
 class StartTrafficCases:
-    def check_workers_of(self, processes, settings):
-        def work():
+    def check_workers_of(self, processes: int, settings: list[tuple[str, bool]]) -> None:
+        def work() -> None:
             warnings.simplefilter("ignore")
             names = "workers", "inside"
             mesh = init_device_mesh(workers.device().type, (2, processes), mesh_dim_names=names)
@@ -77,8 +81,8 @@ class StartTrafficCases:
 
         workers.run(2 * processes, work)
 
-    def test_two_processes_send_one_model_or_none(self):
+    def test_two_processes_send_one_model_or_none(self) -> None:
         self.check_workers_of(2, [("Optimizer", False), ("DataParallel", True)])
 
-    def test_four_processes_send_one_model_or_none(self):
+    def test_four_processes_send_one_model_or_none(self) -> None:
         self.check_workers_of(4, [("DataParallel", False)])
