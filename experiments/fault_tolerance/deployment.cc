@@ -236,7 +236,7 @@ absl::StatusOr<std::unique_ptr<Deployment>> BecomeSite(const std::string& folder
   if (site.added) {
     return absl::InvalidArgumentError(absl::StrCat(
         folder,
-        " was made by `starling sites --add`, and only a script with starling.Optimizer(site=...) "
+        " was made by `starling sites --add`, and only a script with site= "
         "admits a site that the others do not know; for `train`, make new folders for all sites"));
   }
   SetLaunch({kSiteLauncher, site.worker, site.sites(), /*local_rank=*/0, /*local_size=*/1});

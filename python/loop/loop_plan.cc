@@ -42,7 +42,7 @@ void CheckOptimizer(const LoopPlan& plan, const Optimizer& optimizer,
     problems->push_back(
         {"algorithm", absl::StrCat(Named("algorithm", config.algorithm()),
                                    " has its own update rule, so it takes no torch optimizer: "
-                                   "give params= instead")});
+                                   "use starling.Optimizer, and give params= instead")});
   } else if (plan.on_gpu && !plan.has_inner && !optimizer.needs_no_kernels()) {
     problems->push_back(
         {"optimizer", absl::StrCat(Named("optimizer", config.optimizer()),

@@ -70,7 +70,7 @@ absl::string_view Substitute(absl::string_view field, const MethodRequest& reque
 
 Problem NoEffect(absl::string_view path, absl::string_view substitute) {
   return {std::string(path),
-          absl::StrCat(path, " has no effect on starling.Optimizer: ", substitute)};
+          absl::StrCat(path, " has no effect on starling.Optimizer or DataParallel: ", substitute)};
 }
 
 // Parses the fields that apply. Those of other plug-ins could not be parsed without LibTorch.
@@ -157,7 +157,8 @@ std::vector<Problem> Unsupported(const Experiment& config, const MethodRequest& 
   std::vector<Problem> problems;
   const auto refuse = [&](const std::string& path, absl::string_view instead) {
     problems.push_back(
-        {path, absl::StrCat(path, " is not supported by starling.Optimizer; ", instead)});
+        {path,
+         absl::StrCat(path, " is not supported by starling.Optimizer or DataParallel; ", instead)});
   };
   constexpr absl::string_view kTrain = "starling.train supports it";
   const Train& train = config.train();
@@ -171,7 +172,9 @@ std::vector<Problem> Unsupported(const Experiment& config, const MethodRequest& 
   if (config.faults().ByteSizeLong() > 0) refuse("faults", kTrain);
   if (config.conditions().ByteSizeLong() > 0) refuse("conditions", kTrain);
   if (config.local_parameters_size() > 0) {
-    refuse("local_parameters", "give those parameters to a torch optimizer of their own");
+    refuse("local_parameters",
+           "give Starling only the shared part of the model, and train the rest with a torch "
+           "optimizer of its own");
   }
   if (config.has_min_workers()) refuse("min_workers", "give site=, or use starling.train");
   if (config.pipeline().stages() > 1) refuse("pipeline.stages", kTrain);
@@ -196,7 +199,7 @@ absl::Status CheckFitsALoop(const LoopMethod& method) {
   if (!facts.ok()) return absl::OkStatus();
   const absl::string_view why =
       facts->never_waits     ? "takes messages in any order, which torch.distributed cannot"
-      : facts->deals_units   ? "trains subnetworks, and starling.Optimizer cannot cut your model"
+      : facts->deals_units   ? "trains subnetworks, and Starling cannot cut a script's model"
       : facts->solves_layers ? "takes no gradients, so it does not fit a training loop"
                              : "";
   if (why.empty()) return absl::OkStatus();

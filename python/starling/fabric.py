@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 import torch
 from torch.utils.data import DataLoader
 
-from starling import _config, _nested, _torch_internals, _worker_files
+from starling import _config, _nested, _torch_internals, _warnings, _worker_files
 from starling._loop._data_parallel import DataParallel
 from starling._loop._handle import TrainingHandle
 from starling._sites import _loaders
@@ -97,6 +97,11 @@ class Strategy(DDPStrategy):
 
     def setup_module(self, module: torch.nn.Module) -> DataParallel:
         model = DataParallel(module, self._determine_ddp_device_ids(), **self._ddp_kwargs)
+        if TrainingHandle(model).is_sharded:
+            _warnings.warn(
+                "Fabric's strategy is made for DDP, so fabric.save() writes only the first "
+                "process's shard as the model. Save it with torch.distributed.checkpoint"
+            )
         self._models = [*self.models, model]
         if self._site:
             self._site.attach(model)

@@ -324,6 +324,7 @@ class Trainer(transformers.Trainer):
         if optimizer is not None:
             optimizer.close()
         optimizer = Optimizer(self.model, self._method, inner, **self._options)
+        TrainingHandle(optimizer).refuse_timed_intervals()
         self.starling = optimizer
         if self.optimizer is inner:
             self.optimizer = optimizer

@@ -61,6 +61,7 @@ class MethodStrategy(pl.strategies.ParallelStrategy):
                 self._site_loop = SiteLoop(trainer, self._site)
 
     def _attach(self, trainer: "Trainer", model: DataParallel) -> None:
+        TrainingHandle(model).refuse_timed_intervals()
         self.starling = model
         self._moving_averages = MovingAverages(trainer, model, is_site=self._site is not None)
         self._average_around_hooks(trainer)

@@ -10,6 +10,7 @@ from collections.abc import Iterable, Iterator
 import torch
 
 from starling._comm._terms import Property, Term
+from starling._errors import ConfigError
 from starling._loop._training_mixin import TrainingMixin
 from starling._loop._trainings import Trainings
 from starling._loop._wrapped import AllReduceTrainings, DataParallelTrainings
@@ -90,6 +91,15 @@ class TrainingHandle:
     def forbid_idle_steps(self) -> None:
         self._trainings.forbid_idle_steps()
 
+    def refuse_timed_intervals(self) -> None:
+        """Is called for a framework whose own loop goes through every step."""
+        if self.facts.sync_seconds is not None:
+            raise ConfigError(
+                "train.sync_seconds does not work with the Trainer or Lightning, because a slow "
+                'worker could skip an evaluation. Use method="auto" with site=, or a loop over '
+                "steps() with DataParallel, Accelerate or Fabric"
+            )
+
     def set_examples_per_step(self, examples: int) -> None:
         """Gives this process a weight in outer steps, unless the script calls add_tokens()."""
         self._trainings.first.stepper.tokens.set_examples_per_step(examples)
@@ -109,6 +119,10 @@ class TrainingHandle:
     @property
     def processes_in_worker(self) -> int:
         return len(self._trainings.base.session.mesh.worker_ranks)
+
+    @property
+    def is_sharded(self) -> bool:
+        return self._trainings.base.session.parameters.sharded
 
     @property
     def inner_optimizer(self) -> torch.optim.Optimizer | None:

@@ -49,8 +49,7 @@ class ElasticLoop:
         self._average_step = -1
         self._is_inside_averaged = False
         self._handle = TrainingHandle(site.model)
-        is_timed = self._handle.facts.sync_seconds is not None
-        refuse({"train.sync_seconds here, because a site could skip an evaluation": is_timed})
+        self._handle.refuse_timed_intervals()
         site.require_equal(Term.SCHEDULE, (total, schedule))
         self._steps: Generator[int, None, None] | None = None
         if first_step >= total:
