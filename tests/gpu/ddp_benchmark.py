@@ -126,8 +126,8 @@ def adamw(parameters):
     return torch.optim.AdamW(parameters, lr=1e-4, foreach=True)
 
 
-def steps_of(kind, model, device, make_optimizer=adamw, autocast=True):
-    """Returns what makes one step of training and returns its loss."""
+def steps_of(kind, model, device, make_optimizer=adamw, autocast=True, **options):
+    """Returns what makes one step of training and returns its loss. The wrapper gets `options`."""
     inputs, targets = [part.to(device) for part in model.example()]
     optimizer = None
     if kind == "Decent-DP":
@@ -135,12 +135,15 @@ def steps_of(kind, model, device, make_optimizer=adamw, autocast=True):
         # Steps its optimizer by itself, in the backward pass.
         model = DecentralizedDataParallel(
             model, lambda named: make_optimizer([p for _, p in named]), topology="complete",
-            _local_world_size=1)
+            _local_world_size=1, **options)
     else:
         optimizer = make_optimizer(model.parameters())
         if kind == "DDP":
             model = nn.parallel.DistributedDataParallel(
-                model, device_ids=[0] if device == "cuda" else None)
+                model, device_ids=[0] if device == "cuda" else None, **options)
+        elif kind == "Starling":
+            import starling
+            model = starling.DataParallel(model, **options)
 
     def step():
         with torch.autocast(device, torch.bfloat16, enabled=autocast):

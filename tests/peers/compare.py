@@ -8,17 +8,20 @@
           and Decent-DP over gloo beside Starling's allreduce and gossip over mpi. `bound` is what no
           overlap can beat. It is the larger of two times: what gossip's bytes take at this rate,
           and a step without messages, with what a step of PyTorch takes longer while bare sockets
-          carry the parameters. A second table has starling.Optimizer in PyTorch's own loop, with
-          torch's Adam and over gloo, from the same processes as DDP and Decent-DP
+          carry the parameters. The rows "in a script" are starling.DataParallel with torch's Adam
+          over gloo, in the same processes as DDP and Decent-DP. The exit code is 1 unless each ends
+          with its peer's loss
   alone   one worker without anybody to talk to: PyTorch and Starling
 
 PyTorch is that of --python, which needs Decent-DP too: pip install torch decent-dp numpy. Each figure
-is the median over the steps of a run, and then over the turns.
+is the median over the steps of a run, and then over the turns. Two systems are level if the ranges of
+their turns overlap.
 """
 
 import argparse
 import collections
 import json
+import math
 import os
 import statistics
 import subprocess
@@ -55,6 +58,8 @@ NO_MESSAGES = 'arm { name: "computing" set: "mixing.every_steps=1000" }\n'
 ONLY_STEPS = ["--set=" + field for field in (
     "train.eval_every_steps=0", "train.consensus_every_steps=0", "train.evaluate_each_worker=false",
     "checkpoint.keep=0")]
+PEERS = {"allreduce": ("DDP", "DDP, tuned"), "gossip": ("Decent-DP", "Decent-DP, tuned")}
+LOSS_TOLERANCE = 1e-4  # relative
 
 
 def run(command):
@@ -92,9 +97,33 @@ def step_ms(summary):
 
 
 def pytorch(start):
-    """Runs torch_worker.py; returns {loop: ms per step}."""
+    """Runs torch_worker.py; returns {loop: ms per step} and {loop: last loss}."""
     lines = [json.loads(line) for line in run(start).splitlines() if line.startswith("{")]
-    return {line["loop"]: line["ms"] for line in lines}
+    return [{line["loop"]: line[key] for line in lines} for key in ("ms", "loss")]
+
+
+def wrong_losses(net, losses):
+    """Says where a script's loss is not its peer's, or does not show that the workers exchanged."""
+    problems = []
+    for algorithm, peers in PEERS.items():
+        loop = "%s %s in a script" % (net, algorithm)
+        ours = losses[loop]
+        if math.isclose(ours, losses[net + " plain"], rel_tol=LOSS_TOLERANCE):
+            problems.append("%s has the loss of training alone, %g" % (loop, ours))
+        for peer in peers:
+            theirs = losses.get("%s %s" % (net, peer))
+            if theirs is not None and not math.isclose(ours, theirs, rel_tol=LOSS_TOLERANCE):
+                problems.append("%s has the loss %g, and %s %g" % (loop, ours, peer, theirs))
+    return problems
+
+
+def ratio(ours, theirs):
+    """Formats the ratio of two medians, and marks it if the difference is within the spread."""
+    if not ours or not theirs:
+        return "not measured"
+    text = "%.2f" % (statistics.median(ours) / statistics.median(theirs))
+    is_level = min(ours) <= max(theirs) and min(theirs) <= max(ours)
+    return text + " (level)" if is_level else text
 
 
 class Table:
@@ -102,8 +131,11 @@ class Table:
 
     def __init__(self, *titles):
         self._times = collections.defaultdict(list)
-        self._columns = "%-18s" + " %20s" * len(titles)
-        print(self._columns % (("ms per step",) + titles), flush=True)
+        self._print("ms per step", titles)
+
+    @staticmethod
+    def _print(title, cells):
+        print("%-22s" % title + "".join(" %24s" % cell for cell in cells), flush=True)
 
     def add(self, times):
         for name, ms in times.items():
@@ -114,58 +146,65 @@ class Table:
         cells = []
         for name in names:
             if isinstance(name, tuple):
-                ours, theirs = (statistics.median(self._times[part] or [float("nan")])
-                                for part in name)
-                cells.append("%.2f" % (ours / theirs))
+                cells.append(ratio(*(self._times[part] for part in name)))
             elif self._times[name]:
                 times = self._times[name]
                 cells.append("%.4g (%.4g to %.4g)" % (statistics.median(times), min(times),
                                                       max(times)))
             else:
                 cells.append("not measured")
-        print(self._columns % ((title,) + tuple(cells)), flush=True)
+        self._print(title, cells)
+
+
+def turn_on_hosts(options, mbit, backwards):
+    """Runs every system once; returns {loop: ms per step} and {loop: last loss}."""
+    worker = [WORKER, "hosts", options.package] + ["backwards"] * backwards
+    times, losses = pytorch(on_hosts(mbit, options.python) + worker)
+    for net, model in MODELS.items():
+        config = "workers: 2 workers_per_node: 1" + COMMON + GOSSIP + NO_MESSAGES + model
+        ours = starling(config, on_hosts(mbit, options.starling))
+        times.update(("%s %s" % (net, arm), step_ms(run)) for arm, run in ours.items())
+        gossip = ours["gossip"]
+        bits = 8 * gossip["bytes_sent_per_worker"] / gossip["steps"]
+        carrying = times[net + " sockets"] - times[net + " plain"]
+        times[net + " bound"] = max(times[net + " computing"] + carrying, bits / mbit / 1e3)
+    return times, losses
+
+
+def show_turns(net, mbit, turns):
+    print()
+    table = Table("%s, %d Mbit/s" % (net, mbit), "ratio to the peer", "ratio to the tuned peer")
+    prefix = net + " "
+    for times, _ in turns:
+        table.add(times)
+    for algorithm, peers in PEERS.items():
+        for peer in peers:
+            table.show(peer, prefix + peer)
+        for ours in (algorithm + " in a script", algorithm):
+            table.show(ours, prefix + ours, *((prefix + ours, prefix + peer) for peer in peers))
+    table.show("bound", prefix + "bound")
+    _, losses = turns[-1]
+    for loop, loss in sorted(losses.items()):
+        if loop.startswith(prefix):
+            print("last loss of %s: %.7g" % (loop, loss), flush=True)
 
 
 def hosts(options):
-    table = Table("DDP", "allreduce", "ratio", "Decent-DP", "gossip", "ratio", "bound", "ratio")
-    loops = {}  # by row: the times of all turns
+    problems = set()
     for mbit in options.mbit:
-        for _ in range(options.turns):
-            times = pytorch(on_hosts(mbit, options.python) + [WORKER, "hosts", options.package])
-            for net, model in MODELS.items():
-                config = "workers: 2 workers_per_node: 1" + COMMON + GOSSIP + NO_MESSAGES + model
-                ours = starling(config, on_hosts(mbit, options.starling))
-                times.update(("%s %s" % (net, arm), step_ms(run)) for arm, run in ours.items())
-                gossip = ours["gossip"]
-                bits = 8 * gossip["bytes_sent_per_worker"] / gossip["steps"]
-                carrying = times[net + " sockets"] - times[net + " plain"]
-                times[net + " bound"] = max(times[net + " computing"] + carrying, bits / mbit / 1e3)
-                loops.setdefault((net, mbit), []).append(times)
-            table.add({"%d %s" % (mbit, name): ms for name, ms in times.items()})
+        turns = [turn_on_hosts(options, mbit, turn % 2 == 1) for turn in range(options.turns)]
         for net in MODELS:
-            ddp, allreduce, decent, gossip, bound = (
-                "%d %s %s" % (mbit, net, name)
-                for name in ("DDP", "allreduce", "Decent-DP", "gossip", "bound"))
-            table.show("%s, %d Mbit/s" % (net, mbit), ddp, allreduce, (allreduce, ddp), decent,
-                       gossip, (gossip, decent), bound, (gossip, bound))
-    print()
-    table = Table("own loop: allreduce", "ratio to DDP", "own loop: gossip", "ratio to Decent-DP",
-                  "ratio to DDP")
-    for (net, mbit), turns in loops.items():
-        for times in turns:
-            table.add({"%d %s" % (mbit, name): ms for name, ms in times.items()
-                       if name.startswith(net)})
-        ddp, decent, allreduce, gossip = (
-            "%d %s %s" % (mbit, net, name)
-            for name in ("DDP", "Decent-DP", "loop-allreduce", "loop-gossip"))
-        table.show("%s, %d Mbit/s" % (net, mbit), allreduce, (allreduce, ddp), gossip,
-                   (gossip, decent), (gossip, ddp))
+            show_turns(net, mbit, turns)
+            for _, losses in turns:
+                problems.update(wrong_losses(net, losses))
+    if problems:
+        sys.exit("\n".join(sorted(problems)))
 
 
 def alone(options):
     table = Table("PyTorch", "Starling", "ratio")
     for _ in range(options.turns):
-        times = pytorch([options.python, WORKER, "alone"])
+        times, _ = pytorch([options.python, WORKER, "alone"])
         for net, model in MODELS.items():
             ours = starling("workers: 1" + COMMON + model, [options.starling])
             times[net] = step_ms(ours["allreduce"])
@@ -181,7 +220,7 @@ def main():
     parser.add_argument("part", nargs="*", help="which parts to measure; default: all")
     parser.add_argument("--mbit", type=int, nargs="+", default=[1000, 500, 300],
                         help="rates of the emulated hosts")
-    parser.add_argument("--turns", type=int, default=3, help="how often all are measured")
+    parser.add_argument("--turns", type=int, default=5, help="how often all are measured")
     parser.add_argument("--python", default=sys.executable, help="the Python that has PyTorch")
     parser.add_argument("--starling", default=os.path.join(ROOT, "bazel-bin/experiments/starling"))
     parser.add_argument("--package", type=os.path.abspath,

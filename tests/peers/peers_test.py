@@ -60,5 +60,24 @@ class PeersTest(unittest.TestCase):
             self.assertIn(text, result.out + result.err)
 
 
+class VerdictTest(unittest.TestCase):
+
+    def test_a_difference_within_the_spread_is_level(self):
+        self.assertEqual(compare.ratio([80, 90, 99], [98, 100, 120]), "0.90 (level)")
+        self.assertEqual(compare.ratio([80, 90, 97], [98, 100, 120]), "0.90")
+        self.assertEqual(compare.ratio([121, 130, 131], [98, 100, 120]), "1.30")
+        self.assertEqual(compare.ratio([80], []), "not measured")
+
+    def test_a_script_must_reach_the_loss_of_its_peer(self):
+        losses = {"gpt plain": 1, "gpt DDP": 2, "gpt allreduce in a script": 2,
+                  "gpt Decent-DP, tuned": 3, "gpt gossip in a script": 3}
+        self.assertEqual(compare.wrong_losses("gpt", losses), [])
+        for loop, loss, words in [("gpt DDP", 2.01, "DDP 2.01"),
+                                  ("gpt gossip in a script", float("nan"), "loss nan"),
+                                  ("gpt plain", 3, "training alone")]:
+            (problem,) = compare.wrong_losses("gpt", {**losses, loop: loss})
+            self.assertIn(words, problem)
+
+
 if __name__ == "__main__":
     unittest.main(verbosity=2)

@@ -1,8 +1,9 @@
-"""What compare.py measures of PyTorch. Prints a line of JSON for each loop: its name and ms per step.
+"""What compare.py measures of PyTorch. Prints each loop's name, ms per step and last loss as JSON.
 
     torch_worker.py alone                one process, without a library
     torch_worker.py hosts PACKAGE        one of the processes that mpirun starts on emulated hosts;
                                          PACKAGE is the folder of `starling`, unless it is installed
+    ... PACKAGE backwards                runs the loops in the opposite order
 """
 
 import json
@@ -25,28 +26,35 @@ NETS = {
     "gpt": lambda: Gpt(vocabulary=256, context=128, width=128, heads=4, layers=8, batch=4),
     "resnet": lambda: ResNet(stages=(1, 1, 1), width=48, classes=10, side=64, batch=8),
 }
-# starling.Optimizer around the same torch optimizer as the others have.
-OWN_LOOPS = {
-    "loop-allreduce": {"algorithm": "allreduce"},
-    "loop-gossip": {"algorithm": "gossip", "topology": "complete"},
+# Each loop's kind for steps_of, and the options of its wrapper. The peers' default bucket would hold
+# a whole net of this size, so they also run with small buckets, which overlap with the backward pass.
+LOOPS = {
+    "plain": ("plain", {}),
+    "sockets": ("plain", {}),
+    "DDP": ("DDP", {}),
+    "DDP, tuned": ("DDP", {"bucket_cap_mb": 1, "gradient_as_bucket_view": True}),
+    "allreduce in a script": ("Starling", {"method": {"algorithm": "allreduce"}}),
+    "Decent-DP": ("Decent-DP", {}),
+    "Decent-DP, tuned": ("Decent-DP", {"bucket_size_in_mb": 1}),
+    "gossip in a script": ("Starling", {"method": {"algorithm": "gossip", "topology": "complete"}}),
 }
 WARM_UP, COUNTED = 4, 16  # steps
 PORT = 5000  # on an emulated host, where nobody else uses one
 
 
-def milliseconds(step):
-    """Returns the median time of a step."""
+def measure(step):
+    """Returns the median time of a step in ms, and the last loss."""
     times = []
     for _ in range(WARM_UP + COUNTED):
         begin = time.perf_counter()
-        step()
+        loss = step().item()
         times.append(1e3 * (time.perf_counter() - begin))
-    return statistics.median(times[WARM_UP:])
+    return statistics.median(times[WARM_UP:]), loss
 
 
-def report(loop, ms):
+def report(loop, ms, loss):
     if not dist.is_initialized() or dist.get_rank() == 0:
-        print(json.dumps({"loop": loop, "ms": ms}), flush=True)
+        print(json.dumps({"loop": loop, "ms": ms, "loss": loss}), flush=True)
 
 
 def connect():
@@ -82,28 +90,24 @@ def beside_sockets(step, parameters, link):
     return both
 
 
-def adam(kind, net):
-    """Returns what makes the optimizer of this kind of loop."""
-    if kind not in OWN_LOOPS:
-        return torch.optim.Adam
-    import starling
-    return lambda parameters: starling.Optimizer(net, OWN_LOOPS[kind], torch.optim.Adam(parameters))
-
-
-def train_nets(kinds):
+def train_nets(loops):
     """Trains every net with Adam in each of these ways."""
-    link = connect() if "sockets" in kinds else None
+    link = connect() if "sockets" in loops else None
+    rank = dist.get_rank() if dist.is_initialized() else 0
     for name, make in NETS.items():
-        for kind in kinds:
+        for loop in loops:
+            kind, options = LOOPS[loop]
             torch.manual_seed(1)
             net = make()
-            step = steps_of(kind, net, "cpu", adam(kind, net), autocast=False)
-            if kind == "sockets":
+            # With equal batches, a loop that exchanged nothing would reach the same loss.
+            torch.manual_seed(2 + rank)
+            step = steps_of(kind, net, "cpu", torch.optim.Adam, autocast=False, **options)
+            if loop == "sockets":
                 step = beside_sockets(step, list(net.parameters()), link)
-            report("%s %s" % (name, kind), milliseconds(lambda: step().item()))
+            report("%s %s" % (name, loop), *measure(step))
 
 
-def on_hosts(package):
+def on_hosts(package, backwards):
     sys.path.append(package)
     if HAS_DECENT_DP:
         from loguru import logger
@@ -113,7 +117,8 @@ def on_hosts(package):
         LOCAL_RANK="0", LOCAL_WORLD_SIZE="1", MASTER_ADDR="host0", MASTER_PORT="29500",
         GLOO_SOCKET_IFNAME="eth0")
     dist.init_process_group("gloo")
-    train_nets(["plain", "sockets", "DDP", *OWN_LOOPS] + ["Decent-DP"] * HAS_DECENT_DP)
+    loops = [loop for loop, (kind, _) in LOOPS.items() if HAS_DECENT_DP or kind != "Decent-DP"]
+    train_nets(loops[::-1] if backwards else loops)
     dist.barrier()
     os._exit(0)  # Decent-DP's groups are not made to be taken down
 
@@ -121,7 +126,7 @@ def on_hosts(package):
 def main():
     torch.set_num_threads(1)
     if sys.argv[1] == "hosts":
-        on_hosts(sys.argv[2])
+        on_hosts(sys.argv[2], backwards="backwards" in sys.argv[3:])
     else:
         train_nets(["plain"])
 
