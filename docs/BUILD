@@ -54,6 +54,12 @@ filegroup(
     visibility = ["//python/release_tests:__pkg__"],
 )
 
+filegroup(
+    name = "combinations",
+    srcs = ["combinations.md", "methods/tracking.py"],
+    visibility = ["//python/release_tests:__pkg__"],
+)
+
 # The pages whose scripts and commands are run, besides those of :examples.
 filegroup(
     name = "guides",

@@ -36,12 +36,14 @@ FRAMEWORKS = [
 
 FRAMEWORK_SITES = [
     "callbacks_test.py",
+    "combinations_test.py",
     "framework_labs_test.py",
     "framework_sites_test.py",
     "sharded_frameworks_test.py",
 ]
 
 GPU_METHODS = [
+    "gpu_combinations_test.py",
     "gpu_frameworks_test.py",
     "gpu_methods_test.py",
 ]
@@ -110,6 +112,7 @@ release_test(
         "framework_jobs.py",
         "gpus.py",
         "sharded_jobs.py",
+        ":combinations",
         "//docs:scripts",
         "//python:adapters",
         "//tools/referee:files",
@@ -135,6 +138,7 @@ release_test(
         "framework_jobs.py",
         "framework_site_cases.py",
         "sharded_jobs.py",
+        ":combinations",
         "//docs:scripts",
         "//python:adapters",
     ],
@@ -150,6 +154,16 @@ release_test(
         "//docs:guides",
         "//python:adapters",
         "//tests/slurm:with_slurm",
+    ],
+)
+
+filegroup(
+    name = "combinations",
+    srcs = [
+        "combination_jobs.py",
+        "combinations.py",
+        "guide_pages.py",
+        "//docs:combinations",
     ],
 )
 

@@ -18,6 +18,8 @@ refuse a config. A refusal comes before the first step and says what to change. 
 options, or of an algorithm and an option, trains with a model that supports it. An option that has
 no effect, such as `mixing.every_steps` with `allreduce`, is dropped with a note.
 
+This page holds only for configs. PyTorch scripts have [rules of their own](combinations.md).
+
 ## Algorithms
 
 Each is shown with its default config. Some fields change the answer: `gossip` takes
