@@ -164,6 +164,8 @@ class Trainer(transformers.Trainer):
         site: A folder of `starling sites`. The job is then one worker, with DDP or FSDP2 inside.
             Its checkpoints hold the average only in steps that evaluate, and at the end.
         run_name: As for `starling.Optimizer`.
+        offload: As for `starling.Optimizer`.
+        lanes: As for `starling.Optimizer`.
         own_sampler: Keeps the Trainer's order of examples at a site, as for private data.
         equal_weights: With `site`, gives all sites the same weight in an outer step. By default
             they weigh by their examples, unless the script calls `add_tokens`.
@@ -195,6 +197,8 @@ class Trainer(transformers.Trainer):
         legacy: bool = False,
         site: str | os.PathLike[str] | None = None,
         run_name: str | None = None,
+        offload: bool | None = None,
+        lanes: int | str | None = None,
         own_sampler: bool = False,
         steps_per_epoch: int | None = None,
         equal_weights: bool = False,
@@ -209,6 +213,8 @@ class Trainer(transformers.Trainer):
             "legacy": legacy,
             "site": site,
             "run_name": run_name,
+            "offload": offload,
+            "lanes": lanes,
             "own_sampler": own_sampler,
             "equal_weights": equal_weights,
             "idle_steps": idle_steps,
