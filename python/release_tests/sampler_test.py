@@ -69,6 +69,15 @@ class SamplerTest(unittest.TestCase):
             with told("checkpoint holds no step"):
                 self.assertEqual(batches_in(loop, range(2)), [0, 1])
 
+    @on(2)
+    def test_steps_warns_that_it_counts_from_zero(self):
+        def sgd(model):
+            return torch.optim.SGD(model.parameters(), 0.01)
+
+        loop = resumed_after_four_steps("DataParallel", "allreduce", sgd)
+        with told("steps() counts from 0"):
+            self.assertEqual(batches_in(loop, loop.api.steps(2)), [0, 1])
+
 
 if __name__ == "__main__":
     unittest.main()

@@ -180,6 +180,11 @@ class AllReduceTrainings(DataParallelTrainings):
                 "under plain allreduce, starling.DataParallel saves no step number from which "
                 "steps() could resume; count with range(), or use starling.Optimizer"
             )
+        if is_at_start and self.has_lost_step():
+            _warnings.warn(
+                "steps() counts from 0 although weights were loaded, because a checkpoint of plain "
+                "allreduce holds no step. If this is a resume, save the step and count with range()"
+            )
         return self.base
 
     def before_unpatched_step(self, optimizer: torch.optim.Optimizer) -> None:
