@@ -44,7 +44,8 @@ def job_of(name: str) -> Job:
     recipe = f"methods/{name}"
     settings = shortened(recipe)
     if "\ntopology" in _engine.recipes()[recipe]:
-        settings["topology"] = "complete"  # Some recipes' own need more than two workers.
+        # Some recipes' own topology and consensus step size need more than two workers.
+        settings |= {"topology": "complete", "mixing.allow_divergence": True}
     return Job(recipe, settings, api="Optimizer" if name in _WITH_OWN_RULE else "DataParallel")
 
 

@@ -10,7 +10,7 @@ from combinations import check, column, job_of, refusal
 # isort: split
 import workers
 from apis import told
-from sharded_jobs import ShardedJob
+from sharded_jobs import ShardedJob, warm_up
 from site_jobs import sites
 from starling import _engine
 from torch.distributed.device_mesh import init_device_mesh
@@ -49,6 +49,9 @@ class InterfacesTest(unittest.TestCase):
 
 
 class ShardsTest(unittest.TestCase):
+    def setUp(self):
+        warm_up()
+
     @workers.on(4)
     def test_methods_and_frameworks(self):
         mesh = init_device_mesh("cpu", (2, 2), mesh_dim_names=("workers", "shards"))["shards"]
@@ -71,7 +74,8 @@ class SitesTest(unittest.TestCase):
         numbers = itertools.count()
 
         def train(folder, job):
-            both = dataclasses.replace(job, settings={**job.settings, "min_workers": 2})
+            settings = {**job.settings, "workers": 2, "min_workers": 2}
+            both = dataclasses.replace(job, settings=settings)
             both.train(site=folder, run_name=f"run {next(numbers)}", **options)
 
         with sites(2) as run:

@@ -145,7 +145,8 @@ def prepare(
     if not (has_ddp or is_sharded):
         raise ConfigError(
             f"Starling takes the place of DistributedDataParallel, and this Accelerator is {kind}; "
-            "start several processes, and give a parallelism_config only with FSDP2"
+            "start several processes, on CPUs with Accelerator(cpu=True), and give a "
+            "parallelism_config only with FSDP2"
         )
     _torch_internals.expect(_NEEDS, _TESTED)
     if not hasattr(accelerator, "_starling_wrappers"):

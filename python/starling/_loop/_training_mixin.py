@@ -85,9 +85,10 @@ class TrainingMixin:
         each has its own model again, bit for bit.
 
         Args:
-            exact: With False, the DiLoCo family gives the model of its last outer step, for which
-                no weights are sent. The default is True, except with `method="auto"` inside
-                `steps` before its last iteration.
+            exact: With False, DiLoCo and local SGD give the model of their last outer step, for
+                which no weights are sent. Eager DiLoCo and NoLoCo have no such common model. The
+                default is True, except with `method="auto"` inside `steps` before its last
+                iteration.
         """
         with contextlib.ExitStack() as stack:
             for training in self._trainings.running():
