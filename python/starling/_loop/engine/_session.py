@@ -44,6 +44,9 @@ class Session:
     model and the torch optimizer. If it raises in one process, all raise.
     """
 
+    model: torch.nn.Module
+    optimizer: torch.optim.Optimizer | None
+
     def __init__(
         self,
         options: Options,
