@@ -56,6 +56,13 @@ def _follow_renames(folder: Path) -> None:
         test.write_text(old_names.sub(lambda name: RENAMED[name[0]], test.read_text()))
 
 
+def _use_released_example(tree: Path) -> None:
+    """The test would take today's script from `starling examples`, which prints in other steps."""
+    test = tree / pinned_tests.FOLDER / "guides_test.py"
+    script = str(tree / "docs/own_loop/sites.py")
+    test.write_text(test.read_text().replace('["sites.py",', f"[{script!r},"))
+
+
 def main(names: list[str]) -> bool:
     workspace = os.environ["BUILD_WORKSPACE_DIRECTORY"]
     archive = subprocess.run(["git", "archive", RELEASE], cwd=workspace, stdout=subprocess.PIPE)
@@ -65,6 +72,7 @@ def main(names: list[str]) -> bool:
         subprocess.run(["tar", "--extract"], cwd=scratch, input=archive.stdout, check=True)
         tree = Path(scratch)
         _follow_renames(tree / pinned_tests.FOLDER)
+        _use_released_example(tree)
         pinned = pinned_packages.installed(tree / pinned_tests.FOLDER / "requirements.txt")
         public = [name for name in pinned_tests.all_files(tree) if name not in PRIVATE_FILES]
         flags = [f"--without={case}" for case in PRIVATE_CASES + CORRECTED_CASES + OUTDATED_CASES]
