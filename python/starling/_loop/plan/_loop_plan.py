@@ -3,7 +3,7 @@
 import dataclasses
 import hashlib
 import os
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from typing import Any
 
 import torch
@@ -47,6 +47,13 @@ def _weight_decays(groups: _parameters.Groups) -> list[float | None]:
 def learning_rate(group: dict[str, Any]) -> float:
     """Returns a group's rate, or an unused 1.0 if the torch optimizer chooses its own rates."""
     return 1.0 if group.get("lr") is None else float(group["lr"])
+
+
+def _text_without_optimizer(method: _config.Config) -> str | None:
+    """Returns a dict's text for a plan that makes no update, and would refuse an optimizer."""
+    if not isinstance(method, Mapping):
+        return None
+    return _config.text({name: value for name, value in method.items() if name != "optimizer"})
 
 
 def _worker_and_site_count(mesh: WorkerMesh, options: Options) -> tuple[int, int]:
@@ -264,6 +271,7 @@ class Plan:
         one_update = self.inner is not None and (is_shard or not self.inner.takes_parts)
         request: _engine.PlanRequest = {
             **self._request,
+            "text": _text_without_optimizer(self.asked.method),
             "tensors": tensors,
             "groups": [(1.0, None)],
             "has_inner": True,
