@@ -225,6 +225,8 @@ package_test(
 package_test(
     name = "failure_test",
     size = "medium",
+    # Python then aborts if the engine or a call of torch allocates an object without the GIL.
+    env = {"PYTHONMALLOC": "debug"},
     program = False,
     deps = [":workers"],
 )

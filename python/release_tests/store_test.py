@@ -18,7 +18,7 @@ class JobStoreTest(unittest.TestCase):
 
     def test_a_missing_key_is_neither_awaited_nor_created(self):
         self.assertIsNone(self.store.get("key"))
-        self.assertEqual(self.backend.num_keys(), 0)
+        self.assertFalse(self.backend.check(["job/key"]))
 
     def test_get_returns_the_latest_value_even_if_it_is_empty(self):
         for value in "first", "", "third":
@@ -30,6 +30,7 @@ class JobStoreTest(unittest.TestCase):
         self.store.set("key", b"\x00\xff")
         self.assertEqual(self.store.get_existing("key"), b"\x00\xff")
         self.store.delete("key")
+        self.assertEqual(self.backend.num_keys(), 0)
         self.assertIsNone(self.store.get("key"))
 
     def test_prefixes_keep_keys_apart(self):
@@ -50,13 +51,20 @@ class JobStoreTest(unittest.TestCase):
         self.assertEqual(self.store.set_if_absent("key", "second"), "first")
         self.assertEqual(self.store.get("key"), "first")
 
+    def test_a_first_writer_that_dies_blocks_nobody(self):
+        with mock.patch.object(self.store, "set"):
+            self.store.set_if_absent("key", "first")
+        with mock.patch.object(_store, "TIMEOUT_SECONDS", 0):
+            with self.assertRaisesRegex(RuntimeError, "first writer of job/key"):
+                self.store.set_if_absent("key", "second")
+
 
 class WithoutCheckTest(JobStoreTest):
-    """The same cases on a store that lacks check(), as in torch 1.13."""
+    """The same cases with only the calls that torch 1.13 has and that are safe there."""
 
     def setUp(self):
         super().setUp()
-        names = "set", "get", "add", "compare_set", "delete_key"
+        names = "set", "get", "add", "delete_key"
         methods = {name: getattr(self.backend, name) for name in names}
         self.store = _store.JobStore("job", types.SimpleNamespace(**methods))
 

@@ -3,6 +3,9 @@
 A blocking Store.wait or Store.get locks the store for this process's other threads, so callers
 `poll` instead. Any call raises RuntimeError if the process that hosts the store has exited, and
 hangs if that process hangs. `with_timeout` guards against both.
+
+Store.compare_set is avoided: in torch 1.13 it allocates its result without the GIL, which corrupts
+Python's heap if another thread runs.
 """
 
 import contextlib
@@ -19,7 +22,6 @@ from starling import _torch_internals
 _T = TypeVar("_T")
 
 TIMEOUT_SECONDS = 2.0  # How long the training thread waits for a store that does not answer.
-_ABSENT = "starling: no such key"
 
 
 class JobStore:
@@ -28,6 +30,8 @@ class JobStore:
     def __init__(self, prefix: str, store: "dist.Store | None" = None) -> None:
         self._prefix = prefix
         self._store: dist.Store = _torch_internals.default_store() if store is None else store
+        # torch 1.13 lacks check(), so there a counter beside each value says that it is set.
+        self._has_check = hasattr(self._store, "check")
 
     def _key(self, key: str) -> str:
         return f"{self._prefix}/{key}"
@@ -42,20 +46,26 @@ class JobStore:
 
     def set(self, key: str, value: str | bytes) -> None:
         self._store.set(self._key(key), value)  # type: ignore[arg-type]  # It takes bytes too.
+        if not self._has_check:
+            self.add(f"{key}/is set")
 
     def set_if_absent(self, key: str, value: str) -> str:
-        """Lets the first writer win, and returns that writer's value."""
-        return self._store.compare_set(self._key(key), "", value).decode()
+        """Lets the first caller win, and returns that caller's value."""
+        if self.add(f"{key}/writers") == 1:
+            self.set(key, value)
+            return value
+        if not poll(lambda: self._is_set(key), TIMEOUT_SECONDS, pause=0.001, max_pause=0.1):
+            raise RuntimeError(f"the first writer of {self._key(key)} has not set it")
+        return self.get_existing(key).decode()
+
+    def _is_set(self, key: str) -> bool:
+        if self._has_check:
+            return self._store.check([self._key(key)])
+        return self.count(f"{key}/is set") > 0
 
     def get(self, key: str) -> str | None:
         """Returns the value without waiting for it, or None if the key is not set."""
-        if hasattr(self._store, "check"):
-            is_set = self._store.check([self._key(key)])
-            return self.get_existing(key).decode() if is_set else None
-        # torch 1.13 lacks check(). For a missing key, compare_set() returns the expected value and
-        # writes nothing.
-        value = self._store.compare_set(self._key(key), _ABSENT, _ABSENT).decode()
-        return None if value == _ABSENT else value
+        return self.get_existing(key).decode() if self._is_set(key) else None
 
     def get_existing(self, key: str) -> bytes:
         """Returns the bytes of a key that is known to be set. It would block on any other."""
@@ -70,6 +80,8 @@ class JobStore:
         return self.add(key, 0)
 
     def delete(self, key: str) -> None:
+        if not self._has_check:
+            self._store.delete_key(self._key(f"{key}/is set"))
         self._store.delete_key(self._key(key))
 
 
