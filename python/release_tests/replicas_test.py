@@ -43,12 +43,22 @@ class NodeMemoryTest(unittest.TestCase):
         file = memory.open("name", 20)  # The first one has gone with its last user.
         self.assertEqual(sorted(group.gather(file.is_new)), [False, True])
 
+    @workers.on(2)
+    def test_memory_is_shared_with_a_python_that_lacks_memfd_create(self):
+        vars(os).pop("memfd_create", None)
+        group = IntraWorkerGroup(dist.group.WORLD)
+        memory = _node_memory.NodeMemory(group)
+        vector = memory.open("name", 8).shared(torch.float32)
+        vector[group.rank] = 1.0 + group.rank
+        group.any(False)
+        self.assertEqual(vector.tolist(), [1.0, 2.0])
+
     @workers.on(6)
     def test_the_state_is_the_same_on_one_node_on_two_and_without_sharing(self):
         group, _ = dist.new_subgroups(3)
         settings = {"mixing.every_steps": 2, "algorithm.config.delay": 1}
         two_nodes = mock.patch.object(_node_memory, "_node_id", lambda: str(dist.get_rank() // 2))
-        no_files = mock.patch.object(os, "memfd_create", side_effect=OSError)
+        no_files = mock.patch.object(_node_memory, "_memfd_create", side_effect=OSError)
         plain = contextlib.nullcontext()
         states = []
         for lanes, system in ("whole", plain), (None, plain), (None, two_nodes), (None, no_files):

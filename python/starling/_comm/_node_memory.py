@@ -5,6 +5,7 @@ It lies in anonymous files (memfd), which siblings open through /proc. These tak
 """
 
 import contextlib
+import ctypes
 import fcntl
 import mmap
 import os
@@ -16,6 +17,16 @@ from pathlib import Path
 import torch
 
 from starling._comm._intra_worker_group import IntraWorkerGroup
+
+_MFD_CLOEXEC = 1
+
+
+def _memfd_create(name: str) -> int:
+    """Calls the C library, because conda-forge's Python lacks os.memfd_create."""
+    descriptor: int = ctypes.CDLL(None, use_errno=True).memfd_create(name.encode(), _MFD_CLOEXEC)
+    if descriptor < 0:
+        raise OSError(ctypes.get_errno(), "memfd_create has failed")
+    return descriptor
 
 
 def _node_id() -> str:
@@ -74,7 +85,7 @@ class NodeMemory:
     def __init__(self, replicas: IntraWorkerGroup) -> None:
         self._prefix = replicas.gather(f"starling-{secrets.token_hex(8)}-")[0]
         node = None
-        with contextlib.suppress(OSError, AttributeError):  # Python may lack memfd_create.
+        with contextlib.suppress(OSError):
             self._offered_lock = self._create("lock", 0)
             node = _node_id()
         processes = replicas.gather((node, os.getpid()))
@@ -82,7 +93,7 @@ class NodeMemory:
         self._lock = self._find("lock") if len(self._pids) > 1 else None
 
     def _create(self, name: str, size: int) -> MemoryFile:
-        file = MemoryFile(os.memfd_create(self._prefix + name), is_new=True)
+        file = MemoryFile(_memfd_create(self._prefix + name), is_new=True)
         os.ftruncate(file.descriptor, size)
         return file
 
