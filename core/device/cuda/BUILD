@@ -51,8 +51,6 @@ starling_library(
         "on_host/cuda_runtime.h",
         "reductions.cuh",
     ],
-    # glibc's checked longjmp takes a jump to another stack for a mistake.
-    copts = ["-U_FORTIFY_SOURCE"],
     includes = ["on_host"],
     target_compatible_with = WITHOUT_CUDA,
     deps = [

@@ -1,7 +1,6 @@
 #include <ucontext.h>
 
 #include <atomic>
-#include <csetjmp>
 #include <cstdlib>
 #include <map>
 #include <memory>
@@ -15,6 +14,15 @@
 
 namespace starling::cuda_on_host {
 namespace {
+
+// Fibers switch by the compiler's jumps, in code that ASan leaves alone. ASan takes any other jump
+// for the end of stack frames, and cleans up after it with a system call.
+using JumpBuffer = void* [5];
+
+// The compiler forbids this jump in a function that calls __builtin_setjmp.
+[[gnu::noinline, gnu::no_sanitize_address]] void JumpTo(JumpBuffer& target) {
+  __builtin_longjmp(target, 1);
+}
 
 // Runs the threads of one block after the other. They run on fibers. A fiber runs one thread after
 // the other until one of them waits for the rest of its block. So kernels in which no thread waits
@@ -49,7 +57,7 @@ class Block {
  private:
   struct Fiber {
     ucontext_t beginning;
-    jmp_buf here;  // where it continues, once it has begun
+    JumpBuffer here;  // where it continues, once it has begun
     bool has_begun = false;
     std::unique_ptr<char[]> stack;
     unsigned thread = 0;
@@ -71,19 +79,19 @@ class Block {
 
   // Runs `fiber` and returns whether its thread waits now. Fibers begin with a context but are
   // switched by jumps, because switching contexts takes two system calls.
-  bool Resume(Fiber* fiber) {
+  [[gnu::no_sanitize_address]] bool Resume(Fiber* fiber) {
     current_ = fiber;
-    if (_setjmp(scheduler_) == 0) {
-      if (fiber->has_begun) _longjmp(fiber->here, 1);
+    if (__builtin_setjmp(scheduler_) == 0) {
+      if (fiber->has_begun) JumpTo(fiber->here);
       fiber->has_begun = true;
       setcontext(&fiber->beginning);
     }
     return current_->waits;
   }
 
-  void GiveUp(bool waits) {
+  [[gnu::no_sanitize_address]] void GiveUp(bool waits) {
     current_->waits = waits;
-    if (_setjmp(current_->here) == 0) _longjmp(scheduler_, 1);
+    if (__builtin_setjmp(current_->here) == 0) JumpTo(scheduler_);
   }
 
   // The code that each fiber runs, for all blocks.
@@ -99,7 +107,7 @@ class Block {
 
   const std::function<void()>* kernel_ = nullptr;
   unsigned threads_ = 0, next_ = 0;
-  jmp_buf scheduler_;
+  JumpBuffer scheduler_;
   std::vector<std::unique_ptr<Fiber>> fibers_;
   Fiber* current_ = nullptr;
 };
