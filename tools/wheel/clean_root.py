@@ -20,6 +20,8 @@ from environment import install_newest, made_once
 
 _USER = 1000
 _PROGRAMS = "bash coreutils findutils gawk git grep gzip procps-ng sed tar which pip"
+# These builds have no ICU, which needs a newer libstdc++ and would make `import sqlite3` fail.
+_SQLITE = 'libsqlite[build_number=">=100"]'
 # How this machine reaches PyPI and conda-forge.
 _NETWORK = ["/etc/hosts", "/etc/resolv.conf", "/etc/pip.conf", "/etc/ssl/certs/ca-certificates.crt"]
 
@@ -59,7 +61,7 @@ def main() -> None:
     parser.add_argument("command", nargs="+")
     options = parser.parse_args()
     folder = options.folder.resolve()
-    specs = [*_PROGRAMS.split(), f"python {options.python}.*", "sysroot_linux-64 2.28.*"]
+    specs = [*_PROGRAMS.split(), _SQLITE, f"python {options.python}.*", "sysroot_linux-64 2.28.*"]
     base = made_once(folder / "base", lambda to: install_newest(specs, to))
     root = made_once(folder / "root", lambda to: _make_root(to, base))
     home = folder / "home"
