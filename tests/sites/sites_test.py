@@ -204,7 +204,8 @@ class SharedDirectoryTest(unittest.TestCase):
         _, whole = starling.train(
             site_run.CONFIG + SETTINGS, steps(30), binary=starling.LIGHT_BINARY
         )
-        self.assertEqual(*(starling.summary(run)["state_digest"] for run in (directory, whole)))
+        digests = [starling.summary(run)["state_digest"] for run in (directory, whole)]
+        self.assertEqual(*digests, result.err)
 
         # If none is intact, nothing is deleted and nothing starts anew.
         for step in 20, 30:
