@@ -71,6 +71,11 @@ starling_library(
     ],
 )
 
+starling_test(
+    name = "local_checkpoints_test",
+    deps = [":local_checkpoints"],
+)
+
 starling_library(
     name = "session",
     deps = [
@@ -145,6 +150,7 @@ starling_library(
         ":live_monitor",
         ":live_record",
         ":live_trainer",
+        ":local_checkpoints",
         ":session",
         "//comm/live:member_communicator",
         "//core:status",

@@ -11,6 +11,7 @@
 #include "comm/live/member_communicator.h"
 #include "core/status.h"
 #include "experiments/fault_tolerance/live_trainer.h"
+#include "experiments/fault_tolerance/local_checkpoints.h"
 #include "experiments/launch/launch.h"
 #include "experiments/record/summary.h"
 #include "experiments/record/target.h"
@@ -49,8 +50,7 @@ absl::Status LiveParticipant::Agree() {
   SetLead(coordinates);
   const LocalCheckpoints& own = session_->checkpoints();
   const std::string& directory = job_.place.directory;
-  const std::vector<int64_t> steps = CheckpointDirectory(directory).Steps();
-  if (has_state(worker) && (steps.empty() ? -1 : steps[0]) != own.latest_step) {
+  if (has_state(worker) && IsScanOutdated(own, CheckpointDirectory(directory).Steps())) {
     session_->members()->Leave(/*waits=*/false);
     return absl::AbortedError("the run has made a checkpoint since this worker applied");
   }

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "core/config/text.h"
 #include "core/files/file_io.h"
@@ -50,6 +51,7 @@ absl::StatusOr<LocalCheckpoints> FindLocalCheckpoints(const ElasticJob& job) {
       own.usable.push_back(*std::move(manifest));
       if (!job.deployment->has_own_disk()) break;
     } else if (own.usable.empty()) {
+      own.damaged_steps.push_back(step);
       own.notes.push_back(
           absl::StrCat("checkpoint ", directory.Path(step), " is passed over: ", status.message()));
       own.damage.Update(absl::DataLossError(absl::StrCat("no checkpoint of ", job.place.directory,
@@ -64,6 +66,16 @@ absl::StatusOr<LocalCheckpoints> FindLocalCheckpoints(const ElasticJob& job) {
                      "--set backend.name=threads"));
   }
   return own;
+}
+
+bool IsScanOutdated(const LocalCheckpoints& own, const std::vector<int64_t>& steps) {
+  const int64_t latest_step = steps.empty() ? -1 : steps[0];
+  if (latest_step == own.latest_step) return false;
+  for (const int64_t step : steps) {
+    if (absl::c_linear_search(own.damaged_steps, step)) continue;
+    return own.usable.empty() || step != own.usable[0].step;
+  }
+  return true;
 }
 
 Faults HistoryUpTo(const CheckpointManifest* manifest, const Experiment& config) {

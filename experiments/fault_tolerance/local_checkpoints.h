@@ -23,10 +23,18 @@ struct LocalCheckpoints {
   int64_t latest_step = -1;        // including unusable checkpoints
   absl::Status damage;             // the error of the latest skipped checkpoint
   std::vector<std::string> notes;  // messages about skipped checkpoints
+
+  // The steps of the damaged checkpoints that are later than all usable ones.
+  std::vector<int64_t> damaged_steps;
 };
 
 // Returns FAILED_PRECONDITION if they are of another experiment. It writes nothing.
 absl::StatusOr<LocalCheckpoints> FindLocalCheckpoints(const ElasticJob& job);
+
+// Returns whether the run's checkpoints have changed since the scan `own`, so that it must be
+// repeated. `steps` are those on disk now, the latest first. Damaged ones may be gone: in a shared
+// directory, the coordinator sets them aside while the other workers are still starting.
+bool IsScanOutdated(const LocalCheckpoints& own, const std::vector<int64_t>& steps);
 
 // Returns the faults of `config` with the history that has led to `manifest`, which may be null.
 Faults HistoryUpTo(const CheckpointManifest* manifest, const Experiment& config);
