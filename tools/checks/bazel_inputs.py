@@ -13,9 +13,10 @@ from pathlib import Path
 from tools.checks import digests, result_cache
 
 
-def variables(bazel_arguments: list[str]) -> dict[str, str]:
+def variables(bazel_arguments: list[str], test_packages: Path) -> dict[str, str]:
+    """Returns the variables for a command whose tests need the packages in `test_packages`."""
     found = {
-        "STARLING_PACKAGES_DIGEST": digests.of_packages(_package_lists()),
+        "STARLING_PACKAGES_DIGEST": digests.of_packages(_package_lists(test_packages)),
         "STARLING_SOURCE_DIGEST": _source_digest(),
     }
     data = os.environ.get("STARLING_DATA", "")
@@ -25,7 +26,10 @@ def variables(bazel_arguments: list[str]) -> dict[str, str]:
     return found
 
 
-def _package_lists() -> list[Path]:
+def _package_lists(test_packages: Path) -> list[Path]:
+    if test_packages.stem.endswith("-quick"):
+        # Installing the other tests' packages must not repeat the quick tests.
+        return [digests.ROOT / "third_party/debian-packages.txt", test_packages]
     lists = digests.ROOT.glob("third_party/debian-packages*.txt")
     return [file for file in lists if not file.stem.endswith("-lint")]
 

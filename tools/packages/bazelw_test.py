@@ -258,6 +258,16 @@ class ReuseTest(Machine):
         self.assertEqual(self.seen("STARLING_PACKAGES_DIGEST"), first)
         self.assertNotEqual(self.seen("STARLING_PACKAGES_DIGEST", VERSION="2"), first)
 
+    def test_the_quick_tests_depend_only_on_their_own_packages(self):
+        write(self.root / "third_party/debian-packages-quick.txt", "pkg-a\n")
+        quick = ("STARLING_PACKAGES_DIGEST", "//tests:quick")
+        without_own = self.seen(*quick, STARLING_NO_INSTALL="1")
+        first = self.seen(*quick)
+        self.assertNotEqual(first, without_own)
+        write(self.home / "installed/pkg-b", "")
+        self.assertEqual(self.seen(*quick), first)
+        self.assertNotEqual(self.seen(*quick, VERSION="2"), first)
+
     def test_without_git_no_test_of_the_whole_tree_is_reused(self):
         first = self.seen("STARLING_SOURCE_DIGEST")
         self.assertNotEqual(self.seen("STARLING_SOURCE_DIGEST"), first)

@@ -78,7 +78,7 @@ def main(command: list[str]) -> None:
     missing = find_missing(locked_prefix)
     names = " ".join(package.name for package in missing)
     os.environ["STARLING_MISSING_PACKAGES"] = names or "none"
-    os.environ.update(bazel_inputs.variables(command))
+    os.environ.update(bazel_inputs.variables(command, _LIST))
     if not missing:
         for number in _IGNORED:
             signal.signal(number, signal.SIG_DFL)
