@@ -5,7 +5,8 @@ import pathlib
 import sys
 import unittest
 
-import apis  # noqa: F401 (It finds `workers`.)
+import site_jobs  # It finds `workers`.
+import starling
 import torch
 import torch.distributed as dist
 import workers
@@ -23,6 +24,9 @@ class StoredFrameworksTest(unittest.TestCase):
 
         for folder, script in each("frameworks"):
             workers.run(script.WORKERS, functools.partial(resume, folder, script))
+        for folder, script in each("fsdp2"):
+            if framework in script.FRAMEWORKS:
+                workers.run(script.PROCESSES, functools.partial(resume, folder, script))
 
     def test_the_trainer_resumes(self):
         self.check_resumes("trainer")
@@ -35,6 +39,18 @@ class StoredFrameworksTest(unittest.TestCase):
 
     def test_fabric_resumes(self):
         self.check_resumes("fabric")
+
+    def test_an_adapter_at_sites_resumes_only_on_its_base_model(self):
+        def with_other_base(folder, script, site):
+            with self.assertRaisesRegex(starling.ConfigError, "its checkpoint in the frozen"):
+                script.train(0, site, folder, resumes=True, base_seed=2)
+
+        for folder, script in each("adapter_sites"):
+            assert_near(script.at_both_sites(folder, resumes=True), torch.load(folder / "ends.pt"))
+            with site_jobs.sites(2) as sites:
+                job = functools.partial(with_other_base, folder, script, sites.folder(0))
+                sites.start("0", 1, job)
+                sites.results("0")
 
 
 if __name__ == "__main__":

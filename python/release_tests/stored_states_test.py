@@ -60,6 +60,30 @@ class ScriptsTest(unittest.TestCase):
                         wanted = torch.load(folder / method / f"ends.{site}.pt")
                         assert_near(sites.results(str(site)), wanted)
 
+    def test_sites_under_auto_resume_with_their_choice_and_idle_steps(self):
+        for folder, script in each("auto_sites"):
+            with site_jobs.sites(2) as sites:
+                self.put_back(folder / "disks", sites)
+                for site in 0, 1:
+                    state = folder / f"state.{site}.pt"
+                    resume = functools.partial(script.resume, f"site{site}", state)
+                    sites.start(str(site), 1, resume)
+                for site, trained in enumerate(json.loads((folder / "trained.json").read_text())):
+                    result = sites.results(str(site))[0]
+                    assert_near(result["values"], torch.load(folder / "ends.pt")[site])
+                    later = [step for step in trained if step >= script.SAVED_AT]
+                    self.assertEqual(result["trained"], later)
+
+    def test_the_history_of_auto_replays_with_its_idle_steps(self):
+        def replay(folder, script):
+            result = script.replay(json.loads((folder / "history.json").read_text()))
+            assert_near(result["values"], torch.load(folder / "ends.pt")[dist.get_rank()])
+            trained = json.loads((folder / "trained.json").read_text())
+            self.assertEqual(result["trained"], trained[dist.get_rank()])
+
+        for folder, script in each("auto_sites"):
+            workers.run(2, functools.partial(replay, folder, script))
+
     @staticmethod
     def put_back(stored, sites):
         """Only the ports and the place of the store become those of this test."""

@@ -52,7 +52,7 @@ py_library(
 driver_test(
     name = "relay_test",
     size = "large",
-    data = ["d77703c9.relay.tar.xz"],
+    data = glob(["*.relay.tar.xz"]),
     tags = ["no-sandbox"],
     deps = [
         ":relay_disks",

@@ -1,14 +1,14 @@
 """Makes the archives of a release: what its own program and Python package store.
 
-    git worktree add ../release d77703c9
+    git worktree add ../release 49ad9885
     (cd ../release && ./bazelw build //python:package //tests:starling)
     for part in runs relay; do
-      unshare --uts python3 tests/releases/stored/make.py d77703c9 ../release $part
+      unshare --uts python3 tests/releases/stored/make.py 49ad9885 ../release $part
     done
 
 A fourth argument names a virtual environment with a pip installation of the release, which then
-takes the place of the checkout's build; run the script with its Python. The parts `checkpoints`,
-`loop_sites`, `lanes` and `frameworks` need that, with python/release_tests/requirements.txt.
+takes the place of the checkout's build; run the script with its Python. All parts but `runs`,
+`sites`, `relay` and `loops` need that, with python/release_tests/requirements.txt.
 
 `sites` needs root and etcd, `relay` root and sshd, and `loops` a Python 3.11 whose torch has FSDP2.
 The UTS namespace lets the script hide the host name, which is in sealed checkpoint manifests. Each
@@ -81,6 +81,8 @@ CONDITIONS = """mixing { every_steps: 3 }
 conditions { sampled_workers: 3 message_loss: 0.1 byzantine_workers: 1 attack: NOISE }
 """
 SAMPLED = "mixing { every_steps: 3 } conditions { sampled_workers: 2 }\n"
+ONE_BIT = 'mixing { every_steps: 2 compressor { name: "one_bit" } }\n'
+PACKAGE = 'algorithm { name: "python" config { file: "lab/method.py" make: "Halved()" } }\n'
 FEDERATED = """model { name: "python" config { file: "normalized.py" net: "net()" } }
 dataset { name: "python" config { file: "net.py" train: "points(80, 0)" test: "points(16, 80)" } }
 algorithm { name: "python" config { make: "FedAvg()" } }
@@ -153,9 +155,15 @@ RUNS_OF = {
         "sampled": BOWL + train() + algorithm("diloco") + SAMPLED,
         "federated": FEDERATED + train() + SAMPLED,
     },
+    "49ad9885": {
+        "local_sgd": BOWL + TRAIL + algorithm("local_sgd") + "mixing { every_steps: 3 }",
+        # It ends with an exchange in flight.
+        "overlapped": BOWL + TRAIL + algorithm("overlapped_diloco") + ONE_BIT,
+    },
 }
 # A release that keeps the format of the one before it need not repeat all common runs.
-LEFT_OUT = {"d77703c9": {"allreduce", "leave", "osgp", "stale", "tracking"}}
+UNCHANGED = {"allreduce", "leave", "osgp", "stale", "tracking"}
+LEFT_OUT = {"d77703c9": UNCHANGED, "49ad9885": UNCHANGED | {"arms", "gossip"}}
 ARMS = (
     BOWL
     + RING
@@ -204,6 +212,7 @@ SWEEPS_OF = {
         axis { path: "workers" values: ["4", "6"] }""",
     },
     "d77703c9": {},
+    "49ad9885": {"package": f"base {{ {BOWL}{RING}{PACKAGE}{train()} }} {RATES}"},
 }
 HALF = f"base {{ {PACED}{RING}{train(steps=40)} }} seeds: 3"
 LOST = (
@@ -241,6 +250,7 @@ def npy(code: str, shape: tuple[int, ...], values: Sequence[float]) -> bytes:
 def write_inputs() -> None:
     for name in "net.py", "method.py", "normalized.py", "remembering.py":
         shutil.copy(HERE / "inputs" / name, ".")
+    shutil.copytree(HERE / "inputs/lab", "lab")
     rows = [(i % 7 - 3, i % 5 - 2, i % 3 - 1) for i in range(80)]
     lines = [f"{a / 4},{b / 4},{c / 4},{int(a + b + c > 0)}\n" for a, b, c in rows]
     Path("table.csv").write_text("a,b,c,label\n" + "".join(lines))
@@ -417,16 +427,15 @@ def main(release: str, checkout: Path, part: str, installation: Path | None) -> 
     name = release if part == "runs" else f"{release}.{part}"
     os.mkdir(name)
     os.chdir(name)
-    {
+    makers = {
         "runs": lambda: make_runs(release, binary),
         "sites": lambda: make_sites(checkout, binary, "site_disks.py"),
         "relay": lambda: make_sites(checkout, binary, "relay_disks.py"),
         "loops": lambda: by_script(in_processes(4), "loop"),
         "checkpoints": lambda: by_script(in_processes(2), part, "remembering", "small_task"),
-        "loop_sites": lambda: by_script("script.store(folder)", part, "small_task"),
-        "lanes": lambda: by_script("script.store(folder)", part, "small_task"),
-        "frameworks": lambda: by_script("script.store(folder)", part, "small_task"),
-    }[part]()
+    }
+    # Any other part has a script of its name, which starts its own processes.
+    makers.get(part, lambda: by_script("script.store(folder)", part, "small_task"))()
     anonymize(binary)
     tar = "tar --create --xz --sparse --sort=name --mtime=@0 --owner=0 --group=0 --numeric-owner"
     subprocess.run([*tar.split(), f"--file={HERE}/{name}.tar.xz", "-C", "..", name], check=True)

@@ -15,9 +15,22 @@ from tests.netcluster import lab, sites
 from tests.releases.stored import site_disks
 
 
+def _home_at_relay(run: site_disks.Run) -> Path:
+    return run.net.ssh_file(run.net.relay, "").parent
+
+
+def restore(run: site_disks.Run, folder: Path, made_at: int) -> None:
+    """Fills all disks. An archive of release d77703c9 has its store at site 0, which is started."""
+    run.restore(folder, made_at)
+    if (folder / "relay").exists():
+        shutil.copytree(folder / "relay", _home_at_relay(run) / ".starling")
+        run.net.shell(run.net.relay, "chown -R guest /run/home/.starling")
+    else:
+        run.start_store(0)
+
+
 def status(run: site_disks.Run) -> Any:
-    """Starts the store at site 0, and returns what site 1 reads there through the relay."""
-    run.start_store(0)
+    """Returns what site 1 reads in the store, through the relay."""
     answers = []
 
     def is_answered() -> bool:
@@ -36,7 +49,6 @@ def stop_after_a_return(run: site_disks.Run) -> None:
         process.send_signal(signal.SIGTERM)
     assert run.codes() == [75] * 3, run.logs()
     assert run.step(0) == run.step(1) == run.step(2), "the sites stopped apart; try again"
-    run.net.kill(0)  # The store would stay for two minutes.
 
 
 def main(binary: str) -> None:
@@ -46,6 +58,7 @@ def main(binary: str) -> None:
         run = site_disks.Run(net, site_disks.ELASTIC, binary, [f"--relay={lab.RELAY}"])
         stop_after_a_return(run)
         run.store("stopped")
+        shutil.copytree(_home_at_relay(run) / ".starling", "stopped/relay")
         case = {"made_at": int(time.time()), "step": run.step(0), "status": status(run)}
         # All sites are awaited, so that the result does not depend on when they arrive.
         case["resume_flags"] = [f"--set=train.max_steps={run.step(0) + 15}", "--set=min_workers=3"]

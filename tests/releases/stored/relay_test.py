@@ -9,7 +9,7 @@ from tests import starling
 from tests.netcluster import lab, sites
 from tests.releases.stored import relay_disks, site_disks
 
-ARCHIVE = Path(__file__).absolute().with_name("d77703c9.relay.tar.xz")
+HERE = Path(__file__).absolute().parent
 
 
 class RelayTest(unittest.TestCase):
@@ -23,12 +23,18 @@ class RelayTest(unittest.TestCase):
                 self.assertEqual(change[key], stored[key], key)
 
     def test_a_stopped_run_resumes_as_its_release_did(self):
+        self.check_resumes("d77703c9")
+
+    def test_a_run_whose_store_is_on_the_relay_resumes(self):
+        self.check_resumes("49ad9885")
+
+    def check_resumes(self, release):
         scratch = starling.scratch()
-        shutil.unpack_archive(ARCHIVE, scratch)
+        shutil.unpack_archive(HERE / f"{release}.relay.tar.xz", scratch)
         (stored,) = Path(scratch).iterdir()
         case = json.loads((stored / "case.json").read_text())
         run = site_disks.Run(self.enterContext(lab.Lab(3)), "")
-        run.restore(stored / "stopped", case["made_at"])
+        relay_disks.restore(run, stored / "stopped", case["made_at"])
         self.assertEqual([run.step(site) for site in range(3)], [case["step"]] * 3)
         eras = run.text(0, "eras.jsonl")
 

@@ -18,6 +18,9 @@ RELEASES = {
     "loop_sites": ["36e5f7e9", "d77703c9"],
     "lanes": ["d77703c9"],
     "frameworks": ["d77703c9"],
+    "auto_sites": ["49ad9885"],
+    "adapter_sites": ["49ad9885"],
+    "fsdp2": ["49ad9885"],
 }
 
 

@@ -12,12 +12,12 @@ from pathlib import Path
 from tests import starling
 
 HERE = Path(__file__).absolute().parent
-RELEASES = {"4f9cbba": 1, "09275f9": 2, "0f58983e": 3, "36e5f7e9": 4, "d77703c9": 4}
+RELEASES = {"4f9cbba": 1, "09275f9": 2, "0f58983e": 3, "36e5f7e9": 4, "d77703c9": 4, "49ad9885": 4}
 CPU = "--cpu=avx2"
 # These need LibTorch, as do recipes. The others take the binary that starts faster.
 WITH_TORCH = set(
-    """attributes federated groups images labels_from_1 micro_batches python table stages recipe
-    recipes""".split()
+    """attributes federated groups images labels_from_1 micro_batches package python table stages
+    recipe recipes""".split()
 )
 # Runs whose results a later format has corrected, and words of the correction.
 CORRECTED = {
@@ -235,6 +235,16 @@ class StoredTest(unittest.TestCase):
             planned = self.call("sweep", *words, "--dry_run", case=name).out
             ids = re.findall(r"^  (\w{16})  seed", planned, re.M)
             self.assertEqual(sorted(ids), sorted(case["resumed"]), name)
+
+    def test_a_sweep_of_a_package_notices_an_edit_of_any_module(self):
+        runs = Path(unpack("49ad9885")["sweeps"]["package"]["directory"], "runs")
+        stored = set(os.listdir(runs))
+        edit("lab/gradients.py", "/ 2", "/ 4")
+        words = ["sweep", "--config=package.sweep", "--accept_build", CPU]
+        self.call(*words, case="package")
+        done = re.findall(r"^(\w{16}),done,", (runs.parent / "runs.csv").read_text(), re.M)
+        self.assertEqual(len(set(done) - stored), len(stored))
+        self.assertLess(stored, set(os.listdir(runs)))
 
     def test_a_sweep_that_asks_for_format_3_gets_its_comparisons(self):
         stored = comparisons(unpack("36e5f7e9")["sweeps"]["tasks"]["directory"])

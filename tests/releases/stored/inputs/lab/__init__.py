@@ -1,0 +1,1 @@
+"""A researcher's package, for a sweep whose runs record its modules."""

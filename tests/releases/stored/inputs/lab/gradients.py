@@ -1,0 +1,5 @@
+"""A module that no config names."""
+
+
+def halved(gradient):
+    return gradient / 2
