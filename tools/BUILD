@@ -24,6 +24,12 @@ py_test(
 # The processor time of each test in .ci/run.
 sh_binary(name = "processor_time", srcs = ["processor_time.sh"], visibility = ["//visibility:public"])
 
+py_library(
+    name = "case_times",
+    srcs = ["case_times.py"],
+    visibility = ["//tools:__subpackages__"],
+)
+
 py_library(name = "slowest", srcs = ["slowest.py"])
 
 py_test(

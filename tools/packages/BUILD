@@ -8,6 +8,7 @@ py_library(
     testonly = True,
     srcs = ["needs.py"],
     data = ["//third_party:debian-packages-test.txt"],
+    deps = ["//tools:case_times"],
 )
 
 py_test(

@@ -13,7 +13,7 @@ from pathlib import Path
 COPIED = """bazelw third_party/install-packages third_party/disabled_services/update-rc.d
     third_party/disabled_services/deb-systemd-helper tools/packages/needs.py
     tools/packages/report_missing.py tools/checks/bazel_inputs.py tools/checks/digests.py
-    tools/checks/result_cache.py""".split()
+    tools/checks/result_cache.py tools/case_times.py""".split()
 REAL = "chmod dirname env ls mkdir readlink rm sed sort test true".split()
 FAKE = {
     "id": 'echo "${USER_ID:-0}"',

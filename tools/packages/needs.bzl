@@ -17,9 +17,10 @@ def python_test(name, srcs, needs = [], args = [], deps = [], **kwargs):
     main = name + ".py" if name + ".py" in srcs else srcs[0]
     native.py_test(
         name = name,
-        srcs = srcs + ([_LAUNCHER] if needs else []),
-        main = _LAUNCHER if needs else main,
-        args = ([",".join(needs), "$(rootpath %s)" % main] if needs else []) + args,
-        deps = deps + (["//tools/packages:needs"] if needs else []),
+        srcs = srcs + [_LAUNCHER],
+        main = _LAUNCHER,
+        # Bazel drops an empty argument.
+        args = [",".join(needs) or ",", "$(rootpath %s)" % main] + args,
+        deps = deps + ["//tools/packages:needs"],
         **kwargs
     )

@@ -20,6 +20,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 LIST = Path(__file__).absolute().parents[2] / "third_party/debian-packages-test.txt"
+_CASE_TIMES = Path(__file__).absolute().parents[1] / "case_times.py"
 
 
 class Package(NamedTuple):
@@ -70,10 +71,11 @@ def packages(*names: str) -> Any:
 
 def main(names: str, script: str, *arguments: str) -> None:
     """Becomes the test `script`, unless one of the comma-separated packages is missing."""
-    if reason := reason_to_skip(*names.split(",")):
+    if reason := reason_to_skip(*filter(None, names.split(","))):
         print(f"SKIPPED: {os.environ.get('TEST_TARGET', script)}: {reason}")
     else:
-        os.execv(sys.executable, [sys.executable, os.path.abspath(script), *arguments])
+        command = [sys.executable, str(_CASE_TIMES), os.path.abspath(script), *arguments]
+        os.execv(sys.executable, command)
 
 
 if __name__ == "__main__":

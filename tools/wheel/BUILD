@@ -107,7 +107,10 @@ py_library(
     ],
     tags = ["torch"],
     visibility = ["//python/release_tests:__pkg__"],
-    deps = [":debian_wheel"],
+    deps = [
+        ":debian_wheel",
+        "//tools:case_times",
+    ],
 )
 
 [py_binary(

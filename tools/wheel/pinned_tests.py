@@ -13,7 +13,8 @@ from debian_wheel import DebianWheel
 from environment import clean_variables, run
 
 FOLDER = Path("python/release_tests")
-_RUNNER = Path(__file__).resolve().with_name("forked_tests.py")
+_TOOLS = Path(__file__).resolve().parents[1]
+_RUNNER = [_TOOLS / "case_times.py", _TOOLS / "wheel/forked_tests.py"]
 # With these, Starling would look for relative paths where Bazel was called, and Python would not
 # find the modules beside a script.
 _BAZEL_VARIABLES = ("BUILD_WORKING_DIRECTORY", "PYTHONSAFEPATH", "TEST_TIMEOUT")
@@ -56,7 +57,7 @@ def run_files(tree: Path, names: list[str], pinned: Path, flags: Sequence[str] =
         python = _install(Path(scratch), pinned)
         codes = [
             subprocess.call(
-                [python, "-B", _RUNNER, *flags, *more, *files], cwd=scratch, env=variables
+                [python, "-B", *_RUNNER, *flags, *more, *files], cwd=scratch, env=variables
             )
             for more, files in [([f"--referee={tree}/tools/referee"], on_referee), ([], on_cpus)]
             if files
