@@ -60,6 +60,14 @@ class LightningTest(unittest.TestCase):
         assert_same(module.at_end, module.after_steps[-1])
 
     @on(2)
+    def test_a_hook_that_averages_while_it_saves_leaves_the_final_average(self):
+        def average(trainer, *_):
+            trainer.strategy.starling.average()
+
+        module, _ = fitted(lightning.pytorch.callbacks.LambdaCallback(on_save_checkpoint=average))
+        assert_same(module, module.after_steps[-1])
+
+    @on(2)
     def test_a_weight_average_is_that_of_the_workers_mean(self):
         module, checkpoint = fitted(lightning.pytorch.callbacks.WeightAveraging())
         expected = torch.stack(module.after_steps).mean(0)

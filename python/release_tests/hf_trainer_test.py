@@ -309,6 +309,25 @@ class TrainerTest(unittest.TestCase):
             trained(starling.hf.Trainer, "a", callbacks=[Exports()], method="methods/diloco")
         assert_same(GPT2LMHeadModel.from_pretrained("a/checkpoint-4"), seen[0], 0)
 
+    @on(2)
+    def test_a_callback_that_averages_while_it_saves_keeps_the_average_and_its_edit(self):
+        class Merges(transformers.TrainerCallback):
+            def merge(self, args, state, control, model, **_):
+                if state.global_step % args.save_steps == 0:
+                    made.starling.average()
+                    model.lm_head.weight.data *= 0.5
+
+        results = []
+        for hook in "on_step_end", "on_save":
+            callback = Merges()
+            setattr(callback, hook, callback.merge)
+            made = trainer(starling.hf.Trainer, hook, callbacks=[callback], method="methods/diloco")
+            with told(None):
+                made.train()
+            results.append(flat(made.model))
+        assert_same(results[1], results[0], 0)
+        assert_same(results[1], mean(results[1]), 0)
+
 
 def torchrun(processes, script, *flags, folder):
     command = [sys.executable, "-m", "torch.distributed.run", f"--nproc_per_node={processes}"]

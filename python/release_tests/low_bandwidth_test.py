@@ -140,6 +140,21 @@ class AverageTest(unittest.TestCase):
         assert_same(loop.model, own, 0)
 
     @on(2)
+    def test_an_average_inside_averaged_is_exact_and_stays(self):
+        for api, exact in zip(APIS, [True, False], strict=True):
+            loop = apis.started(api, "diloco")
+            expected = apis.started(api, "diloco")
+            for one in loop, expected:
+                train(one.model, one.optimizer, range(4))
+            expected.api.average()
+            with loop.api.averaged(exact=exact), loop.api.averaged():
+                loop.api.average()
+                assert_same(loop.model, expected.model, 0)
+            for one in loop, expected:
+                train(one.model, one.optimizer, range(4, 7))
+            assert_same(loop.model, expected.model, 0)
+
+    @on(2)
     def test_under_auto_only_the_last_iteration_averages_exactly(self):
         pretend(exchange_steps=0.5)
         loop = auto()

@@ -19,7 +19,8 @@ class CallbackEdits:
         return [] if self._handle.facts.workers_are_equal else self._handle.checksums()
 
     def warn_if_lost(self) -> None:
-        if self._current_checksums() != self._checksums:
+        # After a callback's own average(), the model stays as it is.
+        if self._handle.is_inside_averaged and self._current_checksums() != self._checksums:
             _warnings.warn(
                 "a callback has changed the weights in on_save, where the model is the workers' "
                 "average, so the change is lost. Make it in on_step_end"

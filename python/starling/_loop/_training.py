@@ -21,7 +21,7 @@ from starling._comm._script_collectives import ScriptCollectiveCheck
 from starling._errors import ConfigError, Error
 from starling._loop import _abandoned
 from starling._loop.checkpoints import _resume, _saved_state
-from starling._loop.engine import _averaging
+from starling._loop.engine._averaging import Averager
 from starling._loop.engine._session import Session
 from starling._loop.engine._state_reconciler import StateReconciler
 from starling._loop.engine._stepper import Phase, Stepper
@@ -89,7 +89,7 @@ class Training:
         mode_class = _overlap.mode_of(session)
         self.mode = mode_class(self.stepper, self._reconciler, self._Guards(session))
         self._on_close: list[Callable[[], None]] = []
-        self._local_backup: _averaging.LocalModelBackup | None = None  # inside averaged()
+        self._averager = Averager(self.stepper, self._reconciler)
         self._unsynced_check = _checks.UnsyncedParameterCheck(session.model, synchronized)
         self._belongs_to_module = session.options.is_module and session.optimizer is not None
         mesh = session.mesh
@@ -276,7 +276,7 @@ class Training:
             self._drift_check.after_stop()
 
     def average(self) -> None:
-        _averaging.average(self.stepper, self._reconciler)
+        self._averager.average()
         if self._drift_check:
             self._drift_check.after_average()
 
@@ -285,28 +285,13 @@ class Training:
         if exact is None:
             iteration = self.stepper.current_iteration
             exact = not self.session.plan.asked.is_auto or iteration is None or iteration.is_last
-        enclosing_backup = self._local_backup
-        with _averaging.averaged(self.stepper, self._reconciler, exact) as backup:
-            self._local_backup = backup or enclosing_backup
-            try:
-                if self._drift_check:
-                    self._drift_check.after_average()
-                yield
-            finally:
-                self._local_backup = enclosing_backup
-
-    @contextlib.contextmanager
-    def own_model_saved(self) -> Iterator[None]:
-        """Like `averaged`, for a caller that has the average and puts it into the model."""
-        if self._local_backup is not None:
+        with self._averager.averaged(exact):
+            if self._drift_check:
+                self._drift_check.after_average()
             yield
-            return
-        self.session.parameters.read()
-        with _averaging.own_model_saved(self.stepper) as self._local_backup:
-            try:
-                yield
-            finally:
-                self._local_backup = None
+
+    def own_model_saved(self) -> contextlib.AbstractContextManager[None]:
+        return self._averager.own_model_saved()
 
     def start_at(self, steps: int) -> None:
         """Continues from the model's weights, after `steps` that were made without the method."""
@@ -324,7 +309,7 @@ class Training:
         if self._drift_check:
             self._drift_check.after_save()
         return _saved_state.state_dict(
-            self.stepper, self._reconciler, torch_state, self._local_backup, at_top
+            self.stepper, self._reconciler, torch_state, self._averager.backup, at_top
         )
 
     def load_state_dict(self, state_dict: dict[str, Any], needs_record: bool = False) -> None:

@@ -98,7 +98,8 @@ class TrainingMixin:
     def average(self) -> None:
         """Replaces every worker's model by the average, as at the end of training.
 
-        All processes call it. Until the next step, `averaged` then needs no other process.
+        All processes call it. Until the next step, `averaged` then needs no other process. If it
+        is called inside `averaged`, the workers keep the average after that block too.
         """
         for training in self._trainings.running():
             training.average()

@@ -122,11 +122,14 @@ class ElasticLoop:
                 self._average_step = self._site.step
             elif evaluates:
                 warn_of_own_model(self._model)
+            has_backup = self._handle.is_inside_averaged
             self._is_inside_averaged = True
             try:
                 yield
             finally:
                 self._is_inside_averaged = False
+            if has_backup and not self._handle.is_inside_averaged:  # A callback called average().
+                self._average = self._handle.copy_local_tensors()
 
     def load_average(self) -> None:
         if self._average:

@@ -95,67 +95,108 @@ def _is_g_free(stepper: Stepper) -> bool:
     return not (parameters.has_new_gradients and has_values(parameters.g))
 
 
-def average(stepper: Stepper, reconciler: StateReconciler) -> None:
-    if not stepper.is_average:
+class Averager:
+    """Implements average() and averaged(), and holds the worker's own model during the latter."""
+
+    def __init__(self, stepper: Stepper, reconciler: StateReconciler) -> None:
+        self._stepper = stepper
+        self._reconciler = reconciler
+        self.backup: LocalModelBackup | None = None  # inside averaged()
+        self._holds_exact_average = False
+
+    def average(self) -> None:
+        """Inside averaged(), it also ends that block early, so that the average stays."""
+        stepper = self._stepper
+        if stepper.is_average:
+            return
         stepper.session.check_usable()
-        reconciler.apply_script_changes()
-        are_equal = _barrier(stepper, reconciler)
+        if not self._holds_exact_average:  # An exact one may hold the script's edits.
+            self._restore_own_model()
+        self._drop_backup()
+        self._reconciler.apply_script_changes()
+        are_equal = _barrier(stepper, self._reconciler)
         _replace_by_average(stepper, with_weights=not are_equal)
         stepper.set_average(True)
 
+    @contextlib.contextmanager
+    def averaged(self, exact: bool) -> Iterator[None]:
+        """Needs no other worker if the model is the average already.
 
-@contextlib.contextmanager
-def averaged(
-    stepper: Stepper, reconciler: StateReconciler, exact: bool
-) -> Iterator[LocalModelBackup | None]:
-    """Yields None if the model is the average already, which needs no other worker.
+        Without `exact`, the last outer model takes the place of the average, if the method has one.
+        """
+        stepper = self._stepper
+        reconciler = self._reconciler
+        if stepper.is_average or stepper.phase is Phase.AVERAGED:
+            yield
+            return
+        stepper.session.check_usable()
+        reconciler.apply_script_changes()
+        is_alone = not exact and bool(_absent_members(stepper))
+        are_equal = not is_alone and _barrier(stepper, reconciler)
+        # Weights that the script has loaded reach the outer model only in the next step.
+        outer_model = None if exact or any(reconciler.changed()) else stepper.outer_model()
+        with self._backed_up():
+            if outer_model is not None:
+                stepper.session.parameters.assign(outer_model)
+            if not is_alone:
+                _replace_by_average(stepper, with_weights=outer_model is None and not are_equal)
+            self._holds_exact_average = outer_model is None and not is_alone
+            yield
 
-    Without `exact`, the last outer model takes the place of the average, if the method has one.
-    """
-    if stepper.is_average or stepper.phase is Phase.AVERAGED:
-        yield None
-        return
-    session = stepper.session
-    parameters = session.parameters
-    session.check_usable()
-    reconciler.apply_script_changes()
-    is_alone = not exact and bool(_absent_members(stepper))
-    are_equal = not is_alone and _barrier(stepper, reconciler)
-    # Weights that the script has loaded reach the outer model only in the next step.
-    outer_model = None if exact or any(reconciler.changed()) else stepper.outer_model()
-    with own_model_saved(stepper) as backup:
-        if outer_model is not None:
-            parameters.assign(outer_model)
-        if not is_alone:
-            _replace_by_average(stepper, with_weights=outer_model is None and not are_equal)
-        yield backup
+    @contextlib.contextmanager
+    def own_model_saved(self) -> Iterator[None]:
+        """Like `averaged`, for a caller that has the average and puts it into the model."""
+        if self.backup is not None:
+            yield
+            return
+        self._stepper.session.parameters.read()
+        with self._backed_up():
+            yield
 
+    @contextlib.contextmanager
+    def _backed_up(self) -> Iterator[None]:
+        """The parameters must have been read."""
+        stepper = self._stepper
+        session = stepper.session
+        parameters = session.parameters
+        in_gradient_buffer = not session.facts.workers_are_equal and _is_g_free(stepper)
+        if in_gradient_buffer:
+            parameters.release_g()
+            saved_x = parameters.g.data.copy_(parameters.x)
+        elif session.facts.workers_are_equal:
+            saved_x = parameters.x
+        else:
+            saved_x = parameters.copy_to_host()
+        buffers = on_host(parameters.buffers(), copy=True)
+        backup = LocalModelBackup(saved_x, buffers, stepper.phase, in_gradient_buffer)
+        stepper.enter(Phase.AVERAGED)
+        self.backup = backup
+        try:
+            yield
+        finally:
+            try:
+                self._restore_own_model()
+            finally:
+                self._drop_backup()
 
-@contextlib.contextmanager
-def own_model_saved(stepper: Stepper) -> Iterator[LocalModelBackup]:
-    """Inside, the model may hold an average. The parameters must have been read."""
-    session = stepper.session
-    parameters = session.parameters
-    in_gradient_buffer = not session.facts.workers_are_equal and _is_g_free(stepper)
-    if in_gradient_buffer:
-        parameters.release_g()
-        saved_x = parameters.g.data.copy_(parameters.x)
-    elif session.facts.workers_are_equal:
-        saved_x = parameters.x
-    else:
-        saved_x = parameters.copy_to_host()
-    buffers = on_host(parameters.buffers(), copy=True)
-    backup = LocalModelBackup(saved_x, buffers, stepper.phase, in_gradient_buffer)
-    stepper.enter(Phase.AVERAGED)
-    try:
-        yield backup
-    finally:
-        stepper.enter(backup.phase)
+    def _restore_own_model(self) -> None:
+        backup = self.backup
+        if backup is None:
+            return
+        session = self._stepper.session
         if not session.facts.workers_are_equal:
-            parameters.assign(saved_x)
-            if in_gradient_buffer:
-                parameters.release_g()
-                saved_x.zero_()
-        for name, buffer in parameters.buffers().items():
-            if name in buffers and buffer.shape == buffers[name].shape:
-                buffer.copy_(buffers[name])
+            session.parameters.assign(backup.x)
+        for name, buffer in session.parameters.buffers().items():
+            if name in backup.buffers and buffer.shape == backup.buffers[name].shape:
+                buffer.copy_(backup.buffers[name])
+
+    def _drop_backup(self) -> None:
+        backup = self.backup
+        if backup is None:
+            return
+        self.backup = None
+        self._holds_exact_average = False
+        self._stepper.enter(backup.phase)
+        if backup.in_gradient_buffer:
+            self._stepper.session.parameters.release_g()
+            backup.x.zero_()
