@@ -154,6 +154,22 @@ TEST_F(DecisionTest, APropertyRefusesASiteOnlyIfBothRequireIt) {
             "site 3 differs from site 2 in the base (b against a): copy it");
 }
 
+TEST_F(DecisionTest, OnlyARequiredPartOfAPropertyRefusesASiteAndIsNamed) {
+  const auto base = [](const std::string& pooler, const std::string& layer) {
+    return "property { name: 'the base' is_required: true value: '" + pooler + layer +
+           "' part { name: 'pooler' value: '" + pooler +
+           "' } part { name: 'layer' is_required: true value: '" + layer + "' } }";
+  };
+  Alarm("by: 3 job: 'j3' applies: true");
+  for (const int site : {0, 1, 2}) Report(site, "is_member: true " + base("a", "x"));
+  Report(3, base("b", "y"));
+  Report(4, base("b", "x"));
+  const live::Entry entry = After(0).value();
+  EXPECT_THAT(entry.change().worker(), ElementsAre(0, 1, 2, 4));
+  EXPECT_EQ(entry.refusal().at("j3"),
+            "site 3 differs from site 0 in the base (by against ax), for example in layer");
+}
+
 TEST_F(DecisionTest, ASiteThatIsFarAheadInAnotherRunIsRefused) {
   Alarm("by: 4 job: 'j4' applies: true");
   ReportMembers();

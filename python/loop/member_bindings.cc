@@ -122,9 +122,10 @@ class PythonPreemptionHandler {
 };
 
 void SetProperties(MembershipAgent& agent, py::handle list) {
-  using Fields = std::tuple<std::string, std::string, bool, std::string, bool>;
+  using Part = std::tuple<std::string, std::string, bool>;
+  using Fields = std::tuple<std::string, std::string, bool, std::string, bool, std::vector<Part>>;
   std::vector<live::Property> properties;
-  for (const auto& [name, value, is_required, advice, should_differ] :
+  for (const auto& [name, value, is_required, advice, should_differ, parts] :
        list.cast<std::vector<Fields>>()) {
     live::Property& property = properties.emplace_back();
     property.set_name(name);
@@ -132,6 +133,12 @@ void SetProperties(MembershipAgent& agent, py::handle list) {
     property.set_is_required(is_required);
     property.set_advice(advice);
     property.set_should_differ(should_differ);
+    for (const auto& [part_name, part_value, is_part_required] : parts) {
+      live::Property& part = *property.add_part();
+      part.set_name(part_name);
+      part.set_value(part_value);
+      part.set_is_required(is_part_required);
+    }
   }
   agent.SetProperties(std::move(properties));
 }

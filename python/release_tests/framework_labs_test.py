@@ -30,7 +30,7 @@ def arguments(folder, **settings):
     return transformers.TrainingArguments(folder, ddp_find_unused_parameters=False, **settings)
 
 
-def with_adapter(run, site, vocabulary="abcdef", alpha=8, shift=0.0, steps=4):
+def with_adapter(run, site, vocabulary="abcdef", alpha=8, shift=0.0, steps=4, **options):
     model, tokenizer = tiny_gpt(vocabulary)
     model.transformer.ln_f.bias.data += shift
     torch.manual_seed(site)
@@ -43,7 +43,49 @@ def with_adapter(run, site, vocabulary="abcdef", alpha=8, shift=0.0, steps=4):
         method="methods/diloco",
         site=run.folder(site),
         set={"min_workers": 2},
+        **options,
     )
+
+
+class Regressor(torch.nn.Module):
+    def __init__(self, encoder):
+        super().__init__()
+        self.encoder = encoder
+
+    def forward(self, input_ids):
+        return {"loss": self.encoder(input_ids=input_ids).last_hidden_state[..., 0].mean()}
+
+
+def save_roberta_without_pooler():
+    sizes = {"hidden_size": 8, "intermediate_size": 8, "num_attention_heads": 2}
+    config = transformers.RobertaConfig(vocab_size=8, num_hidden_layers=1, **sizes)
+    transformers.RobertaForMaskedLM(config).save_pretrained("base")
+
+
+def with_random_pooler(run, site, seed, steps, is_nested=False):
+    class EncoderTrainer(starling.hf.Trainer):
+        def compute_loss(self, model, inputs, **_):
+            return (model if is_nested else Regressor(model))(**inputs)["loss"]
+
+    torch.manual_seed(seed)
+    model = transformers.RobertaModel.from_pretrained("base")
+    if is_nested:
+        model.embeddings.LayerNorm.bias.data += site
+    model = peft.get_peft_model(model, peft.LoraConfig(target_modules=["query"]))
+    return EncoderTrainer(
+        Regressor(model) if is_nested else model,
+        arguments(f"disk{site}", max_steps=steps, save_steps=2, remove_unused_columns=False),
+        train_dataset=[{"input_ids": [3, 4 + site]}] * 8,
+        method="methods/diloco",
+        site=run.folder(site),
+        set={"min_workers": 2},
+    )
+
+
+def messages_of(trainer, checkpoint=None):
+    with contextlib.redirect_stderr(io.StringIO()) as log:
+        trainer.train(checkpoint)
+    return log.getvalue()
 
 
 class DifferenceTest(unittest.TestCase):
@@ -58,16 +100,52 @@ class DifferenceTest(unittest.TestCase):
             run.results(name)
 
         numbers = itertools.count()
+        named = r".* in base_model.model.transformer.ln_f.bias: .*check_base_model=False"
         with sites(2) as run:
             run.start("0", 1, lambda: with_adapter(run, 0).train().global_step)
-            refused("site 0 in the frozen weights of the float32 base model", shift=0.5)
+            refused(rf"site 0 in the frozen weights of the float32 base model{named}", shift=0.5)
             refused(r"lora_alpha=16 against lora_alpha=8", alpha=16)
             run.start("1", 1, lambda: with_adapter(run, 1).train().global_step)
             self.assertEqual(run.results("0") + run.results("1"), [4, 4])
             # The site falls back on the checkpoint before a save that was killed.
             os.remove("disk1/checkpoint-4/trainer_state.json")
-            refused("its checkpoint in the frozen weights", True, shift=0.5)
+            refused(f"its checkpoint in the frozen weights{named}", True, shift=0.5)
             refused("its checkpoint in the tokenizer's vocabulary", True, vocabulary="abcdfe")
+
+    def test_an_option_allows_another_base_model(self):
+        def site(number, _):
+            options = {"shift": 0.5, "check_base_model": False} if number else {}
+            return messages_of(with_adapter(run, number, **options))
+
+        with sites(2) as run:
+            for text in at_both(run, "site", site, (1, 1)):
+                self.assertRegex(text, "base model .* in base_model.model.transformer.ln_f.bias")
+
+    def test_weights_that_the_base_models_files_lack_only_warn_also_at_a_resume(self):
+        def first(number, _):
+            return messages_of(with_random_pooler(run, number, number, 4))
+
+        def resumed(number, _):
+            with self.assertWarnsRegex(UserWarning, "its checkpoint .* in base_model.model.pooler"):
+                trainer = with_random_pooler(run, number, 2 + number, 4)
+                return trainer.train(f"disk{number}/checkpoint-2").global_step
+
+        with sites(2) as run:
+            save_roberta_without_pooler()
+            for text in at_both(run, "first", first, (1, 1)):
+                self.assertRegex(text, "for example in base_model.model.pooler.dense.weight")
+            self.assertEqual(at_both(run, "resumed", resumed, (1, 1)), [4, 4])
+
+    def test_sites_that_save_the_whole_model_may_differ_in_their_base_models(self):
+        def site(number, _):
+            text = messages_of(with_random_pooler(run, number, number, 2, is_nested=True))
+            return text, pathlib.Path(f"disk{number}/checkpoint-2/model.safetensors").read_bytes()
+
+        with sites(2) as run:
+            save_roberta_without_pooler()
+            (text, saved), (_, saved_by_other) = at_both(run, "site", site, (1, 1))
+        self.assertRegex(text, "LayerNorm.bias: .* only if it saves the whole model")
+        self.assertEqual(saved, saved_by_other)
 
     def test_an_older_framework_is_refused_only_at_a_site(self):
         def site():

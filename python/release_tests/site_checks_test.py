@@ -104,7 +104,7 @@ class DifferenceTest(unittest.TestCase):
             return text
 
         for text in at_two_sites(functools.partial(site, True)):
-            self.assertRegex(text, "in the frozen weights")
+            self.assertRegex(text, "in the frozen weights .* for example in 0.bias")
             self.assertRegex(text, r"in the optimizer's lr \(0.1 against 0.01\)")
             self.assertRegex(text, "schedule .*step_size=6.* against .*step_size=5")
         for text in at_two_sites(functools.partial(site, False)):

@@ -57,7 +57,12 @@ _SITE_NEEDS = [
         "site=",
     ),
 ]
-_SITE_NEEDS_OF_ACCELERATE = [
+_SITE_EXPECTS = [
+    (
+        "transformers:PreTrainedModel._initialize_missing_keys",
+        "_is_hf_initialized",
+        "sites with a base model's random weights may be refused",
+    ),
     ("accelerate:Accelerator.prepare_model", "_is_accelerate_prepared", "site= may be refused"),
 ]
 
@@ -76,6 +81,17 @@ def _warn_of_options_that_synchronize(trainer: "Trainer") -> None:
     for option, is_set in options.items():
         if is_set:
             warn_of_option(option)
+
+
+def _unsaved_weights(model: torch.nn.Module) -> frozenset[str]:
+    """Names the weights that come from the base model's files when a saved adapter is loaded."""
+    # The Trainer saves all weights of a module that merely contains a PEFT model.
+    if not (hasattr(model, "peft_config") and hasattr(model, "save_pretrained")):
+        return frozenset()
+    weights = dict(model.named_parameters())
+    # from_pretrained() draws those that the files lack, such as RoBERTa's pooler, anew each time.
+    loaded = [name for name, weight in weights.items() if hasattr(weight, "_is_hf_initialized")]
+    return frozenset(map(_torch_internals.without_wrappers, loaded or weights))
 
 
 class _StarlingCallback(transformers.TrainerCallback):
@@ -175,6 +191,8 @@ class Trainer(transformers.Trainer):
         own_metrics: With `site`, leaves early stopping and the best model to each site.
         seek_streams: With `site`, makes a joiner read a stream up to the run's step, while the
             members wait.
+        check_base_model: With `site` and a PEFT model, refuses a site whose pretrained weights
+            differ from the others' or from those of its checkpoint. With False it only warns.
 
     Attributes:
         starling: The `starling.Optimizer`, or with `site` the `starling.DataParallel`, once
@@ -205,6 +223,7 @@ class Trainer(transformers.Trainer):
         idle_steps: bool | None = None,
         own_metrics: bool = False,
         seek_streams: bool = False,
+        check_base_model: bool = True,
         **options: Any,
     ) -> None:
         super().__init__(*arguments, **options)
@@ -221,6 +240,7 @@ class Trainer(transformers.Trainer):
             "steps_per_epoch": steps_per_epoch,
             "own_metrics": own_metrics,
             "seek_streams": seek_streams,
+            "check_base_model": check_base_model,
         }
         self._configure_method(method, starling_options)
 
@@ -228,14 +248,20 @@ class Trainer(transformers.Trainer):
         self._method = method
         self._options = options
         _torch_internals.expect(_NEEDS, _TESTED)
+        checks_base_model = options.pop("check_base_model", True)
+        if not isinstance(checks_base_model, bool):
+            raise ConfigError(f"check_base_model is True or False, not {checks_base_model!r}")
         site = Site.from_options(options, has_epochs=True)
         _loader_workers.protect()
         declare_timeout(self.args.ddp_timeout)
         if site:
             _torch_internals.require(_SITE_NEEDS, _TESTED)
-            _torch_internals.expect(_SITE_NEEDS_OF_ACCELERATE, _TESTED)
+            _torch_internals.expect(_SITE_EXPECTS, _TESTED)
             refuse({"legacy": options.pop("legacy", False)})
             self._site_loop = SiteLoop(self, site)
+            if checks_base_model:  # FSDP2 has not replaced the parameters yet.
+                model = self.accelerator.unwrap_model(self.model, keep_torch_compile=False)
+                site.set_unsaved_weights(_unsaved_weights(model))
         self._refuse_unsupported()
         self.callback_handler.callbacks.insert(0, _StarlingCallback(self))
 

@@ -50,6 +50,14 @@ DESCRIPTIONS = {
 Agreement = dict[Term, object]
 
 
+class Part(NamedTuple):
+    """A piece of what a property covers, such as a tensor. A message names one that differs."""
+
+    name: str
+    value: str
+    is_required: bool  # A property is not required of sites that differ only in other parts.
+
+
 class Property(NamedTuple):
     """A fact that sites compare if both report it. Its name follows "differs in" in a message."""
 
@@ -58,3 +66,13 @@ class Property(NamedTuple):
     is_required: bool  # A difference refuses the site, and otherwise gives a warning.
     advice: str
     should_differ: bool = False  # The warning is then about equal values.
+    parts: tuple[Part, ...] = ()
+
+
+class FrameworkReport(NamedTuple):
+    """What a framework's adapter knows about its site."""
+
+    properties: tuple[Property, ...] = ()
+    # The framework saves a model without these weights, and their files supply them when it is
+    # loaded. The names are without those of wrappers.
+    unsaved_weights: frozenset[str] = frozenset()

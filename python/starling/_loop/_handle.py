@@ -9,7 +9,7 @@ from collections.abc import Iterable, Iterator
 
 import torch
 
-from starling._comm._terms import Property, Term
+from starling._comm._terms import FrameworkReport, Term
 from starling._errors import ConfigError
 from starling._loop._training_mixin import TrainingMixin
 from starling._loop._trainings import Trainings
@@ -199,10 +199,9 @@ class TrainingHandle:
         assert isinstance(self._trainings, DataParallelTrainings)
         self._trainings.require_equal(term, value)
 
-    def set_properties(self, properties: list[Property]) -> None:
-        """Says that a framework saves the model, and what it knows about this site."""
+    def set_framework_report(self, report: FrameworkReport) -> None:
         assert isinstance(self._trainings, DataParallelTrainings)
-        self._trainings.set_properties(properties)
+        self._trainings.set_framework_report(report)
 
     @property
     def _site_membership(self) -> ElasticMembership:

@@ -14,7 +14,7 @@ from typing import NamedTuple
 import torch
 
 from starling import _torch_internals, _warnings
-from starling._comm._terms import Property, Term
+from starling._comm._terms import FrameworkReport, Term
 from starling._errors import ConfigError
 from starling._loop import _training
 from starling._loop._training import Training
@@ -108,10 +108,10 @@ class DataParallelTrainings(Trainings):
         terms = {**self.options.terms, term: value}
         self.options = dataclasses.replace(self.options, terms=terms)
 
-    def set_properties(self, properties: list[Property]) -> None:
-        self.options = dataclasses.replace(self.options, properties=properties)
+    def set_framework_report(self, report: FrameworkReport) -> None:
+        self.options = dataclasses.replace(self.options, framework_report=report)
         for training in self._running:
-            training.session.site_properties.set_by_framework(properties)
+            training.session.site_properties.set_framework_report(report)
 
     def _find_optimizers(self) -> list[torch.optim.Optimizer]:
         optimizers = (

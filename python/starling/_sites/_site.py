@@ -4,7 +4,7 @@ import os
 from typing import Any
 
 from starling import _engine, _warnings
-from starling._comm._terms import Property, Term
+from starling._comm._terms import FrameworkReport, Property, Term
 from starling._errors import ConfigError
 from starling._loop._data_parallel import DataParallel
 from starling._loop._handle import TrainingHandle
@@ -51,7 +51,7 @@ class Site:
         self.examples_per_step = 0
         self._models: list[DataParallel] = []
         self._terms: dict[Term, object] = {}
-        self._properties: list[Property] = []
+        self._report = FrameworkReport()
 
     @classmethod
     def from_options(cls, options: dict[str, Any], has_epochs: bool = False) -> "Site | None":
@@ -92,7 +92,7 @@ class Site:
         self._models.append(model)
         if not self._idle_steps:
             TrainingHandle(model).forbid_idle_steps()
-        TrainingHandle(model).set_properties(self._properties)
+        TrainingHandle(model).set_framework_report(self._report)
         for term, value in self._terms.items():
             TrainingHandle(model).require_equal(term, value)
 
@@ -104,9 +104,16 @@ class Site:
 
     def report(self, one: Property) -> None:
         """Adds to the properties that sites compare when this one joins."""
-        self._properties.append(one)
+        self._set_report(self._report._replace(properties=(*self._report.properties, one)))
+
+    def set_unsaved_weights(self, names: frozenset[str]) -> None:
+        """Names the frozen weights that the framework's saved model needs and does not contain."""
+        self._set_report(self._report._replace(unsaved_weights=names))
+
+    def _set_report(self, report: FrameworkReport) -> None:
+        self._report = report
         for model in self._models:
-            TrainingHandle(model).set_properties(self._properties)
+            TrainingHandle(model).set_framework_report(report)
 
     def after_load(self) -> None:
         for model in self._models:

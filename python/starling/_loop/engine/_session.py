@@ -58,7 +58,7 @@ class Session:
         _shared_state.enter_own_loop()
         self.options = options
         self.groups = groups
-        self.site_properties = SiteProperties(options.properties)
+        self.site_properties = SiteProperties(options.framework_report)
         self.mesh = WorkerMesh(options.group, device, options.process_group)
         self.has_ended = False  # by a failure or by `close`
         self._failure = ""

@@ -2,7 +2,7 @@
 
 import ctypes
 import hashlib
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 
 import torch
 
@@ -34,12 +34,17 @@ def stream(tensors: Iterable[torch.Tensor], move: MoveBytes, receives: bool) -> 
     return True
 
 
-def digest_of(tensors: Iterable[torch.Tensor]) -> str:
-    digest = hashlib.sha256()
+def read_bytes(tensors: Iterable[torch.Tensor], take: Callable[[memoryview], None]) -> None:
+    """Calls `take` with each piece of the tensors, whose memory is valid only in that call."""
 
-    def add(address: int, size: int) -> bool:
-        digest.update((ctypes.c_char * size).from_address(address) if size else b"")
+    def move(address: int, size: int) -> bool:
+        take(memoryview((ctypes.c_char * size).from_address(address) if size else b""))
         return True
 
-    stream(tensors, add, receives=False)
+    stream(tensors, move, receives=False)
+
+
+def digest_of(tensors: Iterable[torch.Tensor]) -> str:
+    digest = hashlib.sha256()
+    read_bytes(tensors, digest.update)
     return digest.hexdigest()

@@ -5,7 +5,7 @@ import os
 from typing import TYPE_CHECKING
 
 from starling import _config
-from starling._comm._terms import Agreement, Property
+from starling._comm._terms import Agreement, FrameworkReport
 
 if TYPE_CHECKING:
     from torch.distributed import ProcessGroup
@@ -34,4 +34,4 @@ class Options:
     gradients_only: bool = False  # The script's optimizers step by themselves, as with DDP.
     # What else the sites must agree on.
     terms: Agreement = dataclasses.field(default_factory=dict)
-    properties: list[Property] | None = None  # what a framework's adapter knows about its site
+    framework_report: FrameworkReport = FrameworkReport()

@@ -15,10 +15,11 @@ from typing import Any
 
 import torch
 
-from starling._comm._terms import Property
+from starling import _warnings
+from starling._comm._terms import FrameworkReport, Part, Property
 from starling._errors import ConfigError
-from starling._loop.model._bytes import digest_of
-from starling._loop.model._parameters import Groups, Parameters, is_sharded
+from starling._loop.model._parameters import Groups, Parameters
+from starling._loop.plan._frozen_properties import adapter_configs, of_frozen
 
 _LONGEST_VALUE = 160
 # With other values of these, the same weights of an adapter compute something else.
@@ -60,18 +61,9 @@ def of_setting(
     return Property(name, text, is_required, advice)
 
 
-def _adapter_configs(model: torch.nn.Module) -> dict[str, Any]:
-    """Returns the configurations of PEFT's adapters by name."""
-    configs = {}
-    for module in model.modules():
-        if isinstance(found := vars(module).get("peft_config"), dict):
-            configs.update(found)
-    return {name: config for name, config in configs.items() if dataclasses.is_dataclass(config)}
-
-
 def _of_adapters(model: torch.nn.Module) -> list[Property]:
     properties = []
-    for name, config in _adapter_configs(model).items():
+    for name, config in adapter_configs(model).items():
         scaling = {}
         others = {}
         for field in dataclasses.fields(config):
@@ -86,48 +78,6 @@ def _of_adapters(model: torch.nn.Module) -> list[Property]:
             of_setting(f"the scaling of the adapter '{name}'", scaling, advice, is_required=True),
             of_setting(f"the configuration of the adapter '{name}'", others),
         ]
-    return properties
-
-
-def _base_model_ids(model: torch.nn.Module) -> set[int]:
-    """Returns the parameters that a saved adapter needs and never contains."""
-    adapters = _adapter_configs(model).keys()
-    if not adapters:
-        return set()
-    markers = {*adapters, "original_module"}
-    ids = {id(p) for name, p in model.named_parameters() if markers.isdisjoint(name.split("."))}
-    # PEFT saves the embeddings and the output layer if they were resized.
-    for name, module in model.named_modules():
-        if isinstance(module, torch.nn.Embedding) or name.endswith("lm_head"):
-            ids -= {*map(id, module.parameters())}
-    return ids
-
-
-def _digest_of_weights(tensors: list[torch.Tensor]) -> str:
-    whole = (tensor.full_tensor() if is_sharded(tensor) else tensor.data for tensor in tensors)
-    return digest_of(whole)[:8]
-
-
-def _of_frozen(parameters: Parameters, saves_only_adapters: bool) -> list[Property]:
-    frozen = parameters.frozen()
-    base_ids = _base_model_ids(parameters.model)
-    base = [parameter for parameter in frozen if id(parameter) in base_ids]
-    others = [parameter for parameter in frozen if id(parameter) not in base_ids]
-    properties = []
-    if base:
-        # A resume may load the same model in another type, and then compares nothing.
-        types = "/".join(
-            sorted({str(parameter.dtype).removeprefix("torch.") for parameter in base})
-        )
-        name = f"the frozen weights of the {types} base model"
-        advice = "an adapter fits only the base model that it is trained on, so load the same one"
-        properties.append(Property(name, _digest_of_weights(base), saves_only_adapters, advice))
-    if others:
-        advice = (
-            "a site that joins takes over the run's, so its result is right only if it saves the "
-            "whole model"
-        )
-        properties.append(Property("the frozen weights", _digest_of_weights(others), False, advice))
     return properties
 
 
@@ -180,15 +130,46 @@ def _settings_of_scheduler(scheduler: object) -> dict[str, object]:
     return settings
 
 
+def _key(one: Property, part: Part) -> str:
+    return f"{one.name}: {part.name}"
+
+
+def _required_values(properties: Iterable[Property]) -> dict[str, str]:
+    values = {}
+    for one in properties:
+        if one.is_required:
+            values[one.name] = one.value
+            values.update({_key(one, part): part.value for part in one.parts})
+    return values
+
+
+def _compare_with_checkpoint(one: Property, saved: Mapping[str, str]) -> None:
+    """Refuses or warns as comm/live/properties.cc does between two sites."""
+    if saved.get(one.name, one.value) == one.value:
+        return
+    text = f"this site differs from its checkpoint in {one.name}"
+    text += f" ({one.value} against {saved[one.name]})"
+    differing = [part for part in one.parts if saved.get(_key(one, part), part.value) != part.value]
+    if differing:
+        part = max(differing, key=lambda part: part.is_required)
+        text += f", for example in {part.name}"
+        is_required = part.is_required
+    else:  # Version 0.5.0 has recorded no parts, so any of them may be the cause.
+        is_required = all(part.is_required for part in one.parts)
+    if is_required:
+        raise ConfigError(f"{text}: {one.advice}")
+    _warnings.warn(f"{text}: {one.advice}")
+
+
 class SiteProperties:
     """The properties that a site reports when it joins, and that its checkpoints record."""
 
-    def __init__(self, of_framework: list[Property] | None) -> None:
-        self._of_framework = of_framework
+    def __init__(self, framework_report: FrameworkReport) -> None:
+        self._framework_report = framework_report
         self._required: dict[str, str] = {}  # of the loaded checkpoint, and then of this job
 
-    def set_by_framework(self, properties: list[Property]) -> None:
-        self._of_framework = properties
+    def set_framework_report(self, report: FrameworkReport) -> None:
+        self._framework_report = report
 
     def to_text(self) -> str:
         return json.dumps(self._required)
@@ -215,21 +196,16 @@ class SiteProperties:
         parameters.reshard()
         found = [
             of_setting("the version of torch", torch.__version__.partition("+")[0]),
-            *_of_frozen(parameters, saves_only_adapters=self._of_framework is not None),
+            *of_frozen(parameters, self._framework_report.unsaved_weights),
             *_of_adapters(parameters.model),
             *_of_found_tokenizer(),
             *_of_optimizer(optimizer, groups, step),
             of_setting("the learning rate's schedule", [*map(_settings_of_scheduler, schedulers)]),
-            *(self._of_framework or []),
+            *self._framework_report.properties,
         ]
         by_name = {one.name: one for one in found}
-        required = {name: one.value for name, one in by_name.items() if one.is_required}
-        for name, value in required.items():
-            saved = self._required.get(name, value)
-            if saved != value:
-                raise ConfigError(
-                    f"this site differs from its checkpoint in {name} ({value} against {saved}): "
-                    f"{by_name[name].advice}"
-                )
-        self._required = required
+        for one in by_name.values():
+            if one.is_required:
+                _compare_with_checkpoint(one, self._required)
+        self._required = _required_values(by_name.values())
         return list(by_name.values())
