@@ -1,5 +1,5 @@
 # The packages live in the folders; here stands only what a user names.
-exports_files(["CITATION.cff", "LICENSE", "README.md", "bazelw", "pyproject.toml"])
+exports_files(["CITATION.cff", "LICENSE", "README.md", "bazelw", "pyproject.toml", "starling", ".bazelversion"])
 
 # One archive that runs on any x86-64 Linux:  ./bazelw run //:bundle
 alias(

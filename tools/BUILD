@@ -1,3 +1,5 @@
+exports_files(["bazel"])
+
 # compile_commands.json for clangd and other editors:  ./bazelw run //tools:compile_commands
 py_binary(name = "compile_commands", srcs = ["compile_commands.py"])
 

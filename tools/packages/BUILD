@@ -17,8 +17,11 @@ py_test(
     srcs = ["bazelw_test.py"],
     data = [
         "report_missing.py",
+        "//:.bazelversion",
         "//:bazelw",
+        "//:starling",
         "//third_party:installer",
+        "//tools:bazel",
     ],
     deps = [
         ":needs",

@@ -13,8 +13,8 @@ from pathlib import Path
 COPIED = """bazelw third_party/install-packages third_party/disabled_services/update-rc.d
     third_party/disabled_services/deb-systemd-helper tools/packages/needs.py
     tools/packages/report_missing.py tools/checks/bazel_inputs.py tools/checks/digests.py
-    tools/checks/result_cache.py tools/case_times.py""".split()
-REAL = "chmod dirname env ls mkdir readlink rm sed sort test true".split()
+    tools/checks/result_cache.py tools/case_times.py tools/bazel starling""".split()
+REAL = "chmod date dirname env find ls mkdir readlink rm sed sort test touch true".split()
 FAKE = {
     "id": 'echo "${USER_ID:-0}"',
     "grep": f'case "$*" in */etc/os-release) ;; *) exec {shutil.which("grep")} "$@" ;; esac',
@@ -287,6 +287,70 @@ class ReuseTest(Machine):
         for folder in self.root, self.root / "mine":
             ended = self.bazelw("test", "//a", cwd=folder, STARLING_NO_REUSE="1")
             self.assertIn(" --nocache_test_results //a", ended.stdout)
+
+
+class WrapperTest(Machine):
+    def as_bazelisk(self, *words):
+        variables = {"PATH": f"{self.root}/tools:{self.home}/bin", "BAZEL_REAL": "/bin/echo"}
+        command = [self.root / "tools/bazel", *words]
+        return subprocess.check_output(
+            command, cwd=self.root, env=self.variables | variables, text=True, timeout=60
+        )
+
+    def test_bazelisk_accepts_the_version(self):
+        self.assertRegex(Path(".bazelversion").read_text(), r"\A\d+\.\d+\.\d+\n\Z")
+
+    def test_it_installs_the_packages_and_runs_the_bazel_of_bazelw(self):
+        (self.home / "installed/pkg-build").unlink()
+        self.assertRegex(self.as_bazelisk("run", "//a", "b c"), "run --disk_cache=.* //a b c ")
+        self.assertTrue((self.home / "installed/pkg-build").exists())
+
+    def test_a_bazel_that_hands_over_again_makes_no_loop(self):
+        (self.home / "bin/bazel-4").unlink()
+        write(self.home / "bin/bazel", '#!/bin/sh\nexec tools/bazel "$@"')
+        self.assertEqual(self.as_bazelisk("version"), "version\n")
+
+
+class OldProgramTest(Machine):
+    def setUp(self):
+        super().setUp()
+        self.program = self.root / "bazel-bin/experiments/starling"
+        write(self.root / "optim/mine.cc", "")
+        write(self.program, "#!/bin/sh\necho ran")
+
+    def edit(self, name):
+        """Waits for the file system's clock, which is coarse."""
+        built = max(file.stat().st_ctime_ns for file in self.program.parent.iterdir())
+        write(self.root / name, "edited")
+        while (self.root / name).stat().st_ctime_ns <= built:
+            write(self.root / name, "edited")
+
+    def warning(self):
+        ended = subprocess.run(
+            [self.root / "starling"], env=self.variables, capture_output=True, text=True
+        )
+        self.assertEqual((ended.returncode, ended.stdout), (0, "ran\n"))
+        return ended.stderr
+
+    def test_only_an_edit_of_the_programs_sources_is_named(self):
+        for name in "optim/mine_test.cc", "optim/README.md", "mine.textproto", "runs/a/net.py":
+            self.edit(name)
+        self.assertEqual(self.warning(), "")
+        self.edit("optim/mine.cc")
+        os.utime(self.root / "optim/mine.cc", (0, 0))  # as after `cp --preserve`
+        self.assertIn("older than its source optim/mine.cc", self.warning())
+
+    def test_only_a_successful_build_ends_the_warning_even_if_it_links_nothing(self):
+        self.edit("python/starling/methods.py")
+        build = "build", "//experiments:starling"
+        self.assertEqual(self.bazelw(*build, BAZEL_STATUS="1").returncode, 1)
+        self.bazelw(*build, "--config=asan")
+        self.bazelw("build", "//optim")
+        self.assertIn("python/starling/methods.py", self.warning())
+        self.assertEqual(self.bazelw(*build).returncode, 0)
+        self.assertEqual(self.warning(), "")
+        self.edit("optim/BUILD")
+        self.assertIn("optim/BUILD", self.warning())
 
 
 class NeedsTest(Machine):
