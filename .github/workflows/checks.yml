@@ -26,22 +26,24 @@ jobs:
           persist-credentials: false
           fetch-depth: 0
       - run: .github/scripts/free-disk
-      # Bazel never removes anything from its disk cache, so each week begins with an empty one.
-      - id: date
-        run: date -u +week=%G-%V >> "$GITHUB_OUTPUT"
       - id: cache
         uses: actions/cache/restore@v5
         with:
           path: |
             ~/.cache/starling-bazel
             ~/.cache/starling-checks
-          key: checks-${{ steps.date.outputs.week }}-${{ github.run_id }}-${{ github.run_attempt }}
-          restore-keys: checks-${{ steps.date.outputs.week }}-
+          key: checks-${{ github.run_id }}-${{ github.run_attempt }}
+          restore-keys: checks-
       - if: github.event_name == 'pull_request'
         run: .github/scripts/in-debian .ci/run --changed="origin/$GITHUB_BASE_REF"
       - if: github.event_name != 'pull_request'
         run: .github/scripts/in-debian .ci/run
       # All branches can read the cache of main, and caches of their own would evict it.
+      # Bazel never removes anything from its disk cache, and GitHub keeps 10 GB.
+      - if: ${{ !cancelled() && github.ref == 'refs/heads/main' }}
+        run: |
+          python3 -m tools.checks.prune_cache ~/.cache/starling-bazel --gigabytes=8
+          python3 -m tools.checks.prune_cache ~/.cache/starling-checks --gigabytes=0.1
       - if: ${{ !cancelled() && github.ref == 'refs/heads/main' }}
         uses: actions/cache/save@v5
         with:

@@ -36,6 +36,7 @@ jobs:
       - run: .github/scripts/in-debian .ci/release wheel
         env:
           STARLING_RELEASE_FOLDER: /out
+          STARLING_REPOSITORY_URL: ${{ github.server_url }}/${{ github.repository }}
       - uses: actions/upload-artifact@v7
         with:
           name: dist

@@ -6,6 +6,7 @@ py_library(
         "cached.py",
         "changed.py",
         "digests.py",
+        "prune_cache.py",
         "result_cache.py",
     ],
     visibility = ["//tools:__subpackages__"],

@@ -10,7 +10,7 @@ import unittest
 from pathlib import Path
 from unittest import mock
 
-from tools.checks import cached, changed, digests
+from tools.checks import cached, changed, digests, prune_cache
 
 
 def git(*arguments):
@@ -134,6 +134,17 @@ class ChangedTest(Repository):
         write(changed.TABLE, "\ncore/* |\n")
         with self.assertRaisesRegex(SystemExit, "tests.txt:2: expected FILES"):
             self.chosen()
+
+
+class PruneTest(unittest.TestCase):
+    def test_the_files_that_were_read_or_written_last_stay(self):
+        folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        for name, times in {"a/read": (9, 1), "b/unused": (5, 5), "written": (2, 8)}.items():
+            write(folder / name, "1234")
+            os.utime(folder / name, times)
+        self.assertEqual(prune_cache.prune(folder, 12), 12)
+        self.assertEqual(prune_cache.prune(folder, 11), 8)
+        self.assertFalse((folder / "b/unused").exists())
 
 
 class PackagesTest(unittest.TestCase):

@@ -2,7 +2,7 @@
 
 parts    `all` that this environment can use, `none`, or some of torch,sim,cuda. By default
          `torch` is built, and what the others need is downloaded
-pythons  further versions of Python for the base, such as 3.10,3.11,3.12,3.13
+pythons  further versions of Python for the base, such as 3.10,3.11,3.12,3.13,3.14
 """
 
 from __future__ import annotations

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import re
 import sys
 from pathlib import Path
@@ -14,6 +15,7 @@ _KEYS = """
     dependencies description dynamic license license-files name optional-dependencies readme
     requires-python scripts urls
 """.split()
+_RELATIVE_LINK = re.compile(r"(!?)\[([^\[\]]*)\]\((?!#|\w+:)([^\s()]+)\)")
 
 
 def _project() -> dict[str, Any]:
@@ -57,6 +59,19 @@ def _for_extra(requirement: str, extra: str) -> str:
     return f'{package}; {condition}extra == "{extra}"'
 
 
+def without_relative_links(readme: str, repository: str) -> str:
+    """Points them to this version's tag in `repository`, or without one keeps only their text."""
+
+    def replace(link: re.Match[str]) -> str:
+        image_mark, text, path = link.groups()
+        if not repository:
+            return text
+        view = "raw" if image_mark else "blob"
+        return f"{image_mark}[{text}]({repository.rstrip('/')}/{view}/v{version()}/{path})"
+
+    return _RELATIVE_LINK.sub(replace, readme)
+
+
 def core_metadata(with_readme: bool = True) -> str:
     """Returns the text of the wheel's METADATA, which is also the sdist's PKG-INFO."""
     project = _project()
@@ -76,4 +91,5 @@ def core_metadata(with_readme: bool = True) -> str:
         fields.append(f"Provides-Extra: {extra}")
         fields += [f"Requires-Dist: {_for_extra(one, extra)}" for one in requirements]
     readme = (ROOT / project["readme"]["file"]).read_text(encoding="utf-8") if with_readme else ""
-    return "\n".join(fields) + "\n\n" + readme
+    repository = os.environ.get("STARLING_REPOSITORY_URL", "")
+    return "\n".join(fields) + "\n\n" + without_relative_links(readme, repository)

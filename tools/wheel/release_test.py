@@ -26,6 +26,9 @@ CACHE = os.environ["XDG_CACHE_HOME"]
 BUILD_CACHE = os.environ.get("STARLING_BUILD_CACHE") or f"{CACHE}/starling-build"
 DIST = Path(CACHE, "dist")
 TOOLS = WORK / "tools/bin"
+# All versions whose headers are locked.
+_HEADERS = (REPOSITORY / "third_party/conda/python-headers.lock").read_text()
+PYTHONS = sorted(re.findall(r"^linux-64/python-(3\.\d+)\.", _HEADERS, re.M))
 
 
 def run(*command, **variables):
@@ -51,13 +54,14 @@ def setUpModule():
         run(sys.executable, "-m", "venv", TOOLS.parent)
         run(TOOLS / "pip", "install", "--quiet", "auditwheel", "build", "twine", "uv")
     if not list(DIST.glob("*.whl")):  # The wheel is built from the sdist.
-        settings = ["-Cparts=none", "-Cpythons=3.10,3.11,3.12,3.13"]
+        settings = ["-Cparts=none", f"-Cpythons={','.join(PYTHONS)}"]
         run(TOOLS / "python", "-m", "build", *settings, f"--outdir={DIST}", REPOSITORY)
 
 
 class IndexTest(unittest.TestCase):
     def test_auditwheel_agrees_with_the_tag(self):
-        (wheel,) = DIST.glob("*-cp310.cp311.cp312.cp313-*-manylinux_2_28_x86_64.whl")
+        pythons = ".".join("cp" + version.replace(".", "") for version in PYTHONS)
+        (wheel,) = DIST.glob(f"*-{pythons}-*-manylinux_2_28_x86_64.whl")
         report = subprocess.check_output([TOOLS / "auditwheel", "show", wheel], text=True)
         tag = re.search(r'platform\s+tag:\s+"manylinux_2_(\d+)_x86_64"', report)
         self.assertTrue(tag and int(tag[1]) <= 28, report)

@@ -92,6 +92,22 @@ class SetupTest(unittest.TestCase):
         with self.assertRaisesRegex(SystemExit, "pythons is 310; it takes versions such as 3.10"):
             backend.prepare_metadata_for_build_wheel(str(self.folder), {"pythons": "310"})
 
+    def test_the_readme_on_an_index_has_no_relative_link(self):
+        readme = "[`a`](docs/a.md#b) ![c d](c.svg) [e](https://e.org) [f](#f)"
+        self.assertEqual(
+            metadata.without_relative_links(readme, ""), "`a` c d [e](https://e.org) [f](#f)"
+        )
+        tag = f"v{metadata.version()}"
+        self.assertEqual(
+            metadata.without_relative_links(readme, "https://r.org/"),
+            f"[`a`](https://r.org/blob/{tag}/docs/a.md#b) ![c d](https://r.org/raw/{tag}/c.svg) "
+            "[e](https://e.org) [f](#f)",
+        )
+        with mock.patch.dict(os.environ, STARLING_REPOSITORY_URL="https://r.org"):
+            text = metadata.core_metadata()
+        self.assertIn(f"(https://r.org/blob/{tag}/docs/auto.md)", text)
+        self.assertNotRegex(text, r"\]\((?!https:|#)")
+
     def chosen(self, parts, torch, **variables):
         python = pytorch.Python(Path("/venv/bin/python"), "3.11", self.folder, None, torch)
         with mock.patch.dict(os.environ, variables, clear=True):
