@@ -11,7 +11,12 @@ py_test(
 )
 
 # Counts test results for .ci/run.
-py_library(name = "tally", srcs = ["tally.py", "tally_cases.py"], deps = ["//tools/checks"])
+py_library(
+    name = "tally",
+    srcs = ["tally.py", "tally_cases.py"],
+    visibility = ["//tools/checks:__pkg__"],
+    deps = ["//tools/checks"],
+)
 
 py_test(name = "tally_test", size = "small", srcs = ["tally_test.py"], deps = [":tally"])
 
@@ -32,7 +37,7 @@ py_library(
     visibility = ["//tools:__subpackages__"],
 )
 
-py_library(name = "slowest", srcs = ["slowest.py"])
+py_library(name = "slowest", srcs = ["slowest.py"], visibility = ["//tools/checks:__pkg__"])
 
 py_test(
     name = "slowest_test",

@@ -9,12 +9,20 @@ py_library(
         "prune_cache.py",
         "result_cache.py",
     ],
-    visibility = ["//tools:__subpackages__"],
+    visibility = [
+        "//tests/layering:__pkg__",
+        "//tools:__subpackages__",
+    ],
 )
 
 py_test(
     name = "checks_test",
     size = "small",
     srcs = ["checks_test.py"],
-    deps = [":checks"],
+    data = ["//:ci_scripts"],
+    deps = [
+        ":checks",
+        "//tools:slowest",
+        "//tools:tally",
+    ],
 )

@@ -9,6 +9,7 @@ import fnmatch
 import os
 import subprocess
 import sys
+from collections.abc import Iterable
 from pathlib import Path
 from typing import NamedTuple
 
@@ -34,6 +35,14 @@ def read_table(path: Path) -> list[Rule]:
             sys.exit(f"{path}:{number}: expected FILES | TESTS")
         rules.append(Rule(*columns))
     return rules
+
+
+def subpackages_without_rule(files: Iterable[str], rules: list[Rule]) -> list[str]:
+    """Returns the subpackages of `starling` that no rule names. They have no Bazel package."""
+    patterns = {pattern for rule in rules for pattern in rule.files}
+    inits = fnmatch.filter(files, "python/starling/*/__init__.py")
+    folders = [str(Path(init).parent) for init in inits]
+    return sorted(folder for folder in folders if f"{folder}/*" not in patterns)
 
 
 def _git(*arguments: str) -> str:

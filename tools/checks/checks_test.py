@@ -128,12 +128,67 @@ class ChangedTest(Repository):
         shutil.rmtree("core")
         self.assertEqual(self.chosen(), [])
 
+    def test_a_subpackage_needs_a_rule_of_its_own(self):
+        files = [f"python/starling/{name}__init__.py" for name in ("", "a/", "a/b/", "c/")]
+        rules = [changed.Rule(["python/starling/a/*"], ["//a"])]
+        self.assertEqual(
+            changed.subpackages_without_rule(files, rules),
+            ["python/starling/a/b", "python/starling/c"],
+        )
+
     def test_mistakes_are_named(self):
         with self.assertRaisesRegex(SystemExit, "mian names no commit"):
             self.chosen("mian")
         write(changed.TABLE, "\ncore/* |\n")
         with self.assertRaisesRegex(SystemExit, "tests.txt:2: expected FILES"):
             self.chosen()
+
+
+RELEASE = """source .ci/parts.sh
+source .ci/records.sh
+inputs_of() { echo "$1"; }
+[ -z "${1:-}" ] || { print_status core data; exit; }
+repeated=(${REPEATED:-})
+resume run_check core sh -c 'echo core >> ran.log'
+resume run_check data sh -c "echo data >> ran.log; ${IN_DATA:-}"
+finish
+"""
+SCRIPTS = {name: Path(name).read_text() for name in (".ci/parts.sh", ".ci/records.sh")}
+TOOLS = os.getcwd()
+
+
+class ResumeTest(Repository):
+    def setUp(self):
+        super().setUp()
+        for name, text in (SCRIPTS | {".ci/allowed-skips.txt": "", "release": RELEASE}).items():
+            write(name, text)
+
+    def release(self, *arguments, **variables):
+        """Returns the exit code, the parts that ran, and the output."""
+        write("ran.log")
+        variables = os.environ | variables | {"PYTHONPATH": TOOLS, "CI": ""}
+        command = ["bash", "release", *arguments]
+        ended = subprocess.run(command, env=variables, capture_output=True, text=True)
+        return ended.returncode, Path("ran.log").read_text().split(), ended.stdout
+
+    def test_only_parts_that_have_not_passed_on_their_inputs_run(self):
+        self.assertEqual(self.release(IN_DATA="exit 1")[:2], (1, ["core", "data"]))
+        code, _, status = self.release("--status")
+        self.assertEqual(code, 1)
+        self.assertRegex(status, "core +passed on .*\ndata +has not passed")
+        code, ran, output = self.release()
+        self.assertEqual((code, ran), (0, ["data"]))
+        self.assertTrue(output.endswith("2 passed, 0 failed\n"), output)
+        write("core/a.cc", "edited")
+        self.assertEqual(self.release()[:2], (0, ["core"]))
+        self.assertEqual(self.release("--status")[0], 0)
+
+    def test_a_skip_an_edit_or_a_failed_repetition_leaves_no_record(self):
+        self.release()
+        for script in "echo SKIPPED: a: b", "echo edited >> data/BUILD":
+            self.assertEqual(self.release(IN_DATA=script, REPEATED="data")[1], ["data"])
+            git("checkout", "data")
+            self.assertEqual(self.release("--status")[0], 1)
 
 
 class PruneTest(unittest.TestCase):
