@@ -108,7 +108,7 @@ finish() {
   # On a machine that is thrown away, nobody comes back for the server.
   [ -z "${CI:-}" ] || ./bazelw shutdown
   took total "$begun" > /dev/null
-  section 'processor time of each test'
+  section 'processor time of the slow cases, and of each test'
   /usr/bin/python3 -m tools.slowest "$scratch"/*.logs
   section result
   cat "$scratch/times"

@@ -44,7 +44,7 @@ py_test(
     size = "small",
     srcs = ["slowest_test.py"],
     data = ["processor_time.sh"],
-    deps = [":slowest"],
+    deps = [":case_times", ":slowest"],
 )
 
 cc_binary(

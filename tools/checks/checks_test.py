@@ -162,6 +162,9 @@ class ResumeTest(Repository):
         super().setUp()
         for name, text in (SCRIPTS | {".ci/allowed-skips.txt": "", "release": RELEASE}).items():
             write(name, text)
+        write("bin/dpkg-query", "#!/bin/sh\n")  # The real one would take most of the time.
+        os.chmod("bin/dpkg-query", 0o755)
+        os.environ["PATH"] = f"{os.getcwd()}/bin:{os.environ['PATH']}"
 
     def release(self, *arguments, **variables):
         """Returns the exit code, the parts that ran, and the output."""
