@@ -104,11 +104,12 @@ class Site:
 
     def report(self, one: Property) -> None:
         """Adds to the properties that sites compare when this one joins."""
-        self._set_report(self._report._replace(properties=(*self._report.properties, one)))
+        properties = (*self._report.properties, one)
+        self._set_report(FrameworkReport(properties, self._report.unsaved_weights))
 
     def set_unsaved_weights(self, names: frozenset[str]) -> None:
         """Names the frozen weights that the framework's saved model needs and does not contain."""
-        self._set_report(self._report._replace(unsaved_weights=names))
+        self._set_report(FrameworkReport(self._report.properties, names))
 
     def _set_report(self, report: FrameworkReport) -> None:
         self._report = report
