@@ -80,6 +80,10 @@ install_packages() {
   took packages "$start"
 }
 
+install_pinned_packages() {
+  PYTHONPATH=third_party/conda /usr/bin/python3 -B tools/wheel/pinned_packages.py
+}
+
 # run_tests NAME ARGUMENT... runs `bazelw test`.
 run_tests() {
   local name=$1 start && shift

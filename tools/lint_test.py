@@ -206,6 +206,18 @@ class LintTest(unittest.TestCase):
         self.assertEqual(self.lint("--format"), (0, clean))
         self.assertEqual(self.git("diff"), "")
 
+    def test_only_what_differs_from_a_clean_commit_or_includes_such_a_file_is_read(self):
+        fault = f"#ifdef FAULT\n{USE_AFTER_MOVE}#endif\n"
+        self.compiled({"core/a.cc": f'#include "core/a.h"\n{fault}', "core/b.cc": USE_AFTER_MOVE})
+        self.write({"core/a.h": '#include "old.h"\n', "core/old.h": ""})
+        since = "--clean-at=" + self.commit()
+        self.assertEqual(self.lint(since)[0], 0)
+        self.write({"core/old.h": "#define FAULT\n"})
+        self.assertRegex(self.lint(since)[1], "a.cc:7.*use-after-move")
+        self.assertIn("b.cc", self.lint("--clean-at=unknown")[1])
+        self.write({".clang-tidy": (self.root / ".clang-tidy").read_text() + "# edited\n"})
+        self.assertIn("b.cc", self.lint(since)[1])
+
     def test_a_clean_batch_is_checked_again_when_a_header_or_an_option_changes(self):
         del os.environ["STARLING_NO_REUSE"]
         self.compiled({"core/a.cc": f'#include "core/a.h"\n#ifdef FAULT\n{USE_AFTER_MOVE}#endif\n'})

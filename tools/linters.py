@@ -126,16 +126,18 @@ def format_in_place(files: dict[str, list[str]]) -> None:
         subprocess.check_call([_from_conda_forge("buildifier"), *files["Starlark"]])
 
 
-def cxx_jobs(files: list[str]) -> list[Job]:
-    """Returns a job per batch. They need compile_commands.json."""
+def cxx_jobs(files: list[str], unread: set[str]) -> list[Job]:
+    """Returns a job per batch, without the files in `unread`. They need compile_commands.json."""
     tidy = ClangTidy(files)
+    batches = [[name for name in batch if name not in unread] for batch in tidy.batches()]
     return [
         functools.partial(
             unless_clean_before,
             functools.partial(tidy.inputs, batch),
             functools.partial(tidy.findings, batch),
         )
-        for batch in tidy.batches()
+        for batch in batches
+        if batch
     ]
 
 

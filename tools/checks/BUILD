@@ -2,6 +2,7 @@
 py_library(
     name = "checks",
     srcs = [
+        "affected_sources.py",
         "bazel_inputs.py",
         "cached.py",
         "changed.py",
