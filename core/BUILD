@@ -112,6 +112,8 @@ starling_library(name = "part_loader")
 
 starling_library(name = "version", srcs = [], visibility = ["//:__subpackages__"])
 
+starling_library(name = "test_sample", testonly = True, srcs = [], visibility = ["//:__subpackages__"])
+
 starling_library(name = "allocation_counter", testonly = True)
 
 starling_library(name = "quantiles", srcs = [], deps = ["//third_party/glog"])

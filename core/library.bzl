@@ -90,7 +90,7 @@ def starling_library(name, srcs = None, hdrs = None, deps = [], tags = [], batch
         **kwargs
     )
 
-def starling_test(name, srcs = None, size = "small", main = _GTEST_MAIN, deps = [], tags = [], **kwargs):
+def starling_test(name, srcs = None, size = "small", main = _GTEST_MAIN, deps = [], tags = [], more_plugins = False, **kwargs):
     """Declares a test from <name>.cc.
 
     Args:
@@ -100,6 +100,8 @@ def starling_test(name, srcs = None, size = "small", main = _GTEST_MAIN, deps = 
       main: the library with the program's main, or None if the test has its own.
       deps: what the test includes, apart from Abseil.
       tags: Bazel's tags. "torch" is explained above.
+      more_plugins: whether the test may see plug-ins that it does not name. A test that is a program
+        of its own then links their unity batches, so that they need not compile once more.
       **kwargs: passed on to cc_test.
     """
     srcs = srcs or [name + ".cc"]
@@ -115,7 +117,7 @@ def starling_test(name, srcs = None, size = "small", main = _GTEST_MAIN, deps = 
             deps = deps if program else [],
         )
     if not program:
-        _test_binary(native.cc_test, name, srcs, deps + ([main] if main else []), tags, dict(kwargs, size = size))
+        _test_binary(native.cc_test, name, srcs, deps + ([main] if main else []), tags, dict(kwargs, size = size), more_plugins = more_plugins)
         return
     _test_binary(native.cc_binary, name + "_alone", srcs, deps + [main], tags + [BATCHED], {"testonly": True})
     chosen_cases_test(
@@ -139,12 +141,13 @@ def starling_test_program(name, main, tags = []):
     units = [name + "_units"]
     _test_binary(native.cc_binary, name, units, units + [main], tags, {"testonly": True}, is_shared = True)
 
-def _test_binary(rule, name, srcs, deps, tags, kwargs, is_shared = False):
+def _test_binary(rule, name, srcs, deps, tags, kwargs, is_shared = False, more_plugins = False):
     attributes = dict(kwargs, testonly = True)
+    more_plugins = more_plugins or is_shared
     if _clang_compiles([] if is_shared else srcs, kwargs):
         deps = deps + [_ABSL]
         objects = _clang_objects(name, srcs, deps, tags, kwargs)
-        linked = from_batches(name, deps, attributes, more_plugins = is_shared, objects = objects)
+        linked = from_batches(name, deps, attributes, more_plugins = more_plugins, objects = objects)
         rule(name = name, srcs = linked, tags = tags, deps = linked, **kwargs)
         return
     header = None if "torch" in tags else "test"
@@ -155,7 +158,7 @@ def _test_binary(rule, name, srcs, deps, tags, kwargs, is_shared = False):
         # In a unit, GCC takes the tests' files for headers, and warns of their anonymous namespaces.
         copts = ["-O0"] + (["-Wno-subobject-linkage"] if is_shared else []) + _copts(header, tags),
         tags = tags,
-        deps = from_batches(name, deps + _common_deps(header), attributes, more_plugins = is_shared),
+        deps = from_batches(name, deps + _common_deps(header), attributes, more_plugins = more_plugins),
         **kwargs
     )
 

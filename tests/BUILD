@@ -57,7 +57,7 @@ py_library(
 
 driver_test(name = "analysis_test", data = ["//docs:results.md"])
 
-driver_test(name = "backends_test", mpirun = True)
+driver_test(name = "backends_test", mpirun = True, deps = ["//tools:test_sample"])
 
 driver_test(name = "calibrate_test")
 
@@ -65,7 +65,7 @@ driver_test(name = "fit_test")
 
 driver_test(name = "fit_links_test", data = ["//cluster:gpt3_xl.textproto"])
 
-driver_test(name = "pipeline_advice_test")
+driver_test(name = "pipeline_advice_test", deps = ["//tools:test_sample"])
 
 driver_test(name = "installed_test")
 
@@ -108,7 +108,7 @@ driver_test(name = "mean_clipping_test")
 
 driver_test(name = "pytorch_test", data = ["//docs:pytorch"], mpirun = True)
 
-driver_test(name = "recipes_test", data = ["//experiments/recipes:files"])
+driver_test(name = "recipes_test", data = ["//experiments/recipes:files"], deps = ["//tools:test_sample"])
 
 driver_test(name = "report_test")  # starts a browser, which needs nothing but the loopback device
 

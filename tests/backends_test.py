@@ -1,11 +1,13 @@
 """The same config on threads and in processes: one digest each, whatever is exchanged how."""
 
+import itertools
 import os
 import socket
 import subprocess
 import unittest
 
 from tests import starling
+from tools.test_sample import pairwise
 
 ALGORITHMS = {
     "allreduce": ["--set=algorithm.name=allreduce"],
@@ -52,16 +54,20 @@ class BackendsTest(unittest.TestCase):
         return self.summary(processes, *flags)["state_digest"]
 
     def test_threads_and_mpi_end_in_the_same_bits(self):
-        for name, algorithm in ALGORITHMS.items():
-            for workers in (1, 2, 3, 4, 8):
-                world = algorithm + ["--set=workers=%d" % workers,
-                                     "--set=workers_per_node=%d" % min(workers, 2)]
-                with self.subTest(algorithm=name, workers=workers):
-                    threads = {self.digest(0, *world, *switches(overlap, bucket))
-                               for overlap in (True, False) for bucket in (1e-6, 1000)}
-                    self.assertEqual(len(threads), 1)
-                    # One tensor per bucket, overlapped: the most messages under way.
-                    self.assertEqual({self.digest(workers, *world, *switches(True, 1e-6))}, threads)
+        # One tensor per bucket, overlapped: the most messages under way.
+        busiest = switches(True, 1e-6)
+        others = [("mpi", busiest), ("threads", switches(True, 1000)),
+                  ("threads", switches(False, 1e-6)), ("threads", switches(False, 1000))]
+        expected = {}
+        combinations = itertools.product(ALGORITHMS, (1, 2, 3, 4, 8), others)
+        for name, workers, (backend, flags) in pairwise(combinations):
+            world = ALGORITHMS[name] + ["--set=workers=%d" % workers,
+                                        "--set=workers_per_node=%d" % min(workers, 2)]
+            with self.subTest(algorithm=name, workers=workers, backend=backend, flags=flags):
+                if (name, workers) not in expected:
+                    expected[name, workers] = self.digest(0, *world, *busiest)
+                processes = workers if backend == "mpi" else 0
+                self.assertEqual(self.digest(processes, *world, *flags), expected[name, workers])
 
     def test_threads_and_tcp_end_in_the_same_bits(self):
         flags = ["--set=workers=4", "--set=workers_per_node=2", *switches(True, 1e-6)]
@@ -83,12 +89,13 @@ class BackendsTest(unittest.TestCase):
         self.assertEqual(starling.summary(directory)["state_digest"], self.digest(0, *flags))
 
     def test_every_switch_on_mpi(self):
-        for name, algorithm in ALGORITHMS.items():
-            world = algorithm + ["--set=workers=4", "--set=workers_per_node=2"]
-            with self.subTest(algorithm=name):
-                digests = {self.digest(4, *world, *switches(overlap, bucket))
-                           for overlap in (True, False) for bucket in (1e-6, 1000)}
-                self.assertEqual(digests, {self.digest(0, *world)})
+        world = ["--set=workers=4", "--set=workers_per_node=2"]
+        expected = {name: self.digest(0, *flags, *world) for name, flags in ALGORITHMS.items()}
+        combinations = itertools.product(ALGORITHMS, (True, False), (1e-6, 1000))
+        for name, overlap, bucket in pairwise(combinations):
+            with self.subTest(algorithm=name, overlap=overlap, bucket=bucket):
+                digest = self.digest(4, *ALGORITHMS[name], *world, *switches(overlap, bucket))
+                self.assertEqual(digest, expected[name])
 
     def test_compare_starts_processes(self):
         config = starling.write(CONFIG)

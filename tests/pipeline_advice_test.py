@@ -6,6 +6,7 @@ import random
 import unittest
 
 from tests import starling
+from tools.test_sample import repetitions
 
 METHODS = (
     'algorithm { name: "allreduce" } mixing { %s }',
@@ -122,7 +123,7 @@ class PipelineAdviceTest(unittest.TestCase):
         return simulated
 
     def test_advice_is_within_five_percent_of_the_simulator(self):
-        for seed, method in enumerate(4 * METHODS + 4 * FRAGMENTS):
+        for seed, method in enumerate(repetitions(4) * METHODS + repetitions(4) * FRAGMENTS):
             config, placement, schedule = draw(random.Random(seed), method)
             with self.subTest(seed=seed, config=config):
                 self.agrees(config, placement, schedule)

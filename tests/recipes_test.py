@@ -7,11 +7,18 @@ import os
 import unittest
 
 from tests import starling
+from tools.test_sample import is_sampled
 
 RECIPES = os.path.join(os.environ["TEST_SRCDIR"], os.environ["TEST_WORKSPACE"], "experiments",
                        "recipes")
 SWEEPS = glob.glob(RECIPES + "/**/*.sweep.textproto", recursive=True)
 IN_PYTHON = ("federated/", "robust/")
+# `verify` makes a pass of the model, which takes up to half a minute at these recipes' sizes.
+FEW_LAYERS = ["--set=model.config.encoder_layers=1", "--set=model.config.decoder_layers=1"]
+SMALLER = {"gpt2": ["--set=model.config.layers=1", "--set=model.config.width=48"],
+           "resnet50": ["--set=model.config.width=4"],
+           "transformer_base": [*FEW_LAYERS, "--set=model.config.d_model=32"],
+           "transformer_big": [*FEW_LAYERS, "--set=model.config.d_model=32"]} if is_sampled() else {}
 
 
 def setUpModule():
@@ -54,7 +61,7 @@ class RecipesTest(unittest.TestCase):
                 if recipe.startswith(IN_PYTHON):  # Each would import torch; see the next test.
                     continue
                 data = ["--set=dataset.config.dir=" + stand_in_for_satimage()] if "satimage" in name else []
-                result = starling.run("verify", "--config=" + recipe, *data)
+                result = starling.run("verify", "--config=" + recipe, *data, *SMALLER.get(recipe, []))
                 if "its files were not found" in result.err:
                     self.skipTest(result.err)
                 self.assertEqual(result.code, 0, result.err)
@@ -94,7 +101,7 @@ class RecipesTest(unittest.TestCase):
 
     def test_what_is_not_here_is_planned_but_not_trained(self):
         file = RECIPES + "/resnet50.textproto"
-        nowhere = ("--set", "dataset.config.dir=/nowhere/imagenet")
+        nowhere = ("--set", "dataset.config.dir=/nowhere/imagenet", *SMALLER.get("resnet50", []))
         verified = starling.run("verify", "--config=" + file, *nowhere)
         self.assertEqual(verified.code, 0, verified.err)
         self.assertIn("dataset imagefolder: not on this machine; taken as the config expects it\n",

@@ -37,6 +37,16 @@ py_library(
     visibility = ["//tools:__subpackages__"],
 )
 
+# What lets .ci/run cover a test's loops pairwise.
+py_library(
+    name = "test_sample",
+    testonly = True,
+    srcs = ["test_sample.py"],
+    visibility = ["//:__subpackages__"],
+)
+
+py_test(name = "test_sample_test", size = "small", srcs = ["test_sample_test.py"], deps = [":test_sample"])
+
 py_library(name = "slowest", srcs = ["slowest.py"], visibility = ["//tools/checks:__pkg__"])
 
 py_test(

@@ -7,7 +7,8 @@ import unittest
 from tools import slowest
 
 CASES = """import subprocess, sys, unittest
-BUSY = "import sys, time\\nwhile time.process_time() < 0.2: pass\\nprint(flush=True)\\nsys.stdin.read()"
+BUSY = "import sys, time\\nwhile time.process_time() < 0.2: pass\\n"
+BUSY += "print(flush=True)\\nsys.stdin.read()"
 class Cases(unittest.TestCase):
     def test_busy(self):
         Cases.child = subprocess.Popen([sys.executable, "-c", BUSY], stdin=-1, stdout=-1)
@@ -57,7 +58,9 @@ class SlowestTest(unittest.TestCase):
         self.assertGreaterEqual(slowest.seconds(ended.stdout), 0.09)
 
     def test_shows_the_slow_cases_of_both_languages(self):
-        cases = "[       OK ] A.B (2500 ms)\n[       OK ] A.C (3 ms)\nprocessor seconds of D.e: 4.00\n"
+        cases = (
+            "[       OK ] A.B (2500 ms)\n[       OK ] A.C (3 ms)\nprocessor seconds of D.e: 4.00\n"
+        )
         self.assertEqual(
             slowest.table({"tests": {"//a:t": cases}})[:-2],
             ["    2.5 s  //a:t A.B, wall time (tests)", "    4.0 s  //a:t D.e (tests)"],

@@ -298,6 +298,7 @@ starling_test(
         ":live_members",
         "//comm/live/testing:summing_loop",
         "//comm/live/testing:test_sites",
+        "//core:test_sample",
         "//core/random",
     ],
 )

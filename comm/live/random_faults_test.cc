@@ -29,6 +29,7 @@
 #include "comm/live/testing/summing_loop.h"
 #include "comm/live/testing/test_sites.h"
 #include "core/random/random.h"
+#include "core/test_sample.h"
 #include "gtest/gtest.h"
 
 namespace starling {
@@ -406,9 +407,10 @@ class FaultSchedule {
 };
 
 void RunSchedules(bool is_train) {
+  const int count = std::max(2, Repetitions(kSchedules));
   ForEachUntilFalse([&](int number) {
-    if (number < kSchedules) FaultSchedule(is_train, TestSeed() * kSchedules + number).Run();
-    return number < kSchedules;
+    if (number < count) FaultSchedule(is_train, TestSeed() * kSchedules + number).Run();
+    return number < count;
   });
 }
 

@@ -146,7 +146,7 @@ starling_test(name = "meeting_rules_test", deps = [":meeting"])
 
 starling_test(
     name = "meeting_histories_test",
-    deps = [":meeting", ":meeting_cc_proto", "//core:status", "//core/random"],
+    deps = [":meeting", ":meeting_cc_proto", "//core:status", "//core:test_sample", "//core/random"],
 )
 
 starling_library(

@@ -16,6 +16,7 @@
 #include "comm/processes/meeting_rules.h"
 #include "core/random/random.h"
 #include "core/status.h"
+#include "core/test_sample.h"
 #include "gtest/gtest.h"
 
 namespace starling {
@@ -242,7 +243,7 @@ class History {
 TEST(MeetingHistories, ARunNeverGoesOnTwiceAndComesToItsEnd) {
   int eras = 0;
   double latest = 0;
-  for (int number = 0; number < 300; ++number) {
+  for (int number = 0; number < Repetitions(300); ++number) {
     History history(number);
     const double end = history.Run();
     EXPECT_LT(end, kEnd) << "history " << number << " hangs";
@@ -250,7 +251,7 @@ TEST(MeetingHistories, ARunNeverGoesOnTwiceAndComesToItsEnd) {
     eras += history.eras();
   }
   std::cout << eras << " eras; " << latest << " s\n";
-  EXPECT_GT(eras, 1000);
+  EXPECT_GT(eras, Repetitions(1000));
 }
 
 }  // namespace

@@ -16,6 +16,7 @@ starling_library(
         "//core:buffer",
         "//core:create_from_text",
         "//core:status",
+        "//core:test_sample",
         "//core/device",
         "//core/device:arena",
         "//core/ops",

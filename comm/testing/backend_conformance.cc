@@ -15,6 +15,7 @@
 #include "core/ops/ops.h"
 #include "core/random/random.h"
 #include "core/status.h"
+#include "core/test_sample.h"
 #include "gmock/gmock.h"
 
 namespace starling {
@@ -118,6 +119,8 @@ TEST_P(BackendConformance, ExchangesBetweenAllPairs) {
                        DType::kI64, DType::kByte}) {
       for (int64_t count : {0, 1, 7, 4096}) {
         const MessageKey key{1, round++, 0, 0};
+        // Every third pair has each type and each count, and the smaller worlds have all pairs.
+        if (AreTestsSampled() && n >= 8 && round % 3 != 0) continue;
         std::vector<Arena> out, in;
         std::vector<Send> sends;
         std::vector<Receive> receives;

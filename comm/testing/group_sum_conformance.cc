@@ -14,6 +14,7 @@
 #include "core/ops/ops.h"
 #include "core/random/random.h"
 #include "core/status.h"
+#include "core/test_sample.h"
 
 namespace starling {
 namespace {
@@ -78,6 +79,12 @@ absl::Status ExpectExactSum(Communicator* comm, const std::vector<int>& group, M
   return absl::OkStatus();
 }
 
+// In a large world, each of the node sizes 1, 2 and 4 gets every third of a case's combinations.
+// Their `number` must rise by 1 modulo 3 along both of the other axes, so that all pairs remain.
+bool IsLeftOut(int workers, int workers_per_node, int64_t number) {
+  return AreTestsSampled() && workers >= 8 && number % 3 != workers_per_node / 2;
+}
+
 TEST_P(BackendConformance, SumsOverGroupsAreExact) {
   for (int workers_per_node : {1, 2, 4}) {
     const auto body = [&](Communicator* comm) -> absl::Status {
@@ -85,9 +92,10 @@ TEST_P(BackendConformance, SumsOverGroupsAreExact) {
       for (const auto& groups : Partitions(workers())) {
         const std::vector<int>& group = GroupOf(comm->rank(), groups);
         for (int64_t count : {0, 1, 7, 4096}) {
+          ++round;
+          if (IsLeftOut(workers(), workers_per_node, round)) continue;
           RETURN_IF_ERROR(ExpectExactSum<float>(comm, group, {1, round, 0, 0}, count));
           RETURN_IF_ERROR(ExpectExactSum<double>(comm, group, {2, round, 0, 0}, count));
-          ++round;
         }
       }
       return absl::OkStatus();
@@ -154,6 +162,8 @@ TEST_P(BackendConformance, BitsOfSumsDependOnTheGroupAlone) {
         const std::vector<int>& group = GroupOf(comm->rank(), groups);
         const std::vector<float> expected = ReferenceSum(group, workers_per_node, terms);
         for (int64_t cut : {int64_t{33}, int64_t{300}, kCount}) {
+          ++round;
+          if (IsLeftOut(workers(), workers_per_node, round)) continue;
           std::vector<float> values = terms[comm->rank()];
           const Arena vector = Zeros(comm, kCount, DType::kF32);
           const Buffer whole = vector.buffer();
@@ -170,8 +180,8 @@ TEST_P(BackendConformance, BitsOfSumsDependOnTheGroupAlone) {
           CopyNow(whole, AsBuffer(absl::MakeSpan(values)));
           EXPECT_EQ(std::memcmp(values.data(), expected.data(), kCount * sizeof(float)), 0)
               << "group of " << group.size() << ", cut " << cut << ", round " << round;
-          ++round;
         }
+        ++round;
       }
       return absl::OkStatus();
     };

@@ -160,6 +160,7 @@ starling_test(
         ":test_config_cc_proto",
         ":test_plugins",
         ":text",
+        "//core:test_sample",
         "//core/random",
         "//third_party/protobuf",
     ],

@@ -9,6 +9,7 @@
 #include "core/config/test_config.pb.h"
 #include "core/config/text.h"
 #include "core/random/random.h"
+#include "core/test_sample.h"
 #include "google/protobuf/io/tokenizer.h"
 #include "google/protobuf/text_format.h"
 #include "google/protobuf/util/message_differencer.h"
@@ -77,7 +78,7 @@ std::string Damage(std::string text, Random* random) {
 TEST(TextFuzzTest, WhatParsesInBothFormsAgrees) {
   Random random(StreamKey(1, Purpose::kTest, 0, 0));
   int parsed = 0;
-  for (int i = 0; i < 20000; ++i) {
+  for (int i = 0; i < Repetitions(20000); ++i) {
     const std::string text = i == 0 ? kTemplate : Damage(kTemplate, &random);
     TestConfig from_short, from_long;
     const absl::Status short_status = ParseText(InShortForm(text), "s", &from_short);
@@ -95,7 +96,7 @@ TEST(TextFuzzTest, WhatParsesInBothFormsAgrees) {
       ASSERT_TRUE(MessageDifferencer::Equals(printed, from_long)) << text;
     }
   }
-  EXPECT_GT(parsed, 500);  // otherwise this test would prove little
+  EXPECT_GT(parsed, Repetitions(500));  // otherwise this test would prove little
 }
 
 class Silence final : public ErrorCollector {
@@ -107,7 +108,7 @@ TEST(TextFuzzTest, ProtobufAgreesAboutTheLongForm) {
   google::protobuf::TextFormat::Parser parser;
   parser.RecordErrorsTo(&silence);
   Random random(StreamKey(1, Purpose::kTest, 0, 1));
-  for (int i = 0; i < 20000; ++i) {
+  for (int i = 0; i < Repetitions(20000); ++i) {
     const std::string text = InLongForm(Damage(kTemplate, &random));
     TestConfig ours, theirs;
     if (!ParseText(text, "l", &ours).ok()) continue;
@@ -127,7 +128,7 @@ TEST(TextFuzzTest, AssignmentsNeverCrash) {
   TestConfig config;
   ASSERT_TRUE(ParseText(InShortForm(kTemplate), "f", &config).ok());
   Random random(StreamKey(1, Purpose::kTest, 0, 2));
-  for (int i = 0; i < 20000; ++i) {
+  for (int i = 0; i < Repetitions(20000); ++i) {
     TestConfig changed = config;
     std::vector<std::string> notes;
     const std::string assignment = Damage(assignments[i % assignments.size()], &random);

@@ -342,6 +342,7 @@ starling_test(
     tags = ["torch"],
     deps = [
         ":try_training",
+        "//core:test_sample",
         "//core/random",
         "//data/datasets/synthetic_classification",
         "//experiments:smallest_run",

@@ -6,6 +6,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "core/random/random.h"
+#include "core/test_sample.h"
 #include "experiments/training/try_training.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
@@ -53,7 +54,7 @@ TEST(IdleClientTest, RandomRunsEqualThoseOfWorkersThatStayAwake) {
   const auto one_of = [&](const std::vector<std::string>& choices) {
     return choices[random.Below(static_cast<int64_t>(choices.size()))];
   };
-  for (int draw = 0; draw < 30; ++draw) {
+  for (int draw = 0; draw < Repetitions(30); ++draw) {
     std::vector<std::string> settings = {
         one_of({"algorithm.name=local_sgd", "algorithm.name=diloco",
                 "algorithm={name: \"diloco\" config {outer_clip_norm: 0.1}}",

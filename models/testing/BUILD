@@ -54,6 +54,7 @@ starling_library(
         "//core:layout",
         "//core:state",
         "//core:status",
+        "//core:test_sample",
         "//core/ops",
         "//core/random",
         "//data:dataset",

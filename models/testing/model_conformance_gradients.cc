@@ -9,6 +9,7 @@
 #include "core/layout.h"
 #include "core/random/random.h"
 #include "core/status.h"
+#include "core/test_sample.h"
 #include "glog/logging.h"
 #include "models/testing/model_conformance.h"
 #include "models/testing/model_testutil.h"
@@ -52,7 +53,7 @@ TEST_P(ModelConformance, GradientsAgreeWithFiniteDifferences) {
     double largest = 0;
     for (int64_t i = 0; i < g.count; ++i) largest = std::max(largest, std::abs(GetElement(g, i)));
     EXPECT_GT(largest, 0) << tensor.name << ": the gradient is zero";
-    for (int n = 0; n < kCoordinatesPerTensor; ++n) {
+    for (int n = 0; n < Repetitions(kCoordinatesPerTensor); ++n) {
       const int64_t i = random.Below(tensor.count);
       const double gradient = GetElement(g, i);
       const double tolerance = 1e-5 * std::max(std::abs(gradient), 0.01 * largest);

@@ -5,6 +5,7 @@ starling_test(
     name = "pairs_test",
     size = "medium",
     data = ["//docs:compatibility.md"],
+    more_plugins = True,
     tags = ["torch"],
     deps = [
         "//cluster/pipeline/placements/in_order",

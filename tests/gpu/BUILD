@@ -175,6 +175,7 @@ starling_test(
 starling_test(
     name = "models_test",
     size = "medium",
+    more_plugins = True,
     tags = ["torch"],
     deps = [
         ":card",

@@ -12,7 +12,10 @@ py_library(
 driver_test(
     name = "habits_test",
     needs = ["python3-torch"],
-    deps = [":plain_loop"],
+    deps = [
+        ":plain_loop",
+        "//tools:test_sample",
+    ],
 )
 
 driver_test(

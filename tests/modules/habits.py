@@ -5,6 +5,7 @@ import copy
 import os
 import random
 import sys
+import time
 
 import numpy
 import torch
@@ -278,6 +279,7 @@ class Returning(nn.Linear):
     def forward(self, x):
         self.count.steps += self.training
         self.random.rand()
+        time.sleep(0.02)  # Worker 0 would take a core from the successor, which imports torch.
         is_due = self.count.steps > 10 and os.environ.get("STARLING_RANK") == "1"
         if is_due and not os.listdir(self.folder):
             os.mkdir(self.folder + "/died")

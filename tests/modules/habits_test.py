@@ -4,6 +4,7 @@ import unittest
 
 from tests import starling
 from tests.modules.plain_loop import Case, Habit, config
+from tools.test_sample import repetitions
 
 ONE, FOUR = (), ("workers=4", "train.micro_batches=2")
 
@@ -96,7 +97,8 @@ class HabitsTest(Case):
         self.assert_as_in_pytorch(STATEFUL, ("train.evaluate_each_worker=false",))
 
     def test_random_combinations(self):
-        self.assert_as_in_pytorch({f"seed_{seed}": composed(seed) for seed in range(16)}, ONE, FOUR)
+        habits = {f"seed_{seed}": composed(seed) for seed in range(repetitions(16))}
+        self.assert_as_in_pytorch(habits, ONE, FOUR)
 
     def test_stages(self):
         habits = {

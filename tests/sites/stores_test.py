@@ -17,7 +17,9 @@ class StoresTest(unittest.TestCase):
     def sites(self, *flags):
         if "--store=embedded" not in flags and shutil.which("etcd") is None:
             self.skipTest("etcd is not installed")
-        return site_run.SiteRun(self.enterContext(sites.Sites(3)), CONFIG, flags=flags)
+        # `doctor` fills each link for seconds, and a thread of this test carries the packets.
+        net = self.enterContext(sites.Sites(3, sites.Link(rate=8e6, per_pair=True)))
+        return site_run.SiteRun(net, CONFIG, flags=flags)
 
     def doctors(self, run, *flags, env=None):
         for site in range(3):

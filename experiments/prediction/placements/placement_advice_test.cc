@@ -1,7 +1,9 @@
 #include "experiments/prediction/placements/placement_advice.h"
 
 #include <algorithm>
+#include <map>
 #include <string>
+#include <utility>
 
 #include "absl/strings/str_replace.h"
 #include "absl/strings/str_split.h"
@@ -41,6 +43,16 @@ PredictionInput Input(const std::string& cluster, Pipeline::Schedule schedule) {
   return input;
 }
 
+// The search for a placement takes seconds, so the cases share its results.
+const absl::StatusOr<PlacementAdvice>& AdviceFor(const std::string& cluster,
+                                                 Pipeline::Schedule schedule) {
+  static auto* const known =
+      new std::map<std::pair<std::string, int>, absl::StatusOr<PlacementAdvice>>;
+  const auto [entry, is_new] = known->try_emplace({cluster, schedule});
+  if (is_new) entry->second = AdvisePlacements(Input(cluster, schedule));
+  return entry->second;
+}
+
 const JudgedPlacement& Find(const PlacementAdvice& advice, const std::string& name) {
   const auto found = std::find_if(advice.judged.begin(), advice.judged.end(),
                                   [&](const JudgedPlacement& p) { return p.name == name; });
@@ -51,8 +63,7 @@ const JudgedPlacement& Find(const PlacementAdvice& advice, const std::string& na
 // The times are those of cluster/pipeline/step_time_test.cc, with sums and with shared cards.
 TEST(PlacementAdvice, RanksByTheScheduleOfTheConfig) {
   for (const Pipeline::Schedule schedule : {Pipeline::ONE_F_ONE_B, Pipeline::GPIPE}) {
-    const PredictionInput input = Input("dtfm_3_four_regions", schedule);
-    const auto advice = AdvisePlacements(input);
+    const auto& advice = AdviceFor("dtfm_3_four_regions", schedule);
     ASSERT_TRUE(advice.ok()) << advice.status();
     const JudgedPlacement& in_order = Find(*advice, "in_order");
     EXPECT_NEAR(in_order.cost.total(), 34.80, 5e-3);
@@ -71,8 +82,8 @@ TEST(PlacementAdvice, RanksByTheScheduleOfTheConfig) {
 }
 
 TEST(PlacementAdvice, RandomKnowsNothingOfTheNetworkAsInARealRun) {
-  const auto near = AdvisePlacements(Input("dtfm_0_data_center", Pipeline::GPIPE));
-  const auto far = AdvisePlacements(Input("dtfm_3_four_regions", Pipeline::GPIPE));
+  const auto& near = AdviceFor("dtfm_0_data_center", Pipeline::GPIPE);
+  const auto& far = AdviceFor("dtfm_3_four_regions", Pipeline::GPIPE);
   ASSERT_TRUE(near.ok() && far.ok());
   EXPECT_EQ(Find(*near, "random").replicas, Find(*far, "random").replicas);
 }
@@ -89,7 +100,7 @@ TEST(PlacementAdvice, PredictsARunOfThePipeline) {
 
 TEST(PlacementAdvice, TextIsForTerminalsAndJsonForPrograms) {
   const PredictionInput input = Input("dtfm_3_four_regions", Pipeline::ONE_F_ONE_B);
-  const auto advice = AdvisePlacements(input);
+  const auto& advice = AdviceFor("dtfm_3_four_regions", Pipeline::ONE_F_ONE_B);
   ASSERT_TRUE(advice.ok()) << advice.status();
   const std::string text = PlacementAdviceText(input, *advice);
   EXPECT_THAT(text, HasSubstr("dtfm_3_four_regions: 64 workers, gpt of 5200 MB in 8 stages\n"));
@@ -107,7 +118,7 @@ TEST(PlacementAdvice, TextIsForTerminalsAndJsonForPrograms) {
 
 TEST(PlacementAdvice, NamesMachinesWhereThereAreNoSites) {
   const PredictionInput input = Input("dtfm_0_data_center", Pipeline::GPIPE);
-  const auto advice = AdvisePlacements(input);
+  const auto& advice = AdviceFor("dtfm_0_data_center", Pipeline::GPIPE);
   ASSERT_TRUE(advice.ok()) << advice.status();
   EXPECT_THAT(PlacementAdviceText(input, *advice),
               HasSubstr("    stages 0-7: 1 each on machines 0-7\n"));

@@ -98,6 +98,7 @@ starling_test(
 
 starling_test(
     name = "unequal_replicas_test",
+    more_plugins = True,
     tags = ["torch"],
     deps = [
         "//cluster/pipeline/placements/in_order",

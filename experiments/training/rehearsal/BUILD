@@ -122,6 +122,7 @@ starling_test(
         ":rehearsal",
         "//comm/backends/nccl:facts",
         "//core:registry",
+        "//core:test_sample",
         "//core/config:text",
         "//experiments/plan",
         "//experiments/plan:resolve_experiment",

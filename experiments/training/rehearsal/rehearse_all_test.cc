@@ -9,6 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "core/config/text.h"
 #include "core/registry.h"
+#include "core/test_sample.h"
 #include "experiments/plan/plan.h"
 #include "experiments/plan/resolve_experiment.h"
 #include "experiments/training/rehearsal/rehearsal.h"
@@ -65,13 +66,21 @@ bool Verifies(const std::string& text, bool on_cards, std::vector<std::string>* 
 
 TEST(VerifyAll, EveryAlgorithmOverEveryTopology) {
   int legal = 0;
+  int algorithms = 0;
   for (const std::string& algorithm : Registry<Algorithm>::Global().Names()) {
+    int topologies = 0;
+    ++algorithms;
     for (const std::string& topology : Registry<Topology>::Global().Names()) {
+      int settings = 0;
+      ++topologies;
       for (const int workers : {1, 2, 3, 4, 8}) {
         for (const char* mixing : {"", "overlap: false", "every_steps: 2"}) {
           // Machines of all workers, and of half of them.
           for (const int machines : {1, 2}) {
             if (workers % machines != 0) continue;
+            ++settings;
+            // This keeps every pair of an algorithm, a topology and a setting.
+            if (AreTestsSampled() && (algorithms + topologies + settings) % 7 != 0) continue;
             std::vector<std::string> said;
             legal += Verifies(
                 absl::StrCat("workers: ", workers, " workers_per_node: ", workers / machines,

@@ -9,6 +9,7 @@ plugin_library(
         "//comm/backends/sim",
         "//core:create_from_text",
         "//core:status",
+        "//core:test_sample",
         "//core/files:file_io",
         "//core/random",
         "//optim:membership",

@@ -14,6 +14,7 @@
 #include "core/files/file_io.h"
 #include "core/random/random.h"
 #include "core/status.h"
+#include "core/test_sample.h"
 #include "gtest/gtest.h"
 #include "optim/membership.h"
 #include "optim/take_step.h"
@@ -291,7 +292,8 @@ int64_t Count(const Outcome& outcome, Event::Kind kind) {
 
 TEST(AdPsgd, IsThePublishedRecursionInRandomWorlds) {
   int64_t meetings = 0;
-  for (uint64_t seed = 1; seed <= 100; ++seed) {
+  const int worlds = Repetitions(100);
+  for (int seed = 1; seed <= worlds; ++seed) {
     Random random(StreamKey(seed, Purpose::kTest, /*worker=*/0, /*step=*/1));
     const int n = 2 + static_cast<int>(random.Below(10));
     UndirectedEdges edges;
@@ -312,7 +314,7 @@ TEST(AdPsgd, IsThePublishedRecursionInRandomWorlds) {
     EXPECT_EQ(outcome.waited, 0) << "world " << seed;
     meetings += Count(outcome, Event::kAnswers);
   }
-  EXPECT_GT(meetings, 100 * 10);
+  EXPECT_GT(meetings, worlds * 10);
 }
 
 std::vector<std::shared_ptr<const Topology>> Graphs() {

@@ -24,6 +24,7 @@ driver_test(
     name = "stored_test",
     size = "large",
     data = [":archives"],
+    deps = ["//tools:test_sample"],
 )
 
 # Makes namespaces, so no sandbox.

@@ -10,6 +10,7 @@ import unittest
 from pathlib import Path
 
 from tests import starling
+from tools.test_sample import pairwise
 
 HERE = Path(__file__).absolute().parent
 RELEASES = {"4f9cbba": 1, "09275f9": 2, "0f58983e": 3, "36e5f7e9": 4, "d77703c9": 4, "49ad9885": 4}
@@ -130,9 +131,14 @@ class StoredTest(unittest.TestCase):
                     self.assertAlmostEqual(replayed, recorded, delta=1e-5 * abs(recorded))
 
     def test_runs_resume_as_their_release_did(self):
+        runs = [(release, name) for release, name, _ in self.each("runs")]
+        ways = pairwise((*run, is_recorded) for run in runs for is_recorded in (False, True))
         for release, name, case in self.each("runs"):
             # The command that began the run, and the config that it recorded.
-            for flags in (case["flags"], [f"--config={name}/config.textproto", *case["flags"][1:]]):
+            recorded = [f"--config={name}/config.textproto", *case["flags"][1:]]
+            for flags in case["flags"], recorded:
+                if (release, name, flags is recorded) not in ways:
+                    continue
                 with self.subTest(release=release, run=name, flags=flags):
                     run = shutil.copytree(name, os.path.join(starling.scratch(), "run"))
                     words = ["train", *flags, f"--run_dir={run}", "--resume", CPU]

@@ -8,6 +8,7 @@ plugin_library(
         "//cluster/pipeline:placement_cost",
         "//cluster/pipeline/testing:placement_conformance",
         "//cluster/pipeline/testing:published_networks",
+        "//core:test_sample",
         "//core/random",
     ],
     deps = ["//cluster/pipeline:placement_cost", "//core:status", "//core/random"],

@@ -10,6 +10,7 @@
 #include "cluster/pipeline/testing/placement_conformance.h"
 #include "cluster/pipeline/testing/published_networks.h"
 #include "core/random/random.h"
+#include "core/test_sample.h"
 #include "gtest/gtest.h"
 
 namespace starling {
@@ -39,7 +40,7 @@ TEST(Dtfm, IsBetterThanTheBestOf5000RandomPlacements) {
     std::iota(workers.begin(), workers.end(), 0);
     Random random(StreamKey(1, Purpose::kTest, 0, 0));
     double best = HUGE_VAL;
-    for (int i = 0; i < 5000; ++i) {
+    for (int i = 0; i < Repetitions(5000); ++i) {
       random.Shuffle(absl::MakeSpan(workers));
       best = std::min(best, costs.OfGroups(CutIntoStages(workers, 8)).total());
     }
