@@ -110,7 +110,8 @@ class DeclarationsTest(unittest.TestCase):
     def test_every_release_has_a_probe(self):
         folders = {file.parent.name for file in use_exports.HERE.glob("*/exports.txt")}
         self.assertEqual(folders, set(use_exports.RELEASES))
-        self.assertTrue(all(use_exports.probes([release]) for release in folders))
+        # No public header differs between this release and the one before it.
+        self.assertEqual({one for one in folders if not use_exports.probes([one])}, {"49ad9885"})
 
 
 if __name__ == "__main__":
