@@ -255,7 +255,12 @@ void MembershipSession::End(RunStatus status, const std::string& summary) {
     end.set_manifest(ReadFile(checkpoints.Path(steps[0], kCheckpointManifestFile)).value_or(""));
   }
   if (status != RunStatus::kInterrupted) {
-    agent()->Publish(agent()->LastStart(), kEndKey, end.SerializeAsString());
+    const int64_t start = agent()->LastStart();
+    agent()->Publish(start, kEndKey, end.SerializeAsString());
+    // The store keeps no order, and a member exits once all are done. Without this record, the
+    // sites would take another experiment of the same name for a resume.
+    const absl::Time deadline = absl::Now() + network_.silence;
+    while (!agent()->PublishedValue(start, kEndKey) && absl::Now() < deadline) agent()->Pause();
     agent()->NoteEnd();
   }
   members_->Leave(/*waits=*/true);
